@@ -151,12 +151,34 @@ const FULL_CHANNELS = 100_000;
 const MAX_JETSTREAM_MESSAGES = 2_000_000;
 /** The publishes stop this long before the erasure, so that no turn overlaps with it. */
 const MARGIN_MS = ERASE_CYCLE_MS / 50;
+const SMALL_STORE_BYTES = 2 ** 27;
+const DAY_MS = 86_400_000;
 const withCommas = (number) => number.toLocaleString('en-US');
+
+/**
+ * Returns the number of publishes between two erasures with the default settings. A store above 128 MiB is rewritten when
+ * its garbage reaches that size and 25% of the store, and at least once a day.
+ */
+function publishesPerErasure(storeBytes, messages, publishesPerCycle) {
+  if (storeBytes <= scaled(SMALL_STORE_BYTES)) return publishesPerCycle;
+  const garbageBytes = Math.max(scaled(SMALL_STORE_BYTES), storeBytes / 4);
+  return Math.min((messages * garbageBytes) / storeBytes, (publishesPerCycle * scaled(DAY_MS)) / ERASE_CYCLE_MS);
+}
+
+async function usageOfErasure(system, eraseAt) {
+  await sleep(Math.max(0, eraseAt - MARGIN_MS - performance.now()));
+  const [usage] = await usageDuring([system], async () => {
+    await sleep(Math.max(0, eraseAt - performance.now()));
+    await untilBelow(system, 'bytes', 200_000);
+  });
+  return usage;
+}
 
 /** Measures one erase cycle. The first system is the one that erases. */
 async function fullCycle(systems, size) {
   const [channels, turn] = [scaled(FULL_CHANNELS), scaled(TURN_PUBLISHES)];
   await fill(systems, channels, size);
+  const [{ diskBytes }] = await systems[0].settled();
   const eraseAt = performance.now() + ERASE_CYCLE_MS;
   await publishInTurns(systems, channels, inOrder(channels));
   let count = 0;
@@ -166,21 +188,26 @@ async function fullCycle(systems, size) {
       count += turn;
     } while (performance.now() < eraseAt - MARGIN_MS);
   });
-  const erasing = await usageDuring(systems, async () => {
-    await sleep(Math.max(0, eraseAt - performance.now()));
-    await untilBelow(systems[0], 'bytes', 200_000);
-  });
-  // The erasure also deletes the messages that the warm-up has displaced.
-  const publishes = channels + count;
+  const erasing = await usageOfErasure(systems[0], eraseAt);
+  const publishes = publishesPerErasure(diskBytes, channels * size, channels + count);
+  // An erasure of one message shows the cost of rewriting the store. The rest is the cost of deleting the messages.
+  let rewriting = erasing;
+  if (publishes !== channels + count) {
+    await publishInTurns([systems[0]], 1, inOrder(channels));
+    rewriting = await usageOfErasure(systems[0], performance.now() + ERASE_CYCLE_MS);
+  }
+  // The first erasure also deletes the messages that the warm-up has displaced.
+  const perPublish = (key) =>
+    rewriting[key] / publishes + Math.max(0, erasing[key] - rewriting[key]) / (channels + count);
   return systems.map(({ peakBytes }, i) => ({
-    cpu: publishing[i].cpu / count + (i === 0 ? erasing[i].cpu / publishes : 0),
-    bytes: publishing[i].bytes / count + (i === 0 ? erasing[i].bytes / publishes : 0),
+    cpu: publishing[i].cpu / count + (i === 0 ? perPublish('cpu') : 0),
+    bytes: publishing[i].bytes / count + (i === 0 ? perPublish('bytes') : 0),
     memory: peakBytes / 1e6,
-    ...(i === 0 && { publishCpu: publishing[i].cpu / count, eraseCpu: erasing[i].cpu / 1e6, publishes }),
+    ...(i === 0 && { publishCpu: publishing[i].cpu / count, eraseCpu: erasing.cpu / 1e6, publishes }),
   }));
 }
 
-const FULL_METHOD = `Every publish then displaces the oldest message of its channel. "lumesh, not full" starts with the same messages and removes none. One publish to each channel warms up the systems. They then publish to random channels, as in [Publishes to 100,000 inboxes](#publishes-to-100000-inboxes), until lumesh [erases](durability.md#erase-messages) the displaced messages, which it does every 450 seconds by default. The cost of that erasure is divided among all publishes since the first.`;
+const FULL_METHOD = `Every publish then displaces the oldest message of its channel. "lumesh, not full" starts with the same messages and removes none. One publish to each channel warms up the systems. They then publish to random channels, as in [Publishes to 100,000 inboxes](#publishes-to-100000-inboxes), until lumesh [erases](durability.md#erase-messages) the displaced messages, which is set to happen after 450 seconds. The cost of that erasure is divided among all publishes since the first. By default, a store above 128 MiB is rewritten [less often](internals/storage-format.md#disk-space). A second erasure, of one message, then measures the cost of the rewrite, and that part is divided by the calculated number of publishes between two rewrites.`;
 
 function full(size) {
   const subjects = Math.min(FULL_CHANNELS, MAX_JETSTREAM_MESSAGES / size);
@@ -193,10 +220,10 @@ function full(size) {
     systems: [stored(size), NOT_FULL, { ...NATS, start: startLimited }],
     rounds: 1,
     metrics: {
-      cpu: lower('CPU µs per publish', { aim: { limit: 1.4, of: NOT_FULL.name } }),
+      cpu: lower('CPU µs per publish', { aim: { limit: size === 100 ? 1.3 : 1.4, of: NOT_FULL.name } }),
       publishCpu: lower('CPU µs per publish, without the erasure'),
       eraseCpu: lower('CPU seconds of the erasure'),
-      publishes: higher('Publishes before the erasure'),
+      publishes: higher('Publishes per erasure'),
       bytes: lower('Bytes written per publish'),
       memory: MEMORY,
     },

@@ -19,6 +19,7 @@ import { DELIVERY } from './delivery.mjs';
 import { DEVICE_SCENARIOS } from './devices.mjs';
 import { DURABLE } from './durable.mjs';
 import { DURABLE_PUBLISHES } from './durable-publishes.mjs';
+import { erasure } from './erasure.mjs';
 import { FORWARDING } from './forwarding.mjs';
 import { handover } from './handover.mjs';
 import { history } from './history.mjs';
@@ -49,6 +50,7 @@ export const SCENARIOS = {
   maps,
   ...DURABLE_PUBLISHES,
   ...INBOXES,
+  erasure,
   ...DEVICE_SCENARIOS,
   ...DURABLE,
   consumers,

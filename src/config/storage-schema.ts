@@ -32,10 +32,17 @@ export const storage = z.strictObject({
     'bytes',
   ),
   eraseSeconds: integer(
-    'Maximum time until the node starts to erase a removed or expired message from its files. Erasing can rewrite the whole store, so a lower value causes more disk writes.',
+    'Maximum time until the node starts to erase a purged message, or a deleted stream or consumer, from its files. In a store of up to 128 MiB, it also applies to expired messages.',
     600,
     1,
     604_800,
+    's',
+  ),
+  eraseExpiredSeconds: integer(
+    'Maximum time until the node starts to erase a message that has expired or exceeds `size`. That rewrites the whole store, so a lower value causes more disk writes. If only `eraseSeconds` is set, its value applies here too.',
+    86_400,
+    1,
+    31_536_000,
     's',
   ),
 });

@@ -26,14 +26,21 @@ export async function openDataDirectory(
   const { openStore } = await import('../storage/open-store.js').catch(({ message }: Error) => {
     throw new StartError(`cannot load classic-level, which storage.directory requires: ${message.split('\n', 1)[0]}`);
   });
-  const { minFreeBytes, eraseSeconds } = config.storage;
-  const options = { directory, minFreeBytes, eraseSeconds, ...storeMemory(historyBytes), log, meter };
+  const { minFreeBytes } = config.storage;
+  const options = { directory, minFreeBytes, ...eraseDeadlines(loaded), ...storeMemory(historyBytes), log, meter };
   const store = await openStore(options).catch((error: Error) => {
     throw error instanceof StorageError ? new StartError(error.message, { cause: error }) : error;
   });
   cleanup.add(() => store.close());
   await claimStore(directory, ownerOf(loaded), process.env, log);
   return store;
+}
+
+/** Before release 0.7.0, `eraseSeconds` covered all messages, so it still does for an operator who has set only that. */
+export function eraseDeadlines({ config, sources }: Loaded): { eraseSeconds: number; eraseExpiredSeconds: number } {
+  const { eraseSeconds, eraseExpiredSeconds } = config.storage;
+  const coversAll = sources.has('storage.eraseSeconds') && !sources.has('storage.eraseExpiredSeconds');
+  return { eraseSeconds, eraseExpiredSeconds: coversAll ? eraseSeconds : eraseExpiredSeconds };
 }
 
 const MIB = 1_048_576;

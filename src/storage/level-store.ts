@@ -21,9 +21,10 @@ import { ChannelHandle, HeadSource } from './log/channel-handle.js';
 import { Committer } from './log/committer.js';
 import { LogReader } from './log/log-reader.js';
 import { copyOf, LogWriter } from './log/log-writer.js';
+import type { Removals } from './log/removals.js';
 import { SetAsideFile } from './log/set-aside.js';
 import { FileMonitor } from './maintenance/file-monitor.js';
-import { Maintenance, type MaintenanceOptions, TRIM_SHARE } from './maintenance/maintenance.js';
+import { Maintenance, type MaintenanceOptions } from './maintenance/maintenance.js';
 import { type BackupSource, type BackupSummary, encodePage, writeBackup } from './offline/backup.js';
 import { BackupFileReader } from './offline/backup-files.js';
 import type { ProgressReport } from './offline/progress.js';
@@ -43,6 +44,7 @@ export interface StoreOptions extends MaintenanceOptions {
 export interface OpenedDatabase extends Pick<Store, 'node' | 'wasDamaged' | 'wasBypassed'> {
   readonly database: Database;
   readonly totals: Totals;
+  readonly removals: Removals;
   /** False if the store was too large to verify before the start. */
   readonly isVerified: boolean;
   readonly hasHardLinks: boolean;
@@ -79,7 +81,7 @@ export class LevelStore implements Store {
     private readonly options: StoreOptions,
   ) {
     const { directory } = options;
-    const { database, isVerified, hasHardLinks } = opened;
+    const { database, isVerified, hasHardLinks, removals } = opened;
     const heads = new HeadSource(database, options.headCacheBytes);
     const { versions } = heads;
     const fail = (error: unknown): void => this.fail('write to', error);
@@ -105,13 +107,14 @@ export class LevelStore implements Store {
     this.reader = reader;
     this.committer = committer;
     const setAside = new SetAsideFile(directory, options.log, reserve);
-    this.writer = new LogWriter({ reader, versions, setAside, onProgress: () => committer.noteProgress() });
+    this.writer = new LogWriter({ reader, versions, setAside, removals, onProgress: () => committer.noteProgress() });
     this.maintenance = new Maintenance(
       {
         database,
         reader,
         committer,
         heads,
+        removals,
         isVerified,
         hasHardLinks,
         fail: (error) => this.fail('read from', error),
@@ -136,7 +139,7 @@ export class LevelStore implements Store {
   }
 
   get trimDelayMs(): number {
-    return TRIM_SHARE * this.options.eraseSeconds * 1000;
+    return this.maintenance.trimDelayMs;
   }
 
   /** The space on the file system that is available to this process. */
@@ -213,8 +216,10 @@ export class LevelStore implements Store {
   }
 
   /** A lack of file descriptors is not a failure of the disk, so the next tick tries again. */
-  private checkFiles(): Promise<void> {
-    return this.files.check().catch((error) => (isOutOfDescriptors(error) ? undefined : this.fail('write to', error)));
+  private checkFiles(isLast = false): Promise<void> {
+    return this.files
+      .check(isLast)
+      .catch((error) => (isOutOfDescriptors(error) ? undefined : this.fail('write to', error)));
   }
 
   /** Measures the database and the disk. */
@@ -266,8 +271,8 @@ export class LevelStore implements Store {
     const finish = async (): Promise<void> => {
       try {
         await this.committer.stop();
-        await this.maintenance.settled();
-        if (this.failure === null) await this.checkFiles();
+        await this.maintenance.close();
+        if (this.failure === null) await this.checkFiles(true);
         if (this.failure === null) await writeUncheckedStarts(this.directory, 0);
       } finally {
         await this.database.close().finally(this.unlock);

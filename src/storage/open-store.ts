@@ -1,4 +1,5 @@
 /** Opens a data directory: locks it, then creates a store, recovers or converts the existing one, or replaces a damaged one. */
+
 import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
 import { openDatabase, openWithoutDiagnostics } from './files/database.js';
@@ -9,6 +10,7 @@ import { linkOrCopy, supportsHardLinks } from './files/links.js';
 import { lockDirectory } from './files/lock.js';
 import { markSynced, markVerified, readSuspicion, readUncheckedStarts, writeUncheckedStarts } from './files/marks.js';
 import { LevelStore, type OpenedDatabase, type StoreOptions } from './level-store.js';
+import { Removals } from './log/removals.js';
 import { moveDamagedStore } from './offline/damaged.js';
 import { convertFormat1 } from './offline/format-1/convert.js';
 import { adoptWorkingCopy, deleteUnfinishedTables, recover } from './offline/recovery.js';
@@ -86,7 +88,9 @@ async function prepare(options: OpenOptions): Promise<OpenedDatabase> {
     await markSynced(database.location);
     await writeMarker(directory, contents.totals.batch);
     const wasBypassed = names.includes(NAMES.bypassed);
-    return { ...contents, database, node: readNode(database), wasDamaged, wasBypassed, hasHardLinks };
+    const { batch, unsweptLogs, removedBytes } = contents.totals;
+    const removals = unsweptLogs + removedBytes > 0 ? await Removals.load(directory, batch) : new Removals();
+    return { ...contents, database, removals, node: readNode(database), wasDamaged, wasBypassed, hasHardLinks };
   } catch (error) {
     await database.close();
     throw error;

@@ -46,7 +46,7 @@ export function logTo(lines: LogLine[]): Log {
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
 }
 
-type Settings = Partial<Pick<OpenOptions, 'minFreeBytes' | 'eraseSeconds' | 'maxVerifiedBytes' | 'headCacheBytes'>>;
+type Settings = Partial<OpenOptions>;
 
 /** Opens a real store. Its log lines are appended to `lines`. */
 export function open(directory: string, lines: LogLine[] = [], settings: Settings = {}): Promise<LevelStore> {

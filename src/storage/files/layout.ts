@@ -24,6 +24,7 @@ export const NAMES = {
   /** A database in format 1 that a downgrade is writing. It can be deleted at any start. */
   format1Database: 'db.v1',
   uncheckedStarts: 'lumesh.unchecked',
+  removals: 'lumesh.removals',
   suspect: 'lumesh.suspect',
   bypassed: 'lumesh.bypassed',
   owner: 'lumesh.owner',

@@ -6,6 +6,7 @@ import type { RecordBatch } from '../records/record-batch.js';
 import type { ChannelHandle, LogVersions } from './channel-handle.js';
 import { ChannelUpdate } from './channel-update.js';
 import type { LogReader } from './log-reader.js';
+import { Removals } from './removals.js';
 import type { SetAsideFile } from './set-aside.js';
 
 type Operation<Kind> = Extract<LogOperation, { kind: Kind }>;
@@ -23,6 +24,8 @@ export interface LogWriterDeps {
   readonly reader: LogReader;
   readonly versions: LogVersions;
   readonly setAside: SetAsideFile;
+  /** Receives the removals of each batch that has been written. */
+  readonly removals: Removals;
   /** Reports that a slow change is making progress, so that it does not count as a stalled write. */
   onProgress(): void;
 }
@@ -30,6 +33,7 @@ export interface LogWriterDeps {
 export class LogWriter {
   /** The logs from which the current batch deletes entries. */
   private cutLogs: number[] = [];
+  private readonly unwritten = new Removals();
 
   constructor(private readonly deps: LogWriterDeps) {}
 
@@ -53,6 +57,7 @@ export class LogWriter {
 
   /** Must be called when the batch has been written. */
   noteWritten(): void {
+    if (!this.unwritten.isEmpty) this.deps.removals.add(this.unwritten.take('all'));
     if (this.cutLogs.length === 0) return;
     for (const logId of this.cutLogs) this.deps.versions.advance(logId);
     this.cutLogs = [];
@@ -72,7 +77,7 @@ export class LogWriter {
 
   private update(batch: RecordBatch, change: ChannelChange, plan: Plan, chunksToCut: readonly Chunk[]): void {
     const handle = change.stored as ChannelHandle;
-    const { logId } = handle;
+    const { logId, record } = handle;
     const update = new ChannelUpdate(batch, handle);
     if (dropsLog(change, plan)) update.dropLog();
     for (const chunk of chunksToCut) update.cut(chunk, keptRange(change, plan)!);
@@ -82,6 +87,7 @@ export class LogWriter {
       if (plan.attachments !== null) update.attach(plan.attachments);
     }
     update.finish(change.head);
+    this.unwritten.note(change, record);
     if (handle.logId !== logId) handle.version = this.deps.versions.of(handle.logId);
   }
 

@@ -6,21 +6,17 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Log } from '../../core/ports.js';
-import { type Database, type Table, tablesOf } from '../files/database.js';
+import { type Database, levelsOf, tablesOf } from '../files/database.js';
 import { namesIn, unlessMissing } from '../files/files.js';
-import { FIRST_KEY, LAST_KEY } from '../records/keys.js';
+import { FIRST_KEY, type KeySpan } from '../records/keys.js';
 import type { FreeSpace } from './free-space.js';
+import { type Slice, slicesOf, WHOLE_STORE } from './slices.js';
 
 const MIB = 1_048_576;
 /** The space that removed records may occupy on a disk with room, so that a small database is not compacted constantly. */
 const SLACK_BYTES = 16 * MIB;
 /** One step of a compaction merges at most about this many bytes, and deletes its input only when it has finished. */
 const MAX_STEP_BYTES = 128 * MIB;
-/**
- * The database is compacted in slices of this size. That limits the temporary space and the delay of a shutdown, and lets
- * LevelDB run the compactions without which it would delay writes.
- */
-const SLICE_BYTES = 32 * MIB;
 /**
  * A manual compaction suspends LevelDB's own, and does not end while new tables keep arriving at level 0. Under heavy
  * writes, level 1 would then grow until a single step stalls the node. Writes therefore wait for the slice after this size.
@@ -30,9 +26,9 @@ const MAX_WRITTEN_PER_SLICE = 16 * MIB;
 const CATCH_UP_MS = 5000;
 const MAX_UPPER_BYTES = 64 * MIB;
 const POLL_MS = 100;
+/** A table that has not been written for this long is complete. */
+const COMPLETE_MS = 5000;
 const MAX_MEASURE_ATTEMPTS = 3;
-/** No key ends with these bytes, because UTF-8 has no byte 0xff and the keys that end with a number are shorter. */
-const UNUSED_SUFFIX = Buffer.alloc(17, 0xff).fill(0, 0, 1);
 
 export class Compactor {
   /** The size of the database's files at the last measurement, and the part of it that is in LevelDB's logs. */
@@ -41,6 +37,8 @@ export class Compactor {
   /** The manual compaction in progress, and the size of the writes since it began. */
   private slice: { readonly done: Promise<void>; writtenBytes: number } | null = null;
   private writtenBytes = 0;
+  /** Resolves when the slices that have been requested have ended. Two passes can run at once, and they take turns. */
+  private turn: Promise<unknown> = Promise.resolve();
   private hasWarned = false;
   private isChanged = true;
   /** The sizes of the tables that were complete at the last measurement. A table never changes afterwards. */
@@ -85,17 +83,22 @@ export class Compactor {
     const writtenBefore = this.writtenBytes;
     const { location } = this.database;
     const names = await namesIn(location);
-    if (names.some((name) => name.endsWith('.ldb') && !this.tableSizes.has(name)))
+    if (this.tableSizes.size === 0)
       this.tableSizes = new Map(tablesOf(this.database).map(({ name, bytes }) => [name, bytes]));
+    const complete = new Map<string, number>();
     let bytes = 0;
     let logBytes = 0;
     for (const name of names) {
-      const size = this.tableSizes.get(name) ?? (await unlessMissing(stat(join(location, name))))?.size;
+      const stats = this.tableSizes.has(name) ? null : await unlessMissing(stat(join(location, name)));
+      const size = stats?.size ?? this.tableSizes.get(name);
       // LevelDB has moved the records of a deleted file to another file, which this measurement may have missed.
       if (size === undefined) return false;
+      if (stats && name.endsWith('.ldb') && Date.now() - stats.mtimeMs > COMPLETE_MS) this.tableSizes.set(name, size);
+      if (this.tableSizes.has(name)) complete.set(name, size);
       bytes += size;
       if (name.endsWith('.log')) logBytes += size;
     }
+    this.tableSizes = complete;
     // The sizes may not include the writes that finished during the measurement.
     bytes += this.writtenBytes - writtenBefore;
     logBytes += this.writtenBytes - writtenBefore;
@@ -130,57 +133,46 @@ export class Compactor {
     return hasRoom;
   }
 
-  /** Rewrites every table, and so erases the records that were removed before the call. */
-  async compact(isStopped: () => boolean): Promise<void> {
+  /** Erases the records in the sorted spans that were removed before the call, by rewriting their tables. */
+  async compact(isStopped: () => boolean, spans: readonly KeySpan[] = WHOLE_STORE): Promise<void> {
     // This range is empty, so the call only converts the log to a table.
-    await this.database.compactRange(FIRST_KEY, FIRST_KEY);
-    for (let from: Buffer = FIRST_KEY; from !== LAST_KEY && !isStopped(); ) {
+    await this.inTurn(() => this.database.compactRange(FIRST_KEY, FIRST_KEY));
+    // A table that LevelDB writes after this listing holds no record together with its removal.
+    for (const slice of slicesOf(tablesOf(this.database), spans)) {
       for (let ms = 0; ms < CATCH_UP_MS && this.isBehind() && !isStopped(); ms += POLL_MS) await sleep(POLL_MS);
-      from = await this.compactSlice(from);
+      if (isStopped()) break;
+      await this.inTurn(() => this.compactSlice(slice, spans === WHOLE_STORE ? 1 : 2));
     }
     await this.measure();
   }
 
+  private inTurn(work: () => Promise<void>): Promise<void> {
+    const done = this.turn.then(work);
+    this.turn = Promise.allSettled([done]);
+    return done;
+  }
+
   private isBehind(): boolean {
-    const upper = tablesOf(this.database).filter(({ level }) => level <= 1);
+    const upper = levelsOf(this.database).filter(({ level }) => level <= 1);
     return upper.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_UPPER_BYTES;
   }
 
   /**
-   * Compacts the slice that begins at `from`, and returns its end. LevelDB merges each level into the next, so it rewrites
-   * a table of the deepest level only if a newer table overlaps it. Such a table can hold a record together with its
-   * removal, so deleting an unused key next to its first key creates the overlap.
+   * A round reaches the deepest level that overlapped the slice when it began, and LevelDB's own compactions can move a
+   * table below that meanwhile. Another round follows if that has created a level. A narrow slice always gets a second
+   * one, because it need not have overlapped the existing levels.
    */
-  private async compactSlice(from: Buffer): Promise<Buffer> {
+  private async compactSlice({ from, to, unusedKeys }: Slice, minRounds: number): Promise<void> {
     const { database } = this;
-    let tables = tablesOf(database);
-    const to = endOfSlice(tables, from);
-    // LevelDB's own compactions can move a table to a new level, which the current pass does not reach.
-    for (let depth = -1; depth < deepestLevel(tables); tables = tablesOf(database)) {
-      depth = deepestLevel(tables);
-      const overlaps = database.batch();
-      for (const { firstKey } of tables)
-        if (firstKey.compare(from) >= 0 && firstKey.compare(to) < 0)
-          overlaps.del(Buffer.concat([firstKey, UNUSED_SUFFIX]));
-      await overlaps.write();
+    await database.batch(unusedKeys.map((key) => ({ type: 'del', key })));
+    const deepestLevel = (): number => levelsOf(database).at(-1)?.level ?? 0;
+    for (let round = 0, depth = -1; round < minRounds || depth < deepestLevel(); round++) {
+      depth = deepestLevel();
       const done = database.compactRange(from, to).finally(() => {
         this.slice = null;
       });
       this.slice = { done, writtenBytes: 0 };
       await done;
     }
-    return to;
   }
-}
-
-const deepestLevel = (tables: readonly Table[]): number => tables.at(-1)?.level ?? 0;
-
-function endOfSlice(tables: readonly Table[], from: Buffer): Buffer {
-  const later = tables.filter(({ firstKey }) => firstKey.compare(from) > 0);
-  let bytes = 0;
-  for (const table of later.sort((a, b) => a.firstKey.compare(b.firstKey))) {
-    bytes += table.bytes;
-    if (bytes >= SLICE_BYTES) return table.firstKey;
-  }
-  return LAST_KEY;
 }

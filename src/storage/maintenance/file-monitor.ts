@@ -12,6 +12,8 @@ import { FIRST_KEY } from '../records/keys.js';
 
 /** The header of the first record in a log. It has a checksum, so a log that was emptied does not get it again. */
 const HEADER_BYTES = 7;
+/** Listing the tables blocks the event loop, so a store skips one check of its tables for this many that it has. */
+const TABLES_PER_SKIP = 64;
 const ADVICE = 'exclude the data directory from cleanup jobs and log rotation';
 
 interface LogIdentity {
@@ -22,20 +24,22 @@ interface LogIdentity {
 }
 
 export class FileMonitor {
-  /** The tables at the last check, and the newest of LevelDB's write-ahead logs. */
-  private tables: readonly string[];
+  /** The tables that were seen and may still be in use, and the newest of LevelDB's write-ahead logs. */
+  private readonly tables: Set<string>;
   private log: LogIdentity | null = null;
+  private checksToSkip = 0;
   private checking: Promise<void> | null = null;
 
   constructor(
     private readonly database: Database,
     private readonly directory: string,
   ) {
-    this.tables = tablesOf(database).map(({ name }) => name);
+    this.tables = new Set(tablesOf(database).map(({ name }) => name));
   }
 
   /** Rejects if a file that the next start needs is gone. */
-  check(): Promise<void> {
+  check(isLast = false): Promise<void> {
+    if (isLast) this.checksToSkip = 0;
     this.checking ??= this.checkFiles().finally(() => {
       this.checking = null;
     });
@@ -61,12 +65,19 @@ export class FileMonitor {
     if (file !== undefined) return file;
     if (!names.includes('CURRENT')) return `${NAMES.database}/CURRENT`;
     if (!names.some((name) => name.startsWith('MANIFEST-'))) return `the manifest in ${NAMES.database}/`;
+    for (const name of names) if (name.endsWith('.ldb')) this.tables.add(name);
+    const table = this.checksToSkip-- > 0 ? null : this.findMissingTable(names);
+    return table ?? ((await this.hasLog(names)) ? null : 'log');
+  }
+
+  private findMissingTable(names: readonly string[]): string | null {
     const present = new Set(names);
-    const gone = new Set(this.tables.filter((name) => !present.has(name)));
+    const gone = new Set([...this.tables].filter((name) => !present.has(name)));
     const table = gone.size === 0 ? undefined : tablesOf(this.database).find(({ name }) => gone.has(name));
     if (table !== undefined) return `the table ${table.name}`;
-    this.tables = names.filter((name) => name.endsWith('.ldb'));
-    return (await this.hasLog(names)) ? null : 'log';
+    for (const name of gone) this.tables.delete(name);
+    if (gone.size > 0) this.checksToSkip = Math.floor(this.tables.size / TABLES_PER_SKIP);
+    return null;
   }
 
   private async hasLog(names: readonly string[]): Promise<boolean> {

@@ -6,6 +6,7 @@ import { writeUncheckedStarts } from '../files/marks.js';
 import type { HeadSource } from '../log/channel-handle.js';
 import type { Committer } from '../log/committer.js';
 import type { LogReader } from '../log/log-reader.js';
+import type { Removals } from '../log/removals.js';
 import { Compactor } from './compactor.js';
 import { FreeSpace } from './free-space.js';
 import { Scrubber } from './scrubber.js';
@@ -14,8 +15,12 @@ import { Sweeper } from './sweeper.js';
 export interface MaintenanceOptions {
   readonly directory: string;
   readonly minFreeBytes: number;
-  /** Erasing starts at most this long after an entry was removed. */
+  /** Erasing starts at most this long after an entry was removed explicitly. */
   readonly eraseSeconds: number;
+  /** The same for an entry that has expired or was displaced. The default is `eraseSeconds`. */
+  readonly eraseExpiredSeconds?: number;
+  /** A store up to this size is cheap to rewrite, so it erases everything within `eraseSeconds`. */
+  readonly smallStoreBytes?: number;
   readonly log: Log;
 }
 
@@ -24,6 +29,7 @@ export interface MaintenanceDeps {
   readonly reader: LogReader;
   readonly committer: Committer;
   readonly heads: HeadSource;
+  readonly removals: Removals;
   /** True if this start has verified the whole store. */
   readonly isVerified: boolean;
   /** False if a start has to copy the database. */
@@ -35,9 +41,10 @@ export interface MaintenanceDeps {
  * The share of `eraseSeconds` for which the core may delay a removal. The store's own delay is the rest. A smaller share
  * makes the core scan all heads more often while channels are full, and a larger one makes the store compact more often.
  */
-export const TRIM_SHARE = 0.25;
+const TRIM_SHARE = 0.25;
 
 const MIB = 1_048_576;
+const SMALL_STORE_BYTES = 128 * MIB;
 /** The space that a start needs for LevelDB's manifests and other small files. */
 const START_BYTES = MIB;
 /** Up to this many logs are swept every few seconds, however little they seem to hold, because that size is an estimate. */
@@ -62,8 +69,7 @@ export class Maintenance {
   readonly snapshots = new Set<object>();
   private readonly sweeper: Sweeper;
   private readonly scrubber: Scrubber;
-  /** The times of the next erasure and scrub, and of the last sweep, on the clock of `performance.now`. */
-  private eraseAt = 0;
+  /** The times of the next scrub and of the last sweep, on the clock of `performance.now`. */
   private scrubAt: number;
   private sweptAt = performance.now();
   /** A compaction copies damaged blocks without noticing, so erasing waits until the tables have been checked. */
@@ -71,8 +77,9 @@ export class Maintenance {
   /** The part of the totals' `removedBytes` that has already been erased. */
   private erasedBytes = 0;
   private reclaiming: Promise<void> | null = null;
+  private erasingSpans: Promise<void> | null = null;
   private sweeping: Promise<void> | null = null;
-  private compacting: Promise<void> | null = null;
+  private compacting: Promise<boolean> | null = null;
   private scrubbing: Promise<void> | null = null;
 
   constructor(
@@ -87,7 +94,6 @@ export class Maintenance {
     this.scrubber = new Scrubber(database, reader.queue, committer);
     this.areTablesChecked = isVerified;
     this.scrubAt = isVerified ? performance.now() + SCRUB_INTERVAL_MS : 0;
-    if (!this.hasGarbage) this.eraseAt = Number.POSITIVE_INFINITY;
   }
 
   /** The space that the next start needs for its working copy of the database. */
@@ -101,6 +107,28 @@ export class Maintenance {
 
   private get hasGarbage(): boolean {
     return this.deps.committer.totals.unsweptLogs > 0 || this.removedBytes > 0;
+  }
+
+  private get isSmall(): boolean {
+    return this.compactor.bytes <= (this.options.smallStoreBytes ?? SMALL_STORE_BYTES);
+  }
+
+  get trimDelayMs(): number {
+    const { eraseSeconds, eraseExpiredSeconds = eraseSeconds } = this.options;
+    return TRIM_SHARE * Math.min(eraseSeconds, eraseExpiredSeconds) * 1000;
+  }
+
+  /** Returns true if a removal at the time `since` must be erased now to meet a deadline. */
+  private isDue(since: number, seconds: number): boolean {
+    return this.areTablesChecked && performance.now() >= since + seconds * 1000 - this.trimDelayMs;
+  }
+
+  private isFullPassDue(): boolean {
+    const { explicitSince, expiredSince, isComplete } = this.deps.removals;
+    const { eraseSeconds, eraseExpiredSeconds = eraseSeconds } = this.options;
+    if (this.isDue(expiredSince, eraseExpiredSeconds)) return true;
+    if (this.isSmall) return this.isDue(Math.min(explicitSince, expiredSince), eraseSeconds);
+    return !isComplete && this.isDue(explicitSince, eraseSeconds);
   }
 
   /** Measures the database and the disk. */
@@ -121,20 +149,22 @@ export class Maintenance {
   noteWritten(bytes: number): void {
     this.compactor.noteWritten(bytes);
     this.space.noteWritten();
-    if (this.eraseAt === Number.POSITIVE_INFINITY && this.hasGarbage)
-      this.eraseAt = performance.now() + (1 - TRIM_SHARE) * this.options.eraseSeconds * 1000;
   }
 
   /** Starts the work that is due. It resolves when space has been reclaimed, and does not wait for a scrub. */
   async tick(): Promise<void> {
     if (performance.now() >= this.scrubAt) void this.scrub();
     // Without sweeps, the trimmed entries would pile up during a long compaction, and it would have to copy them.
-    if (this.compacting !== null && this.isSweepWorthwhile()) void this.guard(this.sweep());
+    if (this.compacting !== null && this.sweeping === null && this.isSweepWorthwhile()) void this.guard(this.sweep());
     await this.space.measure();
     this.reclaiming ??= this.guard(this.reclaim()).finally(() => {
       this.reclaiming = null;
     });
-    await this.reclaiming;
+    // A pass over a large store can take hours, so explicit removals do not wait for it.
+    this.erasingSpans ??= this.guard(this.eraseSpans()).finally(() => {
+      this.erasingSpans = null;
+    });
+    await Promise.all([this.reclaiming, this.erasingSpans]);
   }
 
   scrub(): Promise<void> {
@@ -145,8 +175,10 @@ export class Maintenance {
   }
 
   /** Resolves when the work in progress has ended. The committer must have been stopped. */
-  async settled(): Promise<void> {
-    await Promise.allSettled([this.reclaiming, this.sweeping, this.scrubbing]);
+  async close(): Promise<void> {
+    const { removals, committer } = this.deps;
+    await Promise.allSettled([this.reclaiming, this.erasingSpans, this.sweeping, this.scrubbing]);
+    if (!this.isSmall && this.hasGarbage) await removals.save(this.options.directory, committer.totals.batch);
   }
 
   /** A lack of file descriptors is not a failure of the disk, so a later tick tries again. */
@@ -168,20 +200,46 @@ export class Maintenance {
     const { committer } = this.deps;
     if (committer.isStopped) return;
     await this.compactor.measureIfChanged();
-    const isDue = performance.now() >= this.eraseAt && this.areTablesChecked;
-    if (isDue) this.eraseAt = Number.POSITIVE_INFINITY;
-    let isErased = false;
-    try {
-      // A sweep that is already running may not include the latest removals.
-      await this.sweeping;
-      if (isDue || this.isSweepWorthwhile()) await this.sweep();
-      if (isDue || this.isCompactionWorthwhile()) await this.compact();
-      isErased = this.erasedBytes > 0 || this.removedBytes === 0;
-    } finally {
-      if (isDue && !isErased) this.eraseAt = 0;
+    if (this.isFullPassDue()) await this.erase('all', (taken) => this.sweepAndCompact(taken));
+    else {
+      if (this.isSweepWorthwhile()) await this.sweep();
+      if (this.isCompactionWorthwhile()) await this.compact();
     }
     await this.recordErasure();
     if (this.space.isNearlyFull) await this.space.measure();
+  }
+
+  /** `work` resolves with true if it has erased the removals. Otherwise they stay due. */
+  private async erase(which: 'explicit' | 'all', work: (taken: Removals) => Promise<boolean>): Promise<void> {
+    const { removals, committer } = this.deps;
+    const taken = removals.take(which);
+    let isErased = false;
+    try {
+      isErased = (await work(taken)) && !committer.isStopped;
+    } finally {
+      if (!isErased) removals.add(taken);
+    }
+  }
+
+  private async sweepAndCompact(taken: Removals): Promise<boolean> {
+    if (!this.isSmall && taken.isComplete) this.deps.removals.add(taken.take('explicit'));
+    await this.sweep();
+    // A compaction that is already running may not include the latest removals.
+    await this.compacting;
+    return this.compact();
+  }
+
+  /** Erases the explicit removals that are due, by rewriting only the tables with their keys. */
+  private async eraseSpans(): Promise<void> {
+    const { removals, committer, reader } = this.deps;
+    if (this.isSmall || !removals.isComplete || !this.isDue(removals.explicitSince, this.options.eraseSeconds)) return;
+    await this.erase('explicit', async (taken) => {
+      await this.sweep(() => this.sweeper.sweepLogs(taken.logs));
+      if (committer.isStopped || !this.mayCompact()) return false;
+      await reader.queue.settled();
+      await this.compactor.compact(() => committer.isStopped, taken.spans);
+      return true;
+    });
   }
 
   /** Updates the totals, so that the next start does not compact the store again. */
@@ -199,9 +257,11 @@ export class Maintenance {
     );
   }
 
-  private async sweep(): Promise<void> {
+  private async sweep(run = (): Promise<void> => this.sweeper.sweep()): Promise<void> {
+    // A sweep that is already running may not include the latest removals.
+    while (this.sweeping !== null) await this.sweeping;
     if (this.deps.committer.totals.unsweptLogs === 0) return;
-    this.sweeping ??= this.sweeper.sweep().finally(() => {
+    this.sweeping = run().finally(() => {
       this.sweeping = null;
       this.sweptAt = performance.now();
     });
@@ -218,16 +278,21 @@ export class Maintenance {
     return this.compactor.isWorthwhile(this.deps.committer.totals.recordBytes, this.removedBytes);
   }
 
-  /** Erases the removed records, unless that has to wait. */
-  private compact(): Promise<void> {
+  private mayCompact(): boolean {
+    return this.snapshots.size === 0 && this.compactor.hasRoom(this.deps.committer.totals.recordBytes);
+  }
+
+  /** Erases the removed records. Resolves with false if that has to wait. */
+  private compact(): Promise<boolean> {
     const { committer, reader } = this.deps;
-    const run = async (): Promise<void> => {
+    const run = async (): Promise<boolean> => {
       const { removedBytes } = this;
-      if (removedBytes === 0 || this.snapshots.size > 0 || !this.compactor.hasRoom(committer.totals.recordBytes))
-        return;
+      if (removedBytes === 0) return true;
+      if (!this.mayCompact()) return false;
       await reader.queue.settled();
       await this.compactor.compact(() => committer.isStopped);
       if (!committer.isStopped) this.erasedBytes += removedBytes;
+      return true;
     };
     this.compacting ??= run().finally(() => {
       this.compacting = null;

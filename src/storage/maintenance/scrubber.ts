@@ -34,16 +34,18 @@ export class Scrubber {
     const tables = tablesOf(this.database);
     // A buffer for each table would leave tens of megabytes to the garbage collector. The extra byte reveals a longer file.
     const buffer = Buffer.allocUnsafeSlow(tables.reduce((most, { bytes }) => Math.max(most, bytes), 0) + 1);
+    const gone = new Set<string>();
     for (const { name } of tables) {
       if (this.committer.isStopped) return;
       const startedAt = performance.now();
       const bytes = await this.reads.run(() => unlessMissing(readInto(buffer, join(this.database.location, name))));
       if (bytes !== null) checkTable(name, bytes);
-      // A compaction may have replaced the table.
-      else if (tablesOf(this.database).some((table) => table.name === name))
-        throw new StoreDamage(`the table ${name} is missing`);
+      else gone.add(name);
       await pause(startedAt, TABLE_PAUSE);
     }
+    // A compaction may have replaced those tables.
+    const missing = gone.size === 0 ? undefined : tablesOf(this.database).find(({ name }) => gone.has(name));
+    if (missing !== undefined) throw new StoreDamage(`the table ${missing.name} is missing`);
   }
 
   /**

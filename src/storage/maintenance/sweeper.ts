@@ -10,9 +10,18 @@ import type { Committer } from '../log/committer.js';
 import type { LogReader } from '../log/log-reader.js';
 import { Chunk } from '../records/chunk.js';
 import { retainedEntries } from '../records/head-record.js';
-import { channelOf, chunkKey, isChunkKey, type KeyRange, logIdOf, logRange, rangeOf } from '../records/keys.js';
+import {
+  channelOf,
+  chunkKey,
+  droppedKey,
+  isChunkKey,
+  type KeyRange,
+  logIdOf,
+  logRange,
+  rangeOf,
+} from '../records/keys.js';
 import type { RecordBatch } from '../records/record-batch.js';
-import { footprintOf, PAGE, readPage, type StoredRecord, verifyRecord } from '../records/records.js';
+import { footprintOf, getRecord, PAGE, readPage, type StoredRecord, verifyRecord } from '../records/records.js';
 
 /** The limits of one batch, for which the core's next write may have to wait. */
 const BATCH_RECORDS = 2048;
@@ -78,6 +87,19 @@ export class Sweeper {
     for await (const notes of this.pages((after) => rangeOf('trimmed', after))) {
       const channels = notes.map(([key]) => channelOf(key));
       for (const channel of await this.sweepByLookup(channels)) await this.sweepByScan(channel);
+    }
+    await this.flush();
+  }
+
+  /** Like `sweep`, for the logs with these IDs and channels only. */
+  async sweepLogs(logs: ReadonlyMap<number, string>): Promise<void> {
+    this.deletions = new Deletions();
+    for (const channel of new Set(logs.values())) await this.sweepByScan(channel);
+    await this.flush();
+    // These come last, because a trimmed log can be dropped at any time.
+    for (const key of [...logs.keys()].map(droppedKey)) {
+      const note = this.committer.isStopped ? undefined : getRecord(this.database, key);
+      if (note !== undefined) await this.sweepDropped([key, note]);
     }
     await this.flush();
   }

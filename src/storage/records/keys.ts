@@ -85,3 +85,17 @@ export const chunksFrom = (logId: number, offset: number): KeyRange => ({
   gte: chunkKey(logId, offset),
   lt: indexKey(logId, ''),
 });
+
+/** The keys between two bounds, including both. */
+export interface KeySpan {
+  readonly from: Buffer;
+  readonly to: Buffer;
+}
+
+export const logSpan = (logId: number): KeySpan => ({ from: numbered('log', logId), to: numbered('log', logId + 1) });
+
+export function attachmentSpans(channel: string): KeySpan[] {
+  const split = attachmentKey(channel, '');
+  const single = [attachmentsKey(channel), attachmentNamesKey(channel)].map((key) => ({ from: key, to: key }));
+  return [...single, { from: split, to: Buffer.concat([split, LAST_KEY]) }];
+}

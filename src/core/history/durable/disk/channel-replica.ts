@@ -10,6 +10,7 @@ import type { Clock } from '../../../ports.js';
 import type { DedupKey } from '../../log/entry-log.js';
 import { type LogIndex, type RetentionRule, Stream } from '../../log/stream.js';
 import { countOffsets, NO_RANGES, type Ranges, rangeAt, rangeOf, within, without } from '../model/ranges.js';
+import { mayBePurge } from '../model/removal.js';
 import type { Replace } from '../model/segment.js';
 import type {
   ChannelChange,
@@ -41,6 +42,7 @@ class PendingChange {
   /** Earlier batches are valid only up to this offset. */
   truncatedAfter = Number.POSITIVE_INFINITY;
   keys: Map<string, number> | null = null;
+  isPurge = false;
 }
 
 export const dedupName = ({ key, by, seq }: DedupKey): string => (key === '' ? `${by} ${seq}` : `k${key}`);
@@ -212,7 +214,10 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
     log.inFlight = log.open;
     log.open = null;
     this.savedTouchedAt = this.touchedAt;
-    return { stored: log.stored, operations: log.inFlight!.operations, head: this.head() };
+    const { operations } = log.inFlight!;
+    // A log that is still full has only lost entries beyond its size.
+    const isPurge = log.inFlight!.isPurge && this.lastOffset - log.firstOffset + 1 < this.maxEntries;
+    return { stored: log.stored, operations, head: this.head(), isPurge };
   }
 
   changeSynced(): void {
@@ -290,7 +295,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
     if (first <= log.firstOffset) return;
     log.firstOffset = first;
     log.holes = within(log.holes, first, this.lastOffset);
-    this.save();
+    this.save().isPurge ||= mayBePurge(this, first - 1, this.deps.retention.ageOf(this.lastTime));
   }
 
   /** Rule D5: adopts a leader's log in one batch, so that the new term never comes with the old suffix. */
@@ -301,6 +306,8 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
     const isWhole = kept > 0 && kept === from - 1;
     log.holes = holesAfter(log, kept, firstOffset, from);
     this.truncate(kept);
+    // The replica may have missed a purge, and later appends hide whether the log was emptied.
+    this.save().isPurge ||= firstOffset > log.firstOffset;
     log.firstOffset = firstOffset;
     log.located = null;
     this.setLastOffset(from - 1);

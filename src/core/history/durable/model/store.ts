@@ -129,6 +129,8 @@ export interface ChannelChange {
    * no longer returned, and the store erases them in the background.
    */
   readonly head: Head | null;
+  /** True if `head.firstOffset` may have passed entries that neither expired nor exceeded `size`. They are erased sooner. */
+  readonly isPurge?: boolean;
 }
 
 export interface StoreBatch {

@@ -1,0 +1,76 @@
+/** A store that is too large to rewrite often erases explicit removals by key range, and expired messages later. */
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { eraseDeadlines } from '../../src/node/storage.js';
+import type { LevelStore } from '../../src/storage/level-store.js';
+import { loadSettings } from '../node/cluster.js';
+import { contentsOf, Model } from './model.js';
+import { entry, holdsText, maintain, open, temporaryDirectory, write } from './stores.js';
+
+const LARGE = { smallStoreBytes: 0, eraseSeconds: 0, eraseExpiredSeconds: 86_400, maxVerifiedBytes: 2 ** 30 };
+const CHANNELS = ['expired', 'purged', 'truncated', 'deleted', 'detached'];
+const textOf = (channel: string): string => `private text in ${channel}`;
+
+/** Removes one text from each channel. The expired one is far from the others. */
+async function storeWithRemovals(t: Test, settings: object) {
+  const directory = temporaryDirectory(t);
+  const model = new Model();
+  const store = await open(directory, [], { ...LARGE, ...settings });
+  await model.append(store, [entry(1, textOf('expired'))], 0, 'expired');
+  for (let i = 0; i < 8; i++)
+    await model.append(
+      store,
+      Array.from({ length: 64 }, () => entry(1, new Uint8Array(65_536))),
+      0,
+      `filler-${i}`,
+    );
+  for (const channel of CHANNELS.slice(1, 4))
+    await model.append(store, [entry(1), { ...entry(2, textOf(channel)), key: textOf(channel) }], 0, channel);
+  const attach = (value: Buffer | null) => model.change(store, 'detached', [{ kind: 'attach', name: 'a', value }]);
+  await write(store, { changes: [attach(Buffer.from(textOf('detached')))] });
+  const changes = [
+    model.change(store, 'expired', [], { firstOffset: 2 }),
+    { ...model.change(store, 'purged', [], { firstOffset: 3 }), isPurge: true },
+    model.change(store, 'truncated', [{ kind: 'truncate', after: 1 }]),
+    model.change(store, 'deleted', [], null),
+    attach(null),
+  ];
+  await write(store, { changes });
+  /** Runs the maintenance, closes the store, and returns the channels whose text is still in a file. */
+  const remaining = async (running: LevelStore): Promise<string[]> => {
+    await maintain(running);
+    t.equal((await contentsOf(running)).flatMap(({ entries }) => entries).length, model.totals.entries);
+    await running.close();
+    return CHANNELS.filter((channel) => holdsText(directory, textOf(channel)));
+  };
+  return { directory, store, remaining };
+}
+
+// Only the maintenance that a test makes due may run, so the store's clock stands still.
+t.beforeEach((t) => t.capture(performance, 'now', () => 1));
+
+t.test('Erasure: explicit removals leave the files first, and expired messages at their own deadline', async (t) => {
+  const { directory, store, remaining } = await storeWithRemovals(t, {});
+  t.strictSame(await remaining(store), ['expired']);
+  t.strictSame(await remaining(await open(directory, [], { ...LARGE, eraseExpiredSeconds: 0 })), []);
+});
+
+t.test('Erasure: a start continues after a graceful stop, and erases everything after a crash', async (t) => {
+  const { directory, store, remaining } = await storeWithRemovals(t, { eraseSeconds: 600 });
+  const restart = () => open(directory, [], { ...LARGE, eraseSeconds: 600 });
+  t.strictSame(await remaining(store), CHANNELS);
+  t.strictSame(await remaining(await restart()), ['expired']);
+  rmSync(join(directory, 'lumesh.removals'));
+  t.strictSame(await remaining(await restart()), []);
+});
+
+t.test('Erasure: eraseSeconds also covers expired messages if it is the only deadline that is set', async (t) => {
+  const settings = [{}, { eraseSeconds: 600 }, { eraseSeconds: 60, eraseExpiredSeconds: 3600 }];
+  const deadlines = settings.map((storage) => Object.values(eraseDeadlines(loadSettings('node-1', { storage }))));
+  t.strictSame(deadlines, [
+    [600, 86_400],
+    [600, 600],
+    [60, 3600],
+  ]);
+});
