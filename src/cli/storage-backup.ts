@@ -34,11 +34,12 @@ export async function backup(
     warn(
       `warning: ${escapeControlChars(node!)} runs a release before 0.6.0, which sends only its store; copy revocations.json and set-aside/ from its data directory into the backup`,
     );
-  const { channels, messages, bytes } = summary;
+  const { channels, messages, mapEntries, bytes } = summary;
+  const maps = mapEntries === 0 ? '' : `, map log entries: ${mapEntries}`;
   print(
     options.json
       ? JSON.stringify({ node, directory, ...summary })
-      : `${directory} holds a verified backup of ${escapeControlChars(node!)} (channels: ${channels}, messages: ${messages}, size: ${formatBytes(bytes)}).`,
+      : `${directory} holds a verified backup of ${escapeControlChars(node!)} (channels: ${channels}, messages: ${messages}${maps}, size: ${formatBytes(bytes)}).`,
   );
 }
 

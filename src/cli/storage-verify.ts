@@ -52,6 +52,7 @@ function describe({ directory, damage, summary, wasLocked, damagedStores, setAsi
       ['Messages', summary.messages],
       ['Payload bytes', summary.payloadBytes],
     );
+  if (summary?.mapEntries) rows.push(['Map log entries', summary.mapEntries]);
   for (const path of damagedStores) rows.push(['Earlier damage', path]);
   for (const path of setAsideFiles) rows.push(['Set aside', path]);
   if (!wasLocked)

@@ -20,9 +20,10 @@ export function recordDrop(
   reason: string,
   fields: LogFields,
   count = 1,
+  wording?: { readonly what: string; readonly cure: string },
 ): void {
   meter.count('drops_total', count, reason);
-  const { what, cure, routine } = DROPS[reason];
+  const { what, cure, routine } = { ...DROPS[reason], ...wording };
   if (!routine) log.warn(what, { event: 'limit', reason, ...fields, cure });
 }
 

@@ -31,6 +31,11 @@ const REFUSALS_PER_SECOND = 0.2;
 const REASON_CHARACTERS = 200;
 /** How long a handshake waits for admission if the protocol's clients have no known timeout. */
 const HANDSHAKE_WAIT_MS = 20_000;
+/** The limit of a request body depends on its route, and the refusal names it. */
+const BODY_TOO_LARGE = {
+  what: 'A request was refused because its body is too large.',
+  cure: 'Raise the limit that `why` names, or send smaller requests.',
+};
 
 /** The refusal reason for each drop reason of a rejected request. Any other rejected request is a `bad_request`. */
 const REFUSAL_REASONS: Readonly<Record<string, Refusal['reason']>> = { origin: 'origin', connection_limit: 'limit' };
@@ -227,7 +232,14 @@ export class ListenerContext<Script extends ServerScript> {
     const reason = REFUSAL_REASONS[drop ?? ''] ?? (client === undefined ? 'bad_request' : 'script');
     const text = `${status} ${why}`.trim();
     this.observer.refused(client ?? { id: '', user: '', remoteAddress: address }, { action: 'connect', reason, text });
-    if (drop !== null) recordDrop(this, drop, { address, port: this.config.port, status, why });
+    if (drop !== null)
+      recordDrop(
+        this,
+        drop,
+        { address, port: this.config.port, status, why },
+        1,
+        status === 413 ? BODY_TOO_LARGE : undefined,
+      );
     else if (this.refusals.take(this.clock.now()) === 0)
       this.log.info('a client connection was refused', { address, status, why });
   }

@@ -1,9 +1,11 @@
 /** The stored form of durable maps. If this test fails, fix the code and not the fixture. */
 import { cpSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import t from 'tap';
+import { verifyStore } from '../../src/storage/offline/verify.js';
 import { embeddedNode } from '../library/embedded.js';
 import { until } from '../until.js';
-import { temporaryDirectory } from './stores.js';
+import { open, temporaryDirectory } from './stores.js';
 
 t.test('Stored maps: a node reads the snapshots, changes and clear of the fixture', async (t) => {
   const directory = temporaryDirectory(t);
@@ -23,4 +25,17 @@ t.test('Stored maps: a node reads the snapshots, changes and clear of the fixtur
   for (const key of ['clé', 'later'])
     t.match(await node.map.set('board', key, 'old', { version: 7, versionEpoch: 'e' }), { reason: 'version' }, key);
   await node.close();
+});
+
+t.test('Stored maps: a backup and a verification count no messages, even if TMPDIR is not writable', async (t) => {
+  const [directory, target] = [temporaryDirectory(t), temporaryDirectory(t)];
+  cpSync(new URL('../fixtures/maps/data', import.meta.url), directory, { recursive: true });
+  const store = await open(directory);
+  const counts = { messages: 0, mapEntries: store.totals.entries };
+  t.hasStrict(await store.backup(target, () => undefined), counts);
+  await store.close();
+  const original = tmpdir();
+  t.teardown(() => Object.assign(process.env, { TMPDIR: original }));
+  process.env.TMPDIR = `${directory}/missing`;
+  t.hasStrict((await verifyStore(target)).summary, counts);
 });

@@ -4,11 +4,11 @@ import { StorageError, throwStorageError } from '../files/errors.js';
 import { createDirectory, namesIn, removeTree, renameSynced, writeSynced } from '../files/files.js';
 import { formatFileText, NAMES, visibleNamesIn, writeMarker } from '../files/layout.js';
 import { ByteReader, ByteWriter } from '../records/bytes.js';
-import { checkRecords } from '../records/checks.js';
 import type { StoredRecord } from '../records/records.js';
 import { BackupFileWriter, type FilePart, readPart, writePart } from './backup-files.js';
 import { buildDatabase, checkRoomForCopy } from './new-database.js';
 import { Progress, type ProgressReport } from './progress.js';
+import { checkAndCount } from './verify.js';
 
 /** A snapshot of a store, in this process or on another machine. */
 export interface BackupSource {
@@ -21,6 +21,7 @@ export interface BackupSource {
 export interface BackupSummary {
   readonly channels: number;
   readonly messages: number;
+  readonly mapEntries: number;
   readonly bytes: number;
   /** False if the node runs a release before 0.6.0, which sends only its store. */
   readonly hasOtherFiles: boolean;
@@ -70,7 +71,7 @@ async function copy(
   const progress = new Progress(source.totalBytes, onProgress);
   const unfinished = join(directory, UNFINISHED);
   const files = new BackupFileWriter(join(directory, UNFINISHED_FILES));
-  const totals = await buildDatabase(unfinished, async (database) => {
+  const { totals, messages, mapEntries } = await buildDatabase(unfinished, async (database) => {
     for (let page = await source.next(); page.length > 0; page = await source.next()) {
       const reader = new ByteReader(page);
       const records = reader.list(() => [toBuffer(reader.bytes()), toBuffer(reader.bytes())]);
@@ -78,7 +79,7 @@ async function copy(
       if (records.length === 0 && !reader.isAtEnd) await files.add(readPart(reader));
       progress.advance(page.length);
     }
-    return () => checkRecords(database, 0);
+    return () => checkAndCount(database, 0);
   });
   for (const name of await namesIn(join(directory, UNFINISHED_FILES)))
     await renameSynced(join(directory, UNFINISHED_FILES, name), join(directory, name));
@@ -88,7 +89,8 @@ async function copy(
   await writeMarker(directory, totals.batch);
   return {
     channels: totals.channels,
-    messages: totals.entries,
+    messages,
+    mapEntries,
     bytes: totals.recordBytes,
     hasOtherFiles: files.format !== null,
   };

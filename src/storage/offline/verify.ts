@@ -1,12 +1,12 @@
 /** Verifies and summarizes the data directory of a stopped node, without changing it. */
 import { existsSync } from 'node:fs';
 import { mkdtemp, symlink } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { NodeRecord } from '../../core/history/durable/model/store.js';
+import { isMapEntry } from '../../core/history/log/map-headers.js';
 import type { Database } from '../files/database.js';
 import { isExpected, orIfFailed, StorageError, StoreDamage, throwStorageError } from '../files/errors.js';
-import { namesIn, removeTree } from '../files/files.js';
+import { createScratchDirectory, namesIn, removeTree } from '../files/files.js';
 import { holdsStore, NAMES } from '../files/layout.js';
 import { lockReadOnly } from '../files/lock.js';
 import { checkRecords } from '../records/checks.js';
@@ -14,6 +14,7 @@ import { Chunk } from '../records/chunk.js';
 import { decodeHead } from '../records/head-record.js';
 import { isChunkKey, isKind, logIdOf } from '../records/keys.js';
 import { readNode } from '../records/node-record.js';
+import type { Totals } from '../records/totals.js';
 import { readFormat1 } from './format-1/records.js';
 import { recover } from './recovery.js';
 
@@ -26,6 +27,8 @@ export interface StoreSummary {
   readonly batches: number;
   readonly channels: number;
   readonly messages: number;
+  /** The changes and snapshots of maps. `messages` omits them, and `payloadBytes` includes them. */
+  readonly mapEntries: number;
   readonly payloadBytes: number;
 }
 
@@ -58,11 +61,20 @@ const looksLikeStore = (path: string): Promise<boolean> =>
 export async function verifyStore(directory: string): Promise<Verification> {
   try {
     if (!(await holdsStore(directory))) throw new StorageError('it does not exist or holds no lumesh store');
-    const scratch = await mkdtemp(join(tmpdir(), 'lumesh-verify-'));
+    const scratch = await scratchFor(directory);
     return await verifyIn(directory, scratch).finally(() => removeTree(scratch));
   } catch (error) {
     return throwStorageError(`cannot verify ${directory}`, directory, error);
   }
+}
+
+/** In a read-only container, the data directory can be the only writable one. A node ignores names with a leading dot. */
+async function scratchFor(directory: string): Promise<string> {
+  const scratch =
+    (await orIfFailed(createScratchDirectory(), null)) ??
+    (await orIfFailed(mkdtemp(join(directory, '.verify-')), null));
+  if (scratch === null) throw new StorageError('no directory for temporary files is writable; set TMPDIR to one');
+  return scratch;
 }
 
 async function verifyIn(directory: string, scratch: string): Promise<Verification> {
@@ -93,10 +105,12 @@ export async function summarize(database: Database, marker: number, format: numb
   };
 }
 
-type Contents = Pick<StoreSummary, 'batches' | 'channels' | 'messages' | 'payloadBytes'> & { node: NodeRecord | null };
+type Contents = Pick<StoreSummary, 'batches' | 'channels' | 'messages' | 'mapEntries' | 'payloadBytes'> & {
+  node: NodeRecord | null;
+};
 
 async function countFormat1(database: Database, marker: number): Promise<Contents> {
-  const found = { node: null as NodeRecord | null, channels: 0, messages: 0, payloadBytes: 0 };
+  const found = { node: null as NodeRecord | null, channels: 0, messages: 0, mapEntries: 0, payloadBytes: 0 };
   const batches = await readFormat1(database, marker, (records) => {
     for (const record of records) {
       if (record.kind === 'node') found.node = record.node;
@@ -111,10 +125,20 @@ async function countFormat1(database: Database, marker: number): Promise<Content
 }
 
 async function countFormat2(database: Database, marker: number): Promise<Contents> {
+  const { totals, ...counts } = await checkAndCount(database, marker);
+  return { node: readNode(database), batches: totals.batch, channels: totals.channels, ...counts };
+}
+
+/** Checks all records of a database in format 2 or 3, and counts its retained entries. */
+export async function checkAndCount(
+  database: Database,
+  marker: number,
+): Promise<Pick<StoreSummary, 'messages' | 'mapEntries' | 'payloadBytes'> & { readonly totals: Totals }> {
   // The heads and the notes of dropped logs precede the logs, so it is known which entries only wait for a sweep.
   const firstOffsets = new Map<number, number>();
   let payloadBytes = 0;
-  const { batch, channels, entries } = await checkRecords(database, marker, (page) => {
+  let mapEntries = 0;
+  const totals = await checkRecords(database, marker, (page) => {
     for (const record of page) {
       const [key, value] = record;
       if (isKind(key, 'dropped')) firstOffsets.set(logIdOf(key), Number.POSITIVE_INFINITY);
@@ -124,9 +148,12 @@ async function countFormat2(database: Database, marker: number): Promise<Content
       } else if (isChunkKey(key)) {
         const chunk = new Chunk(record);
         const trimmed = Math.max(0, (firstOffsets.get(logIdOf(key)) ?? 0) - chunk.from);
-        for (const { data } of chunk.decode().slice(trimmed)) payloadBytes += data.length;
+        for (const entry of chunk.decode().slice(trimmed)) {
+          payloadBytes += entry.data.length;
+          if (isMapEntry(entry)) mapEntries++;
+        }
       }
     }
   });
-  return { node: readNode(database), batches: batch, channels, messages: entries, payloadBytes };
+  return { totals, messages: totals.entries - mapEntries, mapEntries, payloadBytes };
 }

@@ -170,6 +170,7 @@ export class FakeNode {
       setPresence: () => undefined,
       presence: () => undefined,
       hasHistory: () => false,
+      currentRun: () => '',
       history: (channel, _question, done) => {
         const answer = () => done({ ok: false, reason: 'no_history' });
         if (channel === 'slow') this.reads.push(answer);
