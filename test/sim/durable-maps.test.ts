@@ -141,7 +141,7 @@ t.test(
     stage.run(40_000).setDurable(false).run(20_000).setDurable(true).run(40_000);
     t.strictSame(stage.content(leader), { a: '1', b: '2' });
     t.strictSame(stage.setDurable(false).run(20_000).restartAll().storedEntries(), [3, 3, 3]);
-    t.strictSame(stage.run(20_000).storedEntries(), [null, null, null]);
+    t.strictSame(stage.run(40_000).storedEntries(), [null, null, null]);
   },
 );
 

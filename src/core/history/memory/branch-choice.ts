@@ -3,17 +3,12 @@
  * branch. A node without seeds needs more care: it restarts as a cluster of its own, and creates each requested channel
  * again until the other members find it. Those logs must not replace the ones that the members have kept.
  */
-import type { CoreContext } from '../../context.js';
 import type { ReplicaStateEntry } from '../../frames/history.js';
-import { RESTART_GENERATION_STEP } from '../../membership/member.js';
+import type { Peer } from '../../peers/peer.js';
 import { epochIndex, isPrefix, type LogRange } from '../log/position.js';
 import type { Stream } from '../log/stream.js';
-import type { HistoryHost } from '../ports.js';
 
 type Log = Stream | ReplicaStateEntry;
-
-/** The time that the members may take to report their logs to a node that they have found. */
-const MERGE_MS = 300_000;
 
 /** Returns the prefix shared by all epochs of the process with that instance ID. */
 export const epochPrefixOf = (boot: number): string => `${boot.toString(36)}-`;
@@ -26,27 +21,15 @@ const areRelated = (a: LogRange, b: LogRange): boolean =>
   a.epochHistory.some(({ epoch }) => epochIndex(b.epochHistory, epoch) >= 0);
 
 export class BranchChoice {
-  private hasMetPeer = false;
-  private generation = Number.POSITIVE_INFINITY;
-  /** When this process met the cluster, and the number of its last epoch until then. */
-  private met = { at: 0, lastEpoch: 0 };
+  /** The instance IDs of the peers, or null once a peer has left the view. */
+  private peerBoots: readonly number[] | null = [];
 
-  constructor(
-    private readonly context: CoreContext,
-    private readonly host: Pick<HistoryHost, 'peers' | 'membership'>,
-  ) {}
+  constructor(private readonly boot: number) {}
 
-  /**
-   * Call it for each view and before each new epoch. A process meets the cluster when it gets its first peer. Worker
-   * processes are each other's first peers, so it also counts when a process learns that an earlier one had its node ID.
-   */
-  observe(lastEpoch: number): void {
-    const hasPeer = this.host.peers.inView.length > 0;
-    const { gen } = this.host.membership.self();
-    if ((hasPeer && !this.hasMetPeer) || gen - this.generation >= RESTART_GENERATION_STEP)
-      this.met = { at: this.context.clock.now(), lastEpoch };
-    this.hasMetPeer ||= hasPeer;
-    this.generation = gen;
+  viewChanged(peers: readonly Peer[]): void {
+    if (this.peerBoots === null) return;
+    const boots = new Set(peers.map(({ record }) => record.boot));
+    this.peerBoots = this.peerBoots.every((boot) => boots.has(boot)) ? [...boots] : null;
   }
 
   /** Returns the longest log of the surviving branch, and whether another branch has anything that this log lacks. */
@@ -62,11 +45,11 @@ export class BranchChoice {
     return { best, hasDiverged: !used.every((log) => isPrefix(log, best)) };
   }
 
-  /** Returns true if this process created the log before it met the cluster, and that meeting was recent. */
+  /**
+   * Returns true if this process created the log and has never lost a peer. An unrelated log then comes from a cluster
+   * that the process did not know. The members of that cluster have lost a peer, namely this node's earlier process.
+   */
   private wasCreatedApart({ epochHistory: [first], isInternal }: Stream): boolean {
-    const { clock, boot } = this.context;
-    const prefix = epochPrefixOf(boot);
-    if (isInternal || clock.now() - this.met.at > MERGE_MS || !first?.epoch.startsWith(prefix)) return false;
-    return Number.parseInt(first.epoch.slice(prefix.length), 36) <= this.met.lastEpoch;
+    return !isInternal && this.peerBoots !== null && (first?.epoch.startsWith(epochPrefixOf(this.boot)) ?? false);
   }
 }

@@ -83,7 +83,7 @@ export class Leadership {
     private readonly group: MemoryGroup,
   ) {
     this.streams = group.streams;
-    this.branches = new BranchChoice(context, group.host);
+    this.branches = new BranchChoice(context.boot);
   }
 
   // ── taking over ──
@@ -269,7 +269,8 @@ export class Leadership {
     const { meter, log, boot } = this.context;
     const isNew = stream.epochHistory.length === 0 && reset === undefined;
     const reason = reset ?? (!isNew && stream.epochHistory.at(-1)!.unverified !== unverified ? 'rules' : null);
-    this.branches.observe(this.lastEpoch);
+    // History can be enabled after the last view change.
+    if (this.lastEpoch === 0) this.branches.viewChanged(this.group.peers.inView);
     const own: Epoch = {
       epoch: `${epochPrefixOf(boot)}${(++this.lastEpoch).toString(36)}`,
       from: lastOffset + 1,
@@ -440,7 +441,7 @@ export class Leadership {
    * checked on access.
    */
   viewChanged(): void {
-    this.branches.observe(this.lastEpoch);
+    this.branches.viewChanged(this.group.peers.inView);
     this.group.replicator.viewChanged();
     this.cancelFetches(null);
     this.recheckAll();
