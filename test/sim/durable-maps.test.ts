@@ -135,6 +135,8 @@ t.test(
   'Durable maps: a map without its durable rule stays whole for a grace period, and then leaves every disk',
   async (t) => {
     const stage = new DurableMapStage({ historyMetaTtlMs: 5000, abandonedMapMs: 30_000 });
+    // A channel is reset when it becomes durable again.
+    stage.cluster.rosters.mayReset = () => true;
     const [leader] = stage.replicas;
     stage.write(leader, setOf('a', '1'));
     stage.run(40_000).write(leader, setOf('b', '2'));
@@ -142,6 +144,7 @@ t.test(
     t.strictSame(stage.content(leader), { a: '1', b: '2' });
     t.strictSame(stage.setDurable(false).run(20_000).restartAll().storedEntries(), [3, 3, 3]);
     t.strictSame(stage.run(40_000).storedEntries(), [null, null, null]);
+    t.strictSame(stage.sim.violations, []);
   },
 );
 

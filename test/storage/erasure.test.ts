@@ -67,7 +67,9 @@ t.test('Erasure: a start continues after a graceful stop, and erases everything 
 
 t.test('Erasure: eraseSeconds also covers expired messages if it is the only deadline that is set', async (t) => {
   const settings = [{}, { eraseSeconds: 600 }, { eraseSeconds: 60, eraseExpiredSeconds: 3600 }];
-  const deadlines = settings.map((storage) => Object.values(eraseDeadlines(loadSettings('node-1', { storage }))));
+  const deadlines = settings.map((storage) =>
+    Object.values(eraseDeadlines(loadSettings('node-1', { storage: { directory: 'data', ...storage } }))),
+  );
   t.strictSame(deadlines, [
     [600, 86_400],
     [600, 600],

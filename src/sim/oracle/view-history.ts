@@ -114,8 +114,8 @@ export class ViewHistory {
   }
 
   end(node: SimNode): void {
-    for (const [other, { view }] of this.viewsByNode)
-      if (other !== node && other.alive && view.has(node)) this.splits.inherit(node, other, view);
+    for (const [other, { first, view }] of this.viewsByNode)
+      if (other !== node && other.alive && first.has(node)) this.splits.inherit(node, other, view);
     this.ended.set(node, this.oracle.moment());
   }
 

@@ -82,8 +82,9 @@ function assertHolds(channel: string, head: Head, entries: ReadonlyMap<number, E
 export function copyOfBatch({ node, changes }: StoreBatch): StoreBatch {
   return {
     node: JSON.parse(JSON.stringify(node)),
-    changes: changes.map(({ stored, operations, head }) => ({
+    changes: changes.map(({ stored, isPurge, operations, head }) => ({
       stored,
+      isPurge,
       head: head && { ...head, publishers: head.publishers.map((publisher) => ({ ...publisher })) },
       operations: operations.map((operation) =>
         operation.kind === 'add'

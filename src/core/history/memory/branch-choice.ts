@@ -3,6 +3,7 @@
  * branch. A node without seeds needs more care: it restarts as a cluster of its own, and creates each requested channel
  * again until the other members find it. Those logs must not replace the ones that the members have kept.
  */
+import type { CoreContext } from '../../context.js';
 import type { ReplicaStateEntry } from '../../frames/history.js';
 import type { Peer } from '../../peers/peer.js';
 import { epochIndex, isPrefix, type LogRange } from '../log/position.js';
@@ -10,8 +11,8 @@ import type { Stream } from '../log/stream.js';
 
 type Log = Stream | ReplicaStateEntry;
 
-/** Returns the prefix shared by all epochs of the process with that instance ID. */
-export const epochPrefixOf = (boot: number): string => `${boot.toString(36)}-`;
+/** In a merge, a peer that has also restarted leaves the view until it has refuted the death of its earlier process. */
+const REFUTATION_MS = 5000;
 
 /** Returns true if `log` never had an entry and `other` had one. Publishes may have bypassed an unverified log. */
 export const isUnusedBeside = (log: LogRange, other: LogRange): boolean =>
@@ -21,35 +22,51 @@ const areRelated = (a: LogRange, b: LogRange): boolean =>
   a.epochHistory.some(({ epoch }) => epochIndex(b.epochHistory, epoch) >= 0);
 
 export class BranchChoice {
-  /** The instance IDs of the peers, or null once a peer has left the view. */
-  private peerBoots: readonly number[] | null = [];
+  private hasLostPeer = false;
+  /** Until then, all peers so far by node ID, with the time at which each left the view. */
+  private readonly peers = new Map<string, { readonly boot: number; leftAt: number }>();
 
-  constructor(private readonly boot: number) {}
+  constructor(private readonly context: Pick<CoreContext, 'clock'>) {}
 
-  viewChanged(peers: readonly Peer[]): void {
-    if (this.peerBoots === null) return;
-    const boots = new Set(peers.map(({ record }) => record.boot));
-    this.peerBoots = this.peerBoots.every((boot) => boots.has(boot)) ? [...boots] : null;
+  viewChanged(inView: readonly Peer[]): void {
+    if (this.hasEverLostPeer()) return;
+    for (const peer of this.peers.values()) peer.leftAt = Math.min(peer.leftAt, this.context.clock.now());
+    for (const {
+      nodeId,
+      record: { boot },
+    } of inView) {
+      this.hasLostPeer ||= boot !== (this.peers.get(nodeId)?.boot ?? boot);
+      this.peers.set(nodeId, { boot, leftAt: Number.POSITIVE_INFINITY });
+    }
   }
 
-  /** Returns the longest log of the surviving branch, and whether another branch has anything that this log lacks. */
-  choose(own: Stream, reports: readonly ReplicaStateEntry[]): { readonly best: Log; readonly hasDiverged: boolean } {
-    const all = [own, ...reports];
-    const used = own.isInternal ? all : all.filter((log) => !all.some((other) => isUnusedBeside(log, other)));
-    const copiesOf = (log: Log): number => used.filter((other) => areRelated(log, other)).length;
-    let [best] = used;
-    if (best !== own || this.wasCreatedApart(own))
-      for (const log of used) if (!areRelated(log, best) && copiesOf(log) >= copiesOf(best)) best = log;
-    for (const log of used)
-      if (isPrefix(best, log) && (!isPrefix(log, best) || log.firstOffset < best.firstOffset)) best = log;
-    return { best, hasDiverged: !used.every((log) => isPrefix(log, best)) };
+  private hasEverLostPeer(): boolean {
+    this.hasLostPeer ||= [...this.peers.values()].some(
+      ({ leftAt }) => this.context.clock.now() - leftAt > REFUTATION_MS,
+    );
+    return this.hasLostPeer;
   }
 
   /**
-   * Returns true if this process created the log and has never lost a peer. An unrelated log then comes from a cluster
-   * that the process did not know. The members of that cluster have lost a peer, namely this node's earlier process.
+   * Returns the longest log of the surviving branch, and whether another branch has anything that this log lacks.
+   * `unreported` counts the replicas without a report. They count as copies of `own`, because a sync consumes the report.
    */
-  private wasCreatedApart({ epochHistory: [first], isInternal }: Stream): boolean {
-    return !isInternal && this.peerBoots !== null && (first?.epoch.startsWith(epochPrefixOf(this.boot)) ?? false);
+  choose(
+    own: Stream,
+    reports: readonly ReplicaStateEntry[],
+    unreported: number,
+  ): { readonly best: Log; readonly hasDiverged: boolean } {
+    const all = [own, ...reports];
+    const used = own.isInternal ? all : all.filter((log) => !all.some((other) => isUnusedBeside(log, other)));
+    const copiesOf = (log: Log): number =>
+      used.filter((other) => areRelated(log, other)).length + (areRelated(log, own) ? unreported : 0);
+    let [best] = used;
+    // If this process has never lost a peer, an unrelated log comes from a cluster that it did not know. The members of
+    // that cluster have lost one, namely this node's earlier process.
+    if (best !== own || (!own.isInternal && own.epochHistory[0]?.from === 1 && !this.hasEverLostPeer()))
+      for (const log of used) if (!areRelated(log, used[0]) && copiesOf(log) >= copiesOf(best)) best = log;
+    for (const log of used)
+      if (isPrefix(best, log) && (!isPrefix(log, best) || log.firstOffset < best.firstOffset)) best = log;
+    return { best, hasDiverged: !used.every((log) => isPrefix(log, best)) };
   }
 }

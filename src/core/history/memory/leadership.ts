@@ -14,7 +14,7 @@ import type { Peer, Session } from '../../peers/peer.js';
 import { LeaderState } from '../log/leader-state.js';
 import { continued, isPrefix, type LogRange } from '../log/position.js';
 import { laterNotifyOffset, type Stream } from '../log/stream.js';
-import { BranchChoice, epochPrefixOf, isUnusedBeside } from './branch-choice.js';
+import { BranchChoice, isUnusedBeside } from './branch-choice.js';
 import { DiscardedLogs } from './discarded-logs.js';
 import type { MemoryGroup } from './memory-group.js';
 import type { StreamStore } from './stream-store.js';
@@ -62,6 +62,9 @@ const MAX_FETCHES = 1000;
 const IDLE_FETCHES = 128;
 const IDLE_FETCH_ENTRIES = 2048;
 
+/** Returns the prefix shared by all epochs of the process with that instance ID. */
+const epochPrefixOf = (boot: number): string => `${boot.toString(36)}-`;
+
 export class Leadership {
   private readonly streams: StreamStore;
   /** The number of streams that this node leads. */
@@ -83,7 +86,7 @@ export class Leadership {
     private readonly group: MemoryGroup,
   ) {
     this.streams = group.streams;
-    this.branches = new BranchChoice(context.boot);
+    this.branches = new BranchChoice(context);
   }
 
   // ── taking over ──
@@ -136,7 +139,8 @@ export class Leadership {
     if (stream.epochHistory.length === 0 && stream.replicaReports === null && stream.waitingForLeader === null) return;
     const reports = [...(stream.replicaReports ?? [])].filter(([, report]) => !this.discarded.includes(stream, report));
     const logs = reports.map(([, report]) => report);
-    const { best, hasDiverged } = this.branches.choose(stream, logs);
+    const unreported = this.others(stream).filter((id) => !reports.some(([{ nodeId }]) => nodeId === id)).length;
+    const { best, hasDiverged } = this.branches.choose(stream, logs, unreported);
     const from = reports.find(([, report]) => report === best)?.[0] ?? null;
     const divergedOffset = hasDiverged ? Math.max(stream.lastOffset, ...logs.map((log) => log.lastOffset)) : null;
     // If the logs have diverged, the entries of `best` are retained.

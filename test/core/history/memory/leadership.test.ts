@@ -61,6 +61,7 @@ function setup(slice = 1_000_000) {
       },
       replicasOf: () => (view.mine ? ['me', 'a'] : ['a', 'me']),
       peers: {
+        inView: nodes,
         get digest() {
           return view.digest;
         },
