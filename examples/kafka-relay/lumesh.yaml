@@ -1,3 +1,6 @@
+api:
+  maxBodyBytes: 8MiB # Kafka accepts records of 1 MiB by default, which can be six times as large in JSON.
+
 storage:
   directory: ./data
   bootstrap: 1 # Use 3 for a cluster.

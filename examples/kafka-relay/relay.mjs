@@ -20,7 +20,7 @@ const {
 const BATCH_SIZE = 256;
 
 const lumesh = new Lumesh({ url: LUMESH_URL.split(','), user: LUMESH_USER, password: LUMESH_PASSWORD });
-const consumer = new Consumer({
+const KAFKA_OPTIONS = {
   clientId: 'lumesh-relay',
   groupId: KAFKA_GROUP,
   bootstrapBrokers: KAFKA_BROKERS.split(','),
@@ -29,20 +29,23 @@ const consumer = new Consumer({
   maxWaitTime: 500,
   // Offsets are committed only after lumesh has confirmed the records.
   autocommit: false,
-});
+};
 
-/** Publishes a record, and retries until lumesh confirms it or refuses its channel name or size. */
+/** Publishes a record, and retries until lumesh confirms it or refuses its channel name. */
 async function publish({ topic, partition, offset, key, value }) {
   // Every relay derives the same key from a record, so lumesh recognizes a record that is read again.
   const idempotencyKey = `${topic}/${partition}/${offset}`;
-  if (!key || !value) return console.error(`skipped ${idempotencyKey}: a record needs a key and a value`);
+  if (!key || !isUtf8(key) || !value)
+    return console.error(`skipped ${idempotencyKey}: a record needs a text key and a value`);
   for (;;) {
     try {
       return await lumesh.publish(String(key), isUtf8(value) ? String(value) : value, { idempotencyKey });
     } catch (error) {
-      if (error.field === 'channel' || error.code === 'too_large')
-        return console.error(`skipped ${idempotencyKey}: ${error.message}`);
-      if (!(error instanceof LumeshError && error.retry)) throw error;
+      if (error.field === 'channel') return console.error(`skipped ${idempotencyKey}: ${error.message}`);
+      if (!(error instanceof LumeshError && error.retry)) {
+        console.error(`cannot publish ${idempotencyKey}: ${error.message}`);
+        process.exit(1);
+      }
       console.error(`retrying ${idempotencyKey}: ${error.message}`);
       await sleep(1000);
     }
@@ -72,19 +75,43 @@ async function commit(records) {
   }
 }
 
-consumer.on('consumer:group:join', ({ assignments = [] }) => {
-  const names = assignments.flatMap(({ topic, partitions }) => partitions.map((number) => `${topic}/${number}`));
-  console.log(`assigned partitions: ${names.join(' ') || 'none'}`);
-});
-const stream = await consumer.consume({ topics: KAFKA_TOPICS.split(','), mode: 'committed', fallbackMode: 'earliest' });
+async function relay(consumer) {
+  consumer.on('consumer:group:join', ({ assignments = [] }) => {
+    const names = assignments.flatMap(({ topic, partitions }) => partitions.map((number) => `${topic}/${number}`));
+    console.log(`assigned partitions: ${names.join(' ') || 'none'}`);
+  });
+  const stream = await consumer.consume({
+    topics: KAFKA_TOPICS.split(','),
+    mode: 'committed',
+    fallbackMode: 'earliest',
+  });
+  for await (const first of stream) {
+    const records = [first];
+    while (records.length < BATCH_SIZE && stream.readableLength > 0) records.push(stream.read());
+    await publishAll(records);
+    await commit(records);
+  }
+}
 
+let consumer;
+let isStopping = false;
 // Leaving the group hands the partitions over at once. Records that are not committed yet go to the next owner.
-const stop = () => consumer.close(true).finally(() => process.exit());
-process.once('SIGINT', stop).once('SIGTERM', stop);
+const leave = () => consumer.close(true).catch((error) => console.error(`cannot leave the group: ${error.message}`));
+for (const signal of ['SIGINT', 'SIGTERM']) {
+  process.once(signal, () => {
+    isStopping = true;
+    leave().then(() => process.exit());
+  });
+}
 
-for await (const first of stream) {
-  const records = [first];
-  while (records.length < BATCH_SIZE && stream.readableLength > 0) records.push(stream.read());
-  await publishAll(records);
-  await commit(records);
+// The Kafka client gives up after a few seconds without a broker. A new consumer resumes at the committed offsets.
+while (!isStopping) {
+  consumer = new Consumer(KAFKA_OPTIONS);
+  try {
+    await new Promise((resolve, reject) => relay(consumer.on('error', reject)).then(resolve, reject));
+  } catch (error) {
+    console.error(`Kafka failed, retrying: ${error.message}`);
+    await leave();
+    await sleep(1000);
+  }
 }

@@ -1,21 +1,27 @@
 /** Runs examples/kafka-relay between a real Kafka broker and three real nodes, and kills parts of it. */
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { Running } from '../cli/running.js';
 import { DurableCluster } from '../processes/durable-cluster.js';
 import { NODE } from '../program.js';
 import { until } from '../until.js';
-import { KAFKA_FOLDER, kafkaIsMissing, startBroker } from './kafka/broker.js';
+import { type Broker, KAFKA_FOLDER, kafkaIsMissing, startBroker } from './kafka/broker.js';
+import { followGuide } from './kafka/guide.js';
 
 const RELAY = readFileSync(new URL('../../examples/kafka-relay/relay.mjs', import.meta.url), 'utf8');
 const CHANNELS = Array.from({ length: 8 }, (_, i) => `orders.${i}`);
 const RECORDS_PER_STEP = 25;
 
-t.test('Kafka relay: stores each record once and in order', { skip: kafkaIsMissing }, async (t) => {
+t.test('Kafka relay', { skip: kafkaIsMissing }, async (t) => {
+  const broker = await startBroker(t, { orders: 4, TypeScript: 1, Python: 1 });
+  await t.test('stores each record once and in order', (t) => survivesFaults(t, broker));
+  await t.test('relays any value and outlasts a broker outage, as in the guide', (t) => followGuide(t, broker));
+});
+
+async function survivesFaults(t: Test, broker: Broker): Promise<void> {
   // With a short window, only the history can recognize a record that is read again.
   const cluster = new DurableCluster(t, ['idempotency.windowSeconds=1']);
-  const broker = await startBroker(t, 'orders', 4);
   await cluster.start(await cluster.add(3));
   await cluster.settled();
   const urls = cluster.nodes.map(({ addresses }) => `http://${addresses.api}`);
@@ -42,7 +48,7 @@ t.test('Kafka relay: stores each record once and in order', { skip: kafkaIsMissi
     const before = values.length;
     const added = Array.from({ length: RECORDS_PER_STEP }, (_, i) => `record ${values.length + i}`);
     values.push(...added);
-    await broker.produce(added.flatMap((value) => CHANNELS.map((key) => ({ key, value }))));
+    await broker.produce(added.flatMap((value) => CHANNELS.map((key) => ({ topic: 'orders', key, value }))));
     await until(async () => (await read(CHANNELS[0])).length > before, `the relay is publishing before ${name}`);
     await fault();
     // The channels are polled one at a time, which leaves more CPU time to the relays.
@@ -53,8 +59,6 @@ t.test('Kafka relay: stores each record once and in order', { skip: kafkaIsMissi
 
   const first = startRelay();
   const relays: Running[] = [];
-  await broker.produce([{ value: 'no key' }, { key: 'not a channel', value: 'x' }, { key: CHANNELS[0] }]);
-  await step('records that cannot be published', () => until(() => first.output.match(/skipped/g)?.length === 3));
   await step('a killed node', () => cluster.kill([cluster.nodes[0]]));
   await step('a killed relay', () => {
     first.signal('SIGKILL');
@@ -75,4 +79,4 @@ t.test('Kafka relay: stores each record once and in order', { skip: kafkaIsMissi
   paused.signal('SIGKILL');
   startRelay('new-group');
   await step('a new group that reads the topic from the start', () => {});
-});
+}

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
+import { Running } from '../../cli/running.js';
 import { claimPorts } from '../../ports.js';
 import { until } from '../../until.js';
 
@@ -16,8 +17,16 @@ const JAVA_OPTIONS = ['-Xmx400m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1',
 
 export const kafkaIsMissing = !existsSync(CLIENT) && 'Kafka is not installed; run test/examples/kafka/install.sh';
 
-/** Starts a broker with one topic. Returns its address and a function that produces records to the topic. */
-export async function startBroker(t: Test, topic: string, partitions: number) {
+interface KafkaRecord {
+  readonly topic: string;
+  readonly key?: string | Buffer;
+  readonly value?: string | Buffer;
+}
+
+export type Broker = Awaited<ReturnType<typeof startBroker>>;
+
+/** Starts a broker with the given topics. */
+export async function startBroker(t: Test, partitionsByTopic: Readonly<Record<string, number>>) {
   const [port, controllerPort] = await claimPorts(2);
   const address = `127.0.0.1:${port}`;
   const folder = mkdtempSync(join(tmpdir(), 'lumesh-kafka-'));
@@ -38,25 +47,39 @@ group.initial.rebalance.delay.ms=0
   );
   const format = ['kafka.tools.StorageTool', 'format', '-t', 'bHVtZXNoLXRlc3QtMDAwMQ', '-c', properties];
   await promisify(execFile)('java', [...JAVA_OPTIONS, ...format]);
-  const broker = spawn('java', [...JAVA_OPTIONS, 'kafka.Kafka', properties], { stdio: 'ignore' });
-  const exited = new Promise((resolve) => broker.once('exit', resolve));
+  const launch = () =>
+    new Running(spawn('java', [...JAVA_OPTIONS, 'kafka.Kafka', properties], { stdio: 'ignore' }), false);
+  let broker = launch();
+  const kill = (): Promise<unknown> => {
+    broker.child.kill('SIGKILL');
+    return broker.ended;
+  };
 
-  const { Admin, Producer, stringSerializers } = await import(pathToFileURL(CLIENT).href);
+  const { Admin, Producer } = await import(pathToFileURL(CLIENT).href);
   const options = { clientId: 'test', bootstrapBrokers: [address] };
   const admin = new Admin({ ...options, retries: 0 });
-  const producer = new Producer({ ...options, serializers: stringSerializers, idempotent: true });
+  const producer = new Producer({ ...options, retries: 120, idempotent: true });
   t.teardown(async () => {
     await Promise.all([admin.close(), producer.close()]);
-    broker.kill('SIGKILL');
-    await exited;
+    await kill();
     rmSync(folder, { recursive: true });
   });
   const topics = async (): Promise<string[] | null> => admin.listTopics().catch(() => null);
-  await until(async () => broker.exitCode !== null || (await topics()) !== null, 'Kafka has started');
-  await admin.createTopics({ topics: [topic], partitions, replicas: 1 });
+  await until(async () => broker.isOver || (await topics()) !== null, 'Kafka has started');
+  for (const [topic, partitions] of Object.entries(partitionsByTopic))
+    await admin.createTopics({ topics: [topic], partitions, replicas: 1 });
 
-  const produce = async (records: readonly { key?: string; value?: string }[]): Promise<void> => {
-    await producer.send({ messages: records.map((record) => ({ topic, ...record })) });
-  };
-  return { address, produce };
+  async function produce(records: readonly KafkaRecord[]): Promise<void> {
+    const bytes = (part?: string | Buffer) => (typeof part === 'string' ? Buffer.from(part) : part);
+    await producer.send({
+      messages: records.map(({ topic, key, value }) => ({ topic, key: bytes(key), value: bytes(value) })),
+    });
+  }
+  /** Kills the broker, and starts it again when `outage` has finished. */
+  async function interrupt(outage: () => Promise<unknown>): Promise<void> {
+    await kill();
+    await outage();
+    broker = launch();
+  }
+  return { address, produce, interrupt };
 }
