@@ -65,6 +65,5 @@ export const backendClients = {
       [`${client} us CPU`, lower(`${client}: client CPU µs per publish`)],
     ]),
   ),
-  manual: true,
   runRounds,
 };

@@ -9,7 +9,7 @@ import { LOGIN, type Scenarios, storedIn, TOKEN_SECRET, WEBHOOK_SECRETS } from '
 import { startProxy } from './http-proxy.js';
 
 export const CALL_SCENARIOS: Scenarios = {
-  async 'publishes text, JSON, null and bytes, and reads them back'(t, { client, channel }) {
+  async 'publishes text, JSON, null and bytes, reads them back and purges them'(t, { client, channel }) {
     const first = await client.run('publish', { channel, data: 'Grüße 👋' });
     t.match(first, { delivered: 0, failed: 0, unconfirmed: [], position: /:1$/ });
     for (const data of [{ snake_case: 1, camelCase: [null] }, null, '', { bytes: [0, 255, 128] }])
@@ -22,6 +22,8 @@ export const CALL_SCENARIOS: Scenarios = {
     ];
     t.match(await client.run('history', { channel, since: first.position }), { recovered: true, messages: payloads });
     t.equal((await client.run('history', { channel, limit: 5 })).messages[0].data, 'Grüße 👋');
+    await client.run('purgeHistory', { channel });
+    t.strictSame((await client.run('history', { channel })).messages, []);
   },
 
   async 'passes on a key and a condition, and does not retry a refusal'(t, { client, channel, urls }) {
@@ -103,6 +105,10 @@ export const CALL_SCENARIOS: Scenarios = {
       { key: 'b', base64: 'AP+A' },
     ];
     t.match(await client.run('mapGet', { channel }), { keys: 2, entries });
+    const condition = { channel, key: 'b', ifUnchangedSince: (await client.run('mapGet', { channel })).position };
+    t.match(await withLostResponse('mapSet', { ...condition, data: 2 }), repeated);
+    t.match(await client.run('mapSet', { ...condition, data: 3 }), { applied: false, reason: 'key_changed' });
+    t.match(await client.run('mapRemove', condition), { applied: false, reason: 'key_changed' });
     t.match(await withLostResponse('mapRemove', { key: 'a' }), repeated);
     t.match(await client.run('mapGet', { channel, key: 'a' }), { keys: 1, entries: { length: 0 } });
     t.match(await withLostResponse('mapClear', {}), repeated);
@@ -221,9 +227,10 @@ export const CALL_SCENARIOS: Scenarios = {
 
   async 'signs tokens that the nodes accept and can revoke'(t, { client, cluster, id }) {
     const [secret, user, channel] = [TOKEN_SECRET, `änn-${id}`, `private.${id}`];
-    const token = await client.run('signToken', { secret, user, ttlSeconds: 300, claims: { info: { name: 'Ann' } } });
+    const claims = { info: { name: 'Änn' }, tenant: 17, 'https://example.com/teams': ['a', 'b'] };
+    const token = await client.run('signToken', { secret, user, ttlSeconds: 300, claims });
     const { payload } = await jwtVerify(token, new TextEncoder().encode(secret));
-    t.strictSame(payload, { info: { name: 'Ann' }, sub: user, iat: payload.iat, exp: payload.iat! + 300 });
+    t.strictSame(payload, { ...claims, sub: user, iat: payload.iat, exp: payload.iat! + 300 });
 
     const url = `ws://${cluster.nodes[1].addresses.clients[0]}/connection/websocket`;
     const browser = new Centrifuge(url, { token, websocket: WebSocket });

@@ -95,6 +95,7 @@ OPERATIONS = {
     "broadcast": lambda **args: lumesh.broadcast(**args),
     "batch": lambda messages: lumesh.batch([library.Message(**to_arguments(one)) for one in messages]),
     "history": lambda **args: lumesh.history(**args),
+    "purgeHistory": lambda **args: lumesh.purge_history(**args),
     "presence": lambda **args: lumesh.presence(**args),
     "mapSet": lambda data, **args: lumesh.map.set(data=payload_of(data), **args),
     "mapRemove": lambda **args: lumesh.map.remove(**args),

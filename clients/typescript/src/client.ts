@@ -127,6 +127,11 @@ export class Lumesh {
     } while (cursor !== undefined);
   }
 
+  /** Deletes a channel's retained messages. It is not retried, because that could delete newer messages. */
+  async purgeHistory(channel: string, options: CallOptions = {}): Promise<void> {
+    await this.call('history.purge', { channel }, options);
+  }
+
   /** Lists the clients that are subscribed to a channel with presence. */
   async presence(
     channel: string,

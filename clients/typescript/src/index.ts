@@ -11,7 +11,7 @@ export {
 } from './client.js';
 export { LumeshError } from './error.js';
 export type * from './generated/api.js';
-export type { MapContents, MapGetOptions, MapSetOptions, Maps, MapWriteOptions } from './maps.js';
+export type { MapContents, MapGetOptions, MapRemoveOptions, MapSetOptions, Maps, MapWriteOptions } from './maps.js';
 export type { Payload } from './payload.js';
 export { signSubscriptionToken, signToken, type TokenOptions } from './tokens.js';
 export type { CallOptions, LumeshOptions } from './transport.js';

@@ -5,7 +5,8 @@ import { type Payload, withPayload } from './payload.js';
 import type { CallOptions } from './transport.js';
 
 export type MapWriteOptions = KeyOption & CallOptions;
-export type MapSetOptions = Pick<api.MapSetParams, 'only' | 'version' | 'versionEpoch'> & MapWriteOptions;
+export type MapRemoveOptions = Pick<api.MapRemoveParams, 'ifUnchangedSince'> & MapWriteOptions;
+export type MapSetOptions = Pick<api.MapSetParams, 'only' | 'version' | 'versionEpoch'> & MapRemoveOptions;
 export type MapGetOptions = Omit<api.MapGetParams, 'channel'> & CallOptions;
 
 export interface MapContents extends api.MapGetResult {
@@ -31,7 +32,7 @@ export class Maps {
   }
 
   /** Removes a key. */
-  async remove(channel: string, key: string, options: MapWriteOptions = {}): Promise<api.MapRemoveResult> {
+  async remove(channel: string, key: string, options: MapRemoveOptions = {}): Promise<api.MapRemoveResult> {
     const { signal, timeoutSeconds, ...params } = options;
     return this.client.call('map.remove', withKey({ ...params, channel, key }), { signal, timeoutSeconds });
   }

@@ -162,6 +162,10 @@ class Lumesh(_Client):
             pending = next_history_page(pending, page)
             yield from page.messages
 
+    def purge_history(self, channel: str, *, timeout_seconds: float | None = None) -> None:
+        """Deletes a channel's retained messages. It is not retried, because that could delete newer messages."""
+        self.call(api.HistoryPurgeParams(channel=channel), timeout_seconds=timeout_seconds)
+
     def presence(
         self, channel: str, *, limit: int | None = None, timeout_seconds: float | None = None
     ) -> api.PresenceResult:
@@ -285,6 +289,10 @@ class AsyncLumesh(_Client):
             pending = next_history_page(pending, page)
             for message in page.messages:
                 yield message
+
+    async def purge_history(self, channel: str, *, timeout_seconds: float | None = None) -> None:
+        """Deletes a channel's retained messages. It is not retried, because that could delete newer messages."""
+        await self.call(api.HistoryPurgeParams(channel=channel), timeout_seconds=timeout_seconds)
 
     async def presence(
         self, channel: str, *, limit: int | None = None, timeout_seconds: float | None = None

@@ -15,17 +15,9 @@ class AsyncCaller(Protocol):
     async def call(self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> ResultT: ...
 
 
-def _set_params(
-    channel: str,
-    key: str,
-    fields: dict[str, Any],
-    only: Literal["new", "exists"] | None,
-    version: int | None,
-    epoch: str | None,
-) -> api.MapSetParams:
+def _set_params(channel: str, key: str, version: int | None, **fields: Any) -> api.MapSetParams:
     # The API takes a version of 2^53 or more only as a string.
-    text = None if version is None else str(version)
-    return api.MapSetParams(channel=channel, key=key, only=only, version=text, version_epoch=epoch, **fields)
+    return api.MapSetParams(channel=channel, key=key, version=None if version is None else str(version), **fields)
 
 
 class Maps:
@@ -43,11 +35,20 @@ class Maps:
         only: Literal["new", "exists"] | None = None,
         version: int | None = None,
         version_epoch: str | None = None,
+        if_unchanged_since: str | None = None,
         idempotency_key: str | Omitted | None = OMITTED,
         timeout_seconds: float | None = None,
     ) -> api.MapSetResult:
         """Sets a key to a string as text, bytes as binary data, or any other value as JSON."""
-        params = _set_params(channel, key, content(data, idempotency_key), only, version, version_epoch)
+        params = _set_params(
+            channel,
+            key,
+            version,
+            only=only,
+            version_epoch=version_epoch,
+            if_unchanged_since=if_unchanged_since,
+            **content(data, idempotency_key),
+        )
         return self._client.call(params, timeout_seconds=timeout_seconds)
 
     def remove(
@@ -55,11 +56,17 @@ class Maps:
         channel: str,
         key: str,
         *,
+        if_unchanged_since: str | None = None,
         idempotency_key: str | Omitted | None = OMITTED,
         timeout_seconds: float | None = None,
     ) -> api.MapRemoveResult:
         """Removes a key."""
-        params = api.MapRemoveParams(channel=channel, key=key, idempotency_key=key_or_random(idempotency_key))
+        params = api.MapRemoveParams(
+            channel=channel,
+            key=key,
+            if_unchanged_since=if_unchanged_since,
+            idempotency_key=key_or_random(idempotency_key),
+        )
         return self._client.call(params, timeout_seconds=timeout_seconds)
 
     def clear(
@@ -92,11 +99,20 @@ class AsyncMaps:
         only: Literal["new", "exists"] | None = None,
         version: int | None = None,
         version_epoch: str | None = None,
+        if_unchanged_since: str | None = None,
         idempotency_key: str | Omitted | None = OMITTED,
         timeout_seconds: float | None = None,
     ) -> api.MapSetResult:
         """Sets a key to a string as text, bytes as binary data, or any other value as JSON."""
-        params = _set_params(channel, key, content(data, idempotency_key), only, version, version_epoch)
+        params = _set_params(
+            channel,
+            key,
+            version,
+            only=only,
+            version_epoch=version_epoch,
+            if_unchanged_since=if_unchanged_since,
+            **content(data, idempotency_key),
+        )
         return await self._client.call(params, timeout_seconds=timeout_seconds)
 
     async def remove(
@@ -104,11 +120,17 @@ class AsyncMaps:
         channel: str,
         key: str,
         *,
+        if_unchanged_since: str | None = None,
         idempotency_key: str | Omitted | None = OMITTED,
         timeout_seconds: float | None = None,
     ) -> api.MapRemoveResult:
         """Removes a key."""
-        params = api.MapRemoveParams(channel=channel, key=key, idempotency_key=key_or_random(idempotency_key))
+        params = api.MapRemoveParams(
+            channel=channel,
+            key=key,
+            if_unchanged_since=if_unchanged_since,
+            idempotency_key=key_or_random(idempotency_key),
+        )
         return await self._client.call(params, timeout_seconds=timeout_seconds)
 
     async def clear(

@@ -245,6 +245,21 @@ class HistoryParams(Params[HistoryResult]):
 
 
 @dataclass(frozen=True, kw_only=True)
+class HistoryPurgeResult:
+    pass
+
+
+@dataclass(frozen=True, kw_only=True)
+class HistoryPurgeParams(Params[HistoryPurgeResult]):
+    """Deletes the stored messages of a channel from all nodes."""
+
+    _method = "history.purge"
+    _is_repeatable = False
+    channel: str
+    """The channel name."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Member:
     client: str
     """The client ID."""
@@ -285,7 +300,7 @@ class MapSetResult:
     applied: bool
     """False if the write changed nothing, which is not an error."""
     reason: str | None = None
-    """Why the write changed nothing: `key_exists`, `key_not_found` or `version`."""
+    """Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`."""
     duplicate: bool
     """True if an earlier call with this idempotency key has applied the write."""
     position: str
@@ -312,6 +327,8 @@ class MapSetParams(Params[MapSetResult]):
     """Writes only if this is higher than the key's version. Pass a string if it is 2^53 or more."""
     version_epoch: str | None = None
     """If this differs from the epoch of the key's version, any `version` is accepted."""
+    if_unchanged_since: str | None = None
+    """Writes only if the key exists and has not been written after this `position`, which a read or a write returned."""
     idempotency_key: str | None = None
     """Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`."""
 
@@ -321,7 +338,7 @@ class MapRemoveResult:
     applied: bool
     """False if the write changed nothing, which is not an error."""
     reason: str | None = None
-    """Why the write changed nothing: `key_exists`, `key_not_found` or `version`."""
+    """Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`."""
     duplicate: bool
     """True if an earlier call with this idempotency key has applied the write."""
     position: str
@@ -338,6 +355,8 @@ class MapRemoveParams(Params[MapRemoveResult]):
     """The channel name."""
     key: str
     """The key."""
+    if_unchanged_since: str | None = None
+    """Writes only if the key exists and has not been written after this `position`, which a read or a write returned."""
     idempotency_key: str | None = None
     """Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`."""
 
@@ -347,7 +366,7 @@ class MapClearResult:
     applied: bool
     """False if the write changed nothing, which is not an error."""
     reason: str | None = None
-    """Why the write changed nothing: `key_exists`, `key_not_found` or `version`."""
+    """Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`."""
     duplicate: bool
     """True if an earlier call with this idempotency key has applied the write."""
     position: str
@@ -364,6 +383,21 @@ class MapClearParams(Params[MapClearResult]):
     """The channel name."""
     idempotency_key: str | None = None
     """Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapCompactResult:
+    pass
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapCompactParams(Params[MapCompactResult]):
+    """Deletes the replaced and removed values of a map from all nodes, and keeps its current ones."""
+
+    _method = "map.compact"
+    _is_repeatable = True
+    channel: str
+    """The channel name."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1222,6 +1256,40 @@ class ChannelsTrafficParams(Params[ChannelsTrafficResult]):
 
 
 @dataclass(frozen=True, kw_only=True)
+class MapListMapsItem:
+    channel: str
+    """The name of the map."""
+    bytes: int
+    """Memory of one replica, including old changes."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapListResult:
+    maps: list[MapListMapsItem]
+    """Sorted by name."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+    matching: dict[str, int | None]
+    """Number of matching maps per node, including replicas, across all pages. Null for a node that did not respond in time."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MapListParams(Params[MapListResult]):
+    """Lists the maps in memory, with or without subscribers."""
+
+    _method = "map.list"
+    _is_repeatable = True
+    prefix: str | None = None
+    """Matches names that begin with this text, such as `board:`."""
+    match: str | None = None
+    """Matches names by a pattern, such as `*1001*`."""
+    limit: int | None = None
+    """Maximum number of items."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class RefusalsListTotalsItem:
     action: Literal["token", "connect", "subscribe", "publish"]
     """The kind of request that was refused."""
@@ -1399,6 +1467,8 @@ class NodeStats:
     """Resident memory of the process."""
     loop_delay_ms: float
     """Maximum event-loop delay in the last second."""
+    overloaded: bool | None = None
+    """The node has refused connections or requests in the last 2 seconds because of overload. Absent before 0.7.0."""
     limits: NodeStatsLimits
     """The effective memory limits."""
 

@@ -199,6 +199,13 @@ export interface HistoryParams {
   withTimes?: boolean | undefined;
 }
 
+export type HistoryPurgeResult = Record<string, never>;
+
+export interface HistoryPurgeParams {
+  /** The channel name. */
+  channel: string;
+}
+
 export interface Member {
   /** The client ID. */
   client: string;
@@ -231,7 +238,7 @@ export interface PresenceParams {
 export interface MapSetResult {
   /** False if the write changed nothing, which is not an error. */
   applied: boolean;
-  /** Why the write changed nothing: `key_exists`, `key_not_found` or `version`. */
+  /** Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`. */
   reason?: string | undefined;
   /** True if an earlier call with this idempotency key has applied the write. */
   duplicate: boolean;
@@ -254,6 +261,8 @@ export interface MapSetParams {
   version?: number | string | undefined;
   /** If this differs from the epoch of the key's version, any `version` is accepted. */
   versionEpoch?: string | undefined;
+  /** Writes only if the key exists and has not been written after this `position`, which a read or a write returned. */
+  ifUnchangedSince?: string | undefined;
   /** Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`. */
   idempotencyKey?: string | undefined;
 }
@@ -261,7 +270,7 @@ export interface MapSetParams {
 export interface MapRemoveResult {
   /** False if the write changed nothing, which is not an error. */
   applied: boolean;
-  /** Why the write changed nothing: `key_exists`, `key_not_found` or `version`. */
+  /** Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`. */
   reason?: string | undefined;
   /** True if an earlier call with this idempotency key has applied the write. */
   duplicate: boolean;
@@ -274,6 +283,8 @@ export interface MapRemoveParams {
   channel: string;
   /** The key. */
   key: string;
+  /** Writes only if the key exists and has not been written after this `position`, which a read or a write returned. */
+  ifUnchangedSince?: string | undefined;
   /** Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`. */
   idempotencyKey?: string | undefined;
 }
@@ -281,7 +292,7 @@ export interface MapRemoveParams {
 export interface MapClearResult {
   /** False if the write changed nothing, which is not an error. */
   applied: boolean;
-  /** Why the write changed nothing: `key_exists`, `key_not_found` or `version`. */
+  /** Why the write changed nothing: `key_exists`, `key_not_found`, `key_changed` or `version`. */
   reason?: string | undefined;
   /** True if an earlier call with this idempotency key has applied the write. */
   duplicate: boolean;
@@ -294,6 +305,13 @@ export interface MapClearParams {
   channel: string;
   /** Makes retries safe. A write is not applied again if you repeat this within `idempotency.windowSeconds`. */
   idempotencyKey?: string | undefined;
+}
+
+export type MapCompactResult = Record<string, never>;
+
+export interface MapCompactParams {
+  /** The channel name. */
+  channel: string;
 }
 
 export interface MapEntry {
@@ -957,6 +975,33 @@ export interface ChannelsTrafficParams {
   cursor?: string | undefined;
 }
 
+export interface MapListMapsItem {
+  /** The name of the map. */
+  channel: string;
+  /** Memory of one replica, including old changes. */
+  bytes: number;
+}
+
+export interface MapListResult {
+  /** Sorted by name. */
+  maps: Array<MapListMapsItem>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+  /** Number of matching maps per node, including replicas, across all pages. Null for a node that did not respond in time. */
+  matching: Record<string, number | null>;
+}
+
+export interface MapListParams {
+  /** Matches names that begin with this text, such as `board:`. */
+  prefix?: string | undefined;
+  /** Matches names by a pattern, such as `*1001*`. */
+  match?: string | undefined;
+  /** Maximum number of items. */
+  limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
 export interface RefusalsListTotalsItem {
   /** The kind of request that was refused. */
   action: "token" | "connect" | "subscribe" | "publish";
@@ -1106,6 +1151,8 @@ export interface NodeStats {
   memoryBytes: number;
   /** Maximum event-loop delay in the last second. */
   loopDelayMs: number;
+  /** The node has refused connections or requests in the last 2 seconds because of overload. Absent before 0.7.0. */
+  overloaded?: boolean | undefined;
   /** The effective memory limits. */
   limits: NodeStatsLimits;
 }
@@ -1502,6 +1549,8 @@ export interface Methods {
   "routes.test": { params: RoutesTestParams; result: RoutesTestResult };
   /** Reads the stored messages of a channel with history. */
   "history": { params: HistoryParams; result: HistoryResult };
+  /** Deletes the stored messages of a channel from all nodes. */
+  "history.purge": { params: HistoryPurgeParams; result: HistoryPurgeResult };
   /** Lists the members of a channel with presence. */
   "presence": { params: PresenceParams; result: PresenceResult };
   /** Sets the value of a key in a map. */
@@ -1510,6 +1559,8 @@ export interface Methods {
   "map.remove": { params: MapRemoveParams; result: MapRemoveResult };
   /** Removes all keys from a map. */
   "map.clear": { params: MapClearParams; result: MapClearResult };
+  /** Deletes the replaced and removed values of a map from all nodes, and keeps its current ones. */
+  "map.compact": { params: MapCompactParams; result: MapCompactResult };
   /** Reads a whole map, or one of its keys, at one position. */
   "map.get": { params: MapGetParams; result: MapGetResult };
   /** Sends a message to one client on any node. */
@@ -1564,6 +1615,8 @@ export interface Methods {
   "channels.get": { params: ChannelsGetParams; result: ChannelsGetResult };
   /** Lists the busiest channels of the last 2 seconds. */
   "channels.traffic": { params: ChannelsTrafficParams; result: ChannelsTrafficResult };
+  /** Lists the maps in memory, with or without subscribers. */
+  "map.list": { params: MapListParams; result: MapListResult };
   /** Lists the tokens, connections, subscribes and publishes of clients that any node refused recently. */
   "refusals.list": { params: RefusalsListParams; result: RefusalsListResult };
   /** Starts a live trace of one user, client or channel on all nodes. */

@@ -4,6 +4,7 @@
 export const REPEATABLE_METHODS: ReadonlySet<string> = new Set([
   "history",
   "presence",
+  "map.compact",
   "map.get",
   "connections.subscribe",
   "connections.unsubscribe",
@@ -23,6 +24,7 @@ export const REPEATABLE_METHODS: ReadonlySet<string> = new Set([
   "channels.list",
   "channels.get",
   "channels.traffic",
+  "map.list",
   "refusals.list",
   "traces.read",
   "traces.stop",
