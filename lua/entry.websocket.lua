@@ -24,6 +24,7 @@
 --
 --   subscribe "consumer":"phone"     replays the messages that this consumer has not acknowledged, with positions
 --   subscribe "shared":true          lets several tabs use the consumer at once
+--   subscribe "acks":true            sends {"op":"acknowledged","channel":"c","position":"…"} when any of them acknowledges
 --   {"op":"ack","channel":"c","position":"1k2f9x-3:57"} → {"op":"ack","channel":"c","success":true}
 --
 -- A map keeps the latest value of each key (docs/maps.md):
@@ -65,6 +66,7 @@ function operations.subscribe(conn, request)
   -- With read_ahead, the subscribe requests that are queued behind this one share its round trip to the other nodes.
   local options = { since = request.since, positions = request.positions == true or nil, read_ahead = true }
   options.consumer, options.start, options.shared, options.map = request.consumer, request.start, request.shared, request.map
+  options.acks = request.acks
   local err, recovery, code = conn:subscribe(request.channel, options)
   if err then return error_response("subscribe: " .. err, code) end
   local recovery_fields = recovery and json_fields(recovery, "position", "recovered", "reason") or ""
@@ -157,7 +159,7 @@ local CHANNEL_TYPE = {
 }
 -- The types of the optional fields that only some operations have.
 local OWN_FIELDS = {
-  subscribe = { consumer = "string", start = "string", shared = "boolean", map = "boolean" },
+  subscribe = { consumer = "string", start = "string", shared = "boolean", acks = "boolean", map = "boolean" },
   ack = { position = "string" },
   history = { limit = "number", reverse = "boolean" },
   presence = { limit = "number" },
@@ -244,11 +246,14 @@ function on_gap(channel)
   return channel and '{"op":"gap","channel":' .. to_json(channel) .. "}"
 end
 
--- Tells a client that retention has removed messages of its consumer, or that the cluster has ended its subscription.
-function on_consumer_event(client_id, channel, event)
+-- Tells a client that its consumer has a gap or has advanced, or that the cluster has ended its subscription.
+function on_consumer_event(client_id, channel, event, position)
   local conn = mix.connection(client_id)
   if not conn then return end
   if event == "gap" then return conn:send(on_gap(channel)) end
+  if event == "acknowledged" then
+    return conn:send('{"op":"acknowledged","channel":' .. to_json(channel) .. ',"position":"' .. position .. '"}')
+  end
   conn:send('{"op":"unsubscribed","channel":' .. to_json(channel) .. ',"reason":"' .. event .. '"}')
 end
 

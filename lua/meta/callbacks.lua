@@ -76,8 +76,8 @@ on_publish = nil
 ---@type fun(channel: string?): string?
 on_gap = nil
 
----Runs when a client's named consumer has a gap, or when the cluster has ended its subscription.
----@type fun(client_id: string, channel: string, event: "gap"|"replaced"|"reset"|"deleted"|"interrupted"|"kind_changed")
+---Runs when a client's named consumer has a gap or has advanced, or when the cluster has ended its subscription.
+---@type fun(client_id: string, channel: string, event: "gap"|"acknowledged"|"replaced"|"reset"|"deleted"|"interrupted"|"kind_changed", position: string?)
 on_consumer_event = nil
 
 ---Runs on one node when the members of a presence channel change.

@@ -47,6 +47,7 @@ local redis = {}
 ---@field consumer? string Replay the messages that this consumer of the client's user has not acknowledged.
 ---@field start? "oldest"|"new" Where a new consumer starts.
 ---@field shared? boolean Join the consumer's other shared subscriptions instead of replacing them.
+---@field acks? boolean Call `on_consumer_event` when the shared consumer's position advances.
 ---@field map? boolean Subscribe to a map: send its state, and then its changes, through `on_publish`.
 
 ---@class lumesh.SubscribeResult

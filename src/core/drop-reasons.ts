@@ -238,6 +238,10 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     what: 'Retention removed a message before a backend consumer acknowledged it.',
     cure: 'Add workers, raise `size` or `ttlSeconds`, or set `whenFull: refuse` in the history rule.',
   },
+  ack_notices_full: {
+    what: 'A shared subscription was not told of an acknowledgement, because 65,536 such notices were waiting.',
+    cure: 'Find the overloaded link or node with `lumesh members`.',
+  },
   forward_missed: {
     what: 'Retention removed a message before a forwarding rule had copied it.',
     cure: 'Check that the target accepts messages. Raise `size` or `ttlSeconds` of the source, or set `whenFull: refuse`.',

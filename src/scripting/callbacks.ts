@@ -280,10 +280,13 @@ export class Callbacks {
   }
 
   /** Calls `on_consumer_event` for a gap of a client's consumer, or for the end of any subscription. */
-  consumerEvent(clientId: string, channel: string, event: string): void {
+  consumerEvent(clientId: string, channel: string, event: string, position?: string): void {
     const { scheduler, vm } = this.deps;
     const push = (L: number): number =>
-      [clientId, channel, event].reduce((pushed, text) => pushed + vm.stack.pushTextOrNil(L, text), 0);
+      [clientId, channel, event, position ?? null].reduce(
+        (pushed, text) => pushed + vm.stack.pushTextOrNil(L, text),
+        0,
+      );
     scheduler.later(() => {
       if (this.defines('on_consumer_event')) this.start(null, 'consumerEvent', () => {}, push);
     });

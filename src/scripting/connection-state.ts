@@ -140,7 +140,7 @@ const VALUES = 4;
 /** The connections of one script and their Lua objects, which are userdata that scripts cannot forge or modify. */
 export class Connections {
   /** Calls the script's `on_consumer_event`. */
-  onConsumerEvent: (clientId: string, channel: string, event: string) => void = () => {};
+  onConsumerEvent: (clientId: string, channel: string, event: string, position?: string) => void = () => {};
   private readonly states = new Map<number, ConnectionState>();
   private last = 0;
   /** Registry references of the metatables. */

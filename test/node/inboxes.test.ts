@@ -242,3 +242,23 @@ t.test('Messages: name the client that published them, whatever its request and 
     t.match(messages[0].sender.client, /^\d+$/);
   }
 });
+
+t.test('Shared subscriptions: only the tabs that ask are told of acknowledgements', async (t) => {
+  const channel = 'unread';
+  const [reader, watcher] = [await tab(t, leader, channel), await tab(t, other, channel, { shared: true, acks: true })];
+  const centrifuge = connect(t, urlOf(leader, 1), { token: await tokenOf('ann') });
+  const inbox = centrifuge.newSubscription(channel, {
+    data: { 'lumesh.consumer': 'laptop', 'lumesh.shared': true, 'lumesh.acks': true },
+  });
+  const [subscribed, notice] = [next(inbox, 'subscribed'), next(centrifuge, 'message')];
+  inbox.subscribe();
+  await subscribed;
+  const { position } = await library.publish(channel, '1');
+  await Promise.all([reader.next(), watcher.next()]);
+  t.match(await reader.client.request({ op: 'ack', channel, position }), { success: true });
+  t.strictSame(await watcher.next(), { op: 'acknowledged', channel, position });
+  t.strictSame((await notice).data, { 'lumesh.acknowledged': { channel, offset: 1 } });
+  t.match(await reader.client.request({ op: 'subscribe', channel, consumer: 'x', acks: true }), {
+    error: /only to a shared consumer/,
+  });
+});

@@ -108,3 +108,28 @@ t.test('Consumers: requests are refused while a member lacks the feature', async
   stage.boot(older).run();
   t.match(stage.pull(leader), `consumers require lumesh 0.5.0 or later on all nodes; upgrade ${older.nodeId}`);
 });
+
+t.test('Consumers: a shared subscription learns of acknowledgements after a partition and a takeover', async (t) => {
+  const stage = new ConsumerStage();
+  const [leader, second, third] = stage.replicas;
+  const id = { ...stage.id, user: 'ann' };
+  const open = (site) => {
+    const [positions, notices] = [[], []];
+    const subscriber = { id: site.nodeId, onMessage: ({ position }) => positions.push(position) > 0, replay() {} };
+    const consumer = { ...id, shared: true, notify() {}, onAdvance: ({ offset }) => notices.push(offset) };
+    stage.result(site, (done) => site.node.mesh.subscribe(subscriber, id.channel, done, { consumer }));
+    return { positions, notices };
+  };
+  const { positions, notices } = open(third);
+  for (let i = 0; i < 2; i++) stage.publish(leader);
+  stage.cluster.split([third]);
+  stage.run().request(second, { op: 'advance', id, position: positions[0] });
+  stage.run().cluster.heal();
+  stage.settle().run();
+  t.strictSame(notices, [1]);
+  stage.crash(leader).run().request(second, { op: 'advance', id, position: positions[1] });
+  stage.run(100);
+  t.strictSame(open(second).notices, [2], 'a new subscription is told the current position');
+  stage.run(100);
+  t.strictSame(notices, [1, 2]);
+});

@@ -9,11 +9,13 @@ import { parseJsonObject } from '../../wire/json-input.js';
 import { ACK_METHOD, type Client } from './client.js';
 import { badRequest, type DisconnectCode, ERRORS, type ErrorCode, UNSUBSCRIBES } from './codes.js';
 import type { Mesh } from './deps.js';
-import type { Payload } from './wire/payload.js';
+import { Payload } from './wire/payload.js';
 
 const NAME_FIELD = 'lumesh.consumer';
 const START_FIELD = 'lumesh.start';
 const SHARED_FIELD = 'lumesh.shared';
+const ACKS_FIELD = 'lumesh.acks';
+const NOTICE_FIELD = 'lumesh.acknowledged';
 
 /** Clients subscribe again after a code of 2500 or more. */
 const END_CODES: Readonly<Record<SubscriptionEnd, DisconnectCode>> = {
@@ -32,20 +34,27 @@ function fieldsOf(payload: Payload | null | undefined): Readonly<Record<string, 
 
 /** Returns the consumer that the data of a subscribe names, if any. `end` must unsubscribe the client with the code. */
 export function consumerOf(
-  { user }: Client,
+  client: Client,
+  channel: string,
   data: Payload | null | undefined,
   end: (code: DisconnectCode) => void,
 ): ConsumerOptions | ErrorCode | undefined {
-  const { [NAME_FIELD]: name, [START_FIELD]: start, [SHARED_FIELD]: shared } = fieldsOf(data);
-  const problem = validateConsumerOptions(name, start, [], shared);
+  const { [NAME_FIELD]: name, [START_FIELD]: start, [SHARED_FIELD]: shared, [ACKS_FIELD]: acks } = fieldsOf(data);
+  const problem = validateConsumerOptions(name, start, [], shared, acks);
   if (problem !== null) return badRequest(problem);
   if (name === undefined) return undefined;
+  const { user } = client;
   if (user === '') return { ...ERRORS.permissionDenied, message: 'a consumer requires a user ID' };
+  const onAdvance: ConsumerOptions['onAdvance'] = ({ offset }) =>
+    client.write({
+      push: { message: { data: Payload.ofText(JSON.stringify({ [NOTICE_FIELD]: { channel, offset } })) } },
+    });
   return {
     name: name as string,
     user,
     start: start as ConsumerOptions['start'],
     shared: shared === true,
+    onAdvance: acks ? onAdvance : undefined,
     // The subscribe reply reports a gap as `recovered: false`.
     notify: (event) => event === 'gap' || end(END_CODES[event]),
   };

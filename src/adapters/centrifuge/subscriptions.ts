@@ -77,7 +77,7 @@ export class Subscriptions {
   ): void {
     const { channel } = subscription;
     const { grant } = params;
-    const consumer = consumerOf(client, params.request?.data, (code) => this.take(client, channel, code));
+    const consumer = consumerOf(client, channel, params.request?.data, (code) => this.take(client, channel, code));
     const delivery = planDelivery(this.context.mesh, this.options, client.format, channel, params, !!consumer);
     const refuse = (error: ErrorCode, reason: Refused): void => {
       // The protocol has no error reply for one channel of a connect command.

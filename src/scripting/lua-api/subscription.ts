@@ -57,10 +57,10 @@ function addName(stack: Stack, L: number, at: number, { kind, problem, name }: S
 interface SubscribeOptions {
   readonly delivery: ClientSubscribeOptions;
   readonly readAhead: boolean;
-  readonly consumer?: Pick<ConsumerOptions, 'name' | 'start' | 'shared'>;
+  readonly consumer?: Pick<ConsumerOptions, 'name' | 'start' | 'shared'> & { readonly acks?: boolean };
 }
 
-/** Reads the `{ since, positions, read_ahead, consumer, start, shared, map }` options. Returns an error message if they are invalid. */
+/** Reads the options of `conn:subscribe`. Returns an error message if they are invalid. */
 function optionsAt(stack: Stack, L: number, at: number, channels: number): SubscribeOptions | string {
   const options = new Options(stack, L, at, 'conn:subscribe').only(
     'since',
@@ -69,6 +69,7 @@ function optionsAt(stack: Stack, L: number, at: number, channels: number): Subsc
     'consumer',
     'start',
     'shared',
+    'acks',
     'map',
   );
   const since = options.text('since');
@@ -77,12 +78,13 @@ function optionsAt(stack: Stack, L: number, at: number, channels: number): Subsc
   const name = options.text('consumer');
   const start = options.text('start') as ConsumerOptions['start'];
   const shared = options.flag('shared');
-  const problem = validateConsumerOptions(name, start, [since], shared);
+  const acks = options.flag('acks');
+  const problem = validateConsumerOptions(name, start, [since], shared, acks);
   if (problem !== null) return problem;
   if (isMap && name !== undefined) return 'a subscription to a map cannot have a consumer';
   if (name !== undefined && channels !== 1)
     return `a consumer belongs to one channel, but the request names ${channels}; subscribe to each separately`;
-  const consumer = name === undefined ? undefined : { name, start, shared };
+  const consumer = name === undefined ? undefined : { name, start, shared, acks };
   const positions = options.flag('positions') === true || consumer !== undefined;
   const delivery = isMap ? { positions: true, map: {} } : { positions };
   if (since === undefined) return { delivery, readAhead, consumer };
@@ -110,7 +112,11 @@ function deliveryOf(
     return 'a script cannot subscribe a Centrifugo or Pusher client with a consumer (docs/consumers.md)';
   if (connection.user === '') return 'a consumer belongs to a user, but this client has no user ID (docs/consumers.md)';
   const notify: ConsumerOptions['notify'] = (event) => connections.onConsumerEvent(connection.id, channel, event);
-  return { ...options.delivery, consumer: { ...options.consumer, user: connection.user, notify } };
+  const { acks, ...consumer } = options.consumer;
+  const onAdvance: ConsumerOptions['onAdvance'] = acks
+    ? (position) => connections.onConsumerEvent(connection.id, channel, 'acknowledged', formatPosition(position))
+    : undefined;
+  return { ...options.delivery, consumer: { ...consumer, user: connection.user, notify, onAdvance } };
 }
 
 /** Implements `conn:ack(channel, position, options)`, which returns an error message and its code if it fails. */

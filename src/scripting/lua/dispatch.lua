@@ -70,8 +70,8 @@ local function closed(name, client_id, err)
   return handler(client_id, err)
 end
 
-local function consumer_event(client_id, channel, event)
-  return env.on_consumer_event(client_id, channel, event)
+local function consumer_event(client_id, channel, event, position)
+  return env.on_consumer_event(client_id, channel, event, position)
 end
 
 local function gap(channel)

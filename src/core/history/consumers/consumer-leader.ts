@@ -6,6 +6,7 @@ import type { ConsumerEnd } from '../../message.js';
 import type { LedChannel } from '../durable/service/led-channel.js';
 import type { LedChannels } from '../durable/service/led-channels.js';
 import type { Handler } from '../durable/service/log-service.js';
+import type { AckNotices } from './ack-notices.js';
 import { advance, isAcknowledged, settle, unknownPosition, wrongKind } from './acknowledgements.js';
 import { Admission } from './admission.js';
 import { ConsumerChannel } from './consumer-channel.js';
@@ -37,6 +38,7 @@ export interface LeaderDeps extends Pick<DispatcherDeps, 'publish'> {
   /** Tells the node of a subscription that the subscription no longer holds its consumer. */
   endSubscription(holder: string, why: ConsumerEnd): void;
   readonly monitor: Monitor;
+  readonly notices: AckNotices;
   readonly forwarding: Forwarding;
   /** Tells the channel's other replicas about a new backend consumer, so that their monitors know it if they take over. */
   announce(id: ConsumerId): void;
@@ -153,6 +155,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     // A client that has further messages or acknowledges often may be waiting for the response before it continues.
     const isQuiet = record.offset === channel.log.lastOffset && channel.now - record.usedAt >= QUIET_MS;
     this.saveUsed(channel, id, record, request.op === 'advance' && isQuiet);
+    if (request.op === 'advance') this.notifyWatchers(channel, record);
     // The next publish must not push out the messages that a reset has made unacknowledged.
     if (request.op === 'reset') channel.sendHeld();
     return outcome;
@@ -293,9 +296,18 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     this.losses.count(channel, id, record);
     if (isUnchanged) this.deps.monitor.watch(id, true);
     else this.saveUsed(channel, id, record);
+    if (request.watcher !== undefined && this.deps.notices.watch(record, request.watcher)) channel.save(id, record);
+    // This subscriber may be returning from a leader that stored its acknowledgement and failed before the notices.
+    if (record.watchers?.some((boot) => boot !== request.watcher)) this.notifyWatchers(channel, record);
     const offset = Math.max(record.offset, channel.log.beforeOldest);
     const gap = offset > record.offset || record.gapAt !== undefined;
     return { ok: true, since: channel.positionAt(offset), gap, holder };
+  }
+
+  private notifyWatchers(channel: ConsumerChannel, { watchers, holder, offset }: ConsumerRecord): void {
+    if (watchers === undefined || holder === undefined || offset === 0) return;
+    const position = channel.positionAt(offset);
+    channel.confirm(OK, (outcome) => outcome && this.deps.notices.send(watchers, holder, position));
   }
 
   private setHolder(
@@ -306,6 +318,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
   ): void {
     const previous = record.holder;
     record.holder = holder;
+    if (previous !== holder) record.watchers = undefined;
     if (previous !== undefined && previous !== holder)
       channel.confirm(OK, (outcome) => outcome && this.deps.endSubscription(previous, why));
   }

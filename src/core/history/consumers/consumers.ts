@@ -10,6 +10,7 @@ import { ofFeature, PeerRequest } from '../../peers/request.js';
 import type { ClientParts } from '../client/parts.js';
 import type { LogService, Registration } from '../durable/service/log-service.js';
 import type { GroupOwner } from '../leader/group.js';
+import { AckNotices } from './ack-notices.js';
 import { ConsumerClient } from './consumer-client.js';
 import { ConsumerLeader, type LeaderDeps } from './consumer-leader.js';
 import { DeadLetterRetry, type RetryCall, type RetryHost } from './dead-letter-retry.js';
@@ -67,6 +68,7 @@ export class Consumers {
         for (const nodeId of service.replicasOf(id.channel).slice(1)) created.send(nodeId, id, () => {});
       },
       monitor: this.monitor,
+      notices: new AckNotices(context, host, (holder, position) => this.subscriptions.advanced(holder, position)),
       forwarding: this.forwarding,
       publish: history.publishDurable,
       endSubscription: (holder, why) => this.endSubscription(holder, why),

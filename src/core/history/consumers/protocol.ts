@@ -42,7 +42,13 @@ export interface RetryProgress {
 /** The fields of each request, apart from the consumer's ID. */
 export interface Requests {
   /** `holder` identifies the subscription in the cluster. Shared subscriptions take the one that the result names. */
-  readonly open: { readonly holder: string; readonly start?: 'oldest' | 'new'; readonly shared?: boolean };
+  readonly open: {
+    readonly holder: string;
+    readonly start?: 'oldest' | 'new';
+    readonly shared?: boolean;
+    /** The instance ID of the subscription's node, if it wants to be told of acknowledgements. */
+    readonly watcher?: number;
+  };
   readonly keepAlive: { readonly holder: string };
   /** Acknowledges all messages up to a position. With `holder`, the epoch may be empty. */
   readonly advance: { readonly position: Position; readonly holder?: string };
@@ -171,7 +177,10 @@ export function validateConsumerOptions(
   start: unknown,
   since: readonly unknown[],
   shared?: unknown,
+  acks?: unknown,
 ): string | null {
+  if (acks !== undefined && typeof acks !== 'boolean') return 'acks must be true or false';
+  if (acks && !shared) return '"acks" applies only to a shared consumer; set "consumer" and "shared" too';
   if (shared !== undefined && typeof shared !== 'boolean') return 'shared must be true or false';
   if (name === undefined && shared) return '"shared" applies only to a named consumer; set "consumer" too';
   if (name === undefined)

@@ -4,7 +4,7 @@
  */
 
 import type { CoreContext } from '../../context.js';
-import { SHARED_CONSUMERS } from '../../features.js';
+import { ACK_NOTICES, SHARED_CONSUMERS } from '../../features.js';
 import type { ConsumerEnd, ConsumerOptions, Position, SubscribeOutcome } from '../../message.js';
 import type { Cancel } from '../../ports.js';
 import type { ClientParts } from '../client/parts.js';
@@ -36,6 +36,8 @@ export interface ConsumerSubscription {
   readonly acknowledger: Acknowledger;
   readonly consumer: ConsumerOptions;
   cancelKeepAlive: Cancel;
+  /** The last offset that `onAdvance` has received. */
+  advancedTo?: number;
 }
 
 export class ConsumerSubscriptions {
@@ -66,8 +68,11 @@ export class ConsumerSubscriptions {
     const { start, shared } = consumer;
     const problem = target.subscriber.dropsMessages ? DROPS_MESSAGES : validateConsumerUser(id.user);
     if (problem !== null) return done(refused(failure('invalid', problem)));
+    const watcher = consumer.onAdvance && this.context.boot;
     const outdated =
-      shared && this.leader.versionProblem(SHARED_CONSUMERS, 'shared subscriptions require lumesh 0.6.0');
+      watcher !== undefined
+        ? this.leader.versionProblem(ACK_NOTICES, '"acks" requires lumesh 0.7.0')
+        : shared && this.leader.versionProblem(SHARED_CONSUMERS, 'shared subscriptions require lumesh 0.6.0');
     if (outdated) return done(refused(outdated));
     this.hold(subscription, holder);
     const opened = (outcome: Outcome<'open'>): void => {
@@ -75,6 +80,8 @@ export class ConsumerSubscriptions {
       this.hold(subscription, outcome.holder ?? holder);
       this.keepAlive(subscription);
       target.accept();
+      this.reportAdvance(subscription, outcome.since);
+      if (target.isOver) return;
       const own = target.options.since;
       if (!needsLog(outcome.since, own)) return this.replay(target, firstStart(outcome, own), done);
       const { reader } = this.history;
@@ -84,7 +91,9 @@ export class ConsumerSubscriptions {
       });
       target.onEnd(cancel);
     };
-    target.onEnd(this.leader.send<'open'>({ op: 'open', id, holder, start, shared: shared || undefined }, opened));
+    target.onEnd(
+      this.leader.send<'open'>({ op: 'open', id, holder, start, shared: shared || undefined, watcher }, opened),
+    );
   }
 
   private hold(subscription: ConsumerSubscription, holder: string): void {
@@ -150,7 +159,14 @@ export class ConsumerSubscriptions {
 
   /** Tells this holder's subscriptions on this node that the consumer's position has advanced. */
   advanced(holder: string, position: Position): void {
-    for (const { consumer } of [...(this.byHolder.get(holder) ?? [])]) consumer.onAdvance?.(position);
+    for (const subscription of [...(this.byHolder.get(holder) ?? [])]) this.reportAdvance(subscription, position);
+  }
+
+  private reportAdvance(subscription: ConsumerSubscription, position: Position): void {
+    const { consumer, advancedTo = 0 } = subscription;
+    if (consumer.onAdvance === undefined || position.offset <= advancedTo) return;
+    subscription.advancedTo = position.offset;
+    consumer.onAdvance(position);
   }
 
   /** Ends the subscriptions on this node that have this holder. */
