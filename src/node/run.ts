@@ -33,6 +33,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   mesh.onPresence(createPresenceSink(components, cleanup));
   addOccupancySinks(components, cleanup, options);
   reportGaps(components);
+  if (store !== undefined) mesh.consumers.forwarding.isOverloaded = () => components.admission.isOverloaded;
   const webhooks = new WebhookConsumers(config, components.adapterContext);
 
   let resolveClosed: (() => void) | undefined;

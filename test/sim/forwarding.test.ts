@@ -118,6 +118,17 @@ t.test('Forwarding: cursors survive a restart and a failover, also if they do no
   }
 });
 
+t.test('Forwarding: an overloaded node copies 16 channels at a time', async (t) => {
+  const { stage, sites, copies } = setUp({ forward: [{ to: 'push' }] });
+  const { mesh, counters } = sites[0].node;
+  mesh.consumers.forwarding.isOverloaded = () => true;
+  for (let i = 0; i < 100; i++) stage.turn(sites[0], () => mesh.publish(`user:${i}`, new Uint8Array(1), true, null));
+  stage.run(39);
+  t.ok(counters.get('forwarded_total push') <= 3 * 16, 'three batches have started');
+  stage.run(1000);
+  t.equal(copies().length, 100);
+});
+
 t.test('Forwarding: a new rule copies no old messages, and a removed one leaves no cursor', async (t) => {
   const { stage, sites, publish, copies, restart, drops } = setUp({});
   publish('user:a');

@@ -16,6 +16,7 @@ import { Targets } from './targets.js';
 const BATCH_MS = 10;
 /** The number of channels that are copied at a time. Forwarding therefore slows down when the cluster does. */
 const MAX_RUNNING = 128;
+const MAX_RUNNING_IN_OVERLOAD = 16;
 const MAX_QUEUED = 16_384;
 /** A channel that takes this long, for example because it waits for a missing disk, no longer counts as running. */
 const STALLED_MS = 5000;
@@ -34,6 +35,7 @@ export class Forwarder {
     readonly channels: LedChannels,
     open: OpenChannels,
     publish: PublishDurable,
+    private readonly isOverloaded: () => boolean,
   ) {
     this.targets = new Targets(channels.context, publish, () => this.backlog.sweep());
     this.copier = new Copier(channels, this.targets);
@@ -121,7 +123,8 @@ export class Forwarder {
   }
 
   private mayStart(): boolean {
-    return this.running.size < MAX_RUNNING && this.targets.hasRoom && !this.channels.hasEnded;
+    const limit = this.isOverloaded() ? MAX_RUNNING_IN_OVERLOAD : MAX_RUNNING;
+    return this.running.size < limit && this.targets.hasRoom && !this.channels.hasEnded;
   }
 
   private start(name: string): void {

@@ -20,6 +20,8 @@ export interface TargetBacklog {
 }
 
 export class Forwarding implements LogObserver, RecordObserver {
+  /** Forwarding slows down while this returns true. */
+  isOverloaded = (): boolean => false;
   private readonly open: OpenChannels;
   private readonly forwarder: () => Forwarder | null;
   /** The members without forwarding that the last warning named. */
@@ -33,7 +35,7 @@ export class Forwarding implements LogObserver, RecordObserver {
   ) {
     this.open = new OpenChannels(context.tuning.forwardChannels);
     this.forwarder = service.perTerm((channels) =>
-      owner.host.supports(FORWARD) ? new Forwarder(channels, this.open, publish) : null,
+      owner.host.supports(FORWARD) ? new Forwarder(channels, this.open, publish, () => this.isOverloaded()) : null,
     );
     service.eachTerm(() => () => {
       this.forwarder()?.tick();
