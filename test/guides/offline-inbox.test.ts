@@ -3,19 +3,25 @@ import t from 'tap';
 import { missing } from '../missing.js';
 import { browserIsMissing, testGuide, waitForText } from './guide.js';
 
-const options = { skip: browserIsMissing || missing('curl', '--version'), python: ['flask'] };
+const options = {
+  skip: browserIsMissing || missing('curl', '--version'),
+  python: ['flask'],
+  rewrite: (text) => text.replace('unacknowledgedSeconds: 10', 'unacknowledgedSeconds: 1'),
+};
 
 testGuide(t, 'offline-inbox', options, async (t, guide) => {
-  await Promise.all([guide.startDemo(), guide.startBackend('backend.ts')]);
-  const phone = await guide.openTab('/?device=phone');
-  await waitForText(phone, '#state', 'Up to date');
+  const [, backend] = await Promise.all([guide.startDemo(), guide.startBackend('backend.ts')]);
+  const tabs = [await guide.openTab('/'), await guide.openTab('/')];
+  for (const tab of tabs) await waitForText(tab, '#state', 'Up to date');
   await guide.check('text=Confirmed');
-  await phone.close();
+  for (const tab of tabs) await waitForText(tab, 'b', '1');
+  await tabs[0].click('button');
+  for (const tab of tabs) await waitForText(tab, 'b', '0');
+  for (const tab of tabs) await tab.close();
   await guide.check('text=Shipped');
+  await guide.waitFor(backend, 'Push to user:ann {"text":"Shipped"}');
 
-  for (const [device, expected] of Object.entries({ phone: ['Shipped'], laptop: ['Confirmed', 'Shipped'] })) {
-    const tab = await guide.openTab(`/?device=${device}`);
-    await waitForText(tab, 'li', 'Shipped');
-    t.strictSame(await tab.locator('li').allTextContents(), expected, device);
-  }
+  const tab = await guide.openTab('/');
+  await waitForText(tab, 'b', '1');
+  t.strictSame(await tab.locator('li').allTextContents(), ['Shipped']);
 });
