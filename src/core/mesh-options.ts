@@ -189,6 +189,8 @@ export interface Tuning {
   readonly durableCacheChannels: number;
   /** A replica that lacks more than this many bytes of a durable channel receives them after the channel has resumed. */
   readonly durableInlineBytes: number;
+  /** The maximum size of the list of changed channels that spares a term the full comparison. It must fit in a frame. */
+  readonly durableListBytes: number;
   /** If a node gains this many durable channels that never had a message, the unused ones expire early. */
   readonly durableEmptyChannels: number;
   /** A disk is slow if a sync takes this long. It takes replicas again after `slowDiskWaitMs` of fast syncs. */
@@ -283,6 +285,7 @@ export const DEFAULTS: Tuning = {
   historyHeldBytes: 16_777_216,
   historyCopies: 256,
   durableCacheChannels: 32_768,
+  durableListBytes: 2_097_152,
   durableInlineBytes: 131_072,
   durableEmptyChannels: 100_000,
   slowSyncMs: 2000,

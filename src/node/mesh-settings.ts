@@ -29,6 +29,7 @@ export function meshSettings(
       ...ring,
       queueBytes,
       queueFrames,
+      durableListBytes: config.cluster.maxFrameBytes / 8,
       maxPatterns,
       beginAlone,
       historyBytes,

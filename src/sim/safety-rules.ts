@@ -85,6 +85,8 @@ export const RULES = {
   },
   'durable-away-witness': { rule: 'D15', without: 'a disk counts as a witness for the time in which it was away' },
   'durable-one-away': { rule: 'D15', without: 'two replicas of a channel may be away' },
+  'durable-list-changes': { rule: 'D16', without: 'a term skips channels that changed while a node was absent' },
+  'durable-list-unconfirmed': { rule: 'D16', without: 'a term skips channels whose last change was in flight' },
   'durable-confirm-reads': { rule: 'D11', without: 'a leader serves reads without asking whether it was replaced' },
   'durable-ready-after-copy': { rule: 'D12', without: 'a new disk counts as ready whenever the cluster is waiting' },
   'durable-own-running-time': { rule: 'D13', without: 'the nodes adopt the running time of a node of another cluster' },

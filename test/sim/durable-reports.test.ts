@@ -5,10 +5,10 @@ import { quietScenario } from '../../src/sim/durable/scenario.js';
 import { DurableStage } from './durable-stage.js';
 
 const NAMES = Array.from({ length: 300 }, (_, i) => `user.${i}`);
-const tuning = { ...quietScenario().tuning, walkChannels: 70 };
+const tuning = { ...quietScenario().tuning, walkChannels: 70, durableListBytes: 200 };
 
 function publish(stage, names) {
-  const [site] = stage.cluster.sites;
+  const [{ site }] = stage.cluster.storingNodes;
   const positions = [];
   stage.turn(site, () => {
     for (const name of names) site.node.mesh.publish(name, new Uint8Array(4), true, (r) => positions.push(r.position));
@@ -17,7 +17,7 @@ function publish(stage, names) {
 }
 
 function manyChannels(nodes) {
-  const stage = new DurableStage({ nodes, tuning });
+  const stage = new DurableStage({ nodes, tuning, restartGraceMs: 60_000 });
   const { sites } = stage.cluster;
   for (const site of sites) site.history = [{ channels: ['*'], size: 10, ttlMs: 3_600_000, durable: true }];
   stage.crash(...sites);
@@ -61,3 +61,74 @@ t.test('Reports: the comparison ends although one digest spans many pages of the
   stage.boot(site).run().settle();
   t.strictSame(copiesOf(stage, added), Array(added.length).fill([1, 1, 1]));
 });
+
+function stop(stage, site) {
+  stage.run(200).cluster.leave(
+    site,
+    () => {},
+    () => {},
+  );
+  stage.sim.waitFor(() => (stage.cluster.isUp(site) ? 'the node is running' : null));
+  return stage.settle();
+}
+
+/** Starts the site, and returns the number of channels that the nodes compare. */
+function comparedAtStart(stage, site) {
+  const { storingNodes } = stage.boot(site).settle().cluster;
+  return storingNodes.reduce((sum, { mesh }) => sum + mesh.storageStatus().comparedChannels, 0);
+}
+
+for (const nodes of [3, 5])
+  t.test(`Restart: each of ${nodes} nodes compares only the channels that changed while it was stopped`, async (t) => {
+    const stage = manyChannels(nodes);
+    for (const site of stage.cluster.sites) {
+      const changed = [NAMES[site.index], `new.${site.index}`];
+      publish(stop(stage, site), changed);
+      t.equal(comparedAtStart(stage, site), 2);
+      t.strictSame(copiesOf(stage, changed), [
+        [2, 2, 2],
+        [1, 1, 1],
+      ]);
+    }
+    t.strictSame(stage.sim.violations, []);
+  });
+
+/** Each of these happens while the site is stopped. */
+const DOUBTS = {
+  'another node has crashed': (stage) => stage.crash(stage.cluster.sites[1]).boot(stage.cluster.sites[1]).settle(),
+  'its disk is reverted to an earlier stop': (stage, site) => {
+    const snapshot = site.disk.snapshot();
+    stop(stage.boot(site).settle(), site).cluster.revertDisk(site, snapshot);
+  },
+  'an older release has written its node record': (_stage, { disk }) => {
+    disk.nodeRecord = { ...disk.nodeRecord, changes: undefined };
+  },
+  'too many channels have changed': (stage) => publish(stage, NAMES.slice(1, 50)),
+};
+
+for (const [doubt, cause] of Object.entries(DOUBTS))
+  t.test(`Restart: a node compares all channels if ${doubt}`, async (t) => {
+    const stage = manyChannels(3);
+    const site = stage.cluster.sites[2];
+    publish(stop(stage, site), [NAMES[0]]);
+    cause(stage, site);
+    t.equal(comparedAtStart(stage, site), stage.cluster.sites[0].disk.logs.size);
+    t.strictSame(copiesOf(stage, [NAMES[0]]), [[2, 2, 2]]);
+  });
+
+for (const moment of ['was in flight when it was cut off', 'happened while it was stopped'])
+  t.test(`Restart: a node learns of a deletion that ${moment}`, async (t) => {
+    const stage = new DurableStage({ tuning: { ...tuning, historyMetaTtlMs: 3000 } });
+    const [leader, , site] = stage.replicas;
+    const isInFlight = moment.includes('flight');
+    stage.read(leader);
+    if (isInFlight) stage.cluster.hold(leader, site, ['data']);
+    else stop(stage, site);
+    stage.sim.waitFor(() => (leader.disk.logs.has('orders') ? 'the channel exists' : null));
+    t.ok(site.disk.logs.has('orders'));
+    if (isInFlight) stage.cluster.reset(leader, site);
+    stage.cluster.heal();
+    stage.boot(site).run(1000).settle();
+    t.strictSame(leader.node.mesh.components.history.durable.storage.agent.term.deps.compared, ['orders']);
+    t.strictSame(stage.sim.violations, []);
+  });

@@ -94,6 +94,7 @@ const NODES: readonly NodeRecord[] = [
     isRetired: true,
     isRestored: true,
     wasBypassed: true,
+    changes: { rosterId: 'b', layout: '1-2', diskIds: ['d'], channels: ['é'] },
   },
 ];
 const ENTRIES: readonly EntryRecord[] = [

@@ -15,8 +15,8 @@ import { override } from '../world/override.js';
 
 /** Applies `change` to each term before it is activated. */
 export function inEachTerm(storage: StorageNode, change: (term: Term) => void): void {
-  override(storage, 'createTerm', (createTerm) => (definition) => {
-    const term = createTerm(definition);
+  override(storage, 'createTerm', (createTerm) => (definition, compared) => {
+    const term = createTerm(definition, compared);
     change(term);
     return term;
   });
@@ -156,6 +156,8 @@ const STORAGE_OVERRIDES: Readonly<Record<StorageRule, (storage: StorageNode, nod
     }),
   'durable-one-away': ({ agent }) =>
     override(agent.coordinator.planner, 'hasEnoughReplicas', () => (members) => members.filter(isAway).length < 3),
+  'durable-list-changes': ({ disk }) => override(disk.changes, 'changed', () => () => {}),
+  'durable-list-unconfirmed': ({ disk }) => override(disk.changes, 'termEnding', (termEnding) => () => termEnding([])),
   'durable-ancestry': (storage) => {
     storage.agent.coordinator.planner.diverged = () => [];
   },

@@ -47,7 +47,8 @@ const FAULT_PROFILES = [
 const OPERATION_PROFILES = ['idle', 'replacements', 'gateways', 'restores', 'foreign', 'repeats'] as const;
 const OPERATION_SHARE = 0.25;
 
-export const DURABLE_PROFILES = [...FAULT_PROFILES, ...OPERATION_PROFILES] as const;
+/** In `returns`, nodes stop gracefully or are cut off, while most channels are idle. It runs only if it is selected. */
+export const DURABLE_PROFILES = [...FAULT_PROFILES, ...OPERATION_PROFILES, 'returns'] as const;
 export type DurableProfile = (typeof DURABLE_PROFILES)[number];
 
 const PROCESS_FAULTS = ['crash', 'powerLoss', 'stragglers', 'pause', 'restart'] as const;
@@ -85,6 +86,7 @@ const FAULTS_OF: Readonly<Record<Exclude<DurableProfile, 'mixed'>, readonly Faul
   gateways: ['partition', 'gateway', 'crash', 'pause'],
   restores: ['restore', 'crash', 'powerLoss', 'join', 'partition', 'pause'],
   repeats: ['reset', 'reset', 'slowDisk', 'pause', 'crash'],
+  returns: ['leave', 'reset', 'partition', 'crash', 'staleDisk', 'slowDisk', 'join', 'wrongRules', 'shutdown'],
   foreign: ['foreignNode', 'foreignNode', 'crash', 'powerLoss', 'restart'],
 };
 
@@ -95,6 +97,7 @@ const SCRIPT_OF: Partial<Record<DurableProfile, { before: FaultKind[]; drawn: nu
   gateways: { before: [], drawn: 1, after: ['longPartition'] },
   restores: { before: ['backup'], drawn: 2, after: ['restore', 'pause', 'pause'] },
   repeats: { before: ['lateResponses', 'reset', 'lateResponses', 'lateResponses'], drawn: 4, after: [] },
+  returns: { before: ['reset'], drawn: 3, after: [] },
   foreign: { before: ['foreignNode'], drawn: 3, after: [] },
 };
 
@@ -283,6 +286,16 @@ function adaptToProfile(random: SeededRandom, scenario: DurableScenario): Durabl
         channels: [{ ...channels[0], size: 50, ttlMs: HOUR_MS, isLarge: false }],
         hasConsumers: true,
       };
+    case 'returns': {
+      const more = channels.flatMap((one) => [1, 2].map((i) => ({ ...one, name: `r${i}${one.name}`, isLarge: false })));
+      const stopAndStart: PlannedFault[] = [
+        { kind: 'leave', window: 'entry', delayMs: 1000 },
+        { kind: 'restart', window: 'timer', delayMs: random.between(200, 1000) },
+      ];
+      const faults = scenario.faults.flatMap((fault) => [fault, ...stopAndStart]);
+      const limited = { ...scenario.tuning, durableListBytes: random.pick([40, 1000, 1000, 1000]) };
+      return { ...scenario, tuning: limited, channels: [...channels, ...more], faults };
+    }
     case 'foreign':
       return { ...scenario, channels: channels.slice(0, 2), hasConsumers: true };
     default:
@@ -292,7 +305,7 @@ function adaptToProfile(random: SeededRandom, scenario: DurableScenario): Durabl
 
 function usualNodes(profile: DurableProfile, drawn: number): number {
   if (profile === 'transfers') return 2 + (drawn % 2);
-  if (profile === 'replacements' || profile === 'gateways' || profile === 'repeats')
+  if (profile === 'replacements' || profile === 'gateways' || profile === 'repeats' || profile === 'returns')
     return Math.min(4, Math.max(3, drawn));
   return profile in SCRIPT_OF ? Math.min(5, drawn) : drawn;
 }

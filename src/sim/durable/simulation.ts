@@ -29,6 +29,7 @@ import { LogModel, type Publication } from './log-model.js';
 import { DurableNemesis } from './nemesis.js';
 import { RevertedDisk } from './reverted-disk.js';
 import type { DurableChannel, DurableScenario } from './scenario.js';
+import { watchSkippedChannels } from './skipped-channels.js';
 import { StreamWorkload } from './stream-workload.js';
 import { DurableWorkload } from './workload.js';
 
@@ -145,6 +146,7 @@ export class DurableSimulation {
   private connect(): void {
     const { cluster, trace, time } = this;
     cluster.onStart = (node) => {
+      watchSkippedChannels(node, cluster, this.report);
       this.maps?.started(node);
       this.forwarding?.started(node);
     };

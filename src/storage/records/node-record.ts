@@ -14,8 +14,12 @@ const NODE = STORAGE_PROTO.lookupType('lumesh.storage.Node');
 
 /** Converts a decoded `Node` message. */
 export function toNodeRecord(message: protobuf.Message): NodeRecord {
-  const node = NODE.toObject(message, PLAIN) as NodeRecord;
-  return { ...node, clock: node.clock && { ...node.clock, runningMs: node.clock.runningMs ?? null } };
+  const { changes, ...node } = NODE.toObject(message, PLAIN) as NodeRecord;
+  return {
+    ...node,
+    ...(changes && { changes }),
+    clock: node.clock && { ...node.clock, runningMs: node.clock.runningMs ?? null },
+  };
 }
 
 export function readNode(database: Database): NodeRecord | null {

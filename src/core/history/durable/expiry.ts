@@ -10,6 +10,7 @@ import { ABANDONED_SIZE, hasMapLimits } from '../log/abandoned-map.js';
 import { UNLIMITED_RULE } from '../log/policy.js';
 import type { RetentionRule } from '../log/stream.js';
 import type { ChannelReplica } from './disk/channel-replica.js';
+import type { Change } from './model/segment.js';
 import type { ChannelSummary, Head } from './model/store.js';
 import { type DurableLeaderState, stateOf } from './replication/durable-leader-state.js';
 import type { DurableReplicator } from './replication/durable-replicator.js';
@@ -36,6 +37,8 @@ const CROWDED_TTL_MS = 10_000;
 type Retained = Pick<Head, 'firstOffset' | 'lastOffset' | 'firstTime' | 'lastTime'>;
 
 export class Expiry {
+  /** The deletions that not all replicas have synced. */
+  readonly unconfirmedDrops = new Set<Change>();
   private readonly startedAt: number;
   /** True if every node that may take over a channel can undo a displacement. */
   private readonly mayDisplace: boolean;
@@ -96,7 +99,7 @@ export class Expiry {
     });
   }
 
-  /** Notes when a channel is due. The reports of a term list all channels, so the term needs no first scan. */
+  /** Notes when a channel is due. A term whose reports list all channels needs no first scan. */
   listed(stored: ChannelSummary): void {
     if (this.isDue(stored)) this.rescan();
   }
@@ -334,8 +337,14 @@ export class Expiry {
       if (hasSubscribers || replica.attachments.size > 0) replica.touchedAt = term.context.clock.now();
       else {
         replica.leaderState = null;
-        for (const nodeId of state.replicaIds) term.links.get(nodeId)!.send({ action: 'drop', channel: replica.name });
         replica.drop();
+        const drop: Change = { action: 'drop', channel: replica.name };
+        this.unconfirmedDrops.add(drop);
+        term.sendToAll(
+          state.replicaIds,
+          () => drop,
+          () => this.unconfirmedDrops.delete(drop),
+        );
       }
       done();
     });

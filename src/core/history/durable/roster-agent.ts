@@ -25,7 +25,7 @@ import type { StorageView } from './roster/storage-view.js';
 import type { Term } from './term.js';
 
 export interface AgentDeps {
-  createTerm(definition: TermDefinition): Term;
+  createTerm(definition: TermDefinition, compared?: readonly string[]): Term;
   updateGateway(nodeId: string, update: RosterUpdate): void;
 }
 
@@ -98,6 +98,7 @@ export class RosterAgent implements RosterParticipant {
     this.version++;
     this.term = null;
     this.cluster.clear();
+    if (term !== null) this.disk.changes.termEnding(term.unconfirmedChannels());
     term?.end();
   }
 
@@ -151,6 +152,7 @@ export class RosterAgent implements RosterParticipant {
       rules: policies.own,
       durableRuleSets: policies.sets.filter(hasDurableRule),
       ancestry,
+      changes: term?.isActive ? undefined : disk.changes.list,
       clock: disk.retention.report(),
       wasBypassed,
       forgetting: [...this.forgetting],
@@ -176,7 +178,7 @@ export class RosterAgent implements RosterParticipant {
   }
 
   accept(proposal: Proposal, respond: (isAccepted: boolean) => void): void {
-    const { identity, journal, retention } = this.disk;
+    const { identity, journal, retention, changes } = this.disk;
     const { diskId, rosters, ancestry, isRestored } = identity.record;
     const { log, version } = proposal;
     if (version !== this.version || lastTerm(log) <= lastTerm(rosters) || this.isDiscarding) return respond(false);
@@ -184,6 +186,10 @@ export class RosterAgent implements RosterParticipant {
     const isDiverged = log.unsettled.at(-1)!.diverged?.includes(diskId) ?? false;
     // Every member of a roster accepts it, so a member that does not know it has been reverted to an older state.
     const isBehind = diskIdsOf(log.settled?.members ?? []).has(diskId) && lastTerm(rosters) < log.settled!.number;
+    if (isRestored || isBehind || isDiverged) changes.discard();
+    if (proposal.changes !== undefined && !changes.isCoveredBy(proposal.changes)) return respond(false);
+    const { participants, ruleSets, isIncremental, run } = proposal;
+    const isLeaving = participants.some((disk) => disk.diskId === diskId && disk.isLeaving);
     retention.resume(proposal.clock);
     identity.save({
       rosters: mergeLogs(rosters === null || isDiverged ? [log] : [log, rosters]),
@@ -193,9 +199,9 @@ export class RosterAgent implements RosterParticipant {
       replacesDamaged: false,
       isRestored: isRestored || isBehind || isDiverged,
       wasBypassed: false,
+      changes: isLeaving ? changes.list : undefined,
     });
-    const { participants, ruleSets, isIncremental, run } = proposal;
-    this.term = this.deps.createTerm({ log, participants, ruleSets, isIncremental, run });
+    this.term = this.deps.createTerm({ log, participants, ruleSets, isIncremental, run }, proposal.changes?.channels);
     this.cluster.obstacle = null;
     this.cluster.missing = missingDisks(log, participants);
     this.forgetting.clear();
@@ -261,6 +267,7 @@ export class RosterAgent implements RosterParticipant {
     if (transfer !== 'complete' || term.isSettled) return;
     term.isSettled = true;
     this.hasSettled = true;
+    this.disk.changes.termSettled(term);
     this.readiness.rosterSettling();
     identity.save({ rosters: { ...identity.record.rosters!, settled: term.roster, unsettled: [] }, isRestored: false });
     this.disk.journal.afterSync(() => this.readiness.rosterSettled(term.roster));

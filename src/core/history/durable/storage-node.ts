@@ -37,7 +37,7 @@ export class StorageNode {
       evicting: (replica) => this.agent.term?.expiry.evicting(replica),
     });
     this.agent = new RosterAgent(context, owner, cluster, this.disk, {
-      createTerm: (definition) => this.createTerm(definition),
+      createTerm: (definition, compared) => this.createTerm(definition, compared),
       updateGateway: deps.updateGateway,
     });
   }
@@ -59,7 +59,7 @@ export class StorageNode {
     this.disk.journal.stop();
   }
 
-  createTerm(definition: TermDefinition): Term {
+  createTerm(definition: TermDefinition, compared?: readonly string[]): Term {
     const { disk, agent, context } = this;
     const { store, cache, journal, retention, identity } = disk;
     return new Term(definition, context, this.owner, {
@@ -67,6 +67,7 @@ export class StorageNode {
       cache,
       journal,
       retention,
+      compared,
       isRestored: identity.record.isRestored,
       isFull: (nodeId) => (nodeId === context.selfId ? disk.health.isFull : this.cluster.full.includes(nodeId)),
       hasSubscribers: this.deps.hasSubscribers,

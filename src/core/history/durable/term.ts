@@ -133,7 +133,15 @@ export class Term extends TermScope {
 
   activate(): void {
     this.isActive = true;
+    if (this.deps.compared !== undefined) this.expiry.rescan();
     this.leadership.activate();
+  }
+
+  /** Yields the channels that this node has changed as their leader, unless all replicas have synced the changes. */
+  *unconfirmedChannels(): Iterable<string> {
+    for (const { channel } of this.expiry.unconfirmedDrops) yield channel;
+    for (const { name, leaderState, lastOffset } of this.cache.values())
+      if (leaderState?.isIdle(lastOffset) === false) yield name;
   }
 
   /** Runs about once per second. */

@@ -130,7 +130,7 @@ async function copy(
   const wallTime = (time: number): number => (node?.clock ? wallTimeOf(node.clock, time) : time);
   // The times become wall-clock times, so a later conversion must not find the clock.
   const records: Format1Record[] =
-    node === null ? [] : [{ kind: 'node', node: { ...node, clock: null, ancestry: null } }];
+    node === null ? [] : [{ kind: 'node', node: { ...node, clock: null, ancestry: null, changes: undefined } }];
   const flush = (): Promise<void> => writer.write(records.splice(0)).catch(blameCopy);
   let bytes = 0;
   for await (const [channel, record] of headsOf(source)) {

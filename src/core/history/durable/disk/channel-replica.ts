@@ -21,6 +21,7 @@ import type {
   Store,
   StoredChannel,
 } from '../model/store.js';
+import type { ChangeTracker } from './change-tracker.js';
 import type { ChangedChannel, Journal } from './journal.js';
 import type { RetentionClock } from './retention-clock.js';
 
@@ -29,6 +30,7 @@ export interface ReplicaDeps {
   readonly journal: Journal;
   readonly clock: Clock;
   readonly retention: RetentionClock;
+  readonly changes: Pick<ChangeTracker, 'changed'>;
 }
 
 /** A publisher retries for at most a few seconds, so its last sequence number is needed only for this long. */
@@ -202,6 +204,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
 
   /** Adds the head to the next batch. */
   save(): PendingChange {
+    this.deps.changes.changed(this.name);
     if (this.log.open === null) {
       this.log.open = new PendingChange();
       this.deps.journal.add(this);

@@ -5,6 +5,7 @@ import type { Random } from '../../../ports.js';
 import { countOffsets } from '../model/ranges.js';
 import type { StoredChannelInfo } from '../model/status.js';
 import type { Store } from '../model/store.js';
+import { ChangeTracker } from './change-tracker.js';
 import type { ChannelReplica } from './channel-replica.js';
 import { DiskHealth } from './disk-health.js';
 import { DiskIdentity } from './disk-identity.js';
@@ -26,6 +27,7 @@ export class LocalDisk {
   readonly journal: Journal;
   readonly retention: RetentionClock;
   readonly identity: DiskIdentity;
+  readonly changes: ChangeTracker;
   readonly health: DiskHealth;
   readonly cache: ReplicaCache;
   /** The callbacks of `afterSyncOrSlow` that have not run. */
@@ -44,8 +46,9 @@ export class LocalDisk {
     });
     this.retention = new RetentionClock(context, store, store.node?.clock ?? null);
     this.identity = new DiskIdentity(selfId, this.journal, this.retention, random);
+    this.changes = new ChangeTracker(this.identity, tuning.durableListBytes);
     this.cache = new ReplicaCache(
-      { store, journal: this.journal, clock, retention: this.retention },
+      { store, journal: this.journal, clock, retention: this.retention, changes: this.changes },
       tuning,
       listener.evicting,
     );
@@ -57,6 +60,7 @@ export class LocalDisk {
 
   start(): void {
     this.identity.load(this.store);
+    this.changes.load();
     this.health.start();
   }
 
@@ -87,6 +91,7 @@ export class LocalDisk {
   /** Saves all unexpired messages for the operator, empties the store, and gives it a new ID. */
   discard(done: () => void, discarded = 0): void {
     const { store, journal } = this;
+    this.changes.discard();
     journal.afterSync(() =>
       store.list('', DISCARD_PAGE, (page) => {
         for (const { channel } of page) {

@@ -9,6 +9,7 @@
 import type { OffsetRange, Publisher } from '../../../frames/durable.js';
 import type { Epoch } from '../../../frames/history.js';
 import type { Ancestry } from './ancestry.js';
+import type { ChangeList } from './change-list.js';
 import type { RosterLog } from './roster.js';
 
 export type { OffsetRange, Publisher };
@@ -50,6 +51,8 @@ export interface NodeRecord {
   readonly isRestored: boolean;
   /** True if the node has run without this directory, and no roster has recorded that yet. */
   readonly wasBypassed: boolean;
+  /** The list that the node had when it left (rule D16). An older release removes it before it changes any channel. */
+  readonly changes?: ChangeList;
 }
 
 /** The metadata of one channel's replica. All times are on the node's retention clock, in whole milliseconds. */

@@ -18,6 +18,8 @@ export interface TermDeps {
   readonly cache: ReplicaCache;
   readonly journal: Journal;
   readonly retention: RetentionClock;
+  /** The sorted names of the only channels whose replicas can differ, if they are known (rule D16). */
+  readonly compared?: readonly string[];
   /** True if this disk may lack what it had when the settled roster settled. */
   readonly isRestored: boolean;
   /** Returns true if the node's disk is known to be nearly full. */

@@ -10,6 +10,7 @@ import { distinctSets } from '../../log/policy.js';
 import type { HistoryHost } from '../../ports.js';
 import { agreeOnTime, type ClockAgreement, differingClocks, type NodeClock } from '../disk/retention-clock.js';
 import type { Ancestry } from '../model/ancestry.js';
+import { type ChangeList, mergeChangeLists } from '../model/change-list.js';
 import type { TermDefinition } from '../model/placement.js';
 import {
   type Disk,
@@ -33,6 +34,8 @@ export interface Proposal extends TermDefinition {
   /** The version of the receiver's state on which the proposal is based. */
   readonly version: number;
   readonly ancestry?: Ancestry;
+  /** If it is present, the term compares only these channels (rule D16). */
+  readonly changes?: ChangeList;
   readonly clock?: ClockAgreement;
 }
 
@@ -235,11 +238,12 @@ export class RosterCoordinator {
       run: nextRun(states, this.context.boot),
     };
     const clock = agreeOnTime(clocksOf(states), states.length);
+    const changes = isIncremental ? mergeChangeLists(log, states, this.context.tuning.durableListBytes) : undefined;
     this.proposed = definition;
     this.sendToAll(
       this.propose,
       states.map(({ nodeId }) => nodeId),
-      (i): Proposal => ({ ...definition, ancestry, clock, version: states[i].version }),
+      (i): Proposal => ({ ...definition, ancestry, changes, clock, version: states[i].version }),
       (responses) => {
         if (responses.every(Boolean)) this.conclude({ term: lastTerm(log) }, UNSETTLED_MS, definition);
         else this.pollAfter(RETRY_MS);

@@ -4,6 +4,7 @@ import type { StorageOptions } from '../../../mesh-options.js';
 import { distinctSets, type RuleSet } from '../../log/policy.js';
 import type { ClockReport } from '../disk/retention-clock.js';
 import { type Ancestry, ancestryOf, divergedDisks } from '../model/ancestry.js';
+import type { ChangeList } from '../model/change-list.js';
 import {
   asAway,
   type Disk,
@@ -40,6 +41,8 @@ export interface NodeState extends RosterMember, Omit<StorageOptions, 'restartGr
   readonly rules: RuleSet;
   readonly durableRuleSets?: readonly RuleSet[];
   readonly ancestry?: Ancestry | null;
+  /** Rule D16. It is absent during an active term, and in releases before 0.7.0. */
+  readonly changes?: ChangeList;
   readonly clock?: ClockReport;
   readonly wasBypassed?: boolean;
   /** The node IDs that an operator has asked this node to forget. */

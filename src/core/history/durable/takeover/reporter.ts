@@ -44,6 +44,8 @@ export class Reporter {
   /** The last name of the latest page, and of the page before it. */
   private sentUpTo = '';
   private previousUpTo = '';
+  /** The number of names that have been read, if the term compares only some channels. */
+  private namesRead = 0;
   private isPaused = false;
   /** The name up to which each leader has dealt with the reports. */
   private readonly reviewed: Map<string, string>;
@@ -64,23 +66,21 @@ export class Reporter {
 
   /** Describes the channel's replica as it is now. Its term is 0 if there is none. */
   summaryOf(channel: string): ReplicaSummary {
-    const replica = this.term.cache.get(channel);
-    const head = replica.head();
-    return head === null ? absentSummary(channel) : this.summarize({ channel, head, bytes: replica.log.size });
+    const stored = this.load(channel);
+    return stored === null ? absentSummary(channel) : this.summarize(stored);
   }
 
   /** Reads and sends the next page. A leader that has taken over a channel in the meantime ignores its report. */
   sendPage(): void {
     const { term } = this;
-    const limit = Math.min(MAX_PAGE, term.context.tuning.walkChannels);
     const { clock } = term.context;
     const startedAt = clock.now();
-    term.deps.store.list(this.sentUpTo, limit, (page) => {
+    this.readPage((page, upTo) => {
       if (term.hasEnded || !page.every((stored) => this.report(stored))) return;
       for (const sender of this.senders.values()) sender.endGroup();
-      if (page.length < limit) return this.end();
+      if (upTo === undefined) return this.end();
       this.previousUpTo = this.sentUpTo;
-      this.sentUpTo = page.at(-1)!.channel;
+      this.sentUpTo = upTo;
       if (term.isIncremental) {
         for (const link of term.links.values()) link.reportedUpTo(this.sentUpTo);
         this.matcher.onOwnProgress(this.sentUpTo);
@@ -90,6 +90,30 @@ export class Reporter {
         this.resume();
       });
     });
+  }
+
+  /** Calls `done` later. `upTo` is the last name that the page covers, or undefined for the last page. */
+  private readPage(done: (page: readonly ChannelSummary[], upTo: string | undefined) => void): void {
+    const { context, deps } = this.term;
+    const limit = Math.min(MAX_PAGE, context.tuning.walkChannels);
+    if (deps.compared === undefined)
+      return deps.store.list(this.sentUpTo, limit, (page) => done(page, page.at(limit - 1)?.channel));
+    const names = deps.compared.slice(this.namesRead, this.namesRead + limit);
+    this.namesRead += limit;
+    context.clock.defer(
+      () =>
+        this.term.hasEnded ||
+        done(
+          names.flatMap((name) => this.load(name) ?? []),
+          names.at(limit - 1),
+        ),
+    );
+  }
+
+  private load(channel: string): ChannelSummary | null {
+    const replica = this.term.cache.get(channel);
+    const head = replica.head();
+    return head && { channel, head, bytes: replica.log.size };
   }
 
   onReviewed(nodeId: string, name: string): void {
@@ -139,7 +163,7 @@ export class Reporter {
     this.matcher.onOwnProgress(null);
   }
 
-  private summarize({ channel, head, bytes }: ChannelSummary): ReplicaSummary {
+  summarize({ channel, head, bytes }: ChannelSummary): ReplicaSummary {
     const { retention, cache } = this.term;
     const { epochHistory, firstOffset, lastOffset, size, ttlMs, committed, revision, holes, publishers } = head;
     return {
