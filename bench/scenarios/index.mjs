@@ -24,6 +24,7 @@ import { FORWARDING } from './forwarding.mjs';
 import { handover } from './handover.mjs';
 import { history } from './history.mjs';
 import { httpPublish } from './http-publish.mjs';
+import { inboxCosts } from './inbox-costs.mjs';
 import { INBOXES } from './inboxes.mjs';
 import { maps } from './maps.mjs';
 import { replay, stalledReplays } from './replay.mjs';
@@ -52,6 +53,7 @@ export const SCENARIOS = {
   ...INBOXES,
   erasure,
   ...DEVICE_SCENARIOS,
+  'inbox-costs': inboxCosts,
   ...DURABLE,
   consumers,
   ...FORWARDING,

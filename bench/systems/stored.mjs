@@ -14,7 +14,13 @@ if (!(SCALE > 0)) throw new Error(`BENCH_SCALE must be a positive number, such a
 export const scaled = (count) => Math.ceil(count * SCALE);
 
 /** Resolves when the cluster has settled. One more node can be added with `startNode(nodes)`. */
-export async function startStored({ nodes = 3, settings = {}, size = 100_000_000, ttlSeconds = 86_400 } = {}) {
+export async function startStored({
+  nodes = 3,
+  settings = {},
+  server = {},
+  size = 100_000_000,
+  ttlSeconds = 86_400,
+} = {}) {
   const directories = Array.from({ length: nodes + 1 }, temporaryFolder);
   const history = JSON.stringify([{ channels: ['orders.*'], size, ttlSeconds, durable: true }]);
   const settingsOf = (node) => ({
@@ -24,7 +30,7 @@ export async function startStored({ nodes = 3, settings = {}, size = 100_000_000
     'storage.bootstrap': nodes,
     ...settings,
   });
-  const lumesh = await startLumesh(nodes, settingsOf, { maxBackpressureBytes: undefined }, 1);
+  const lumesh = await startLumesh(nodes, settingsOf, { maxBackpressureBytes: undefined, ...server }, 1);
   const get = (node, path) => fetch(`http://127.0.0.1:${lumesh.apis[node]}${path}`);
   const peaks = [];
   const sampler = setInterval(() => {
