@@ -126,7 +126,7 @@ for (const moment of ['was in flight when it was cut off', 'happened while it wa
     else stop(stage, site);
     stage.sim.waitFor(() => (leader.disk.logs.has('orders') ? 'the channel exists' : null));
     t.ok(site.disk.logs.has('orders'));
-    if (isInFlight) stage.cluster.reset(leader, site);
+    if (isInFlight) for (const other of stage.replicas.slice(0, 2)) stage.cluster.reset(other, site);
     stage.cluster.heal();
     stage.boot(site).run(1000).settle();
     t.strictSame(leader.node.mesh.components.history.durable.storage.agent.term.deps.compared, ['orders']);
