@@ -40,7 +40,7 @@ class Device {
 
   async nextReply() {
     const { error } = await new Promise((resolve) => Object.assign(this, { onReply: resolve }));
-    if (error) throw new Error(`a command failed: ${error.message}`);
+    if (error) throw new Error(`a command for ${this.channel} failed: ${error.message}`);
   }
 
   send(command) {

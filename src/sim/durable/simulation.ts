@@ -282,7 +282,8 @@ export class DurableSimulation {
     for (const model of models) model.closeFailedPurges();
     // The subscribers must catch up without the help of a further message.
     if (!this.waitFor(() => clusterBlocker() ?? workload.convergenceBlocker())) return;
-    for (const model of models.slice(0, CHECKED_CHANNELS)) if (!this.checkChannel(model, clusterBlocker)) return;
+    const checked = this.scenario.profile === 'returns' ? models : models.slice(0, CHECKED_CHANNELS);
+    for (const model of checked) if (!this.checkChannel(model, clusterBlocker)) return;
     if (!this.waitFor(() => workload.convergenceBlocker() ?? this.consumers.convergenceBlocker())) return;
     if (!this.waitFor(() => this.forwarding?.convergenceBlocker() ?? null)) return;
     if (!this.streams.finish() || this.maps?.finish() === false) return;
