@@ -17,6 +17,8 @@ const SECRET = 'a-secret-for-benchmarks-0123456789abcdef';
 const DEVICES = scaled(2000);
 const TURN_DEVICES = 200;
 const INTERVAL_MS = 5;
+/** A slow machine gets a lower rate, because an overloaded node batches its work. */
+const CONCURRENCY = 8;
 /** A turn includes the work that a node defers for up to this long. */
 const TAIL_MS = 300;
 
@@ -40,7 +42,8 @@ class Device {
 
   async nextReply() {
     const { error } = await new Promise((resolve) => Object.assign(this, { onReply: resolve }));
-    if (error) throw new Error(`a command for ${this.channel} failed: ${error.message}`);
+    if (error)
+      throw new Error(`a command for ${this.channel} on system ${this.system.number} failed: ${error.message}`);
   }
 
   send(command) {
@@ -93,7 +96,11 @@ async function costsOf(systems, operation) {
     for (const [i, { servers, devices }] of systems.entries()) {
       const before = cpuOf(servers);
       const turn = devices.slice(first, first + TURN_DEVICES);
-      await Promise.all(turn.map((device, at) => sleep(at * INTERVAL_MS).then(() => device[operation]())));
+      const work = async (_, lane) => {
+        await sleep(lane * INTERVAL_MS);
+        while (turn.length > 0) await Promise.all([turn.shift()[operation](), sleep(CONCURRENCY * INTERVAL_MS)]);
+      };
+      await Promise.all(Array.from({ length: CONCURRENCY }, work));
       await sleep(TAIL_MS);
       costs[i] += (cpuOf(servers) - before) / DEVICES;
     }
@@ -117,7 +124,12 @@ async function runRounds(starts, rounds) {
   try {
     for (const startSystem of starts) {
       const system = await startSystem();
-      systems.push({ ...system, devices: tokens.map((token, user) => new Device(system, user, token)) });
+      systems.push(
+        Object.assign(system, {
+          number: systems.length + 1,
+          devices: tokens.map((token, user) => new Device(system, user, token)),
+        }),
+      );
     }
     const results = [];
     while (results.length <= rounds) results.push(await measure(systems));
@@ -134,7 +146,7 @@ const cpuPer = (operation) => lower(`CPU µs per ${operation}`, { aim: { limit: 
 export const inboxCosts = {
   title: 'A message, a reconnect and a read of an inbox',
   description:
-    'On three nodes, each of 2,000 devices has a token, a durable inbox and a shared consumer. A message is published over HTTP with an idempotency key, delivered and acknowledged. Each operation runs 200 times per second, after one round to warm up.',
+    'On three nodes, each of 2,000 devices has a token, a durable inbox and a shared consumer. A message is published over HTTP with an idempotency key, delivered and acknowledged. Each operation runs up to 200 times per second on each release in turn, after one round to warm up.',
   systems: [{ ...LUMESH, start: () => start() }, PREVIOUS],
   metrics: {
     message: cpuPer('message'),
