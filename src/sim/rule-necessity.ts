@@ -116,7 +116,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-away-witness': 162,
   'durable-one-away': 2,
   'durable-list-changes': 1,
-  'durable-list-unconfirmed': 1,
+  'durable-list-unconfirmed': 3,
   'durable-downtime-once': 3,
   'durable-confirm-reads': 35,
   'durable-ready-after-copy': 6,
