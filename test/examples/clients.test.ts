@@ -15,6 +15,16 @@ const folder = fileURLToPath(new URL('../../examples/clients/', import.meta.url)
 const TEXT = 'Grüße "1" \\ 2';
 /** The compiled Go client. */
 const goProgram = join(t.testdir(), 'go-client');
+/** The SDK that install-dotnet.sh installs. It runs without ICU, telemetry or checks for updates. */
+const dotnet = fileURLToPath(new URL('../../node_modules/.cache/dotnet/lib/dotnet/dotnet', import.meta.url));
+const env = {
+  ...process.env,
+  DOTNET_NOLOGO: '1',
+  DOTNET_CLI_TELEMETRY_OPTOUT: '1',
+  DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE: '1',
+  DOTNET_GENERATE_ASPNET_CERTIFICATE: 'false',
+  DOTNET_SYSTEM_GLOBALIZATION_INVARIANT: '1',
+};
 
 /**
  * A client program and its transports. `needs` is a command that succeeds if the language and its packages are
@@ -59,6 +69,12 @@ const LANGUAGES: readonly Language[] = [
     needs: ['javac', '--version'],
   },
   {
+    name: 'C#',
+    command: [dotnet, 'run', '--disable-build-servers', 'csharp/Client.cs'],
+    transports: ['http', 'websocket'],
+    needs: [dotnet, '--version'],
+  },
+  {
     name: 'Node.js',
     command: [NODE, 'node/client.mjs'],
     grpc: true,
@@ -98,7 +114,7 @@ t.test('Example clients: each one publishes to a subscriber on another node', as
   const second = await createNode(settings('two', [first.addresses.peers]));
   t.teardown(() => second.close());
   for (const [index, language] of LANGUAGES.entries()) {
-    if (spawnSync(language.needs[0], language.needs.slice(1), { stdio: 'ignore' }).status !== 0) {
+    if (spawnSync(language.needs[0], language.needs.slice(1), { env, stdio: 'ignore' }).status !== 0) {
       t.pass(`${language.name} or its packages are not installed`, { skip: true });
       continue;
     }
@@ -110,8 +126,8 @@ t.test('Example clients: each one publishes to a subscriber on another node', as
       const file = program.startsWith('curl/') ? folder + program : program;
       const { stdout } = await run(file, [...args, ...targets, channel, TEXT], {
         cwd: folder,
-        env: { ...process.env, LUMESH_USER: USER },
-        timeout: 60_000,
+        env: { ...env, LUMESH_USER: USER },
+        timeout: 180_000,
       });
       const lines = stdout
         .trim()
