@@ -166,7 +166,18 @@ function application(root: Command): void {
     .command('init')
     .description('create an application with a configuration, a script and tests; existing files are kept')
     .argument('<dir>', 'directory for the application, or . for the working directory')
-    .action(async (directory) => (await import('./init.js')).init(directory, print));
+    .addOption(
+      new Option('--template <name>', 'orders is a web application with a backend, and chat is a custom protocol')
+        .choices(['orders', 'chat'])
+        .default('chat'),
+    )
+    .action(async (directory, { template }) => (await import('./scaffold/init.js')).init(directory, template, print));
+  root
+    .command('compose')
+    .description('write a secured Docker Compose deployment of three nodes to deploy/; existing files are kept')
+    .argument('[dir]', 'directory of an application from the orders template', '.')
+    .option('--domain <name>', 'public host name of the application (default: localhost)')
+    .action(async (directory, { domain }) => (await import('./scaffold/compose.js')).compose(directory, domain, print));
   root
     .command('test')
     .description("run an application's Lua tests against real nodes and print TAP")

@@ -31,7 +31,7 @@ t.test('JSON Schema: the committed file is current', async (t) => {
 
 t.test('JSON Schema: accepts the defaults and the template', async (t) => {
   t.ok(validate(schema.parse({})));
-  t.ok(validate(parse(read('templates/app/lumesh.yaml'))));
+  t.ok(validate(parse(read('templates/chat/lumesh.yaml'))));
 });
 
 const VARIABLE = ['$', '{ONE}'].join('');

@@ -6,7 +6,10 @@ import { once } from 'node:events';
 import t, { type Test } from 'tap';
 import { Agent, fetch } from 'undici';
 import { lumeshClient, publishStream } from '../api/grpc/lumesh-client.js';
+import { startBrowser } from '../console/browser.js';
+import { finishOrder, notices, placeOrder } from '../examples/orders-page.js';
 import { Client } from '../node/cluster.js';
+import { MAIN, NODE } from '../program.js';
 import { until } from '../until.js';
 import { Project } from './project.js';
 
@@ -168,6 +171,44 @@ test('lumesh init: the application runs on two nodes and notices replaced files'
   await t.resolves(logged('configuration reloaded'));
   project.edit('chat/secrets/api', () => 'another password');
   await t.resolves(logged('still reads its old content'));
+});
+
+test('lumesh compose: starts without a warning, and an open page survives the loss of its node', async (t) => {
+  await sh(`"${NODE}" "${MAIN}" init shop --template orders && "${NODE}" "${MAIN}" compose shop`);
+  useComposeFile(t, project.path('shop/deploy/compose.yaml'));
+  const [start, update, status] = project
+    .read('shop/deploy/compose.yaml')
+    .match(/(?<=^# {3}).*/gm)!
+    .map((command) => `cd shop/deploy; ${command}`);
+  await sh(`docker build -t lumesh . && ${start}`);
+  await until(async () => (await sh(status)).match(/settled/g)?.length === 3);
+  t.strictSame((await sh('docker compose logs')).match(/.*"level":"(warn|error)".*/g), null);
+  const as = (user: string) => `${user}:${project.read(`shop/deploy/secrets/${user}`).trim()}`;
+  const publish = async (user: string) =>
+    (await api('https://127.0.0.1:7001/v2/publish', { channel: 'news', data: 'x' }, user)).status;
+  t.strictSame(
+    await Promise.all(['', as('backend'), as('monitor'), as('operator')].map(publish)),
+    [401, 403, 403, 200],
+  );
+
+  const browser = await startBrowser();
+  t.teardown(() => browser.close());
+  const page = await browser.newPage({ ignoreHTTPSErrors: true });
+  page.setDefaultTimeout(120_000);
+  await page.goto('http://localhost');
+  await placeOrder(page, 'Teapot');
+  await finishOrder(page, 'Teapot', 'Ship');
+  const { connections } = await api('https://127.0.0.1:7001/v2/connections.list', {}, as('monitor'));
+  await sh(`docker compose kill ${connections[0].node}`);
+  await placeOrder(page, 'Cups');
+  await finishOrder(page, 'Cups', 'Cancel');
+
+  await sh('docker compose up --wait');
+  project.edit('shop/lua/orders.lua', (text) => text.replace('Canceled: ', 'Refunded: '));
+  await sh(update);
+  await placeOrder(page, 'Kettle');
+  await finishOrder(page, 'Kettle', 'Cancel');
+  t.strictSame(await notices(page), ['Refunded: Kettle', 'Canceled: Cups', 'Shipped: Teapot']);
 });
 
 /** Starts a container of the image, and resolves with its ID when it is healthy. */

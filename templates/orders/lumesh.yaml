@@ -1,0 +1,34 @@
+# yaml-language-server: $schema=.lumesh/lumesh.schema.json
+#
+# Git ignores secrets/ and .lumesh/. In a new clone, run `npm install && npx lumesh init .` to create them again.
+servers:
+  - port: 6790
+    protocol: centrifuge
+    entry: lua/orders.lua
+    maxConnections: 20000
+    maxSubscriptions: 10
+
+clients:
+  token: { hmacSecretFile: secrets/token }
+  # Customers can read only their own channels, and cannot publish.
+  subscribe: ["orders:{user}", "inbox:{user}"]
+  maxConnectionsPerUser: 20
+
+history:
+  # A map keeps the latest state of each order.
+  - { channels: ["orders:*"], durable: true, map: { keyTtlSeconds: 90d } }
+  - { channels: ["inbox:*"], durable: true, size: 1000, ttlSeconds: 7d }
+
+storage: { directory: data/node, bootstrap: 1 }
+
+api: { redisEnabled: false }
+
+access:
+  users:
+    - { username: backend, passwordFile: secrets/backend, roles: [read, publish], channels: ["orders:*", "inbox:*"] }
+    # For the console.
+    - { username: monitor, passwordFile: secrets/monitor, roles: [read] }
+    # For backups and repairs.
+    - { username: operator, passwordFile: secrets/operator, roles: [read, write] }
+
+lua: { dialect: lua54 }

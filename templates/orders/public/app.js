@@ -1,0 +1,86 @@
+/** Shows the customer's orders and inbox. centrifuge-js reconnects, renews the token and recovers missed changes. */
+const find = (selector) => document.querySelector(selector);
+
+async function post(path, params = {}) {
+  const response = await fetch(`${path}?${new URLSearchParams(params)}`, { method: 'POST' });
+  if (!response.ok) throw new Error((await response.text()) || `The request failed with status ${response.status}.`);
+  return response.json();
+}
+
+/** Shows the error of a request, if it fails. */
+function report(request) {
+  find('#error').textContent = '';
+  request.catch(({ message }) => {
+    find('#error').textContent = message;
+  });
+  return request;
+}
+
+const { user, url, token } = await report(post('/session'));
+const client = new Centrifuge(url, { token, getToken: async () => (await post('/session')).token });
+client.on('connecting', () => (find('#connection').textContent = 'Connecting'));
+client.on('connected', () => (find('#connection').textContent = 'Connected'));
+client.on('disconnected', ({ reason }) => (find('#connection').textContent = `Disconnected: ${reason}`));
+
+function showOrder({ key: id, data, removed }) {
+  let row = document.getElementById(`order-${id}`);
+  if (removed) return row?.remove();
+  if (row === null) {
+    row = find('template').content.firstElementChild.cloneNode(true);
+    row.id = `order-${id}`;
+    // lua/orders.lua handles the first request, and backend.mjs handles the second.
+    row.querySelector('.cancel').onclick = () => report(client.rpc('cancel', { id }));
+    row.querySelector('.ship').onclick = () => report(post('/ship', { id }));
+    find('#orders').prepend(row);
+  }
+  row.dataset.status = data.status;
+  row.querySelector('.item').textContent = data.item;
+  row.querySelector('.status').textContent = data.status;
+  for (const button of row.querySelectorAll('button')) button.hidden = data.status !== 'placed';
+}
+
+const orders = client.newMapSubscription(`orders:${user}`);
+// `sync` has all orders. It comes first, and again if missed changes cannot be recovered.
+orders.on('sync', ({ entries }) => {
+  find('#orders').replaceChildren();
+  entries.toSorted((a, b) => a.data.placedAt - b.data.placedAt).forEach(showOrder);
+});
+orders.on('update', showOrder);
+
+// The cluster remembers the last notice that this browser has acknowledged. Its tabs share that position.
+localStorage.device ??= crypto.randomUUID();
+const inbox = client.newSubscription(`inbox:${user}`, {
+  data: { 'lumesh.consumer': localStorage.device, 'lumesh.shared': true },
+});
+const unread = new Map();
+
+function showInbox() {
+  const rows = [...unread.values()].map((text) => Object.assign(document.createElement('li'), { textContent: text }));
+  find('#inbox').replaceChildren(...rows.reverse());
+  find('#read').hidden = unread.size === 0;
+}
+
+inbox.on('publication', ({ offset, data }) => {
+  // A notice can arrive again after a reconnect, with the same offset.
+  unread.set(offset, data.text);
+  showInbox();
+});
+
+async function markAsRead() {
+  const offsets = [...unread.keys()];
+  await client.rpc('lumesh.ack', { channel: inbox.channel, offset: Math.max(...offsets) });
+  for (const offset of offsets) unread.delete(offset);
+  showInbox();
+}
+
+find('#read').onclick = () => report(markAsRead());
+find('form').onsubmit = (event) => {
+  event.preventDefault();
+  report(post('/place', new FormData(event.target)));
+  event.target.reset();
+};
+find('form button').disabled = false;
+
+orders.subscribe();
+inbox.subscribe();
+client.connect();

@@ -1,0 +1,135 @@
+/** The `orders` template and `lumesh compose`. test/containers runs the deployment on a Docker engine. */
+import { spawn } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { chmodSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { Centrifuge } from 'centrifuge';
+import t from 'tap';
+import { WebSocket } from 'ws';
+import { parse } from 'yaml';
+import { compose } from '../../src/cli/scaffold/compose.js';
+import { init } from '../../src/cli/scaffold/init.js';
+import { loadConfig } from '../../src/config/load.js';
+import { createNodeFrom } from '../../src/node/index.js';
+import { browserPath, startBrowser } from '../console/browser.js';
+import { missing } from '../missing.js';
+import { quietLog } from '../node/cluster.js';
+import { NODE } from '../program.js';
+import { temporaryDirectory } from '../storage/stores.js';
+import { lumesh } from '../testing/run-command.js';
+import { until } from '../until.js';
+import { finishOrder, notices, placeOrder } from './orders-page.js';
+
+const app = join(temporaryDirectory(t), 'My Shop');
+const read = (name: string): string => readFileSync(join(app, name), 'utf8');
+const ignore = (): void => {};
+init(app, 'orders', ignore);
+
+t.test('Orders template: its tests pass in a clone without secrets, and init restores them', async (t) => {
+  const secrets = readdirSync(join(app, 'secrets'));
+  rmSync(join(app, 'secrets'), { recursive: true });
+  t.match(lumesh(app, 'test', '--timeout', '60'), { status: 0, stdout: '# 4 passed, 0 failed' });
+  init(app, 'chat', ignore);
+  t.strictSame(readdirSync(join(app, 'secrets')), secrets);
+});
+
+t.test('lumesh compose: creates only the missing secrets', { skip: missing('openssl', 'version') }, async (t) => {
+  const secrets = join(app, 'deploy/secrets');
+  const snapshot = () => Object.fromEntries(readdirSync(secrets).map((name) => [name, read(`deploy/secrets/${name}`)]));
+  const run = (domain?: string) => () => compose(app, domain, ignore);
+  t.throws(() => compose(join(app, 'lua'), undefined, ignore), /lumesh.yaml does not exist/);
+  t.throws(run('https://shop.example'), /--domain must be a host name/);
+  run('Shop.example')();
+  t.equal(read('deploy/.env'), 'COMPOSE_PROJECT_NAME=my-shop\nDOMAIN=shop.example\n');
+  t.equal(statSync(secrets).mode & 0o777, 0o700);
+  const first = snapshot();
+  t.hasProps(first, Object.keys(parse(read('deploy/compose.yaml')).secrets));
+  t.not(first.token, read('secrets/token'), 'production does not use the secrets of development');
+  t.throws(run('other.example'), /set DOMAIN=other.example in that file/);
+
+  rmSync(join(secrets, 'node.crt'));
+  run()();
+  const renewed = snapshot();
+  t.strictSame({ ...renewed, 'node.crt': first['node.crt'] }, first);
+  t.ok(new X509Certificate(renewed['node.crt']).verify(new X509Certificate(first['ca.crt']).publicKey));
+  rmSync(join(secrets, 'ca.key'));
+  t.doesNotThrow(run(), 'only signing needs the key of the authority');
+  rmSync(join(secrets, 'node.crt'));
+  t.throws(run(), /ca.key is missing, and a new one would not match ca.crt/);
+  chmodSync(secrets, 0o755);
+  t.throws(run(), /other users can access/);
+});
+
+t.test(
+  'Orders template: runs with the settings of its deployment',
+  { skip: missing('openssl', 'version') },
+  async (t) => {
+    rmSync(join(app, 'deploy'), { recursive: true });
+    compose(app, undefined, ignore);
+    const file = read('deploy/compose.yaml').replaceAll('/run/secrets', join(app, 'deploy/secrets'));
+    const { LUMESH_SERVERS_0_ORIGINS, ...env } = parse(file, { merge: true }).services['node-1'].environment;
+    const flags = [
+      ...['cluster', 'api', 'servers.0'].flatMap((group) => [`${group}.bind=127.0.0.1`, `${group}.port=0`]),
+      ...['cluster.seeds=[]', 'api.grpcPort=0', 'storage.directory=data/node', 'storage.bootstrap=1'],
+      ...['drainSeconds=0', 'acceptWhileDrainingSeconds=0'],
+    ];
+    const node = await createNodeFrom(loadConfig({ file: join(app, 'lumesh.yaml'), env, flags }), { log: quietLog() });
+    t.teardown(() => node.close());
+    await node.ready;
+    await until(() => node.mesh.storageStatus()?.state === 'settled');
+    const backend = spawn(NODE, [join(app, 'backend.mjs')], {
+      stdio: ['ignore', 'pipe', 'inherit'],
+      env: {
+        PORT: '0',
+        // The first URL fails, because the client port does not use TLS.
+        API_URLS: `https://${node.addresses.clients[0]},https://${node.addresses.api}`,
+        WEBSOCKET_URL: `ws://${node.addresses.clients[0]}/connection/websocket`,
+        NODE_EXTRA_CA_CERTS: env.NODE_EXTRA_CA_CERTS,
+      },
+    });
+    t.teardown(() => void backend.kill('SIGKILL'));
+    const url = `http://127.0.0.1:${/\d+/.exec(String(await once(backend.stdout, 'data')))}`;
+
+    await t.test('an order is either shipped or canceled, never both', async (t) => {
+      for (let round = 0; round < 10; round++) {
+        const headers = { cookie: `guest=${String(round).repeat(36)}` };
+        const post = (path: string) => fetch(url + path, { method: 'POST', headers });
+        const session = await (await post('/session')).json();
+        const client = new Centrifuge(session.url, { token: session.token, websocket: WebSocket, timeout: 60_000 });
+        t.teardown(() => client.disconnect());
+        client.connect();
+        const { id } = await (await post('/place?item=Teapot')).json();
+        const statuses = await Promise.all([
+          post(`/ship?id=${id}`).then(({ status }) => status),
+          client.rpc('cancel', { id }).then(
+            () => 200,
+            ({ code }) => code,
+          ),
+        ]);
+        t.strictSame(statuses.sort(), [200, 409]);
+      }
+    });
+
+    await t.test(
+      'the page keeps orders and unread notices',
+      { skip: browserPath === null && 'no Chromium' },
+      async (t) => {
+        const browser = await startBrowser();
+        t.teardown(() => browser.close());
+        const page = await browser.newPage({ viewport: { width: 800, height: 560 } });
+        await page.goto(url);
+        for (const item of ['Teapot', '<b>Cups</b>', 'Kettle']) await placeOrder(page, item);
+        await finishOrder(page, 'Teapot', 'Cancel');
+        await page.getByRole('button', { name: 'Mark as read' }).click();
+        await page.locator('#inbox li').waitFor({ state: 'detached' });
+        await finishOrder(page, 'Cups', 'Ship');
+        await page.reload();
+        for (const text of ['Kettle', 'Shipped:']) await page.getByText(text).waitFor();
+        t.strictSame(await page.locator('.status').allInnerTexts(), ['placed', 'shipped', 'canceled']);
+        t.strictSame(await notices(page), ['Shipped: <b>Cups</b>']);
+        if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/orders.png` });
+      },
+    );
+  },
+);
