@@ -29,7 +29,7 @@ t.test('Console: shows stored channels and an outage', { skip: browserPath === n
       clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['news', 'room', 'user:*'] },
       history: [
         { channels: ['jobs', 'user:*'], durable: true },
-        { channels: ['board'], durable: true, map: {} },
+        { channels: ['board'], map: {} },
         { channels: ['room'] },
       ],
     });

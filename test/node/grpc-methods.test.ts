@@ -15,7 +15,7 @@ const node = await startNode('node-1', {
       { username: 'shop', password: 'secret', roles: ['publish'], channels: ['news'] },
     ],
   },
-  history: [{ channels: ['board:*'], map: {} }, { channels: ['news', 'log'] }],
+  history: [{ channels: ['board:*'], map: {} }, { channels: ['news'] }],
 });
 const backend = lumeshClient(node.addresses.grpc);
 t.teardown(() => {
@@ -55,6 +55,7 @@ t.test('gRPC maps: keep binary values and 64-bit versions', async (t) => {
   t.strictSame((await call('MapGet', { channel, limit: 0 })).entries, []);
   for (const duplicate of [false, true])
     t.match(await call('MapRemove', { channel, key: 'a', idempotencyKey: 'once' }), { applied: true, duplicate });
+  await call('MapCompact', { channel });
   t.equal((await call('MapGet', { channel })).entries.length, 1);
   await t.rejects(call('MapClear', { channel }, 'shop'), { code: PERMISSION_DENIED });
   await call('MapClear', { channel });

@@ -81,6 +81,7 @@ export const UNARY_METHODS: Readonly<Record<string, UnaryMethod>> = {
     },
   },
   History: { method: 'history', reply: withMessages },
+  PurgeHistory: { method: 'history.purge' },
   Presence: {
     method: 'presence',
     params: ({ channel, limit, counts_only }) => ({ channel, limit: counts_only ? 0 : limit || undefined }),
@@ -104,6 +105,7 @@ export const UNARY_METHODS: Readonly<Record<string, UnaryMethod>> = {
   MapSet: { method: 'map.set', params: withPayload },
   MapRemove: { method: 'map.remove' },
   MapClear: { method: 'map.clear' },
+  MapCompact: { method: 'map.compact' },
   MapGet: {
     method: 'map.get',
     reply: ({ entries, ...map }: ResultOf<'map.get'>) => ({

@@ -1,5 +1,5 @@
 // @ts-check
-/** Merges the channels that have subscribers and those that are stored on disk into one paginated list. */
+/** Merges the channels that have subscribers with the stored channels and the maps in memory, as one paginated list. */
 import { call } from './api.js';
 
 /**
@@ -21,8 +21,9 @@ const STREAM_PREFIX = 'stream ';
  */
 export async function listChannels(search, after) {
   const filter = search.includes('*') ? { match: search } : { prefix: search };
-  const [subscribed, stored] = await Promise.all([
+  const [subscribed, inMemory, stored] = await Promise.all([
     call('channels.list', { ...filter, cursor: after, limit: PAGE }),
+    call('map.list', { ...filter, cursor: after, limit: PAGE }),
     listStored(filter.match ?? `${search}*`, after),
   ]);
   /** @type {Map<string, Row>} */
@@ -34,9 +35,10 @@ export async function listChannels(search, after) {
       nodes: 0,
       ...(map ? { kind: 'map' } : { kind: 'durable', messages }),
     });
+  for (const { channel } of inMemory.maps) byName.set(channel, { channel, kind: 'map', subscribers: 0, nodes: 0 });
   for (const row of subscribed.channels) byName.set(row.channel, { ...byName.get(row.channel), ...row });
-  // Both lists are complete only up to the earlier of their cursors.
-  const [nextCursor = null] = [subscribed.nextCursor, stored.nextCursor].filter((cursor) => cursor !== null).sort();
+  // The merged list is complete only up to the earliest of the cursors.
+  const [nextCursor = null] = [subscribed, inMemory, stored].flatMap((page) => page.nextCursor ?? []).sort();
   const rows = [...byName.values()]
     .filter(({ channel }) => nextCursor === null || channel <= nextCursor)
     .sort((a, b) => (a.channel < b.channel ? -1 : 1));
