@@ -15,6 +15,8 @@ x-node: &node
     LUMESH_API_BIND: 0.0.0.0
     LUMESH_ACCESS_USERS_0_USERNAME: backend
     LUMESH_ACCESS_USERS_0_PASSWORD_FILE: /run/secrets/api
+    LUMESH_ACCESS_METRICS: users
+    LUMESH_ACCESS_HEALTH: open
     # History rules with `durable: true` keep their messages in each node's volume.
     LUMESH_STORAGE_DIRECTORY: /var/lib/lumesh
     LUMESH_STORAGE_BOOTSTRAP: "2"

@@ -24,9 +24,11 @@ storage: { directory: data/node, bootstrap: 1 }
 api: { redisEnabled: false }
 
 access:
+  metrics: users
+  health: open
   users:
     - { username: backend, passwordFile: secrets/backend, roles: [read, publish], channels: ["orders:*", "inbox:*"] }
-    # For the console.
+    # For the console and the metrics.
     - { username: monitor, passwordFile: secrets/monitor, roles: [read] }
     # For backups and repairs.
     - { username: operator, passwordFile: secrets/operator, roles: [read, write] }
