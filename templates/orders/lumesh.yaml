@@ -16,7 +16,7 @@ clients:
 
 history:
   # A map keeps the latest state of each order.
-  - { channels: ["orders:*"], durable: true, map: { keyTtlSeconds: 90d } }
+  - { channels: ["orders:*"], durable: true, map: { maxKeys: 1000 } }
   - { channels: ["inbox:*"], durable: true, size: 1000, ttlSeconds: 7d }
 
 storage: { directory: data/node, bootstrap: 1 }
