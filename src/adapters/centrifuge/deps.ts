@@ -29,6 +29,7 @@ type ConnectionMembers =
 export type Mesh = Pick<
   FullMesh,
   | 'subscribe'
+  | 'allows'
   | 'release'
   | 'unsubscribe'
   | 'publish'

@@ -125,8 +125,8 @@ export class SseAuthorizer {
       authorizeChannels(this.context, client, requests, (grants, refused) => {
         if (refused !== null) return decide(refused);
         for (const channel of channels) {
-          const isMap = this.context.mesh.maps.ruleOf(channel) !== null;
-          const error = isMap ? SERVER_SIDE_MAP : presenceError(this.context, channel, socket, info, null);
+          const isAllowed = this.context.mesh.allows(channel, 'subscribe');
+          const error = isAllowed ? presenceError(this.context, channel, socket, info, null) : SERVER_SIDE_MAP;
           if (error !== null) return decide(deny(error, error.message));
         }
         const ends = channels.map((channel) => (granted.get(channel) ?? grants.get(channel))?.expireAt ?? 0);

@@ -85,7 +85,7 @@ export class Subscriptions {
       if (client.phase === 'connecting') client.end({ code, reason: error.message });
       confirmed(() => ({ joined: { error, reason }, after: NOTHING }), { ok: false, reason });
     };
-    if (!subscription.isClientSide && (params.request?.type || this.context.mesh.maps.ruleOf(channel) !== null))
+    if (!subscription.isClientSide && (params.request?.type || !this.context.mesh.allows(channel, 'subscribe')))
       return refuse(SERVER_SIDE_MAP, 'is_map');
     if (consumer !== undefined && 'code' in consumer) return refuse(consumer, 'consumer_refused');
     if ('code' in delivery) return refuse(delivery, 'closed');

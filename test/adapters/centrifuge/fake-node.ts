@@ -164,6 +164,7 @@ export class FakeNode {
       get consumers(): never {
         throw new Error('consumers need a real node; see test/node/consumers.test.ts');
       },
+      allows: () => true,
       maps: { ruleOf: () => null, writeAsClient: () => undefined },
       hasPresence: () => false,
       validatePresence: () => null,

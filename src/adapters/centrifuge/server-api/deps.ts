@@ -24,8 +24,11 @@ interface ChannelPage {
 }
 
 export interface ServerDeps
-  extends Pick<Mesh, 'hasPresence' | 'hasHistory' | 'membersLacking' | 'presence' | 'history' | 'removeHistory'> {
-  readonly maps: Pick<Mesh['maps'], 'ruleOf' | 'read' | 'write'>;
+  extends Pick<
+    Mesh,
+    'allows' | 'hasPresence' | 'hasHistory' | 'membersLacking' | 'presence' | 'history' | 'removeHistory'
+  > {
+  readonly maps: Pick<Mesh['maps'], 'read' | 'write'>;
   readonly admission?: Admission;
   readonly requestBudget: HeapBudget;
   /** The value of `api.centrifugoBroadcastChannels`. */

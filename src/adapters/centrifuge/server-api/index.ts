@@ -48,6 +48,7 @@ export function createServerApi({
     requestBudget: budgets.requests,
     maxBroadcastChannels: config.api.centrifugoBroadcastChannels,
     publish: (channel, data, binary, done, options) => backplane.publish(channel, data, binary, done, options),
+    allows: mesh.allows.bind(mesh),
     hasPresence: (channel) => mesh.hasPresence(channel),
     hasHistory: (channel) => mesh.hasHistory(channel),
     membersLacking: (feature) => mesh.membersLacking(feature),

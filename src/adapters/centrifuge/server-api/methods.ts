@@ -109,7 +109,7 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
 
 function unlessMap(run: ServerMethod['run'], instead: string): ServerMethod['run'] {
   return (mesh, request, done) => {
-    if (mesh.maps.ruleOf(request.channel) === null) run(mesh, request, done);
+    if (!mesh.allows(request.channel, 'map')) run(mesh, request, done);
     else done(badRequest(isAMap(request.channel, instead)), {});
   };
 }
@@ -123,7 +123,7 @@ function publish(mesh: ServerDeps, request: Request, done: Done): void {
 function publishTo(mesh: ServerDeps, channel: string, payload: Payload, request: Request, done: Done): void {
   const problem = validateChannelName(channel);
   if (problem !== null) return done(badRequest(problem), {});
-  if (mesh.maps.ruleOf(channel) !== null) return done(badRequest(isAMap(channel, 'use map_publish')), {});
+  if (!mesh.allows(channel, 'publish')) return done(badRequest(isAMap(channel, 'use map_publish')), {});
   const counted = ({ position, problem }: PublishResult): void => {
     if (problem !== undefined) done({ ...ERRORS.internal, message: problem }, {});
     else done(null, position === undefined ? {} : { ...position });
@@ -182,7 +182,7 @@ function subscribe(mesh: ServerDeps, request: Request, done: Done, scope?: Clien
   const { user, client, session, channel, info, b64info, data, b64data, expire_at } = request;
   const problem = validateChannelName(channel);
   if (problem !== null) return done(badRequest(problem), {});
-  if (mesh.maps.ruleOf(channel) !== null) return done(SERVER_SIDE_MAP, {});
+  if (!mesh.allows(channel, 'subscribe')) return done(SERVER_SIDE_MAP, {});
   const override = readOverride(request.override);
   if (override?.invalid !== undefined) return done(badRequest(override.invalid), {});
   const conflict = overrideProblem(mesh, channel, override);
