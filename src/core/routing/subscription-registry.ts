@@ -254,6 +254,14 @@ export class SubscriptionRegistry {
     return channel !== undefined && this.joined.get(subscriber)?.has(channel) === true;
   }
 
+  /** Returns true if the subscriber is not in the channel, and the cluster already routes the channel to this node. */
+  confirmsNew(subscriber: Subscriber, name: string): boolean {
+    const channel = this.channels.find(name);
+    return (
+      !!channel?.localSubscribers && !channel.localSubscribers.has(subscriber) && this.registrar.acknowledged(channel)
+    );
+  }
+
   /** Returns null if the subscriber is paused or not subscribed. */
   deliveryOf(subscriber: Subscriber, name: string): 'live' | 'held' | null {
     const localSubscribers = this.channels.find(name)?.localSubscribers;

@@ -16,12 +16,13 @@ import type { SubscriptionRegistry } from '../routing/subscription-registry.js';
 import { PLAIN } from '../subscription-record.js';
 import { allowsStart } from './decision.js';
 import type { Opening, Request } from './opening.js';
-import { setRecord } from './records.js';
+import { setRecord, sharedRecord } from './records.js';
 import { Subscription } from './subscription.js';
 
 export interface SubscriptionHost extends Pick<HistoryHost, 'channels' | 'logConsumer'> {
   readonly context: CoreContext;
   ruleFor(channel: string): HistoryRule | null;
+  hasPresence(channel: string): boolean;
   needHistory(): History;
 }
 
@@ -63,13 +64,11 @@ export class Subscriptions {
   }
 
   subscribe(subscriber: Subscriber, name: string, options: SubscribeOptions, done: Request['done']): void {
-    const { since, consumer, map, format = 'default' } = options;
-    const hasHistory = this.kindOf(name) !== 'plain';
-    // The most common request has a single step and results in the plain record, so it allocates nothing here.
-    if (!hasHistory && !since && !consumer && !map && format === 'default' && !subscriber.records?.has(name))
-      return this.registry.subscribe(subscriber, name, options, done);
+    const rule = this.host.ruleFor(name);
+    const isInternal = rule !== null && this.host.logConsumer.owns(name);
+    if (!isInternal && this.subscribeInOneStep(subscriber, name, rule, options, done)) return;
     const subscription = this.get(subscriber, name);
-    if (!hasHistory || !this.host.logConsumer.owns(name)) return subscription.request({ options, done });
+    if (!isInternal) return subscription.request({ options, done });
     subscription.request({
       options,
       done: (outcome) => {
@@ -77,6 +76,42 @@ export class Subscriptions {
         done(outcome);
       },
     });
+  }
+
+  /**
+   * Handles the most common requests, which need only the registry and result in a constant record. This halves their
+   * cost. Returns false for any other request.
+   */
+  private subscribeInOneStep(
+    subscriber: Subscriber,
+    name: string,
+    rule: HistoryRule | null,
+    options: SubscribeOptions,
+    done: Request['done'],
+  ): boolean {
+    const { registry } = this;
+    const { since, consumer, map, format = 'default' } = options;
+    const record = sharedRecord({ start: 'now', format });
+    if (since || consumer || map || record === null || subscriber.records?.has(name)) return false;
+    if (rule === null && record === PLAIN) {
+      registry.subscribe(subscriber, name, options, done);
+      return true;
+    }
+    // Any other request must finish within this call, so that no later request overlaps with it.
+    if (this.host.hasPresence(name) || !allowsStart(kindOf(rule), 'now') || !registry.confirmsNew(subscriber, name))
+      return false;
+    const position = rule && this.history.receivers.find(name)?.position;
+    if (rule !== null && !(position && this.history.hasReplicas)) return false;
+    setRecord(subscriber, name, record);
+    registry.subscribe(subscriber, name, options, (outcome) => {
+      if (!outcome.ok) setRecord(subscriber, name, PLAIN);
+      done(
+        outcome.ok && position
+          ? { ok: true, degraded: false, history: { position, recovered: null, reason: null, replay: [] } }
+          : outcome,
+      );
+    });
+    return true;
   }
 
   release(subscriber: Subscriber, name: string): readonly Message[] | null {

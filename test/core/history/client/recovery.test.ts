@@ -74,6 +74,7 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
       context: testContext({ clock, tuning: { subscribeTimeoutMs: 1000 } }),
       logConsumer: { owns: () => false },
       ruleFor: () => ({ channels: ['c'], size: 100, ttlMs: 1000 }),
+      hasPresence: () => false,
       needHistory: () => stub({ recoveries, hasReplicas: true }),
     }),
     stub({
@@ -87,6 +88,7 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
       unsubscribe: (subscriber) => subscribed.delete(subscriber),
       isSubscribed: (subscriber) => subscribed.has(subscriber),
       deliveryOf: (subscriber) => (subscribed.has(subscriber) ? 'live' : null),
+      confirmsNew: () => false,
       mayHaveMore: () => true,
       hasRoom: () => true,
       stop: () => {},
