@@ -35,7 +35,10 @@ export class Maps {
   private readonly client: LeaderClient<StateRequest, Result>;
   private readonly admission: Admission;
   /** The reads that have not been sent yet, by their query. */
-  private readonly batch = new Map<string, { readonly request: Read; readonly done: ((result: Result) => void)[] }>();
+  private readonly batch = new Map<
+    string,
+    { readonly request: Read; readonly done: ((result: Result) => void)[]; ended: number }
+  >();
   private isSendScheduled = false;
   private reads = 0;
   private readonly pacer: ReadPacer;
@@ -81,15 +84,21 @@ export class Maps {
     return waiting === undefined ? null : unavailable(waiting);
   }
 
-  /** Calls `done` once. Identical reads in one tick share a request. */
-  read(channel: string, { key, countOnly, isForSubscriber }: Query, done: (result: Result) => void): void {
+  /** Calls `done` once. Identical reads in one tick share a request, which stops once all their targets have ended. */
+  read(
+    channel: string,
+    { key, countOnly, isForSubscriber }: Query,
+    done: (result: Result) => void,
+    target?: ReplayTarget,
+  ): void {
     if (this.reads >= MAX_READS) return done(unavailable(`this node has ${MAX_READS} open reads of maps; retry later`));
     const request = { channel, key, countOnly, isForSubscriber };
     const name = JSON.stringify(request);
-    const shared = this.batch.get(name) ?? { request, done: [] };
+    const shared = this.batch.get(name) ?? { request, done: [], ended: 0 };
     this.batch.set(name, shared);
     shared.done.push(done);
     this.reads++;
+    target?.onEnd(() => shared.ended++);
     this.sendSoon();
   }
 
@@ -125,7 +134,8 @@ export class Maps {
     const batch = [...this.batch].filter(([name]) => !this.pacer.isDelivering(name));
     for (const [name] of batch) this.batch.delete(name);
     this.isSendScheduled = false;
-    for (const [name, { request, done }] of batch) {
+    for (const [name, shared] of batch) {
+      const { request, done } = shared;
       const { channel, key, countOnly, isForSubscriber } = request;
       const known = isForSubscriber ? this.knownStates.get(channel) : undefined;
       this.client.send({
@@ -133,7 +143,8 @@ export class Maps {
         timeoutMs: this.context.tuning.subscribeTimeoutMs,
         isLargeRead: key === undefined && !countOnly,
         requestFor: () => ({ channel, key, countOnly, known: known?.position }),
-        refusal: () => this.refusal(channel),
+        refusal: () =>
+          shared.ended === done.length ? unavailable('the subscribers have left') : this.refusal(channel),
         failure: (why) =>
           unavailable(`cannot read ${channel}: ${READ_ERRORS[why === 'stopped' ? 'not_ready' : 'unavailable']}`),
         done: (response) => {
@@ -181,11 +192,12 @@ export class Maps {
       read: (failure, loaded) => {
         if (reads++ === 0) reason = failure;
         if (reads > MAX_READS_PER_SUBSCRIBE) return loaded(null);
-        this.read(channel, { isForSubscriber: true }, (result) => {
+        const received = (result: Result): void => {
           if ('problem' in result) return loaded(null);
           state = result.state;
           loaded({ epochHistory: result.epochHistory, lastOffset: state.position.offset });
-        });
+        };
+        this.read(channel, { isForSubscriber: true }, received, target);
       },
     };
     const finished = (outcome: SubscribeOutcome): void => {
