@@ -18,7 +18,8 @@
 --   subscribe "positions":true       wraps messages: {"op":"message","channel":"c","data":"…","position":"1k2f9x-3:57"}
 --   subscribe "since":"1k2f9x-3:57"  replays later messages, then responds with "position" and "recovered":true
 --   subscribe "since":"-20"          replays the last 20 messages, for a client that has no position yet
---   publish "key":"…"                sets an idempotency key, so that a retry is not delivered twice
+--   publish "idempotencyKey":"…"     ensures that a retry is not delivered twice; "key" is another name for it
+--   publish "ifPosition":"…"         publishes only if the channel ends at this position
 --
 -- On a durable channel, the cluster can store the position of each of a user's devices (docs/consumers.md):
 --
@@ -95,14 +96,27 @@ end
 function operations.publish(_, request, text)
   local data = data_of(request, text)
   if not data then return error_response('publish: "data" is required') end
-  local success, fail, err, position, code = mix.mesh.publish(request.channel, data, "text", { key = request.key, as_client = true })
+  if request.key and request.idempotencyKey then
+    return error_response('publish: "key" is another name for "idempotencyKey"; pass only one of them')
+  end
+  local options = { key = request.idempotencyKey or request.key, if_position = request.ifPosition, as_client = true }
+  local success, fail, err, position, code = mix.mesh.publish(request.channel, data, "text", options)
   if err then return error_response("publish: " .. err, code) end
   local position_field = position and ',"position":' .. to_json(position) or ""
   return '{"op":"publish","success":' .. success .. ',"fail":' .. fail .. position_field .. "}"
 end
 
+local function write_options(request)
+  return {
+    as_client = true, idempotency_key = request.idempotencyKey, only = request.only, if_unchanged_since = request.ifUnchangedSince,
+  }
+end
+
 local function write_response(request, result, err, code)
   if not result then return error_response(request.op .. ": " .. err, code) end
+  if not result.applied and (request.only or request.ifUnchangedSince) then
+    return error_response(request.op .. ": the condition is not met (" .. result.reason .. ")", "conflict")
+  end
   local fields = json_fields(result, "position")
   return '{"op":"' .. request.op .. '","channel":' .. to_json(request.channel) .. ',"success":true' .. fields .. "}"
 end
@@ -111,11 +125,11 @@ end
 function operations.set(_, request, text)
   local data = data_of(request, text)
   if not data then return error_response('set: "data" is required') end
-  return write_response(request, mix.map.set(request.channel, request.key or "", data, "text", { as_client = true }))
+  return write_response(request, mix.map.set(request.channel, request.key or "", data, "text", write_options(request)))
 end
 
 function operations.remove(_, request)
-  return write_response(request, mix.map.remove(request.channel, request.key or "", { as_client = true }))
+  return write_response(request, mix.map.remove(request.channel, request.key or "", write_options(request)))
 end
 
 -- Responds to a history or presence request with the fields of its result.
@@ -159,18 +173,36 @@ local CHANNEL_TYPE = {
 }
 -- The types of the optional fields that only some operations have.
 local OWN_FIELDS = {
-  subscribe = { consumer = "string", start = "string", shared = "boolean", acks = "boolean", map = "boolean" },
+  subscribe = { positions = "boolean", consumer = "string", start = "string", shared = "boolean", acks = "boolean", map = "boolean" },
   ack = { position = "string" },
+  publish = { idempotencyKey = "string", ifPosition = "string" },
+  set = { idempotencyKey = "string", ifUnchangedSince = "string", only = "string" },
+  remove = { idempotencyKey = "string", ifUnchangedSince = "string" },
   history = { limit = "number", reverse = "boolean" },
   presence = { limit = "number" },
+}
+-- Fields that have a meaning on other interfaces. They are refused, because the client would rely on their effect.
+local UNSUPPORTED_FIELDS = {
+  subscribe = { "channels", "patterns", "lastEventId", "presence" },
+  unsubscribe = { "channels", "patterns" },
+  ack = { "consumer", "positions", "leases" },
+  publish = { "channels", "base64", "exclude", "wait", "ifUnchangedSince", "idempotency_key", "if_position" },
+  set = { "base64", "version", "versionEpoch", "ifPosition", "idempotency_key", "if_unchanged_since" },
+  remove = { "only", "ifPosition", "idempotency_key", "if_unchanged_since" },
+  history = { "withTimes" },
 }
 -- The channel rule that applies to each operation.
 local RULE = { subscribe = "subscribe", history = "subscribe", presence = "subscribe", publish = "publish" }
 
--- Returns the reason if an optional field has the wrong type.
+-- Returns the reason if an optional field has the wrong type or is not supported.
 local function check_fields(request)
   if request.since ~= nil and type(request.since) ~= "string" then return '"since" must be a string' end
   if request.key ~= nil and type(request.key) ~= "string" then return '"key" must be a string' end
+  local unsupported = UNSUPPORTED_FIELDS[request.op]
+  for i = 1, unsupported and #unsupported or 0 do
+    local name = unsupported[i]
+    if request[name] ~= nil then return '"' .. name .. '" is not supported by this protocol (docs/clients.md)' end
+  end
   local types = OWN_FIELDS[request.op]
   if not types then return end
   for name, expected in pairs(types) do

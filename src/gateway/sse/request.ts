@@ -6,6 +6,9 @@ import { type ChannelPositions, OVERSIZED_ID, parseEventId } from './encoding.js
 
 export const EVENTS_PATH = '/sse';
 
+/** Options of a subscribe on other interfaces. Any other parameter is left to the script. */
+const UNSUPPORTED = ['consumer', 'shared', 'acks', 'start', 'map', 'channels', 'patterns'];
+
 export interface EventRequest {
   readonly channels: readonly string[];
   /** Whether messages pass through the script's `on_publish`. */
@@ -15,8 +18,8 @@ export interface EventRequest {
 }
 
 /**
- * Returns the parsed request or an error message. The Last-Event-ID header takes precedence over the `lastEventId` URL
- * parameter, which still holds the position from the first connection.
+ * Returns the parsed request or an error message. The Last-Event-ID header takes precedence over the `lastEventId` or
+ * `since` parameter, which still holds the position from the first connection.
  */
 export function readEventRequest(query: string, lastEventId: string, maxChannels: number): EventRequest | string {
   if (!isEncoded(query)) return 'the query is not URL-encoded UTF-8';
@@ -29,7 +32,13 @@ export function readEventRequest(query: string, lastEventId: string, maxChannels
   if (wrong) return wrong;
   const positions = params.get('positions') ?? 'false';
   if (positions !== 'true' && positions !== 'false') return 'positions must be true or false';
-  const last = lastEventId || params.get('lastEventId') || '';
+  const unsupported = UNSUPPORTED.find((name) => params.has(name));
+  if (unsupported !== undefined)
+    return `server-sent events do not support the ${unsupported} parameter; remove it, or subscribe over WebSocket`;
+  const since = params.get('since');
+  if (since && parseEventId(since, channels.length) === null)
+    return `since must have one position for each channel, separated by commas, such as 1k2f9x-3:57 or -20`;
+  const last = lastEventId || params.get('lastEventId') || since || '';
   const unusable = last === OVERSIZED_ID ? 'id_too_long' : 'malformed';
   const places = last === '' ? null : (parseEventId(last, channels.length) ?? unusable);
   return { channels, positions: positions === 'true', places };

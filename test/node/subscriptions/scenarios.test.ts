@@ -121,3 +121,46 @@ t.test('The subscription of a consumer ends when its channel is no longer durabl
   await stage.setRule(channel, { size: 10, ttlSeconds: 60 }, (mesh) => !mesh.allows(channel, 'consume'));
   t.strictSame(await received(), ['unsubscribed kind_changed']);
 });
+
+t.test('The default protocol honors or refuses the fields of other interfaces', async (t) => {
+  const { exchange } = await stage.open(t);
+  const channel = 'history.fields';
+  const send = async (fields: object) => (await exchange({ op: 'publish', channel, data: '1', ...fields })).response;
+  const { position } = await send({ idempotencyKey: 'a' });
+  t.equal((await send({ idempotencyKey: 'a' })).position, position);
+  t.match(await send({ ifPosition: '0' }), { code: 'conflict', retry: false });
+  t.match(await send({ ifPosition: position }), { position: /:2$/ });
+  for (const fields of [
+    { ifPosition: false },
+    { ifPosition: 'soon' },
+    { idempotencyKey: '' },
+    { idempotencyKey: 'a', key: 'b' },
+    { exclude: '1' },
+    { wait: false },
+    { op: 'history', withTimes: true },
+    { op: 'subscribe', positions: 'true' },
+    { op: 'set', version: 2 },
+  ])
+    t.equal((await send(fields)).code, 'invalid_request', JSON.stringify(fields));
+  t.equal((await library.history(channel)).messages.length, 2);
+
+  const set = { op: 'set', channel: 'map.fields', key: 'k' };
+  await exchange({ op: 'subscribe', channel: set.channel, map: true });
+  const first = await send({ ...set, only: 'new', idempotencyKey: 'a' });
+  t.strictSame(await send({ ...set, only: 'new', idempotencyKey: 'a' }), { ...first, success: true });
+  t.match(await send({ ...set, only: 'new' }), { code: 'conflict', error: /key_exists/ });
+  t.equal((await send({ ...set, ifUnchangedSince: first.position })).success, true);
+  t.equal((await send({ ...set, op: 'remove', ifUnchangedSince: first.position })).code, 'conflict');
+});
+
+t.test('SSE honors since, and refuses the options that it does not support', async (t) => {
+  const channel = 'history.events';
+  const { position } = await library.publish(channel, '1');
+  await library.publish(channel, '2');
+  const events = await openEvents(t, `channel=${channel}&since=${position}`);
+  t.strictSame([...(await events(/ready/)).match(/data: \d/g)], ['data: 2']);
+  for (const name of ['since', 'consumer', 'shared', 'start', 'map']) {
+    const response = await fetch(`http://${node.addresses.clients[0]}/sse?channel=${channel}&${name}=true`);
+    t.match([response.status, await response.text()], [400, name]);
+  }
+});

@@ -23,7 +23,7 @@ function operations.sabotage(_, request) broken = request.broken return '{"succe
 export async function startStage(t: Test) {
   const directory = mkdtempSync(join(tmpdir(), 'lumesh-subscriptions-'));
   const rules = [
-    { channels: ['map.*'], map: {} },
+    { channels: ['map.*'], map: { clients: ['set', 'remove'] } },
     { channels: ['durable.*'], size: 5000, ttlSeconds: 3600, durable: true },
     { channels: ['room.*'], size: 100, ttlSeconds: 3600, durable: true, presence: true },
     { channels: ['history.*'], size: 1000, ttlSeconds: 3600 },
