@@ -12,7 +12,7 @@ import { isSecretName, redactUrls } from '../config/redact.js';
 import { documentedPath } from '../config/renamed.js';
 import { retentionWarnings } from '../config/retention-warnings.js';
 import type { Config } from '../config/schema.js';
-import { memoryLimits } from '../node/mesh-settings.js';
+import { heapLimits, memoryLimits } from '../node/mesh-settings.js';
 import { memoryFor } from '../runtime/memory.js';
 import { CommandError, EXIT } from './exit.js';
 import { comment } from './yaml-comments.js';
@@ -74,7 +74,7 @@ interface SettingRow {
 
 /** Yields every setting. A setting inside a list is yielded once for each item. */
 function* shown({ config, sources, secretPaths }: Loaded): Generator<SettingRow> {
-  const limits: Readonly<Record<string, number>> = { ...memoryLimits(config, memoryFor(1)) };
+  const limits: Readonly<Record<string, number>> = { ...memoryLimits(config, memoryFor(1)), ...heapLimits(config) };
   for (const { path, expected, unit, doc, live, secret, shownAs } of settings()) {
     for (const full of expand(path.split('.'), config, [])) {
       const value = valueAt(full, config);

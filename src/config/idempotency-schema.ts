@@ -11,9 +11,9 @@ export const idempotency = z.strictObject({
     's',
   ),
   maxBytes: integer(
-    'Memory that a node may use for idempotency keys, about 350 bytes each. Above the limit, the oldest keys are evicted early and a warning is logged.',
-    67_108_864,
-    65_536,
+    'Memory that a node may use for idempotency keys, about 350 bytes each. Above the limit, the oldest keys are evicted early and a warning is logged. 0 means 1/12 of the V8 heap, up to 64 MiB.',
+    0,
+    0,
     4_294_967_296,
     'bytes',
   ),

@@ -324,9 +324,9 @@ const lua = z.strictObject({
   queue: z
     .strictObject({
       maxBytes: integer(
-        'Maximum total size of all `mix.queue` topics, including unacknowledged values. A push that exceeds the limit fails.',
-        67108864,
-        65536,
+        'Maximum total size of all `mix.queue` topics, including unacknowledged values. A push that exceeds the limit fails. 0 means 1/32 of the V8 heap, up to 64 MiB.',
+        0,
+        0,
         17179869184,
         'bytes',
       ),

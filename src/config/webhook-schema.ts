@@ -36,7 +36,7 @@ export const webhookFields = {
 };
 
 export const webhookBytes = integer(
-  'Memory limit for the undelivered events of all webhooks on this node. Above it, the webhook with the largest backlog loses its oldest events. 0 means 10% of the V8 heap, up to 256 MiB.',
+  'Memory limit for the undelivered events of all webhooks on this node. Above it, the webhook with the largest backlog loses its oldest events. 0 means 1/24 of the V8 heap, up to 256 MiB.',
   0,
   0,
   1_099_511_627_776,

@@ -2,7 +2,9 @@
  * Node-wide limits for JavaScript objects that clients and backends make a node retain. Such objects can be 20 times larger
  * than the input that they were decoded from, and the process aborts if they fill the V8 heap.
  */
+
 import { recordDrop } from '../core/drop-reasons.js';
+import { HEAP_SHARES } from '../core/heap-shares.js';
 import type { Log, Meter } from '../core/ports.js';
 
 /** The budgets of one node. docs/reference/limits.md lists what each of them covers. */
@@ -23,8 +25,14 @@ export const SMALL_REQUEST_BYTES = 8192;
 
 export function createHeapBudgets(heapBytes = Number.POSITIVE_INFINITY, reporter?: Reporter): HeapBudgets {
   return {
-    filters: new HeapBudget(heapBytes / 16, () => reporter && recordDrop(reporter, 'filter_memory', {})),
-    requests: new HeapBudget(heapBytes / 8, () => reporter && recordDrop(reporter, 'request_memory', {})),
+    filters: new HeapBudget(
+      heapBytes * HEAP_SHARES.filters,
+      () => reporter && recordDrop(reporter, 'filter_memory', {}),
+    ),
+    requests: new HeapBudget(
+      heapBytes * HEAP_SHARES.requests,
+      () => reporter && recordDrop(reporter, 'request_memory', {}),
+    ),
   };
 }
 

@@ -49,7 +49,14 @@ import { ClientPermissions } from './client-permissions.js';
 import { ClientRouter } from './client-router.js';
 import { guardImplicitListener } from './implicit-listener.js';
 import { createLocalConnections } from './local-connections.js';
-import { heapBytes, type MemoryLimits, memoryLimits, meshSettings, unfinishedBytes } from './mesh-settings.js';
+import {
+  heapBytes,
+  heapLimits,
+  type MemoryLimits,
+  memoryLimits,
+  meshSettings,
+  unfinishedBytes,
+} from './mesh-settings.js';
 import { MeteredMesh } from './metered-mesh.js';
 import { createPortOpener, type PortOpener } from './optional-ports.js';
 import { budgetedPresenceWatch } from './presence-watch-budget.js';
@@ -121,7 +128,8 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
   const subscribing = createSubscriptionDispatch(mesh);
   const permissions: ClientPermissions = new ClientPermissions(mesh, () => scripts);
   const router = new ClientRouter(mesh, createLocalConnections({ mesh: subscribing, connection, permissions }));
-  const queue = new Queue(mesh.nodeId, config.lua.queue, clock, { log, meter: metrics });
+  const queueLimits = { ...config.lua.queue, maxBytes: heapLimits(config)['lua.queue.maxBytes'] };
+  const queue = new Queue(mesh.nodeId, queueLimits, clock, { log, meter: metrics });
   const publish = mesh.publish.bind(mesh);
   const revoked = new Revocations(() => config.clients.revocations.ttlSeconds * 1000);
   // The API depends on the scripts, whose timers can fire before it exists.

@@ -2,11 +2,13 @@
  * Maps the configuration to the core's options and derives unset memory limits from the available memory. The
  * configuration and the core both define defaults, and test/config/hot-reload.test.ts checks that they agree.
  */
+
 import { pusherHistory, pusherOccupancy } from '../config/pusher-schema.js';
 import type { Config } from '../config/schema.js';
+import { HEAP_SHARES } from '../core/heap-shares.js';
 import { UNLIMITED_RULE } from '../core/history/log/policy.js';
 import type { HistoryRule, HistorySettings, MeshOptions } from '../core/mesh-options.js';
-import { heapLimit } from '../runtime/memory.js';
+import { heapLimit, oldGenerationLimit } from '../runtime/memory.js';
 
 export function meshSettings(
   config: Config,
@@ -33,7 +35,7 @@ export function meshSettings(
       maxPatterns,
       beginAlone,
       historyBytes,
-      subscriptionBytes: Math.floor(heapBytes() / 4),
+      subscriptionBytes: heapShare('subscriptions'),
       historyMetaTtlMs: config.historyMetaTtlSeconds * 1000,
       consumerIdleMs: config.consumers.idleSeconds * 1000,
       consumerMaxPending: config.consumers.maxPending,
@@ -51,7 +53,7 @@ export function meshSettings(
       presenceListed: config.presence.listed,
       presenceInfoBytes: config.presence.maxInfoBytes,
       idempotencyWindowMs: config.idempotency.windowSeconds * 1000,
-      idempotencyBytes: config.idempotency.maxBytes,
+      idempotencyBytes: heapLimits(config)['idempotency.maxBytes'],
     },
   };
 }
@@ -95,6 +97,7 @@ function toRule({ ttlSeconds, whenFull, map, forward: targets = [], ...rule }: C
 
 const MAX_DEFAULT_HISTORY_BYTES = 268_435_456;
 const MAX_DEFAULT_WEBHOOK_BYTES = 268_435_456;
+const MAX_DEFAULT_BYTES = 67_108_864;
 
 export interface MemoryLimits {
   readonly historyBytes: number;
@@ -111,9 +114,22 @@ export function memoryLimits(config: Config, memory: number): MemoryLimits {
   return {
     historyBytes: config.historyBytes || Math.min(quarter, MAX_DEFAULT_HISTORY_BYTES),
     waitingBytes: config.waitingBytes || quarter,
-    webhookBytes: config.webhookBytes || Math.min(Math.floor(heapLimit() / 10), MAX_DEFAULT_WEBHOOK_BYTES),
+    webhookBytes: config.webhookBytes || Math.min(heapShare('webhooks'), MAX_DEFAULT_WEBHOOK_BYTES),
   };
 }
+
+/** Returns the other limits whose default is a share of the heap, by the path of their setting. */
+export function heapLimits({
+  idempotency,
+  lua,
+}: Config): Record<'idempotency.maxBytes' | 'lua.queue.maxBytes', number> {
+  return {
+    'idempotency.maxBytes': idempotency.maxBytes || Math.min(heapShare('idempotency'), MAX_DEFAULT_BYTES),
+    'lua.queue.maxBytes': lua.queue.maxBytes || Math.min(heapShare('scriptQueue'), MAX_DEFAULT_BYTES),
+  };
+}
+
+const heapShare = (name: keyof typeof HEAP_SHARES): number => Math.floor(heapBytes() * HEAP_SHARES[name]);
 
 /** Returns the limit for unprocessed input. By default it is at most the size of the heap, where a part of that input lives. */
 export function unfinishedBytes(config: Config, { waitingBytes }: MemoryLimits): number {
@@ -123,9 +139,13 @@ export function unfinishedBytes(config: Config, { waitingBytes }: MemoryLimits):
 /** V8's heap limit includes the young generation, and an idle node needs about 30 MB. */
 const RESERVED_HEAP_BYTES = 80 * 1024 * 1024;
 const MAX_RESERVED_SHARE = 0.4;
+const IDLE_HEAP_BYTES = 32 * 1024 * 1024;
 
 /** Returns the part of the V8 heap that the budgets divide. The process aborts if the heap is full. */
 export function heapBytes(): number {
   const limit = heapLimit();
-  return Math.floor(limit - Math.min(RESERVED_HEAP_BYTES, limit * MAX_RESERVED_SHARE));
+  const unreserved = limit - Math.min(RESERVED_HEAP_BYTES, limit * MAX_RESERVED_SHARE);
+  // Retained objects live in the old generation, and the young generation can be larger than the reserve.
+  const old = oldGenerationLimit();
+  return Math.floor(Math.min(unreserved, old - Math.min(IDLE_HEAP_BYTES, old / 2)));
 }

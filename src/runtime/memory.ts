@@ -32,3 +32,13 @@ export function heapLimit(): number {
   const reduced = reducedHeapMib(1);
   return reduced === null ? getHeapStatistics().heap_size_limit : reduced * MIB;
 }
+
+/** Returns the value of `--max-old-space-size` in bytes, or the limit of the whole heap without that option. */
+export function oldGenerationLimit(): number {
+  const flags = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ');
+  const mib = [...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1];
+  return Number(mib) * MIB || heapLimit();
+}
+
+/** Returns the limit for a pool of buffers outside the heap: 64 MiB, or less in a small container. */
+export const bufferPoolBytes = (): number => Math.min(64 * MIB, Math.floor(heapLimit() / 8));

@@ -1,7 +1,9 @@
 /** Tests which settings can be reloaded, and that the schema's defaults match the core's. */
+
 import t from 'tap';
 import { applyReloadable, differences, settingsNeedingRestart } from '../../src/config/hot-reload.js';
 import { type Config, schema } from '../../src/config/schema.js';
+import { HEAP_SHARES } from '../../src/core/heap-shares.js';
 import { DEFAULTS } from '../../src/core/mesh-options.js';
 import { memoryLimits, meshSettings } from '../../src/node/mesh-settings.js';
 import { DEFAULT_LIMITS } from '../../src/peer-transport/options.js';
@@ -107,6 +109,10 @@ t.test('memoryBounds: derives limits from available memory unless they are confi
   const given = { historyBytes: 2 ** 29, waitingBytes: 2 ** 30, webhookBytes: 2 ** 20 };
   t.strictSame(memoryLimits(schema.parse(given), small), given);
   t.end();
+});
+
+t.test('Heap budgets: their shares fit into the heap together', async (t) => {
+  t.ok(Object.values(HEAP_SHARES).reduce((sum, share) => sum + share) <= 1);
 });
 
 t.test('schema: has the same defaults as the core', async (t) => {

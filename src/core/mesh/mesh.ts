@@ -458,6 +458,10 @@ export class Mesh implements LinkEvents {
   membersLacking(feature: string): string[] {
     return this.parts.peers.lacking(feature).map((peer) => peer.nodeId);
   }
+  /** Returns the members that list a feature, even if this node does not. */
+  membersOffering(feature: string): string[] {
+    return this.parts.peers.inView.filter(({ offered }) => offered.includes(feature)).map(({ nodeId }) => nodeId);
+  }
 
   /** Returns true if the seeds include this node. */
   isOwnSeed(): boolean {

@@ -5,6 +5,7 @@
  */
 
 import { nameBytes } from '../channel-name.js';
+import { budgetBytes } from '../heap-shares.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
@@ -21,8 +22,6 @@ import { Registrations } from './registrations.js';
  * exhaust memory.
  */
 const MAX_LINGERING = 100_000;
-/** Lingering channels may also use at most this fraction of the memory for subscriptions. */
-const LINGERING_FRACTION = 1 / 4;
 const NO_REGISTRATIONS: readonly Registration[] = [];
 
 const isFromOldSession = ({ peer, session }: Registration): boolean => session !== peer.session;
@@ -89,7 +88,7 @@ export class Interests {
     this.lingering.push({ channel, until });
     if (this.lingering.length === 1) this.clock.after(lingerMs, () => this.endLingering());
     this.lingeringBytes += CHANNEL_BYTES + nameBytes(channel.name);
-    const maxBytes = this.limits.subscriptionBytes * LINGERING_FRACTION;
+    const maxBytes = budgetBytes('recentChannels', this.limits);
     while (this.lingering.length > MAX_LINGERING || this.lingeringBytes > maxBytes) this.endFirstLingering();
   }
 

@@ -14,7 +14,7 @@ export class FirstList {
 
   constructor(
     private readonly config: Config,
-    private readonly mesh: Pick<Mesh, 'members' | 'membersLacking' | 'defineRequest' | 'isOwnSeed'>,
+    private readonly mesh: Pick<Mesh, 'members' | 'membersLacking' | 'membersOffering' | 'defineRequest' | 'isOwnSeed'>,
     /** Fetches a peer's lists, and resolves with false if that fails. */
     private readonly fetch: (nodeId: string) => Promise<boolean>,
   ) {
@@ -39,10 +39,7 @@ export class FirstList {
   unexpectedDisk(): string | undefined {
     const { storage, clients } = this.config;
     if (storage.directory !== '' || clients.revocations.onDisk !== undefined || this.isSavedElsewhere) return undefined;
-    const diskless = new Set(this.mesh.membersLacking(DURABLE));
-    return this.mesh
-      .members()
-      .find(({ nodeId, connected, state }) => connected && state === 'alive' && !diskless.has(nodeId))?.nodeId;
+    return this.mesh.membersOffering(DURABLE)[0];
   }
 
   /** Tries once to get the list. Returns `isKnown`. */

@@ -10,6 +10,7 @@ import type { HttpClientConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import type { Log, Meter } from '../../core/ports.js';
 import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../../net/http-connections.js';
+import { bufferPoolBytes } from '../../runtime/memory.js';
 import { setIoTimeout } from '../../runtime/timers.js';
 import { LuaApiError } from './module.js';
 import { percentEncode } from './text.js';
@@ -21,7 +22,7 @@ const undici = (): typeof Undici => load('undici');
 const MAX_REDIRECTS = 10;
 const DEFAULT_TIMEOUT_MS = 10_000;
 /** Limit on the total size of in-flight request bodies. */
-const MAX_PENDING_BYTES = 64 * 1024 * 1024;
+const MAX_PENDING_BYTES = bufferPoolBytes();
 /** The maximum delay of setTimeout. */
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 

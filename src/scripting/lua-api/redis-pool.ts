@@ -3,9 +3,11 @@
  * when they break or the server reports that it cannot serve commands. Commands fail while the server is unreachable
  * and are never sent twice.
  */
+
 import type { RedisConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import type { Log, Meter } from '../../core/ports.js';
+import { bufferPoolBytes } from '../../runtime/memory.js';
 import { LuaApiError } from './module.js';
 import { CommandFailure, describeServer, RedisConnection } from './redis-connection.js';
 
@@ -17,7 +19,7 @@ const MAX_RETRY_MS = 2000;
 /** WRONG_SERVER errors within this interval of each other count as consecutive. */
 const CONSECUTIVE_WINDOW_MS = 10_000;
 /** Limit on the total size of pending commands. */
-const MAX_PENDING_BYTES = 64 * 1024 * 1024;
+const MAX_PENDING_BYTES = bufferPoolBytes();
 
 /** Commands that scripts cannot use, because they change connection state and pooled connections are shared. */
 const UNSHAREABLE = new Set(

@@ -102,7 +102,7 @@ function setup(besides = 0) {
       removed: ({ name }) => void copies.push(`-${name}`),
     },
     clock,
-    { registerBatchMs: 10, lingerMs: 100, walkChannels: 2, subscriptionBytes: 400_000_000 },
+    { registerBatchMs: 10, lingerMs: 100, walkChannels: 2, subscriptionBytes: 800_000_000 },
     ({ name }) => void progressed.push(name),
     () => (besides === 0 ? null : Array(besides).fill(null).values()),
   );

@@ -1,7 +1,9 @@
 /** Encodes the publications of one subscription as Fossil deltas, each against the publication that the client received before it. */
+
 import { isUtf8 } from 'node:buffer';
 import type { Message } from '../../../core/message.js';
 import type { ChannelView } from '../../../core/subscription-record.js';
+import { bufferPoolBytes } from '../../../runtime/memory.js';
 import type { ProtocolCodec } from './codec.js';
 import { DeltaBases, MAX_DELTA_BYTES } from './delta-bases.js';
 import { createDelta } from './fossil.js';
@@ -9,7 +11,7 @@ import type { Fields } from './frames.js';
 import { jsonOf, Payload } from './payload.js';
 import { publicationOf } from './publication.js';
 
-const bases = new DeltaBases(64 * 1024 * 1024);
+const bases = new DeltaBases(bufferPoolBytes());
 
 /** The publication that is being delivered, in one format. Subscribers with the same base share one frame. */
 interface Current {

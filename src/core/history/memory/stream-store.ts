@@ -7,6 +7,8 @@
 import { invariant } from '../../../errors.js';
 import { nameBytes } from '../../channel-name.js';
 import type { Epoch, StoredEntry } from '../../frames/history.js';
+
+import { budgetBytes } from '../../heap-shares.js';
 import type { HistoryRule, Tuning } from '../../mesh-options.js';
 import type { Clock, Meter } from '../../ports.js';
 import { Fifo } from '../../util/fifo.js';
@@ -340,7 +342,7 @@ export class StreamStore {
 
   /** The part of the heap that the names of streams may use. */
   private get namesLimit(): number {
-    return this.limits.subscriptionBytes / 2;
+    return budgetBytes('historyNames', this.limits);
   }
 
   /** Above this size of the names, unused streams are dropped, so that they do not displace messages. */
@@ -368,7 +370,7 @@ export class StreamStore {
 
   /** The number of internal streams without members that may be kept. */
   private get vacantLimit(): number {
-    return Math.floor(this.namesLimit / INTERNAL_STREAM_BYTES);
+    return Math.floor(budgetBytes('vacantChannels', this.limits) / INTERNAL_STREAM_BYTES);
   }
 
   /**

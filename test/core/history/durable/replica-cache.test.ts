@@ -12,7 +12,7 @@ function openCache(tuning = { historyBytes: 1e9, durableCacheChannels: CAPACITY 
     store: { open: (channel: string) => ({ channel, head: null }), cacheBytes: 0 },
     clock: { now: () => 0, defer: (run: () => void) => deferred.push(run) },
   };
-  const cache = new ReplicaCache(deps as unknown as ReplicaDeps, tuning, () => {});
+  const cache = new ReplicaCache(deps as unknown as ReplicaDeps, { subscriptionBytes: 2 ** 30, ...tuning }, () => {});
   const use = (name: string): boolean => {
     const isCached = cache.find(name) !== undefined;
     cache.get(name);

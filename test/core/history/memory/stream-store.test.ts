@@ -213,12 +213,12 @@ t.test('StreamStore: limits the memory of names, and drops unused streams before
 });
 
 t.test('StreamStore: limits the internal streams without members, and keeps those that are still needed', async (t) => {
-  const { streams, add, stored } = setup({ subscriptionBytes: 200_000 });
+  const { streams, add, stored } = setup({ subscriptionBytes: 800_000 });
   for (const name of ['messages', 'presence occupied', 'presence undelivered']) add(name, 2);
   streams.find('presence occupied')!.ttlMs = FOREVER;
   streams.find('presence undelivered')!.notifyOffset = 2;
   for (let i = 0; i < 400; i++) add(`presence ${i}`, 2);
-  t.ok(streams.size <= 3 + 110, 'half of subscriptionBytes allows 100, and the check runs after every 10');
+  t.ok(streams.size <= 3 + 110, 'the budget allows 100, and the check runs after every 10');
   t.strictSame(['messages', 'presence occupied', 'presence undelivered', 'presence 399', 'presence 0'].map(stored), [
     ...Array(4).fill('1 to 2'),
     'nothing',

@@ -6,6 +6,7 @@
  * of the cache intact, and its replicas are collected in V8's young generation. A busy channel soon gets a lasting place.
  */
 
+import { budgetBytes } from '../../../heap-shares.js';
 import type { Tuning } from '../../../mesh-options.js';
 import { Fifo } from '../../../util/fifo.js';
 import { ChannelReplica, type ReplicaDeps } from './channel-replica.js';
@@ -34,11 +35,12 @@ export class ReplicaCache {
 
   constructor(
     private readonly deps: ReplicaDeps,
-    { historyBytes, durableCacheChannels }: Pick<Tuning, 'historyBytes' | 'durableCacheChannels'>,
+    limits: Pick<Tuning, 'subscriptionBytes' | 'historyBytes' | 'durableCacheChannels'>,
     /** Called before a replica is evicted. It can prevent the eviction by changing the replica. */
     private readonly evicting: (replica: ChannelReplica) => void,
   ) {
-    const replicas = Math.min(durableCacheChannels, Math.ceil((SHARE * historyBytes) / REPLICA_BYTES));
+    const maxBytes = Math.min(SHARE * limits.historyBytes, budgetBytes('durableCache', limits));
+    const replicas = Math.min(limits.durableCacheChannels, Math.ceil(maxBytes / REPLICA_BYTES));
     this.briefCapacity = Math.min(MAX_BRIEF_REPLICAS, Math.floor(BRIEF_SHARE * replicas));
     this.capacity = replicas - this.briefCapacity;
   }
