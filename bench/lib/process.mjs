@@ -104,6 +104,7 @@ export function startProgram(command, args, until, options = {}) {
     let ready = until === null;
     if (ready) resolve(new Server(child));
     const onOutput = (chunk) => {
+      if (process.env.BENCH_LOG) process.stderr.write(chunk);
       output = ready ? `${output}${chunk}`.slice(-2000) : output + chunk;
       if (ready || !until(output)) return;
       ready = true;

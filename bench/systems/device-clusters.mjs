@@ -26,12 +26,12 @@ function post(port, path, body) {
 }
 
 function historyRules({ hasMaps, hasForwarding }) {
-  const forward = hasForwarding ? [{ to: 'push', unacknowledgedSeconds: 2 }] : undefined;
+  const forward = hasForwarding ? [{ to: 'push:jobs', unacknowledgedSeconds: 2 }] : undefined;
   return [
     { channels: ['user:*'], durable: true, ...INBOX, forward },
     { channels: ['room:*'], presence: true },
     ...(hasMaps ? [{ channels: ['board:*'], map: {} }] : []),
-    ...(hasForwarding ? [{ channels: ['push'], durable: true, size: 100_000 }] : []),
+    ...(hasForwarding ? [{ channels: ['push:jobs'], durable: true, size: 100_000 }] : []),
   ];
 }
 
@@ -40,7 +40,7 @@ export async function startLumeshCluster(variant, main) {
   const { Lumesh } = await import('lumesh-client');
   const [peers, apis, grpcs, redis, ports, pusherPorts] = await freePorts(6, NODES.length);
   const folder = temporaryFolder();
-  const pusher = { protocol: 'pusher', apps: [{ id: '1', key: PUSHER_KEY, secret: SECRET }] };
+  const pusher = { protocol: 'pusher', apps: [{ id: '1', key: PUSHER_KEY, secret: SECRET, channelPrefix: 'app.' }] };
   const configOf = (node) => ({
     node: { id: `bench-${node + 1}` },
     cluster: { port: peers[node], seeds: peers.map((port) => `127.0.0.1:${port}`) },
@@ -52,7 +52,7 @@ export async function startLumeshCluster(variant, main) {
     clients: { token: { hmacSecret: SECRET }, subscribe: ['user:{user}', 'room:*', 'board:*'] },
     storage: { directory: join(folder, String(node)), bootstrap: NODES.length },
     history: historyRules(variant),
-    logging: { level: 'warn' },
+    logging: { level: process.env.BENCH_LOG ? 'info' : 'warn' },
   });
   const servers = [];
   const startNode = async (node) => {
