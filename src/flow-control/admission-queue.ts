@@ -3,7 +3,7 @@
  * not begun, so a refusal has no effect and costs little.
  */
 import type { Clock } from '../core/ports.js';
-import { type Slot, WorkWindow } from './work-window.js';
+import { type Slot, type WindowLimits, WorkWindow } from './work-window.js';
 
 export const TICK_MS = 25;
 /** A longer tick counts as this long, so that a paused process does not refuse its queue when it resumes. */
@@ -16,9 +16,7 @@ const MAX_STARTS_PER_ITERATION = 256;
 /** The approximate memory of a waiter, apart from its request. */
 const WAITER_BYTES = 1024;
 
-export interface QueueLimits {
-  /** This many operations may always be unfinished. */
-  readonly minActive: number;
+export interface QueueLimits extends WindowLimits {
   /** New work is refused at once if the oldest has waited this long. */
   readonly burstWaitMs: number;
   /** Replaces `burstWaitMs` during an overload, when a long queue only adds latency. */
@@ -55,7 +53,7 @@ export class AdmissionQueue {
     private readonly limits: QueueLimits,
     private readonly onRefused: () => void,
   ) {
-    this.window = new WorkWindow(limits.minActive);
+    this.window = new WorkWindow(limits);
     this.tickedAt = clock.now();
   }
 
@@ -65,6 +63,9 @@ export class AdmissionQueue {
   }
   get isOverloaded(): boolean {
     return this.clock.now() - this.refusedAt < OVERLOAD_MS;
+  }
+  get hasLateWork(): boolean {
+    return this.window.late > 0;
   }
   get waiting(): number {
     return this.waiters.size;

@@ -3,6 +3,7 @@
  * through it, so failure detection, replication and connected clients come first. See docs/sizing.md#overload.
  */
 import { recordDrop } from '../core/drop-reasons.js';
+import { HEAP_SHARES } from '../core/heap-shares.js';
 import type { Clock, Log, Meter } from '../core/ports.js';
 import { MeshError } from '../errors.js';
 import { AdmissionQueue, WAIT_MS } from './admission-queue.js';
@@ -10,10 +11,8 @@ import { heapBytesOf } from './heap-budget.js';
 import { LoginAdmission } from './login-admission.js';
 
 /** Refusing a login early would only lengthen the client's backoff. */
-const LOGIN_LIMITS = { minActive: 128, burstWaitMs: 2 * WAIT_MS, overloadWaitMs: WAIT_MS };
-const REQUEST_LIMITS = { minActive: 256, burstWaitMs: 2000, overloadWaitMs: 250 };
-/** The share of the V8 heap that each queue may retain. */
-const HEAP_SHARE = 1 / 32;
+const LOGIN_LIMITS = { maxFloor: 128, slowMs: 2500, burstWaitMs: 2 * WAIT_MS, overloadWaitMs: WAIT_MS };
+const REQUEST_LIMITS = { maxFloor: 256, slowMs: 1500, burstWaitMs: 2000, overloadWaitMs: 250 };
 
 export const RETRY_AFTER_SECONDS = 1;
 export const TOO_MANY_REQUESTS = 'this node receives more requests than the cluster can complete';
@@ -48,12 +47,12 @@ export class Admission {
 
   constructor(private readonly options: AdmissionOptions) {
     const { clock, heapBytes } = options;
-    const createQueue = (limits: typeof LOGIN_LIMITS, dropReason: string): AdmissionQueue =>
-      new AdmissionQueue(clock, { ...limits, maxBytes: heapBytes * HEAP_SHARE }, () =>
+    const createQueue = (limits: typeof LOGIN_LIMITS, heapShare: number, dropReason: string): AdmissionQueue =>
+      new AdmissionQueue(clock, { ...limits, maxBytes: heapBytes * heapShare }, () =>
         recordDrop(options, dropReason, {}),
       );
-    this.logins = new LoginAdmission(clock, createQueue(LOGIN_LIMITS, 'login_overload'));
-    this.requests = createQueue(REQUEST_LIMITS, 'request_overload');
+    this.logins = new LoginAdmission(clock, createQueue(LOGIN_LIMITS, HEAP_SHARES.loginQueue, 'login_overload'));
+    this.requests = createQueue(REQUEST_LIMITS, HEAP_SHARES.requestQueue, 'request_overload');
   }
 
   get isOverloaded(): boolean {

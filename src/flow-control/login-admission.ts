@@ -72,7 +72,7 @@ export class LoginAdmission {
       this.ticks++;
       while (this.reservations.first()?.expiresAt === this.ticks) {
         const { slot } = this.reservations.shift()!;
-        if (this.logins.size < FEW_LOGINS) this.queue.end(slot);
+        if (this.logins.size < FEW_LOGINS && !this.queue.hasLateWork) this.queue.end(slot);
         else this.queue.discard(slot);
       }
       // A replay to a client that does not read waits for that client and not for the cluster.

@@ -7,10 +7,22 @@ import { Fifo } from '../core/util/fifo.js';
 /** A saturated node completes an operation in about this time, which is well below every timeout. */
 const TARGET_MS = 500;
 /**
- * An operation no longer counts if it takes this much longer than the last one that completed. It then waits for a failed node
+ * An operation no longer counts if it takes this much longer than those that ended recently. It then waits for a failed node
  * and not in a backlog, so it uses no resources.
  */
 const EXPIRY_MS = 2000;
+/** Limits how long one very slow operation delays the expiry of others. */
+const MAX_LATENCY_MS = 5000;
+const MIN_FLOOR = 8;
+/** An idle node raises its floor by one in this time. */
+const IDLE_STEP_MS = 10;
+
+export interface WindowLimits {
+  /** The initial and highest floor. The floor is the limit of a node that has completed few operations recently. */
+  readonly maxFloor: number;
+  /** An operation that takes this long is close to its timeout, and lowers the floor. A faster one raises it. */
+  readonly slowMs: number;
+}
 
 /** The operations that began at the same time share one slot, so an operation needs no allocation. */
 export interface Slot {
@@ -25,19 +37,23 @@ export class WorkWindow {
   /** The number of unfinished operations. */
   active = 0;
   /** The number of unfinished operations that have exceeded the target latency. */
-  private late = 0;
+  late = 0;
   /** The number of recent completions, which decays exponentially. */
   private completed = 0;
-  private lastLatencyMs = 0;
+  /** The highest recent latency, which decays linearly. */
+  private latencyMs = 0;
+  private floor: number;
   private current: Slot = { beganAt: 0, count: 0 };
   private readonly recentSlots = new Fifo<Slot>();
   private readonly lateSlots = new Fifo<Slot>();
 
-  constructor(private readonly minLimit: number) {}
+  constructor(private readonly limits: WindowLimits) {
+    this.floor = limits.maxFloor;
+  }
 
   /** Late operations have their own limit, because many fast ones could otherwise hide a backlog of slow ones. */
   get isFull(): boolean {
-    return this.active >= this.minLimit && (this.active >= this.completed || this.late >= this.minLimit);
+    return this.active >= this.floor && (this.active >= this.completed || this.late >= this.floor);
   }
 
   begin(): Slot {
@@ -48,18 +64,29 @@ export class WorkWindow {
 
   /** An operation that has not completed does not raise the limit. */
   end(slot: Slot, hasCompleted: boolean): void {
-    if (slot.count === 0) return;
     const age = this.time - slot.beganAt;
+    if (hasCompleted) this.learn(age);
+    if (slot.count === 0) return;
     slot.count--;
     this.active--;
     if (age >= TARGET_MS) this.late--;
-    if (!hasCompleted) return;
+  }
+
+  private learn(latencyMs: number): void {
+    this.latencyMs = Math.max(this.latencyMs, Math.min(latencyMs, MAX_LATENCY_MS));
+    if (latencyMs >= this.limits.slowMs) return this.moveFloor(-2);
     this.completed++;
-    this.lastLatencyMs = age;
+    this.moveFloor(1 / 2);
+  }
+
+  private moveFloor(by: number): void {
+    this.floor = Math.max(MIN_FLOOR, Math.min(this.limits.maxFloor, this.floor + by));
   }
 
   advance(ms: number): void {
     this.time += ms;
+    this.latencyMs = Math.max(0, this.latencyMs - ms / 2);
+    if (this.active === 0) this.moveFloor(ms / IDLE_STEP_MS);
     this.completed *= Math.exp(-ms / TARGET_MS);
     if (this.current.count > 0) this.recentSlots.push(this.current);
     this.current = { beganAt: this.time, count: 0 };
@@ -68,7 +95,7 @@ export class WorkWindow {
       this.late += slot.count;
       this.lateSlots.push(slot);
     }
-    while (this.oldestAge(this.lateSlots) >= this.lastLatencyMs + EXPIRY_MS) {
+    while (this.oldestAge(this.lateSlots) >= this.latencyMs + EXPIRY_MS) {
       const slot = this.lateSlots.shift()!;
       this.late -= slot.count;
       this.active -= slot.count;

@@ -127,3 +127,14 @@ t.test('Admission: a handshake whose client has gone is not started and is not a
   pass(1000);
   t.match(counts, { started: 128, refused: 2, drops: 0 });
 });
+
+t.test('Admission: a cluster that is too slow for the initial limit lowers it', async (t) => {
+  const { counts, clock, pass, connect, subscribe } = setup(10);
+  for (let second = 0; second < 90; second++) {
+    if (second === 60) Object.assign(counts, { slowestMs: 0, completed: 0 });
+    connect(50, () => clock.after(20, subscribe));
+    pass(1000);
+  }
+  t.ok(counts.slowestMs < 5000, `the slowest took ${counts.slowestMs} ms`);
+  t.ok(counts.completed > 270, `${counts.completed} completed`);
+});
