@@ -29,7 +29,7 @@ end
 function on_rpc(request)
   if request.method ~= "cancel" then return false, 104, "method not found" end
   if exceeds_rate(request.user) then return false, 429, "Too many requests. Try again.", "temporary" end
-  local params = mix.json_decode(request.data or "")
+  local params = type(request.data) == "string" and mix.json_decode(request.data)
   local id = type(params) == "table" and params.id
   if type(id) ~= "string" or #id > 64 or not id:match("^[%w_-]+$") then return false, 400, "An order ID is required." end
   return cancel(request.user, id)
