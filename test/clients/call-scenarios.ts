@@ -167,6 +167,13 @@ export const CALL_SCENARIOS: Scenarios = {
     t.ok((await publishAfter(404, [proxy.url], 'soon')).position);
   },
 
+  async 'sends HTTPS requests only to a trusted certificate'(t, { client, channel, urls }) {
+    const [untrusted, trusted] = [await startProxy(t, urls[0], 'second'), await startProxy(t, urls[0], 'first')];
+    await client.run('connect', { url: [untrusted.url, trusted.url], ...LOGIN });
+    t.match(await client.run('publish', { channel, data: 'secret' }), { position: /:1$/ });
+    t.strictSame(untrusted.calls, []);
+  },
+
   async 'limits its requests in flight, and never sends a call that timed out waiting'(t, context) {
     const { client, channel, urls } = context;
     const proxy = await startProxy(t, urls[0]);

@@ -21,6 +21,9 @@ export const PYTHON_ENV = {
   PYTHONUNBUFFERED: '1',
 };
 
+const AUTHORITY = pathOf('../api/fixtures/first.cert.pem');
+const TRUST = { NODE_EXTRA_CA_CERTS: AUTHORITY, DENO_CERT: AUTHORITY, SSL_CERT_FILE: AUTHORITY };
+
 // biome-ignore lint/suspicious/noExplicitAny: the scenarios check the shape of what the drivers send.
 type Json = any;
 
@@ -32,7 +35,7 @@ export class Driver {
   private lastId = 0;
 
   constructor(t: Test, [program, ...args]: readonly string[], env: object) {
-    this.child = spawn(program, args, { env: { ...PYTHON_ENV, ...env }, stdio: ['pipe', 'pipe', 'inherit'] });
+    this.child = spawn(program, args, { env: { ...PYTHON_ENV, ...TRUST, ...env }, stdio: ['pipe', 'pipe', 'inherit'] });
     this.exited = once(this.child, 'exit');
     createInterface({ input: this.child.stdout! }).on('line', (line) => {
       const message = JSON.parse(line);

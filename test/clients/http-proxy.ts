@@ -1,6 +1,8 @@
 /** An HTTP proxy in front of a node, which records calls and can hold, lose or replace their responses. */
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import type { Test } from 'tap';
@@ -11,13 +13,16 @@ export type Fault =
   | 'hang'
   | { readonly status: number; readonly body: string; readonly headers?: Record<string, string> };
 
-export async function startProxy(t: Test, target: string) {
+/** With the name of a certificate, the proxy serves HTTPS. The drivers trust only `first`. */
+export async function startProxy(t: Test, target: string, certificate?: 'first' | 'second') {
   const calls: { method: string; params: Record<string, unknown> }[] = [];
   /** The faults for the next calls. `undefined` lets a call pass. */
   const faults: (Fault | undefined)[] = [];
   const count = (name: string): number => calls.filter(({ method }) => method === name).length;
   let beforeForwarding = async (): Promise<void> => {};
-  const server = createServer(async (request, response) => {
+  const pem = (part: string) => readFileSync(`test/api/fixtures/${certificate}.${part}.pem`);
+  const server = certificate ? createTlsServer({ cert: pem('cert'), key: pem('key') }) : createServer();
+  server.on('request', async (request, response) => {
     const body = await text(request);
     calls.push({ method: request.url!.replace('/v2/', ''), params: JSON.parse(body) });
     await beforeForwarding();
@@ -39,5 +44,6 @@ export async function startProxy(t: Test, target: string) {
         if (calls.at(-1)?.method === method && count(method) === number) await new Promise<void>(held);
       };
     });
-  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, calls, faults, count, holdCall };
+  const url = `${certificate ? 'https' : 'http'}://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return { url, calls, faults, count, holdCall };
 }
