@@ -251,6 +251,14 @@ export const CALL_SCENARIOS: Scenarios = {
     t.match(await client.run('call', { method: 'tokens.revoke', user }), { user, closed: 1, revokedAt: /^\d{4}-/ });
   },
 
+  async 'verifies the job of a webhook consumer'(t, { client, api, id, webhooks }) {
+    const { position } = await api('publish', { channel: 'orders.hook', data: { id } });
+    const find = () => webhooks.find(({ body }) => body.includes('orders.hook') && body.includes(`"${position}"`));
+    await until(() => find() !== undefined, 'the webhook arrives');
+    const { headers, body } = find()!;
+    t.strictSame(await client.run('webhookPayload', { secret: WEBHOOK_SECRETS[0], headers, body }), { id });
+  },
+
   async 'reads presence and verifies its webhooks'(t, { client, cluster, api, id, webhooks }) {
     const channel = `room.${id}`;
     const token = await client.run('signToken', { secret: TOKEN_SECRET, user: 'jörg' });

@@ -49,6 +49,7 @@ const OPERATIONS = {
   signToken: library.signToken,
   signSubscriptionToken: library.signSubscriptionToken,
   verifyWebhook: library.verifyWebhook,
+  webhookPayload: async (request) => (await library.verifyWebhook(request)).events[0].json(),
   work({ channel, consumer, retryDelaySeconds, ...options }) {
     stopping = new AbortController();
     return lumesh.work(channel, consumer, handle, {

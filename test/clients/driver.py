@@ -108,6 +108,7 @@ OPERATIONS = {
     "signToken": library.sign_token,
     "signSubscriptionToken": library.sign_subscription_token,
     "verifyWebhook": library.verify_webhook,
+    "webhookPayload": lambda **args: library.verify_webhook(**args).events[0].json(),
     "work": work,
     "finish": lambda position, error=None: jobs[position].set_result(error),
 }

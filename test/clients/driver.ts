@@ -22,7 +22,7 @@ export const PYTHON_ENV = {
 };
 
 const AUTHORITY = pathOf('../api/fixtures/first.cert.pem');
-const TRUST = { NODE_EXTRA_CA_CERTS: AUTHORITY, DENO_CERT: AUTHORITY, SSL_CERT_FILE: AUTHORITY };
+const TRUST = { NODE_EXTRA_CA_CERTS: AUTHORITY, SSL_CERT_FILE: AUTHORITY };
 
 // biome-ignore lint/suspicious/noExplicitAny: the scenarios check the shape of what the drivers send.
 type Json = any;

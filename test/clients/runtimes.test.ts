@@ -19,7 +19,8 @@ t.test('lumesh-client', (t) =>
       name: 'Deno',
       command: [DENO, 'run', '--no-config', '--allow-net=127.0.0.1', JAVASCRIPT_DRIVER],
       skip: missing(DENO, '--version'),
-      except: LONG_SCENARIOS,
+      // Deno refuses the test certificate, because it is also an authority.
+      except: new RegExp(`${LONG_SCENARIOS.source}|HTTPS`),
     },
   ]),
 );

@@ -48,6 +48,7 @@ export async function runScenarios(t: Test, runtimes: readonly Runtime[]): Promi
     `access.users=${JSON.stringify([{ username: LOGIN.user, password: LOGIN.password }])}`,
     `clients=${JSON.stringify({ token: { hmacSecret: TOKEN_SECRET }, subscribe: ['room.*'] })}`,
     `presence.webhooks=${JSON.stringify(webhooks)}`,
+    `consumers.webhooks=${JSON.stringify([{ ...webhooks[0], channel: 'orders.hook', consumer: 'hook' }])}`,
     'servers=[{port: 0, bind: 127.0.0.1, centrifuge: true}]',
   ]);
   await cluster.start(await cluster.add(3));

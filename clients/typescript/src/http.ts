@@ -18,6 +18,7 @@ export type Post = (path: string, body: string) => Exchange;
 type HeaderValues = Readonly<Record<string, string>>;
 
 const LOOPBACK = /^(127(\.\d+){3}|0\.0\.0\.0|\[::1?\]|(.+\.)?localhost\.?)$/;
+const DIRECT_AGENT_OPTIONS = { keepAlive: true, timeout: 4000, proxyEnv: {} };
 /** The agents for loopback addresses, by protocol. All clients share them, because a client is never closed. */
 const directAgents: Record<string, import('node:http').Agent> = {};
 
@@ -30,8 +31,9 @@ export function createPost(url: string, headers: HeaderValues, customFetch: Fetc
     return postWithFetch(url, headers, (address, init) =>
       fetch(address, { ...init, ...(isDirect && { proxy: false }) }),
     );
-  // Deno's `fetch` has no option that disables the proxy.
-  const prefersNodeHttp = 'Deno' in globalThis ? isDirect : globalThis.process?.versions?.uv;
+  // Deno's `fetch` has no option that disables the proxy. Its `node:https` needs further permissions, and TLS hides
+  // the credentials from a proxy.
+  const prefersNodeHttp = 'Deno' in globalThis ? isDirect && url.startsWith('http:') : globalThis.process?.versions?.uv;
   // Unlike an import, `getBuiltinModule` does not disturb bundlers for other runtimes. Node.js has it from 20.16.
   if (prefersNodeHttp && typeof globalThis.process?.getBuiltinModule === 'function')
     return postWithNode(new URL(url), headers, isDirect);
@@ -56,7 +58,7 @@ function postWithNode(url: URL, headers: HeaderValues, isDirect: boolean): Post 
   const http = protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http');
   const hostname = url.hostname.replace(/^\[|\]$/g, '');
   const prefix = url.pathname.replace(/\/$/, '');
-  directAgents[protocol] ??= new http.Agent({ keepAlive: true, timeout: 4000 });
+  directAgents[protocol] ??= new http.Agent(DIRECT_AGENT_OPTIONS);
   const agent = isDirect ? directAgents[protocol] : undefined;
   return (path, body) => {
     const request = http.request({ method: 'POST', hostname, port, path: prefix + path, headers, agent });
