@@ -1,5 +1,5 @@
 <?php
-// The messenger's backend. It issues tokens, archives every room, and is told about unread messages.
+// The messenger's backend. It issues tokens, archives every room, and is notified of unread messages.
 declare(strict_types=1);
 
 const TOKEN_SECRET = 'only-for-this-example-0123456789abcdef';

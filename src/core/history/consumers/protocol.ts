@@ -46,7 +46,7 @@ export interface Requests {
     readonly holder: string;
     readonly start?: 'oldest' | 'new';
     readonly shared?: boolean;
-    /** The instance ID of the subscription's node, if it wants to be told of acknowledgements. */
+    /** The instance ID of the subscription's node, if it wants to be notified of acknowledgements. */
     readonly watcher?: number;
   };
   readonly keepAlive: { readonly holder: string };

@@ -26,7 +26,7 @@ export interface ConsumerRecord {
   usedAt: number;
   /** The current subscription, as the instance ID of its node and a counter, or the holder of the shared ones. */
   holder?: string;
-  /** The instance IDs of the nodes that are told when the position advances (ack-notices.ts). */
+  /** The instance IDs of the nodes that are notified when the position advances (ack-notices.ts). */
   watchers?: readonly number[];
   maxAttempts?: number;
   deadLetterChannel?: string;
