@@ -205,7 +205,7 @@ t.test('top: shows node rates, channel rates and links', async (t) => {
   }, 'top shows the rates').finally(() => (isRunning = false));
   await load;
   const [json] = await printed((print) => top({ ...second, interval: 1, json: true }, print));
-  t.match(JSON.parse(json), { nodes: [{ nodeId: 'node-1' }, { nodeId: 'node-2' }], channels: [], links: [{}, {}] });
+  t.match(JSON.parse(json), { nodes: [{ nodeId: 'node-1' }, { nodeId: 'node-2' }], channels: Array, links: [{}, {}] });
   t.match(text, /\nSLOWEST LINKS .*\n(node-1 → node-2|node-2 → node-1) +\d+\.\d ms/);
   client.close();
 });

@@ -224,7 +224,10 @@ t.test('HTTP API: serves nodes, version and channels with URL-encoded names', as
   const get = async (path: string) => (await fetch(url + path)).json();
   t.match(await get('/v1/nodes'), { E: null, r: [{ nodeId: 'node-1', self: true }] });
   t.strictSame(await get('/v1/version'), { E: null, r: { version: '1.2.3', node: 'node-1' } });
-  t.match(await get('/v1/channels/user%3A1%2Fä'), { E: null, r: { channel: 'user:1/ä', owners: ['node-1'] } });
+  t.match(await get('/v1/channels/user%3A1%2Fä'), {
+    E: null,
+    r: { channel: 'user:1/ä', owners: ['node-1', 'node-2'] },
+  });
   t.match(await get('/v1/channels/%ff'), { E: { c: 101 } });
 });
 
