@@ -2,6 +2,7 @@
 
 import t from 'tap';
 import { MAP_WRITE_OPTIONS, MAPS } from '../../src/core/features.js';
+import { formatPosition } from '../../src/core/history/log/position.js';
 import type { MapWriteOutcome } from '../../src/core/map.js';
 import type { Position } from '../../src/core/message.js';
 import { patternName } from '../../src/core/pattern.js';
@@ -219,6 +220,38 @@ t.test('Maps: requests fail while a member lacks the feature, and the error name
   t.match(stage.write(0, setOf('k', '1')), { reason: 'unavailable', ...expected });
   t.match(stage.read(0), { reason: 'unavailable', ...expected });
   t.match(stage.follow(0, stage.follower(0)), { ok: false, ...expected });
+});
+
+t.test('Maps: counters that use compare-and-set lose no increment while their leaders leave and crash', async (t) => {
+  const stage = new MapStage({}, { nodes: 5 });
+  const [first, second] = stage.replicasOf('m');
+  const writers = [0, 1, 2, 3, 4].filter((index) => index !== first && index !== second);
+  stage.write(first, setOf('n', '0'));
+  const tally = { applied: 0, conflicts: 0 };
+  const increment = (index: number, left: number): void => {
+    const { maps } = stage.node(index).mesh;
+    maps.read('m', { key: 'n' }, (read) => {
+      if (!read.ok) return increment(index, left);
+      const next = String(Number((contentOf(read) as { n: string }).n) + 1);
+      const write = setOf('n', next, {
+        ifUnchangedSince: formatPosition(read.state.position),
+        idempotencyKey: `${index}.${left}`,
+      });
+      const written = (outcome: MapWriteOutcome): void => {
+        if (!outcome.ok) return maps.write('m', write, written);
+        const isConflict = outcome.suppressed === 'key_changed';
+        tally[isConflict ? 'conflicts' : 'applied']++;
+        if (isConflict || left > 1) increment(index, isConflict ? left : left - 1);
+      };
+      maps.write('m', write, written);
+    });
+  };
+  for (const index of writers) stage.sim.time.turn(stage.node(index), () => increment(index, 50));
+  stage.until('some increments succeed', () => tally.applied > 20).sim.cluster.crash(stage.site(first), false);
+  stage.until('more increments succeed', () => tally.applied > 60).left(second);
+  stage.until('all increments succeed', () => tally.applied === 150);
+  t.strictSame(contentOf(stage.read(writers[0])), { n: '150' });
+  t.ok(tally.conflicts > 0);
 });
 
 t.test('Maps: compare-and-set fails while a member lacks the feature, and other writes pass', async (t) => {
