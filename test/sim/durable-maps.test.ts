@@ -23,9 +23,9 @@ class DurableMapStage extends DurableStage {
     this.setDurable(true);
   }
 
-  setDurable(isDurable: boolean): this {
+  setDurable(isDurable: boolean, sites = this.cluster.sites): this {
     const history = [{ ...mapRule({ changes: 1 }, isDurable), channels: [MAP] }];
-    for (const site of this.cluster.sites) {
+    for (const site of sites) {
       site.history = history;
       // The oracle for ordinary channels must not see the map's entries.
       Object.assign(site.disk, { onWrite: () => {}, onSynced: () => {} });
@@ -145,6 +145,31 @@ t.test(
     t.strictSame(stage.setDurable(false).run(20_000).restartAll().storedEntries(), [3, 3, 3]);
     t.strictSame(stage.run(40_000).storedEntries(), [null, null, null]);
     t.strictSame(stage.sim.violations, []);
+  },
+);
+
+t.test(
+  'Durable maps: a leader with a wrong rule or clock can neither start nor shorten the grace period',
+  async (t) => {
+    const stage = new DurableMapStage({ abandonedMapMs: 60_000 });
+    const { sites } = stage.cluster;
+    const [leader] = stage.replicas;
+    stage.write(leader, setOf('a', '1'));
+    t.strictSame(stage.setDurable(false, [leader]).run(90_000).content(leader), { a: '1' });
+    stage
+      .setDurable(false)
+      .run(5000)
+      .crash(...sites);
+    stage.cluster.setClock(leader, 240_000);
+    t.strictSame(
+      stage
+        .boot(...sites)
+        .settle()
+        .run(20_000)
+        .storedEntries(),
+      [2, 2, 2],
+    );
+    t.strictSame([stage.run(60_000).storedEntries(), stage.sim.violations], [[0, 0, 0], []]);
   },
 );
 

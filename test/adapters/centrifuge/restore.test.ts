@@ -35,6 +35,10 @@ t.test('centrifuge-js: recovers across restarts of a durable node, but not acros
   const client = connect(t, urlOf(node), { websocket: ToCurrentNode, token: await sign({ sub: 'ann' }) });
   const received: string[] = [];
   const news = client.newSubscription('news').on('publication', ({ data }) => received.push(data));
+  let since = { epoch: '', offset: 0 };
+  news.on('subscribed', ({ streamPosition }) => {
+    since = streamPosition!;
+  });
   news.subscribe();
   const board = await MapCopy.open(client, 'board');
   await news.ready();
@@ -69,6 +73,8 @@ t.test('centrifuge-js: recovers across restarts of a durable node, but not acros
 
   t.equal(await restart(), true);
   await receive('k5');
+  t.match(since.epoch, '.', 'the epoch of the subscribe result names the run');
+  t.match(await call('history', { channel: 'news', since, limit: 10 }), { result: { publications: [{ data: 'k5' }] } });
   t.equal(await restart(undefined, ['k6']), true, 'the client had followed the channel into a later epoch');
   t.strictSame(Object.keys(await board.with('k6')), ['k1', 'k3', 'k4', 'k5', 'k6']);
   t.strictSame(received, ['k1', 'k2', 'k5', 'k6']);

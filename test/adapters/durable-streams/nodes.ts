@@ -6,6 +6,7 @@ import type { Test } from 'tap';
 import type { DeepPartial } from '../../../src/config/load.js';
 import type { Config, ServerConfig } from '../../../src/config/schema.js';
 import type { RunningNode } from '../../../src/node/running-node.js';
+import type { NodeLog } from '../../../src/observability/log.js';
 import { startNode } from '../../node/cluster.js';
 import { until } from '../../until.js';
 
@@ -17,6 +18,7 @@ interface Options {
   readonly gateways?: number;
   readonly listener?: DeepPartial<ServerConfig>;
   readonly settings?: DeepPartial<Config>;
+  readonly log?: NodeLog;
 }
 
 export async function startStreamNodes(t: Test, options: Options): Promise<RunningNode[]> {
@@ -28,13 +30,20 @@ export async function startStreamNodes(t: Test, options: Options): Promise<Runni
     rmSync(root, { recursive: true, force: true });
   });
   for (let i = 0; i < storing + gateways; i++) {
-    const node = await startNode(`node-${i + 1}`, {
-      access: { users: [{ username: 'app', password: 'secret' }] },
-      cluster: { profile: 'lan', seeds: nodes.slice(0, 1).map(({ addresses }) => addresses.peers) },
-      storage: i < storing ? { directory: join(root, `${i}`), bootstrap: storing } : {},
-      ...settings,
-      servers: [{ port: 0, bind: '127.0.0.1', protocol: 'durable-streams', ...listener }, ...(settings?.servers ?? [])],
-    });
+    const node = await startNode(
+      `node-${i + 1}`,
+      {
+        access: { users: [{ username: 'app', password: 'secret' }] },
+        cluster: { profile: 'lan', seeds: nodes.slice(0, 1).map(({ addresses }) => addresses.peers) },
+        storage: i < storing ? { directory: join(root, `${i}`), bootstrap: storing } : {},
+        ...settings,
+        servers: [
+          { port: 0, bind: '127.0.0.1', protocol: 'durable-streams', ...listener },
+          ...(settings?.servers ?? []),
+        ],
+      },
+      options.log,
+    );
     nodes.push(node);
   }
   await until(() => nodes[0].mesh.storageStatus()?.state === 'settled', 'the roster is settled');

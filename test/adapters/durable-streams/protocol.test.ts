@@ -6,12 +6,15 @@ import { loadConfig } from '../../../src/config/load.js';
 import type { Message } from '../../../src/core/message.js';
 import { patternName } from '../../../src/core/pattern.js';
 import type { RunningNode } from '../../../src/node/running-node.js';
+import { quietLog } from '../../node/cluster.js';
 import { TOKEN_SECRET, tokenOf, unixSeconds } from '../../node/tokens.js';
 import { until } from '../../until.js';
 import { stopWallClock } from '../wall-clock.js';
 import { BACKEND, startStreamNodes } from './nodes.js';
 
+const logged = [];
 const nodes = await startStreamNodes(t, {
+  log: quietLog(logged),
   storing: 2,
   gateways: 1,
   listener: { read: ['chat/{user}/*', 'public/*'], write: ['chat/{user}/*', 'public/*'], anonymous: true },
@@ -230,6 +233,8 @@ t.test('Durable Streams: a delete ends live reads, and old offsets are gone', as
 t.test('Durable Streams: limits the size of a body, of a stream and of all streams', async (t) => {
   const megabyte = 'x'.repeat(999_000);
   t.match(await (await call('PUT', 'big', BACKEND, 'x'.repeat(1_000_001))).text(), 'streams.maxBodyBytes');
+  const warning = JSON.stringify(logged.find(({ fields }) => fields?.reason === 'too_large'));
+  t.strictSame(warning.match(/[\w.]*max\w+/g), ['streams.maxBodyBytes'], 'the log names only that setting');
   await call('PUT', 'big');
   for (let i = 0; i < 4; i++) t.equal(await statusOf('POST', 'big', BACKEND, megabyte), 204);
   const full = await call('POST', 'big', BACKEND, megabyte);

@@ -8,7 +8,7 @@ import { mapError } from '../maps.js';
 import type { Fields } from '../wire/frames.js';
 import { entryFields } from '../wire/map-state.js';
 import { Payload } from '../wire/payload.js';
-import { tagsOf } from '../wire/publication.js';
+import { sinceOf, tagsOf } from '../wire/publication.js';
 import type { ServerDeps } from './deps.js';
 import { type Done, ofChannel, payloadOf, type Request, type ServerMethod } from './request.js';
 
@@ -92,7 +92,7 @@ const keyFields = ({
 }: Request): Pick<MapSet, 'key' | 'idempotencyKey' | 'ifUnchangedSince'> => ({
   key,
   idempotencyKey: idempotency_key || undefined,
-  ifUnchangedSince: if_unchanged_since ? formatPosition(if_unchanged_since) : undefined,
+  ifUnchangedSince: if_unchanged_since ? formatPosition(sinceOf(if_unchanged_since)) : undefined,
 });
 
 function publish(mesh: ServerDeps, request: Request, done: Done): void {

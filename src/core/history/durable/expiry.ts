@@ -274,7 +274,8 @@ export class Expiry {
     if (!this.hasLostRule(channel, { size, ttlMs })) return;
     const { retention, context } = this.term;
     const graceMs = context.tuning.abandonedMapMs;
-    const ageMs = replica.lastOffset === 0 ? 0 : Math.ceil(retention.ageOf(lastTime));
+    // This age includes an outage that has yet to be confirmed, which would otherwise use up the grace period.
+    const ageMs = replica.lastOffset === 0 ? 0 : Math.max(0, Math.ceil(retention.now() - lastTime));
     replica.setRule({ size: ABANDONED_SIZE, ttlMs: ageMs + graceMs });
     replica.save();
     this.replicator.appended(replica, state);
