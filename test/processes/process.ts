@@ -30,6 +30,8 @@ export class NodeProcess {
   clockErrorMs = 0;
   /** JavaScript that the next run executes before the program. */
   preload = '';
+  /** The configuration file of the next run. */
+  configFile: string | undefined;
   private child: ChildProcess | null = null;
   /** Resolves with the exit code or signal of the last run, after all its output has been read. */
   private over: Promise<number | string> = Promise.resolve('not running');
@@ -77,7 +79,8 @@ export class NodeProcess {
     const clock = `data:text/javascript,const { now } = Date; Date.now = () => now() + ${this.clockErrorMs};`;
     const execArgv = this.clockErrorMs === 0 ? [] : ['--import', clock];
     if (this.preload !== '') execArgv.push('--import', `data:text/javascript,${this.preload}`);
-    const options = { silent: true, execPath: NODE, execArgv, env: { PATH: process.env.PATH } };
+    const env = { PATH: process.env.PATH, LUMESH_CONFIG: this.configFile };
+    const options = { silent: true, execPath: NODE, execArgv, env };
     // A node prefers the scripts in its working directory, so each build runs in its own root.
     const cwd = resolvePath(this.program, '../..');
     const child = fork(this.program, ['start', ...flags.flatMap((flag) => ['--set', flag])], { ...options, cwd });
