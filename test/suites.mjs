@@ -14,7 +14,7 @@ const EXTERNAL = [
 const SLOW = [
   // `npm test` keeps one test that kills a node of a real cluster.
   /^test\/processes\/(?!recovery\.)/,
-  /^test\/cli\/(command-line|config-commands|demo|init|secrets|signals|storage-commands|workers)\./,
+  /^test\/cli\/(command-line|config-commands|demo|init|secrets|signals|simulate|storage-commands|workers)\./,
   /^test\/adapters\/(centrifuge\/(closing|maps-failover)|durable-streams\/quotas|pusher\/(failover|sdks)|redis\/socketio)\./,
   /^test\/api\/(fuzz|grpc\/server|openapi\/(lint|openapi|version-2))\./,
   /^test\/(conformance\/adapters\/replay|gateway\/websocket\/listener|runtime\/file-descriptors|testing\/runner)\./,
