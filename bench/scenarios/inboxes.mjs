@@ -207,7 +207,7 @@ async function fullCycle(systems, size) {
   }));
 }
 
-const FULL_METHOD = `Every publish then displaces the oldest message of its channel. "lumesh, not full" starts with the same messages and removes none. One publish to each channel warms up the systems. They then publish to random channels, as in [Publishes to 100,000 inboxes](#publishes-to-100000-inboxes), until lumesh [erases](durability.md#erase-messages) the displaced messages, which is set to happen after 450 seconds. The cost of that erasure is divided among all publishes since the first. By default, a store above 128 MiB is rewritten [less often](internals/storage-format.md#disk-space). A second erasure, of one message, then measures the cost of the rewrite, and that part is divided by the calculated number of publishes between two rewrites.`;
+const FULL_METHOD = `Every publish then displaces the oldest message of its channel. "lumesh, not full" starts with the same messages and removes none. One publish to each channel warms up the systems. They then publish to random channels, as in [Publishes to 100,000 inboxes](#publishes-to-100000-inboxes), until lumesh [erases](durability.md#erase-messages) the displaced messages, which is set to happen after 450 seconds. The cost of that erasure is divided among all publishes since the first. In release 0.7.0 and later, a store above 128 MiB is rewritten [less often](internals/storage-format.md#disk-space). A second erasure, of one message, then measures the cost of the rewrite, and that part is divided by the calculated number of publishes between two rewrites.`;
 
 function full(size) {
   const subjects = Math.min(FULL_CHANNELS, MAX_JETSTREAM_MESSAGES / size);
