@@ -73,6 +73,8 @@ export class FakeBackplane implements Backplane {
   readonly admin: Admin = fakeAdmin(this.nodeId, this.version);
   readonly maps: Backplane['maps'] = {
     write: (_channel, _write, done) => done({ ok: true, position: { epoch: 'a-1', offset: 2 }, suppressed: null }),
+    compact: (_channel, done) => done(null),
+    ruleOf: () => null,
     read: (_channel, _query, done) =>
       done({ ok: true, state: { position: { epoch: 'a-1', offset: 2 }, keys: 0, bytes: 0, entries: [] } }),
   };

@@ -1,4 +1,5 @@
 /** Divides the memory for maps between backends and clients, and among the clients. */
+import { budgetBytes } from '../../heap-shares.js';
 import type { MapRule, MapVerdict } from '../../map.js';
 import type { Tuning } from '../../mesh-options.js';
 import type { MapHost } from './ports.js';
@@ -31,8 +32,7 @@ export class MapBudget {
     if (share >= 1) return 'maps_full';
     if (writer === undefined || clientShare < CONTENDED_SHARE) return null;
     if (clientShare >= 1) return 'client_maps_full';
-    const { historyBytes, subscriptionBytes } = this.limits;
-    const limit = WRITER_SHARE * Math.min(historyBytes, subscriptionBytes);
+    const limit = Math.min(WRITER_SHARE * this.limits.historyBytes, budgetBytes('mapWriters', this.limits));
     return (this.written.get(writer) ?? 0) >= limit ? 'client_limit' : null;
   }
 

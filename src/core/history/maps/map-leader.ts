@@ -1,6 +1,7 @@
 /** Serves the writes and reads of the maps that this node leads, in memory and on disk. */
 import type { CoreContext } from '../../context.js';
 import type { StoredEntry } from '../../frames/history.js';
+import { budgetBytes } from '../../heap-shares.js';
 import type { MapRule, MapVerdict } from '../../map.js';
 import type { LedLog, MapWriter, Unstored } from '../leader/led-log.js';
 import type { AppendCallback } from '../log/leader-state.js';
@@ -14,8 +15,6 @@ import type { MapHost } from './ports.js';
 import type { StateRequest, StateResponse } from './state-request.js';
 import { Upkeep } from './upkeep.js';
 
-/** The indexes may use this share of the heap memory that subscriptions may use. */
-const INDEX_SHARE = 1 / 2;
 /** A writer retries for at most this many times `publishTimeoutMs` (client/producer.ts). */
 const RETRY_FACTOR = 4;
 
@@ -33,7 +32,7 @@ export class MapLeader implements MapWriter {
   ) {
     this.budget = new MapBudget(context.tuning, history);
     const isMemoryLow = (rule?: MapRule): boolean => this.budget.isLow(rule);
-    this.indexes = new IndexCache(INDEX_SHARE * context.tuning.subscriptionBytes, this.budget.charge);
+    this.indexes = new IndexCache(budgetBytes('mapIndexes', context.tuning), this.budget.charge);
     this.log = new MapLog(context, this.indexes, {
       isMemoryLow,
       rulesDiffer: () => history.policies.differing.length > 0,

@@ -1,4 +1,5 @@
 /** Counts the memory of the maps that this node holds, as leader or replica. Maps are limited instead of evicted. */
+import { budgetBytes } from '../../heap-shares.js';
 import type { Tuning } from '../../mesh-options.js';
 import { MAX_COMPRESSED } from '../log/entry-log.js';
 import { UNLIMITED_RULE } from '../log/policy.js';
@@ -24,7 +25,7 @@ export class MapMemory {
     private readonly isOpenToClients: (name: string) => boolean,
   ) {}
 
-  /** The fraction of the memory limit in use. The limit is 50% of `historyBytes` or 25% of `subscriptionBytes`. */
+  /** The fraction of the memory limit in use. The limit is 50% of `historyBytes` or the maps' share of the heap. */
   get share(): number {
     return this.shareOf(this.bytes, this.sizes.size);
   }
@@ -33,8 +34,7 @@ export class MapMemory {
     return this.shareOf(this.clientBytes, this.ofClients.size) / CLIENT_SHARE;
   }
   private shareOf(bytes: number, maps: number): number {
-    const { historyBytes, subscriptionBytes } = this.limits;
-    return Math.max((2 * bytes) / historyBytes, (4 * MAP_HEAP_BYTES * maps) / subscriptionBytes);
+    return Math.max((2 * bytes) / this.limits.historyBytes, (MAP_HEAP_BYTES * maps) / budgetBytes('maps', this.limits));
   }
 
   has(name: string): boolean {
