@@ -144,11 +144,13 @@ export class Vm {
     if (this.cpu.running !== 0 || !(this.isOutOfMemory || this.wasm.used() > this.collectAbove || this.isDue())) return;
     this.stack.pushRef(this.L, this.collector);
     this.call(this.L, 0, 0);
+    // A script often frees memory after a failed allocation, so such a failure restarts the backoff.
+    const backsOff = this.isNearlyFull && !this.isOutOfMemory;
     this.isOutOfMemory = false;
     // Set the threshold halfway to the limit, so that a VM with much live data is not collected constantly.
     this.collectAbove = (this.wasm.used() + this.memoryLimitBytes) / 2;
     this.skippedChecks = 0;
-    this.checksToSkip = this.isNearlyFull ? Math.min(this.checksToSkip * 2, MAX_SKIPPED_CHECKS) : 1;
+    this.checksToSkip = backsOff ? Math.min(this.checksToSkip * 2, MAX_SKIPPED_CHECKS) : 1;
   }
 
   private get isNearlyFull(): boolean {
