@@ -3,6 +3,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { eraseDeadlines } from '../../src/node/storage.js';
+import { SeededRandom } from '../../src/sim/world/random.js';
 import type { LevelStore } from '../../src/storage/level-store.js';
 import { loadSettings } from '../node/cluster.js';
 import { contentsOf, Model } from './model.js';
@@ -64,6 +65,24 @@ t.test('Erasure: a start continues after a graceful stop, and erases everything 
   rmSync(join(directory, 'lumesh.removals'));
   t.strictSame(await remaining(await restart()), []);
 });
+
+t.test(
+  'Erasure: passes over key ranges and over the whole store can overlap with each other and with writes',
+  async (t) => {
+    const model = new Model();
+    const random = new SeededRandom(Number(process.env.SEED ?? 1), 'erasure');
+    const store = await open(temporaryDirectory(t), [], { ...LARGE, eraseExpiredSeconds: 0 });
+    for (let step = 1; step <= 300 && store.failure === null; step++) {
+      void store.tick();
+      const changes = model.randomChanges(store, random).map((change) => ({ ...change, isPurge: random.chance(0.5) }));
+      await Promise.race([write(store, { changes }), store.failed]);
+    }
+    await store.scrub();
+    t.equal(store.failure, null);
+    t.strictSame(await contentsOf(store), model.contents);
+    await store.close();
+  },
+);
 
 t.test('Erasure: eraseSeconds also covers expired messages if it is the only deadline that is set', async (t) => {
   const settings = [{}, { eraseSeconds: 600 }, { eraseSeconds: 60, eraseExpiredSeconds: 3600 }];
