@@ -145,7 +145,9 @@ export class Forwarder {
         if (hasSucceeded && log.isLed) this.change(log, (cursor) => cursor);
       };
       log.pin();
-      log.confirm((isConfirmed) => (isConfirmed && log.isLed ? this.copyDue(log, confirmedAt, ended) : ended(false)));
+      log.confirmEntries((isConfirmed) =>
+        isConfirmed && log.isLed ? this.copyDue(log, confirmedAt, ended) : ended(false),
+      );
     });
   }
 

@@ -160,6 +160,16 @@ export class LedChannel {
     });
   }
 
+  /** Like `confirm`, but waits only for the entries so far and not for the attachments, so it never causes a write. */
+  confirmEntries(done: (isConfirmed: boolean) => void): void {
+    const { term } = this;
+    term.leader.whenCommitted(this.state, (isCommitted) =>
+      term.context.clock.defer(() =>
+        isCommitted && this.isLed ? term.leaderCheck.confirm(this.replica, done) : done(false),
+      ),
+    );
+  }
+
   // ── use ──
 
   get idleMs(): number {
