@@ -30,7 +30,7 @@ const IDENTITY_KEYS = ['name', 'url', 'port', 'protocol'];
 
 function applyLive(type: z.ZodType, key: string, into: Tree, from: Tree): void {
   if (isLive(type)) {
-    into[key] = from[key];
+    if (into[key] !== from[key]) into[key] = from[key];
     return;
   }
   const node = unwrap(type);

@@ -24,6 +24,7 @@ const FOR_NO_TIMER = [
   'history.0.forward.0.unacknowledgedSeconds',
   'history.0.map.keyTtlSeconds',
   'historyMetaTtlSeconds',
+  'storage.eraseExpiredSeconds',
   'streams.defaultTtlSeconds',
   'streams.maxClientTtlSeconds',
   'consumers.idleSeconds',

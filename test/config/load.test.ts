@@ -217,6 +217,12 @@ t.test('loadConfig: reads a secret from a file and rejects setting both forms in
 
 /** Other variables that a secret in each section requires. */
 const NEEDS: Readonly<Record<string, object>> = {
+  consumers: {
+    LUMESH_CLUSTER_SEEDS: '127.0.0.1:1',
+    LUMESH_CONSUMERS_WEBHOOKS_0_CHANNEL: 'jobs',
+    LUMESH_CONSUMERS_WEBHOOKS_0_CONSUMER: 'hook',
+    LUMESH_CONSUMERS_WEBHOOKS_0_URL: 'http://127.0.0.1/',
+  },
   occupancy: { LUMESH_OCCUPANCY_CHANNELS_0: 'a', LUMESH_OCCUPANCY_WEBHOOKS_0_URL: 'http://127.0.0.1/' },
   access: { LUMESH_ACCESS_USERS_0_USERNAME: 'ann' },
   presence: { LUMESH_PRESENCE_WEBHOOKS_0_URL: 'http://127.0.0.1/' },
@@ -255,6 +261,7 @@ t.test('schema: every secret has a File companion and an environment variable', 
     const needs = path === 'cluster.previousSecret' ? { LUMESH_CLUSTER_SECRET: 'new' } : section;
     const header = {
       ...(section === PUSHER_APP && { LUMESH_SERVERS_0_APPS_0_SECRET: 's' }),
+      ...(section === NEEDS.consumers && { LUMESH_CONSUMERS_WEBHOOKS_0_SECRET: 's' }),
       [variable.replace(/HEADERS_0_VALUE$/, 'URL')]: 'http://127.0.0.1/',
       [variable.replace(/VALUE$/, 'NAME')]: 'a',
     };

@@ -242,8 +242,8 @@ t.test('Leases: an old holder is refused, and a dead letter has its origin on ev
   t.match(await call('consumers.ack', { ...id, leases: ['x'] }), { error: { field: 'leases.0' } });
 
   const [last] = (await call('consumers.pull', id)).messages;
-  await unary('Release', { ...id, leases: [last.lease] });
-  const deadLetter = { ...id, position, attempts: 2 };
+  await unary('Release', { ...id, leases: [last.lease], error: 'no such file' });
+  const deadLetter = { ...id, position, attempts: 2, error: 'no such file' };
   t.strictSame((await new Promise((resolve) => deadLetters.once('data', resolve))).deadLetter, deadLetter);
   const dead = { channel: 'jobs.a:dead', consumer: 'w' };
   t.match(await call('history', { channel: dead.channel }), { messages: [{ data: 'job', deadLetter }] });

@@ -57,3 +57,33 @@ t.test(
     t.match(await ask(diskless, 'delete'), { deleted: true });
   },
 );
+
+t.test(
+  'Upgrade: a message that waits to be forwarded survives a rollback to 0.6.0',
+  { skip: baselineMissing },
+  async (t) => {
+    const cluster = new DurableCluster(t, ['storage.bootstrap=1', 'clients.subscribe=[orders.inbox]']);
+    const [node] = await cluster.add(1);
+    const { flags } = node;
+    const rule = { durable: true, ttlSeconds: 86_400 };
+    for (const [data, program, forward] of [
+      ['before', MAIN, [{ to: 'push', unacknowledgedSeconds: 3600 }]],
+      ['during', buildBaseline('0.6.0'), undefined],
+      ['after', MAIN, [{ to: 'push' }]],
+    ]) {
+      const history = [
+        { ...rule, channels: ['orders.*'], forward },
+        { ...rule, channels: ['push'] },
+      ];
+      await cluster.kill();
+      Object.assign(node, { program, flags: [...flags, `history=${JSON.stringify(history)}`] });
+      await cluster.start();
+      const message = { channel: 'orders.inbox', data, idempotencyKey: data };
+      await until(async () => (await call(node.addresses.api, 'publish', message)).status === 200);
+    }
+    const copies = async () =>
+      (await call(node.addresses.api, 'channels/push/history')).body?.r?.messages.map(({ d }) => d);
+    await until(async () => (await copies())?.includes('after'));
+    t.strictSame(await copies(), ['before', 'during', 'after']);
+  },
+);
