@@ -410,7 +410,7 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   'Send buffer per backend': 'conformance/adapters/adapters',
   'Calls in flight per WebSocket connection': 'flow-control/heap-budget',
   'Requests in flight per `PublishStream`': 'api/grpc/server',
-  'Run time of a callback without yielding': 'scripting/limits',
+  'CPU time of a callback without yielding': 'scripting/limits',
   'Memory per VM': 'scripting/limits',
   'Suspended callbacks per VM': 'scripting/callbacks',
   'Queued messages per connection': 'scripting/callbacks',
@@ -422,6 +422,14 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   'Pending HTTP requests': 'scripting/lua-api/http-client',
   'HTTP response body': 'scripting/lua-api/http-client',
   'Script files': 'scripting/sandbox',
+  'Unfinished work that counts': 'flow-control/admission node/admission',
+  'Amount that an idle node allows': 'flow-control/admission',
+  'Latency at which that amount shrinks, down to 8': 'flow-control/admission',
+  'Longest wait': 'flow-control/admission',
+  'Refused at once if the oldest has waited': 'flow-control/admission',
+  Refusal: 'node/admission',
+  'Those of them whose rules let clients set keys': 'sim/map-memory',
+  'Values that one user, or one anonymous connection, has set in the maps that a node leads': 'sim/map-memory',
 };
 
 t.test('Limits: every row of limits.md has a test', async (t) => {

@@ -124,7 +124,7 @@ t.test(
     host.release();
     t.match(
       host.lines.filter(({ level }) => level === 'info').map(({ message }) => message),
-      ['refused refused by on_handshake', 'fails refused by on_handshake'],
+      ['refused refused by on_handshake', 'fails refused by on_handshake', 'gone 1006 abnormal closure'],
     );
     t.equal(script.stats().connections, 2, 'only accepted connections remain');
   },
