@@ -47,7 +47,7 @@ export default {
     sidebar: [
       section('Getting started', ['installation', 'concepts', 'guarantees']),
       section('Guides', inDirectory('guides', ['backend', 'notifications', 'offline-inbox', 'chat', 'background-jobs', 'resumable-answers', 'live-state', 'tenants', 'kafka'])),
-      section('Features', ['clients', 'authentication', 'history', 'durability', 'consumers', 'presence', 'maps', 'scripting', 'library']),
+      section('Features', ['interfaces', 'clients', 'authentication', 'history', 'durability', 'consumers', 'presence', 'maps', 'scripting', 'library']),
       section('Running in production', ['deployment', 'clustering', 'proxies', 'security', 'monitoring', 'sizing', 'upgrading', 'upgrading-early', 'troubleshooting', 'storage-recovery']),
       {
         text: 'Reference',
