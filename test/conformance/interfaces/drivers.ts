@@ -28,14 +28,15 @@ type Connect = (t: Test, node: LumeshNode) => Driver;
 
 /** The script of the node's second listener. */
 export const SCRIPT = `
-  on_handshake = function(_, headers, server) return require("access").handshake(headers, server) end
+  local access = require "access"
+  function on_handshake(_, headers, server) return access.handshake(headers, server) end
   function on_message(msg)
     local conn, request = mix.connection(), mix.json_decode(msg.data)
     local result, err
     if request.method then
       result, err = mix.api.call(request.method, request.params)
     else
-      err = require("access").refusal(conn, "subscribe", request.channel) or conn:subscribe(request.channel, request.options)
+      err = access.refusal(conn, "subscribe", request.channel) or conn:subscribe(request.channel, request.options)
     end
     conn:send(mix.json_encode({ id = request.id, result = result, error = err }))
   end`;
