@@ -76,7 +76,8 @@ ${lastStep}`);
 function restoreIgnoredFiles(directory: string, config: string, print: Print): void {
   print(`${config} exists, so only missing secrets and editor files are created`);
   const text = readFileSync(config, 'utf8');
-  const template = text.includes('secrets/backend') ? TEMPLATES.orders : TEMPLATES.chat;
+  const isOrders = text.includes('secrets/backend') && existsSync(join(directory, 'backend.mjs'));
+  const template = isOrders ? TEMPLATES.orders : TEMPLATES.chat;
   if (text.includes('secrets/token')) createSecrets(directory, template.secrets, print);
   createFiles(directory, editorFiles(), print);
 }
