@@ -5,7 +5,7 @@ servers:
   - port: 6790
     protocol: centrifuge
     entry: lua/orders.lua
-    maxConnections: 20000
+    maxConnections: 10000
     maxSubscriptions: 10
 
 clients:

@@ -182,7 +182,9 @@ test('lumesh compose: starts without a warning, and an open page survives the lo
     .map((command) => `cd shop/deploy; ${command}`);
   await sh(`docker build -t lumesh . && ${start}`);
   await until(async () => (await sh(status)).match(/settled/g)?.length === 3);
-  t.strictSame((await sh('docker compose logs')).match(/.*"level":"(warn|error)".*/g), null);
+  // Some releases of Caddy warn that its redirect on port 80 cannot use HTTP/2.
+  const warning = /.*"level":([456]0|"warn"|"error")(?!.*because it requires TLS).*/g;
+  t.strictSame((await sh('docker compose logs')).match(warning), null);
   const as = (user: string) => `${user}:${project.read(`shop/deploy/secrets/${user}`).trim()}`;
   const publish = async (user: string) =>
     (await api('https://127.0.0.1:7001/v2/publish', { channel: 'news', data: 'x' }, user)).status;
