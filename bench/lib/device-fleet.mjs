@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 const DEVICES_PER_PROCESS = 10_000;
 /** A gradual connect has this many unfinished logins, which overloads no system. */
-const CONCURRENT_LOGINS = 60;
+const CONCURRENT_LOGINS = 120;
 const REPORT_MS = 5000;
 const STUCK_MS = 60_000;
 
@@ -52,7 +52,7 @@ export class DeviceFleet {
   /** Connects or reconnects the first `count` devices gradually. */
   async connect(count) {
     let progressAt = performance.now();
-    for (let next = 0; next < count || this.out > 0; await sleep(25)) {
+    for (let next = 0; next < count || this.out > 0; await sleep(50)) {
       const length = Math.min(count - next, CONCURRENT_LOGINS - this.out);
       if (length > 0) progressAt = performance.now();
       await this.poll(Array.from({ length }, () => next++));

@@ -8,6 +8,8 @@ import { CENTRIFUGO } from '../systems/index.mjs';
 import { buildRelease } from '../systems/release.mjs';
 
 const PHASE_MS = quick ? 2000 : 10_000;
+/** The code of a publish must be optimized before a node stops, as it is in a running cluster. */
+const WARM_UP_MS = 2 * PHASE_MS;
 const SOAK_SECONDS = Number(process.env.BENCH_SOAK_SECONDS ?? (quick ? 1 : 1800));
 const SOAK_PAUSE_SECONDS = quick ? 2 : 60;
 const BATCH_SIZE = 100;
@@ -20,13 +22,14 @@ const SYSTEMS = [
 ];
 
 async function kill(workload) {
-  const seconds = await workload.withTraffic(() => sleep(PHASE_MS / 2).then(() => workload.stopNode(0, 'SIGKILL')));
+  const seconds = await workload.withTraffic(() => sleep(WARM_UP_MS).then(() => workload.stopNode(0, 'SIGKILL')));
   return { seconds, ...(await workload.failures()) };
 }
 
 async function restart(workload) {
   let seconds = 0;
   await workload.withTraffic(async () => {
+    await sleep(WARM_UP_MS);
     for (const node of NODES) {
       seconds = Math.max(seconds, await workload.stopNode(node, 'SIGTERM'));
       if (workload.fleet.out > 0) return;

@@ -7,12 +7,13 @@ import { type Slot, type WindowLimits, WorkWindow } from './work-window.js';
 
 export const TICK_MS = 25;
 /** A longer tick counts as this long, so that a paused process does not refuse its queue when it resumes. */
-const MAX_TICK_MS = 250;
+const MAX_TICK_MS = 500;
 /** The shortest deadline of a waiter. It is below the 5-second timeout of Centrifugo's clients. */
 export const WAIT_MS = 4000;
 /** The queue counts as overloaded for this long after a refusal. */
 const OVERLOAD_MS = 2000;
-const MAX_STARTS_PER_ITERATION = 256;
+/** Starting or refusing a whole burst at once would delay the responses to other nodes' probes. */
+const WAITERS_PER_ITERATION = 256;
 /** The approximate memory of a waiter, apart from its request. */
 const WAITER_BYTES = 1024;
 
@@ -130,7 +131,7 @@ export class AdmissionQueue {
     this.isStartScheduled = true;
     this.clock.defer(() => {
       this.isStartScheduled = false;
-      let left = Math.min(this.waiters.size, MAX_STARTS_PER_ITERATION);
+      let left = Math.min(this.waiters.size, WAITERS_PER_ITERATION);
       for (const waiter of this.waiters.keys()) {
         if (this.window.isFull || left-- === 0) break;
         this.remove(waiter);
@@ -158,7 +159,9 @@ export class AdmissionQueue {
     this.advance(MAX_TICK_MS);
     this.isTicking = this.window.active + this.waiters.size > 0;
     if (this.isTicking) this.clock.after(TICK_MS, this.tick);
+    const minSize = this.waiters.size - WAITERS_PER_ITERATION;
     for (const [waiter, since] of this.waiters) {
+      if (this.waiters.size <= minSize) break;
       const waitedMs = this.window.time - since;
       if (waitedMs >= (waiter.maxWaitMs ?? WAIT_MS) || waiter.isCancelled?.()) this.refuse(waiter);
       else if (waitedMs < WAIT_MS) break;

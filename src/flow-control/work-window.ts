@@ -13,7 +13,8 @@ const TARGET_MS = 500;
 const EXPIRY_MS = 2000;
 /** Limits how long one very slow operation delays the expiry of others. */
 const MAX_LATENCY_MS = 5000;
-const MIN_FLOOR = 8;
+/** Other work, such as a flood of handshakes, also causes latency. A lower floor would leave that work most of the CPU. */
+const MIN_FLOOR_SHARE = 1 / 4;
 /** An idle node raises its floor by one in this time. */
 const IDLE_STEP_MS = 10;
 
@@ -80,7 +81,8 @@ export class WorkWindow {
   }
 
   private moveFloor(by: number): void {
-    this.floor = Math.max(MIN_FLOOR, Math.min(this.limits.maxFloor, this.floor + by));
+    const { maxFloor } = this.limits;
+    this.floor = Math.max(maxFloor * MIN_FLOOR_SHARE, Math.min(maxFloor, this.floor + by));
   }
 
   advance(ms: number): void {

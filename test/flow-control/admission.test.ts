@@ -105,7 +105,7 @@ for (const roundTripMs of [1, 250])
     async (t) => {
       const { counts, clock, pass, connect, subscribe } = setup(200);
       connect(5000, () => clock.after(roundTripMs, subscribe));
-      pass(4100);
+      pass(4500);
       t.equal(counts.started + counts.refused, 5000);
       t.ok(counts.completed > 700, `${counts.completed} completed`);
       t.ok(counts.slowestMs < 4000, `the slowest took ${counts.slowestMs} ms`);
