@@ -1,6 +1,6 @@
 /**
  * Stores a subscriber's records in the subscriber itself, where transports find them without a node-wide lookup.
- * Subscriptions without state of their own share constant records, and plain ones need no entry.
+ * Established subscriptions without a consumer or a view share constant records, and plain ones need no entry.
  */
 import type { Subscriber } from '../ports.js';
 import { PLAIN, type SubscriptionRecord } from '../subscription-record.js';

@@ -28,14 +28,14 @@ export class Subscription implements SubscriptionRecord {
   private opening: Opening | null = null;
   private waiting: WaitingRequest[] | null = null;
   private isDraining = false;
-  /** True if a request has succeeded, so that the subscriber must be told when the subscription ends. */
+  /** True if a request has succeeded, so that the subscriber must be notified when the subscription ends. */
   private isConfirmed: boolean;
   /** The consumer of that request, whose `notify` reports the end. */
   private confirmedConsumer: ConsumerOptions | undefined;
   /** Why the subscription ended while its replacement was opening. It is reported only if the replacement fails. */
   private endReason: SubscriptionEnd | null = null;
 
-  /** Takes the place of the subscriber's constant record, if it is subscribed. */
+  /** Replaces the subscriber's constant record, if it is subscribed. */
   constructor(
     readonly owner: Subscriptions,
     readonly subscriber: ReplaySubscriber,
@@ -108,7 +108,7 @@ export class Subscription implements SubscriptionRecord {
     this.isDraining = false;
   }
 
-  /** Replaces this object with a constant record if it has no state of its own. */
+  /** Replaces this object with a constant record if no state would be lost. */
   private compact(): void {
     const { subscriber, name } = this;
     if (this.opening !== null || this.waiting !== null || this.phase === 'replaying') return;

@@ -164,3 +164,18 @@ t.test('SSE honors since, and refuses the options that it does not support', asy
     t.match([response.status, await response.text()], [400, name]);
   }
 });
+
+t.test('TCP: a consumer gets nothing after a message that protocol_encode fails on', async (t) => {
+  const channel = 'durable.tcp';
+  const socket = createConnection(Number(node.addresses.clients[2].split(':')[1]), '127.0.0.1');
+  t.teardown(() => socket.destroy());
+  let received = '';
+  socket.on('data', (chunk) => (received += chunk));
+  socket.write(`${channel}\n`);
+  await until(() => received === 'ok\n');
+  await Promise.all(['1', '2', '3'].map((data) => library.publish(channel, data)));
+  await until(() => received.includes('interrupted'));
+  socket.write(`${channel}\n`);
+  await until(() => received.includes('failed'));
+  t.equal(received, 'ok\n1\ninterrupted\n1\nfailed\n');
+});

@@ -20,6 +20,18 @@ function on_publish(...) return broken and error("a typo") or format(...) end
 function operations.whoami(conn) return '{"client":"' .. conn:client_id() .. '"}' end
 function operations.sabotage(_, request) broken = request.broken return '{"success":true}' end`;
 
+/** Subscribes with a consumer to the channel on each line, and cannot frame the message `2`. */
+const TCP_SCRIPT = `
+local text = require "protocols.text"
+protocol_input, protocol_decode = text.input, text.decode
+function protocol_encode(data) return data ~= "2" and data .. "\\n" or nil end
+function on_consumer_event(id, _, event) mix.connection(id):send(event .. "\\n") end
+function on_message(channel)
+  local conn = mix.connection()
+  conn:set_user("device")
+  conn:send((conn:subscribe(channel, { consumer = "tcp" }) and "failed" or "ok") .. "\\n")
+end`;
+
 export async function startStage(t: Test) {
   const directory = mkdtempSync(join(tmpdir(), 'lumesh-subscriptions-'));
   const rules = [
@@ -34,7 +46,11 @@ export async function startStage(t: Test) {
     ...common,
     cluster: { ...common.cluster, seeds: [leader.addresses.peers] },
     clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['*'], publish: ['*'] },
-    servers: [scripted(t, SCRIPT, { protocol: 'websocket' }), { ...shipped(), maxSubscriptions: 5 }],
+    servers: [
+      scripted(t, SCRIPT, { protocol: 'websocket' }),
+      { ...shipped(), maxSubscriptions: 5 },
+      scripted(t, TCP_SCRIPT, { protocol: 'socket' }),
+    ],
   });
   t.teardown(async () => {
     await node.close();
