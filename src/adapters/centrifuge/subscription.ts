@@ -46,7 +46,7 @@ export class Subscription implements Expirable {
   /** False if the subscription continues after an unrecoverable gap. */
   isPositioned = true;
   /** The server-side subscribes that wait for this one. Undefined while none waits, and null once the mesh has answered. */
-  waiting: (() => void)[] | null | undefined;
+  waiting: ((isCancelled: boolean) => void)[] | null | undefined;
   /** The memory of the tags filter. */
   reservation: Reservation | null = null;
 

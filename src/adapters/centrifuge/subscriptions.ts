@@ -228,8 +228,9 @@ export class Subscriptions {
   /** Unsubscribes the client without sending a push. */
   leave(client: Client, channel: string): void {
     const { mesh } = this.context;
-    if (client.subscriptions.get(channel)?.receivesJoinLeave)
-      mesh.unsubscribe(client.socket, presenceStreamOf(channel));
+    const subscription = client.subscriptions.get(channel);
+    if (subscription !== undefined) resumeWaiting(subscription, true);
+    if (subscription?.receivesJoinLeave) mesh.unsubscribe(client.socket, presenceStreamOf(channel));
     client.subscriptions.delete(channel);
     mesh.unsubscribe(client.socket, channel);
   }
@@ -247,7 +248,9 @@ export class Subscriptions {
       // The earlier subscribe can still be refused.
       existing.waiting ??= [];
       if (existing.waiting.length >= MAX_WAITING) return done({ ok: false, reason: 'timeout' });
-      return void existing.waiting.push(() => this.add(client, channel, done, params));
+      return void existing.waiting.push((isCancelled) =>
+        isCancelled ? done(CLOSED) : this.add(client, channel, done, params),
+      );
     }
     // The protocol has no pattern subscriptions.
     if (validateChannelName(channel) !== null) return done({ ok: false, reason: 'pattern_limit' });
@@ -290,10 +293,10 @@ export class Subscriptions {
   }
 }
 
-function resumeWaiting(subscription: Subscription): void {
+function resumeWaiting(subscription: Subscription, isCancelled = false): void {
   const { waiting } = subscription;
   subscription.waiting = null;
-  for (const resume of waiting ?? []) resume();
+  for (const resume of waiting ?? []) resume(isCancelled);
 }
 
 /** Returns how the client is shown on a channel whose subscription has its own info. */

@@ -487,3 +487,20 @@ t.test('Centrifuge adapter: truncated or corrupt protobuf closes only its own co
   );
   t.strictSame(node.send(other, { id: 2, subscribe: { channel: 'b' } }), [{ id: 2, subscribe: {} }]);
 });
+
+t.test(
+  'Centrifuge adapter: a server-side subscribe waits for the pending one, and an unsubscribe ends both',
+  async (t) => {
+    for (const leaves of [false, true]) {
+      const node = new FakeNode();
+      const socket = node.connected();
+      const results: boolean[] = [];
+      node.send(socket, { id: 2, subscribe: { channel: 'slow' } });
+      (socket.adapter as Client).subscribe('slow', ({ ok }) => results.push(ok));
+      t.strictSame(results, []);
+      if (leaves) node.send(socket, { id: 3, unsubscribe: { channel: 'slow' } });
+      node.confirmSubscribes();
+      t.strictSame([results, node.on('slow').size], leaves ? [[false], 0] : [[true], 1]);
+    }
+  },
+);
