@@ -44,7 +44,7 @@ export interface Connection extends Subscriber {
   usesPublishHook(channel: string): boolean;
   /**
    * Sends missed messages in order. The send buffer limit does not apply, because a slow client could otherwise never
-   * catch up. Returns false if it skipped a message, for example because a script's hook failed on it.
+   * catch up. Returns false if it could not send a message, for example because a script's hook raised an error.
    */
   replay(messages: readonly Message[]): boolean;
   /**

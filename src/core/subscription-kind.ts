@@ -33,6 +33,6 @@ export const SUBSCRIBE_ERRORS: Readonly<Record<Extract<SubscribeOutcome, { ok: f
   map_not_sent:
     "the map was not sent, because the script's on_publish or protocol_encode failed or returned nothing for it; fix the script",
   not_sent:
-    "a message of the consumer was not sent, because the script's on_publish or protocol_encode failed or returned nothing for it; fix the script",
+    "a message of the consumer was not sent, because the script's on_publish or protocol_encode failed on it; fix the script",
   closed: 'connection closed',
 };

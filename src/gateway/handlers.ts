@@ -58,8 +58,8 @@ export type HandshakeOutcome =
 
 /** The handler methods that every listener needs. */
 export interface ServerScript extends ContextStore {
-  /** Runs `on_publish` for a message. Returns null if the script fails or returns nothing. */
-  publication(message: Message): Message | null;
+  /** Runs `on_publish` for a message. Returns null if the script fails, and `skipped` if it returns nothing. */
+  publication(message: Message): Message | 'skipped' | null;
   /** Passes the result of `on_gap` to `send`, for a subscriber that did not get the message. */
   gapNotice?(message: Message, send: (notice: Uint8Array) => void): void;
   /** Runs `on_consumer_event`, which tells a client that its subscription has ended. */
@@ -127,7 +127,7 @@ export interface TcpHandler extends ServerScript {
   received(connection: Connection, chunk: Uint8Array): void;
   /** Reports a half-close. The script closes the connection after it has handled the remaining input. */
   ended(connection: Connection): void;
-  /** Frames a payload with `protocol_encode`. Returns null if the script fails or returns nothing. */
-  encode(connection: Connection, data: Uint8Array): Uint8Array | null;
+  /** Frames a payload with `protocol_encode`. Returns null if the script fails, and `skipped` if it returns nothing. */
+  encode(connection: Connection, data: Uint8Array): Uint8Array | 'skipped' | null;
   closed(connection: Connection, error: string | null): void;
 }

@@ -117,7 +117,7 @@ export class ListenerContext<Script extends ServerScript> {
   private topicTick = 0;
   /** The last input and result of `on_publish`, cached so that it runs once for all subscribers. */
   private lastMessage: Message | null = null;
-  private lastTransformed: Message | null = null;
+  private lastTransformed: Message | 'skipped' | null = null;
 
   constructor(
     {
@@ -206,8 +206,14 @@ export class ListenerContext<Script extends ServerScript> {
       this.lastMessage = message;
       this.lastTransformed = lastTransformed;
     }
-    if (this.lastTransformed === null) this.drop('on_publish_failed');
-    return this.lastTransformed;
+    if (this.lastTransformed !== null && this.lastTransformed !== 'skipped') return this.lastTransformed;
+    this.drop('on_publish_failed');
+    return null;
+  }
+
+  /** Returns true if `publishHook` has just returned null because the script chose not to send the message. */
+  isSkipped(message: Message): boolean {
+    return message === this.lastMessage && this.lastTransformed === 'skipped';
   }
 
   /** Returns an upper bound on the topic bytes sent to any one client in this tick. */

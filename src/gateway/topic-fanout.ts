@@ -127,7 +127,7 @@ class NativeTopic {
     if (sent === null) {
       for (const member of this.members) {
         misses?.set(member, 'failed');
-        if (member !== excluded) member.notFormatted(message, this.channel);
+        if (member !== excluded && !shared.isSkipped(message)) member.notFormatted(message, this.channel);
       }
       return 0;
     }

@@ -188,7 +188,7 @@ export class Callbacks {
     return this.queue.canContinue(connection.scriptState as ConnectionState);
   }
 
-  encode(connection: ScriptConnection, data: Uint8Array): Uint8Array | null {
+  encode(connection: ScriptConnection, data: Uint8Array): Uint8Array | 'skipped' | null {
     return this.outbound.encode(connection.scriptState as ConnectionState, data);
   }
 
@@ -232,7 +232,7 @@ export class Callbacks {
    * Returns the message as `on_publish` formats it for subscribers that requested positions, or null if the script
    * failed.
    */
-  publication(message: Message): Message | null {
+  publication(message: Message): Message | 'skipped' | null {
     return this.outbound.publication(message);
   }
 

@@ -32,12 +32,12 @@ export class OutboundHooks {
 
   constructor(private readonly deps: OutboundHookDeps) {}
 
-  /** Frames a payload for a connection. Returns null if the script failed or returned nothing. */
-  encode(state: ConnectionState, data: Uint8Array): Uint8Array | null {
+  /** Frames a payload for a connection. Returns null if the script failed, and `skipped` if it returned nothing. */
+  encode(state: ConnectionState, data: Uint8Array): Uint8Array | 'skipped' | null {
     const { vm, run } = this.deps;
-    let framed: Buffer | null = null;
-    const after: OnFinished = ({ L }, { results }) => {
-      framed = this.bytesAt(L, results, 0);
+    let framed: Buffer | 'skipped' | null = null;
+    const after: OnFinished = ({ L }, { results, error }) => {
+      if (error === null) framed = this.bytesAt(L, results, 0) ?? 'skipped';
     };
     run(state, 'encode', after, (L) => {
       vm.stack.pushBytes(L, data);
@@ -47,10 +47,10 @@ export class OutboundHooks {
   }
 
   /**
-   * Returns the transformed message, the original if `on_publish` is not defined, or null if it failed or returned
-   * nothing.
+   * Returns the transformed message, the original if `on_publish` is not defined, or null if it failed. Returning
+   * nothing skips the message, but is a failure on a map, whose subscribers need every change.
    */
-  publication(message: Message): Message | null {
+  publication(message: Message): Message | 'skipped' | null {
     const { run, defines, failed } = this.deps;
     if (!defines('on_publish')) return message;
     if (this.depth >= MAX_DEPTH) {
@@ -59,14 +59,16 @@ export class OutboundHooks {
     }
     let data: Buffer | null = null;
     let binary = false;
-    const after: OnFinished = ({ L }, { results }) => {
+    let hasFailed = false;
+    const after: OnFinished = ({ L }, { results, error }) => {
+      hasFailed = error !== null;
       data = this.bytesAt(L, results, 0);
       binary = this.bytesAt(L, results, 1)?.toString() === 'binary';
     };
     this.depth++;
     run(null, 'publication', after, (L) => this.push(L, message));
     this.depth--;
-    if (data === null) return null;
+    if (data === null) return hasFailed || mapEventOf(message) !== null ? null : 'skipped';
     if (binary || isText(data)) return { ...message, data, binary };
     failed('publication', NOT_UTF8);
     return null;

@@ -234,7 +234,8 @@ t.test("Framing: protocol_encode runs with the recipient's connection, even duri
   const [one, two] = [open(harness, '1'), open(harness, '2')];
   const encode = (text: string) => harness.script.encode(two.connection, Buffer.from(text))?.toString();
   t.equal(encode('x'), '2:x');
-  for (const text of ['empty', 'nil', 'number', 'error', 'wait']) t.equal(encode(text), undefined, text);
+  for (const text of ['empty', 'nil', 'number']) t.equal(encode(text), 'skipped', text);
+  for (const text of ['error', 'wait']) t.equal(encode(text), undefined, text);
   t.equal(harness.host.errors.length, 2);
   t.match(harness.host.errors[1], /protocol_encode/);
   const frames: (string | undefined)[] = [];

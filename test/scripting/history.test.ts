@@ -86,14 +86,14 @@ t.test('on_publish: formats messages for subscribers that requested positions', 
   );
   const present = (text: string) => {
     const sent = script.publication(message(text, 4));
-    return sent && [Buffer.from(sent.data).toString('latin1'), sent.binary];
+    return sent === 'skipped' ? sent : sent && [Buffer.from(sent.data).toString('latin1'), sent.binary];
   };
   t.strictSame(present('hi'), ['room.1texthia-1:4', false]);
   t.strictSame(present('bytes'), ['\xff', true]);
   t.strictSame(host.errors, []);
   t.equal(present('fail'), null);
   t.equal(present('broken'), null);
-  t.equal(present('nothing'), null);
+  t.equal(present('nothing'), 'skipped');
   t.match(host.errors, [/entry\.lua:2: cannot format/, /not valid UTF-8/]);
 });
 

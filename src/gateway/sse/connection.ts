@@ -97,7 +97,8 @@ export class SseConnection extends StreamConnection {
     const at = this.request.channels.indexOf(message.channel);
     if (at >= 0 && message.position !== undefined) this.positions[at] = message.position;
     if (sent === null) {
-      if (message.position !== undefined) this.sendControl('reset', message.channel, 'not_sent');
+      if (message.position !== undefined && !this.shared.isSkipped(message))
+        this.sendControl('reset', message.channel, 'not_sent');
       return false;
     }
     if (!sent.binary) return this.enqueue(this.events.make(sent, this.lastId), bounded) === 'sent';

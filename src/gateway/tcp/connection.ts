@@ -74,29 +74,45 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   }
 
   deliver(data: Uint8Array): SendOutcome {
+    const outcome = this.writeFramed(data);
+    return outcome === 'skipped' ? 'refused' : outcome;
+  }
+
+  private writeFramed(data: Uint8Array): SendOutcome | 'skipped' {
     if (!this.isOpen) return this.refuseClosed();
     const framed = this.shared.script.encode(this, data);
-    if (framed === null) {
+    if (framed === null || framed === 'skipped') {
       this.shared.drop('encode_failed');
-      return 'refused';
+      return framed ?? 'refused';
     }
     return this.write(Buffer.from(framed));
   }
 
   onMessage(message: Message, name = message.channel): boolean {
-    const sent = this.usesPublishHook(name) ? this.shared.publishHook.published(message) : message;
-    const outcome = sent === null ? 'refused' : this.deliver(sent.data);
-    if (outcome !== 'refused' || this.replaying) return outcome === 'sent';
+    return this.writeMessage(message, name) === 'sent';
+  }
+
+  private writeMessage(message: Message, name: string): SendOutcome | 'skipped' {
+    const { start, format } = this.recordOf(name);
+    const sent = format === 'script' ? this.shared.publishHook.published(message) : message;
+    if (sent === null && this.shared.isSkipped(message)) return 'skipped';
+    const outcome = sent === null ? 'refused' : this.writeFramed(sent.data);
+    const hasFailed = outcome === 'refused' || (outcome === 'skipped' && start === 'map');
+    if (!hasFailed) return outcome;
+    if (this.replaying) return 'refused';
     // The client would not notice the missing change. The subscribers must not change during a delivery.
-    if (sent !== null && message.change !== undefined) this.shared.batcher.atEnd(() => this.end(CHANGE_NOT_ENCODED));
+    if (sent !== null && start === 'map') this.shared.batcher.atEnd(() => this.end(CHANGE_NOT_ENCODED));
     else this.notFormatted(message, name);
-    return false;
+    return 'refused';
   }
 
   replay(messages: readonly Message[]): boolean {
     let isComplete = true;
     this.replaying = true;
-    for (const message of messages) if (!this.onMessage(message)) isComplete = false;
+    for (const message of messages) {
+      const outcome = this.writeMessage(message, message.channel);
+      if (outcome !== 'sent' && outcome !== 'skipped') isComplete = false;
+    }
     this.replaying = false;
     return isComplete;
   }

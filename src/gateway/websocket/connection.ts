@@ -158,7 +158,7 @@ export class WebSocketConnection
   onMessage(message: Message, name = message.channel): boolean {
     const sent = this.encode(message, name);
     if (sent === null) {
-      this.notFormatted(message, name);
+      if (!this.shared.isSkipped(message)) this.notFormatted(message, name);
       return false;
     }
     if (this.admitIfOpen(sent.data.length) !== 'sent') {
@@ -175,7 +175,7 @@ export class WebSocketConnection
     for (const message of messages) {
       const sent = this.encode(message, message.channel);
       if (sent !== null) this.writeMissed(sent.data, sent.binary);
-      else if (this.wants(message)) isComplete = false;
+      else if (this.wants(message) && !this.shared.isSkipped(message)) isComplete = false;
     }
     return isComplete;
   }

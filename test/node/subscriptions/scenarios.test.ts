@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createConnection } from 'node:net';
 import t from 'tap';
 import { connect, next, urlOf } from '../../adapters/centrifuge/servers.js';
+import { join, pusherJs } from '../../adapters/pusher/harness.js';
 import { until } from '../../until.js';
 import { Client } from '../cluster.js';
 import { tokenOf } from '../tokens.js';
@@ -101,6 +102,10 @@ t.test('Every transport learns that its channel has become a map', async (t) => 
   const subscription = connect(t, urlOf(node, 1), { token: await tokenOf('ann') }).newSubscription(channel);
   subscription.subscribe();
   await subscription.ready();
+  const pusher = await join(
+    pusherJs(t, { addresses: { ...node.addresses, clients: node.addresses.clients.slice(3) } }),
+    channel,
+  );
   const redis = createConnection(Number(node.addresses.redis.split(':')[1]), '127.0.0.1');
   redis.write(`SUBSCRIBE ${channel}\r\n`);
   await once(redis, 'data');
@@ -110,6 +115,7 @@ t.test('Every transport learns that its channel has become a map', async (t) => 
   await library.map.set(channel, 'k', '1');
   t.match([await backend.next(), await backend.next()], [{ method: 'gap' }, { params: { reason: 'kind_changed' } }]);
   t.match(await events(/kind_changed/), /event: close/);
+  t.match(await pusher.events.next(), ['pusher:subscription_error', { error: /is a map/ }]);
   t.match((await ended)[0], { reason: /is a map/ });
   t.strictSame([reasons, node.mesh.subscribersOf(channel)], [['kind_changed'], 0]);
 });
@@ -173,9 +179,21 @@ t.test('TCP: a consumer gets nothing after a message that protocol_encode fails 
   socket.on('data', (chunk) => (received += chunk));
   socket.write(`${channel}\n`);
   await until(() => received === 'ok\n');
-  await Promise.all(['1', '2', '3'].map((data) => library.publish(channel, data)));
+  await Promise.all(['-1', '1', '2', '3'].map((data) => library.publish(channel, data)));
   await until(() => received.includes('interrupted'));
   socket.write(`${channel}\n`);
   await until(() => received.includes('failed'));
   t.equal(received, 'ok\n1\ninterrupted\n1\nfailed\n');
+});
+
+t.test('A script skips a message without a gap if on_publish returns nothing', async (t) => {
+  for (const [i, options] of [{ consumer: 'phone' }, { positions: true, since: '0' }].entries()) {
+    const channel = `durable.filtered${i}`;
+    const { exchange, received } = await stage.open(t);
+    for (const data of ['-1', '1']) await library.publish(channel, data);
+    const { frames, response } = await exchange({ op: 'subscribe', channel, ...options });
+    for (const data of ['-1', '2']) await library.publish(channel, data);
+    await until(() => node.mesh.positionOf(channel)?.offset === 4);
+    t.strictSame([frames, response.recovered, await received()], [['message 1'], true, ['message 2']]);
+  }
 });

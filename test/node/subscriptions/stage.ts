@@ -7,24 +7,28 @@ import type { Mesh } from '../../../src/core/mesh/mesh.js';
 import { createHandle } from '../../../src/library/node-handle.js';
 import { historySettings } from '../../../src/node/mesh-settings.js';
 import { scripted, shipped } from '../../adapters/centrifuge/servers.js';
+import { APP, listener } from '../../adapters/pusher/harness.js';
 import { Arrivals } from '../../arrivals.js';
 import { failure } from '../../library/embedded.js';
 import { until } from '../../until.js';
 import { loadSettings, luaFolder, post, startNode } from '../cluster.js';
 import { openWith, TOKEN_SECRET, tokenOf } from '../tokens.js';
 
-/** The default script, with an operation that returns the client ID and one that makes `on_publish` fail. */
+/** The default script, with an operation that returns the client ID and one that makes `on_publish` fail. It skips `-1`. */
 const SCRIPT = `${readFileSync(join(luaFolder, 'entry.websocket.lua'), 'utf8')}
 local format, broken = on_publish, false
-function on_publish(...) return broken and error("a typo") or format(...) end
+function on_publish(channel, message)
+  if broken then error("a typo") end
+  if message.data ~= "-1" then return format(channel, message) end
+end
 function operations.whoami(conn) return '{"client":"' .. conn:client_id() .. '"}' end
 function operations.sabotage(_, request) broken = request.broken return '{"success":true}' end`;
 
-/** Subscribes with a consumer to the channel on each line, and cannot frame the message `2`. */
+/** Subscribes with a consumer to the channel on each line. It skips the message `-1`, and fails on `2`. */
 const TCP_SCRIPT = `
 local text = require "protocols.text"
 protocol_input, protocol_decode = text.input, text.decode
-function protocol_encode(data) return data ~= "2" and data .. "\\n" or nil end
+function protocol_encode(data) return assert(data ~= "2") and data ~= "-1" and data .. "\\n" or nil end
 function on_consumer_event(id, _, event) mix.connection(id):send(event .. "\\n") end
 function on_message(channel)
   local conn = mix.connection()
@@ -50,6 +54,7 @@ export async function startStage(t: Test) {
       scripted(t, SCRIPT, { protocol: 'websocket' }),
       { ...shipped(), maxSubscriptions: 5 },
       scripted(t, TCP_SCRIPT, { protocol: 'socket' }),
+      listener(APP),
     ],
   });
   t.teardown(async () => {
