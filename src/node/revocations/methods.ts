@@ -1,4 +1,5 @@
 /** The API methods that revoke tokens, undo a revocation and list the revocations. */
+
 import { crc32 } from 'node:zlib';
 import type { Revocation } from '../../access/revocation-list.js';
 import {
@@ -16,6 +17,7 @@ import { recordDrop } from '../../core/drop-reasons.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { Log, Meter } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';
+import { revocationCapacity } from './capacity.js';
 import type { ClusterRevocations } from './cluster-revocations.js';
 import type { Distribution } from './replication.js';
 
@@ -106,9 +108,12 @@ export class RevocationMethods {
         'invalid_argument',
         `the release of ${older.join(', ')} can revoke only all tokens of a user; also give the "user", or upgrade these nodes`,
       );
-    if (revoked.size < config.clients.revocations.maxUsers || revoked.lists[list].get(key) !== undefined) return null;
+    const { maxUsers } = config.clients.revocations;
+    if (revoked.size < Math.min(maxUsers, revocationCapacity()) || revoked.lists[list].get(key) !== undefined)
+      return null;
     recordDrop(this.deps, 'revocation_limit', { user });
-    const text = `cannot revoke the tokens: ${revoked.size} users and sessions have a revocation; raise clients.revocations.maxUsers`;
+    const remedy = revoked.size < maxUsers ? 'give this node more memory' : 'raise clients.revocations.maxUsers';
+    const text = `cannot revoke the tokens: ${revoked.size} users and sessions have a revocation; ${remedy}`;
     return new MeshError('overloaded', text);
   }
 

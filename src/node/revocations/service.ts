@@ -1,4 +1,5 @@
 /** Starts token revocation on a node, and delays its client listeners until it knows the revocations. */
+
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { withoutComments } from '../../access/enforcement.js';
@@ -13,6 +14,7 @@ import type { Script } from '../../scripting/script.js';
 import { RevocationFile } from '../../storage/files/revocation-file.js';
 import type { CleanupStack } from '../cleanup-stack.js';
 import { StartError } from '../running-node.js';
+import { revocationCapacity } from './capacity.js';
 import { ClusterRevocations } from './cluster-revocations.js';
 import { FirstList } from './first-list.js';
 import { LocalRevocations } from './local-revocations.js';
@@ -68,6 +70,7 @@ export class RevocationService {
   private isCaughtUp = false;
   private hasWarned = false;
   private hasMetDisk = false;
+  private isLarge = false;
 
   constructor(
     private readonly deps: RevocationDeps,
@@ -120,10 +123,23 @@ export class RevocationService {
       );
   }
 
+  /** A node with a larger heap can accept more revocations than this node has room for. */
+  private warnAboutSize(): void {
+    const [revocations, capacity] = [this.deps.revoked.size, revocationCapacity()];
+    const wasLarge = this.isLarge;
+    this.isLarge = revocations > capacity / 2;
+    if (this.isLarge && !wasLarge)
+      this.deps.log.warn(
+        'token revocations take more than half of the room that this node has for them; give it more memory',
+        { revocations, capacity },
+      );
+  }
+
   /** Runs once per second. */
   tick(): void {
     const { revoked, log } = this.deps;
     this.cluster.repair();
+    if (revoked.size > 0) this.warnAboutSize();
     if (!this.hasMetDisk) this.warnAboutDisk();
     if (this.hasWarned || revoked.longestLifetimeMs <= revoked.ttlMs()) return;
     this.hasWarned = true;
