@@ -63,6 +63,14 @@ t.test('lumesh-client: an error of one build is an instance of the other', async
   t.notOk(new Error() instanceof LumeshError);
 });
 
+t.test('lumesh-client: uses a global fetch that the application has replaced', async (t) => {
+  const lumesh = new Lumesh({ url: `http://127.0.0.1:${await claimPort()}` });
+  const original = globalThis.fetch;
+  t.teardown(() => void Object.assign(globalThis, { fetch: original }));
+  globalThis.fetch = async () => Response.json({ delivered: 7 });
+  t.equal((await lumesh.publish('news', 'hello')).delivered, 7);
+});
+
 t.test('lumesh-client with a test node', async (t) => {
   const node = await startNode({ command: [NODE, MAIN], config: 'test/clients/python/lumesh.yaml' });
   t.teardown(node.stop);

@@ -18,6 +18,11 @@ export type Post = (path: string, body: string) => Exchange;
 type HeaderValues = Readonly<Record<string, string>>;
 
 const LOOPBACK = /^(127(\.\d+){3}|0\.0\.0\.0|\[::1?\]|(.+\.)?localhost\.?)$/;
+/**
+ * An application that replaces the global `fetch`, for example with a mock, expects it to be used. The source of Node.js's
+ * own function names undici; if that changes, the client only becomes slower.
+ */
+const BUILT_IN_FETCH = 'Deno' in globalThis || /undici/i.test(String(globalThis.fetch)) ? globalThis.fetch : undefined;
 const DIRECT_AGENT_OPTIONS = { keepAlive: true, timeout: 4000, proxyEnv: {} };
 /** The agents for loopback addresses, by protocol. All clients share them, because a client is never closed. */
 const directAgents: Record<string, import('node:http').Agent> = {};
@@ -35,9 +40,11 @@ export function createPost(url: string, headers: HeaderValues, customFetch: Fetc
   // the credentials from a proxy.
   const prefersNodeHttp = 'Deno' in globalThis ? isDirect && url.startsWith('http:') : globalThis.process?.versions?.uv;
   // Unlike an import, `getBuiltinModule` does not disturb bundlers for other runtimes. Node.js has it from 20.16.
-  if (prefersNodeHttp && typeof globalThis.process?.getBuiltinModule === 'function')
-    return postWithNode(new URL(url), headers, isDirect);
-  return postWithFetch(url, headers, (address, init) => fetch(address, init));
+  const hasNodeHttp = prefersNodeHttp && typeof globalThis.process?.getBuiltinModule === 'function';
+  const withFetch = postWithFetch(url, headers, (address, init) => fetch(address, init));
+  if (!hasNodeHttp) return withFetch;
+  const withNode = postWithNode(new URL(url), headers, isDirect);
+  return (path, body) => (globalThis.fetch === BUILT_IN_FETCH ? withNode : withFetch)(path, body);
 }
 
 function postWithFetch(url: string, headers: HeaderValues, fetch: Fetch): Post {
