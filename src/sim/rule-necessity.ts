@@ -76,7 +76,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'hold-while-reading': 1,
   'presence-roll': 17,
   'presence-of-the-dead': 1,
-  'list-after-keepers': 93,
+  'list-after-keepers': 135,
   'told-to-keepers': 10,
   'presence-before-confirmation': 4,
   'presence-corrections': 80,
@@ -108,7 +108,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-copy-before-drop': 2,
   'durable-atomic-replace': 3,
   'durable-disk-identity': 1,
-  'durable-commit-suffix': 13,
+  'durable-commit-suffix': 17,
   'durable-backfill-before-settle': 8,
   'durable-confirmed-downtime': 29,
   'durable-generous-rules': 6,
@@ -124,7 +124,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-check-after-cut': 3,
   'durable-dead-letter-epoch': 22,
   'durable-when-full': 7,
-  'durable-request-once': 46,
+  'durable-request-once': 51,
 };
 
 /** The invariant that each rule protects. A seed proves the rule only if this invariant is the first to be violated. */
