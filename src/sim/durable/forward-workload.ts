@@ -53,7 +53,7 @@ export function forwardRulesOf(scenario: DurableScenario, unacknowledgedMs = DEL
 }
 
 export class ForwardWorkload {
-  readonly clients: ConsumerClients;
+  private readonly clients: ConsumerClients;
   private readonly model: ForwardModel;
   private readonly processes: SimNode[] = [];
   /** The job channel drops messages until its pool exists. */
@@ -84,6 +84,13 @@ export class ForwardWorkload {
     clients.repeat(4000, (node) => clients.isDraining || this.purge(node));
     clients.repeat(100, (node) => (clients.isDraining || !this.hasPool || random.chance(pullShare)) && this.pull(node));
     clients.repeat(400, (node) => clients.isDraining && this.readArchive(node));
+  }
+
+  /** Ends the publishes, and upgrades the stopped sites. The simulation restarts the older nodes that are running. */
+  stop(): void {
+    const { cluster } = this.stage;
+    this.clients.isDraining = true;
+    for (const site of cluster.sites) if (!cluster.isUp(site) && site.lacks?.includes(FORWARD)) site.lacks = undefined;
   }
 
   started(node: SimNode): void {

@@ -263,7 +263,7 @@ export class DurableSimulation {
     workload.isStopped = true;
     this.maps?.stop();
     this.consumers.clients.isDraining = true;
-    if (this.forwarding) this.forwarding.clients.isDraining = true;
+    this.forwarding?.stop();
     for (const { site } of cluster.nodes) if (site.lacks !== undefined) cluster.crash(site, false);
     for (const site of cluster.sites) if (site.node !== null && this.random.chance(0.5)) cluster.boot(site);
     let operatorAt = this.time.now + this.scenario.coldStartMs + OPERATOR_MS;
