@@ -28,7 +28,7 @@ access:
   health: open
   users:
     - { username: backend, passwordFile: secrets/backend, roles: [read, publish], channels: ["orders:*", "inbox:*"] }
-    # For the console and the metrics.
+    # For the console. It can read every channel, so give Prometheus its own user with the role `metrics`.
     - { username: monitor, passwordFile: secrets/monitor, roles: [read] }
     # For backups and repairs.
     - { username: operator, passwordFile: secrets/operator, roles: [read, write] }
