@@ -50,7 +50,7 @@ const ALLOWED: Readonly<Record<string, readonly string[]>> = {
   config: ['errors', 'net', 'runtime'],
   errors: [],
   net: ['errors', 'runtime'],
-  jwt: ['core', 'net'],
+  jwt: ['core', 'net', 'runtime'],
   access: ['core', 'config', 'errors', 'jwt', 'net'],
   runtime: ['core'],
   'flow-control': ['core', 'errors', 'runtime'],

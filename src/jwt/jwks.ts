@@ -2,6 +2,7 @@
 import type { KeyObject } from 'node:crypto';
 import { errors, type FlattenedJWSInput, flattenedVerify, type JWTVerifyGetKey } from 'jose';
 import type { Log, Meter } from '../core/ports.js';
+import { setIoTimeout } from '../runtime/timers.js';
 import { candidateKeys, type PublishedKey, parseKeySet } from './key-set.js';
 import type { FoundKeys } from './verification-key.js';
 
@@ -107,7 +108,9 @@ async function signerOf(token: FlattenedJWSInput, keys: readonly KeyObject[]): P
 
 /** Follows redirects itself, because `fetch` would also follow one from HTTPS to HTTP. */
 async function download(start: URL): Promise<Buffer> {
-  const signal = AbortSignal.timeout(FETCH_TIMEOUT_MS);
+  const timeout = new AbortController();
+  const { signal } = timeout;
+  setIoTimeout(FETCH_TIMEOUT_MS, () => timeout.abort(new Error(`no response within ${FETCH_TIMEOUT_MS} ms`)));
   const login = start.username === '' ? '' : decodeURIComponent(`${start.username}:${start.password}`);
   let url = new URL(start);
   for (let redirects = 0; redirects <= MAX_REDIRECTS; redirects++) {
