@@ -179,3 +179,24 @@ t.test(
     t.strictSame(violations, ['a message is forwarded once', 'only unacknowledged messages are forwarded']);
   },
 );
+
+t.test('Forwarding oracle: a restore excuses only the copies that were made during its backup', async (t) => {
+  const model = new ForwardModel(new Map([['archive', { size: 5 }]]), {
+    now: () => 0,
+    report: t.fail,
+    mayHaveLost: () => false,
+  });
+  for (const offset of [1, 2, 3]) model.publish('a', ['archive']).stored(offset);
+  model.copySynced(1, 'archive');
+  model.backupBegan();
+  model.copySynced(2, 'archive');
+  const restore = model.backupEnded();
+  model.copySynced(3, 'archive');
+  model.seeCopy(3, 'archive', 3, { channel: 'a', position: 'x-1:3' });
+  model.publish('a', ['archive']).stored(4);
+  restore();
+  t.strictSame(
+    model.missing().map(({ id }) => id),
+    [1, 3],
+  );
+});

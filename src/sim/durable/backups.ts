@@ -10,6 +10,8 @@ import type { FaultTimers } from './fault-timers.js';
 interface Restorable {
   /** Called when a backup begins. The returned function is called after the disks have been restored from it. */
   checkpoint(): () => void;
+  /** Called when all stores have been copied. */
+  backupEnded?(): void;
 }
 
 interface Backup {
@@ -42,6 +44,7 @@ export class Backups {
         if (rest.length > 0)
           return this.timers.later(this.random.logUniform(rest.length === 1 ? 1000 : 20, 4000), () => copy(rest));
         this.latest = backup;
+        for (const model of this.models) model.backupEnded?.();
         then();
       };
       const sites = this.random.shuffle(cluster.sites.filter((site) => cluster.isUp(site)));

@@ -8,7 +8,10 @@ const ROUNDING_MS = 10;
 
 interface Published {
   readonly channel: string;
-  readonly targets: readonly string[];
+  /** The targets whose copies are checked. */
+  readonly targets: Set<string>;
+  /** True if a restored backup may have an acknowledgement of the message. */
+  mayBeRead?: boolean;
   readonly requestedAt: number;
   /** Set once the publish is confirmed. */
   offset?: number;
@@ -30,6 +33,7 @@ export interface ForwardModelDeps {
 export class ForwardModel {
   private readonly messages = new Map<number, Published>();
   private lastId = 0;
+  private backup: { startedAt: number; stored: number[]; copied: [id: number, target: string][] } | null = null;
   /** By channel, the highest offset that a device has tried to acknowledge, and the purges that may still take effect. */
   private readonly acknowledged = new Map<string, number>();
   private readonly openPurges = new Map<string, number>();
@@ -43,7 +47,7 @@ export class ForwardModel {
     const isExcused = (this.openPurges.get(channel) ?? 0) > 0;
     const message: Published = {
       channel,
-      targets,
+      targets: new Set(targets),
       requestedAt: this.deps.now(),
       cancelledAt: Number.POSITIVE_INFINITY,
       isExcused,
@@ -89,16 +93,42 @@ export class ForwardModel {
     for (const id of this.messages.keys()) this.excuse(id);
   }
 
-  /** After a restore, a source and its target are from different times. */
-  forgetAll(): void {
-    this.messages.clear();
-    this.acknowledged.clear();
+  /** A backup copies the stores one after another, so it can have a cursor's move without the copy, or the reverse. */
+  backupBegan(): void {
+    const stored = [...this.messages].flatMap(([id, { offset }]) => (offset === undefined ? [] : id));
+    this.backup = { startedAt: this.deps.now(), stored, copied: [] };
+  }
+
+  copySynced(id: number, target: string): void {
+    this.backup?.copied.push([id, target]);
+  }
+
+  /** Returns the function to call after each restore of this backup. */
+  backupEnded(): () => void {
+    const { startedAt, stored, copied } = this.backup!;
+    const kept = new Map(stored.map((id) => [id, structuredClone(this.messages.get(id)!)]));
+    for (const message of kept.values()) {
+      message.mayBeRead = this.mayBeRead(message);
+      if (message.cancelledAt >= startedAt) message.cancelledAt = Number.POSITIVE_INFINITY;
+    }
+    for (const [id, target] of copied) kept.get(id)?.targets.delete(target);
+    this.backup = null;
+    return () => {
+      this.acknowledged.clear();
+      // A message that was not confirmed before the backup may no longer exist.
+      for (const [id, message] of this.messages)
+        this.messages.set(id, structuredClone(kept.get(id)) ?? { ...message, offset: undefined, targets: new Set() });
+    };
+  }
+
+  private mayBeRead({ channel, offset, mayBeRead }: Published): boolean {
+    return mayBeRead || offset! <= (this.acknowledged.get(channel) ?? 0);
   }
 
   seeCopy(id: number, target: string, offset: number, source: Source | undefined): void {
     const { report, now, mayHaveLost } = this.deps;
     const message = this.messages.get(id);
-    if (message === undefined || mayHaveLost(message.channel) || mayHaveLost(target)) return;
+    if (!message?.targets.has(target) || mayHaveLost(message.channel) || mayHaveLost(target)) return;
     const { channel, requestedAt, cancelledAt, copies } = message;
     const { size, delayMs } = this.targets.get(target)!;
     const offsets = (copies.get(target) ?? new Set()).add(offset);
@@ -114,10 +144,11 @@ export class ForwardModel {
   /** Returns the copies that must exist and have not been seen. */
   missing(): { readonly id: number; readonly channel: string; readonly target: string }[] {
     const { mayHaveLost } = this.deps;
-    return [...this.messages].flatMap(([id, { channel, targets, offset, isExcused, copies }]) => {
+    return [...this.messages].flatMap(([id, message]) => {
+      const { channel, targets, offset, isExcused, copies } = message;
       if (offset === undefined || isExcused || mayHaveLost(channel)) return [];
-      const isUnread = offset > (this.acknowledged.get(channel) ?? 0);
-      return targets
+      const isUnread = !this.mayBeRead(message);
+      return [...targets]
         .filter((target) => !copies.has(target) && !mayHaveLost(target))
         .filter((target) => isUnread || this.targets.get(target)!.delayMs === undefined)
         .map((target) => ({ id, channel, target }));

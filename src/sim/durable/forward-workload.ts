@@ -58,6 +58,7 @@ export class ForwardWorkload {
   private readonly processes: SimNode[] = [];
   /** The job channel drops messages until its pool exists. */
   private hasPool = false;
+  private rollBack = (): void => {};
 
   constructor(private readonly stage: ConsumerStage) {
     this.clients = new ConsumerClients(stage, new SeededRandom(stage.scenario.seed, 'forwarding'));
@@ -174,11 +175,21 @@ export class ForwardWorkload {
 
   /** Call it when a backup begins. The returned function is called after a restore. */
   checkpoint(): () => void {
+    this.model.backupBegan();
     return () => {
       this.clients.restores++;
       this.hasPool = false;
-      this.model.forgetAll();
+      this.rollBack();
     };
+  }
+
+  backupEnded(): void {
+    this.rollBack = this.model.backupEnded();
+  }
+
+  onSynced(batch: StoreBatch): void {
+    for (const { channel, data } of addedEntries(batch))
+      if (channel === ARCHIVE || channel === PUSH) this.model.copySynced(idOf(data), channel);
   }
 
   /** Returns null once every message is copied or counted as missed and no cursor remains, otherwise the reason. */

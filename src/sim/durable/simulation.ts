@@ -165,6 +165,7 @@ export class DurableSimulation {
       site.disk.onWrite = (batch) => this.onWrite(site, batch);
       site.disk.onSynced = (batch) => {
         if (trace.recording) cluster.note(site.nodeId, 'has synced');
+        this.forwarding?.onSynced(batch);
         for (const { channel, data } of addedEntries(batch))
           if (channel === DEAD_LETTERS) this.consumers.deadLetters.onSynced(data);
           else if (!this.maps?.has(channel) && !isForwardChannel(channel)) this.workload.onSynced(site.nodeId, data);
