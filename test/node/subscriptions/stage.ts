@@ -53,7 +53,7 @@ export async function startStage(t: Test) {
     servers: [
       scripted(t, SCRIPT, { protocol: 'websocket' }),
       { ...shipped(), maxSubscriptions: 5 },
-      scripted(t, TCP_SCRIPT, { protocol: 'socket' }),
+      scripted(t, TCP_SCRIPT, { protocol: 'socket', options: [{ name: 'inherit_clients', value: 'false' }] }),
       listener(APP),
     ],
   });
