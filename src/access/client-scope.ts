@@ -22,7 +22,7 @@ export interface ScopedClient extends Subject {
 }
 
 export const OUT_OF_SCOPE =
-  'the API user is limited to certain channels, and neither a subscription nor a channel rule of this client names one of them; to allow the call, add its user ID to access.users[].clientUsers';
+  'the API user is limited to certain channels, and neither a subscription nor a channel rule shows that this client belongs to them; to allow the call, add its user ID to access.users[].clientUsers';
 
 function matcherOf(texts: readonly string[]): (name: string) => boolean {
   const patterns = texts.map((text) => new Pattern(text));
@@ -32,7 +32,9 @@ function matcherOf(texts: readonly string[]): (name: string) => boolean {
 /** `requested` has the channels or patterns of the call, which are known to be within `scope.channels`. */
 export function isInScope(scope: ClientScope, client: ScopedClient, requested: readonly string[]): boolean {
   const isCovered = matcherOf(scope.channels);
-  if (matcherOf(scope.users)(client.user) || client.subscriptions.some(isCovered)) return true;
+  // A channel that the rule allows to every client, such as `news`, does not show a tenant.
+  const showsTenant = (name: string): boolean => isCovered(name) && !client.rule?.allows(name, { user: '' });
+  if (matcherOf(scope.users)(client.user) || client.subscriptions.some(showsTenant)) return true;
   if (client.rule === null) return false;
   const own = client.rule.ownPatterns(client);
   if (own.some(isCovered) || requested.every(matcherOf(own))) return true;

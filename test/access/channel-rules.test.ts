@@ -82,6 +82,8 @@ t.test('Client scope: covers only the clients that belong to the channels of the
     ['{claims.t}:*', { claims: { t: '*' } }, false],
     ['{claims.t}:public', { claims: { t: ['b', 'a'] } }, true],
     ['a:public', {}, true],
+    ['a:news {claims.t}:*', { claims: { t: 'b' }, subscriptions: ['a:news'] }, false],
+    ['a:news user:{user}', { subscriptions: ['a:1'] }, true],
     [null, { subscriptions: ['a:1'] }, true],
     [null, { user: 'a-ann' }, true],
   ]) {
