@@ -239,7 +239,7 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     cure: 'Add workers, raise `size` or `ttlSeconds`, or set `whenFull: refuse` in the history rule.',
   },
   ack_notices_full: {
-    what: 'A shared subscription was not told of an acknowledgement, because 65,536 such notices were waiting.',
+    what: 'A shared subscription was not notified of an acknowledgement, because 65,536 such notices were waiting.',
     cure: 'Find the overloaded link or node with `lumesh members`.',
   },
   forward_missed: {

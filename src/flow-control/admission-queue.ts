@@ -31,7 +31,7 @@ export interface Waiter {
   readonly bytes: number;
   /** The deadline, if it is longer than WAIT_MS. */
   readonly maxWaitMs?: number;
-  /** Returns true if the caller has gone. The waiter is then refused, which does not count as overload. */
+  /** Returns true if the caller has disconnected. The waiter is then refused, which does not count as overload. */
   isCancelled?(): boolean;
   start(): void;
   refuse(): void;
