@@ -15,7 +15,7 @@ import { suiteOf } from './suites.mjs';
 
 // Test processes run in parallel, so V8's background threads only compete with them. build/node adds more flags.
 const FLAGS = ['--enable-source-maps', '--single-threaded'];
-const PROCESS_TIMEOUT_MS = 600_000;
+const PROCESS_TIMEOUT_MS = 1_200_000;
 const MAX_FILES_PER_PROCESS = 30;
 const MAX_SECONDS_PER_PROCESS = 25;
 

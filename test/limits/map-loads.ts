@@ -78,12 +78,15 @@ export const MAP_LOADS: Readonly<Record<string, (target: Target) => Promise<unkn
     const [channel] = target.names(1, 0, 'map.');
     const data = json('x'.repeat(4000));
     match(await fill(call, (round) => times(100, (i) => ({ channel, key: `${round}.${i}`, data }))), /map\.maxBytes/);
-    const stall = async (url: string, frames: readonly object[]): Promise<void> => {
+    /** Connects, and returns a function that sends the frames. */
+    const stall = async (url: string, frames: readonly object[]) => {
       const socket = new WebSocket(`ws://${url}`).on('error', () => {});
       target.cleanups.push(() => socket.terminate());
       await once(socket, 'open');
       socket.pause();
-      for (const frame of frames) socket.send(json(frame));
+      return () => {
+        for (const frame of frames) socket.send(json(frame));
+      };
     };
     const { clients, api } = target.addresses;
     const read = (id: number) => ({ jsonrpc: '2.0', method: 'map.get', params: { channel }, id });
@@ -91,13 +94,15 @@ export const MAP_LOADS: Readonly<Record<string, (target: Target) => Promise<unkn
       { id: 1, connect: {} },
       { id: 2, subscribe: { channel, type: 1, phase: 2 } },
     ];
-    await target.expectDrop('waiting_bytes', () =>
-      Promise.all([
-        ...times(100, () => stall(clients[0], Array(3).fill({ op: 'subscribe', channel, map: true }))),
-        ...times(150, () => stall(`${clients[2]}/connection/websocket`, commands)),
-        ...times(4, () => stall(`${api}/ws/v2`, times(50, read))),
-      ]),
-    );
+    // All clients connect first, because the node refuses handshakes while it is overloaded with subscribes.
+    const senders = await Promise.all([
+      ...times(100, () => stall(clients[0], Array(3).fill({ op: 'subscribe', channel, map: true }))),
+      ...times(150, () => stall(`${clients[2]}/connection/websocket`, commands)),
+      ...times(4, () => stall(`${api}/ws/v2`, times(50, read))),
+    ]);
+    await target.expectDrop('waiting_bytes', async () => {
+      for (const send of senders) send();
+    });
     await target.webSocket(clients[0], [json({ op: 'subscribe', channel, map: true })], '"success":true');
     await clear(await connect(target), [channel]);
   },

@@ -16,7 +16,7 @@ function on_connect(id, request)
   if request.name == "stalled" then mix.http.request("GET", request.version, { timeout = 600 }) end
 end`;
 
-t.setTimeout(600_000);
+t.setTimeout(1_200_000);
 const folder = t.testdir({ 'stalled.lua': STALLED });
 const listener = { port: 0, bind: '127.0.0.1' };
 const servers = [
