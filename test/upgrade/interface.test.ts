@@ -57,8 +57,11 @@ function assertKept(t: Test, before: readonly string[], now: readonly string[], 
   );
 }
 
-const settingsOf = async (t: Test, main: string): Promise<string[]> =>
-  matches(await run(t, main, 'config', 'docs'), /^\| `([\w.]+)` \|/gm);
+/** A row of the reference can add the name of the setting's file variant, without the path. */
+async function settingsOf(t: Test, main: string): Promise<string[]> {
+  const rows = (await run(t, main, 'config', 'docs')).matchAll(/^\| `([\w.]+)`(, `\w+File`)? \|/gm);
+  return [...rows].flatMap(([, path, file]) => (file ? [path, `${path}File`] : [path]));
+}
 
 /** A recognized setting can still have an invalid value, so only a problem that calls the name unknown counts. */
 function isSetting(path: string): boolean {
