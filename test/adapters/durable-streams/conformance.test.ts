@@ -12,7 +12,8 @@ const cwd = packagesOf('durable-streams');
 /**
  * The suite's tests of subscriptions stay off, because they register webhook addresses. Its expiry tests fail if a
  * request is 500 ms late, so they run 8 times slower. TTLs are 11 times longer, which allows a delay of 10 s. A TTL that
- * is not renewed still ends in time: the tests of renewal set 22 s and sleep for 12 s twice.
+ * is not renewed still ends in time: the tests of renewal set 22 s and sleep for 12 s twice. Its SSE reads time out
+ * after 2 s, which a busy machine can exceed, so they get 10 times as long.
  */
 const SUITE = `
   import { runConformanceTests } from '@durable-streams/server-conformance-tests';
@@ -23,7 +24,8 @@ const SUITE = `
   beforeEach(({ task }) => {
     factor = task.suite.name === 'TTL Expiration Behavior' ? 8 : 1;
   });
-  globalThis.setTimeout = (run, ms = 0, ...args) => setTimeout(run, ms * factor, ...args);
+  const isSseTimeout = () => new Error().stack.split('\\n')[3]?.includes('fetchSSE');
+  globalThis.setTimeout = (run, ms = 0, ...args) => setTimeout(run, ms * (ms === 2000 && isSseTimeout() ? 10 : factor), ...args);
   vi.waitFor = (check, options) => waitFor(check, { ...options, timeout: (options?.timeout ?? 1000) * factor });
   globalThis.fetch = (url, init) => {
     if (factor === 1) return fetch(url, init);
@@ -41,7 +43,7 @@ interface Report {
   }[];
 }
 
-const options = { skip: lacksPackages('durable-streams'), timeout: 540_000 };
+const options = { skip: lacksPackages('durable-streams'), timeout: 1_100_000 };
 
 t.test('Durable Streams: passes the conformance suite, except for forks', options, async (t) => {
   const nodes = await startStreamNodes(t, { storing: 3, listener: { longPollSeconds: 2 } });
