@@ -9,6 +9,7 @@
  * `--isolate` gives every file its own process, and `--list` prints the files of each process without running them.
  */
 import { readdirSync, readFileSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
 import { join, normalize, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { suiteOf } from './suites.mjs';
@@ -70,7 +71,8 @@ function groupFiles(files, isolate) {
 async function run(groups) {
   const { default: t } = await import('tap');
   t.setTimeout(0);
-  t.jobs = 4;
+  // Most files of the other suites start a cluster, whose nodes miss their timeouts if too many share a core.
+  t.jobs = values.suite === 'main' ? 4 : Math.min(4, availableParallelism() + 1);
   const env = { ...process.env, TAP_TIMEOUT: String(PROCESS_TIMEOUT_MS / 1000) };
   for (const files of groups) {
     // .ci/run recognizes a shared process by its name.
