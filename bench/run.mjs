@@ -128,8 +128,8 @@ function checkFullRun() {
 
 /** Returns the results to add to: none for a complete run, and the existing ones if scenarios are named. */
 function startRecording(recorded) {
-  const unpublished = names.find((name) => !Object.hasOwn(PUBLISHED, name));
-  if (unpublished) fail(`scenario ${unpublished} is not part of the recording; run it without --record`);
+  const unpublished = names.find((name) => !Object.hasOwn(recordable, name));
+  if (unpublished) fail(`scenario ${unpublished} is not published; run it without --record, or add --output`);
   if (options.output === undefined) checkFullRun();
   const environment = describeMachine();
   if (names.length === 0 || recorded.environment === null) return { environment, scenarios: {} };
@@ -163,7 +163,7 @@ async function runAll() {
     results.scenarios[name] = { ...build, backgroundPercent, ...result };
     // The results are saved first, so that an error in the report cannot lose them.
     writeFiles({ [RESULTS]: `${JSON.stringify(results, null, 2)}\n` });
-    writeFiles(renderReport(PUBLISHED, results));
+    writeFiles(renderReport(recordable, results));
   }
   if (failed.length === 0) return;
   console.error(
@@ -174,6 +174,7 @@ async function runAll() {
 
 const { values: options, positionals: names } = readArguments();
 const root = options.output ?? fileURLToPath(new URL('..', import.meta.url));
+const recordable = options.output === undefined ? PUBLISHED : SCENARIOS;
 const selected = names.length > 0 ? names : Object.keys(PUBLISHED);
 const unknown = names.find((name) => !Object.hasOwn(SCENARIOS, name));
 if (unknown) fail(`unknown scenario ${unknown}; use --list to see the names`);
@@ -182,5 +183,5 @@ if (options.output !== undefined && !options.record && !options.report) fail('--
 
 if (options.list) for (const [name, { title }] of Object.entries(SCENARIOS)) console.log(`${name.padEnd(22)}${title}`);
 else if (options.child) process.send(await measure(SCENARIOS[names[0]]), () => process.exit());
-else if (options.report) writeFiles(renderReport(PUBLISHED, readResults()));
+else if (options.report) writeFiles(renderReport(recordable, readResults()));
 else await runAll();

@@ -24,22 +24,22 @@ t.test('bench: a failed scenario keeps the other results and can be recorded lat
   const missing = join(output, 'missing');
   const programs = { BENCH_NATS: join(output, 'broken-nats'), BENCH_CENTRIFUGO: missing, BENCH_REDIS: missing };
 
-  await t.rejects(bench([...record, 'channels', 'centrifuge'], programs), {
+  await t.rejects(bench([...record, 'fanout', 'redis'], programs), {
     code: 1,
-    stderr: /-- --record channels\n/,
+    stderr: /-- --record fanout\n/,
   });
-  t.strictSame(recorded(), ['centrifuge']);
-  t.match(read(output, 'docs/performance.md'), 'Not recorded. Run `npm run bench -- --record channels`.');
+  t.strictSame(recorded(), ['redis']);
+  t.match(read(output, 'docs/performance.md'), 'Not recorded. Run `npm run bench -- --record fanout`.');
 
   const path = join(output, 'bench/results.json');
   const results = JSON.parse(read(path));
-  Object.assign(results.scenarios.centrifuge, { release: 'older', runtime: 'Node.js 18.0.0' });
+  Object.assign(results.scenarios.redis, { release: 'older', runtime: 'Node.js 18.0.0' });
   writeFileSync(path, JSON.stringify(results));
-  await bench([...record, '--only-lumesh', 'channels']);
-  t.match(read(output, 'docs/performance.md'), /\| Runtime \| Node\.js 18\.0\.0; .*`centrifuge`, release older, /s);
-  t.match(JSON.parse(read(path)).scenarios.channels, { release: /^(?!older)/, runtime: process.versions.node });
-  t.strictSame(recorded(), ['centrifuge', 'channels']);
-  t.notMatch(read(output, 'docs/performance.md'), '--record channels`');
+  await bench([...record, '--only-lumesh', 'fanout']);
+  t.match(read(output, 'docs/performance.md'), /\| Runtime \| Node\.js 18\.0\.0; .*`redis`, release older, /s);
+  t.match(JSON.parse(read(path)).scenarios.fanout, { release: /^(?!older)/, runtime: process.versions.node });
+  t.strictSame(recorded(), ['redis', 'fanout']);
+  t.notMatch(read(output, 'docs/performance.md'), '--record fanout`');
 });
 
 t.test('bench: rejects invalid arguments', async (t) => {
