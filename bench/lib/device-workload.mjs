@@ -126,4 +126,4 @@ export class DeviceWorkload {
 }
 
 /** The prime spreads consecutive messages over all inboxes. */
-export const userOf = (id) => (id * 7919) % DEVICES;
+const userOf = (id) => (id * 7919) % DEVICES;

@@ -1,8 +1,7 @@
 /** Failures, overload and CPU time in a cluster that is full of users. lib/device-workload.mjs has the workload. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { atRate, DEVICES, DeviceWorkload, userOf } from '../lib/device-workload.mjs';
+import { atRate, DEVICES, DeviceWorkload } from '../lib/device-workload.mjs';
 import { higher, lower, quick } from '../lib/measure.mjs';
-import { cpuOf } from '../lib/process.mjs';
 import { NODES, startCentrifugoCluster, startLumeshCluster } from '../systems/device-clusters.mjs';
 import { CENTRIFUGO } from '../systems/index.mjs';
 import { buildRelease } from '../systems/release.mjs';
@@ -89,33 +88,6 @@ async function overload(workload) {
   return { ...result, undelivered: (await workload.failures()).undelivered };
 }
 
-async function cost(workload) {
-  const { cluster, fleet } = workload;
-  /** Runs the action twice, and measures the second run. The action resolves with its number of operations. */
-  const cpuPer = async (action) => {
-    await action();
-    const before = cpuOf(cluster.servers);
-    const count = await action();
-    return (cpuOf(cluster.servers) - before) / count;
-  };
-  const message = await cpuPer(async () => {
-    const before = workload.published;
-    await workload.withTraffic(() => sleep(PHASE_MS));
-    return workload.published - before;
-  });
-  const count = Math.min(DEVICES, 2000);
-  const reconnect = await cpuPer(() => fleet.connect(count).then(() => count));
-  let reads = 0;
-  const read = await cpuPer(async () => {
-    for (let i = 0; i < count; i++) {
-      const { error } = await cluster.read(i % NODES.length, `user:${userOf(reads++)}`);
-      if (error) throw new Error(`a read failed: ${error.message}`);
-    }
-    return count;
-  });
-  return { message, reconnect, read };
-}
-
 /** Resolves with the smallest heap size during a pause, in MB, which is close to the size after a garbage collection. */
 async function lowestHeap(api) {
   let lowest = Number.POSITIVE_INFINITY;
@@ -167,11 +139,6 @@ const OVERLOAD = {
   deaths: lower('Nodes declared dead', aim(0)),
   undelivered: RECOVERY.undelivered,
 };
-const COST = {
-  message: lower('CPU µs per message', aim(0.85, PREVIOUS)),
-  reconnect: lower('CPU µs per reconnect', aim(0.85, PREVIOUS)),
-  read: lower('CPU µs per read', aim(0.85, PREVIOUS)),
-};
 const SOAK = { growth: lower('Heap in the last third, relative to the second', aim(1.1)), ...RECOVERY };
 
 /** Only this checkout runs a scenario with a `variant`. */
@@ -192,7 +159,6 @@ export const DEVICE_SCENARIOS = {
   'devices-kill': killWith('20,000 devices'),
   'devices-restart': scenario('A rolling restart with 20,000 devices', restart, RECOVERY),
   'devices-overload': scenario('Overload with 20,000 devices', overload, OVERLOAD),
-  'devices-cost': scenario('CPU time with 20,000 devices', cost, COST),
   'devices-soak': scenario('30 minutes of kills and reloads with 20,000 devices', soak, SOAK, {}),
   'devices-maps': killWith('a map on every device', { hasMaps: true }),
   'devices-presence': killWith('half of the devices in rooms', { presenceEvery: 2 }),

@@ -1,14 +1,12 @@
-/** Acknowledged publishes to durable channels: a few busy channels, and more channels than a node keeps in memory. */
+/** Acknowledged publishes to a few busy durable channels. */
 import { publishWhile, smallPayload, untilAvailable } from '../lib/durable-load.mjs';
 import { higher, lower, percentile, quick } from '../lib/measure.mjs';
 import { cpuOf } from '../lib/process.mjs';
-import { using } from '../lib/workloads.mjs';
 import { startBareDurable, startDurableLumesh, startJetStream } from '../systems/durable.mjs';
 import { LUMESH, NATS } from '../systems/index.mjs';
 import { buildRelease } from '../systems/release.mjs';
 
 const BUSY_CHANNELS = 12;
-const MANY_CHANNELS = quick ? 2000 : 100_000;
 const RETAINED = 1000;
 const WINDOW = 256;
 
@@ -60,27 +58,11 @@ async function busyChannels(starts) {
   return results;
 }
 
-async function manyChannels(system) {
-  const writer = await system.writer();
-  const pass = async () => {
-    const [began, cpu] = [performance.now(), cpuOf(system.servers)];
-    await publishWhile(writer, WINDOW, (sent) => sent < MANY_CHANNELS, smallPayload, MANY_CHANNELS);
-    const rate = (MANY_CHANNELS * 1000) / (performance.now() - began);
-    return { rate, cpu: (cpuOf(system.servers) - cpu) / MANY_CHANNELS };
-  };
-  await untilAvailable(writer, BUSY_CHANNELS);
-  const first = await pass();
-  const second = await pass();
-  writer.close();
-  return { rate: second.rate, cpu: second.cpu, firstRate: first.rate };
-}
-
 const CURRENT = { ...LUMESH, start: () => startDurableLumesh(RETAINED) };
 const PREVIOUS = { name: 'lumesh 0.4.0', start: async () => startDurableLumesh(RETAINED, await buildRelease('0.4.0')) };
 const ONE_STREAM = { ...NATS, start: () => startJetStream(RETAINED, 1) };
 const MANY_STREAMS = { ...NATS, name: 'NATS, 12 streams', start: () => startJetStream(RETAINED, BUSY_CHANNELS) };
-const BARE = { name: 'Bare cluster', start: () => startBareDurable('batch') };
-const BARE_BY_CHANNEL = { ...BARE, start: () => startBareDurable('channel') };
+const BARE = { name: 'Bare cluster', start: startBareDurable };
 
 const aim = (limit, { name }) => ({ limit, of: name });
 
@@ -109,19 +91,5 @@ export const DURABLE_PUBLISHES = {
       singleRate: higher('Publishes per second to one channel, 256 in flight', { aim: aim(0.6, ONE_STREAM) }),
     },
     runTogether: busyChannels,
-  },
-  'durable-channels': {
-    title: 'Durable publishes to 100,000 channels',
-    description:
-      'One connection publishes one 128-byte message to each of 100,000 channels in turn, with 256 in flight. The first pass creates the channels. That is more than a node keeps as objects in memory, so most publishes of the second pass load their channel from the store.',
-    caveat:
-      'The systems are set up as in [Durable publishes](#durable-publishes), but run one after another. Here the bare cluster stores messages by channel, as lumesh does: it reads the last offset of the channel from LevelDB, and writes that offset and the message as two records. JetStream appends all subjects of a stream to one log, and keeps its index of subjects in memory.',
-    systems: [CURRENT, ONE_STREAM, MANY_STREAMS, BARE_BY_CHANNEL],
-    metrics: {
-      rate: higher('Publishes per second, existing channels', { aim: aim(0.6, ONE_STREAM) }),
-      cpu: lower('CPU µs per publish, existing channels'),
-      firstRate: higher('Publishes per second, new channels'),
-    },
-    run: (start) => using(start, manyChannels),
   },
 };

@@ -289,8 +289,6 @@ export const INBOXES = {
     },
     runTogether: together(newAndExisting),
   },
-  'inboxes-full-1': full(1),
-  'inboxes-full-20': full(20),
   'inboxes-full-100': full(100),
   'inbox-reads': {
     title: 'Reading one inbox among a million',

@@ -3,9 +3,8 @@
  * leads a third of the channels, and a publish is acknowledged when all three nodes have synced it. There is no
  * validation, retention, deduplication or failover.
  *
- * The arguments are the layout, the data directory and the gRPC ports of the earlier nodes, whose number is this node's
- * index. With the layout `batch`, a sync writes one record, so nothing can be read by channel. With `channel`, each
- * message has a record, and so has the last offset of each channel.
+ * The arguments are the data directory and the gRPC ports of the earlier nodes, whose number is this node's
+ * index. A sync writes one record, so nothing can be read by channel.
  */
 import { ClassicLevel } from 'classic-level';
 import { uws } from '../../dist/src/gateway/uws.js';
@@ -17,7 +16,7 @@ const [HELLO, APPEND, APPENDED, REPLICATE, SYNCED] = [0, 1, 2, 3, 4];
 const HEADER_BYTES = 11;
 const NO_DATA = Buffer.alloc(0);
 
-const [layout, directory, ...earlierPorts] = process.argv.slice(2);
+const [directory, ...earlierPorts] = process.argv.slice(2);
 const self = earlierPorts.length;
 const database = new ClassicLevel(directory, { valueEncoding: 'buffer', compression: false, blockSize: 32_768 });
 await database.open();
@@ -62,23 +61,13 @@ function encode(frames) {
 
 const padded = (number) => String(number).padStart(12, '0');
 
-function writeByChannel(entries) {
-  const batch = database.batch();
-  for (const { first: channel, second: offset, data } of entries) {
-    const stored = Number(database.getSync(`h${channel}`) ?? 0);
-    batch.put(`h${channel}`, String(Math.max(stored, offset))).put(`l${channel} ${padded(offset)}`, data);
-  }
-  return batch.write({ sync: true });
-}
-
 async function write() {
   const entries = unwritten;
   const own = committed + uncommitted.length;
   const received = peers.map((peer) => peer.received);
   unwritten = [];
   isWriting = true;
-  if (layout === 'channel') await writeByChannel(entries);
-  else await database.put(padded(++lastRecord), encode(entries), { sync: true });
+  await database.put(padded(++lastRecord), encode(entries), { sync: true });
   isWriting = false;
   peers.forEach((peer, node) => void peer.acknowledge(received[node]));
   onSynced(self, own);

@@ -80,7 +80,6 @@ export async function startLumeshCluster(variant, main) {
       const { results = [] } = await post(apis[node], '/v2/batch', { publishes });
       return results.map(({ error }) => !error);
     },
-    read: (node, channel) => post(apis[node], '/v2/history', { channel, limit: 20 }),
     deaths: async () => (await client.call('events.list', {})).events.filter(({ event }) => event === 'dead').length,
   };
 }
@@ -133,6 +132,5 @@ export async function startCentrifugoCluster() {
       const { replies = [] } = await post(ports[node], '/api/batch', { commands, parallel: true });
       return replies.map(({ error }) => !error);
     },
-    read: (node, channel) => post(ports[node], '/api/history', { channel, limit: 20, reverse: true }),
   };
 }

@@ -120,11 +120,11 @@ async function openJetStreamWriter(port, streams) {
 }
 
 /** Starts three nodes of servers/bare-durable.mjs, each of which connects to the earlier ones. */
-export async function startBareDurable(layout) {
+export async function startBareDurable() {
   const script = new URL('../servers/bare-durable.mjs', import.meta.url);
   const nodes = [];
   while (nodes.length < NODES)
-    nodes.push(await startScript(script, [layout, temporaryFolder(), ...nodes.map(({ peerPort }) => peerPort)]));
+    nodes.push(await startScript(script, [temporaryFolder(), ...nodes.map(({ peerPort }) => peerPort)]));
   const servers = nodes.map(({ server }) => server);
   return {
     name: 'Bare cluster',

@@ -69,7 +69,7 @@ export function launch({ main = MAIN, ...settings }, flags = []) {
   const sets = Object.entries(settings)
     .filter(([, value]) => value !== '')
     .flatMap(([key, value]) => ['--set', `${key}=${value}`]);
-  const nodeArgs = process.env.BENCH_NODE_ARGS?.split(' ') ?? [];
+  const nodeArgs = process.env.BENCH_NODE_ARGS?.match(/\S+/g) ?? [];
   return startProgram(process.execPath, [...nodeArgs, main, 'start', ...flags, ...sets], null, { cwd: FOLDER });
 }
 
