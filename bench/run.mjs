@@ -10,6 +10,7 @@ import { format, median } from './lib/measure.mjs';
 import { renderReport } from './lib/report.mjs';
 import { checkAim, compare, describeComparison } from './lib/results.mjs';
 import { PUBLISHED, SCENARIOS } from './scenarios/index.mjs';
+import { earlierRelease, withRelease } from './systems/release.mjs';
 
 const RESULTS = 'bench/results.json';
 const ROUNDS = 3;
@@ -27,7 +28,7 @@ function readArguments() {
     name,
     { type: 'boolean' },
   ]);
-  const values = { rounds: { type: 'string' }, output: { type: 'string' } };
+  const values = { rounds: { type: 'string' }, output: { type: 'string' }, against: { type: 'string' } };
   try {
     return parseArgs({ options: { ...Object.fromEntries(flags), ...values }, allowPositionals: true });
   } catch (error) {
@@ -47,6 +48,8 @@ function installedSystems(scenario) {
 /** Runs every system in each round, starting with a different one, so that drift affects all of them alike. */
 async function measure(scenario) {
   const systems = installedSystems(scenario);
+  const earlier = options.against !== undefined && earlierRelease(options.against, systems[0]);
+  if (earlier && !systems.some(({ name }) => name === earlier.name)) systems.push(earlier);
   const rounds = Number(options.rounds ?? (options.quick ? 1 : (scenario.rounds ?? ROUNDS)));
   const runs = new Map(systems.map(({ name }) => [name, []]));
   const allRounds = await scenario.runRounds?.(
@@ -56,8 +59,8 @@ async function measure(scenario) {
   for (let round = 0; round < rounds; round++) {
     const ordered = allRounds ? systems : systems.map((_, i) => systems[(i + round) % systems.length]);
     const together = allRounds?.[round] ?? (await scenario.runTogether?.(ordered.map(({ start }) => start)));
-    for (const [i, { name, start }] of ordered.entries()) {
-      const result = together?.[i] ?? (await scenario.run(start, name));
+    for (const [i, { name, start, release }] of ordered.entries()) {
+      const result = together?.[i] ?? (await withRelease(release, () => scenario.run(start, name)));
       const invalid = Object.keys(scenario.metrics).find((key) => key in result && !Number.isFinite(result[key]));
       if (invalid) throw new Error(`${name}: expected a number for "${invalid}", received ${result[invalid]}`);
       runs.get(name).push(result);

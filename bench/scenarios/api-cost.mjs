@@ -8,8 +8,7 @@ import { subscribers } from '../lib/api-load.mjs';
 import { lower, quick } from '../lib/measure.mjs';
 import { cpuOf } from '../lib/process.mjs';
 import { CENTRIFUGO, LUMESH } from '../systems/index.mjs';
-import { startLumesh } from '../systems/lumesh.mjs';
-import { buildRelease } from '../systems/release.mjs';
+import { earlierRelease } from '../systems/release.mjs';
 
 const CONNECTIONS = 64;
 const CHANNEL = 'user1001';
@@ -141,10 +140,7 @@ async function compareStarts(starts) {
 }
 
 const VERSION_1 = { ...LUMESH, name: 'Version 1' };
-const PREVIOUS = {
-  name: 'lumesh 0.4.0',
-  start: async (nodes) => startLumesh(nodes, { main: await buildRelease('0.4.0') }),
-};
+const PREVIOUS = earlierRelease('0.4.0', LUMESH);
 const aim = (limit, { name }) => ({ aim: { limit, of: name } });
 
 export const API_COST = {

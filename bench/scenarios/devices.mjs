@@ -4,7 +4,6 @@ import { atRate, DEVICES, DeviceWorkload } from '../lib/device-workload.mjs';
 import { higher, lower, quick } from '../lib/measure.mjs';
 import { NODES, startCentrifugoCluster, startLumeshCluster } from '../systems/device-clusters.mjs';
 import { CENTRIFUGO } from '../systems/index.mjs';
-import { buildRelease } from '../systems/release.mjs';
 
 const PHASE_MS = quick ? 2000 : 10_000;
 /** The code of a publish must be optimized before a node stops, as it is in a running cluster. */
@@ -13,10 +12,8 @@ const SOAK_SECONDS = Number(process.env.BENCH_SOAK_SECONDS ?? (quick ? 1 : 1800)
 const SOAK_PAUSE_SECONDS = quick ? 2 : 60;
 const BATCH_SIZE = 100;
 const NORMAL_LATENCY_MS = 250;
-const PREVIOUS = 'lumesh 0.6.0';
 const SYSTEMS = [
   { name: 'lumesh', start: startLumeshCluster },
-  { name: PREVIOUS, start: async (variant) => startLumeshCluster(variant, await buildRelease('0.6.0')) },
   { ...CENTRIFUGO, start: startCentrifugoCluster },
 ];
 
@@ -141,7 +138,7 @@ const OVERLOAD = {
 };
 const SOAK = { growth: lower('Heap in the last third, relative to the second', aim(1.1)), ...RECOVERY };
 
-/** Only this checkout runs a scenario with a `variant`. */
+/** Only lumesh runs a scenario with a `variant`. */
 const scenario = (title, measure, metrics, variant) => ({
   title,
   description:

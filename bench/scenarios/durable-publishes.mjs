@@ -4,7 +4,6 @@ import { higher, lower, percentile, quick } from '../lib/measure.mjs';
 import { cpuOf } from '../lib/process.mjs';
 import { startBareDurable, startDurableLumesh, startJetStream } from '../systems/durable.mjs';
 import { LUMESH, NATS } from '../systems/index.mjs';
-import { buildRelease } from '../systems/release.mjs';
 
 const BUSY_CHANNELS = 12;
 const RETAINED = 1000;
@@ -59,7 +58,8 @@ async function busyChannels(starts) {
 }
 
 const CURRENT = { ...LUMESH, start: () => startDurableLumesh(RETAINED) };
-const PREVIOUS = { name: 'lumesh 0.4.0', start: async () => startDurableLumesh(RETAINED, await buildRelease('0.4.0')) };
+/** Runs only with `--against=0.4.0`. */
+const PREVIOUS = { name: 'lumesh 0.4.0' };
 const ONE_STREAM = { ...NATS, start: () => startJetStream(RETAINED, 1) };
 const MANY_STREAMS = { ...NATS, name: 'NATS, 12 streams', start: () => startJetStream(RETAINED, BUSY_CHANNELS) };
 const BARE = { name: 'Bare cluster', start: startBareDurable };
@@ -73,7 +73,7 @@ export const DURABLE_PUBLISHES = {
       'One connection publishes 128-byte messages to 12 channels in turn and waits for the acknowledgments. Each channel retains 1,000 messages. Three nodes sync every message to disk, and all use the same device. All systems run at the same time and publish in turns of half a second, so that changes in the speed of the machine affect them alike. Each system warms up for 12, 1 and 6 seconds before the three workloads, and is measured for 6, 2 and 4 seconds.',
     caveat:
       'NATS runs JetStream with three replicas and `sync_interval: always`. "NATS" has one stream for all subjects, and the publisher connects to its leader. "NATS, 12 streams" has one stream per channel, so it forwards most publishes to another node, as lumesh does. JetStream acknowledges when two replicas have the message, and lumesh when all three have it. The bare cluster has three leaders and waits for all three syncs, but it writes each batch as one LevelDB record that cannot be read by channel. Work that a system defers, such as deleting trimmed messages, counts toward its CPU time, but can fall into the turn of another system. The long warm-ups favor the Node.js programs, which reach their full speed only after JIT compilation.',
-    systems: [CURRENT, PREVIOUS, ONE_STREAM, MANY_STREAMS, BARE],
+    systems: [CURRENT, ONE_STREAM, MANY_STREAMS, BARE],
     metrics: {
       manyRate: higher('Publishes per second, 256 in flight', {
         aim: aim(1, MANY_STREAMS),

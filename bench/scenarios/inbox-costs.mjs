@@ -10,7 +10,7 @@ import { sleep } from '../lib/fanout.mjs';
 import { lower, median } from '../lib/measure.mjs';
 import { cpuOf } from '../lib/process.mjs';
 import { LUMESH } from '../systems/index.mjs';
-import { buildRelease } from '../systems/release.mjs';
+import { earlierRelease } from '../systems/release.mjs';
 import { scaled, startStored } from '../systems/stored.mjs';
 
 const SECRET = 'a-secret-for-benchmarks-0123456789abcdef';
@@ -22,13 +22,13 @@ const CONCURRENCY = 8;
 /** A turn includes the work that a node defers for up to this long. */
 const TAIL_MS = 300;
 
-const start = (main) =>
+const start = () =>
   startStored({
     size: 1000,
     server: { centrifuge: true },
-    settings: { main, 'clients.token.hmacSecret': SECRET, 'clients.subscribe': '["orders.{user}"]' },
+    settings: { 'clients.token.hmacSecret': SECRET, 'clients.subscribe': '["orders.{user}"]' },
   });
-const PREVIOUS = { name: 'lumesh 0.6.0', start: async () => start(await buildRelease('0.6.0')) };
+const PREVIOUS = earlierRelease('0.6.0', { start });
 const agent = new Agent({ keepAlive: true });
 
 /** A user with one inbox, who acknowledges every message. */
@@ -147,7 +147,7 @@ export const inboxCosts = {
   title: 'A message, a reconnect and a read of an inbox',
   description:
     'On three nodes, each of 2,000 devices has a token, a durable inbox and a shared consumer. A message is published over HTTP with an idempotency key, delivered and acknowledged. Each operation runs up to 200 times per second on each release in turn, after one round to warm up.',
-  systems: [{ ...LUMESH, start: () => start() }, PREVIOUS],
+  systems: [{ ...LUMESH, start }, PREVIOUS],
   metrics: {
     message: cpuPer('message'),
     reconnect: cpuPer('reconnect'),

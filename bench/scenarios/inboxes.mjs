@@ -5,7 +5,6 @@ import { higher, lower, percentile } from '../lib/measure.mjs';
 import { cpuOf } from '../lib/process.mjs';
 import { startDurableLumesh, startJetStream } from '../systems/durable.mjs';
 import { LUMESH, NATS } from '../systems/index.mjs';
-import { buildRelease } from '../systems/release.mjs';
 import { equalChannels, scaled, startStored } from '../systems/stored.mjs';
 
 const WINDOW = 256;
@@ -16,11 +15,9 @@ const UNLIMITED = 100_000;
 /** Selects the default of the setting. */
 const DEFAULT_HISTORY_BYTES = 0;
 
-const CURRENT = { ...LUMESH, start: () => startDurableLumesh(UNLIMITED, undefined, DEFAULT_HISTORY_BYTES) };
-const PREVIOUS = {
-  name: 'lumesh 0.5.1',
-  start: async () => startDurableLumesh(UNLIMITED, await buildRelease('0.5.1'), DEFAULT_HISTORY_BYTES),
-};
+const CURRENT = { ...LUMESH, start: () => startDurableLumesh(UNLIMITED, DEFAULT_HISTORY_BYTES) };
+/** Runs only with `--against=0.5.1`. */
+const PREVIOUS = { name: 'lumesh 0.5.1' };
 const ERASE_SECONDS = scaled(600);
 /** A node starts to erase removed messages this long after it has removed the first one. */
 const ERASE_CYCLE_MS = 0.75 * ERASE_SECONDS * 1000;
@@ -280,7 +277,7 @@ export const INBOXES = {
     title: 'Publishes to 100,000 inboxes',
     description: `One message creates each of 100,000 durable channels. Another 150,000 then go to random channels. ${IN_TURNS} ${COSTS}`,
     caveat: SETUP,
-    systems: [CURRENT, PREVIOUS, jetStream(UNLIMITED)],
+    systems: [CURRENT, jetStream(UNLIMITED)],
     metrics: {
       cpu: lower('CPU µs per publish, existing channels', { aim: { limit: 0.8, of: PREVIOUS.name } }),
       bytes: lower('Bytes written per publish, existing channels', { aim: { limit: 0.5, of: PREVIOUS.name } }),

@@ -5,7 +5,7 @@ import { lower } from '../lib/measure.mjs';
 import { waitFor } from '../lib/wait.mjs';
 import { using } from '../lib/workloads.mjs';
 import { LUMESH } from '../systems/index.mjs';
-import { buildRelease } from '../systems/release.mjs';
+import { earlierRelease } from '../systems/release.mjs';
 import { equalChannels, scaled, startStored } from '../systems/stored.mjs';
 
 const LIMIT_MS = 45 * 60_000;
@@ -123,10 +123,8 @@ const FAILED = lower('Failed publishes', { aim: { limit: 0 } });
 const SLOWEST = lower('Slowest publish, ms');
 const STOP = lower('Longest stop of a node, seconds');
 const READY = lower('Longest time until a restarted node is ready, seconds');
-const PREVIOUS = {
-  name: 'lumesh 0.6.0',
-  start: async () => startStored({ settings: { main: await buildRelease('0.6.0') } }),
-};
+const CURRENT = { ...LUMESH, start: () => startStored() };
+const PREVIOUS = earlierRelease('0.6.0', CURRENT);
 const scenario = (fields) => ({ systems: [LUMESH], rounds: 1, ...fields });
 
 export const RESTARTS = {
@@ -158,7 +156,7 @@ export const RESTARTS = {
   'restart-settled': scenario({
     title: 'A restart with 1 million channels',
     description: `Three settled nodes each store 1 million channels with one message. One is stopped with SIGTERM and started 2 seconds later, while another receives 100 publishes per second to random channels. ${FILLED}`,
-    systems: [{ ...LUMESH, start: () => startStored() }, PREVIOUS],
+    systems: [CURRENT, PREVIOUS],
     metrics: {
       ready: lower('Seconds until the node is ready', { aim: { limit: 0.5, of: PREVIOUS.name } }),
       failed: FAILED,

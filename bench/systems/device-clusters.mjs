@@ -10,6 +10,7 @@ import { CENTRIFUGO_SERVER } from '../lib/programs.mjs';
 import { waitFor } from '../lib/wait.mjs';
 import { launch, ready } from './lumesh.mjs';
 import { startRedis } from './redis.mjs';
+import { selectedMain } from './release.mjs';
 
 export const NODES = [0, 1, 2];
 const INBOX = { size: 1000, ttlSeconds: 604_800 };
@@ -35,8 +36,8 @@ function historyRules({ hasMaps, hasForwarding }) {
   ];
 }
 
-/** `main` selects another build. */
-export async function startLumeshCluster(variant, main) {
+export async function startLumeshCluster(variant) {
+  const main = selectedMain();
   const { Lumesh } = await import('lumesh-client');
   const [peers, apis, grpcs, redis, ports, pusherPorts] = await freePorts(6, NODES.length);
   const folder = temporaryFolder();

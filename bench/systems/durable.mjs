@@ -13,11 +13,11 @@ import { startNats } from './nats.mjs';
 const NODES = 3;
 const TTL_SECONDS = 3600;
 
-/** Each channel retains `size` messages. `main` selects another build. */
-export async function startDurableLumesh(size, main, historyBytes = 1e9) {
+/** Each channel retains `size` messages. */
+export async function startDurableLumesh(size, historyBytes = 1e9) {
   const directories = Array.from({ length: NODES }, temporaryFolder);
   const history = JSON.stringify([{ channels: ['orders.*'], size, ttlSeconds: TTL_SECONDS, durable: true }]);
-  const settings = (node) => ({ main, history, historyBytes, 'storage.directory': directories[node] });
+  const settings = (node) => ({ history, historyBytes, 'storage.directory': directories[node] });
   const lumesh = await startLumesh(NODES, settings);
   return {
     ...lumesh,

@@ -3,8 +3,8 @@ import { fileURLToPath } from 'node:url';
 import { RawClient, textFrame } from '../clients/websocket.mjs';
 import { accepts, freePorts, startProgram } from '../lib/process.mjs';
 import { waitFor } from '../lib/wait.mjs';
+import { selectedMain } from './release.mjs';
 
-const MAIN = process.env.BENCH_MAIN ?? fileURLToPath(new URL('../../dist/main.js', import.meta.url));
 const FOLDER = fileURLToPath(new URL('../..', import.meta.url));
 
 /**
@@ -13,7 +13,9 @@ const FOLDER = fileURLToPath(new URL('../..', import.meta.url));
  */
 export async function startLumesh(count = 1, settings = {}, server = {}, spares = 0) {
   const [peers, apis, grpcs, redis, clients] = await freePorts(5, count + spares);
+  const main = selectedMain();
   const settingsOf = (node) => ({
+    main,
     'node.id': `bench-${node + 1}`,
     'cluster.port': peers[node],
     'cluster.seeds':
@@ -65,7 +67,7 @@ export async function startLumesh(count = 1, settings = {}, server = {}, spares 
 }
 
 /** Starts one process with `settings` and further command-line `flags`, without waiting for it. `main` selects another build. */
-export function launch({ main = MAIN, ...settings }, flags = []) {
+export function launch({ main = selectedMain(), ...settings }, flags = []) {
   const sets = Object.entries(settings)
     .filter(([, value]) => value !== '')
     .flatMap(([key, value]) => ['--set', `${key}=${value}`]);

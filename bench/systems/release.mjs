@@ -1,4 +1,4 @@
-/** Builds an earlier release of lumesh from the git history, with the code that the upgrade tests use. */
+/** Selects the build of lumesh to measure. Earlier releases are built from the git history, with the code of the upgrade tests. */
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -6,9 +6,34 @@ import { fileURLToPath } from 'node:url';
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const BUILDER = new URL('../../build/test/upgrade/baseline.js', import.meta.url);
 
+let selected = process.env.BENCH_MAIN ?? `${ROOT}dist/main.js`;
+
+/** Returns the `main.js` for a new cluster. */
+export const selectedMain = () => selected;
+
 /** Resolves with the path of the release's `main.js`. The first call takes a few seconds, and the result is cached. */
 export async function buildRelease(release) {
   if (!existsSync(BUILDER)) execFileSync(process.execPath, ['test/build.mjs'], { cwd: ROOT });
-  const { buildBaseline } = await import(BUILDER);
+  const { buildBaseline, RELEASES } = await import(BUILDER);
+  if (!RELEASES.includes(release))
+    throw new Error(`unknown release ${release}; expected one of ${RELEASES.join(', ')}`);
   return buildBaseline(release);
 }
+
+/** Makes the clusters that `action` starts use an earlier release, unless `release` is undefined. Calls must not overlap. */
+export async function withRelease(release, action) {
+  const before = selected;
+  if (release !== undefined) selected = await buildRelease(release);
+  try {
+    return await action();
+  } finally {
+    selected = before;
+  }
+}
+
+/** Returns a system like `lumesh` that runs an earlier release. */
+export const earlierRelease = (release, lumesh) => ({
+  name: `lumesh ${release}`,
+  release,
+  start: (...args) => withRelease(release, () => lumesh.start(...args)),
+});
