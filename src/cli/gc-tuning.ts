@@ -1,5 +1,5 @@
 /** Tunes V8's garbage collector for low latency and a small idle process. */
-import { setFlagsFromString } from 'node:v8';
+import { setV8Flag } from './v8-flags.js';
 
 /**
  * When a busy process becomes idle, V8 runs up to three full collections to release memory, and each one pauses the
@@ -8,7 +8,7 @@ import { setFlagsFromString } from 'node:v8';
 export function limitIdleGc(): void {
   // The flag was renamed in V8 12 (Node.js 22).
   const old = Number.parseInt(process.versions.v8, 10) < 12;
-  setFlagsFromString(old ? '--memory-reducer-single-gc' : '--memory-reducer-gc-count=1');
+  setV8Flag(old ? '--memory-reducer-single-gc' : '--memory-reducer-gc-count=1');
 }
 
 /**
@@ -16,12 +16,12 @@ export function limitIdleGc(): void {
  * size, which an idle node does not need. Call `allowYoungGenerationGrowth` before the node serves traffic.
  */
 export function stopYoungGenerationGrowth(): void {
-  setFlagsFromString('--semi-space-growth-factor=1');
+  setV8Flag('--semi-space-growth-factor=1');
 }
 
 /** Restores V8's default, so that the young generation grows with the load. */
 export function allowYoungGenerationGrowth(): void {
-  setFlagsFromString('--semi-space-growth-factor=2');
+  setV8Flag('--semi-space-growth-factor=2');
 }
 
 /**
@@ -29,5 +29,5 @@ export function allowYoungGenerationGrowth(): void {
  * a data directory fills the heap with channels that have left its cache, so it collects earlier.
  */
 export function limitHeapGrowth(): void {
-  setFlagsFromString('--heap-growing-percent=60');
+  setV8Flag('--heap-growing-percent=60');
 }

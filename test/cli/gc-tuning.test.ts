@@ -9,3 +9,16 @@ for (const name of ['gc-tuning', 'jit-tuning']) {
     t.strictSame({ status, stderr }, { status: 0, stderr: '' });
   });
 }
+
+t.test('setV8Flag: a flag on the command line takes precedence', async (t) => {
+  const module = new URL('../../dist/src/cli/v8-flags.js', import.meta.url);
+  const code = `
+    import { runInNewContext } from 'node:vm';
+    import { setV8Flag } from ${JSON.stringify(module)};
+    setV8Flag('--stack-trace-limit=3');
+    console.log(String(runInNewContext('Error.stackTraceLimit')));`;
+  const run = (...flags: string[]) =>
+    spawnSync(process.execPath, [...flags, '--input-type=module', '-e', code], { encoding: 'utf8' }).stdout;
+  t.equal(run(), '3\n');
+  t.equal(run('--stack_trace_limit=5'), '5\n');
+});
