@@ -316,7 +316,11 @@ t.test('WebSocketListener: accepts a burst of 20,000 messages that each pause th
   // This is 20 MB, of which each tick reads as much as the kernel has buffered.
   const sent = 20_000;
   for (let i = 0; i < sent; i++) client.socket.send('x'.repeat(1000));
-  await repeatUntil(() => clock.advance(1).then(() => taken >= sent || script.closes.all.length > 0));
+  await repeatUntil(async () => {
+    await clock.advance(1);
+    await turn();
+    return taken >= sent || script.closes.all.length > 0;
+  });
   t.equal(taken, sent);
   t.equal(counts.get('drops_total:unanswered'), 0);
 });
