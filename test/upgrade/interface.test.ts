@@ -10,7 +10,7 @@ import type * as Program from '../../src/cli/program.js';
 import { loadConfig } from '../../src/config/load.js';
 import type * as Library from '../../src/index.js';
 import { Cluster } from '../processes/cluster.js';
-import { NODE, RELEASED_MAIN } from '../program.js';
+import { MAIN, NODE, RELEASED_MAIN } from '../program.js';
 import { baselineMissing, buildBaseline, CHECKOUT, luaReferenceOf, RELEASES, type Release } from './baseline.js';
 
 interface Baseline {
@@ -30,6 +30,15 @@ function testReleases(subject: string, check: (t: Test, baseline: Baseline) => P
 
 const matches = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map((match) => match[1]);
 const read = (root: string, path: string): string => readFileSync(join(root, path), 'utf8');
+
+/** The releases have most names in common, so each name is checked only once. */
+function memoized(check: (name: string) => boolean): (name: string) => boolean {
+  const results = new Map<string, boolean>();
+  return (name) => {
+    if (!results.has(name)) results.set(name, check(name));
+    return results.get(name)!;
+  };
+}
 
 /** Runs a command of a build and returns its output. It runs in this process, because the tests need about 150 commands. */
 async function run(t: Test, main: string, ...args: string[]): Promise<string> {
@@ -64,7 +73,7 @@ async function settingsOf(t: Test, main: string): Promise<string[]> {
 }
 
 /** A recognized setting can still have an invalid value, so only a problem that calls the name unknown counts. */
-function isSetting(path: string): boolean {
+const isSetting = memoized((path) => {
   try {
     loadConfig({ flags: [`${path}=1`] });
     return true;
@@ -73,7 +82,7 @@ function isSetting(path: string): boolean {
       /unknown|no such setting|not a setting/i.test(text),
     );
   }
-}
+});
 
 testReleases('settings', async (t, { main }) => {
   const settings = await settingsOf(t, main);
@@ -86,21 +95,22 @@ testReleases('settings', async (t, { main }) => {
   );
 });
 
+/** An invalid value is reported under the path of its setting, and an unknown variable under its own name. */
+const isRecognized = memoized((name) => {
+  try {
+    loadConfig({ env: { [name]: '1' } });
+    return true;
+  } catch (error) {
+    return (error as Library.ConfigError).problems.every(({ path }) => path !== name);
+  }
+});
+
 testReleases('environment variables', async (t, { main, root }) => {
   const variables = (await settingsOf(t, main)).map(
     (path) => `LUMESH_${path.replace(/[A-Z]/g, '_$&').replaceAll('.', '_').toUpperCase()}`,
   );
   const sources = readdirSync(join(root, 'src/config')).map((name) => read(root, `src/config/${name}`));
   variables.push(...matches(sources.join('').match(/OTHER_VARIABLES = [^;]*/)![0], /'(\w+)'/g));
-  // An invalid value is reported under the path of its setting, and an unknown variable under its own name.
-  const isRecognized = (name: string): boolean => {
-    try {
-      loadConfig({ env: { [name]: '1' } });
-      return true;
-    } catch (error) {
-      return (error as Library.ConfigError).problems.every(({ path }) => path !== name);
-    }
-  };
   t.notOk(isRecognized('LUMESH_CLUSTER_NO_SUCH_SETTING'));
   assertKept(t, variables, variables.filter(isRecognized), 'LUMESH_CLUSTER_SECRET_FILE');
 });
@@ -117,14 +127,18 @@ async function commandLine(t: Test, main: string, command: readonly string[] = [
 }
 
 /** Detects a flag that the help no longer lists. The parser reports the first unknown option and does not run the command. */
-function isHiddenFlag(entry: string): boolean {
+const isHiddenFlag = memoized((entry) => {
   const args = [RELEASED_MAIN, ...entry.split(' '), '1', '--no-such-flag'];
   const { stderr } = spawnSync(NODE, args, { encoding: 'utf8', env: {} });
   return /(^| )-/.test(entry) && stderr.includes("unknown option '--no-such-flag'");
-}
+});
+
+let currentCommandLine: Promise<string[]> | undefined;
 
 testReleases('commands and flags', async (t, { release, main }) => {
-  const [before, listed] = [await commandLine(t, main), await commandLine(t, RELEASED_MAIN)];
+  currentCommandLine ??= commandLine(t, RELEASED_MAIN);
+  const listed = await currentCommandLine;
+  const before = await commandLine(t, main);
   if (release === RELEASES[0]) t.notOk(isHiddenFlag('top --never-existed'));
   const accepted = before.filter((entry) => listed.includes(entry) || isHiddenFlag(entry));
   assertKept(t, before, accepted, 'config print --set');
@@ -181,10 +195,7 @@ async function inspectNode(t: Test, program: string, script: string) {
 
 testReleases('routes, metrics and Lua names', async (t, baseline) => {
   const script = join(t.testdir({ 'probe.lua': luaProbe(baseline) }), 'probe.lua');
-  const [before, now] = await Promise.all([
-    inspectNode(t, baseline.main, script),
-    inspectNode(t, RELEASED_MAIN, script),
-  ]);
+  const [before, now] = await Promise.all([inspectNode(t, baseline.main, script), inspectNode(t, MAIN, script)]);
   assertKept(t, before.routes, now.routes, 'post /v1/mesh/publish');
   assertKept(t, before.metrics, now.metrics, 'lumesh_publishes_total counter');
   assertKept(t, before.lua, now.lua, 'conn:subscribe');
