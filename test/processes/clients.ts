@@ -8,6 +8,8 @@ import type { NodeProcess } from './process.js';
  * machine.
  */
 const PER_SECOND = 100;
+/** The publishes of one tick share the frames between nodes, so each one takes less CPU time. */
+const TICK_MS = 40;
 const PONG = '{"op":"pong"}';
 const PING_MS = 50;
 /** The close code of a graceful shutdown. The node sends all pending messages before it. */
@@ -152,7 +154,7 @@ export class Publisher {
       const node = this.connectedTo;
       // Do not publish to a node that has been signaled to exit.
       for (; this.due >= 1; this.due--) if (node?.isRunning) this.publish(node);
-    }, 5);
+    }, TICK_MS);
   }
 
   /** Stops publishing and waits for all pending results. */

@@ -11,6 +11,8 @@ import { FaultProxy } from './fault-proxy.js';
 import { NodeProcess } from './process.js';
 
 const CHANNELS = ['orders.a', 'orders.b', 'orders.c', 'orders.d', 'orders.e', 'orders.f'];
+/** Concurrent requests share the frames between nodes, so each one takes less CPU time. */
+const RETRIES_AT_ONCE = 24;
 
 interface Acknowledged {
   readonly channel: string;
@@ -160,8 +162,8 @@ export class DurableCluster {
     const wrong = this.ledger.filter(({ text, position }) => String(stored.get(text)) !== position);
     this.t.strictSame(wrong, [], `all ${this.ledger.length} acknowledged messages are at their positions`);
     const forgotten: Acknowledged[] = [];
-    for (const one of this.ledger.slice(this.checked))
-      await until(async () => {
+    const retry = (one: Acknowledged) =>
+      until(async () => {
         const { status, body } = await call(api, 'publish', {
           channel: one.channel,
           data: 'retry',
@@ -170,6 +172,8 @@ export class DurableCluster {
         if (status === 200 && body.position !== one.position) forgotten.push(one);
         return status === 200;
       }, 'a retry is answered');
+    for (let i = this.checked; i < this.ledger.length; i += RETRIES_AT_ONCE)
+      await Promise.all(this.ledger.slice(i, i + RETRIES_AT_ONCE).map(retry));
     this.checked = this.ledger.length;
     this.t.strictSame(forgotten, [], 'each retry returns the original position');
     return new Set(stored.keys());

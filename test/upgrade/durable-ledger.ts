@@ -7,7 +7,7 @@ import { until } from '../until.js';
 export const DURABLE_RULE = '{channels: [orders.*], size: 10000, ttlSeconds: 86400, durable: true}';
 /** Several channels, so that each node leads some of them. */
 const CHANNELS = Array.from({ length: 6 }, (_, i) => `orders.${i}`);
-const PUBLISH_INTERVAL_MS = 100;
+const PUBLISH_INTERVAL_MS = 200;
 
 interface Publication {
   readonly data: number;

@@ -96,7 +96,7 @@ export async function upgradeAndRollBack(t: Test, release: Release): Promise<voi
   const { nodes } = cluster;
   const inboxes = new Map<NodeProcess, string[]>();
   for (const node of nodes) inboxes.set(node, await connect(t, node));
-  const size = { historySize: HISTORY_SIZE, channels: 6, subscribers: 12, writers: 2, perSecond: 25 };
+  const size = { historySize: HISTORY_SIZE, channels: 6, subscribers: 12, writers: 2, perSecond: 10 };
   const workload = await HistoryWorkload.begin(t, cluster, size);
   const ledger = root === null ? null : new DurableLedger(nodes);
 

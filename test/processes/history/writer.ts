@@ -13,7 +13,8 @@ interface Reply {
 }
 
 const AGAIN_MS = 50;
-const TICK_MS = 10;
+/** The publishes of one tick share the frames between nodes, so each one takes less CPU time. */
+const TICK_MS = 40;
 
 export class Writer {
   /** Number of retried publishes. */
