@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers';
 const FILE = 'test/durations.json';
 
 const seconds = JSON.parse(readFileSync(FILE, 'utf8'));
-for (const [, file, ms] of (await text(process.stdin)).matchAll(/^ *ok \d+ - (test\/\S+\.test\.ts) # time=(\d+)/gm))
+for (const [, file, ms] of (await text(process.stdin)).matchAll(/^ *ok \d+ - (test\/\S+\.ts) # time=(\d+)/gm))
   seconds[file] = Math.round(ms / 1000);
 // Shorter tests do not affect the schedule.
 const rows = Object.entries(seconds).filter(([file, duration]) => duration >= 2 && existsSync(file));

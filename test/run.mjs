@@ -4,7 +4,7 @@
  *
  *   node test/run.mjs [--isolate] PATH…    the tests in these files and folders
  *   node test/run.mjs                      the tests of `npm test`
- *   node test/run.mjs --suite NAME         the `slow` or `external` suite (suites.mjs)
+ *   node test/run.mjs --suite NAME,…       the `slow`, `external` or `install` suite (suites.mjs), or several
  *
  * `--isolate` gives every file its own process, and `--list` prints the files of each process without running them.
  */
@@ -12,21 +12,21 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join, normalize, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { suiteOf } from './suites.mjs';
+import { INSTALL, suiteOf } from './suites.mjs';
 
 // Test processes run in parallel, so V8's background threads only compete with them. build/node adds more flags.
 const FLAGS = ['--enable-source-maps', '--single-threaded'];
 const PROCESS_TIMEOUT_MS = 1_200_000;
 const MAX_FILES_PER_PROCESS = 30;
-const MAX_SECONDS_PER_PROCESS = 25;
+const MAX_SECONDS_PER_PROCESS = 75;
 
 /** The seconds that each file took in an earlier run. record-durations.mjs writes them. */
 const DURATIONS = JSON.parse(readFileSync('test/durations.json', 'utf8'));
 /** The estimate for a file that is new, or too short to be recorded. */
-const DEFAULT_SECONDS = 0.5;
+const DEFAULT_SECONDS = 1;
 
 /** Tests that mostly wait for other processes, so their files run in parallel, and tests of the test tools themselves. */
-const OWN_PROCESS = /^test\/((clients|deploy|examples|guides|processes|upgrade)\/|[^/]+$)/;
+const OWN_PROCESS = /^test\/((clients|deploy|examples|guides|install|processes|upgrade)\/|[^/]+$)/;
 /** A file whose text matches changes or measures the state of its process, so it cannot share one. */
 const USES_PROCESS_STATE =
   /\bprocess\.(on|once|chdir|std\w+|memoryUsage|getActiveResourcesInfo|env\.\w+ =)\W|globalThis|setGlobal|\.prototype\.\w+ =|HeaderLimit|maxHeaderBytes|t\.plan\(0/;
@@ -40,9 +40,9 @@ function testsIn(path) {
   return names.sort().map((name) => join(path, name));
 }
 
-function selectFiles(paths, suite) {
+function selectFiles(paths, suites) {
   if (paths.length > 0) return paths.flatMap(testsIn);
-  return testsIn('test').filter((file) => suiteOf(file) === suite);
+  return [...testsIn('test'), ...INSTALL].filter((file) => suites.includes(suiteOf(file)));
 }
 
 const canShare = (file) => !OWN_PROCESS.test(file) && !USES_PROCESS_STATE.test(readFileSync(file, 'utf8'));
@@ -80,7 +80,9 @@ async function run(groups) {
       files.length === 1
         ? [files[0], [join('build', files[0].replace(/\.ts$/, '.js'))]]
         : [`${files.length} files in ${folderOf(files[0])}`, ['build/test/shared-process.js', ...files]];
-    t.spawn(resolve('build/node'), [...FLAGS, ...args], { env, buffered: true, timeout: PROCESS_TIMEOUT_MS }, name);
+    // tap starts an unbuffered test only after all earlier tests have ended.
+    const buffered = !files.some((file) => CHANGES_NETWORK.test(file));
+    t.spawn(resolve('build/node'), [...FLAGS, ...args], { env, buffered, timeout: PROCESS_TIMEOUT_MS }, name);
   }
 }
 
@@ -89,7 +91,7 @@ const { values, positionals } = parseArgs({
   options: { suite: { type: 'string', default: 'main' }, isolate: flag, list: flag },
   allowPositionals: true,
 });
-const groups = groupFiles(selectFiles(positionals, values.suite), values.isolate);
-if (groups.length === 0) throw new Error('no tests were selected; --suite takes main, slow or external');
+const groups = groupFiles(selectFiles(positionals, values.suite.split(',')), values.isolate);
+if (groups.length === 0) throw new Error('no tests were selected; --suite takes main, slow, external or install');
 if (values.list) for (const files of groups) console.log(files.join(' '));
 else await run(groups);

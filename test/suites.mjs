@@ -1,4 +1,4 @@
-/** Assigns each test file to a suite. `.ci/run` runs all three. */
+/** Assigns each test file to a suite. `.ci/run` runs all of them. */
 
 /** These tests run lumesh with other software: earlier releases, deployment tools, proxies, browsers and other languages. */
 const EXTERNAL = [
@@ -24,8 +24,12 @@ const SLOW = [
   /^test\/sim\/(durable-restarts|history|history-rules|late-reads|patterns|seeds)\./,
 ];
 
-/** Returns `external`, `slow` or `main`. */
+/** These tests install the last commit, and download packages to do so. */
+export const INSTALL = ['test/install/install.check.ts', 'test/install/clients.check.ts'];
+
+/** Returns `install`, `external`, `slow` or `main`. */
 export function suiteOf(file) {
+  if (INSTALL.includes(file)) return 'install';
   if (EXTERNAL.some((pattern) => pattern.test(file))) return 'external';
   return SLOW.some((pattern) => pattern.test(file)) ? 'slow' : 'main';
 }

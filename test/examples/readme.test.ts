@@ -13,7 +13,7 @@ import { until } from '../until.js';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 /** Entries that a fresh clone does not contain. */
-const GENERATED = ['.git', '.tap', 'dist', 'node_modules', 'site'];
+const GENERATED = ['.git', '.tap', 'build', 'dist', 'node_modules', 'site'];
 /** The range of ports that the three nodes use. */
 const [FIRST, LAST] = [6786, 6811];
 

@@ -36,9 +36,9 @@ console.log(delivered);`;
 
 async function worksInPython(t: Test, specifier: string): Promise<void> {
   const project = temporaryFolder(t);
-  await run(project, 'python3', '-m', 'venv', 'venv');
+  await run(project, 'python3', '-m', 'venv', '--without-pip', 'venv');
   const python = join(project, 'venv/bin/python');
-  await run(project, python, '-m', 'pip', 'install', '--no-compile', specifier);
+  await run(project, 'python3', '-m', 'pip', '--python', python, 'install', '--no-compile', specifier);
   const program = `from importlib.resources import files
 from lumesh_client import Lumesh
 with Lumesh("${url}") as lumesh:
@@ -64,7 +64,7 @@ t.test('Install: the TypeScript client works from a git URL with pnpm', { skip: 
   await worksInTypeScript(t, [PNPM, 'add', `--allow-build=lumesh-client@${source}`, source]);
 });
 
-const skip = missing('python3', '-c', 'import ensurepip');
+const skip = missing('python3', '-m', 'pip', '--version');
 
 t.test('Install: the Python client works from a wheel', { skip }, async (t) => {
   await run(clone, 'python3', '-m', 'pip', 'wheel', '--no-deps', './clients/python');
