@@ -2,8 +2,18 @@
  * Compiles the tests, and the source files that they import, to JavaScript in `build/`, where tap runs them. Compiling once is
  * much faster than starting a TypeScript loader in each of several hundred test processes.
  */
-import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { execFileSync, fork } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build, transform } from 'esbuild';
@@ -54,6 +64,7 @@ function writeNodeScript() {
 [ "$_TAPJS_PROCESSINFO_COVERAGE_" = 1 ] || unset NODE_OPTIONS
 exec '${process.execPath}' ${flags.join(' ')} "$@"
 `;
+  mkdirSync(OUTPUT, { recursive: true });
   writeFileSync(join(OUTPUT, 'node'), script, { mode: 0o755 });
 }
 
@@ -69,6 +80,17 @@ const keepModulePaths = {
   },
 };
 
+/** Makes `lumesh demo` start its nodes from `MAIN` too. examples/readme.test.ts runs the demo as it is released. */
+const demoStartsBundle = {
+  name: 'demo-starts-bundle',
+  setup(bundler) {
+    bundler.onLoad({ filter: /src.cli.demo\.ts$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replace('dist/main.js', `${OUTPUT}/main.js`),
+      loader: 'ts',
+    }));
+  },
+};
+
 const BUNDLE_OPTIONS = {
   bundle: true,
   platform: 'node',
@@ -79,18 +101,42 @@ const BUNDLE_OPTIONS = {
   logLevel: 'error',
 };
 
-/** Builds `MAIN` of program.ts. It differs from dist/main.js only in that it includes its dependencies. */
-function bundleProgram() {
-  rmSync(join(OUTPUT, 'parts'), { recursive: true, force: true });
-  return build({
+/** These packages load a binary from their own folder. */
+const UNBUNDLED = ['classic-level', 'wasmoon'];
+
+/** Builds `MAIN` of program.ts: one script with the program and its dependencies, which launcher.mjs runs. */
+async function bundleProgram() {
+  const { outputFiles } = await build({
     ...BUNDLE_OPTIONS,
-    entryPoints: ['src/main.ts'],
-    outdir: OUTPUT,
-    splitting: true,
-    chunkNames: 'parts/[name]-[hash]',
-    // These packages load a binary from their own folder.
-    external: ['classic-level', 'wasmoon'],
+    stdin: { contents: "import './test/long-timeouts.ts'; import './src/main.ts';", resolveDir: '.' },
+    write: false,
+    plugins: [keepModulePaths, demoStartsBundle, loadWithRequire(UNBUNDLED)],
+    external: UNBUNDLED,
+    banner: { js: "(async (require, importMeta) => { 'use strict';" },
+    footer: { js: '})' },
+    define: { 'import.meta': 'importMeta' },
+    supported: { 'dynamic-import': false },
   });
+  // The launcher needs ASCII, and esbuild escapes neither comments nor regular expressions.
+  const escaped = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  rmSync(join(OUTPUT, 'program.cache'), { force: true });
+  writeFileSync(join(OUTPUT, 'program.js'), outputFiles[0].text.replace(/[\u0080-\uffff]/g, escaped));
+  copyFileSync('test/launcher.mjs', join(OUTPUT, 'main.js'));
+  await writeCodeCache();
+}
+
+/** Starts and stops one node. A failure is ignored, because the tests run without the cache and report the cause. */
+async function writeCodeCache() {
+  const args = ['start', '--temporary', '--set', 'history=[{channels: [stored], durable: true}]'];
+  const node = fork(join(OUTPUT, 'main.js'), args, {
+    execPath: resolve(OUTPUT, 'node'),
+    env: { WRITE_CODE_CACHE: '1' },
+    stdio: ['pipe', 'ignore', 'ignore', 'ipc'],
+    timeout: 60_000,
+    killSignal: 'SIGKILL',
+  });
+  node.once('message', () => node.kill());
+  await once(node, 'exit');
 }
 
 async function bundlePackage(name, contents) {
@@ -126,11 +172,18 @@ async function buildChanged() {
   const paths = ['src', 'test']
     .flatMap((folder) => readdirSync(folder, { recursive: true }).map((name) => join(folder, name)))
     .filter((path) => path.endsWith('.ts'));
-  const tools = [import.meta.filename, 'scripts/require-plugin.mjs', 'node_modules/.package-lock.json'];
+  const tools = [
+    import.meta.filename,
+    'test/launcher.mjs',
+    'test/long-timeouts.ts',
+    'scripts/require-plugin.mjs',
+    'node_modules/.package-lock.json',
+  ];
   const setup = [process.execPath, process.cwd(), ...tools.map(changedAt)].join();
   const previous = existsSync(STAMP) ? JSON.parse(readFileSync(STAMP, 'utf8')) : {};
   const isFull = previous.setup !== setup;
   rmSync(isFull ? OUTPUT : STAMP, { recursive: true, force: true });
+  if (isFull) writeNodeScript();
   const current = new Set(paths);
   const removed = isFull ? [] : previous.paths.filter((path) => !current.has(path));
   for (const path of removed) rmSync(join(OUTPUT, path.replace(/\.ts$/, '.js')), { force: true });
@@ -142,7 +195,6 @@ async function buildChanged() {
     ...(isFull ? Object.entries(BUNDLED).map(([name, contents]) => bundlePackage(name, contents)) : []),
     [...changed, ...removed].some((path) => path.startsWith('src')) && bundleProgram(),
   ]);
-  if (isFull) writeNodeScript();
   writeFileSync(STAMP, JSON.stringify({ setup, startedAt, paths }));
 }
 

@@ -10,7 +10,7 @@ import { lacksPackages, packagesOf } from '../adapters/durable-streams/packages.
 import { Running, status } from '../cli/running.js';
 import { browserPath, startBrowser } from '../console/browser.js';
 import { claimPorts } from '../ports.js';
-import { MAIN, NODE } from '../program.js';
+import { LONG_TIMEOUTS, MAIN, NODE } from '../program.js';
 import { until } from '../until.js';
 
 const skip = browserPath === null ? 'Chromium is not installed' : lacksPackages('ai-chat');
@@ -26,6 +26,7 @@ async function startExample(t: Test) {
   const run = (args: string[], env: NodeJS.ProcessEnv) => new Running(spawn(NODE, args, { cwd, env }), false);
   const nodes = streams.map((port, i) =>
     run([MAIN, 'start', 'lumesh.yaml'], {
+      ...LONG_TIMEOUTS,
       LUMESH_NODE_ID: `node-${i}`,
       LUMESH_SERVERS_0_PORT: String(port),
       LUMESH_API_PORT: String(apis[i]),

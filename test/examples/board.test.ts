@@ -6,7 +6,7 @@ import t from 'tap';
 import { Running } from '../cli/running.js';
 import { browserPath, startBrowser } from '../console/browser.js';
 import { claimPorts } from '../ports.js';
-import { MAIN, NODE } from '../program.js';
+import { LONG_TIMEOUTS, MAIN, NODE } from '../program.js';
 import { until } from '../until.js';
 
 const cwd = fileURLToPath(new URL('../../', import.meta.url));
@@ -21,6 +21,7 @@ t.test('Board example', { skip: browserPath === null && 'Chromium is not install
   // Each node's ports are 10 higher than those of the previous node.
   const [redis, grpc, peers, api, clients, web] = await claimPorts(26);
   const env = {
+    ...LONG_TIMEOUTS,
     PATH: process.env.PATH,
     PORT: String(web),
     LUMESH_API_REDISPORT: String(redis),

@@ -8,7 +8,7 @@ import { childrenOf, Running } from '../cli/running.js';
 import { browserPath, startBrowser } from '../console/browser.js';
 import { Client } from '../node/cluster.js';
 import { claimPorts } from '../ports.js';
-import { MAIN, NODE } from '../program.js';
+import { LONG_TIMEOUTS, MAIN, NODE } from '../program.js';
 import { until } from '../until.js';
 
 const cwd = fileURLToPath(new URL('../../', import.meta.url));
@@ -22,6 +22,7 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
   // Each node's ports are 10 higher than those of the previous node.
   const [redis, grpc, peers, api, clients, web] = await claimPorts(26);
   const env = {
+    ...LONG_TIMEOUTS,
     PATH: process.env.PATH,
     PORT: String(web),
     // A token must still be valid when it reaches a node on a busy machine.

@@ -19,7 +19,7 @@ import { PYTHON_ENV } from '../clients/driver.js';
 import { browserPath, startBrowser } from '../console/browser.js';
 import { missing } from '../missing.js';
 import { claimPorts } from '../ports.js';
-import { MAIN, NODE } from '../program.js';
+import { LONG_TIMEOUTS, MAIN, NODE } from '../program.js';
 import { until } from '../until.js';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
@@ -113,6 +113,7 @@ export class Guide {
       .replace(/^node /, `${NODE} `);
     const env = {
       ...PYTHON_ENV,
+      ...LONG_TIMEOUTS,
       TMPDIR: this.folder,
       LUMESH_API_REDISPORT: String(this.port(6786)),
       LUMESH_API_GRPCPORT: String(this.port(6787)),

@@ -9,6 +9,9 @@ import { NodeProcess } from './process.js';
 /** A profile that detects a silent member within three seconds. On a busy machine it can cause false positives. */
 export const SHORT_TIMEOUTS = 'cluster.profile=local';
 
+/** The timeouts of a node in production, which detect a silent member within ten seconds. */
+export const DEFAULT_TIMEOUTS = 'cluster.profile=lan';
+
 /** The settings of all nodes, or a function that returns the settings of one. */
 type Settings = readonly string[] | ((id: string) => readonly string[]);
 
@@ -22,8 +25,8 @@ export class Cluster {
 
   /**
    * Starts `count` processes named node-1 to node-n, each behind a fault proxy, and waits until they agree on the
-   * membership. Killed nodes are detected immediately in any profile. Tests that pause or partition nodes should use
-   * the fast profile. With `direct`, nodes bypass the proxies, so that a busy test process does not delay their
+   * membership. Killed nodes are detected immediately in any profile. Tests that pause or partition nodes must name
+   * a profile. With `direct`, nodes bypass the proxies, so that a busy test process does not delay their
    * traffic.
    */
   static async start(

@@ -45,8 +45,6 @@ t.test(
     await cluster.nodes[0].end('SIGKILL');
     await until(() => CHANNELS.every((name) => eventsOf(name).endsWith('vacated')), 'the channels are vacated');
 
-    if (cluster.falseDeaths().length > 0)
-      return t.comment('not checked further because running nodes were declared dead');
     for (const channel of CHANNELS) t.equal(eventsOf(channel), 'occupied,vacated');
     t.strictSame([eventsOf('room.shared'), eventsOf('other')], ['occupied', '']);
   },

@@ -2,13 +2,13 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import t from 'tap';
 import { WebSocket } from 'ws';
-import { Cluster } from './cluster.js';
+import { Cluster, DEFAULT_TIMEOUTS } from './cluster.js';
 
 const CHANNELS = Array.from({ length: 8 }, (_, i) => `room.${i}`);
 
 // The default profile is used on purpose: it takes more than five seconds to declare a silent node dead.
 t.test('Cluster: a Redis SUBSCRIBE and recoveries succeed while another node is paused', async (t) => {
-  const cluster = await Cluster.start(3, ['history=[{channels: ["room.*"]}]'], { direct: true });
+  const cluster = await Cluster.start(3, [DEFAULT_TIMEOUTS, 'history=[{channels: ["room.*"]}]'], { direct: true });
   const [healthy, , paused] = cluster.nodes;
   t.teardown(async () => {
     await paused.end('SIGKILL');

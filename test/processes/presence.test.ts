@@ -101,9 +101,6 @@ t.test(
     await join(t, nodes[1]);
     await nodes[0].start();
     await agree(5);
-    const falseDeaths = cluster.falseDeaths();
-    if (falseDeaths.length > 0)
-      t.comment('events are not checked because running nodes were declared dead', falseDeaths);
-    else t.strictSame(model.problems, []);
+    t.strictSame(model.problems, []);
   },
 );

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import t from 'tap';
 import { LOADS, Target } from '../limits/loads.js';
 import { MAP_RULES } from '../limits/map-loads.js';
-import { MAIN, NODE } from '../program.js';
+import { LONG_TIMEOUTS, MAIN, NODE } from '../program.js';
 import fc from '../property.js';
 import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
@@ -39,7 +39,7 @@ const child = fork(MAIN, ['start', ...settings.flatMap((setting) => ['--set', se
   silent: true,
   execPath: NODE,
   execArgv: ['--max-old-space-size=160'],
-  env: { PATH: process.env.PATH },
+  env: { PATH: process.env.PATH, ...LONG_TIMEOUTS },
 });
 t.teardown(() => child.kill('SIGKILL'));
 let output = '';

@@ -1,12 +1,12 @@
 /** pusher-js clients on three real processes, through a rolling restart, a partition and a killed node. */
 import t from 'tap';
-import { Cluster } from '../../processes/cluster.js';
+import { Cluster, DEFAULT_TIMEOUTS } from '../../processes/cluster.js';
 import { until } from '../../until.js';
 import { APP, backend, join, type PusherJs, pusherJs, query, webhookReceiver } from './harness.js';
 
 const hooks = await webhookReceiver(t);
 const app = JSON.stringify({ ...APP, graceSeconds: 0.2, webhooks: [{ url: hooks.url }] });
-const cluster = await Cluster.start(3, ['servers.0.protocol=pusher', `servers.0.apps=[${app}]`]);
+const cluster = await Cluster.start(3, [DEFAULT_TIMEOUTS, 'servers.0.protocol=pusher', `servers.0.apps=[${app}]`]);
 t.teardown(() => cluster.stop());
 const { nodes } = cluster;
 
