@@ -288,13 +288,17 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
 
   // ── shutdown and introspection ──
 
-  /** Returns true once a leaving node has no pending publishes and has transferred all its streams (rule 18). */
-  handedOver(): boolean {
-    return this.producer.waiting === 0 && (!this.hasReplicas || (this.memory.handedOver() && this.durableHandedOver()));
+  /**
+   * Returns true once a leaving node has transferred all its streams (rule 18), and has the results of its publishes and
+   * writes that started at or before `time`.
+   */
+  handedOver(time = Number.POSITIVE_INFINITY): boolean {
+    if (this.producer.hasPending(time)) return false;
+    return !this.hasReplicas || (this.memory.handedOver() && this.durableHandedOver(time));
   }
 
-  durableHandedOver(): boolean {
-    return !this.streams.isWriting && this.durable.handedOver();
+  durableHandedOver(time: number): boolean {
+    return !this.streams.hasPending(time) && this.durable.handedOver();
   }
 
   stop(): void {

@@ -103,22 +103,23 @@ export class GracefulLeave {
     let movedAt = 0;
     let { untransferred } = history.memory;
     let { progress } = history.durable.cluster;
+    // A busy node always has pending publishes, so this step waits only for those that started during the transfer.
+    let transferredAt = Number.POSITIVE_INFINITY;
+    const isDone = (): boolean => {
+      if (history.handedOver(Number.NEGATIVE_INFINITY)) transferredAt = Math.min(transferredAt, this.ports.clock.now());
+      return history.handedOver(transferredAt);
+    };
     const mayExtend = (): boolean => {
       // The first measure also grows once, when the reports start. That can happen after this step has begun.
       const hasMemoryMoved = untransferred !== history.memory.untransferred;
       if (progress !== history.durable.cluster.progress) movedAt = steps + 1;
-      const hasDurableMoved = steps - movedAt < MAX_STALLED_STEPS && !history.durableHandedOver();
+      const hasDurableMoved = steps - movedAt < MAX_STALLED_STEPS && !history.durableHandedOver(transferredAt);
       untransferred = history.memory.untransferred;
       progress = history.durable.cluster.progress;
       steps++;
       return (hasMemoryMoved && steps < MAX_TRANSFER_STEPS) || (hasDurableMoved && steps < MAX_DURABLE_STEPS);
     };
-    this.wait(
-      'history to be transferred to other nodes',
-      () => history.handedOver(),
-      () => this.drainClients(),
-      mayExtend,
-    );
+    this.wait('history to be transferred to other nodes', isDone, () => this.drainClients(), mayExtend);
   }
 
   private drainClients(): void {

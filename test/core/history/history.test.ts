@@ -144,6 +144,19 @@ t.test('History: a leaving node waits for the results of its publishes', async (
   t.match(events.join(), /published: to 1, 0 open/);
 });
 
+t.test('History: a leaving node closes its clients although it always has a pending publish', async (t) => {
+  const { stage, mesh, channel } = setup();
+  const problems: unknown[] = [];
+  const publish = (result?: PublishResult): void => {
+    if (result?.problem) problems.push(result.problem);
+    mesh.publish(channel, bytes('busy'), false, publish);
+  };
+  stage.call(0, (_mesh, done) => done(publish() ?? true));
+  const startedAt = stage.now;
+  t.ok(stage.left(0).now - startedAt < 1000, 'the node leaves without waiting for a timeout');
+  t.strictSame(problems, []);
+});
+
 t.test('History: fails all pending operations when the node stops', async (t) => {
   const { stage, mesh, events, request } = setup();
   stage.hold(1, 0);

@@ -111,6 +111,12 @@ export class Producer {
     return null;
   }
 
+  /** Returns true if a publish that started at or before `time` has no result yet. */
+  hasPending(time: number): boolean {
+    const oldest = this.pending.first();
+    return oldest !== undefined && oldest.startedAt <= time;
+  }
+
   // ── sending ──
 
   /** Sends the unsent publishes in order. Resends all of them if the leader or its session has changed. */

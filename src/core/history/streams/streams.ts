@@ -20,8 +20,8 @@ const READ_TIMEOUT_MS = 10_000;
 
 export class Streams {
   private readonly registration: Registration<StreamRequest, StreamResult, StreamLeader>;
-  /** The number of writes without a result. */
-  private writes = 0;
+  /** The writes without a result, oldest first. */
+  private readonly writes = new Set<{ readonly startedAt: number }>();
   private lastId = 0;
 
   constructor(
@@ -35,9 +35,10 @@ export class Streams {
 
   /** Takes ownership of `data`. Calls `done` once, possibly synchronously. The caller limits the number of requests. */
   write(name: string, action: Write, data: Uint8Array, done: (result: Written | Failure) => void): void {
-    this.writes++;
+    const write = { startedAt: this.context.clock.now() };
+    this.writes.add(write);
     this.send(name, action, data, (result) => {
-      this.writes--;
+      this.writes.delete(write);
       done(result as Written | Failure);
     });
   }
@@ -72,9 +73,10 @@ export class Streams {
     return outdated?.length ? `streams need release 0.5.0 on all nodes; upgrade ${outdated.join(', ')}` : null;
   }
 
-  /** True while a leaving node must stay, because its writes can still succeed. */
-  get isWriting(): boolean {
-    return this.writes > 0 && !this.service.isBlocked;
+  /** Returns true if a write that started at or before `time` can still succeed. */
+  hasPending(time: number): boolean {
+    const [oldest] = this.writes;
+    return oldest !== undefined && oldest.startedAt <= time && !this.service.isBlocked;
   }
 
   /** The streams in this node's store, as of the last scan. */
