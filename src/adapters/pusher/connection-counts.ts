@@ -10,7 +10,7 @@ const TIMEOUT_MS = 2000;
 
 export interface RemoteCount {
   readonly connections: number;
-  /** The nodes that the count omits, because they did not respond or run a release that cannot. */
+  /** The nodes that did not respond or run a release that cannot. `connections` includes their last known counts. */
   readonly missing: readonly string[];
 }
 
@@ -26,6 +26,8 @@ export class ConnectionCounter {
   /** Callers that arrive during a round of requests share the next round, so a burst of clients causes few requests. */
   private waiting: ((count: RemoteCount) => void)[] = [];
   private isCounting = false;
+  /** The last response of each member. A stalled node still has its clients. */
+  private readonly counts = new Map<string, number>();
 
   constructor(
     private readonly node: Pick<NodeContext, 'mesh' | 'clock'>,
@@ -46,11 +48,12 @@ export class ConnectionCounter {
     const withoutPusher = mesh.membersLacking(PUSHER);
     const missing = new Set(mesh.members().flatMap(({ nodeId }) => (withoutPusher.includes(nodeId) ? [] : nodeId)));
     const asked = [...missing];
-    let connections = 0;
+    for (const nodeId of this.counts.keys()) if (!missing.has(nodeId)) this.counts.delete(nodeId);
     let remaining = asked.length;
     const finish = (): void => {
       remaining = Number.POSITIVE_INFINITY;
       cancelTimeout();
+      const connections = [...this.counts.values()].reduce((sum, count) => sum + count, 0);
       const count = { connections, missing: [...missing] };
       for (const done of callers) done(count);
       this.isCounting = false;
@@ -60,8 +63,10 @@ export class ConnectionCounter {
     if (asked.length === 0) return finish();
     for (const nodeId of asked)
       this.request.send(nodeId, this.appId, (count, failure) => {
-        if (count !== null || failure?.reason === 'no_such_node') missing.delete(nodeId);
-        connections += count ?? 0;
+        if (count !== null || failure?.reason === 'no_such_node') {
+          missing.delete(nodeId);
+          this.counts.set(nodeId, count ?? 0);
+        }
         if (--remaining === 0) finish();
       });
   }

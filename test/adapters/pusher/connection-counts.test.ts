@@ -17,3 +17,16 @@ t.test('ConnectionCounter: includes a count that arrived while this process was 
   timers[0]();
   t.strictSame(await count, { connections: 7, missing: [] });
 });
+
+t.test('ConnectionCounter: keeps the last count of a silent node until it leaves the cluster', async (t) => {
+  let members = [{ nodeId: 'other' }];
+  const responses = [7, null];
+  const mesh = { membersLacking: () => [], members: () => members };
+  const request = { send: (_nodeId, _appId, done) => done(responses.shift()) };
+  const counter = new ConnectionCounter({ mesh, clock: { now: () => 0, after: () => () => {} } }, request, 'app');
+  const count = () => new Promise((resolve) => counter.count(resolve));
+  t.strictSame(await count(), { connections: 7, missing: [] });
+  t.strictSame(await count(), { connections: 7, missing: ['other'] });
+  members = [];
+  t.strictSame(await count(), { connections: 0, missing: [] });
+});
