@@ -9,6 +9,7 @@ import { isIP } from 'node:net';
 import type * as IoRedis from 'ioredis';
 import type { RedisConfig } from '../../config/schema.js';
 import { messageOf } from '../../errors.js';
+import { setIoTimeout } from '../../runtime/timers.js';
 import { withSentinelTls } from './sentinel-tls.js';
 
 const load = createRequire(import.meta.url);
@@ -68,9 +69,11 @@ export class RedisConnection {
     };
     this.client.on('error', recordError);
     this.client.on('node error', recordError);
+    this.client.on('+node', (node: IoRedis.Redis) => node.once('ready', () => endHandshake(node)));
     this.client.on('end', () => events.ended(this));
     this.connected = this.connect(delayMs, config.db).then(
       () => {
+        if (this.client instanceof ioredis().Redis) endHandshake(this.client);
         this.wasConnected = true;
         this.lastError = null;
         events.ready();
@@ -95,18 +98,17 @@ export class RedisConnection {
     }
   }
 
-  /** The timeout error of ioredis has no type. This method's own timer starts earlier, and therefore fires first. */
   private call(name: string, args: readonly Buffer[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      const timer =
-        this.timeoutMs > 0 ? setTimeout(() => reject(new CommandFailure('timeout')), this.timeoutMs) : undefined;
+      const cancelTimeout =
+        this.timeoutMs > 0 ? setIoTimeout(this.timeoutMs, () => reject(new CommandFailure('timeout'))) : undefined;
       // An uppercase name bypasses ioredis's reply transformers for HGETALL and similar commands.
       this.client
         .callBuffer(name, [...args])
         .then(resolve, (error: Error) =>
           reject(new CommandFailure(error.name === 'ReplyError' ? 'reply' : 'lost', error.message)),
         )
-        .finally(() => clearTimeout(timer));
+        .finally(cancelTimeout);
     });
   }
 
@@ -131,6 +133,11 @@ export class RedisConnection {
       throw new Error(`cannot select database ${db} (lua.redis[].db): ${error.message}`);
     });
   }
+}
+
+/** The command timeout of ioredis applies only to the handshake, because it would mistake a stall of this process for one of Redis. */
+function endHandshake({ options }: IoRedis.Redis): void {
+  options.commandTimeout = undefined;
 }
 
 function clientOf(config: RedisConfig): IoRedis.Redis | IoRedis.Cluster {

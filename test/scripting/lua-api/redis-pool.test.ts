@@ -1,10 +1,12 @@
 /** Tests mix.redis against a real redis-server. */
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
+import { setImmediate } from 'node:timers/promises';
 import { createServer } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { claimPort } from '../../ports.js';
+import { stall } from '../../stall.js';
 import { until } from '../../until.js';
 import { hasRedis, poolOf, RedisServer, runCommand } from './redis-server.js';
 
@@ -117,6 +119,15 @@ else {
     t.strictSame(pool.drops, ['redis_full'], 'the drop is counted');
     t.match(await first, /^refused: Redis "default" at .* did not respond within 1 s$/);
     await second;
+  });
+
+  t.test('mix.redis: returns a reply that arrived while this process was stalled', async (t) => {
+    const pool = poolOf(t, { addr: server.addr, poolSize: 1, timeoutSeconds: 1 });
+    await until(async () => (await runCommand(pool, 'ping')) === 'PONG');
+    await setImmediate();
+    const reply = runCommand(pool, 'ping');
+    stall(1200);
+    t.equal(await reply, 'PONG');
   });
 
   t.test('mix.redis: fails pending commands when the connection breaks, then reconnects', async (t) => {
