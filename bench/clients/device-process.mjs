@@ -1,13 +1,22 @@
 /** Runs a share of the devices for lib/device-fleet.mjs. Each request gets the current status as its response. */
 import { DEVICE_CLASSES, protocolOf } from './device.mjs';
 
+// The devices share the cores with the servers, and every refused connection creates errors.
+Error.stackTraceLimit = 0;
+
 const devices = new Map();
+const readyByPort = new Map();
 const fleet = {
   ...JSON.parse(process.argv[2]),
   timeouts: 0,
   /** The IDs of the messages that arrived since the last status. */
   received: [],
   lastError: '',
+  /** Returns the set of the devices that are ready on a node. */
+  readyOn({ port }) {
+    if (!readyByPort.has(port)) readyByPort.set(port, new Set());
+    return readyByPort.get(port);
+  },
   failed(text) {
     this.lastError = text.split('\r')[0];
   },
@@ -22,8 +31,6 @@ process.on('disconnect', () => process.exit());
 process.on('message', ({ nodes, users }) => {
   fleet.nodes = nodes;
   for (const user of users) connect(user);
-  let out = 0;
-  for (const { isReady, node } of devices.values())
-    if (!isReady || !nodes.some(({ port }) => port === node.port)) out++;
+  const out = nodes.reduce((left, node) => left - fleet.readyOn(node).size, devices.size);
   process.send({ out, timeouts: fleet.timeouts, received: fleet.received.splice(0), lastError: fleet.lastError });
 });

@@ -30,7 +30,6 @@ function tokenOf(user) {
 }
 
 class Device {
-  isReady = false;
   /** The number of attempts since the last successful connect. */
   attempts = 0;
   /** The current connection. Events of earlier ones are ignored. */
@@ -42,6 +41,11 @@ class Device {
     this.user = user;
     this.token = tokenOf(user);
     this.room = user % fleet.presenceEvery === 0 ? Math.floor(user / ROOM_GROUP) : null;
+  }
+
+  set isReady(isReady) {
+    if (isReady) this.fleet.readyOn(this.node).add(this);
+    else if (this.node) this.fleet.readyOn(this.node).delete(this);
   }
 
   /** Chooses a node as a load balancer would. */
@@ -161,7 +165,7 @@ class SseDevice extends Device {
     const request = get({ host: '127.0.0.1', port: this.node.port, path, headers, agent: false }, (response) => {
       responded();
       this.isReady = response.statusCode === 200;
-      if (this.isReady) this.attempts = 0;
+      if (response.statusCode === 200) this.attempts = 0;
       else this.fleet.failed(`status ${response.statusCode}`);
       let rest = '';
       response.on('data', (chunk) => {
