@@ -31,6 +31,22 @@ t.test('LevelStore: the marker follows the synced batches, and a close waits for
   t.strictSame((await reopen(directory)).channels, model.contents);
 });
 
+t.test('LevelStore: a read of the last few entries does not wait for the event loop', async (t) => {
+  const model = new Model();
+  const store = await open(temporaryDirectory(t));
+  for (const numbers of [[1, 2], [3], [4, 5]])
+    await model.append(
+      store,
+      numbers.map((number) => entry(number)),
+    );
+  const numbersOf = async (from: number, to: number) =>
+    (await read(store, store.open('orders'), { from, to }, MIB)).map(({ time }) => time - entry(0).time);
+  const reads = Promise.all(Array.from({ length: 50 }, () => numbersOf(2, 5)));
+  t.strictSame(await Promise.race([reads, nextTurn('too late')]), Array(50).fill([2, 3, 4, 5]));
+  t.strictSame(await numbersOf(2, 4), [2, 3, 4], 'a range can end inside a chunk');
+  await store.close();
+});
+
 const SET_ASIDE = { kind: 'setAside', from: 1, to: 2, since: 0 } as const;
 
 t.test('LevelStore: messages are set aside as JSON Lines', async (t) => {
@@ -105,7 +121,8 @@ t.test('LevelStore: a read that waits does not return the entries of a log that 
   t.teardown(() => store.close());
   await model.append(store, [entry(1, 'old')]);
   const stored = store.open('orders');
-  const reads = Array.from({ length: 500 }, () => read(store, stored, { from: 1, to: 1 }, 100));
+  // The entry exceeds the size limit, so each read needs a scan.
+  const reads = Array.from({ length: 500 }, () => read(store, stored, { from: 1, to: 1 }, 1));
   const add = { kind: 'add', from: 1, entries: [entry(1, 'new')] } as const;
   await write(store, { changes: [model.change(store, 'orders', [{ kind: 'truncate', after: 0 }, add])] });
   const results = (await Promise.all(reads)).map(([first]) => first && Buffer.from(first.data).toString());

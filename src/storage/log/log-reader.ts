@@ -4,17 +4,29 @@ import type { Database } from '../files/database.js';
 import { StoreDamage } from '../files/errors.js';
 import { Chunk } from '../records/chunk.js';
 import { decodeHead, type HeadRecord, retainedBytes } from '../records/head-record.js';
-import { channelOf, chunksFrom, headKey, lastOffsetOf, rangeOf } from '../records/keys.js';
-import { PAGE, readPage, Scan, verifyRecord } from '../records/records.js';
+import { channelOf, chunkKey, chunksFrom, headKey, lastOffsetOf, rangeOf } from '../records/keys.js';
+import { PAGE, readPage, Scan, type StoredRecord, verifyRecord } from '../records/records.js';
 import { ReadQueue } from './read-queue.js';
 
-/** A read that has not begun. A truncation lowers `to`, so that the read does not return the entries of a later batch. */
+/** An unfinished read. A truncation lowers `to`, so that a read that is still queued does not return the entries of a later batch. */
 interface WaitingRead {
   readonly channel: string;
   to: number;
 }
 
+type Snapshot = ReturnType<Database['snapshot']>;
+
+/** Consecutive retained offsets of a channel. The snapshot ensures that its head and its chunks are those of the same batch. */
+interface Run {
+  readonly record: HeadRecord;
+  readonly range: OffsetRange;
+  readonly snapshot: Snapshot;
+}
+
 const TYPICAL_RECORD_BYTES = 256;
+/** A synchronous read blocks the node if its data is not cached, so it is limited to a few blocks of the database. */
+const MAX_LOOKUP_ENTRIES = 16;
+const MAX_LOOKUP_BYTES = 16_384;
 
 export class LogReader {
   readonly queue = new ReadQueue();
@@ -23,25 +35,66 @@ export class LogReader {
   constructor(private readonly database: Database) {}
 
   /** Implements `Store.read`. */
-  read(channel: string, { from, to }: OffsetRange, maxBytes: number): Promise<EntryRecord[]> {
+  async read(channel: string, { from, to }: OffsetRange, maxBytes: number): Promise<EntryRecord[]> {
     const request = { channel, to };
     this.waiting.add(request);
-    return this.queue.run(async () => {
-      this.waiting.delete(request);
-      // The head and the chunks must be those of the same batch.
-      const snapshot = this.database.snapshot();
-      try {
-        const key = headKey(channel);
-        const value = this.database.getSync<Buffer, Buffer>(key, { snapshot });
-        if (value === undefined) return [];
-        verifyRecord(key, value);
-        const { head, logId } = decodeHead(value);
-        const range = { from, to: Math.min(request.to, endOfRun(head, from)) };
-        return range.to < from ? [] : await this.readRun(channel, logId, range, maxBytes, snapshot);
-      } finally {
-        await snapshot.close();
+    try {
+      if (to - from < MAX_LOOKUP_ENTRIES) {
+        const found = await this.withRun(channel, { from, to }, (run) => this.lookUp(run, maxBytes));
+        if (found !== null) return found;
       }
-    });
+      return await this.queue.run(() =>
+        this.withRun(channel, { from, to: request.to }, ({ record, range, snapshot }) =>
+          this.readRun(channel, record.logId, range, maxBytes, snapshot),
+        ),
+      );
+    } finally {
+      this.waiting.delete(request);
+    }
+  }
+
+  /** Calls `read` with the consecutive retained offsets at the start of a range, unless there are none. */
+  private async withRun<Result>(
+    channel: string,
+    { from, to }: OffsetRange,
+    read: (run: Run) => Result | Promise<Result>,
+  ): Promise<Result | []> {
+    const snapshot = this.database.snapshot();
+    try {
+      const stored = this.get(headKey(channel), snapshot);
+      if (stored === null) return [];
+      const record = decodeHead(stored[1]);
+      const range = { from, to: Math.min(to, endOfRun(record.head, from)) };
+      return range.to < from ? [] : await read({ record, range, snapshot });
+    } finally {
+      await snapshot.close();
+    }
+  }
+
+  /**
+   * Reads a few small entries synchronously. A scan takes several iterations of the event loop, so a busy node could serve
+   * only a few returning clients per second. A chunk's key has its last offset, so the lookups run backward. Returns null if
+   * the run needs a scan.
+   */
+  private lookUp({ record, range: { from, to }, snapshot }: Run, maxBytes: number): EntryRecord[] | null {
+    let room = Math.min(maxBytes, MAX_LOOKUP_BYTES);
+    if (((to - from + 1) * record.chunkBytes) / record.storedEntries > room) return null;
+    const found: EntryRecord[] = [];
+    while (found.length <= to - from) {
+      const stored = this.get(chunkKey(record.logId, to - found.length), snapshot);
+      if (stored === null || stored[1].length > room) return null;
+      room -= stored[1].length;
+      const chunk = new Chunk(stored);
+      found.unshift(...chunk.decode().slice(Math.max(0, from - chunk.from)));
+    }
+    return found;
+  }
+
+  private get(key: Buffer, snapshot: Snapshot): StoredRecord | null {
+    const value = this.database.getSync<Buffer, Buffer>(key, { snapshot });
+    if (value === undefined) return null;
+    verifyRecord(key, value);
+    return [key, value];
   }
 
   noteTruncation(channel: string, after: number): void {
@@ -101,7 +154,7 @@ export class LogReader {
     logId: number,
     { from, to }: OffsetRange,
     maxBytes: number,
-    snapshot?: ReturnType<Database['snapshot']>,
+    snapshot?: Snapshot,
   ): Promise<EntryRecord[]> {
     const found: EntryRecord[] = [];
     let bytes = 0;
