@@ -1,4 +1,4 @@
-/** Tunes V8's optimizing compiler for a node that receives its full load right after it starts. */
+/** Tunes V8's optimizing compiler for a node that receives its full load right after it starts or after another node fails. */
 import { setV8Flag } from './v8-flags.js';
 
 /**
@@ -8,4 +8,14 @@ import { setV8Flag } from './v8-flags.js';
  */
 export function optimizeEarlier(): void {
   if (process.versions.node.startsWith('22.')) setV8Flag('--invocation-count-for-turbofan=500');
+}
+
+/**
+ * A failover runs many branches for the first time. V8 then recompiles every function into which they were inlined, which
+ * takes the CPU time that the returning clients need. This limits inlining to small functions, and the compiler to one thread.
+ * It makes the publishes to a few busy channels more expensive, so call it only in a cluster with many clients.
+ */
+export function limitRecompilation(): void {
+  setV8Flag('--max-inlined-bytecode-size-cumulative=0');
+  if (process.versions.node.startsWith('22.')) setV8Flag('--concurrent-turbofan-max-threads=1');
 }

@@ -3,11 +3,12 @@ import { type Loaded, loadConfig, type Origins } from '../config/load.js';
 import { readVariable } from '../config/variables.js';
 import { watchConfig } from '../config/watch.js';
 import { type RunningNode, StartError } from '../node/running-node.js';
+import { setSharedInterval } from '../runtime/timers.js';
 import { CommandError, EXIT, startFailure } from './exit.js';
 import { exitSoon } from './force-exit.js';
 import { allowYoungGenerationGrowth, limitHeapGrowth } from './gc-tuning.js';
 import { restartWithFittingHeap } from './heap-limit.js';
-import { optimizeEarlier } from './jit-tuning.js';
+import { limitRecompilation, optimizeEarlier } from './jit-tuning.js';
 import { maintainReadyFile } from './ready-file.js';
 import { onHangup, onSignals, requestShutdown } from './signals.js';
 import { checkDataDirectory, storageFlags } from './supervisor/data-directories.js';
@@ -54,7 +55,10 @@ export async function start(options: StartOptions): Promise<void> {
     siblings?.reportLoading(false);
     allowYoungGenerationGrowth();
     optimizeEarlier();
-    if (loaded.config.storage.directory !== '') limitHeapGrowth();
+    if (loaded.config.storage.directory !== '') {
+      limitHeapGrowth();
+      whenManyChannels(node, limitRecompilation);
+    }
     if (loaded.file === undefined)
       node.log.info(
         'no configuration file is in use; settings have their defaults unless a variable or flag sets them',
@@ -161,4 +165,16 @@ function reloadOnChange(origins: Origins, loaded: Loaded, node: RunningNode): vo
     node.log,
   );
   onHangup(reload);
+}
+
+/** The number of subscribed channels from which the clients of a failed node are a considerable load. */
+const MANY_CHANNELS = 500;
+
+/** Calls `action` once. A restarted node has no clients yet, so the count includes the channels that it routes for others. */
+function whenManyChannels({ mesh }: RunningNode, action: () => void): void {
+  const stop = setSharedInterval(250, () => {
+    if (mesh.knownChannels < MANY_CHANNELS) return;
+    stop();
+    action();
+  });
 }

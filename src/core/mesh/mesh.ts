@@ -500,6 +500,10 @@ export class Mesh implements LinkEvents {
   counts(): MeshCounts {
     return countsOf(this.parts);
   }
+  /** Estimates the number of channels that this node serves or routes. Unlike `counts`, it takes constant time. */
+  get knownChannels(): number {
+    return Math.max(this.parts.subscribers.channelCount, this.parts.directory.size);
+  }
 
   // ── Link events ──
 
