@@ -8,7 +8,7 @@ const MARKER = '<!-- The rest of this page is generated from src/api/methods by 
 
 /** A method belongs to the first section that matches its name. The last section takes all others. */
 const SECTIONS: readonly (readonly [title: string, names: RegExp, introduction?: string])[] = [
-  ['Publishing', /^(publish|broadcast|batch|routes\.)/],
+  ['Publishing', /^(publish|broadcast|batch|routes\.|history\.purge)/],
   ['Reading channels', /^(history|presence|channels\..*)$/],
   ['Subscriptions', /^((un)?subscribe|presence\.)/, 'Messages arrive as [events](#websocket-events).'],
   [

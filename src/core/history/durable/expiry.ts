@@ -128,9 +128,7 @@ export class Expiry {
       const visited = (): void => {
         if (--remaining > 0 || term.hasEnded) return;
         if (page.length < SCAN_PAGE) return term.journal.afterSync(done);
-        term.journal.afterSync(() =>
-          term.context.clock.after(SCAN_PAUSE_MS, () => this.scan(page.at(-1)!.channel, done)),
-        );
+        term.journal.afterSync(() => term.scans.pause(SCAN_PAUSE_MS, () => this.scan(page.at(-1)!.channel, done)));
       };
       for (const stored of page) {
         if (!this.isDue(stored)) continue;

@@ -24,6 +24,8 @@ export interface SyncObserver {
  */
 const BUSY_ENTRIES = 8;
 const GATHER_ITERATIONS = 8;
+/** The iterations of a node that is flooded with connections are slow, and eight would multiply the latency of every write. */
+const MAX_GATHER_MS = 10;
 
 class Batch {
   node: NodeRecord | null = null;
@@ -37,6 +39,7 @@ export class Journal {
   private isStopped = false;
   /** The number of event-loop iterations for which the open batch may still collect changes. */
   private gathering = 0;
+  private gatherUntil = 0;
 
   constructor(
     private readonly store: Pick<Store, 'write'>,
@@ -74,7 +77,10 @@ export class Journal {
   private readonly write = (): void => {
     const { open } = this;
     if (open === null || this.inFlight !== null || this.isStopped) return;
-    if (this.gathering-- > 0) return this.clock.defer(this.write);
+    const now = this.clock.now();
+    if (this.gathering === GATHER_ITERATIONS) this.gatherUntil = now + MAX_GATHER_MS;
+    if (this.gathering-- > 0 && now < this.gatherUntil) return this.clock.defer(this.write);
+    this.gathering = 0;
     this.open = null;
     this.inFlight = open;
     const { node, channels } = open;

@@ -11,6 +11,7 @@ import type { RetentionClock } from '../disk/retention-clock.js';
 import { Placement, type TermDefinition } from '../model/placement.js';
 import type { Change } from '../model/segment.js';
 import type { EntryRecord, Store } from '../model/store.js';
+import { ScanPacer } from './scan-pacer.js';
 import { TermLink } from './term-link.js';
 
 export interface TermDeps {
@@ -47,6 +48,7 @@ export abstract class TermScope extends Placement {
   readonly links = new Map<string, TermLink>();
   abstract readonly leader: Leader;
   private readonly others = new WeakMap<readonly string[], readonly string[]>();
+  readonly scans: ScanPacer;
 
   constructor(
     definition: TermDefinition,
@@ -55,6 +57,7 @@ export abstract class TermScope extends Placement {
     readonly deps: TermDeps,
   ) {
     super(definition);
+    this.scans = new ScanPacer(context.clock);
     this.cache = deps.cache;
     this.journal = deps.journal;
     this.retention = deps.retention;

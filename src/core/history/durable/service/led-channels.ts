@@ -179,7 +179,7 @@ export class LedChannels {
         const next = (): unknown =>
           term.hasEnded ||
           (visitor.isBusy?.() ? clock.after(pauseMs, next) : continueAfter(page.at(-1)!.channel, SCAN_PAGE));
-        term.journal.afterSync(() => clock.after(pauseMs, next));
+        term.journal.afterSync(() => term.scans.pause(pauseMs, next));
       });
     // The first page is small, because most stores have no channel with the prefix.
     continueAfter(visitor.prefix, visitor.prefix === '' ? SCAN_PAGE : 1);
