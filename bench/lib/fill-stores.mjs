@@ -16,7 +16,7 @@ const EPOCH = 'filled-10000001';
 const ignore = () => {};
 const log = { debug: ignore, info: ignore, warn: console.error, error: console.error };
 
-async function withStore(directory, use) {
+export async function withStore(directory, use) {
   // dist/src exists only after a build, and `--list` must work without one.
   const { openStore } = await import('../../dist/src/storage/open-store.js');
   const meter = { count: ignore, observe: ignore };

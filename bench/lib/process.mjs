@@ -31,7 +31,7 @@ export class Server {
 
   /** The bytes that the process has sent to the disk, or has left in the page cache for it. */
   writtenBytes() {
-    return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${this.pid}/io`, 'latin1'))[1]);
+    return writtenBytesOf(this.pid);
   }
 
   /** Resident memory in bytes. */
@@ -56,6 +56,9 @@ export class Server {
     clearTimeout(timer);
   }
 }
+
+export const writtenBytesOf = (pid) =>
+  Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))[1]);
 
 /** Reads schedstat, which has nanosecond resolution. /proc/PID/stat has only 10 ms. */
 function cpuOfProcess(pid) {

@@ -1,8 +1,9 @@
 /** One durable channel for each user: publishes to new, existing and full inboxes, and reads of one inbox. */
 import { publishWhile, retrying, smallPayload, untilAvailable } from '../lib/durable-load.mjs';
 import { sleep } from '../lib/fanout.mjs';
-import { higher, lower, percentile } from '../lib/measure.mjs';
-import { cpuOf } from '../lib/process.mjs';
+import { withStore } from '../lib/fill-stores.mjs';
+import { lower, percentile } from '../lib/measure.mjs';
+import { cpuOf, writtenBytesOf } from '../lib/process.mjs';
 import { startDurableLumesh, startJetStream } from '../systems/durable.mjs';
 import { LUMESH, NATS } from '../systems/index.mjs';
 import { equalChannels, scaled, startStored } from '../systems/stored.mjs';
@@ -18,13 +19,7 @@ const DEFAULT_HISTORY_BYTES = 0;
 const CURRENT = { ...LUMESH, start: () => startDurableLumesh(UNLIMITED, DEFAULT_HISTORY_BYTES) };
 /** Runs only with `--against=0.5.1`. */
 const PREVIOUS = { name: 'lumesh 0.5.1' };
-const ERASE_SECONDS = scaled(600);
-/** A node starts to erase removed messages this long after it has removed the first one. */
-const ERASE_CYCLE_MS = 0.75 * ERASE_SECONDS * 1000;
-const stored = (size) => ({
-  ...LUMESH,
-  start: () => startStored({ size, settings: { 'storage.eraseSeconds': ERASE_SECONDS } }),
-});
+const stored = (size) => ({ ...LUMESH, start: () => startStored({ size }) });
 const jetStream = (size) => ({ ...NATS, start: () => startJetStream(size, 1) });
 
 async function connect(system) {
@@ -86,12 +81,12 @@ async function costsOfPublishes(systems, count, channelAt) {
   }));
 }
 
-/** Waits for two seconds in which the system uses less than `limit` of the CPU time or the bytes. */
-async function untilBelow(system, key, limit) {
+/** Waits until lumesh has verified its store, which it does in the background after its start. */
+async function untilQuiet(system) {
   for (let tries = 0; tries < 300; tries++) {
     const [usage] = await usageDuring([system], () => sleep(2000));
     sampleMemory(system);
-    if (usage[key] < limit) return;
+    if (usage.cpu < 400_000) return;
   }
   throw new Error('timed out waiting for the background work of lumesh to end');
 }
@@ -124,7 +119,7 @@ async function fill(systems, channels, messages) {
     fillOffline(offline, channels, messages),
     ...online.map((system) => fillByPublishing(system, channels, messages)),
   ]);
-  for (const system of offline) await connect(system);
+  for (const system of offline) await connect(system).then(() => untilQuiet(system));
 }
 
 async function newAndExisting(systems) {
@@ -143,94 +138,52 @@ const SETUP = 'The systems are set up as in [Durable publishes](#durable-publish
 const MEMORY = lower('Most anonymous memory of a node, MB');
 
 const FILLED = 'The stores of lumesh are [filled offline](../bench/README.md#large-stores).';
-const FULL_CHANNELS = 100_000;
-/** Publishing more messages than this to JetStream would take longer than the measurement. */
-const MAX_JETSTREAM_MESSAGES = 2_000_000;
-/** The publishes stop this long before the erasure, so that no turn overlaps with it. */
-const MARGIN_MS = ERASE_CYCLE_MS / 50;
-const SMALL_STORE_BYTES = 2 ** 27;
-const DAY_MS = 86_400_000;
-const withCommas = (number) => number.toLocaleString('en-US');
+const FULL_SIZE = 100;
+/** A large store is rewritten when its garbage reaches this share of its messages. */
+const GARBAGE_SHARE = 1 / 4;
+
+/** Resolves with the CPU time and the bytes that this process uses while `action` runs. */
+async function ownUsageDuring(action) {
+  const [cpu, bytes] = [process.cpuUsage(), writtenBytesOf(process.pid)];
+  await action();
+  const { user, system } = process.cpuUsage(cpu);
+  return { cpu: user + system, bytes: writtenBytesOf(process.pid) - bytes };
+}
 
 /**
- * Returns the number of publishes between two erasures with the default settings. A store above 128 MiB is rewritten when
- * its garbage reaches that size and 25% of the store, and at least once a day.
+ * Resolves with the cost of erasure per publish, for all nodes. Running nodes would erase only after millions of publishes,
+ * so this stops them and runs the two steps on the store of one.
  */
-function publishesPerErasure(storeBytes, messages, publishesPerCycle) {
-  if (storeBytes <= scaled(SMALL_STORE_BYTES)) return publishesPerCycle;
-  const garbageBytes = Math.max(scaled(SMALL_STORE_BYTES), storeBytes / 4);
-  return Math.min((messages * garbageBytes) / storeBytes, (publishesPerCycle * scaled(DAY_MS)) / ERASE_CYCLE_MS);
-}
-
-async function usageOfErasure(system, eraseAt) {
-  await sleep(Math.max(0, eraseAt - MARGIN_MS - performance.now()));
-  const [usage] = await usageDuring([system], async () => {
-    await sleep(Math.max(0, eraseAt - performance.now()));
-    await untilBelow(system, 'bytes', 200_000);
+async function costsOfErasure(system, { displaced, retained }) {
+  system.publisher.close();
+  await system.kill();
+  return withStore(system.directories[0], async ({ maintenance }) => {
+    await maintenance.scrub();
+    const deleting = await ownUsageDuring(() => maintenance.sweep());
+    const rewriting = await ownUsageDuring(() => maintenance.compactor.compact(() => false));
+    const perPublish = (key) =>
+      system.servers.length * (deleting[key] / displaced + rewriting[key] / (GARBAGE_SHARE * retained));
+    return { cpu: perPublish('cpu'), bytes: perPublish('bytes') };
   });
-  return usage;
 }
 
-/** Measures one erase cycle. The first system is the one that erases. */
-async function fullCycle(systems, size) {
-  const [channels, turn] = [scaled(FULL_CHANNELS), scaled(TURN_PUBLISHES)];
-  await fill(systems, channels, size);
-  const [{ diskBytes }] = await systems[0].settled();
-  const eraseAt = performance.now() + ERASE_CYCLE_MS;
+/** The first system is the one that erases. */
+async function fullInboxes(systems, rounds) {
+  const [channels, count] = [scaled(100_000), scaled(40_000)];
+  await fill(systems, channels, FULL_SIZE);
   await publishInTurns(systems, channels, inOrder(channels));
-  let count = 0;
-  const publishing = await usageDuring(systems, async () => {
-    do {
-      await publishInTurns(systems, turn, randomOf(channels));
-      count += turn;
-    } while (performance.now() < eraseAt - MARGIN_MS);
-  });
-  const erasing = await usageOfErasure(systems[0], eraseAt);
-  const publishes = publishesPerErasure(diskBytes, channels * size, channels + count);
-  // An erasure of one message shows the cost of rewriting the store. The rest is the cost of deleting the messages.
-  let rewriting = erasing;
-  if (publishes !== channels + count) {
-    await publishInTurns([systems[0]], 1, inOrder(channels));
-    rewriting = await usageOfErasure(systems[0], performance.now() + ERASE_CYCLE_MS);
-  }
-  // The first erasure also deletes the messages that the warm-up has displaced.
-  const perPublish = (key) =>
-    rewriting[key] / publishes + Math.max(0, erasing[key] - rewriting[key]) / (channels + count);
-  return systems.map(({ peakBytes }, i) => ({
-    cpu: publishing[i].cpu / count + (i === 0 ? perPublish('cpu') : 0),
-    bytes: publishing[i].bytes / count + (i === 0 ? perPublish('bytes') : 0),
-    memory: peakBytes / 1e6,
-    ...(i === 0 && { publishCpu: publishing[i].cpu / count, eraseCpu: erasing.cpu / 1e6, publishes }),
-  }));
+  const results = [];
+  while (results.length < rounds) results.push(await costsOfPublishes(systems, count, randomOf(channels)));
+  const messages = { displaced: channels + rounds * count, retained: channels * FULL_SIZE };
+  const erasure = await costsOfErasure(systems[0], messages);
+  return results.map(([{ cpu, bytes, memory }, ...others]) => [
+    { cpu: cpu + erasure.cpu, bytes: bytes + erasure.bytes, memory, erasure: erasure.cpu },
+    ...others,
+  ]);
 }
 
-const FULL_METHOD = `Every publish then displaces the oldest message of its channel. "lumesh, not full" starts with the same messages and removes none. One publish to each channel warms up the systems. They then publish to random channels, as in [Publishes to 100,000 inboxes](#publishes-to-100000-inboxes), until lumesh [erases](durability.md#erase-messages) the displaced messages, which is set to happen after 450 seconds. The cost of that erasure is divided among all publishes since the first. In release 0.7.0 and later, a store above 128 MiB is rewritten [less often](internals/storage-format.md#disk-space). A second erasure, of one message, then measures the cost of the rewrite, and that part is divided by the calculated number of publishes between two rewrites.`;
-
-function full(size) {
-  const subjects = Math.min(FULL_CHANNELS, MAX_JETSTREAM_MESSAGES / size);
-  const startLimited = async () => Object.assign(await startJetStream(size, 1), { maxChannels: scaled(subjects) });
-  const fewer = ` **JetStream has only ${withCommas(subjects)} subjects,** because filling it takes long.`;
-  return {
-    title: `Full inboxes of ${size} ${size === 1 ? 'message' : 'messages'}`,
-    description: `${withCommas(FULL_CHANNELS)} channels are filled to their limit. ${FULL_METHOD}`,
-    caveat: `${FILLED} JetStream's limit is \`max_msgs_per_subject\`.${subjects < FULL_CHANNELS ? fewer : ''}`,
-    systems: [stored(size), NOT_FULL, { ...NATS, start: startLimited }],
-    rounds: 1,
-    metrics: {
-      cpu: lower('CPU µs per publish', { aim: { limit: size === 100 ? 1.3 : 1.4, of: NOT_FULL.name } }),
-      publishCpu: lower('CPU µs per publish, without the erasure'),
-      eraseCpu: lower('CPU seconds of the erasure'),
-      publishes: higher('Publishes per erasure'),
-      bytes: lower('Bytes written per publish'),
-      memory: MEMORY,
-    },
-    async runRounds(starts, rounds) {
-      const results = [];
-      while (results.length < rounds) results.push(await together((systems) => fullCycle(systems, size))(starts));
-      return results;
-    },
-  };
-}
+const startFullJetStream = async () =>
+  Object.assign(await startJetStream(FULL_SIZE, 1), { maxChannels: scaled(20_000) });
 
 const READ_MESSAGES = 2;
 const READ_TURNS = 20;
@@ -239,8 +192,6 @@ const READ_WARM_UP_ROUNDS = 3;
 async function reads(systems, rounds) {
   const channels = scaled(1_000_000);
   await fill(systems, channels, READ_MESSAGES);
-  // After its start, lumesh verifies its store in the background.
-  await untilBelow(systems[0], 'cpu', 300_000);
   const readers = await Promise.all(systems.map((system) => system.reader()));
   const measure = async () => {
     const tallies = systems.map(() => ({ cpu: 0, times: [] }));
@@ -286,7 +237,20 @@ export const INBOXES = {
     },
     runTogether: together(newAndExisting),
   },
-  'inboxes-full-100': full(100),
+  'inboxes-full-100': {
+    title: 'Full inboxes of 100 messages',
+    description:
+      '100,000 channels are filled to their limit, so every publish displaces a message. "lumesh, not full" starts with the same messages and removes none. After one publish to each channel, each round sends 40,000 to random channels on the same servers. The cost of [erasure](durability.md#erase-messages) is then measured once, on the store of one stopped node, and added to each round for all three. It consists of deleting the displaced messages and of one rewrite of the store per 2.5 million publishes. Below 29 publishes per second, the daily rewrite comes earlier, so each publish costs more.',
+    caveat: `${FILLED} JetStream's limit is \`max_msgs_per_subject\`. **JetStream has only 20,000 subjects,** because filling it takes long.`,
+    systems: [stored(FULL_SIZE), NOT_FULL, { ...NATS, start: startFullJetStream }],
+    metrics: {
+      cpu: lower('CPU µs per publish', { aim: { limit: 1.3, of: NOT_FULL.name } }),
+      erasure: lower('CPU µs per publish for the erasure alone'),
+      bytes: lower('Bytes written per publish'),
+      memory: MEMORY,
+    },
+    runRounds: together(fullInboxes),
+  },
   'inbox-reads': {
     title: 'Reading one inbox among a million',
     description:
