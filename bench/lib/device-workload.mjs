@@ -12,7 +12,7 @@ function positiveInteger(name, fallback) {
 export const DEVICES = positiveInteger('BENCH_DEVICES', quick ? 200 : 20_000);
 const RATE = positiveInteger('BENCH_RATE', quick ? 20 : 200);
 /** A recovery that takes longer is reported with this duration. */
-const MAX_RECOVERY_SECONDS = 70;
+const MAX_RECOVERY_SECONDS = 120;
 const DELIVERY_SECONDS = 15;
 const TEXT = 'x'.repeat(100);
 const DEFAULT_VARIANT = { protocols: ['centrifuge'], presenceEvery: 10 };

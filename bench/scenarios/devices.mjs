@@ -121,7 +121,7 @@ async function soak(workload) {
 
 const aim = (limit, of) => ({ aim: { limit, of } });
 const RECOVERY = {
-  seconds: lower('Seconds until all devices are back (the wait ends after 70)', aim(30)),
+  seconds: lower('Seconds until all devices are back (the wait ends after 120)', aim(30)),
   out: lower('Devices that did not return', aim(0)),
   timeouts: lower('Timeouts per device', aim(0.5)),
   failed: lower('Failed backend calls', aim(0)),
@@ -163,6 +163,7 @@ export const DEVICE_SCENARIOS = {
   'devices-pusher': killWith('Pusher clients', { protocols: ['pusher'] }),
   'devices-revocations': killWith('token revocations', { hasRevocations: true }),
   'devices-forwarding': killWith('a forwarding rule', { hasForwarding: true }),
+  'forwarding-overload': scenario('Overload with a forwarding rule', overload, OVERLOAD, { hasForwarding: true }),
   'devices-mixed': killWith('three protocols, maps, revocations and forwarding', {
     protocols: ['centrifuge', 'sse', 'pusher'],
     hasMaps: true,
