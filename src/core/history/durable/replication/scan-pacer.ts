@@ -19,12 +19,11 @@ export class ScanPacer {
   }
 
   pause(ms: number, resume: () => void): void {
-    const { clock } = this;
-    const dueAt = clock.now() + ms;
-    clock.after(ms, () => {
-      const delayMs = clock.now() - dueAt;
+    const dueAt = this.clock.now() + ms;
+    this.clock.after(ms, () => {
+      const delayMs = this.clock.now() - dueAt;
       if (delayMs < BUSY_DELAY_MS || dueAt >= this.yieldsUntil) resume();
-      else clock.after(Math.min(EXTENSION_FACTOR * delayMs, MAX_EXTENSION_MS), resume);
+      else this.clock.after(Math.min(EXTENSION_FACTOR * delayMs, MAX_EXTENSION_MS), resume);
     });
   }
 }

@@ -23,8 +23,11 @@ import { Takeover } from './takeover.js';
 import { type Reports, TakeoverPlanner } from './takeover-plan.js';
 import { TransferWindow } from './transfer-window.js';
 
-/** The approximate size of a takeover without entries. */
-const HEAD_BYTES = 256;
+/**
+ * The share of the transfer window that a takeover without entries takes. It reflects CPU time rather than traffic, because
+ * hundreds of concurrent takeovers would delay the publishes of a busy cluster by seconds.
+ */
+const HEAD_BYTES = 2048;
 /** No further takeovers start in the background while this many channels are being copied in pages. */
 const MAX_BACKFILLS = 64;
 /** The same applies while this many copies wait for disk space, because each keeps its channel in memory. */
