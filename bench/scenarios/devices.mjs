@@ -156,7 +156,7 @@ export const DEVICE_SCENARIOS = {
   'devices-kill': killWith('20,000 devices'),
   'devices-restart': scenario('A rolling restart with 20,000 devices', restart, RECOVERY),
   'devices-overload': scenario('Overload with 20,000 devices', overload, OVERLOAD),
-  'devices-soak': scenario('30 minutes of kills and reloads with 20,000 devices', soak, SOAK, {}),
+  'devices-soak': scenario('30 minutes of kills and reloads with 20,000 devices', soak, SOAK, { hasForwarding: true }),
   'devices-maps': killWith('a map on every device', { hasMaps: true }),
   'devices-presence': killWith('half of the devices in rooms', { presenceEvery: 2 }),
   'devices-sse': killWith('SSE clients', { protocols: ['sse'] }),
