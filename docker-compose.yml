@@ -5,7 +5,7 @@ x-node: &node
   image: lumesh
   pull_policy: never
   restart: unless-stopped
-  stop_grace_period: 30s
+  stop_grace_period: 80s
   networks:
     mesh:
       aliases: [lumesh] # this name resolves to all nodes and serves as the seed

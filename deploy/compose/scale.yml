@@ -13,7 +13,7 @@ services:
     build: ../..
     pull_policy: never
     restart: unless-stopped
-    stop_grace_period: 30s
+    stop_grace_period: 80s
     volumes:
       - ../../lua:/app/lua:ro
     environment:

@@ -20,7 +20,7 @@ services:
     build: ../..
     pull_policy: never
     restart: unless-stopped
-    stop_grace_period: 30s
+    stop_grace_period: 80s
     command: ["start", "--config", "/etc/lumesh/lumesh.yaml"]
     environment:
       LUMESH_CLUSTER_SEEDS: ${LUMESH_CLUSTER_SEEDS:-}

@@ -63,6 +63,7 @@ config:
   # time to stop routing to it.
   acceptWhileDrainingSeconds: 5
   drainSeconds: 20
+  drainExtensionSeconds: 40
 
 # A persistent volume for each node, which history rules with `durable: true` need (docs/durability.md). The chart then
 # sets storage.directory, and sets storage.bootstrap to `replicas`. Kubernetes rejects changes

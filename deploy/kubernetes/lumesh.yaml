@@ -59,6 +59,7 @@ data:
     # balancers time to stop routing to it.
     acceptWhileDrainingSeconds: 5
     drainSeconds: 20
+    drainExtensionSeconds: 40
 ---
 # Headless Service for peer discovery. It includes pods that are not ready, because a node must join the cluster before
 # it can become ready.
@@ -124,8 +125,8 @@ spec:
     spec:
       # SIGTERM starts the drain. /readyz returns 503, the node accepts new clients for acceptWhileDrainingSeconds, and
       # then it leaves the cluster and closes its clients over drainSeconds. The grace period must exceed the sum of
-      # both.
-      terminationGracePeriodSeconds: 60
+      # both and drainExtensionSeconds.
+      terminationGracePeriodSeconds: 100
       # A node reads settings from LUMESH_* variables, and does not need the ones that Kubernetes generates for
       # Services.
       enableServiceLinks: false

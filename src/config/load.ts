@@ -98,6 +98,8 @@ export function loadConfig(origins: Origins): Loaded {
   readSecretFiles(tree, [], { folder, watch, report });
   completeSeeds(tree);
   convertBooleanOptions(tree, report);
+  // An operator who has chosen the duration of the drain has probably based a stop timeout on it.
+  if (tree.drainSeconds !== undefined) tree.drainExtensionSeconds ??= 0;
   const parsed = schema.safeParse(tree);
   // A value that could not be expanded is missing from the tree, which must not be reported as a second problem.
   const reported = new Set(problems.map(({ path }) => path));

@@ -392,6 +392,11 @@ export const schema = z.strictObject({
     .max(3600)
     .default(10)
     .meta({ doc: 'Period over which client connections are gradually closed at shutdown.', unit: 's', live: true }),
+  drainExtensionSeconds: z.number().min(0).max(3600).default(50).meta({
+    doc: 'How much longer than `drainSeconds` the node may take to close its clients if the other nodes cannot log them in fast enough. The default is 0 if `drainSeconds` is set, and a drain of 0 seconds is never extended.',
+    unit: 's',
+    live: true,
+  }),
   acceptWhileDrainingSeconds: z.number().min(0).max(3600).default(0).meta({
     doc: 'How long to keep accepting clients at shutdown, after `/readyz` starts returning 503 and before `drainSeconds` begins. Set it to the time that your load balancer needs to remove the node, or 0 if there is none.',
     unit: 's',

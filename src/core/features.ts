@@ -20,6 +20,7 @@ export const FORWARD = 'forward';
 export const IDEMPOTENCY = 'idempotency';
 export const JOINT_LEAVE = 'joint-leave';
 export const LEADER_KEYS = 'leader-keys';
+export const LOGIN_QUEUE = 'login-queue';
 export const MAP_ADMIN = 'map-admin';
 export const MAP_WRITE_OPTIONS = 'map-write-options';
 export const MAPS = 'maps';
@@ -57,6 +58,7 @@ export const FEATURES: readonly string[] = [
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
   JOINT_LEAVE, // The request with which a leaving node waits for the history transfer of another.
   LEADER_KEYS, // A leader checks the idempotency keys that have left its log, so a publisher need not reserve them.
+  LOGIN_QUEUE, // The request for the number of waiting logins, by which a leaving node paces its drain.
   MAP_ADMIN, // The request that lists maps, and the `compacts` flag of the request that reads one.
   MAP_WRITE_OPTIONS, // A write to a map can carry a position as its condition, and the client that made it.
   MAPS, // The request that reads a map, an `Append` that writes to one, and the outcomes of such a write.

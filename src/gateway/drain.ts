@@ -1,5 +1,6 @@
 /** Closes clients gradually, so that they do not all reconnect to other nodes at once. */
 import type { Clock, Random } from '../core/ports.js';
+import { type DrainExtension, DrainPacer } from '../flow-control/drain-pacer.js';
 import { type CloseReason, RESTART } from './close-reasons.js';
 
 export interface Closable {
@@ -8,20 +9,20 @@ export interface Closable {
 
 const STEP_MS = 20;
 
-/** Closes the connections with code 1012 in random order, spread evenly over `seconds`. */
+/** Closes the connections with code 1012 in random order, spread over `seconds` and any extension. */
 export function closeGradually(
   connections: readonly Closable[],
   seconds: number,
   clock: Clock,
   random: Random,
+  extension?: DrainExtension,
 ): Promise<void> {
   const order = shuffled(connections, random);
-  const start = clock.now();
+  const pacer = new DrainPacer(clock, order.length, seconds, extension);
   let closed = 0;
   return new Promise((resolve) => {
     const step = () => {
-      const part = seconds > 0 ? (clock.now() - start) / (seconds * 1000) : 1;
-      const due = Math.min(order.length, Math.ceil(order.length * part));
+      const due = pacer.due();
       while (closed < due) order[closed++].end(RESTART);
       if (closed === order.length) resolve();
       else clock.after(STEP_MS, step);

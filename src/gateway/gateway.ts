@@ -5,6 +5,7 @@ import { type ClientObserver, NO_OBSERVER } from '../core/client-observer.js';
 import type { Connection } from '../core/connection.js';
 import type { Clock, LocalDelivery, Log, Meter, OutputThrottle, Random, Subscriber } from '../core/ports.js';
 import type { Admission } from '../flow-control/admission.js';
+import type { DrainExtension } from '../flow-control/drain-pacer.js';
 import { createHeapBudgets, type HeapBudget } from '../flow-control/heap-budget.js';
 import { InboundBudget } from '../flow-control/inbound-budget.js';
 import { type BufferedConnection, OutboundBudget } from '../flow-control/outbound-budget.js';
@@ -227,10 +228,10 @@ export class Gateway {
    * Stops accepting connections, then closes the existing ones and `others` with code 1012, in random order over `seconds`.
    * Resolves when the gateway has no connections left.
    */
-  async drain(seconds: number, others: readonly Closable[] = []): Promise<void> {
+  async drain(seconds: number, others: readonly Closable[] = [], extension?: DrainExtension): Promise<void> {
     const { clock, random } = this.shared;
     for (const server of this.servers) server.stopListening();
-    await closeGradually([...this.connections(), ...others], seconds, clock, random);
+    await closeGradually([...this.connections(), ...others], seconds, clock, random, extension);
     await waitUntilClosed(
       () => this.count(),
       clock,

@@ -85,7 +85,7 @@ interface MeshComponents {
   readonly gateway: Gateway;
   readonly observer: NodeObserver;
   readonly traces: LocalTraces;
-  readonly mesh: Mesh;
+  readonly mesh: MeteredMesh;
   /** Undefined if the node has no data directory. */
   readonly store: LevelStore | undefined;
 }
@@ -277,7 +277,7 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   const address = advertiseAddress(config, links.address(), log, cleanup);
   const zone = config.node.zone || defaultZone();
   const names = options.names ?? createResolver();
-  const mesh: Mesh = new MeteredMesh(
+  const mesh: MeteredMesh = new MeteredMesh(
     { node: { nodeId, address, api: '', version, zone }, ...meshSettings(config, limits) },
     { clock, random, links, names, sockets: gateway.sockets, log, meter: metrics, store },
     admission,

@@ -1,9 +1,11 @@
 /** A mesh that reports its unfinished operations to admission control, whichever protocol or script has started them. */
+import { LOGIN_QUEUE } from '../core/features.js';
 import type { MeshComponents } from '../core/mesh/components.js';
 import { Mesh } from '../core/mesh/mesh.js';
 import { MeshMaps } from '../core/mesh/mesh-maps.js';
 import type { MeshOptions } from '../core/mesh-options.js';
 import type { PublishOptions, PublishResult } from '../core/message.js';
+import { NO_BODY, ofFeature, type PeerRequest } from '../core/peers/request.js';
 import type { Ports } from '../core/ports.js';
 import type { PublishRefusal } from '../core/publish-refusal.js';
 import type { Admission } from '../flow-control/admission.js';
@@ -11,6 +13,7 @@ import type { AdmissionQueue } from '../flow-control/admission-queue.js';
 
 export class MeteredMesh extends Mesh {
   override readonly maps: MeshMaps;
+  private readonly waitingLogins: PeerRequest<null, number>;
 
   constructor(
     options: MeshOptions,
@@ -19,6 +22,15 @@ export class MeteredMesh extends Mesh {
   ) {
     super(options, ports);
     this.maps = new MeteredMaps(this.parts, admission.requests);
+    const type = { ...ofFeature(LOGIN_QUEUE, 'length'), request: NO_BODY };
+    this.waitingLogins = this.defineRequest<null, number>(type, (_, respond) =>
+      respond(admission.logins.queue.waiting),
+    );
+  }
+
+  /** Reports the length of the longest login queue among the nodes that respond. */
+  countWaitingLogins(done: (logins: number) => void): void {
+    this.waitingLogins.sendToAll(null, (counts) => done(Math.max(...[...counts.values()].map((count) => count ?? 0))));
   }
 
   override subscribe(...[subscriber, channel, done, options]: Parameters<Mesh['subscribe']>): void {

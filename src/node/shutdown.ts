@@ -24,7 +24,8 @@ export async function leave(components: NodeComponents, workersStopped: Promise<
   if (state.open) await waitUntil(() => config.acceptWhileDrainingSeconds, isDone);
   api.drain();
   const closeClients = async (seconds: number): Promise<void> => {
-    await Promise.all([gateway.drain(seconds, api.stopAdapters()), workersStopped]);
+    const extension = { maxSeconds: config.drainExtensionSeconds, countWaiting: mesh.countWaitingLogins.bind(mesh) };
+    await Promise.all([gateway.drain(seconds, api.stopAdapters(), extension), workersStopped]);
     await waitForCloseCallbacks(components);
   };
   if (isDone()) await closeClients(0);

@@ -4,7 +4,7 @@ x-node: &node
   image: lumesh
   command: [start, /srv/app/lumesh.yaml]
   restart: unless-stopped
-  stop_grace_period: 30s
+  stop_grace_period: 80s
   secrets: [token, cluster, api]
   environment:
     LUMESH_CLIENTS_TOKEN_HMAC_SECRET_FILE: /run/secrets/token

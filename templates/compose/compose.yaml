@@ -22,7 +22,7 @@ x-node: &node
   build: { context: .., dockerfile: deploy/Dockerfile, target: node }
   # A node derives its buffer and cache sizes from this limit.
   mem_limit: ${NODE_MEMORY:-1g}
-  stop_grace_period: 90s
+  stop_grace_period: 140s
   secrets: [token, backend, monitor, operator, cluster, ca.crt, node.crt, node.key]
 
 x-environment: &environment

@@ -372,3 +372,8 @@ t.test('loadConfig: accepts every YAML example in the docs, also as a reload', a
   }
   t.ok(shown > 5);
 });
+
+t.test('loadConfig: extends a drain by default only if its duration is not set', async (t) => {
+  const extensionOf = (settings) => loadConfig({ settings }).config.drainExtensionSeconds;
+  t.strictSame([{}, { drainSeconds: 10 }, { drainSeconds: 10, drainExtensionSeconds: 5 }].map(extensionOf), [50, 0, 5]);
+});

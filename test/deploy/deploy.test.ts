@@ -162,7 +162,8 @@ t.test('Kubernetes manifest: the resources are consistent and the node configura
   t.equal(config.cluster.secret, 'a');
   t.equal(config.access.users[0].password, 'b');
   const { terminationGracePeriodSeconds, enableServiceLinks } = set.spec.template.spec;
-  const { acceptWhileDrainingSeconds, drainSeconds, lua } = config;
+  const { acceptWhileDrainingSeconds, lua } = config;
+  const drainSeconds = config.drainSeconds + config.drainExtensionSeconds;
   // A graceful leave has five steps of up to 5 s each (core/mesh/graceful-leave.ts), and clients have 3 s to close.
   t.ok(terminationGracePeriodSeconds > acceptWhileDrainingSeconds + drainSeconds + lua.farewellSeconds + 5 * 5 + 3);
   t.equal(enableServiceLinks, false);

@@ -135,7 +135,7 @@ function rendered(): void {
     ];
     const env = ['--set', 'env[0].name=LUMESH_CLIENTS_TOKEN_HMAC_SECRET,env[0].value=s'];
     const { out } = render({ servers, lua: { shutdownGraceSeconds: '1m 30 seconds' } }, ...env);
-    t.match(out, `terminationGracePeriodSeconds: ${5 + 20 + 90 + 30}`);
+    t.match(out, `terminationGracePeriodSeconds: ${5 + 20 + 40 + 90 + 30}`);
     t.match(render({ clients, history: { channels: 'a', durable: 'yes' } }).out, /set persistence\.enabled=true/);
   });
 
