@@ -11,7 +11,7 @@ import { heapBytesOf } from './heap-budget.js';
 import { LoginAdmission } from './login-admission.js';
 
 /** Refusing a login early would only lengthen the client's backoff. */
-const LOGIN_LIMITS = { maxFloor: 128, slowMs: 3500, burstWaitMs: 2 * WAIT_MS, overloadWaitMs: WAIT_MS };
+const LOGIN_LIMITS = { maxFloor: 128, slowMs: 3000, burstWaitMs: 2 * WAIT_MS, overloadWaitMs: WAIT_MS };
 const REQUEST_LIMITS = { maxFloor: 256, slowMs: 1500, burstWaitMs: 2000, overloadWaitMs: 250 };
 
 export const RETRY_AFTER_SECONDS = 1;
