@@ -35,10 +35,12 @@ const settings = [
   `storage={directory: ${temporaryDirectory(t)}, bootstrap: 1}`,
   'maxBufferedBytes=33554432',
 ];
+/** build/node delays optimization, but this node is busy for minutes. It gets the value of src/cli/jit-tuning.ts. */
+const jitFlags = process.versions.node.startsWith('22.') ? ['--invocation-count-for-turbofan=500'] : [];
 const child = fork(MAIN, ['start', ...settings.flatMap((setting) => ['--set', setting])], {
   silent: true,
   execPath: NODE,
-  execArgv: ['--max-old-space-size=160'],
+  execArgv: ['--max-old-space-size=160', ...jitFlags],
   env: { PATH: process.env.PATH, ...LONG_TIMEOUTS },
 });
 t.teardown(() => child.kill('SIGKILL'));
