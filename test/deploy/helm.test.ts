@@ -139,6 +139,13 @@ function rendered(): void {
     t.match(render({ clients, history: { channels: 'a', durable: 'yes' } }).out, /set persistence\.enabled=true/);
   });
 
+  t.test('Helm chart: omits drainExtensionSeconds for an image that rejects it', async (t) => {
+    const drainOf = (tag: string) =>
+      helm('template', 'lumesh', chart, ...SECRETS, '--set', `image.tag=${tag}`).out.match(/ drain\w+: \d+/g);
+    t.strictSame(drainOf('0.6.0'), [' drainSeconds: 20']);
+    t.strictSame(drainOf('0.7.0'), [' drainExtensionSeconds: 40', ' drainSeconds: 20']);
+  });
+
   t.test('Helm chart: labels and annotates the volume claims', async (t) => {
     const values = 'persistence.enabled=true,persistence.labels.backup=daily,persistence.annotations.owner=chat';
     const { out } = helm('template', 'x', chart, ...SECRETS, '--set', values);

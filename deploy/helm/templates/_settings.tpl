@@ -38,6 +38,8 @@
 {{- end }}
 {{- end }}
 {{- $settings := mustMergeOverwrite $defaults (deepCopy .Values.config) (dict "access" (dict "users" $users)) }}
+{{- /* Images before 0.7.0 reject drainExtensionSeconds. */}}
+{{- if regexMatch "^v?0\\.[0-6]\\." .Values.image.tag }}{{ $_ := unset $settings "drainExtensionSeconds" }}{{ end }}
 {{- if not .Values.allowAnonymousClients }}{{ include "lumesh.requireAuthentication" (dict "settings" $settings "env" .Values.env) }}{{ end }}
 {{- toYaml $settings }}
 {{- end }}
