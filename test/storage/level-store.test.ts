@@ -121,8 +121,8 @@ t.test('LevelStore: a read that waits does not return the entries of a log that 
   t.teardown(() => store.close());
   await model.append(store, [entry(1, 'old')]);
   const stored = store.open('orders');
-  // The entry exceeds the size limit, so each read needs a scan.
-  const reads = Array.from({ length: 500 }, () => read(store, stored, { from: 1, to: 1 }, 1));
+  // Only the first read is synchronous. The others have a size limit below that of the entry, so they need a scan.
+  const reads = Array.from({ length: 500 }, (_, i) => read(store, stored, { from: 1, to: 1 }, i === 0 ? 1000 : 1));
   const add = { kind: 'add', from: 1, entries: [entry(1, 'new')] } as const;
   await write(store, { changes: [model.change(store, 'orders', [{ kind: 'truncate', after: 0 }, add])] });
   const results = (await Promise.all(reads)).map(([first]) => first && Buffer.from(first.data).toString());
