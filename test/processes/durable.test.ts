@@ -1,5 +1,6 @@
 /** Durable history in real processes. `KILL_ROUNDS` sets how often all nodes are killed in mid-write. */
 import { readdirSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
@@ -62,7 +63,8 @@ t.test('Durable history: a single node recovers after kill -9, and exits if it c
   await cluster.check(node);
   t.equal(await cluster.reconnect(node, cluster.ledger[0]), true);
   await cluster.underLoad(1, async () => {
-    rmSync(cluster.directoryOf(node), { recursive: true, maxRetries: 3 });
+    // The node can recreate its marker meanwhile. Unlike rmSync, each retry of rm lists the directory again.
+    await rm(cluster.directoryOf(node), { recursive: true, maxRetries: 10 });
     t.equal(await node.exited(), 5);
   });
   t.equal(node.logged('storage_failed').length, 1);
