@@ -5,7 +5,7 @@ import { StoreDamage } from '../files/errors.js';
 import { Chunk } from '../records/chunk.js';
 import { decodeHead, type HeadRecord, retainedBytes } from '../records/head-record.js';
 import { channelOf, chunkKey, chunksFrom, headKey, lastOffsetOf, rangeOf } from '../records/keys.js';
-import { PAGE, readPage, Scan, type StoredRecord, verifyRecord } from '../records/records.js';
+import { getRecord, PAGE, readPage, Scan, type Snapshot } from '../records/records.js';
 import { ReadQueue } from './read-queue.js';
 
 /** An unfinished read. A truncation lowers `to`, so that a read that is still queued does not return the entries of a later batch. */
@@ -13,8 +13,6 @@ interface WaitingRead {
   readonly channel: string;
   to: number;
 }
-
-type Snapshot = ReturnType<Database['snapshot']>;
 
 /** Consecutive retained offsets of a channel. The snapshot ensures that its head and its chunks are those of the same batch. */
 interface Run {
@@ -61,9 +59,9 @@ export class LogReader {
   ): Promise<Result | []> {
     const snapshot = this.database.snapshot();
     try {
-      const stored = this.get(headKey(channel), snapshot);
-      if (stored === null) return [];
-      const record = decodeHead(stored[1]);
+      const value = getRecord(this.database, headKey(channel), snapshot);
+      if (value === undefined) return [];
+      const record = decodeHead(value);
       const range = { from, to: Math.min(to, endOfRun(record.head, from)) };
       return range.to < from ? [] : await read({ record, range, snapshot });
     } finally {
@@ -81,20 +79,14 @@ export class LogReader {
     if (((to - from + 1) * record.chunkBytes) / record.storedEntries > room) return null;
     const found: EntryRecord[] = [];
     while (found.length <= to - from) {
-      const stored = this.get(chunkKey(record.logId, to - found.length), snapshot);
-      if (stored === null || stored[1].length > room) return null;
-      room -= stored[1].length;
-      const chunk = new Chunk(stored);
+      const key = chunkKey(record.logId, to - found.length);
+      const value = getRecord(this.database, key, snapshot);
+      if (value === undefined || value.length > room) return null;
+      room -= value.length;
+      const chunk = new Chunk([key, value]);
       found.unshift(...chunk.decode().slice(Math.max(0, from - chunk.from)));
     }
     return found;
-  }
-
-  private get(key: Buffer, snapshot: Snapshot): StoredRecord | null {
-    const value = this.database.getSync<Buffer, Buffer>(key, { snapshot });
-    if (value === undefined) return null;
-    verifyRecord(key, value);
-    return [key, value];
   }
 
   noteTruncation(channel: string, after: number): void {

@@ -19,7 +19,8 @@ export interface PageLimits {
   readonly bytes: number;
 }
 
-type ScanRange = KeyRange & { readonly snapshot?: ReturnType<Database['snapshot']> };
+export type Snapshot = ReturnType<Database['snapshot']>;
+type ScanRange = KeyRange & { readonly snapshot?: Snapshot };
 
 const CHECKSUM_BYTES = 4;
 /** The CRC-32 of any bytes that are followed by their own CRC-32. */
@@ -43,8 +44,8 @@ export function verifyRecord(key: Buffer, value: Buffer): void {
     throw new StoreDamage(`record ${key.toString('hex', 0, 64)} has a bad checksum`);
 }
 
-export function getRecord(database: Database, key: Buffer): Buffer | undefined {
-  const value = database.getSync(key);
+export function getRecord(database: Database, key: Buffer, snapshot?: Snapshot): Buffer | undefined {
+  const value = snapshot ? database.getSync<Buffer, Buffer>(key, { snapshot }) : database.getSync(key);
   if (value !== undefined) verifyRecord(key, value);
   return value;
 }
