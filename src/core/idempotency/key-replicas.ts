@@ -23,8 +23,9 @@ type Commit = readonly (UsedKey & { readonly ttlMs: number })[];
 
 /** After this time a majority of the replicas is enough, so a paused replica delays a publish but does not fail it. */
 const STRAGGLER_MS = 250;
-/** The number of keys examined in one step of a transfer. */
+/** The number of keys that one step of a transfer sends to a node, and the number that it examines. */
 const TRANSFER_KEYS = 1000;
+const EXAMINED_KEYS = 5000;
 /** The time for which the commits of keys that are also in a history are batched. */
 const COMMIT_DELAY_MS = 250;
 const TRANSFER_RETRY_MS = 250;
@@ -236,7 +237,7 @@ export class KeyReplicas {
       });
       this.commitRequest.send(nodeId, commit, (response) => {
         if (response === null) this.stale = true;
-        else for (const stored of batch) stored.replicas = [...stored.replicas, boot];
+        else for (const stored of batch) this.markSent(stored, boot);
         proceed();
       });
     }
@@ -245,22 +246,33 @@ export class KeyReplicas {
 
   private nextBatches(keys: Iterator<StoredKey>): { batches: Map<string, StoredKey[]>; finished: boolean } {
     const batches = new Map<string, StoredKey[]>();
-    for (let i = 0; i < TRANSFER_KEYS; i++) {
+    let isFull = false;
+    for (let i = 0; i < EXAMINED_KEYS && !isFull; i++) {
       const next = keys.next();
       if (next.done) return { batches, finished: true };
       const stored = next.value;
       const replicas = this.of(stored.channel);
       const boots = this.instanceIdsOf(replicas);
-      if (stored.replicas.some((boot) => !boots.includes(boot)))
-        stored.replicas = stored.replicas.filter((boot) => boots.includes(boot));
+      stored.replicas = this.amongReplicas(stored.replicas, boots);
+      if (stored.replicas === boots) continue;
       replicas.forEach((nodeId, at) => {
         if (nodeId === this.peers.selfId || stored.replicas.includes(boots[at])) return;
         const batch = batches.get(nodeId) ?? [];
         batches.set(nodeId, batch);
-        batch.push(stored);
+        if (batch.push(stored) >= TRANSFER_KEYS) isFull = true;
       });
     }
     return { batches, finished: false };
+  }
+
+  private markSent(stored: StoredKey, boot: number): void {
+    stored.replicas = this.amongReplicas([...stored.replicas, boot], this.instanceIdsOf(this.of(stored.channel)));
+  }
+
+  /** Returns the holders that are replicas. If no replica lacks the key, the result is `replicas`, which many keys share. */
+  private amongReplicas(holders: readonly number[], replicas: readonly number[]): readonly number[] {
+    const isHolder = (boot: number): boolean => boot === this.boot || holders.includes(boot);
+    return replicas.every(isHolder) ? replicas : replicas.filter(isHolder);
   }
 
   private bootOf(nodeId: string): number {

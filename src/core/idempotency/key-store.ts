@@ -43,6 +43,7 @@ const SWEEP_MS = 1000;
 
 /** A channel name cannot contain a space, so the result is unambiguous. */
 const idOf = (channel: string, key: string): string => `${channel} ${key}`;
+const sweepOf = ({ expiresAt }: StoredKey): number => Math.ceil(expiresAt / SWEEP_MS);
 const sizeOf = ({ channel, key }: UsedKey): number => ENTRY_BYTES + 2 * (channel.length + key.length);
 
 export class KeyStore {
@@ -50,6 +51,9 @@ export class KeyStore {
   /** Both maps are in insertion order, which is close to the order of expiry. */
   private readonly used = new Map<string, StoredKey>();
   private readonly reserved = new Map<string, Reservation>();
+  /** The IDs of the copied keys that expire before keys that were stored earlier, by the sweep that removes them. */
+  private readonly unordered = new Map<number, Set<string>>();
+  private latestExpiry = 0;
   private sweeping = false;
 
   constructor(
@@ -98,14 +102,23 @@ export class KeyStore {
     const id = idOf(channel, key);
     const now = this.clock.now();
     this.reserved.delete(id);
+    if (ttlMs <= 0) return;
     const before = this.used.get(id);
     if (before !== undefined && before.expiresAt > now) return;
     if (before !== undefined) this.remove(id, before);
     const stored = { channel, key, position, expiresAt: now + ttlMs, replicas };
     this.used.set(id, stored);
     this.bytes += sizeOf(stored);
+    this.indexIfUnordered(id, stored);
     if (this.bytes > this.limits.idempotencyBytes) this.evict(now);
     this.sweepLater();
+  }
+
+  private indexIfUnordered(id: string, stored: StoredKey): void {
+    this.latestExpiry = Math.max(this.latestExpiry, stored.expiresAt);
+    if (stored.expiresAt > this.latestExpiry - SWEEP_MS) return;
+    const ids = this.unordered.get(sweepOf(stored)) ?? new Set();
+    this.unordered.set(sweepOf(stored), ids.add(id));
   }
 
   /** Frees 1% more than necessary, because restarting the iteration of a Map for every key would take quadratic time. */
@@ -122,6 +135,8 @@ export class KeyStore {
   private remove(id: string, stored: StoredKey): void {
     this.used.delete(id);
     this.bytes -= sizeOf(stored);
+    const ids = this.unordered.get(sweepOf(stored));
+    if (ids?.delete(id) && ids.size === 0) this.unordered.delete(sweepOf(stored));
   }
 
   private sweepLater(): void {
@@ -136,6 +151,8 @@ export class KeyStore {
       if (stored.expiresAt > now) break;
       this.remove(id, stored);
     }
+    for (const [sweep, ids] of this.unordered)
+      if (sweep * SWEEP_MS <= now) for (const id of ids) this.remove(id, this.used.get(id)!);
     for (const [id, { expiresAt }] of this.reserved) {
       if (expiresAt > now) break;
       this.reserved.delete(id);

@@ -1,0 +1,28 @@
+import t from 'tap';
+import { KeyStore } from '../../../src/core/idempotency/key-store.js';
+
+t.test('KeyStore: copied keys expire on time although newer keys were stored before them', async (t) => {
+  let now = 0;
+  const timers = [];
+  const clock = { now: () => now, after: (_ms, fn) => timers.push(fn) };
+  const store = new KeyStore(
+    clock,
+    { idempotencyBytes: 1e6 },
+    () => true,
+    () => t.fail('a key was evicted'),
+  );
+  const keysAt = (time) => {
+    now = time;
+    for (const fn of timers.splice(0)) fn();
+    return [...store.keys()].map(({ key }) => key);
+  };
+  const commit = (key, ttlMs) => store.commit({ channel: 'c', key, position: null }, ttlMs, []);
+  for (const [key, ttlMs] of Object.entries({ new: 300_000, older: 9000, oldest: 2000, reused: 2500, expired: -1 }))
+    commit(key, ttlMs);
+  t.strictSame(keysAt(1000), ['new', 'older', 'oldest', 'reused']);
+  t.strictSame(keysAt(2600), ['new', 'older', 'reused']);
+  commit('reused', 300_000);
+  t.strictSame(keysAt(9000), ['new', 'reused']);
+  t.strictSame(keysAt(303_000), []);
+  t.equal(store.bytes, 0);
+});
