@@ -59,3 +59,11 @@ t.test('ReplicaCache: holds at most 5% of historyBytes, and at most 32,768 chann
   t.equal(filled(3_000_000, 1000).bytes, 150_000);
   t.equal([...filled(1e9, 34_000).values()].length, 32_768);
 });
+
+t.test('ReplicaCache: holds fewer channels as they gain epochs', async (t) => {
+  const { cache, hitsOf } = openCache({ ...DEFAULTS, historyBytes: 3_000_000 });
+  hitsOf('channel', 100);
+  for (const replica of cache.values()) replica.epochHistory = Array(16);
+  cache.trim();
+  t.strictSame([[...cache.values()].length, cache.bytes], [50, 150_000]);
+});

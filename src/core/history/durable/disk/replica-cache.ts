@@ -11,8 +11,12 @@ import type { Tuning } from '../../../mesh-options.js';
 import { Fifo } from '../../../util/fifo.js';
 import { ChannelReplica, type ReplicaDeps } from './channel-replica.js';
 
-/** The approximate memory of a cached replica with its leader state. */
+/** The approximate memory of a cached replica with its leader state and one epoch. */
 const REPLICA_BYTES = 1500;
+/** A replica gains an epoch in each term in which it is written. */
+const EPOCH_BYTES = 100;
+/** The number of replicas from which their average size is estimated. */
+const SAMPLE_SIZE = 64;
 /** The share of `historyBytes` that the cache may use. It is small, because the store caches heads more compactly. */
 const SHARE = 0.05;
 /** The share of the cache for the replicas that stay briefly, and its maximum size. */
@@ -25,7 +29,9 @@ export class ReplicaCache {
   private readonly byName = new Map<string, ChannelReplica>();
   /** The replicas in the order in which they are considered for eviction. */
   private readonly queue = new Fifo<ChannelReplica>();
-  private readonly capacity: number;
+  private readonly maxBytes: number;
+  private readonly maxReplicas: number;
+  private replicaBytes = REPLICA_BYTES;
   /** The replicas that stay briefly, oldest first. They are not in `queue`. */
   private readonly brief = new Fifo<ChannelReplica>();
   private readonly briefCapacity: number;
@@ -39,15 +45,20 @@ export class ReplicaCache {
     /** Called before a replica is evicted. It can prevent the eviction by changing the replica. */
     private readonly evicting: (replica: ChannelReplica) => void,
   ) {
-    const maxBytes = Math.min(SHARE * limits.historyBytes, budgetBytes('durableCache', limits));
-    const replicas = Math.min(limits.durableCacheChannels, Math.ceil(maxBytes / REPLICA_BYTES));
-    this.briefCapacity = Math.min(MAX_BRIEF_REPLICAS, Math.floor(BRIEF_SHARE * replicas));
-    this.capacity = replicas - this.briefCapacity;
+    this.maxBytes = Math.min(SHARE * limits.historyBytes, budgetBytes('durableCache', limits));
+    this.maxReplicas = Math.min(limits.durableCacheChannels, Math.ceil(this.maxBytes / REPLICA_BYTES));
+    this.briefCapacity = Math.min(MAX_BRIEF_REPLICAS, Math.floor(BRIEF_SHARE * this.maxReplicas));
+  }
+
+  /** The number of lasting places. */
+  private get capacity(): number {
+    const replicas = Math.min(this.maxReplicas, Math.ceil(this.maxBytes / this.replicaBytes));
+    return Math.max(this.briefCapacity, replicas - this.briefCapacity);
   }
 
   /** Includes the store's cache. */
   get bytes(): number {
-    return this.byName.size * REPLICA_BYTES + this.deps.store.cacheBytes;
+    return this.byName.size * this.replicaBytes + this.deps.store.cacheBytes;
   }
 
   values(): IterableIterator<ChannelReplica> {
@@ -79,8 +90,17 @@ export class ReplicaCache {
 
   /** Evicts the replicas that exceed the capacity, as far as they are idle. */
   trim(): void {
+    this.replicaBytes = REPLICA_BYTES + EPOCH_BYTES * Math.max(0, this.averageEpochs() - 1);
     this.budget = 2 * this.byName.size;
     this.evict();
+  }
+
+  private averageEpochs(): number {
+    const { queue } = this;
+    const count = Math.min(SAMPLE_SIZE, queue.length);
+    let sum = 0;
+    for (let i = 0; i < count; i++) sum += queue.at(Math.floor((i * queue.length) / count))!.epochHistory.length;
+    return count === 0 ? 0 : Math.round(sum / count);
   }
 
   private evict(): void {
