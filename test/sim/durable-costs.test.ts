@@ -96,3 +96,19 @@ t.test('Acknowledgement: waits for at most 50 ms, and not at all if the client a
   stage.run(20);
   t.strictSame(second, [{ ok: true }]);
 });
+
+t.test('Delivery: the first message of a term needs no read from the leader', async (t) => {
+  const { stage, site } = inbox();
+  const offsets = [];
+  const subscriber = { id: 'phone', onMessage: ({ position }) => offsets.push(position.offset) > 0 };
+  stage.result(site, (done) => site.node.mesh.subscribe(subscriber, stage.id.channel, done));
+  stage.publish(site);
+  stage.run(100).crash(stage.replicas[2]).run();
+  let reads = 0;
+  stage.cluster.world.network.watch = (_to, _from, _lane, frames) => {
+    reads += frames.filter(({ kind }) => kind === 'read').length;
+  };
+  stage.publish(site);
+  stage.run(1000);
+  t.strictSame({ offsets, reads }, { offsets: [2, 3], reads: 0 });
+});

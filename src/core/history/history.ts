@@ -165,12 +165,17 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
 
   // ── called by the groups ──
 
-  /** Announces the stream's position to the interested nodes. */
-  leadershipBegan({ name: channel, epochHistory, leaderState, isInternal }: AnyStream, isDurable: boolean): void {
+  leadershipBegan(stream: AnyStream, isDurable: boolean): void {
+    const { name: channel, isInternal } = stream;
     // A channel that has become durable, or has stopped being so, has a second log until that one expires.
     if (this.groupFor(channel).isDurable !== isDurable) return;
     if (isInternal) this.host.logConsumer.leadershipBegan(channel);
     if (!isDurable && this.memory.streams.maps.has(channel)) this.maps.leader.upkeep.visitSoon(channel);
+    this.epochBegan(stream, isDurable);
+  }
+
+  epochBegan({ name: channel, epochHistory, leaderState }: AnyStream, isDurable: boolean): void {
+    if (this.groupFor(channel).isDurable !== isDurable) return;
     const frame: StreamPosition = { kind: 'streamPosition', channel, epochHistory, lastOffset: leaderState!.committed };
     for (const { peer } of this.host.channels.find(channel)?.rows ?? [])
       if (peer.session !== null) peer.outbox.sendUnsequenced(frame);

@@ -223,7 +223,7 @@ export class StreamReceiver {
     if (backfilled.length > 0) this.context.meter.count('history_received_total', backfilled.length, 'healed');
     this.drain();
     if (this.position !== null && this.position.offset < response.lastOffset) return this.backfill();
-    if (this.buffered.length === 0) return;
+    if (this.buffered.length === 0) return this.forgetOldEpochs();
     if (this.reads >= MAX_READS) return this.discardBuffered();
     this.context.clock.after(RETRY_MS, () => this.backfill());
   }
@@ -276,6 +276,16 @@ export class StreamReceiver {
     this.drain();
     if (!containsPosition({ epochHistory, lastOffset }, this.position) || this.position.offset < lastOffset)
       this.backfill();
+    else this.forgetOldEpochs();
+  }
+
+  /**
+   * A durable channel can have an epoch for each of its messages. A late duplicate from a forgotten epoch causes a backfill,
+   * whose response has all epochs.
+   */
+  private forgetOldEpochs(): void {
+    const previous = epochIndex(this.epochHistory, this.position?.epoch ?? '') - 1;
+    if (previous > 0) this.epochHistory = this.epochHistory.slice(previous);
   }
 
   /** Backfills if live messages do not reach `offset` soon. */
@@ -291,6 +301,7 @@ export class StreamReceiver {
     if (this.position !== null) return this.expect(lastOffset);
     this.epochHistory = epochHistory;
     this.position = positionAt(epochHistory, lastOffset);
+    this.forgetOldEpochs();
     this.history.recoveries.positionChanged(this.name);
   }
 }
@@ -354,7 +365,9 @@ export class StreamReceivers {
   /** Backfills after messages from `peer` may have been lost: on one channel, or on all channels that it leads. */
   check(peer: Peer, channel: string | null): void {
     if (channel !== null) return this.byName.get(channel)?.check();
-    this.backfill(({ name }) => this.leaderIdOf(name) === peer.nodeId);
+    const isLed = (name: string): boolean => this.leaderIdOf(name) === peer.nodeId;
+    this.backfill(({ name }) => !this.history.groupFor(name).isDurable && isLed(name));
+    this.checkPaced((name) => this.history.groupFor(name).isDurable && isLed(name));
   }
 
   /**

@@ -74,6 +74,8 @@ export interface GroupOwner {
   ruleFor(channel: string): HistoryRule | null;
   /** Called once all replicas have the log that this node inherited as the stream's leader. */
   leadershipBegan(stream: AnyStream, isDurable: boolean): void;
+  /** Announces the stream's epochs to the interested nodes, which would otherwise need a read before the next delivery. */
+  epochBegan(stream: AnyStream, isDurable: boolean): void;
   /** Returns false if a durable channel that this node leads must keep its oldest message (`whenFull: refuse`). */
   admits(channel: string): boolean;
   /** Resends the pending publishes and reads whose leader has changed. */

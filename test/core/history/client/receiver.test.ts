@@ -339,3 +339,16 @@ t.test(
     t.strictSame(read, [presenceStreamOf('c')]);
   },
 );
+
+t.test('StreamReceiver: forgets old epochs, and recognizes a duplicate from one after a read', async (t) => {
+  const { receiver, delivered, requested, gaps } = setup();
+  const epochHistory = [1, 2, 3, 4].map((from) => epoch(`a-${from}`, from));
+  for (const offset of [2, 3, 4]) {
+    receiver.onLeaderPosition(epochHistory.slice(0, offset), offset - 1);
+    receiver.receive({ ...message(offset), position: { epoch: `a-${offset}`, offset } });
+  }
+  t.equal(requested.length, 0);
+  receiver.receive(message(1));
+  requested.shift()!.done({ outcome: 'ok', epochHistory, lastOffset: 4, firstOffset: 5, entries: [] });
+  t.strictSame([offsets(delivered), gaps, requested], [[1, 2, 3, 4], [], []]);
+});

@@ -103,6 +103,7 @@ export class DurableReplicator implements ChannelReplicator {
     const { lastOffset } = replica;
     const { purgesRequested, callbacks } = state;
     const confirms = state.confirmation === 'requested';
+    const startsEpoch = state.replacements !== null;
     const segmentFor = this.takeChanges(replica, state);
     if (confirms) state.confirmation = 'sent';
     if (callbacks !== null) this.unconfirmed.add(callbacks);
@@ -115,6 +116,8 @@ export class DurableReplicator implements ChannelReplicator {
       state.syncedLast = lastOffset;
       if (confirms) state.confirmation = 'none';
       const { committed, isDisplacing } = state;
+      // A leader that is not ready announces its epoch when it commits.
+      if (startsEpoch && state.ready) this.term.owner.epochBegan(replica, true);
       this.term.leader.commit(replica);
       if (isDisplacing && !state.isConfirming) this.term.leader.unpark(replica);
       if (state.committed > committed) state.onCommit?.();
