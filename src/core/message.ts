@@ -46,6 +46,8 @@ export interface Since extends Position {
   readonly anyEpoch?: boolean;
   /** The run (history/log/runs.ts) in which such a client subscribed. The default is the run of `epoch`. */
   readonly run?: string;
+  /** With `anyEpoch`, the epoch that probably wrote the offset. A correct guess saves a read. */
+  readonly likelyEpoch?: string;
 }
 
 /** The result of a publish (rule 13 in docs/internals/routing.md). */

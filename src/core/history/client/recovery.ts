@@ -239,9 +239,11 @@ export class RecoveryCoordinator {
     const isPaged = !isInternal && recovery.source === null && (isHeld ? takesPages : subscriber.replay !== undefined);
     this.budget.release(recovery.reservedBytes);
     recovery.reservedBytes = isPaged ? this.budget.reserve() : 0;
-    recovery.cancelRead = this.read(name, after, recovery.reservedBytes, (response) => {
+    const from = { epoch: after.likelyEpoch ?? after.epoch, offset: after.offset };
+    recovery.cancelRead = this.read(name, from, recovery.reservedBytes, (response) => {
       if (recovery.finished) return;
       if (response === null) return this.fail(recovery, 'unavailable');
+      if (isWrongGuess(after, response)) return this.readMore(recovery, { ...after, likelyEpoch: undefined });
       const resolved = response.outcome === 'unknown_epoch' && after.anyEpoch ? positionIn(response, after) : null;
       if (resolved !== null) return this.readMore(recovery, resolved);
       if (response.outcome !== 'ok') return this.fail(recovery, response.outcome as RecoveryFailure, response);
@@ -415,3 +417,10 @@ function everyWaiting(recoveries: Iterable<Recovery>): boolean {
 const streamedOf = ({ streamed }: Recovery): { streamed?: number } => (streamed > 0 ? { streamed } : {});
 
 const isBefore = (a: Position, b: Position): boolean => a.epoch === b.epoch && a.offset < b.offset;
+
+/** Returns true if a read from `likelyEpoch` may have a different result than one from the subscriber's own epoch. */
+function isWrongGuess(since: Since, response: ReadReply): boolean {
+  if (since.likelyEpoch === undefined) return false;
+  if (response.outcome !== 'ok' || response.epochHistory.some(({ unverified }) => unverified)) return true;
+  return positionIn(response, since)?.epoch !== since.likelyEpoch;
+}

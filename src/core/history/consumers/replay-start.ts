@@ -30,6 +30,8 @@ export function firstStart(
   log?: LogRange,
 ): ReplayStart {
   if (!own?.epoch) return { since: stored, gap, restarts: 0 };
+  if (own.anyEpoch && own.offset === stored.offset && own.epoch !== stored.epoch)
+    return { since: { ...own, likelyEpoch: stored.epoch }, gap, stored, restarts: 0 };
   if (own.offset <= stored.offset) return { since: own, gap, stored, restarts: 0 };
   const isKnown = log === undefined || (own.anyEpoch ? positionIn(log, own) !== null : containsPosition(log, own));
   return { since: stored, gap: gap || !isKnown, restarts: 0 };

@@ -344,6 +344,20 @@ t.test('RecoveryCoordinator: accepts another epoch of the same history if anyEpo
   }
 });
 
+t.test('RecoveryCoordinator: uses a read from the likely epoch only if the own epoch leads to it', async (t) => {
+  const recover = (epochHistory) => {
+    const { reads, subscribe, acknowledge, results } = setup();
+    subscribe({ ...at(3), anyEpoch: true, likelyEpoch: 'a-2' });
+    acknowledge();
+    t.strictSame(reads[0].after, { epoch: 'a-2', offset: 3 });
+    reads.shift()!.done({ outcome: 'ok', epochHistory, lastOffset: 4, firstOffset: 4, entries: [entry()] });
+    return { results: results(), reads: reads.map(({ after }) => after) };
+  };
+  t.strictSame(recover([epoch('a-1'), epoch('a-2', 3)]), { results: [[4, true, null, [4]]], reads: [] });
+  for (const first of [epoch('b-1'), { ...epoch('a-1'), unverified: true }])
+    t.strictSame(recover([first, epoch('a-2', 3)]), { results: [], reads: [at(3)] });
+});
+
 t.test('RecoveryCoordinator: starts no recovery for a subscriber whose send buffer is full', async (t) => {
   const countStarted = (more: Partial<Subscriber>): number => {
     const { subscriptions, pendingAcks } = setup();
