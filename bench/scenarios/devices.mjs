@@ -121,8 +121,12 @@ async function soak(workload) {
 
 const aim = (limit, of) => ({ aim: { limit, of } });
 const RECOVERY = {
-  seconds: lower('Seconds until all devices are back (the wait ends after 120)', aim(30)),
-  out: lower('Devices that did not return', aim(0)),
+  seconds: lower('Seconds until all devices are back', {
+    ...aim(30),
+    headline: 'Killed node, 20,000 devices: seconds to recover',
+    inReadme: true,
+  }),
+  out: lower('Devices that did not return within 120 seconds', aim(0)),
   timeouts: lower('Timeouts per device', aim(0.5)),
   failed: lower('Failed backend calls', aim(0)),
   undelivered: lower('Confirmed messages that were not delivered', aim(0)),
@@ -142,7 +146,7 @@ const SOAK = { growth: lower('Heap in the last third, relative to the second', a
 const scenario = (title, measure, metrics, variant) => ({
   title,
   description:
-    'Three nodes serve 20,000 devices. Each has a JWT, a durable inbox and a shared consumer, and uses the timeout and backoff of centrifuge-js. One in ten joins a presence room. A backend sends 200 publishes per second over HTTP with idempotency keys, or batches of 100 for an overload.',
+    'Three nodes serve 20,000 devices. Each has a JWT, a durable inbox and a shared consumer, and uses the timeout and backoff of centrifuge-js. One in ten joins a presence room. A backend sends 200 publishes per second over HTTP with idempotency keys.',
   caveat:
     'Centrifugo keeps the inboxes in the memory of one Redis server, which never fails here, and its devices send no acknowledgements.',
   systems: variant ? SYSTEMS.slice(0, 1) : SYSTEMS,
@@ -153,7 +157,7 @@ const scenario = (title, measure, metrics, variant) => ({
 const killWith = (what, variant) => scenario(`A killed node with ${what}`, kill, RECOVERY, variant);
 
 export const DEVICE_SCENARIOS = {
-  'devices-kill': killWith('20,000 devices'),
+  'devices-kill': { ...killWith('20,000 devices'), rounds: 3 },
   'devices-restart': scenario('A rolling restart with 20,000 devices', restart, RECOVERY),
   'devices-overload': scenario('Overload with 20,000 devices', overload, OVERLOAD),
   'devices-soak': scenario('30 minutes of kills and reloads with 20,000 devices', soak, SOAK, { hasForwarding: true }),
