@@ -82,7 +82,6 @@ export class StorageNode {
       },
       failed: (member, why) => {
         context.log.warn('durable replication failed; the nodes are comparing their replicas again', { member, why });
-        disk.changes.discard();
         agent.requestRoster();
       },
     });
