@@ -93,6 +93,32 @@ for (const nodes of [3, 5])
     t.strictSame(stage.sim.violations, []);
   });
 
+const agentOf = ({ node }) => node.mesh.components.history.durable.storage.agent;
+
+t.test('Restart: the nodes compare only the changes if one has not noticed that its term was replaced', async (t) => {
+  const stage = manyChannels(3);
+  const [first, second, site] = stage.cluster.sites;
+  const changed = NAMES.slice(0, 9);
+  publish(stop(stage, site), changed);
+  stage.boot(site);
+  while (!agentOf(site).term?.isActive) stage.run(1);
+  site.disk.extraSyncMs = 200;
+  stage.run(100);
+  t.equal(agentOf(site).term.isSettled, false);
+  // The others do this when they suspect a node that is busy starting.
+  for (const other of [first, second]) stage.turn(other, () => agentOf(other).requestRoster());
+  t.equal(comparedAtStart(stage.run(1000), site), changed.length);
+  t.strictSame(copiesOf(stage, changed), Array(changed.length).fill([2, 2, 2]));
+  t.strictSame(stage.sim.violations, []);
+});
+
+t.test('Reports: the nodes compare all channels after replication has failed', async (t) => {
+  const stage = manyChannels(3);
+  const [first, , site] = stage.cluster.sites;
+  stage.turn(site, () => agentOf(site).term.deps.failed(first.nodeId, 'a change cannot be applied'));
+  t.equal(comparedAtStart(stage.run(1000), site), first.disk.logs.size);
+});
+
 /** Each of these happens while the site is stopped. */
 const DOUBTS = {
   'another node has crashed': (stage) => stage.crash(stage.cluster.sites[1]).boot(stage.cluster.sites[1]).settle(),

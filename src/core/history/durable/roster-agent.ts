@@ -152,7 +152,7 @@ export class RosterAgent implements RosterParticipant {
       rules: policies.own,
       durableRuleSets: policies.sets.filter(hasDurableRule),
       ancestry,
-      changes: term?.isActive ? undefined : disk.changes.list,
+      changes: term?.isActive ? disk.changes.emptyList : disk.changes.list,
       clock: disk.retention.report(),
       wasBypassed,
       forgetting: [...this.forgetting],

@@ -82,6 +82,7 @@ export class StorageNode {
       },
       failed: (member, why) => {
         context.log.warn('durable replication failed; the nodes are comparing their replicas again', { member, why });
+        disk.changes.discard();
         agent.requestRoster();
       },
     });

@@ -24,6 +24,14 @@ export class ChangeTracker {
     return this.base && this.channels ? { ...this.base, channels: [...this.channels] } : undefined;
   }
 
+  /**
+   * Stands for the list while a term is active and the list can still grow. If a proposal then lacks some of its channels,
+   * the node ends its term and refuses, and the coordinator's next poll gets the whole list.
+   */
+  get emptyList(): ChangeList | undefined {
+    return this.base ? { ...this.base, channels: [] } : undefined;
+  }
+
   /** Continues the list that the previous process stored, if there is one. */
   load(): void {
     const { changes } = this.identity.record;
