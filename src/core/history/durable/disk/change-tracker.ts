@@ -26,7 +26,7 @@ export class ChangeTracker {
 
   /**
    * Stands for the list while a term is active and the list can still grow. If a proposal then lacks some of its channels,
-   * the node ends its term and refuses, and the coordinator's next poll gets the whole list.
+   * the node refuses it after ending the term, and the coordinator's next poll gets the whole list.
    */
   get emptyList(): ChangeList | undefined {
     return this.base ? { ...this.base, channels: [] } : undefined;
