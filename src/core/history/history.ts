@@ -57,7 +57,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     readonly host: HistoryHost,
   ) {
     const { history, appRules } = host.options;
-    this.policies = new ClusterRules(context, host.peers, { history, appRules }, (before) => this.rulesChanged(before));
+    this.policies = new ClusterRules(context, host, { history, appRules }, (before) => this.rulesChanged(before));
     this.memory = new MemoryGroup(context, this);
     this.durable = new DurableGroup(context, this);
     this.groups = [this.memory, this.durable];

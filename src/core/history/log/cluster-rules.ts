@@ -8,6 +8,7 @@ import type { CoreContext } from '../../context.js';
 import { SHARED_RULES } from '../../features.js';
 import type { HistoryRulesFrame } from '../../frames/history.js';
 import type { HistoryRule, HistorySettings } from '../../mesh-options.js';
+import type { Phase } from '../../mesh-status.js';
 import { hash128 } from '../../peers/hash128.js';
 import type { Peer } from '../../peers/peer.js';
 import type { PeerTable } from '../../peers/peer-table.js';
@@ -40,7 +41,9 @@ export class ClusterRules {
   /** Identifies the `history` settings that have durable rules. Other changes do not concern the roster. */
   durableKey = '';
   private policies = new HistoryPolicies();
-  /** The settings that must all make a channel durable while no roster exists, or null if a roster exists. */
+  /** The settings that must all make a channel durable while no roster exists. */
+  private deciding: readonly RuleSet[] = [];
+  /** The policies of the `deciding` settings, or null if a roster exists. */
   private beforeRoster: HistoryPolicies | null = null;
   private inherited: readonly RuleSet[] = [];
   /** The rule sets of the newest roster, or null if this node knows none. */
@@ -58,7 +61,7 @@ export class ClusterRules {
 
   constructor(
     private readonly context: CoreContext,
-    private readonly peers: PeerTable,
+    private readonly host: { readonly peers: PeerTable; readonly phase: Phase },
     private settings: HistorySettings,
     /** Called when the policy of a channel, or `mayBeBypassed`, may have changed. */
     private readonly changed: (before: HistoryPolicies) => void,
@@ -131,14 +134,14 @@ export class ClusterRules {
     const { policies, key, frame, differing, mayBeBypassed } = this;
     this.compute();
     if (this.frame.settings !== frame.settings)
-      for (const peer of this.peers.all()) if (peer.session !== null) peer.outbox.sendControl(this.frame);
+      for (const peer of this.host.peers.all()) if (peer.session !== null) peer.outbox.sendControl(this.frame);
     if (this.differing.join() !== differing.join()) this.logDifference();
     if (this.key !== key || this.mayBeBypassed !== mayBeBypassed) this.changed(policies);
   }
 
   private compute(): void {
     // A member's rules apply from its first frame, which can precede the view that includes it.
-    const others = [...this.peers.all()].flatMap((peer) =>
+    const others = [...this.host.peers.all()].flatMap((peer) =>
       peer.inView || peer.session !== null ? (this.announcements.get(peer) ?? []) : [],
     );
     const combined = this.combined;
@@ -163,15 +166,25 @@ export class ClusterRules {
       this.borrowedSets = sorted(others.flatMap((other) => other.rosterSets ?? []));
     const rosterSets = this.rosterSets ?? this.borrowedSets;
     const hasRoster = rosterSets !== null;
-    const deciding = settings.history === undefined ? histories : [settings.history];
+    this.deciding = settings.history === undefined ? this.decidingAmong(histories) : [settings.history];
     const announcement: Announcement = { ...settings, inherited: this.inherited, rosterSets: this.rosterSets };
     this.frame = { kind: 'historyRules', hash: hashOf(this.own), settings: JSON.stringify(announcement) };
     this.reference = JSON.stringify(settings.history ?? configured[0]);
-    const key = JSON.stringify([this.sets, rosterSets, hasRoster || deciding]);
+    const key = JSON.stringify([this.sets, rosterSets, hasRoster || this.deciding]);
     if (key === this.key) return;
     this.key = key;
     this.policies = new HistoryPolicies(...this.sets, ...(rosterSets ?? []));
-    this.beforeRoster = hasRoster ? null : new HistoryPolicies(...deciding);
+    this.beforeRoster = hasRoster ? null : new HistoryPolicies(...this.deciding);
+  }
+
+  /**
+   * A node that serves clients keeps the settings that it has adopted while any member has them. Otherwise, one new member
+   * with outdated rules would make it acknowledge publishes to a durable channel from memory.
+   */
+  private decidingAmong(histories: readonly RuleSet[]): readonly RuleSet[] {
+    const adopted = new Set(this.deciding.map((rules) => JSON.stringify(rules)));
+    const remaining = histories.filter((rules) => adopted.has(JSON.stringify(rules)));
+    return remaining.length > 0 && this.host.phase !== 'joining' ? remaining : histories;
   }
 
   private compare(): void {
@@ -185,7 +198,7 @@ export class ClusterRules {
       const text = this.announcements.get(peer)?.historyText;
       return text !== undefined && text !== this.reference;
     };
-    const { inView } = this.peers;
+    const { inView } = this.host.peers;
     this.mayBeBypassed = inView.some(isBypassing);
     this.differing = inView.filter((peer) => isBypassing(peer) || differs(peer)).map(({ nodeId }) => nodeId);
   }

@@ -93,3 +93,18 @@ t.test('Cluster rules: a rule that another node adds applies to existing subscri
   );
   t.strictSame(read(stage, 1, 'h', since), ['two'], 'unrelated history stays recoverable');
 });
+
+for (const durable of [true, false]) {
+  t.test(`Cluster rules: before the first roster, a node without a setting keeps durable: ${durable}`, async (t) => {
+    const stage = new HistoryStage({ nodes: 1 }).ready();
+    const setRules = (history) => stage.call(0, (mesh, done) => done(mesh.setHistoryRules({ history }) ?? null));
+    setRules([rule('*', 10, { durable })]);
+    const { mesh } = stage.site(addNode(stage, undefined)).node;
+    const opposite = [rule('*', 10, { durable: !durable })];
+    addNode(stage, opposite);
+    t.equal(mesh.isDurable('h'), durable, 'one new member changes nothing');
+    setRules(opposite);
+    stage.run(500);
+    t.equal(mesh.isDurable('h'), !durable, 'the node follows once all members agree');
+  });
+}
