@@ -1,7 +1,8 @@
 /** Runs a few seeds of `lumesh sim --durable`. history-rules.test.ts shows that each of its safety rules is necessary. */
 import t from 'tap';
 import { runDurableSeed, runDurableSim } from '../../src/sim/durable/run-seeds.js';
-import { DURABLE_PROFILES } from '../../src/sim/durable/scenario.js';
+import { DURABLE_PROFILES, drawDurableScenario } from '../../src/sim/durable/scenario.js';
+import { DurableSimulation } from '../../src/sim/durable/simulation.js';
 
 t.test(
   'Durable simulation: no invariant is violated in any profile, and faults reach the protocol windows',
@@ -84,4 +85,30 @@ t.test('Durable simulation: an operator forgets the only disk that a failed purg
 
 t.test('Durable simulation: waits for a node with a full disk only after its pause has ended', async (t) => {
   t.strictSame(runDurableSeed(8_002_151).violations, []);
+});
+
+t.test('Durable simulation: a new member with outdated rules does not move a durable channel to memory', async (t) => {
+  t.strictSame(runDurableSeed(61_017_371).violations, []);
+});
+
+t.test('Durable simulation: the final checks wait for a purge that timed out in transit', async (t) => {
+  t.strictSame(runDurableSeed(62_016_053).violations, []);
+});
+
+t.test('Durable simulation: the final checks wait for a map write behind an idempotency key', async (t) => {
+  t.strictSame(runDurableSeed(61_002_061, { maps: true }).violations, []);
+});
+
+t.test('Durable simulation: expects no copy from an older leader whose disk never wrote the entry', async (t) => {
+  for (const seed of [61_001_020, 72_000_440]) t.strictSame(runDurableSeed(seed, { forwarding: true }).violations, []);
+});
+
+t.test('Durable simulation: reports a current leader that sets no cursor while older nodes are running', async (t) => {
+  const sim = new DurableSimulation(drawDurableScenario(72_000_440, { forwarding: true }));
+  const { onStart } = sim.cluster;
+  sim.cluster.onStart = (node) => {
+    onStart(node);
+    node.mesh.consumers.forwarding.appended = () => {};
+  };
+  t.match(sim.run().violations, [{ text: /was not forwarded/ }]);
 });

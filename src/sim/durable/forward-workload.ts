@@ -10,13 +10,14 @@ import type { StoreBatch } from '../../core/history/durable/model/store.js';
 import type { HistoryRule } from '../../core/mesh-options.js';
 import type { Message } from '../../core/message.js';
 import { provenanceOf } from '../../core/provenance.js';
+import { override } from '../world/override.js';
 import { SeededRandom } from '../world/random.js';
 import { addedEntries } from '../world/sim-log.js';
 import type { SimNode } from '../world/sim-node.js';
 import { ConsumerClients, type ConsumerStage } from './consumer-clients.js';
 import type { DurableSite } from './durable-cluster.js';
 import { ForwardModel } from './forward-model.js';
-import { replicasIn } from './roster-model.js';
+import { inEachTerm } from './overrides.js';
 import type { DurableScenario } from './scenario.js';
 import { idOf } from './workload.js';
 
@@ -94,8 +95,17 @@ export class ForwardWorkload {
     for (const site of cluster.sites) if (!cluster.isUp(site) && site.lacks?.includes(FORWARD)) site.lacks = undefined;
   }
 
+  /** A leader of an older release sets no cursor for the entries that it appends. */
   started(node: SimNode): void {
     this.processes.push(node);
+    const storage = node.mesh.components.history?.durable.storage;
+    if (!storage || !node.site.lacks?.includes(FORWARD)) return;
+    inEachTerm(storage, ({ leader }) =>
+      override(leader, 'push', (push) => (stream, state, entry, respond) => {
+        if (SOURCES.includes(stream.name)) this.model.excuse(idOf(entry.data));
+        push(stream, state, entry, respond);
+      }),
+    );
   }
 
   /** The site's next process may have a longer delay in its rule, or may be of a release without forwarding. */
@@ -110,16 +120,9 @@ export class ForwardWorkload {
     this.clients.count('forwarding rules changed');
   }
 
-  /** An older leader sets no cursor, and a channel that moves to release 0.4.0 can lose its attachments. */
-  observe({ lacks = [], nodeId }: DurableSite, batch: StoreBatch): void {
-    for (const { channel, data } of addedEntries(batch))
-      if (SOURCES.includes(channel) && lacks.includes(FORWARD) && this.mayLead(nodeId, channel))
-        this.model.excuse(idOf(data));
+  /** A channel that moves to release 0.4.0 can lose its attachments. */
+  observe({ lacks = [] }: DurableSite): void {
     if (lacks.includes(DURABLE_INCREMENTAL)) this.model.excuseAll();
-  }
-
-  private mayLead(nodeId: string, channel: string): boolean {
-    return this.stage.cluster.rosters.open().some((roster) => replicasIn(roster, channel)[0]?.nodeId === nodeId);
   }
 
   private publish({ mesh }: SimNode, channel: string): void {

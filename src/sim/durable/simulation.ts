@@ -183,7 +183,7 @@ export class DurableSimulation {
     this.cluster.rosters.observe(batch);
     for (const model of this.models) model.observe(batch);
     this.consumers.observe(site, batch);
-    this.forwarding?.observe(site, batch);
+    this.forwarding?.observe(site);
     this.nemesis.onWrite(site, batch);
   }
 
@@ -322,10 +322,12 @@ export class DurableSimulation {
 
   /** Returns null if no node is paused or has a pending request, otherwise the reason. */
   private activityBlocker(): string | null {
-    for (const { name, mesh, stalledUntil } of this.cluster.nodes) {
+    for (const { name, mesh, stalledUntil, endpoint } of this.cluster.nodes) {
       const { publishesWaiting = 0, readsWaiting = 0 } = mesh.historyCounts() ?? {};
       if (stalledUntil > this.time.now) return `${name} is paused`;
       if (publishesWaiting + readsWaiting > 0) return `${name} has pending requests`;
+      for (const link of endpoint.simLinks)
+        if (link.framesTo(endpoint).some(isPurge)) return `a purge is in transit to ${name}`;
     }
     return null;
   }
@@ -365,6 +367,8 @@ export class DurableSimulation {
     return this.violations.length === 0;
   }
 }
+
+const isPurge = (frame: Frame): boolean => frame.kind === 'read' && frame.what === 'remove';
 
 /** Channels with equal settings share a rule, because nodes compare all rules whenever a session changes. */
 function rulesOf(channels: readonly DurableChannel[]): HistoryRule[] {

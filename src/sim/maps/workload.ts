@@ -39,6 +39,8 @@ export class MapWorkload {
   private readonly followers: readonly Follower[];
   /** The baseline of the last write, by process and map. */
   private readonly lastWrites = new Map<string, Baseline>();
+  /** The number of writes without a result, by process. It includes those that wait for an idempotency key. */
+  private readonly pending = new Map<SimNode, number>();
   private writes = 0;
   private writtenBytes = 0;
 
@@ -177,7 +179,9 @@ export class MapWorkload {
     const route = `${node.name} ${model.name}`;
     this.lastWrites.set(route, baseline);
     this.note(node, model, () => `sends ${name()}`);
+    this.pending.set(node, (this.pending.get(node) ?? 0) + 1);
     node.mesh.maps.write(model.name, write, (outcome) => {
+      this.pending.set(node, this.pending.get(node)! - 1);
       this.note(node, model, () => `result of ${name()}: ${JSON.stringify(outcome)}`);
       model.checkWrite(write, baseline, outcome, this.lastWrites.get(route) !== baseline);
       if (write.idempotencyKey === undefined || attempt === MAX_ATTEMPTS || (outcome.ok && this.random.chance(0.7)))
@@ -209,7 +213,9 @@ export class MapWorkload {
 
   /** Returns null if every client is subscribed and no node has a pending write, otherwise the reason. */
   convergenceBlocker(): string | null {
-    const busy = this.host.cluster.nodes.find(({ mesh }) => (mesh.historyCounts()?.publishesWaiting ?? 0) > 0);
+    const busy = this.host.cluster.nodes.find(
+      (node) => this.pending.get(node) || node.mesh.historyCounts()?.publishesWaiting,
+    );
     if (busy !== undefined) return `${busy.name} has pending writes`;
     return this.followers.map((follower) => follower.convergenceBlocker()).find((reason) => reason !== null) ?? null;
   }

@@ -85,6 +85,10 @@ class Pipe {
     return this.inFlight.length;
   }
 
+  get frames(): Frame[] {
+    return this.inFlight.flatMap(({ frames }) => frames ?? []);
+  }
+
   private schedule(batch: Batch): void {
     const { time } = this.routes;
     this.lastArrival = Math.max(
@@ -141,6 +145,11 @@ export class SimLink<E extends LinkEndpoint = LinkEndpoint> {
   /** Returns the outgoing pipe of the end with this ID. */
   pipe(end: LinkId, lane: Lane): Pipe {
     return this.pipes[(end === this.dialerId ? 0 : 2) + (lane === 'control' ? 0 : 1)];
+  }
+
+  /** Returns the frames that are in transit to this end. */
+  framesTo(end: E): Frame[] {
+    return this.pipes.flatMap((pipe) => (pipe.to === end ? pipe.frames : []));
   }
 
   /** Returns the opposite end. */
