@@ -69,7 +69,8 @@ const subscribing = {
   ...change,
   details: 'The call returns when the cluster has confirmed the subscriptions. If one fails, the others remain.',
   errors: {
-    forbidden: 'The caller is limited to certain channels, and the client is not one of its own.',
+    forbidden:
+      'The caller is limited to certain channels, and the client neither uses one of them nor matches `clientUsers`.',
     call_failed:
       'The client has disconnected, a subscription timed out, or the call would exceed `servers[].maxSubscriptions`.',
   },
