@@ -4,7 +4,7 @@
  * subscriptions/subscriptions.ts; for joining and leaving, start at node-lifecycle.ts.
  */
 
-import { allows, type ChannelOperation } from '../channel-kind.js';
+import { allows, type ChannelKind, type ChannelOperation } from '../channel-kind.js';
 import { ClientIds } from '../client-id.js';
 import { reportingFailure } from '../client-observer.js';
 import type { Frame, MemberRecord } from '../frames/index.js';
@@ -137,14 +137,17 @@ export class Mesh implements LinkEvents {
     }
     this.parts.subscriptions.subscribe(subscriber, channel, options, done);
   }
+  kindOf(channel: string): ChannelKind {
+    return this.parts.subscriptions.kindOf(channel);
+  }
   /** Returns true if the channel's kind allows the operation. */
   allows(channel: string, operation: ChannelOperation): boolean {
-    return allows(this.parts.subscriptions.kindOf(channel), operation);
+    return allows(this.kindOf(channel), operation);
   }
   /** Returns the failure with which the channel's kind refuses a subscribe, or null. It changes nothing. */
   checkSubscribe(channel: string, options: SubscribeOptions): SubscribeFailure | null {
     if (!this.parts.lifecycle.acceptsSubscribes()) return null;
-    return kindRefusal(channel, this.parts.subscriptions.kindOf(channel), options);
+    return kindRefusal(channel, this.kindOf(channel), options);
   }
   /** Acknowledges all messages up to the position for the subscriber's consumer. The epoch may be empty. */
   acknowledge(

@@ -47,7 +47,7 @@ export function listChannels(mesh: Mesh): Admin['channels.list'] {
         channel,
         subscribers,
         nodes: nodesOf.get(channel) as number,
-        kind: kindOf(mesh, channel),
+        kind: mesh.kindOf(channel),
       }));
       const more = page.truncated || [...responses.values()].some((response) => response?.more);
       done({
@@ -56,12 +56,6 @@ export function listChannels(mesh: Mesh): Admin['channels.list'] {
         matching: Object.fromEntries([...responses].map(([nodeId, response]) => [nodeId, response?.matching ?? null])),
       });
     });
-}
-
-function kindOf(mesh: Mesh, channel: string): string {
-  if (mesh.maps.ruleOf(channel) !== null) return 'map';
-  if (mesh.isDurable(channel)) return 'durable';
-  return mesh.hasHistory(channel) ? 'history' : 'plain';
 }
 
 /** Computes one node's page of matching channels after the query's cursor. */
