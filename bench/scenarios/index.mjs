@@ -70,12 +70,12 @@ export const SCENARIOS = {
 /** The scenarios that a user would choose a system by, in the order of docs/performance.md. The others run only when named. */
 export const PUBLISHED = Object.fromEntries(
   [
+    'devices-kill',
     'fanout-remote',
     'channels',
     'latency',
     'connections',
     'http-publish',
-    'centrifuge',
     'durable',
     'inboxes',
     'inboxes-full-100',
