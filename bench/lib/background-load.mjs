@@ -1,13 +1,13 @@
 /** Measures the CPU use of unrelated programs, which distorts results. */
 import { readFileSync } from 'node:fs';
 
-/** Returns the total and busy clock ticks since boot. */
+/** Returns the total and busy clock ticks since boot. Steal time, which a hypervisor gives to other machines, counts as busy. */
 function ticks() {
-  const [user, nice, system, idle, wait, irq, soft] = readFileSync('/proc/stat', 'latin1')
-    .split(/\s+/, 8)
+  const [user, nice, system, idle, wait, irq, soft, steal] = readFileSync('/proc/stat', 'latin1')
+    .split(/\s+/, 9)
     .slice(1)
     .map(Number);
-  const busy = user + nice + system + irq + soft;
+  const busy = user + nice + system + irq + soft + steal;
   return { all: busy + idle + wait, busy };
 }
 
