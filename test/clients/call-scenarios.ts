@@ -190,6 +190,26 @@ export const CALL_SCENARIOS: Scenarios = {
     t.strictSame(await storedIn(context, channel), ['first', 'second', 'third']);
   },
 
+  async 'sends a retry before the calls that are waiting for their first attempt'(t, context) {
+    const { client, channel, urls } = context;
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: proxy.url, maxInFlight: 1, ...LOGIN });
+    const publish = (data, options) => client.run('publish', { channel, data, ...options });
+    /** The client's earlier calls and shorter timers come before this timeout. */
+    const timeOut = () => t.rejects(publish('late', { timeoutSeconds: 1 }), { code: 'timeout' });
+    const retried = publish('retried');
+    const fail = await proxy.holdCall('publish', 1);
+    const newer = Array.from({ length: 20 }, () => publish('newer'));
+    await timeOut();
+    proxy.faults.push({ status: 502, body: '' });
+    fail();
+    const resume = await proxy.holdCall('publish', 2);
+    await timeOut();
+    resume();
+    await Promise.all([retried, ...newer]);
+    t.match((await retried).position, /:[1-9]$/, 'the retry is among the first of the 21 messages');
+  },
+
   async 'repeats only the failed parts of a broadcast or batch'(t, context) {
     const { client, channel, urls } = context;
     const proxy = await startProxy(t, urls[0]);

@@ -1,6 +1,10 @@
-/** Limits the number of requests in flight. Calls get a slot in the order in which they asked for one. */
+/**
+ * Limits the number of requests in flight. Calls get a slot in the order in which they asked for one, but retries come first,
+ * because they have already waited once and have less time left.
+ */
 export class Slots {
-  private readonly waiting = new Set<(hasSlot: boolean) => void>();
+  private readonly firstAttempts = new Set<(hasSlot: boolean) => void>();
+  private readonly retries = new Set<(hasSlot: boolean) => void>();
 
   constructor(private free: number) {}
 
@@ -11,10 +15,11 @@ export class Slots {
   }
 
   /** Waits for a released slot. Resolves with false if the time runs out or `signal` is aborted first. */
-  wait(seconds: number, signal: AbortSignal | undefined): Promise<boolean> {
+  wait(seconds: number, isRetry: boolean, signal: AbortSignal | undefined): Promise<boolean> {
+    const queue = isRetry ? this.retries : this.firstAttempts;
     return new Promise((resolve) => {
       const finish = (hasSlot: boolean): void => {
-        this.waiting.delete(finish);
+        queue.delete(finish);
         clearTimeout(timer);
         signal?.removeEventListener('abort', giveUp);
         resolve(hasSlot);
@@ -22,12 +27,12 @@ export class Slots {
       const giveUp = (): void => finish(false);
       const timer = setTimeout(giveUp, seconds * 1000);
       signal?.addEventListener('abort', giveUp);
-      this.waiting.add(finish);
+      queue.add(finish);
     });
   }
 
   release(): void {
-    const [next] = this.waiting;
+    const [next] = this.retries.size > 0 ? this.retries : this.firstAttempts;
     if (next) next(true);
     else this.free++;
   }

@@ -127,7 +127,8 @@ export class Transport {
   }
 
   private async waitForSlot(secondsLeft: number, signal?: AbortSignal, lastError?: LumeshError): Promise<void> {
-    if (await this.slots.wait(Math.max(secondsLeft - RESPONSE_RESERVE_SECONDS, secondsLeft / 2, 0), signal)) return;
+    const seconds = Math.max(secondsLeft - RESPONSE_RESERVE_SECONDS, secondsLeft / 2, 0);
+    if (await this.slots.wait(seconds, lastError !== undefined, signal)) return;
     signal?.throwIfAborted();
     const message = 'the call timed out while too many requests were in flight; use batch or raise maxInFlight';
     throw lastError ?? new LumeshError({ code: 'timeout', message, retry: true });

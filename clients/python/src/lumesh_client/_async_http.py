@@ -10,6 +10,7 @@ from collections.abc import AsyncGenerator
 
 from ._http import Request, Response, network_error
 from ._process import ProcessId, current_process
+from ._slots import AsyncSlots
 
 CONNECT_SHARE = 0.9
 """Connecting times out before the whole request does, so that the error shows that nothing was sent."""
@@ -27,16 +28,10 @@ class AsyncPool:
 
         self.process = current_process()
         self.loop = asyncio.get_running_loop()
-        self.slots = asyncio.Semaphore(max_in_flight)
+        self.slots = AsyncSlots(max_in_flight)
         connector = aiohttp.TCPConnector(limit=0, keepalive_timeout=4)
         self._session = aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar())
         _open_pools.add(self)
-
-    async def acquire_slot(self, seconds: float) -> bool:
-        try:
-            return await asyncio.wait_for(self.slots.acquire(), seconds if self.slots.locked() else None)
-        except asyncio.TimeoutError:
-            return False
 
     async def send(self, request: Request) -> Response:
         import aiohttp

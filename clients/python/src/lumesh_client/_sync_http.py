@@ -1,6 +1,5 @@
 """Sends requests with urllib3, on connections that belong to one process."""
 
-import threading
 from collections.abc import Sequence
 from urllib.parse import urlsplit
 
@@ -9,6 +8,7 @@ from urllib3 import exceptions
 
 from ._http import Endpoint, Request, Response, network_error, proxy_headers
 from ._process import ProcessId, current_process
+from ._slots import Slots
 
 NO_RETRIES = urllib3.Retry(False)
 
@@ -17,7 +17,7 @@ class Pool:
     """The connections of one client in one process."""
 
     def __init__(self, endpoints: Sequence[Endpoint], max_in_flight: int) -> None:
-        self.slots = threading.Semaphore(max_in_flight)
+        self.slots = Slots(max_in_flight)
         self._routes = {endpoint: _route(endpoint, max_in_flight) for endpoint in endpoints}
 
     def send(self, request: Request) -> Response:

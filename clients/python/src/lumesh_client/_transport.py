@@ -96,7 +96,7 @@ class Attempts(Generic[ResultT]):
     def run(self, pools: Pools) -> ResultT:
         while True:
             pool = pools.current()
-            if self._needs_slot and not pool.slots.acquire(timeout=self._slot_seconds()):
+            if self._needs_slot and not pool.slots.acquire(self._slot_seconds(), is_retry=self._failures > 0):
                 return self._give_up_waiting()
             try:
                 request = self._request()
@@ -112,7 +112,7 @@ class Attempts(Generic[ResultT]):
     async def run_async(self, pools: AsyncPools) -> ResultT:
         while True:
             pool = await pools.current()
-            if self._needs_slot and not await pool.acquire_slot(self._slot_seconds()):
+            if self._needs_slot and not await pool.slots.acquire(self._slot_seconds(), is_retry=self._failures > 0):
                 return self._give_up_waiting()
             try:
                 request = self._request()
