@@ -355,3 +355,20 @@ t.test('Simulator: a missed delivery needs a gap unless one of its two ends has 
   );
   t.strictSame(missed(crashOf(1)), ['no silent loss']);
 });
+
+t.test('Exceptions: a leaving replica causes a partition only if it is declared dead with its copy', async (t) => {
+  for (const isCutOff of [true, false]) {
+    const scene = new Scene();
+    const { cluster, views, oracle } = scene.sim;
+    const channels = [scene.channel('history', true), scene.channel('history')];
+    for (const channel of channels) scene.publishTexts(0, channel, 'one');
+    const ignore = () => {};
+    cluster.leave(scene.site(VICTIM), ignore, ignore);
+    if (isCutOff) scene.split();
+    scene.run(5000);
+    t.strictSame(
+      channels.map((channel) => views.wasPartitioned(channel, 0, oracle.moment())),
+      [isCutOff, false],
+    );
+  }
+});

@@ -31,6 +31,10 @@ t.test('Maps in memory: diverge in a partition during which all processes of one
   t.strictSame(runSeed(77000060, { maps: true, patterns: false }).violations, []);
 });
 
+t.test('Maps in memory: diverge in a partition that cuts off a replica while it shuts down', async (t) => {
+  t.strictSame(runSeed(322, { maps: true }).violations, []);
+});
+
 t.test('Trace: records a frame with a short payload, so that a seed with maps can be replayed', async (t) => {
   const trace = new Trace(true);
   for (const data of [new Uint8Array(0), Uint8Array.of(0, 0, 0, 7)]) trace.frame(0, 'a', 'b', { kind: 'append', data });

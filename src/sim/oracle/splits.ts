@@ -11,7 +11,7 @@ export interface Absence {
   to: Moment;
 }
 
-/** The removal of a member that was running and not leaving. */
+/** The removal of a member that was running and had not finished leaving. */
 interface Removal {
   readonly by: SimNode;
   readonly lost: SimNode;
@@ -42,11 +42,17 @@ export class Splits {
   ) {}
 
   /** Records a removal. Call it before `viewChanged`, so that the view before the removal counts. */
-  removed(by: SimNode, lost: SimNode, absence: Absence): void {
-    const removal = { by, lost, absence, syncedAt: NEVER, streams: new Set<string>() };
+  removed(by: SimNode, lost: SimNode, absence: Absence, held: readonly string[] = []): void {
+    const removal = { by, lost, absence, syncedAt: NEVER, streams: new Set(held) };
     this.removals.push(removal);
     this.unsynced.add(removal);
     for (const [node, replicas] of this.replicas) if (node.alive) addStreams(removal, replicas);
+  }
+
+  /** A leaving node is no longer on the ring, but it remains a replica of the streams that it has not handed over. */
+  removedWhileLeaving(by: SimNode, lost: SimNode, absence: Absence): void {
+    const held = this.streams.filter((stream) => lost.mesh.explainHistory(stream)?.copy);
+    if (held.length > 0) this.removed(by, lost, absence, held);
   }
 
   /**

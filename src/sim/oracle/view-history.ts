@@ -59,6 +59,8 @@ export class ViewHistory {
       const absence = { from: moment, to: NEVER };
       if (other.alive && other.mesh.phase !== 'leaving' && other.mesh.phase !== 'left')
         this.splits.removed(node, other, absence);
+      else if (other.alive && other.mesh.components.membership.self().state !== 'left')
+        this.splits.removedWhileLeaving(node, other, absence);
       const absences = viewsOf.away.get(other);
       if (absences) absences.push(absence);
       else viewsOf.away.set(other, [absence]);
