@@ -165,3 +165,31 @@ for (const [i, [, event, recovered]] of rows.entries()) {
     t.equal(results.length, 1, 'every node gives the same result');
   });
 }
+
+t.test('History: keeps its messages and positions through any number of leader changes', async (t) => {
+  const stage = new HistoryStage({ nodes: 3 }).ready();
+  const { cluster } = stage.sim;
+  const [leader, { index }] = stage
+    .node(0)
+    .mesh.replicasOf('h')
+    .map((id) => cluster.sites.find(({ nodeId }) => nodeId === id));
+  const read = (since) => stage.call(index, (mesh, done) => mesh.history('h', { since }, done));
+  const texts = [];
+  const publish = () => stage.publishTexts(index, 'h', texts[texts.push(`m${texts.length}`) - 1]);
+  const restartLeader = () => {
+    cluster.crash(leader, false);
+    publish();
+    cluster.start(leader, [stage.site(index)]);
+    stage.until('the leader is back', () => leader.node.mesh.phase === 'ready').run(100);
+    publish();
+  };
+  publish();
+  const { position } = read();
+  for (let i = 0; i < 6; i++) restartLeader();
+  t.strictSame(read(position).messages.map(textOf), texts.slice(1));
+  stage.call(index, (mesh, done) => mesh.removeHistory('h', done));
+  restartLeader();
+  t.equal(leader.node.mesh.explainHistory('h').copy.lineage.length, 8, 'older epochs without messages are dropped');
+  t.equal(read(position).reason, 'too_old');
+  t.equal(read({ epoch: 'other-1', offset: texts.length }).reason, 'unknown_epoch');
+});

@@ -10,7 +10,7 @@ import type { Message } from '../../message.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
 import type { LeaderState } from '../log/leader-state.js';
 import { withoutSnapshotData } from '../log/map-headers.js';
-import { endOf, epochIndex, positionAt } from '../log/position.js';
+import { endOf, epochIndex, positionAt, precedesEpochs } from '../log/position.js';
 import type { AnyStream } from '../log/stream.js';
 import { CHUNK_BYTES, chunks, toWireEntries } from '../log/wire-entries.js';
 import type { HistoryHost } from '../ports.js';
@@ -176,12 +176,13 @@ export class ReadHandler {
   private recoveryFailure(
     stream: AnyStream,
     lastOffset: number,
-    { epoch, offset }: ReadRequest,
+    { epoch, offset, durable }: ReadRequest,
   ): Exclude<ReadReply['outcome'], 'ok' | 'refused'> | null {
     const { epochHistory } = stream;
     if (this.protocol.rulesDiffer(stream)) return 'rules_differ';
     const at = epoch === '' && offset === 0 ? 0 : epochIndex(epochHistory, epoch);
-    if (at < 0) return 'unknown_epoch';
+    // The consumers of a durable channel must treat every unknown epoch as a possible reset.
+    if (at < 0) return !durable && precedesEpochs(epochHistory, offset) ? 'too_old' : 'unknown_epoch';
     if (epochHistory.slice(at).some(({ unverified }) => unverified)) return 'rules_differ';
     if (epoch === '') return epochHistory[0].from === 1 && stream.firstOffset === 1 ? null : 'too_old';
     if (offset > endOf({ epochHistory, lastOffset }, at))

@@ -18,7 +18,7 @@ export interface LogRange {
   readonly lastOffset: number;
 }
 
-/** The maximum length of an epoch history. Positions in older epochs cannot be recovered. */
+/** The maximum length of an epoch history, apart from older epochs that are kept for their entries. */
 export const MAX_EPOCHS = 8;
 
 export function formatPosition({ epoch, offset }: Position): string {
@@ -98,18 +98,31 @@ export function isPrefix(a: LogRange, b: LogRange): boolean {
 
 /**
  * Returns the epoch history with a new epoch that starts after `lastOffset`. Trailing epochs without entries are
- * removed first, but the oldest epoch is exempt.
+ * removed first, but the oldest epoch is exempt. The entries from `keepFrom` on stay recoverable.
  */
-export function continued(epochHistory: EpochHistory, lastOffset: number, epoch: Epoch): Epoch[] {
+export function continued(
+  epochHistory: EpochHistory,
+  lastOffset: number,
+  epoch: Epoch,
+  keepFrom = epoch.from,
+): Epoch[] {
   const retained = [...epochHistory];
   while (retained.length > 1 && retained[retained.length - 1].from > lastOffset) retained.pop();
-  retained.push(epoch);
-  return retained.slice(-MAX_EPOCHS);
+  return withoutOldEpochs([...retained, epoch], keepFrom);
+}
+
+function withoutOldEpochs(epochs: EpochHistory, keepFrom: number): Epoch[] {
+  return epochs.slice(Math.max(0, Math.min(epochIndexAt(epochs, keepFrom - 1), epochs.length - MAX_EPOCHS)));
+}
+
+/** Returns true if the offset lies before an epoch history that is long enough to have dropped its oldest epochs. */
+export function precedesEpochs(epochHistory: EpochHistory, offset: number): boolean {
+  return epochHistory.length >= MAX_EPOCHS && offset < epochHistory[0].from;
 }
 
 /**
- * Like `continued`, but for durable channels, which keep every epoch that still has entries. An unverified epoch stays
- * even without entries, because publishes may have bypassed the log during it.
+ * Like `continued`, but for durable channels. An unverified epoch stays even without entries, because publishes
+ * may have bypassed the log during it.
  */
 export function continuedWithEntries(log: LogRange & { readonly firstOffset: number }, epoch: Epoch): Epoch[] {
   const { epochHistory, firstOffset, lastOffset } = log;
@@ -117,7 +130,7 @@ export function continuedWithEntries(log: LogRange & { readonly firstOffset: num
   const used = epochHistory.filter(({ from }, i) => i === 0 || from <= lastOffset);
   const bypassed = epochHistory.slice(used.length).find(({ unverified }) => unverified);
   const all = bypassed === undefined || epoch.unverified ? [...used, epoch] : [...used, bypassed, epoch];
-  return all.slice(Math.max(0, Math.min(epochIndexAt(all, firstOffset - 1), all.length - MAX_EPOCHS)));
+  return withoutOldEpochs(all, firstOffset);
 }
 
 /** Returns the last offset up to which two logs provably have the same entries, or 0. */

@@ -112,7 +112,7 @@ export class MapLog {
     return !isDurable && this.deps.isMemoryLow(rule) && index.isWastefulFrom(index.snapshots.at(-1)!);
   }
 
-  /** Rule M3: a log in memory keeps only the entries of its last eight epochs. */
+  /** Rule M3: a map in memory keeps only the entries of its last eight epochs. */
   isAboutToLoseEpoch({ isDurable, stream: { epochHistory } }: LedMap, { from }: Snapshot): boolean {
     return !isDurable && epochHistory.length - 1 - epochIndexAt(epochHistory, from) >= SNAPSHOT_EPOCHS;
   }

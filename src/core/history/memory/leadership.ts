@@ -302,7 +302,9 @@ export class Leadership {
 
   /** Rule H5: entries after `lastOffset` are written in the new leader's own epoch. */
   appendEpoch(stream: Stream, lastOffset: number, own: Epoch): void {
-    stream.epochHistory = continued(stream.epochHistory, lastOffset, own);
+    // Presence and maps rewrite their snapshots instead of keeping old epochs.
+    const hasSnapshots = stream.isInternal || this.streams.maps.has(stream.name);
+    stream.epochHistory = continued(stream.epochHistory, lastOffset, own, hasSnapshots ? own.from : stream.firstOffset);
   }
 
   /**
