@@ -39,6 +39,10 @@ t.test('History beside maps: a position from before eight leader changes is too 
   t.strictSame(runSeed(1214, { maps: true }).violations, []);
 });
 
+t.test('Two nodes that restart together keep one link after they hear of their earlier processes', async (t) => {
+  t.strictSame(runSeed(1493, { maps: true }).violations, []);
+});
+
 t.test('Trace: records a frame with a short payload, so that a seed with maps can be replayed', async (t) => {
   const trace = new Trace(true);
   for (const data of [new Uint8Array(0), Uint8Array.of(0, 0, 0, 7)]) trace.frame(0, 'a', 'b', { kind: 'append', data });

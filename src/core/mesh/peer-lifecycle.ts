@@ -65,6 +65,8 @@ const UNTRIED_RELAY_DELAY = 3;
 export class PeerLifecycle {
   private announcing = false;
   private announcedAt = Number.NEGATIVE_INFINITY;
+  /** The members that have left. Their links stay open for their last frames. */
+  private readonly departed = new WeakSet<Peer>();
 
   constructor(
     private readonly parts: PeerLifecycleDeps,
@@ -95,6 +97,7 @@ export class PeerLifecycle {
   viewChanged({ view, gone, returned }: ViewChange): void {
     const { peers, gate, lostInstances, interests, leases, lookups, flusher: turn } = this.parts;
     const before = new Map(gone.map(({ member }) => [member, peers.find(member.nodeId)]));
+    const newcomers = [...peers.all()].filter((peer) => !peer.inView && !this.departed.has(peer));
     for (const record of view.members) if (record.nodeId !== peers.selfId) this.adopt(record);
     peers.installView(view, returned);
     // Install the view first, because publishes that wait for a removed member are routed immediately and must use the
@@ -107,9 +110,11 @@ export class PeerLifecycle {
       if (successor?.session && successor.record.boot !== member.boot) this.raiseGapIfReplaced(successor);
       const peer = before.get(member);
       if (peer === undefined || peer.inView || peer.record.boot !== member.boot) continue;
-      if (how === 'left') this.ports.clock.after(this.limits.leaveStepMs, () => this.removeLeft(peer));
+      if (how === 'left') this.removeLeftLater(peer);
       else this.removeDead(peer);
     }
+    // Another process's record can replace a connected peer before it enters a view, in which case `gone` omits it.
+    for (const peer of newcomers) if (peers.find(peer.nodeId) !== peer) this.removeDead(peer);
     for (const peer of peers.inView) if (peer.session === null) this.redial(peer);
     interests.viewChanged();
     leases.viewChanged();
@@ -282,10 +287,13 @@ export class PeerLifecycle {
   }
 
   /** Removes a member that left, after it has had time to close its link. */
-  private removeLeft(peer: Peer): void {
-    if (peer.inView) return;
-    this.parts.sessions.close(peer, 'left', 'ended');
-    this.parts.peers.remove(peer);
+  private removeLeftLater(peer: Peer): void {
+    this.departed.add(peer);
+    this.ports.clock.after(this.limits.leaveStepMs, () => {
+      if (peer.inView) return;
+      this.parts.sessions.close(peer, 'left', 'ended');
+      this.parts.peers.remove(peer);
+    });
   }
 
   /**
