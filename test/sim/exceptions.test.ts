@@ -372,3 +372,14 @@ t.test('Exceptions: a leaving replica causes a partition only if it is declared 
     );
   }
 });
+
+t.test('Exceptions: a recent original beyond the size excuses a duplicate only if memory is scarce', async (t) => {
+  const failures = (distance, tuning) => {
+    const scene = new Scene({ historyRecent: 100, ...tuning });
+    duplicateAfter(distance)(scene, scene.channel('history'), () => {});
+    return scene.failures();
+  };
+  t.strictSame(failures(10, { historyBytes: 8000 }), []);
+  t.strictSame(failures(9, { historyBytes: 8000 }), ['deduplication']);
+  t.strictSame(failures(10, {}), ['deduplication']);
+});

@@ -43,6 +43,10 @@ t.test('Two nodes that restart together keep one link after they hear of their e
   t.strictSame(runSeed(1493, { maps: true }).violations, []);
 });
 
+t.test('History beside maps: a node that is short of memory deduplicates only within the size', async (t) => {
+  t.strictSame(runSeed(1815, { maps: true }).violations, []);
+});
+
 t.test('Trace: records a frame with a short payload, so that a seed with maps can be replayed', async (t) => {
   const trace = new Trace(true);
   for (const data of [new Uint8Array(0), Uint8Array.of(0, 0, 0, 7)]) trace.frame(0, 'a', 'b', { kind: 'append', data });

@@ -2,7 +2,7 @@
  * Checks what clients and publishers saw against docs/guarantees.md. Each method checks one statement of that page, and
  * applies only the exceptions that the page lists for it, to the channel that they concern.
  */
-import type { Tuning } from '../../core/mesh-options.js';
+import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
 import type { HistoryShape } from '../scenario/workloads.js';
 import { type DeliveryModel, type Moment, NEVER } from './delivery-model.js';
 import { type Accepted, type HistoryModel, nameOf } from './history-model.js';
@@ -20,7 +20,8 @@ export class HistoryGuarantees {
     private readonly oracle: DeliveryModel,
     private readonly views: ViewHistory,
     private readonly losses: Losses,
-    private readonly limits: Pick<HistoryShape, 'size' | 'ttlMs'> & Pick<Tuning, 'historyRecent' | 'historyMetaTtlMs'>,
+    private readonly limits: Pick<HistoryShape, 'size' | 'ttlMs'> &
+      Pick<Tuning, 'historyRecent' | 'historyMetaTtlMs' | 'historyBytes'>,
   ) {}
 
   check(): void {
@@ -69,9 +70,11 @@ export class HistoryGuarantees {
 
   /** A retry creates a duplicate only if the original has already left the history. */
   private checkDuplicates(): void {
-    const { size, ttlMs, historyRecent } = this.limits;
+    const { size, ttlMs, historyRecent, historyBytes } = this.limits;
+    // Only `size` is guaranteed. A node keeps further recent messages while half of its memory for history is free.
+    const recent = historyBytes < DEFAULTS.historyBytes ? 0 : historyRecent;
     for (const { text, channel, distance, once, ms } of this.model.duplicates) {
-      const wasTrimmed = distance >= (once ? Math.max(size, historyRecent) : size);
+      const wasTrimmed = distance >= (once ? Math.max(size, recent) : size);
       if (wasTrimmed || ms >= FASTEST_TIMER * ttlMs || this.losses.wasEmptied(channel)) continue;
       this.oracle.reportViolation('deduplication', text, channel);
     }
