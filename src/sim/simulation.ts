@@ -29,6 +29,7 @@ import { Cluster } from './world/cluster.js';
 import { NameService } from './world/dns.js';
 import { Nemesis, SLOWEST_MS } from './world/faults.js';
 import { Network } from './world/network.js';
+import { override } from './world/override.js';
 import { SeededRandom } from './world/random.js';
 import type { SimNode, World } from './world/sim-node.js';
 import { VirtualTime } from './world/time.js';
@@ -186,6 +187,10 @@ export class Simulation {
     this.cluster.onStart = (node) => {
       this.byEndpoint.set(node.endpoint, node);
       node.mesh.onEviction((stream) => this.losses.record('evicted', stream));
+      override(node.mesh.components.history?.memory.streams, 'rebase', (rebase) => (stream, epoch, purgedOffset) => {
+        this.losses.record('merged', stream.name);
+        rebase(stream, epoch, purgedOffset);
+      });
       this.limitChecker.begin(node);
       this.maps?.started(node);
       this.workload.begin(node);

@@ -9,6 +9,7 @@ import { presenceStreamOf } from '../../src/core/presence-stream-name.js';
 import { SimSubscriber } from '../../src/sim/oracle/delivery-model.js';
 import { replicaMismatch } from '../../src/sim/oracle/history-checker.js';
 import { ReconnectingClient } from '../../src/sim/oracle/history-model.js';
+import { runSeed } from '../../src/sim/run-seeds.js';
 import type { SimNode } from '../../src/sim/world/sim-node.js';
 import { HISTORY, HistoryStage, PRESENCE } from './history-stage.js';
 
@@ -382,4 +383,20 @@ t.test('Exceptions: a recent original beyond the size excuses a duplicate only i
   t.strictSame(failures(10, { historyBytes: 8000 }), []);
   t.strictSame(failures(9, { historyBytes: 8000 }), ['deduplication']);
   t.strictSame(failures(10, {}), ['deduplication']);
+});
+
+t.test('Exceptions: a position from after a partition is rejected only if the logs are merged later', async (t) => {
+  const failures = (isSplit, isMerged) => {
+    const scene = new Scene();
+    const channel = scene.channel('history', true);
+    scene.subscriber(channel).subscription = null;
+    if (isSplit) scene.split();
+    rejectedPosition(scene, channel, () => isMerged && scene.sim.losses.record('merged', channel));
+    return scene.failures();
+  };
+  t.strictSame(
+    [failures(true, true), failures(true, false), failures(false, true)],
+    [[], [RECOVERABLE], [RECOVERABLE]],
+  );
+  t.strictSame(runSeed(873, { patterns: true, history: true, presence: true, zones: true }).violations, []);
 });

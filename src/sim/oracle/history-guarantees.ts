@@ -103,8 +103,11 @@ export class HistoryGuarantees {
       // A position that was assigned during a partition can reach the client after the partition has healed.
       const from = Math.min(since, model.requestedAt(channel, position) ?? since);
       if (this.views.wasPartitioned(channel, from, at)) continue;
+      const epochFrom = Math.min(since, model.epochSeenAt(channel, position));
+      // The leader receives the other side's log after the nodes have reconnected, and its epoch continues until then.
+      if (losses.was('merged', channel, epochFrom, at) && this.views.wasPartitioned(channel, epochFrom, at)) continue;
       // The loss of all replicas ends the whole epoch, and a node can still report a position of it afterwards.
-      if (losses.was('lost', channel, Math.min(since, model.epochSeenAt(channel, position)), at)) continue;
+      if (losses.was('lost', channel, epochFrom, at)) continue;
       if (losses.was('evicted', channel, 0, at) || this.mayHaveExpired(channel, time, from, at)) continue;
       const text = `position ${position.epoch}:${position.offset} of ${client} was rejected as unknown, but the history was never lost`;
       this.oracle.reportViolation('stored positions are recoverable', text, channel);

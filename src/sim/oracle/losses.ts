@@ -4,9 +4,10 @@ import { type DeliveryModel, type Moment, NEVER } from './delivery-model.js';
 
 /**
  * `lost` means that a process exited and left no replica. `evicted` means that a node emptied the stream to stay within
- * `historyBytes`. `purged` means that a client requested the removal of its messages.
+ * `historyBytes`. `purged` means that a client requested the removal of its messages. `merged` means that a leader
+ * chose one of two diverged logs.
  */
-export type LossKind = 'lost' | 'evicted' | 'purged';
+export type LossKind = 'lost' | 'evicted' | 'purged' | 'merged';
 
 export class Losses {
   private readonly events: { readonly kind: LossKind; readonly stream: string; readonly at: Moment }[] = [];
