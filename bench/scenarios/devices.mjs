@@ -146,7 +146,7 @@ const SOAK = { growth: lower('Heap in the last third, relative to the second', a
 const scenario = (title, measure, metrics, variant) => ({
   title,
   description:
-    'Three nodes serve 20,000 devices. Each has a JWT, a durable inbox and a shared consumer, and uses the timeout and backoff of centrifuge-js. One in ten joins a presence room. A backend sends 200 publishes per second over HTTP with idempotency keys.',
+    'Three nodes serve 20,000 devices. Each has a JWT, a durable inbox and a shared consumer, and uses the timeout and backoff of centrifuge-js. Of these devices, 10% join a presence room. A backend sends 200 publishes per second over HTTP with idempotency keys.',
   caveat:
     'Centrifugo keeps the inboxes in the memory of one Redis server, which never fails here, and its devices send no acknowledgements.',
   systems: variant ? SYSTEMS.slice(0, 1) : SYSTEMS,

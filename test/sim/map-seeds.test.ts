@@ -39,7 +39,7 @@ t.test('History beside maps: a position from before eight leader changes is too 
   t.strictSame(runSeed(1214, { maps: true }).violations, []);
 });
 
-t.test('Two nodes that restart together keep one link after they hear of their earlier processes', async (t) => {
+t.test('Two nodes that restart together keep one link after they receive outdated member records', async (t) => {
   t.strictSame(runSeed(1493, { maps: true }).violations, []);
 });
 
