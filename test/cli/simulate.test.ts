@@ -1,14 +1,13 @@
 /** Runs the first seeds of every simulator mode in `npm run test:long` through the command line. */
 import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { MAIN, NODE } from '../program.js';
+import { MODES } from '../sim/modes.js';
 
 const sim = async (...args: string[]) => (await promisify(execFile)(NODE, [MAIN, 'sim', ...args])).stdout;
 
-const script: string = JSON.parse(readFileSync('package.json', 'utf8')).scripts['test:long'];
-const modes = [...script.matchAll(/ sim ([^&]*)--seeds \d+/g)].map(([, flags]) => flags.split(' ').filter(Boolean));
+const modes = MODES.map(({ flags }) => flags);
 
 t.test('lumesh sim: test:long uses every flag that adds a feature', async (t) => {
   const flags = [...(await sim('--help')).matchAll(/^ +(--[\w-]+) +(?:add|assign|enable|test) /gm)].map(
