@@ -3,8 +3,6 @@
 const MAX_BYTES = 1024;
 // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what this refuses
 const REFUSED = /[\s\u0000-\u001f\u007f-\u009f]/u;
-/** Matches an unpaired surrogate, which cannot be encoded as UTF-8. */
-const LONE_SURROGATE = /\p{Surrogate}/u;
 
 /** The error for a name that is not valid UTF-8. Exported for callers that decode names from bytes. */
 export const NOT_UTF8 = 'a channel must be UTF-8';
@@ -26,7 +24,7 @@ export function validateChannelName(name: unknown): string | null {
   if (name.length > MAX_BYTES || utf8Length(name) > MAX_BYTES) {
     return `a channel may have at most ${MAX_BYTES} bytes, ${JSON.stringify(`${name.slice(0, 24)}…`)} has ${utf8Length(name)}`;
   }
-  if (LONE_SURROGATE.test(name)) return NOT_UTF8;
+  if (!name.isWellFormed()) return NOT_UTF8;
   if (REFUSED.test(name))
     return `a channel must not contain white space or control characters: ${JSON.stringify(name)}`;
   return null;

@@ -41,6 +41,9 @@ export class HistoryPolicies {
   private readonly sets: readonly Patterns[];
   /** The targets of all forwarding rules. */
   readonly forwardTargets: readonly string[];
+  /** The last valid name and its policy. One subscribe or publish looks up the same channel several times. */
+  private lastChannel = '';
+  private lastMatch: HistoryRule | null = null;
 
   constructor(...sets: readonly RuleSet[]) {
     this.forwardTargets = [...new Set(sets.flat().flatMap(({ forward = [] }) => forward.map(({ to }) => to)))];
@@ -57,6 +60,7 @@ export class HistoryPolicies {
 
   /** Returns the channel's policy, even if it retains no messages. */
   match(channel: string): HistoryRule | null {
+    if (channel === this.lastChannel) return this.lastMatch;
     if (isResumableChannel(channel)) return UNLIMITED_RULE;
     // Invalid channel names, such as the internal names of patterns, have no history. A peer closes the link if a
     // request contains such a name.
@@ -66,6 +70,8 @@ export class HistoryPolicies {
       const rule = firstMatch(patterns, channel);
       if (rule !== null) merged = merged === null ? rule : mostGenerous(merged, rule);
     }
+    this.lastChannel = channel;
+    this.lastMatch = merged;
     return merged;
   }
 

@@ -108,3 +108,12 @@ for (const durable of [true, false]) {
     t.equal(mesh.isDurable('h'), !durable, 'the node follows once all members agree');
   });
 }
+
+t.test('HistoryPolicies: a lookup does not depend on the previous one', async (t) => {
+  const policies = new HistoryPolicies([rule('a*', 30), rule('*b', 1)]);
+  const names = ['', 'a', 'a', 'a b', 'a', 'b', '', 'c', 'c', 'a\ud800', 'a€'];
+  t.strictSame(
+    names.map((name) => policies.match(name)?.size ?? null),
+    [null, 30, 30, null, 30, 1, null, null, null, null, 30],
+  );
+});
