@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 
@@ -26,4 +26,11 @@ export function temporaryFolder(t: Test): string {
   const folder = mkdtempSync(join(tmpdir(), 'lumesh-install-'));
   t.teardown(() => rmSync(folder, { recursive: true }));
   return folder;
+}
+
+/** Clones the last commit without its history, which every installation from the clone would copy again. */
+export async function cloneLastCommit(t: Test): Promise<string> {
+  const clone = temporaryFolder(t);
+  await run(clone, 'git', 'clone', '--quiet', '--depth=1', pathToFileURL(root).href, '.');
+  return clone;
 }

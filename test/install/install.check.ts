@@ -4,12 +4,12 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
 import t, { type Test } from 'tap';
-import { env, root, run, temporaryFolder } from './commands.js';
+import { cloneLastCommit, env, root, run, temporaryFolder } from './commands.js';
 
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
@@ -68,15 +68,15 @@ async function worksAsDependency(t: Test, specifier: string): Promise<void> {
   t.ok(existsSync(join(project, 'node_modules/lumesh/dist/src/index.d.ts')), 'the type declarations are installed');
 }
 
-const clone = temporaryFolder(t);
-await run(clone, 'git', 'clone', '--quiet', root, '.');
+const clone = await cloneLastCommit(t);
 
 t.test('Install: the package works when installed from a git URL', async (t) => {
   await worksAsDependency(t, `git+${pathToFileURL(clone)}`);
 });
 
 t.test('Install: the package works when installed from the tarball of npm pack', async (t) => {
-  await run(clone, 'npm', 'ci');
+  // `.ci/run` checks `npm ci` itself.
+  symlinkSync(join(root, 'node_modules'), join(clone, 'node_modules'));
   await run(clone, 'npm', 'pack');
   await worksAsDependency(t, join(clone, readdirSync(clone).find((name) => name.endsWith('.tgz'))!));
 });
