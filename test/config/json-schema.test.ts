@@ -1,5 +1,5 @@
 /** Checks that lumesh.schema.json is current, and that a JSON Schema validator agrees with the loader. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Ajv } from 'ajv';
 import t from 'tap';
@@ -15,6 +15,8 @@ const validate = new Ajv({ strict: false }).compile(configurationSchema());
 const file = join(t.testdir(), 'lumesh.yaml');
 
 function loads(yaml: string): boolean {
+  // Some file systems flush a file that is overwritten, which is slow.
+  rmSync(file, { force: true });
   writeFileSync(file, yaml);
   try {
     loadConfig({ file, env: { ONE: '1' } });

@@ -1,4 +1,5 @@
 /** Checks backups of a running store. */
+import { deepStrictEqual } from 'node:assert';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import t from 'tap';
@@ -34,7 +35,8 @@ t.test('Backup: holds the store as of one batch, while writes and sweeps continu
   t.match(summary, { channels: totals.channels, messages: totals.entries });
   t.ok(percents.length > 2 && percents[0] < 50 && percents.at(-1)! > 90, percents.join());
   t.match(await verifyStore(target), { damage: null, summary: { format: 3, diskId: NODE_RECORD.diskId } });
-  t.strictSame(await reopen(target), { wasDamaged: false, channels: contents });
+  // tap takes seconds to compare megabytes of payloads.
+  deepStrictEqual(await reopen(target), { wasDamaged: false, channels: contents });
 });
 
 t.test('Backup: has the other files of the data directory, but none that concern only the original', async (t) => {

@@ -1,4 +1,5 @@
 /** Checks the contract of the Store port against LevelDB and against the simulator's store, which must agree. */
+import { deepStrictEqual } from 'node:assert';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -229,7 +230,8 @@ for (const [name, createDisk] of Object.entries({ LevelStore: realDisk, SimStore
       await write(store, { changes: model.randomChanges(store, random) });
       if (step % 60 === 0) store = await disk.open();
       if (step % 20 !== 0) continue;
-      t.strictSame(await contentsOf(store), model.contents);
+      // tap takes seconds to compare megabytes of payloads.
+      deepStrictEqual(await contentsOf(store), model.contents);
       t.strictSame(model.wrongKeys(store), []);
       t.match(store.totals, model.totals);
     }
