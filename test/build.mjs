@@ -26,10 +26,11 @@ const STAMP = join(OUTPUT, 'stamp.json');
 
 /**
  * The suite starts hundreds of processes that run for a few seconds each. These V8 flags save about 25% of their CPU
- * time: the young generation starts at its usual full size, and only code that stays hot is optimized.
+ * time: the heap starts at the size that a node needs, and only code that stays hot is optimized.
  */
 const V8_FLAGS = [
   '--min-semi-space-size=16',
+  '--initial-old-space-size=64',
   '--single-threaded-gc',
   '--interrupt-budget=2000000',
   '--invocation-count-for-turbofan=30000',

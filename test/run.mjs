@@ -17,13 +17,12 @@ import { INSTALL, suiteOf } from './suites.mjs';
 // Test processes run in parallel, so V8's background threads only compete with them. build/node adds more flags.
 const FLAGS = ['--enable-source-maps', '--single-threaded'];
 const PROCESS_TIMEOUT_MS = 1_200_000;
-const MAX_FILES_PER_PROCESS = 30;
 const MAX_SECONDS_PER_PROCESS = 75;
 
 /** The seconds that each file took in an earlier run. record-durations.mjs writes them. */
 const DURATIONS = JSON.parse(readFileSync('test/durations.json', 'utf8'));
 /** The estimate for a file that is new, or too short to be recorded. */
-const DEFAULT_SECONDS = 1;
+const DEFAULT_SECONDS = 0.5;
 
 /** Tests that mostly wait for other processes, so their files run in parallel, and tests of the test tools themselves. */
 const OWN_PROCESS = /^test\/((clients|deploy|examples|guides|install|processes|upgrade)\/|[^/]+$)/;
@@ -49,20 +48,18 @@ const canShare = (file) => !OWN_PROCESS.test(file) && !USES_PROCESS_STATE.test(r
 const secondsOf = (files) => files.reduce((sum, file) => sum + (DURATIONS[file] ?? DEFAULT_SECONDS), 0);
 /** The longest processes start first, so that no core is idle while a long one finishes. */
 const priorityOf = (files) => (files.some((file) => CHANGES_NETWORK.test(file)) ? 0 : secondsOf(files));
-const folderOf = (file) => file.split('/').slice(0, 2).join('/');
+const foldersOf = (files) => [...new Set(files.map((file) => file.split('/', 2).join('/')))].join(', ');
 
-/** Returns the files of each process. Only files from the same folder of test/ share a process. */
+/** Returns the files of each process. Neighboring files share one, because they load the same modules. */
 function groupFiles(files, isolate) {
   const groups = [];
-  const open = new Map();
+  let shared;
   for (const file of files) {
-    const isShared = !isolate && canShare(file);
-    const group = isShared ? open.get(folderOf(file)) : undefined;
-    if (group?.length < MAX_FILES_PER_PROCESS && secondsOf([...group, file]) <= MAX_SECONDS_PER_PROCESS)
-      group.push(file);
+    if (isolate || !canShare(file)) groups.push([file]);
+    else if (shared && secondsOf([...shared, file]) <= MAX_SECONDS_PER_PROCESS) shared.push(file);
     else {
-      groups.push([file]);
-      if (isShared) open.set(folderOf(file), groups.at(-1));
+      shared = [file];
+      groups.push(shared);
     }
   }
   return groups.sort((a, b) => priorityOf(b) - priorityOf(a));
@@ -79,7 +76,7 @@ async function run(groups) {
     const [name, args] =
       files.length === 1
         ? [files[0], [join('build', files[0].replace(/\.ts$/, '.js'))]]
-        : [`${files.length} files in ${folderOf(files[0])}`, ['build/test/shared-process.js', ...files]];
+        : [`${files.length} files in ${foldersOf(files)}`, ['build/test/shared-process.js', ...files]];
     // tap starts an unbuffered test only after all earlier tests have ended.
     const buffered = !files.some((file) => CHANGES_NETWORK.test(file));
     t.spawn(resolve('build/node'), [...FLAGS, ...args], { env, buffered, timeout: PROCESS_TIMEOUT_MS }, name);
