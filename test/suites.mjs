@@ -14,14 +14,15 @@ const EXTERNAL = [
 const SLOW = [
   // `npm test` keeps one test that kills a node of a real cluster.
   /^test\/processes\/(?!recovery\.)/,
-  /^test\/cli\/(command-line|config-commands|demo|init|secrets|signals|simulate|storage-commands|workers)\./,
+  /^test\/cli\/(api-commands|command-line|config-commands|demo|init|secrets|signals|simulate|storage-commands|workers)\./,
   /^test\/adapters\/(centrifuge\/(closing|maps-failover)|durable-streams\/quotas|pusher\/(failover|sdks)|redis\/socketio)\./,
   /^test\/api\/(fuzz|grpc\/server|openapi\/(lint|openapi|version-2))\./,
   /^test\/(conformance\/adapters\/replay|gateway\/websocket\/listener|runtime\/file-descriptors|testing\/runner)\./,
-  /^test\/storage\/(commands|conversion|damage)\./,
+  /^test\/storage\/(commands|compaction|conversion|damage|erasure)\./,
   /^test\/conformance\/adapters\/budgets\./,
-  /^test\/(clients\/node|node\/inboxes)\./,
-  /^test\/sim\/(durable-restarts|history|history-rules|late-reads|patterns|seeds)\./,
+  /^test\/(clients\/node|core\/presence\/occupancy|scripting\/limits)\./,
+  /^test\/node\/(discovery|durable-waiting|fuzz|gap|inboxes|long-replay|unusual-strings)\./,
+  /^test\/sim\/(consumers|durable-restarts|frame-fuzzing|history|history-rules|late-reads|patterns|seeds)\./,
 ];
 
 /** These tests install the last commit, and download packages to do so. */
