@@ -88,11 +88,11 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'map-judge-retry': 365064,
   'map-expire-after-takeover': 288354,
   'sync-after-registers': 6,
-  settled: 110,
+  settled: 210,
   'versioned-register-ack': 2,
   'all-owners-acknowledge': 19,
   'unsynced-members-included': 1,
-  'owner-check': 2,
+  'owner-check': 3,
   'digest-equality': 21,
   'mismatched-announcements-included': 174,
   'lease-wait': 2,
@@ -124,7 +124,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-check-after-cut': 3,
   'durable-dead-letter-epoch': 22,
   'durable-when-full': 7,
-  'durable-request-once': 51,
+  'durable-request-once': 60,
 };
 
 /** The invariant that each rule protects. A seed proves the rule only if this invariant is the first to be violated. */
