@@ -1,4 +1,4 @@
-/** A rolling upgrade from every release. `npm test` covers only 0.1.0 and 0.4.0. */
+/** A rolling upgrade from every release. CI covers only 0.1.0, 0.4.0 and the latest one. */
 import t from 'tap';
 import { baselineMissing, RELEASES } from './baseline.js';
 import { upgradeAndRollBack } from './rolling.js';
