@@ -29,7 +29,6 @@ import { Cluster } from './world/cluster.js';
 import { NameService } from './world/dns.js';
 import { Nemesis, SLOWEST_MS } from './world/faults.js';
 import { Network } from './world/network.js';
-import { override } from './world/override.js';
 import { SeededRandom } from './world/random.js';
 import type { SimNode, World } from './world/sim-node.js';
 import { VirtualTime } from './world/time.js';
@@ -186,11 +185,7 @@ export class Simulation {
     const { trace, time } = this;
     this.cluster.onStart = (node) => {
       this.byEndpoint.set(node.endpoint, node);
-      node.mesh.onEviction((stream) => this.losses.record('evicted', stream));
-      override(node.mesh.components.history?.memory.streams, 'rebase', (rebase) => (stream, epoch, purgedOffset) => {
-        this.losses.record('merged', stream.name);
-        rebase(stream, epoch, purgedOffset);
-      });
+      this.losses.observe(node);
       this.limitChecker.begin(node);
       this.maps?.started(node);
       this.workload.begin(node);

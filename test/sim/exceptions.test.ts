@@ -400,3 +400,18 @@ t.test('Exceptions: a position from after a partition is rejected only if the lo
   );
   t.strictSame(runSeed(873, { patterns: true, history: true, presence: true, zones: true }).violations, []);
 });
+
+t.test('Exceptions: a merge ends an unseen epoch only if it began before the partition healed', async (t) => {
+  const failures = (beginsEarlier) => {
+    const scene = new Scene();
+    const { losses } = scene.sim;
+    const channel = scene.channel('history', true);
+    if (beginsEarlier) losses.recordEpoch(at(1).epoch);
+    scene.split();
+    if (!beginsEarlier) losses.recordEpoch(at(1).epoch);
+    rejectedPosition(scene, channel, () => losses.record('merged', channel));
+    return scene.failures();
+  };
+  t.strictSame([failures(true), failures(false)], [[], [RECOVERABLE]]);
+  t.strictSame(runSeed(1603, { patterns: true, history: true, presence: true, zones: true }).violations, []);
+});

@@ -105,7 +105,8 @@ export class HistoryGuarantees {
       if (this.views.wasPartitioned(channel, from, at)) continue;
       const epochFrom = Math.min(since, model.epochSeenAt(channel, position));
       // The leader receives the other side's log after the nodes have reconnected, and its epoch continues until then.
-      if (losses.was('merged', channel, epochFrom, at) && this.views.wasPartitioned(channel, epochFrom, at)) continue;
+      const start = Math.min(epochFrom, losses.startOf(position.epoch));
+      if (losses.was('merged', channel, start, at) && this.views.wasPartitioned(channel, start, at)) continue;
       // The loss of all replicas ends the whole epoch, and a node can still report a position of it afterwards.
       if (losses.was('lost', channel, epochFrom, at)) continue;
       if (losses.was('evicted', channel, 0, at) || this.mayHaveExpired(channel, time, from, at)) continue;

@@ -1,4 +1,5 @@
 /** Records the events after which docs/guarantees.md and docs/history.md allow a stream to lack its earlier messages. */
+import { override } from '../world/override.js';
 import type { SimNode } from '../world/sim-node.js';
 import { type DeliveryModel, type Moment, NEVER } from './delivery-model.js';
 
@@ -11,11 +12,31 @@ export type LossKind = 'lost' | 'evicted' | 'purged' | 'merged';
 
 export class Losses {
   private readonly events: { readonly kind: LossKind; readonly stream: string; readonly at: Moment }[] = [];
+  private readonly epochStarts = new Map<string, Moment>();
 
   constructor(private readonly oracle: DeliveryModel) {}
 
+  /** Records the evictions, merges and epochs of a node that has just started. */
+  observe({ mesh }: SimNode): void {
+    mesh.onEviction((stream) => this.record('evicted', stream));
+    override(mesh.components.history?.memory.leadership, 'openEpoch', (open) => (stream, reset, lastOffset) => {
+      if (reset === 'diverged') this.record('merged', stream.name);
+      open(stream, reset, lastOffset);
+      this.recordEpoch(stream.epochHistory.at(-1)!.epoch);
+    });
+  }
+
   record(kind: LossKind, stream: string): void {
     this.events.push({ kind, stream, at: this.oracle.moment() });
+  }
+
+  recordEpoch(epoch: string): void {
+    this.epochStarts.set(epoch, this.oracle.moment());
+  }
+
+  /** Returns the moment at which a leader began the epoch, which can be long before a client sees it. */
+  startOf(epoch: string): Moment {
+    return this.epochStarts.get(epoch) ?? NEVER;
   }
 
   /** Records the streams that a process may have held when it exited, and of which the remaining nodes have no copy. */

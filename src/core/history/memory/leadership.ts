@@ -268,7 +268,8 @@ export class Leadership {
     this.group.leader.commit(stream);
   }
 
-  private openEpoch(stream: Stream, reset: ResetReason | undefined, lastOffset: number): void {
+  /** Adds an epoch of this node to the stream's epoch history, or replaces that history with one. */
+  openEpoch(stream: Stream, reset: ResetReason | undefined, lastOffset: number): void {
     const unverified = this.group.rulesDiffer(stream);
     const { meter, log, boot } = this.context;
     const isNew = stream.epochHistory.length === 0 && reset === undefined;
