@@ -100,6 +100,7 @@ const REGRESSIONS: readonly (readonly [title: string, seed: number, choice?: Swa
   ['Simulation: the final checks wait for a node that has yet to restart', 8000005, { profile: 'history' }],
   ['History: a backfilled message is counted after its subscriber has left', 931885, ALL_FEATURES],
   ['History: a backfilled message is counted after its subscriber has reconnected', 5550107, ALL_FEATURES],
+  ['History: a backfilled message from an old epoch is counted once', 1730, { ...ALL_FEATURES, patterns: true }],
 ];
 
 for (const [title, seed, choice = {}] of REGRESSIONS) {

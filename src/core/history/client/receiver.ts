@@ -7,7 +7,7 @@ import type { CoreContext } from '../../context.js';
 import type { StreamPosition } from '../../frames/history.js';
 import { bytesOf, type Message, type Position } from '../../message.js';
 import type { Peer } from '../../peers/peer.js';
-import type { Delivered } from '../../ports.js';
+import type { Cancel, Delivered } from '../../ports.js';
 import type { ChannelState } from '../../routing/channel-state.js';
 import type { ReadReply } from '../leader/read-handler.js';
 import { messagesOf } from '../leader/read-handler.js';
@@ -32,7 +32,6 @@ export class StreamReceiver {
   position: Position | null = null;
   /** The messages delivered since a recovery started, or null if no recovery is in progress. */
   recent: Message[] | null = null;
-  closed = false;
   readonly isInternal: boolean;
   isMap: boolean;
   /** The leader's instance ID at the last view change. */
@@ -45,6 +44,8 @@ export class StreamReceiver {
   /** True if a check was requested after the read in flight had been sent. */
   private isCheckDue = false;
   private reads = 0;
+  private closed = false;
+  private cancelForgetting: Cancel | null = null;
 
   constructor(
     readonly name: string,
@@ -280,12 +281,23 @@ export class StreamReceiver {
   }
 
   /**
-   * A durable channel can have an epoch for each of its messages. A late duplicate from a forgotten epoch causes a backfill,
-   * whose response has all epochs.
+   * A durable channel can have an epoch for each of its messages. A duplicate from a forgotten epoch is counted as a delivery and
+   * buffered until a backfill identifies it, so an epoch stays known for as long as a publisher can wait for that count.
    */
   private forgetOldEpochs(): void {
-    const previous = epochIndex(this.epochHistory, this.position?.epoch ?? '') - 1;
-    if (previous > 0) this.epochHistory = this.epochHistory.slice(previous);
+    const { clock, tuning } = this.context;
+    const epoch = this.position?.epoch ?? '';
+    if (this.closed || this.cancelForgetting !== null || epochIndex(this.epochHistory, epoch) < 2) return;
+    this.cancelForgetting = clock.after(2 * tuning.publishTimeoutMs, () => {
+      this.cancelForgetting = null;
+      this.epochHistory = this.epochHistory.slice(Math.max(0, epochIndex(this.epochHistory, epoch) - 1));
+      this.forgetOldEpochs();
+    });
+  }
+
+  close(): void {
+    this.closed = true;
+    this.cancelForgetting?.();
   }
 
   /** Backfills if live messages do not reach `offset` soon. */
@@ -353,7 +365,7 @@ export class StreamReceivers {
   remove(name: string): void {
     const receiver = this.byName.get(name);
     if (receiver === undefined) return;
-    receiver.closed = true;
+    receiver.close();
     this.byName.delete(name);
     this.unchecked.delete(receiver);
   }
@@ -421,7 +433,7 @@ export class StreamReceivers {
   }
 
   stop(): void {
-    for (const receiver of this.byName.values()) receiver.closed = true;
+    for (const receiver of this.byName.values()) receiver.close();
     this.byName.clear();
     this.unchecked.clear();
   }

@@ -268,7 +268,7 @@ t.test('StreamReceiver: backfills after a delay if an expected message does not 
   waiting.shift()!();
   t.equal(requested.length, 1);
   requested.shift()!.done(null);
-  receiver.closed = true;
+  receiver.close();
   waiting.at(-1)!();
   receiver.onLeaderPosition(epochHistory, 9);
   receiver.begin(epochHistory, 9);
@@ -340,15 +340,21 @@ t.test(
   },
 );
 
-t.test('StreamReceiver: forgets old epochs, and recognizes a duplicate from one after a read', async (t) => {
-  const { receiver, delivered, requested, gaps } = setup();
-  const epochHistory = [1, 2, 3, 4].map((from) => epoch(`a-${from}`, from));
-  for (const offset of [2, 3, 4]) {
-    receiver.onLeaderPosition(epochHistory.slice(0, offset), offset - 1);
-    receiver.receive({ ...message(offset), position: { epoch: `a-${offset}`, offset } });
-  }
-  t.equal(requested.length, 0);
-  receiver.receive(message(1));
-  requested.shift()!.done({ outcome: 'ok', epochHistory, lastOffset: 4, firstOffset: 5, entries: [] });
-  t.strictSame([offsets(delivered), gaps, requested], [[1, 2, 3, 4], [], []]);
-});
+t.test(
+  'StreamReceiver: forgets old epochs after a delay, and then recognizes their duplicates by a read',
+  async (t) => {
+    const timers = [];
+    const { receiver, delivered, requested, gaps } = setup((_ms, fn) => timers.push(fn));
+    const epochHistory = [1, 2, 3, 4].map((from) => epoch(`a-${from}`, from));
+    for (const offset of [2, 3, 4]) {
+      receiver.onLeaderPosition(epochHistory.slice(0, offset), offset - 1);
+      receiver.receive({ ...message(offset), position: { epoch: `a-${offset}`, offset } });
+    }
+    t.strictSame(receiver.receive(message(1)), { success: 0, fail: 0 }, 'an earlier duplicate is not counted');
+    t.equal(requested.length, 0);
+    for (const fire of timers) fire();
+    receiver.receive(message(1));
+    requested.shift()!.done({ outcome: 'ok', epochHistory, lastOffset: 4, firstOffset: 5, entries: [] });
+    t.strictSame([offsets(delivered), gaps, requested], [[1, 2, 3, 4], [], []]);
+  },
+);
