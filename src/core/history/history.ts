@@ -19,7 +19,7 @@ import type { ClientParts } from './client/parts.js';
 import { Producer } from './client/producer.js';
 import { type HistoryQuery, PagedRead } from './client/query.js';
 import { Reader } from './client/reader.js';
-import { StreamReceivers } from './client/receiver.js';
+import { StreamReceivers } from './client/receivers.js';
 import { RecoveryCoordinator } from './client/recovery.js';
 import { type ConsumerHost, Consumers } from './consumers/consumers.js';
 import { DurableGroup } from './durable/durable-group.js';

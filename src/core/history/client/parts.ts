@@ -5,7 +5,7 @@ import type { ReplicationGroup } from '../leader/group.js';
 import type { ReadReply, ReadRequest } from '../leader/read-handler.js';
 import type { HistoryHost } from '../ports.js';
 import type { Reader } from './reader.js';
-import type { StreamReceivers } from './receiver.js';
+import type { StreamReceivers } from './receivers.js';
 import type { RecoveryCoordinator } from './recovery.js';
 
 /** `History` implements this interface and documents its methods. */

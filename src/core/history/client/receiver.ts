@@ -4,19 +4,16 @@
  */
 
 import type { CoreContext } from '../../context.js';
-import type { StreamPosition } from '../../frames/history.js';
 import { bytesOf, type Message, type Position } from '../../message.js';
-import type { Peer } from '../../peers/peer.js';
 import type { Cancel, Delivered } from '../../ports.js';
-import type { ChannelState } from '../../routing/channel-state.js';
 import type { ReadReply } from '../leader/read-handler.js';
 import { messagesOf } from '../leader/read-handler.js';
-import { changeOf, isClear, isMapEntry } from '../log/map-headers.js';
+import { changeOf, isClear } from '../log/map-headers.js';
 import { containsPosition, type EpochHistory, epochIndex, epochIndexAt, positionAt } from '../log/position.js';
-import { BackfillCounts } from './backfill-counts.js';
+import type { BackfillCounts } from './backfill-counts.js';
 import type { ClientParts } from './parts.js';
 
-const NOT_DELIVERED: Delivered = { success: 0, fail: 0 };
+export const NOT_DELIVERED: Delivered = { success: 0, fail: 0 };
 /** The delay before an incomplete backfill is retried. */
 const RETRY_MS = 50;
 /**
@@ -315,126 +312,5 @@ export class StreamReceiver {
     this.position = positionAt(epochHistory, lastOffset);
     this.forgetOldEpochs();
     this.history.recoveries.positionChanged(this.name);
-  }
-}
-
-/** Backfills start in batches of this many channels, with a pause between batches. */
-const BACKFILL_BATCH_SIZE = 500;
-const PAUSE_MS = 10;
-/** A paced check starts no backfill while this many reads are waiting. */
-const MAX_PACED_READS = 128;
-
-/**
- * Holds a `StreamReceiver` for each history channel with local subscribers, and decides when each one checks the leader
- * for missed messages.
- */
-export class StreamReceivers {
-  readonly counts: BackfillCounts;
-  private readonly byName = new Map<string, StreamReceiver>();
-  /** The receivers that wait for their turn in a paced check. */
-  private readonly unchecked = new Set<StreamReceiver>();
-
-  constructor(
-    private readonly context: CoreContext,
-    private readonly history: ClientParts,
-  ) {
-    this.counts = new BackfillCounts(context);
-  }
-
-  find(name: string): StreamReceiver | undefined {
-    return this.byName.get(name);
-  }
-
-  /**
-   * Delivers a message from the leader. Pattern subscribers receive it immediately, and channel subscribers receive it
-   * in order without gaps. Patterns do not match maps.
-   */
-  deliver(channel: ChannelState | undefined, message: Message): Delivered {
-    const { subscribers } = this.history.host;
-    const receiver = this.byName.get(message.channel);
-    if (isMapEntry(message)) return this.counts.addTo(receiver?.receive(message) ?? NOT_DELIVERED, message);
-    if (receiver === undefined) return this.counts.addTo(subscribers.deliver(channel, message), message);
-    return this.counts.addTo(subscribers.deliverToPatterns(message, receiver.receive(message)), message);
-  }
-
-  /** Called when the channel gets its first local subscriber. `remove` is called when the last one leaves. */
-  add(name: string): void {
-    if (!this.byName.has(name))
-      this.byName.set(name, new StreamReceiver(name, this.context, this.history, this.counts));
-  }
-  remove(name: string): void {
-    const receiver = this.byName.get(name);
-    if (receiver === undefined) return;
-    receiver.close();
-    this.byName.delete(name);
-    this.unchecked.delete(receiver);
-  }
-
-  onStreamPosition({ channel, epochHistory, lastOffset }: StreamPosition): void {
-    this.byName.get(channel)?.onLeaderPosition(epochHistory, lastOffset);
-  }
-
-  /** Backfills after messages from `peer` may have been lost: on one channel, or on all channels that it leads. */
-  check(peer: Peer, channel: string | null): void {
-    if (channel !== null) return this.byName.get(channel)?.check();
-    const isLed = (name: string): boolean => this.leaderIdOf(name) === peer.nodeId;
-    this.backfill(({ name }) => !this.history.groupFor(name).isDurable && isLed(name));
-    this.checkPaced((name) => this.history.groupFor(name).isDurable && isLed(name));
-  }
-
-  /**
-   * Backfills each internal stream and map whose leader has changed or restarted. On other streams, the next message reveals
-   * that all replicas were lost. These may never get another entry, and their subscribers would keep the lost state.
-   */
-  viewChanged(): void {
-    this.backfill((receiver) => {
-      if (!receiver.isInternal && !receiver.isMap) return false;
-      const before = receiver.leaderInstanceId;
-      receiver.leaderInstanceId = this.instanceIdOf(this.leaderIdOf(receiver.name) ?? '');
-      return receiver.leaderInstanceId !== before;
-    });
-  }
-
-  /** Backfills the selected channels a few at a time, because each read may need the disks of several nodes. */
-  checkPaced(isSelected: (name: string) => boolean): void {
-    const isRunning = this.unchecked.size > 0;
-    for (const receiver of this.byName.values()) if (isSelected(receiver.name)) this.unchecked.add(receiver);
-    if (!isRunning) this.checkNext();
-  }
-
-  private checkNext(): void {
-    let room = MAX_PACED_READS - this.history.reader.waiting;
-    for (const receiver of this.unchecked) {
-      if (room-- <= 0) return void this.context.clock.after(PAUSE_MS, () => this.checkNext());
-      this.unchecked.delete(receiver);
-      receiver.check();
-    }
-  }
-
-  private leaderIdOf(name: string): string | undefined {
-    return this.history.groupFor(name).replicasOf(name)[0];
-  }
-
-  /** Returns the instance ID of the member with that node ID, or 0 if there is none. */
-  private instanceIdOf(nodeId: string): number {
-    return nodeId === this.context.selfId
-      ? this.context.boot
-      : (this.history.host.peers.find(nodeId)?.record.boot ?? 0);
-  }
-
-  private backfill(predicate: (receiver: StreamReceiver) => boolean): void {
-    let count = 0;
-    for (const receiver of this.byName.values()) {
-      if (!predicate(receiver)) continue;
-      const wait = Math.floor(count++ / BACKFILL_BATCH_SIZE) * PAUSE_MS;
-      if (wait === 0) receiver.check();
-      else this.context.clock.after(wait, () => receiver.check());
-    }
-  }
-
-  stop(): void {
-    for (const receiver of this.byName.values()) receiver.close();
-    this.byName.clear();
-    this.unchecked.clear();
   }
 }

@@ -1,6 +1,7 @@
 import t from 'tap';
 import { BackfillCounts } from '../../../../src/core/history/client/backfill-counts.js';
-import { StreamReceiver, StreamReceivers } from '../../../../src/core/history/client/receiver.js';
+import { StreamReceiver } from '../../../../src/core/history/client/receiver.js';
+import { StreamReceivers } from '../../../../src/core/history/client/receivers.js';
 import type { ReadReply } from '../../../../src/core/history/leader/read-handler.js';
 import type { Message, Position } from '../../../../src/core/message.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
