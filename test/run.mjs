@@ -17,6 +17,7 @@ import { INSTALL, suiteOf } from './suites.mjs';
 // Test processes run in parallel, so V8's background threads only compete with them. build/node adds more flags.
 const FLAGS = ['--enable-source-maps', '--single-threaded'];
 const PROCESS_TIMEOUT_MS = 1_200_000;
+const MAX_JOBS = 4;
 const MAX_SECONDS_PER_PROCESS = 75;
 
 /** The seconds that each file took in an earlier run. record-durations.mjs writes them. */
@@ -53,10 +54,12 @@ const foldersOf = (files) => [...new Set(files.map((file) => file.split('/', 2).
 /** Returns the files of each process. Neighboring files share one, because they load the same modules. */
 function groupFiles(files, isolate) {
   const groups = [];
+  // A small selection must still occupy all jobs.
+  const maxSeconds = Math.min(MAX_SECONDS_PER_PROCESS, secondsOf(files) / MAX_JOBS);
   let shared;
   for (const file of files) {
     if (isolate || !canShare(file)) groups.push([file]);
-    else if (shared && secondsOf([...shared, file]) <= MAX_SECONDS_PER_PROCESS) shared.push(file);
+    else if (shared && secondsOf([...shared, file]) <= maxSeconds) shared.push(file);
     else {
       shared = [file];
       groups.push(shared);
@@ -69,7 +72,7 @@ async function run(groups) {
   const { default: t } = await import('tap');
   t.setTimeout(0);
   // Most files of the other suites start a cluster, whose nodes miss their timeouts if too many share a core.
-  t.jobs = values.suite === 'main' ? 4 : Math.min(4, availableParallelism() + 1);
+  t.jobs = values.suite === 'main' ? MAX_JOBS : Math.min(MAX_JOBS, availableParallelism() + 1);
   const env = { ...process.env, TAP_TIMEOUT: String(PROCESS_TIMEOUT_MS / 1000) };
   for (const files of groups) {
     // .ci/run recognizes a shared process by its name.
