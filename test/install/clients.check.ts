@@ -5,11 +5,11 @@ import { pathToFileURL } from 'node:url';
 import t, { type Test } from 'tap';
 import { createNode } from '../../src/index.js';
 import { missing } from '../missing.js';
-import { cloneLastCommit, root, run, temporaryFolder } from './commands.js';
+import { copyLastCommit, root, run, temporaryFolder } from './commands.js';
 
 const PNPM = join(root, 'node_modules/.cache/runtimes/node_modules/.bin/pnpm');
 
-const clone = await cloneLastCommit(t);
+const clone = await copyLastCommit(t);
 const gitUrl = `git+${pathToFileURL(clone)}`;
 
 const ports = { cluster: { port: 0 }, api: { port: 0, grpcPort: 0, redisPort: 0 }, servers: [] };

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 
@@ -28,9 +28,17 @@ export function temporaryFolder(t: Test): string {
   return folder;
 }
 
-/** Clones the last commit without its history, which every installation from the clone would copy again. */
-export async function cloneLastCommit(t: Test): Promise<string> {
-  const clone = temporaryFolder(t);
-  await run(clone, 'git', 'clone', '--quiet', '--depth=1', pathToFileURL(root).href, '.');
-  return clone;
+/**
+ * Returns a repository with the files of the last commit. It has no history, which every installation would copy. A shallow clone
+ * does not work, because git fetches in an endless recursion when pip makes a partial clone of it.
+ */
+export async function copyLastCommit(t: Test): Promise<string> {
+  const copy = temporaryFolder(t);
+  await run(copy, 'git', 'clone', '--quiet', root, '.');
+  rmSync(join(copy, '.git'), { recursive: true });
+  await run(copy, 'git', 'init', '--quiet');
+  await run(copy, 'git', 'add', '--all', '--force');
+  const author = ['-c', 'user.name=test', '-c', 'user.email=test@example.com'];
+  await run(copy, 'git', ...author, 'commit', '--quiet', '--no-gpg-sign', '--message=Copy');
+  return copy;
 }

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
 import t, { type Test } from 'tap';
-import { cloneLastCommit, env, root, run, temporaryFolder } from './commands.js';
+import { copyLastCommit, env, root, run, temporaryFolder } from './commands.js';
 
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
@@ -68,7 +68,7 @@ async function worksAsDependency(t: Test, specifier: string): Promise<void> {
   t.ok(existsSync(join(project, 'node_modules/lumesh/dist/src/index.d.ts')), 'the type declarations are installed');
 }
 
-const clone = await cloneLastCommit(t);
+const clone = await copyLastCommit(t);
 
 t.test('Install: the package works when installed from a git URL', async (t) => {
   await worksAsDependency(t, `git+${pathToFileURL(clone)}`);
