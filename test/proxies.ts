@@ -4,8 +4,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import { Running } from './cli/running.js';
+import { temporaryDirectory } from './directories.js';
 import { claimPorts } from './ports.js';
-import { temporaryDirectory } from './storage/stores.js';
 import { until } from './until.js';
 
 /** Starts a proxy that is killed when the test ends. Resolves when `isReady` returns true. */

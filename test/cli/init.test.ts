@@ -1,19 +1,14 @@
 /** `lumesh init`, and the application that it writes. */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { parse } from 'yaml';
 import { loadConfig } from '../../src/config/load.js';
 import { packagePath } from '../../src/runtime/package-path.js';
+import { temporaryDirectory } from '../directories.js';
 import { lumesh } from '../testing/run-command.js';
-
-function temporaryDirectory(t: Test): string {
-  const directory = mkdtempSync(join(tmpdir(), 'lumesh-init-'));
-  t.teardown(() => rmSync(directory, { recursive: true }));
-  return directory;
-}
 
 t.test('lumesh init: the application is valid, passes its tests and keeps its secrets private', async (t) => {
   const app = join(temporaryDirectory(t), 'new', 'chat');

@@ -7,10 +7,10 @@ import t, { type Test } from 'tap';
 import WebSocket from 'ws';
 import type { StorageReport } from '../../src/api/former-names.js';
 import { call } from '../../src/cli/api-client.js';
+import { temporaryDirectory } from '../directories.js';
 import { claimPorts } from '../ports.js';
 import { DurableCluster } from '../processes/durable-cluster.js';
 import { MAIN, NODE } from '../program.js';
-import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
 import { ALONE, Running, run } from './running.js';
 

@@ -1,13 +1,13 @@
 /** Runs the TypeScript client in a CommonJS project under Jest, and behind Traefik. */
 import { spawn } from 'node:child_process';
-import { cpSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, renameSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Lumesh, LumeshError } from 'lumesh-client';
 import { startNode } from 'lumesh-client/testing';
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { Running, status } from '../cli/running.js';
+import { temporaryDirectory } from '../directories.js';
 import { missing } from '../missing.js';
 import { claimPort } from '../ports.js';
 import { MAIN, NODE } from '../program.js';
@@ -33,14 +33,8 @@ test('reads back what it wrote', async () => {
 }, 600_000);
 `;
 
-function temporaryFolder(t: Test): string {
-  const folder = mkdtempSync(join(tmpdir(), 'lumesh-client-'));
-  t.teardown(() => rmSync(folder, { recursive: true }));
-  return folder;
-}
-
 t.test('lumesh-client: compiles to CommonJS and runs in Jest', { skip: missing('test', '-f', JEST) }, async (t) => {
-  const cwd = temporaryFolder(t);
+  const cwd = temporaryDirectory(t);
   for (const name of ['package.json', 'dist', 'commonjs'])
     cpSync(join('clients/typescript', name), join(cwd, 'node_modules/lumesh-client', name), { recursive: true });
   writeFileSync(join(cwd, 'package.json'), '{"jest":{"testRegex":"test.js$","transform":{},"cacheDirectory":"cache"}}');
@@ -97,7 +91,7 @@ t.test('lumesh-client with a test node', async (t) => {
   });
 
   await t.test('waits while Traefik has no route', { skip: missing('traefik', 'version') }, async (t) => {
-    const [folder, address] = [temporaryFolder(t), `127.0.0.1:${await claimPort()}`];
+    const [folder, address] = [temporaryDirectory(t), `127.0.0.1:${await claimPort()}`];
     const flags = [
       `--entrypoints.web.address=${address}`,
       `--providers.file.directory=${folder}`,

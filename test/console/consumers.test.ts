@@ -1,8 +1,8 @@
 /** Tests what the console shows about job queues and inboxes. Set SCREENSHOTS to a directory to save the pages. */
 import t from 'tap';
+import { temporaryDirectory } from '../directories.js';
 import { luaFolder, startNode } from '../node/cluster.js';
 import { openWith, TOKEN_SECRET, tokenOf } from '../node/tokens.js';
-import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
 import { browserPath, startBrowser } from './browser.js';
 

@@ -2,8 +2,8 @@
 import t from 'tap';
 import { channel as describeChannel } from '../../src/cli/api-commands.js';
 import { storedChannels } from '../../src/cli/list-commands.js';
+import { temporaryDirectory } from '../directories.js';
 import { post, startNode } from '../node/cluster.js';
-import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
 import { browserPath, startBrowser } from './browser.js';
 

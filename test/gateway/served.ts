@@ -1,13 +1,13 @@
 /** A gateway with a real Lua script and real sockets. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ServerConfig } from '../../src/config/schema.js';
 import { schema } from '../../src/config/schema.js';
 import { Gateway } from '../../src/gateway/gateway.js';
 import { createClock, createRandom } from '../../src/runtime/clock.js';
 import { createScript } from '../../src/scripting/script.js';
+import { temporaryDirectory } from '../directories.js';
 import { FakeHost } from '../scripting/fake-host.js';
 import { until } from '../until.js';
 import { CONFIG } from './harness.js';
@@ -32,8 +32,7 @@ export async function served(
   server: Partial<ServerConfig> = {},
   trustedProxies: readonly string[] = [],
 ): Promise<Served> {
-  const folder = mkdtempSync(join(tmpdir(), 'lumesh-served-'));
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   const entry = join(folder, 'entry.lua');
   writeFileSync(entry, lua);
   const host = new FakeHost();

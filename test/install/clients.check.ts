@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import t, { type Test } from 'tap';
 import { createNode } from '../../src/index.js';
+import { temporaryDirectory } from '../directories.js';
 import { missing } from '../missing.js';
-import { copyLastCommit, root, run, temporaryFolder } from './commands.js';
+import { copyLastCommit, root, run } from './commands.js';
 
 const PNPM = join(root, 'node_modules/.cache/runtimes/node_modules/.bin/pnpm');
 
@@ -19,7 +20,7 @@ await node.subscribe('news', () => {});
 const url = `http://${node.addresses.api}`;
 
 async function worksInTypeScript(t: Test, [command, ...args]: readonly string[]): Promise<void> {
-  const project = temporaryFolder(t);
+  const project = temporaryDirectory(t);
   writeFileSync(join(project, 'package.json'), '{ "type": "module" }');
   const program = `import { Lumesh } from 'lumesh-client';
 const delivered: number = (await new Lumesh({ url: '${url}' }).publish('news', 'hello')).delivered;
@@ -34,7 +35,7 @@ console.log(delivered);`;
 }
 
 async function worksInPython(t: Test, specifier: string): Promise<void> {
-  const project = temporaryFolder(t);
+  const project = temporaryDirectory(t);
   await run(project, 'python3', '-m', 'venv', '--without-pip', 'venv');
   const python = join(project, 'venv/bin/python');
   await run(project, 'python3', '-m', 'pip', '--python', python, 'install', '--no-compile', specifier);

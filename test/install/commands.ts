@@ -1,11 +1,11 @@
 /** Runs commands as a user would, outside the checkout. */
 import { execFile } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
+import { temporaryDirectory } from '../directories.js';
 
 export const root = fileURLToPath(new URL('../..', import.meta.url));
 
@@ -22,18 +22,12 @@ export async function run(cwd: string, command: string, ...args: string[]): Prom
   return (await promisify(execFile)(command, args, { cwd, env })).stdout.trim();
 }
 
-export function temporaryFolder(t: Test): string {
-  const folder = mkdtempSync(join(tmpdir(), 'lumesh-install-'));
-  t.teardown(() => rmSync(folder, { recursive: true }));
-  return folder;
-}
-
 /**
  * Returns a repository with the files of the last commit. It has no history, which every installation would copy. A shallow clone
  * does not work, because git fetches in an endless recursion when pip makes a partial clone of it.
  */
 export async function copyLastCommit(t: Test): Promise<string> {
-  const copy = temporaryFolder(t);
+  const copy = temporaryDirectory(t);
   await run(copy, 'git', 'clone', '--quiet', root, '.');
   rmSync(join(copy, '.git'), { recursive: true });
   await run(copy, 'git', 'init', '--quiet');

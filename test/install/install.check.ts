@@ -9,7 +9,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
 import t, { type Test } from 'tap';
-import { copyLastCommit, env, root, run, temporaryFolder } from './commands.js';
+import { temporaryDirectory } from '../directories.js';
+import { copyLastCommit, env, root, run } from './commands.js';
 
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
@@ -57,7 +58,7 @@ await node.close();
 `;
 
 async function worksAsDependency(t: Test, specifier: string): Promise<void> {
-  const project = temporaryFolder(t);
+  const project = temporaryDirectory(t);
   writeFileSync(join(project, 'package.json'), '{ "type": "module" }');
   writeFileSync(join(project, 'program.js'), PROGRAM);
   await run(project, 'npm', 'install', specifier);

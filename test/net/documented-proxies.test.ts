@@ -5,11 +5,11 @@ import { Centrifuge } from 'centrifuge';
 import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
 import { packagePath } from '../../src/runtime/package-path.js';
+import { temporaryDirectory } from '../directories.js';
 import { missing } from '../missing.js';
 import { Client, startNode } from '../node/cluster.js';
 import { claimPorts } from '../ports.js';
 import { nginxConfig, startFront } from '../proxies.js';
-import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
 
 /** Both nodes use the same ports, as they would on separate hosts. */

@@ -1,6 +1,6 @@
 /** The health checks on client listeners. */
 import t from 'tap';
-import { temporaryDirectory } from '../storage/stores.js';
+import { temporaryDirectory } from '../directories.js';
 import { until } from '../until.js';
 import { loadSettings, startNode } from './cluster.js';
 

@@ -8,8 +8,8 @@ import { createClock } from '../../src/runtime/clock.js';
 import { connect, next, scripted, shipped, urlOf } from '../adapters/centrifuge/servers.js';
 import { APP, backend, join, listener, pusherJs, statusOf } from '../adapters/pusher/harness.js';
 import { lumeshClient, publishStream } from '../api/grpc/lumesh-client.js';
+import { temporaryDirectory } from '../directories.js';
 import { embeddedNode, failure } from '../library/embedded.js';
-import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
 import { Client, loadSettings, post, quietLog, startNode } from './cluster.js';
 

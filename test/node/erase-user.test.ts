@@ -1,7 +1,8 @@
 /** Follows "Erasing a user" in docs/history.md on three nodes, and searches their data directories. */
 import t from 'tap';
 import type { RunningNode } from '../../src/node/running-node.js';
-import { holdsText, temporaryDirectory } from '../storage/stores.js';
+import { temporaryDirectory } from '../directories.js';
+import { holdsText } from '../storage/stores.js';
 import { until } from '../until.js';
 import { post, startNode } from './cluster.js';
 import { openWith, TOKEN_SECRET, tokenOf } from './tokens.js';

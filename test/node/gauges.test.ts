@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { METRICS } from '../../src/core/metrics.js';
 import type { RunningNode } from '../../src/node/running-node.js';
-import { temporaryDirectory } from '../storage/stores.js';
+import { temporaryDirectory } from '../directories.js';
 import { until } from '../until.js';
 import { Client, post, startMesh } from './cluster.js';
 

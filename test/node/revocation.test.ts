@@ -9,7 +9,7 @@ import t from 'tap';
 import { WebSocket } from 'ws';
 import { revocations, revoke } from '../../src/cli/revocation-commands.js';
 import { RevocationFile } from '../../src/storage/files/revocation-file.js';
-import { temporaryDirectory } from '../storage/stores.js';
+import { temporaryDirectory } from '../directories.js';
 import { until } from '../until.js';
 import { Client, startMesh, startNode } from './cluster.js';
 import { accepts, callTokens, openWith, TOKEN_SECRET, tokenOf, unixSeconds } from './tokens.js';

@@ -2,11 +2,11 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import t from 'tap';
+import { temporaryDirectory } from '../directories.js';
 import { LOADS, Target } from '../limits/loads.js';
 import { MAP_RULES } from '../limits/map-loads.js';
 import { LONG_TIMEOUTS, MAIN, NODE } from '../program.js';
 import fc from '../property.js';
-import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
 import type { Addresses } from './process.js';
 

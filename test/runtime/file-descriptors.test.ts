@@ -3,8 +3,8 @@ import { connect, type Socket } from 'node:net';
 import t, { type Test } from 'tap';
 import { DescriptorWatch, sharesOf } from '../../src/runtime/file-descriptors.js';
 import { ALONE, run, status } from '../cli/running.js';
+import { temporaryDirectory } from '../directories.js';
 import { Client } from '../node/cluster.js';
-import { temporaryDirectory } from '../storage/stores.js';
 import { until } from '../until.js';
 
 t.test(

@@ -1,11 +1,11 @@
 /** Test harness that writes scripts to a temporary folder and loads them on a FakeHost. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { schema } from '../../src/config/schema.js';
 import type { ThrottleLimits } from '../../src/scripting/callback-throttle.js';
 import { createScript, type Script } from '../../src/scripting/script.js';
 import type { ScriptOptions } from '../../src/scripting/script-options.js';
+import { temporaryDirectory } from '../directories.js';
 import { type FakeConnection, FakeHost } from './fake-host.js';
 
 export interface Harness {
@@ -40,8 +40,7 @@ export async function loadScript(
   options: Partial<ScriptOptions> = {},
   host: FakeHost = new FakeHost(),
 ): Promise<Harness> {
-  const folder = mkdtempSync(join(tmpdir(), 'lumesh-lua-'));
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   const write = (name: string, text: string): void => {
     mkdirSync(dirname(join(folder, name)), { recursive: true });
     writeFileSync(join(folder, name), text);

@@ -6,8 +6,9 @@ import t from 'tap';
 import { SeededRandom } from '../../src/sim/world/random.js';
 import { encodePage, writeBackup } from '../../src/storage/offline/backup.js';
 import { verifyStore } from '../../src/storage/offline/verify.js';
+import { temporaryDirectory } from '../directories.js';
 import { Model } from './model.js';
-import { entry, filesIn, holdsText, maintain, NODE_RECORD, open, reopen, temporaryDirectory, write } from './stores.js';
+import { entry, filesIn, holdsText, maintain, NODE_RECORD, open, reopen, write } from './stores.js';
 
 const directory = temporaryDirectory(t);
 const model = new Model();

@@ -3,11 +3,12 @@ import { execFile } from 'node:child_process';
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { temporaryDirectory } from '../directories.js';
 import { DurableCluster } from '../processes/durable-cluster.js';
 import { MAIN, NODE } from '../program.js';
 import { until } from '../until.js';
 import { Model } from './model.js';
-import { entry, open, temporaryDirectory } from './stores.js';
+import { entry, open } from './stores.js';
 
 function storage(api: string, ...args: string[]): Promise<{ code: unknown; stdout: string; stderr: string }> {
   return new Promise((resolve) =>

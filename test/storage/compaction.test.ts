@@ -7,10 +7,11 @@ import type { Head, LogOperation } from '../../src/core/history/durable/model/st
 import { Compactor } from '../../src/storage/maintenance/compactor.js';
 import { sweepThreshold } from '../../src/storage/maintenance/maintenance.js';
 import { verifyStore } from '../../src/storage/offline/verify.js';
+import { temporaryDirectory } from '../directories.js';
 import { missing } from '../missing.js';
 import { NODE } from '../program.js';
 import { Model } from './model.js';
-import { entry, filesIn, holdsText, logTo, maintain, open, temporaryDirectory, write } from './stores.js';
+import { entry, filesIn, holdsText, logTo, maintain, open, write } from './stores.js';
 
 const SECRET = 'the text of a removed message';
 const UNSHARE = ['--user', '--map-root-user', '--mount'];

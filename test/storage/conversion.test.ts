@@ -12,11 +12,12 @@ import { UNLIMITED_RULE } from '../../src/core/history/log/policy.js';
 import { readFormat } from '../../src/storage/files/layout.js';
 import { downgradeStore } from '../../src/storage/offline/format-1/downgrade.js';
 import { verifyStore } from '../../src/storage/offline/verify.js';
+import { temporaryDirectory } from '../directories.js';
 import { MAIN, NODE } from '../program.js';
 import { baselineMissing } from '../upgrade/baseline.js';
 import { Model } from './model.js';
 import { callApi, historiesOf, publishSamples, withRelease } from './release-node.js';
-import { entry, fingerprint, type LogLine, NODE_RECORD, open, reopen, temporaryDirectory, write } from './stores.js';
+import { entry, fingerprint, type LogLine, NODE_RECORD, open, reopen, write } from './stores.js';
 
 const FIXTURE = new URL('../fixtures/storage-format-1-0.4.0/data', import.meta.url);
 const USUAL_NAMES = ['db', 'lumesh.format', 'lumesh.lock', 'lumesh.marker'];

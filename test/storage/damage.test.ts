@@ -19,9 +19,10 @@ import { type Database, openDatabase } from '../../src/storage/files/database.js
 import type { LevelStore } from '../../src/storage/level-store.js';
 import { verifyStore } from '../../src/storage/offline/verify.js';
 import { chunkKey, headKey, indexKey, totalsKey } from '../../src/storage/records/keys.js';
+import { temporaryDirectory } from '../directories.js';
 import fc from '../property.js';
 import { contentsOf, Model, read } from './model.js';
-import { entry, filesIn, fingerprint, type LogLine, open, reopen, temporaryDirectory } from './stores.js';
+import { entry, filesIn, fingerprint, type LogLine, open, reopen } from './stores.js';
 
 /** The number of random cases. For a thorough run, use `DAMAGE_CASES=5000` and several values of `SEED`. */
 const CASES = Number(process.env.DAMAGE_CASES ?? 60);

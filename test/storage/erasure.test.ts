@@ -5,9 +5,10 @@ import t, { type Test } from 'tap';
 import { eraseDeadlines } from '../../src/node/storage.js';
 import { SeededRandom } from '../../src/sim/world/random.js';
 import type { LevelStore } from '../../src/storage/level-store.js';
+import { temporaryDirectory } from '../directories.js';
 import { loadSettings } from '../node/cluster.js';
 import { contentsOf, Model } from './model.js';
-import { entry, holdsText, maintain, open, temporaryDirectory, write } from './stores.js';
+import { entry, holdsText, maintain, open, write } from './stores.js';
 
 const LARGE = { smallStoreBytes: 0, eraseSeconds: 0, eraseExpiredSeconds: 86_400, maxVerifiedBytes: 2 ** 30 };
 const CHANNELS = ['expired', 'purged', 'truncated', 'deleted', 'detached'];

@@ -2,9 +2,9 @@
 import { cpSync, readFileSync } from 'node:fs';
 import t, { type Test } from 'tap';
 import { createNode } from '../../src/library/create-node.js';
+import { temporaryDirectory } from '../directories.js';
 import { until } from '../until.js';
 import { callApi, historiesOf } from './release-node.js';
-import { temporaryDirectory } from './stores.js';
 
 interface Publish {
   readonly channel: string;

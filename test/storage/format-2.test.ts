@@ -2,8 +2,9 @@
 import { cpSync, readFileSync } from 'node:fs';
 import t from 'tap';
 import { verifyStore } from '../../src/storage/offline/verify.js';
+import { temporaryDirectory } from '../directories.js';
 import { contentsOf } from './model.js';
-import { holdsText, maintain, open, temporaryDirectory } from './stores.js';
+import { holdsText, maintain, open } from './stores.js';
 
 const FIXTURE = new URL('../fixtures/storage-format-2/', import.meta.url);
 

@@ -5,8 +5,9 @@ import t from 'tap';
 import { readFormat } from '../../src/storage/files/layout.js';
 import { downgradeToFormat2 } from '../../src/storage/offline/format-2.js';
 import { verifyStore } from '../../src/storage/offline/verify.js';
+import { temporaryDirectory } from '../directories.js';
 import { Model } from './model.js';
-import { holdsText, maintain, open, reopen, temporaryDirectory, write } from './stores.js';
+import { holdsText, maintain, open, reopen, write } from './stores.js';
 
 const stateOf = (text: string): Uint8Array => new TextEncoder().encode(text.padEnd(160, '.'));
 const attach = (name: string, text: string | null) =>

@@ -18,9 +18,10 @@ import t, { type Test } from 'tap';
 import { numberFileText } from '../../src/storage/files/files.js';
 import { isMarkedSynced } from '../../src/storage/files/marks.js';
 import { verifyStore } from '../../src/storage/offline/verify.js';
+import { temporaryDirectory } from '../directories.js';
 import { NODE } from '../program.js';
 import { Model } from './model.js';
-import { entry, filesIn, fingerprint, open, reopen, temporaryDirectory } from './stores.js';
+import { entry, filesIn, fingerprint, open, reopen } from './stores.js';
 
 /** Creates a store with a table and a log, and returns a function that checks that it is intact. */
 async function populate(t: Test) {

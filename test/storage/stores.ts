@@ -1,21 +1,12 @@
 /** Helpers for testing stores: sample entries, and a store in a temporary directory. */
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Test } from 'tap';
 import type { EntryRecord, NodeRecord, Store, StoreBatch } from '../../src/core/history/durable/model/store.js';
 import type { Log, LogFields } from '../../src/core/ports.js';
 import type { LevelStore } from '../../src/storage/level-store.js';
 import { type OpenOptions, openStore } from '../../src/storage/open-store.js';
 import { contentsOf } from './model.js';
-
-/** Use it for a running node. tap can delete a `testdir` before the teardown that stops the node, while it still writes. */
-export function temporaryDirectory(t: Test): string {
-  const directory = mkdtempSync(join(tmpdir(), 'lumesh-storage-'));
-  t.teardown(() => rmSync(directory, { recursive: true, force: true }));
-  return directory;
-}
 
 export const NODE_RECORD: NodeRecord = {
   nodeId: 'node-1',

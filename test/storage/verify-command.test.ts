@@ -3,9 +3,10 @@ import { execFile } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { temporaryDirectory } from '../directories.js';
 import { MAIN, NODE } from '../program.js';
 import { Model } from './model.js';
-import { entry, fingerprint, NODE_RECORD, open, temporaryDirectory, write } from './stores.js';
+import { entry, fingerprint, NODE_RECORD, open, write } from './stores.js';
 
 function verify(...args: string[]): Promise<{ code: unknown; stdout: string; stderr: string }> {
   return new Promise((resolve) =>

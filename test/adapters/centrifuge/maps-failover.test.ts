@@ -1,8 +1,8 @@
 /** Kills the leader of maps in memory and on disk during writes. Every client's copy must equal the confirmed writes. */
 import { join } from 'node:path';
 import t from 'tap';
+import { temporaryDirectory } from '../../directories.js';
 import { Cluster } from '../../processes/cluster.js';
-import { temporaryDirectory } from '../../storage/stores.js';
 import { until } from '../../until.js';
 import { startLoadBalancer } from './load-balancer.js';
 import { callApi, MapCopy } from './map-copy.js';

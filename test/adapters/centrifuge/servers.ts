@@ -1,6 +1,5 @@
 /** Listener configurations and promise-based client helpers for the Centrifugo tests. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Centrifuge, type Options, type PublicationContext, type Subscription } from 'centrifuge';
 import { Centrifuge as ProtobufClient } from 'centrifuge/build/protobuf';
@@ -8,6 +7,7 @@ import { SignJWT } from 'jose';
 import { WebSocket } from 'ws';
 import type { Config } from '../../../src/config/schema.js';
 import type { RunningNode } from '../../../src/node/running-node.js';
+import { temporaryDirectory } from '../../directories.js';
 import { luaFolder } from '../../node/cluster.js';
 
 type Server = Partial<Config['servers'][number]>;
@@ -25,8 +25,7 @@ export function shipped(options: Readonly<Record<string, string | boolean>> = {}
 
 /** Returns a listener that runs the given Lua source. */
 export function scripted(t: Test, lua: string, more: Server = {}): Server {
-  const folder = mkdtempSync(join(tmpdir(), 'lumesh-centrifuge-'));
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   writeFileSync(join(folder, 'entry.lua'), lua);
   return { port: 0, bind: '127.0.0.1', protocol: 'centrifuge', entry: join(folder, 'entry.lua'), ...more };
 }

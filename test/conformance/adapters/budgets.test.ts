@@ -2,7 +2,7 @@
 import { get } from 'node:http';
 import t, { type Test } from 'tap';
 import { ADAPTERS } from '../../../src/adapters/index.js';
-import { temporaryDirectory } from '../../storage/stores.js';
+import { temporaryDirectory } from '../../directories.js';
 import { until } from '../../until.js';
 import { GUARDED, LOADS, type Loads, OPEN, post, type Reader, streamUrl } from './loads.js';
 import { MIB, startSmallNode } from './small-node.js';

@@ -5,8 +5,8 @@ import { Session } from '../../../src/flow-control/session.js';
 import type { RunningNode } from '../../../src/node/running-node.js';
 import { scripted } from '../../adapters/centrifuge/servers.js';
 import { Arrivals } from '../../arrivals.js';
+import { temporaryDirectory } from '../../directories.js';
 import { startNode } from '../../node/cluster.js';
-import { temporaryDirectory } from '../../storage/stores.js';
 import { until } from '../../until.js';
 import { grpc, type OnFrame, SERVERS, sse, type TestClient, tcp, webSocket } from './protocols.js';
 
