@@ -17,9 +17,14 @@ export class BackfillCounts {
 
   constructor(private readonly context: CoreContext) {}
 
-  /** Returns how long the channel's counts may still be needed. The leader has certainly stopped waiting after that. */
+  /** The time after which the leader has certainly stopped waiting for the count of a message. */
+  get retentionMs(): number {
+    return 2 * this.context.tuning.publishTimeoutMs;
+  }
+
+  /** Returns how long the channel's counts may still be needed. */
   neededMs(channel: string): number {
-    return this.counts.has(channel) ? 2 * this.context.tuning.publishTimeoutMs : 0;
+    return this.counts.has(channel) ? this.retentionMs : 0;
   }
 
   /** Records the messages of one backfill. */
@@ -34,7 +39,7 @@ export class BackfillCounts {
       return position;
     });
     this.size += positions.length;
-    this.context.clock.after(this.neededMs(channel), () => {
+    this.context.clock.after(this.retentionMs, () => {
       for (const position of positions) counts.delete(position);
       this.size -= positions.length;
       if (counts.size === 0 && this.counts.get(channel) === counts) this.counts.delete(channel);

@@ -282,10 +282,9 @@ export class StreamReceiver {
    * buffered until a backfill identifies it, so an epoch stays known for as long as a publisher can wait for that count.
    */
   private forgetOldEpochs(): void {
-    const { clock, tuning } = this.context;
     const epoch = this.position?.epoch ?? '';
     if (this.closed || this.cancelForgetting !== null || epochIndex(this.epochHistory, epoch) < 2) return;
-    this.cancelForgetting = clock.after(2 * tuning.publishTimeoutMs, () => {
+    this.cancelForgetting = this.context.clock.after(this.counts.retentionMs, () => {
       this.cancelForgetting = null;
       this.epochHistory = this.epochHistory.slice(Math.max(0, epochIndex(this.epochHistory, epoch) - 1));
       this.forgetOldEpochs();
