@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the committed tests on several Node.js versions, each in its own Debian 13 chroot, which provides a recent glibc.
 #
-#   test/matrix/run.sh [NODE_MAJOR…] [-- TEST_PATH…]          default: 22 24 26, all tests
+#   test/matrix/run.sh [NODE_MAJOR…] [-- TEST_PATH…]          default: 22 24 26, the main and slow suites
 #
 # Requires root, debootstrap and npm. Node.js is installed from the npm registry, and Debian from the mirror in the
 # host's apt sources. Prints one result line per version, and exits with 1 if any version failed.
@@ -13,6 +13,7 @@ versions=()
 while [ $# -gt 0 ] && [ "$1" != -- ]; do versions+=("$1"); shift; done
 [ $# -gt 0 ] && shift
 [ ${#versions[@]} -gt 0 ] || versions=(22 24 26)
+[ $# -gt 0 ] || set -- --suite main,slow
 
 [ "$(id -u)" -eq 0 ] || { echo "run as root: this script creates Debian chroots" >&2; exit 2; }
 command -v debootstrap >/dev/null || { echo "debootstrap is missing: apt-get install debootstrap" >&2; exit 2; }
