@@ -13,7 +13,7 @@ import { LevelStore, type OpenedDatabase, type StoreOptions } from './level-stor
 import { Removals } from './log/removals.js';
 import { moveDamagedStore } from './offline/damaged.js';
 import { convertFormat1 } from './offline/format-1/convert.js';
-import { adoptWorkingCopy, deleteUnfinishedTables, recover } from './offline/recovery.js';
+import { adoptWorkingCopy, deleteUnfinishedTables, recover, sizeOfFullCopy } from './offline/recovery.js';
 import { summarize } from './offline/verify.js';
 import { checkBatches, checkRecords } from './records/checks.js';
 import { readNode } from './records/node-record.js';
@@ -103,7 +103,7 @@ async function recoverOrReplace(options: OpenOptions, hasHardLinks: boolean): Pr
     await removeLeftovers(directory);
     if ((await readFormat(directory)) === 1) await convertFormat1(directory, log);
     if (!hasHardLinks) {
-      const bytes = await sizeOfFiles(join(directory, NAMES.database));
+      const bytes = await sizeOfFullCopy(join(directory, NAMES.database));
       await checkRoom(directory, bytes, 'the copy that a start makes on a file system without hard links');
     }
     return await recoverInPlace(options);

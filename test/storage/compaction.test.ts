@@ -76,7 +76,7 @@ t.test('LevelStore: on a 48 MiB disk', { skip: missing('unshare', ...UNSHARE, 't
   const child = join(NODE, '../test/storage/small-disk.js');
   const script = 'mount -t tmpfs -o size=48m none "$2" && exec "$0" "$1" "$2"';
   const output = execFileSync('unshare', [...UNSHARE, 'sh', '-c', script, NODE, child, temporaryDirectory(t)]);
-  const { expiry, largeWrite, failedCompaction, noRoom, setAside, noLinks } = JSON.parse(output.toString());
+  const { expiry, largeWrite, failedCompaction, noRoom, setAside, noLinks, noCopy } = JSON.parse(output.toString());
   t.strictSame(expiry, { resumed: 6, isEmptied: true, failure: null, isComplete: true }, 'expiry frees the disk');
   t.match(
     largeWrite,
@@ -87,8 +87,13 @@ t.test('LevelStore: on a 48 MiB disk', { skip: missing('unshare', ...UNSHARE, 't
   t.strictSame(noRoom, { warnings: 1, isErased: true, failure: null }, 'a compaction waits for room');
   t.match(
     noLinks,
-    { warnings: 1, isNearlyFullInTime: true, isComplete: true, error: /No space left for the copy that a start makes/ },
+    { warnings: 1, isNearlyFullInTime: true, isComplete: true },
     'without hard links, the node keeps room for the copy that a start makes',
+  );
+  t.match(
+    noCopy,
+    { error: /No space left for the copy that a start makes.*needs 5 MiB/, isComplete: true },
+    'a start without that room reports how much it needs',
   );
   t.match(
     setAside,

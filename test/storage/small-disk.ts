@@ -105,13 +105,17 @@ async function setAsideTooMuch(): Promise<object> {
   return { failure: store.failure?.message, isComplete: await isComplete() };
 }
 
-/** Fills the disk as far as the node allows, on a file system that refuses hard links. */
-async function fillWithoutHardLinks(): Promise<object> {
-  emptyDisk();
+function refuseHardLinks(): void {
   fs.linkSync = () => {
     throw Object.assign(new Error('EPERM: operation not permitted, link'), { code: 'EPERM', syscall: 'link' });
   };
   syncBuiltinESMExports();
+}
+
+/** Fills the disk as far as the node allows. */
+async function fillWithoutHardLinks(): Promise<object> {
+  emptyDisk();
+  refuseHardLinks();
   lines.length = 0;
   const store = await open(disk, lines);
   const empty = new Model();
@@ -124,10 +128,21 @@ async function fillWithoutHardLinks(): Promise<object> {
   }
   await store.close();
   const warnings = lines.filter(({ message }) => message.includes('has no hard links')).length;
-  fill(join(disk, '.filler'), 5 * MIB);
+  return { warnings, isNearlyFullInTime, isComplete: await isComplete() };
+}
+
+/** The copy of the write-ahead log fits, but its table does not. The store is too small for a compaction to change its size. */
+async function startWithoutRoomForCopy(): Promise<object> {
+  emptyDisk();
+  refuseHardLinks();
+  const store = await open(disk, lines);
+  expectedEntries = 3;
+  await new Model().append(store, Array(expectedEntries).fill(large));
+  await store.close();
+  fill(join(disk, '.filler'), 3 * MIB);
   const error = await isComplete().catch(({ message }) => message);
   rmSync(join(disk, '.filler'));
-  return { warnings, isNearlyFullInTime, error, isComplete: await isComplete() };
+  return { error, isComplete: await isComplete() };
 }
 
 const results = {
@@ -137,5 +152,6 @@ const results = {
   noRoom: await postponeCompaction(),
   setAside: await setAsideTooMuch(),
   noLinks: await fillWithoutHardLinks(),
+  noCopy: await startWithoutRoomForCopy(),
 };
 process.stdout.write(JSON.stringify(results));

@@ -2,7 +2,7 @@
  * Reads and verifies a store without changing it. Opening a LevelDB database rewrites it and deletes whatever it cannot
  * read, so LevelDB only opens a working copy, which consists mostly of links to the original files.
  */
-import { copyFile, mkdir, readFile, rename, symlink, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readFile, rename, stat, symlink, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { type Database, openDatabase } from '../files/database.js';
 import { damageOf, isExpected, StorageError, StoreDamage } from '../files/errors.js';
@@ -54,6 +54,14 @@ export async function recover<T>(directory: string, options: RecoveryOptions, ch
     const damage = damageOf(error);
     throw damage === null ? error : new StoreDamage(damage.message.replace(options.workingCopy, original));
   }
+}
+
+/** Returns the space that a working copy needs without hard links. A log counts twice, because LevelDB converts it to a table. */
+export async function sizeOfFullCopy(database: string): Promise<number> {
+  let bytes = 0;
+  for (const name of await namesIn(database))
+    bytes += (await stat(join(database, name))).size * (LOG_NAME.test(name) ? 2 : 1);
+  return bytes;
 }
 
 /** Syncs the working copy in the data directory, and makes it the current database. */
