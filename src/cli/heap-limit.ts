@@ -3,18 +3,25 @@
  * kernel kills the process. The limit can be set only when Node.js starts.
  */
 import { execve } from '../runtime/execve.js';
-import { reducedHeapMib } from '../runtime/memory.js';
+import { isYoungGenerationTooLarge, reducedHeapMib } from '../runtime/memory.js';
+
+/** The Docker image and the systemd unit use the same value. */
+export const SMALL_YOUNG_GENERATION = '--max-semi-space-size=8';
 
 /** Returns the Node.js options for each of the processes that share the container. */
 export function nodeOptionsFor(processes: number): string[] {
   const mib = reducedHeapMib(processes);
-  return mib === null ? process.execArgv : [...process.execArgv, `--max-old-space-size=${mib}`];
+  const options = [...process.execArgv];
+  if (mib !== null) options.push(`--max-old-space-size=${mib}`);
+  if (isYoungGenerationTooLarge(mib)) options.push(SMALL_YOUNG_GENERATION);
+  return options;
 }
 
-/** Restarts Node.js in this process, with the same PID, if its heap limit is too high. */
+/** Restarts Node.js in this process, with the same PID, if the limit of either generation is too high. */
 export function restartWithFittingHeap(): void {
   // The restart would close an IPC channel, and the pipe behind `--config <(…)`.
   const usesDescriptors = process.connected || process.argv.some((argument) => /\/fd\/\d+$/.test(argument));
-  if (usesDescriptors || reducedHeapMib(1) === null) return;
-  execve?.(process.execPath, [process.argv0, ...nodeOptionsFor(1), ...process.argv.slice(1)], process.env);
+  const options = nodeOptionsFor(1);
+  if (usesDescriptors || options.length === process.execArgv.length) return;
+  execve?.(process.execPath, [process.argv0, ...options, ...process.argv.slice(1)], process.env);
 }

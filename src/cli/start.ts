@@ -3,11 +3,12 @@ import { type Loaded, loadConfig, type Origins } from '../config/load.js';
 import { readVariable } from '../config/variables.js';
 import { watchConfig } from '../config/watch.js';
 import { type RunningNode, StartError } from '../node/running-node.js';
+import { isYoungGenerationTooLarge } from '../runtime/memory.js';
 import { setSharedInterval } from '../runtime/timers.js';
 import { CommandError, EXIT, startFailure } from './exit.js';
 import { exitSoon } from './force-exit.js';
 import { allowYoungGenerationGrowth, limitHeapGrowth } from './gc-tuning.js';
-import { restartWithFittingHeap } from './heap-limit.js';
+import { restartWithFittingHeap, SMALL_YOUNG_GENERATION } from './heap-limit.js';
 import { limitRecompilation, optimizeEarlier } from './jit-tuning.js';
 import { maintainReadyFile } from './ready-file.js';
 import { onHangup, onSignals, requestShutdown } from './signals.js';
@@ -53,7 +54,11 @@ export async function start(options: StartOptions): Promise<void> {
       processes: Number(sharing ?? 1),
     });
     siblings?.reportLoading(false);
-    allowYoungGenerationGrowth();
+    if (isYoungGenerationTooLarge())
+      node.log.warn(
+        `V8's young generation could overflow this small heap, so it keeps its initial size, which costs CPU time; start Node.js with ${SMALL_YOUNG_GENERATION}`,
+      );
+    else allowYoungGenerationGrowth();
     optimizeEarlier();
     if (loaded.config.storage.directory !== '') {
       limitHeapGrowth();

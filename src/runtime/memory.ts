@@ -9,6 +9,20 @@ const HEAP_SHARE = 0.5;
 const MAX_HEAP_SHARE = 0.6;
 /** A node needs about half of this to start. */
 const MIN_HEAP_MIB = 64;
+/** The young generation takes the space of three semi-spaces. They reach this size only in Node.js 24 and later. */
+const LARGE_SEMI_SPACE_MIB = 32;
+/** An old generation of this size has room for the contents of V8's largest semi-space. */
+const LARGE_HEAP_MIB = 512;
+
+/** Returns the options of Node.js. If one is repeated, the last value applies. */
+const nodeFlags = (): string => [process.env.NODE_OPTIONS, ...process.execArgv].join(' ');
+
+/** Returns the size that an option gives the old generation. Node.js prefers the percentage. */
+function maxOldSpaceMib(): number | null {
+  const lastValue = (option: RegExp): number => Number([...nodeFlags().matchAll(option)].at(-1)?.[1]);
+  const percent = lastValue(/--max[-_]old[-_]space[-_]size[-_]percentage[= ]([\d.]+)/g);
+  return Math.floor((memoryFor(1) * percent) / 100 / MIB) || lastValue(/--max[-_]old[-_]space[-_]size=(\d+)/g) || null;
+}
 
 /** Returns one process's share of the container's memory, or of the machine's memory outside a container. */
 export function memoryFor(processes: number): number {
@@ -20,8 +34,7 @@ export function memoryFor(processes: number): number {
  * user has chosen the limit, or outside a container.
  */
 export function reducedHeapMib(processes: number): number | null {
-  const flags = [...process.execArgv, process.env.NODE_OPTIONS].join(' ');
-  if (/--max[-_](old[-_]space|heap)[-_]size/.test(flags) || memoryFor(1) === totalmem()) return null;
+  if (/--max[-_](old[-_]space|heap)[-_]size/.test(nodeFlags()) || memoryFor(1) === totalmem()) return null;
   const memory = memoryFor(processes);
   if (getHeapStatistics().heap_size_limit <= memory * MAX_HEAP_SHARE) return null;
   return Math.max(MIN_HEAP_MIB, Math.floor((memory * HEAP_SHARE) / MIB));
@@ -35,9 +48,20 @@ export function heapLimit(): number {
 
 /** Returns the value of `--max-old-space-size` in bytes, or the limit of the whole heap without that option. */
 export function oldGenerationLimit(): number {
-  const flags = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ');
-  const mib = [...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1];
-  return Number(mib) * MIB || heapLimit();
+  return (maxOldSpaceMib() ?? 0) * MIB || heapLimit();
+}
+
+/**
+ * Returns true if V8's default young generation could overflow the old generation: this process's, or one of `oldMib`. V8 derives
+ * that default from the machine's memory, and a full collection can promote a whole semi-space, including garbage.
+ */
+export function isYoungGenerationTooLarge(oldMib: number | null = null): boolean {
+  if (/--max[-_](semi[-_]space|heap)[-_]size/.test(nodeFlags())) return false;
+  const limitMib = getHeapStatistics().heap_size_limit / MIB;
+  const ownOldMib = maxOldSpaceMib();
+  // V8 reports only the sum of both generations. By default, a semi-space is at most 1/32 of it.
+  const semiSpaceMib = ownOldMib === null ? limitMib / 32 : Math.round((limitMib - ownOldMib) / 3);
+  return semiSpaceMib >= LARGE_SEMI_SPACE_MIB && (oldMib ?? ownOldMib ?? limitMib) < LARGE_HEAP_MIB;
 }
 
 /** Returns the limit for a pool of buffers outside the heap: 64 MiB, or less in a small container. */

@@ -22,3 +22,26 @@ t.test('Heap limit: the restart in a small container keeps the environment', asy
   t.ok(args.includes('--max-old-space-size=128'));
   t.equal(secret, 'the key');
 });
+
+/** `semiSpace` is in MiB. The option is removed from `execArgv`, so that it acts as the default on every version of Node.js. */
+function addedOptions({ semiSpace = 64, NODE_OPTIONS = '', containerMib = 0, workers = 1 }) {
+  const module = new URL('../../dist/src/cli/heap-limit.js', import.meta.url);
+  const code = `
+    import { nodeOptionsFor } from ${JSON.stringify(module)};
+    process.execArgv = [];
+    process.constrainedMemory = () => ${containerMib} * 2 ** 20;
+    console.log(JSON.stringify(nodeOptionsFor(${workers})));`;
+  const defaults = [`--max-semi-space-size=${semiSpace}`, ...(NODE_OPTIONS ? [] : ['--max-old-space-size=1024'])];
+  const args = [...defaults, '--input-type=module', '-e', code];
+  return JSON.parse(execFileSync(process.execPath, args, { env: { NODE_OPTIONS }, encoding: 'utf8' }));
+}
+
+t.test('Heap limit: a young generation that could overflow a small heap is limited', async (t) => {
+  const [small, limited] = ['--max-old-space-size=160', '--max-semi-space-size=8'];
+  t.strictSame(addedOptions({ NODE_OPTIONS: small }), [limited]);
+  t.strictSame(addedOptions({ containerMib: 1280, workers: 4 }), [small, limited]);
+  t.strictSame(addedOptions({ NODE_OPTIONS: small, semiSpace: 16 }), [], 'the default of Node.js 22 fits');
+  t.strictSame(addedOptions({ NODE_OPTIONS: `${small} --max-semi-space-size=64` }), [], "the user's choice is kept");
+  t.strictSame(addedOptions({ NODE_OPTIONS: '--max-old-space-size=512' }), []);
+  t.strictSame(addedOptions({}), []);
+});
