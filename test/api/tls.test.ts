@@ -43,8 +43,9 @@ t.test('API TLS: serves HTTP and gRPC and reloads the certificate without droppi
   t.match(await late.request({ m: 'version' }), /"node":"node-1"/);
 
   const anyName = { checkServerIdentity: () => undefined };
+  // grpc-js sends the host as the TLS server name, and Node.js 26 refuses an IP address there.
   const client = lumeshClient(
-    `127.0.0.1:${api.grpcPort}`,
+    `localhost:${api.grpcPort}`,
     grpc.credentials.createSsl(readFileSync(tls.cert), null, null, anyName),
   );
   t.teardown(() => client.close());
