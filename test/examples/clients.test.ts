@@ -88,7 +88,7 @@ const USER = 'back-end:secret';
 function settings(id: string, seeds: string[]) {
   return {
     node: { id },
-    cluster: { port: 0, seeds, profile: 'local' as const },
+    cluster: { port: 0, seeds },
     api: { port: 0, grpcPort: 0, redisPort: 0 },
     access: { users: [{ username: 'back-end', password: 'secret' }] },
     servers: [{ port: 0, bind: '127.0.0.1' }],

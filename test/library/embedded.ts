@@ -8,7 +8,7 @@ type Settings = NonNullable<Parameters<typeof createNode>[0]>;
 
 export async function embeddedNode(t: Test, { cluster, ...settings }: Settings = {}): Promise<LumeshNode> {
   const running = await createNode({
-    cluster: { port: 0, profile: 'local', ...cluster },
+    cluster: { port: 0, ...cluster },
     api: { port: 0, grpcPort: 0, redisPort: 0 },
     servers: [],
     logging: { level: 'error' },

@@ -73,7 +73,7 @@ t.test('Library: a node without API ports reports membership events to onEvent a
   const events: string[] = [];
   const lines: string[] = [];
   const log = (level: string) => (message: string) => void lines.push(`${level} ${message}`);
-  const settings = { cluster: { port: 0, profile: 'local' as const }, servers: [], drainSeconds: 0 };
+  const settings = { cluster: { port: 0 }, servers: [], drainSeconds: 0 };
   const watching = await createNode(settings, {
     api: false,
     log: { debug: log('debug'), info: log('info'), warn: log('warn'), error: log('error') },
@@ -122,7 +122,7 @@ t.test('Library: a subscriber that throws does not prevent delivery to other sub
 });
 
 t.test('Library: a logger or event listener that throws does not affect the node', async (t) => {
-  const settings = { cluster: { port: 0, profile: 'local' as const }, servers: [], drainSeconds: 0 };
+  const settings = { cluster: { port: 0 }, servers: [], drainSeconds: 0 };
   const fail = (message: string) => {
     throw new Error(message);
   };
@@ -147,7 +147,7 @@ t.test('Library: a logger or event listener that throws does not affect the node
 t.test('Library: nodes on one host with port 0 get distinct IDs and form a cluster', async (t) => {
   const first = await embeddedNode(t);
   const settings = {
-    cluster: { port: 0, profile: 'local', seeds: [first.addresses.peers] },
+    cluster: { port: 0, seeds: [first.addresses.peers] },
     api: { port: 0, grpcPort: 0, redisPort: 0 },
     servers: [],
     logging: { level: 'error' },

@@ -10,7 +10,7 @@ import { Client, luaFolder, quietLog } from './cluster.js';
 
 const BASE = {
   drainSeconds: 0,
-  cluster: { port: 0, profile: 'local' },
+  cluster: { port: 0 },
   api: { port: 0, grpcPort: 0, redisPort: 0 },
   lua: { reloadSeconds: 0.05 },
 };

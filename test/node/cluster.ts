@@ -44,14 +44,17 @@ export function joiningNode(
   return createNodeFrom(loadSettings(id, settings), { log, names });
 }
 
-/** Returns the configuration of a test node. */
+/**
+ * Returns the configuration of a test node. It keeps the default `cluster.profile`, because with `local`, nodes that share a busy
+ * event loop declare each other dead.
+ */
 export function loadSettings(id: string, settings: DeepPartial<Config>): Loaded {
   return loadConfig({
     settings: {
       drainSeconds: 0,
       ...settings,
       node: { id, ...settings.node },
-      cluster: { port: 0, profile: 'local', ...settings.cluster },
+      cluster: { port: 0, ...settings.cluster },
       api: { port: 0, grpcPort: 0, redisPort: 0, ...settings.api },
       servers: settings.servers ?? [{ port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` }],
     },

@@ -8,11 +8,9 @@ import { Client, luaFolder, startMesh } from './cluster.js';
 
 const MISSED = 10_001;
 const servers = [{ port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` }, shipped()];
-// Both nodes share this process, so the profile must tolerate a busy event loop.
 const nodes = await startMesh(2, {
   servers,
   history: [{ channels: ['h'], size: 20_000 }],
-  cluster: { profile: 'lan' },
 });
 t.teardown(() => Promise.all(nodes.map((node) => node.close())));
 const libraries = nodes.map((node) => createHandle(node, 1024));

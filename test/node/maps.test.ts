@@ -30,7 +30,6 @@ end`;
 
 const bundled = { port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` };
 const nodes = await startMesh(2, {
-  cluster: { profile: 'lan' },
   history: [
     { channels: ['board.*'], map: { clients: ['set', 'remove'] } },
     { channels: ['cursor.*'], map: { clients: ['set'], clientKey: 'client', keyTtlSeconds: 600, removeOnLeave: true } },

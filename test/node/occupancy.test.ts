@@ -11,7 +11,7 @@ function on_occupancy(channel, event)
   mix.mesh.publish("log", channel .. " " .. event.event .. " " .. event.id)
 end`,
 });
-const base = { cluster: { port: 0, profile: 'local' }, drainSeconds: 0 } as const;
+const base = { cluster: { port: 0 }, drainSeconds: 0 } as const;
 
 t.test('Occupancy: on_occupancy and onOccupancy receive the same events, also on a presence channel', async (t) => {
   const events = new Arrivals<OccupancyEvent>();

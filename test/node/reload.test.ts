@@ -28,7 +28,7 @@ async function running(t: import('tap').Test, settings: DeepPartial<Config>) {
           ...changed,
           drainSeconds: 0,
           node: { id: 'one' },
-          cluster: { port: 0, profile: 'local', ...changed.cluster },
+          cluster: { port: 0, ...changed.cluster },
           api: { port: 0, grpcPort: 0, redisPort: 0, ...changed.api },
           servers: [],
         },

@@ -34,7 +34,7 @@ export async function startStreamNodes(t: Test, options: Options): Promise<Runni
       `node-${i + 1}`,
       {
         access: { users: [{ username: 'app', password: 'secret' }] },
-        cluster: { profile: 'lan', seeds: nodes.slice(0, 1).map(({ addresses }) => addresses.peers) },
+        cluster: { seeds: nodes.slice(0, 1).map(({ addresses }) => addresses.peers) },
         storage: i < storing ? { directory: join(root, `${i}`), bootstrap: storing } : {},
         ...settings,
         servers: [

@@ -32,7 +32,7 @@ const start = (id: string, seeds: string[]): Promise<RunningNode> =>
   startNode(id, {
     history: [{ channels: [CHANNEL], size: 10_000, durable: true }],
     storage: { directory: `${root}/${id}`, bootstrap: 2 },
-    cluster: { seeds, profile: 'lan' },
+    cluster: { seeds },
     servers: [SERVERS[0], scripted(t, TCP_SCRIPT, { protocol: 'socket' }), SERVERS[2]],
   });
 const first = await start('node-1', []);
