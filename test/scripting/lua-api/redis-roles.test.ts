@@ -113,8 +113,11 @@ else {
       [5461, 10922],
       [10923, 16383],
     ] as const;
-    for (const [i, [from, to]] of ranges.entries())
+    for (const [i, [from, to]] of ranges.entries()) {
       await runCommand(admins[i]!, 'cluster', 'addslotsrange', `${from}`, `${to}`);
+      // Redis resolves equal epochs in the background, which can give a moved slot back to its old owner.
+      t.equal(await runCommand(admins[i]!, 'cluster', 'set-config-epoch', `${i + 1}`), 'OK');
+    }
     for (const { port, bus } of nodes.slice(1))
       await runCommand(admins[0]!, 'cluster', 'meet', '127.0.0.1', `${port}`, `${bus}`);
     for (const admin of admins) {
