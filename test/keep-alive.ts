@@ -7,7 +7,7 @@
 import t from 'tap';
 
 /** The time for the file's teardown, or for the setup of its next test. */
-const IDLE_AFTER_FAILURE_MS = 60_000;
+export const IDLE_AFTER_FAILURE_MS = 60_000;
 
 const handle = setInterval(() => undefined, 60_000).unref();
 let running = 0;
