@@ -56,7 +56,7 @@ export async function start(options: StartOptions): Promise<void> {
     siblings?.reportLoading(false);
     if (isYoungGenerationTooLarge())
       node.log.warn(
-        `V8's young generation could overflow this small heap, so it keeps its initial size, which costs CPU time; start Node.js with ${SMALL_YOUNG_GENERATION}`,
+        `V8's young generation is held at its initial size to protect this small heap, so garbage collection runs more often; start Node.js with ${SMALL_YOUNG_GENERATION}`,
       );
     else allowYoungGenerationGrowth();
     optimizeEarlier();

@@ -49,7 +49,7 @@ async function storeWithRemovals(t: Test, settings: object) {
   return { directory, store, remaining };
 }
 
-// Only the maintenance that a test makes due may run, so the store's clock stands still.
+// The store's clock is frozen, so maintenance runs only when a test triggers it.
 t.beforeEach((t) => t.capture(performance, 'now', () => 1));
 
 t.test('Erasure: explicit removals leave the files first, and expired messages at their own deadline', async (t) => {
@@ -67,23 +67,20 @@ t.test('Erasure: a start continues after a graceful stop, and erases everything 
   t.strictSame(await remaining(await restart()), []);
 });
 
-t.test(
-  'Erasure: passes over key ranges and over the whole store can overlap with each other and with writes',
-  async (t) => {
-    const model = new Model();
-    const random = new SeededRandom(Number(process.env.SEED ?? 1), 'erasure');
-    const store = await open(temporaryDirectory(t), [], { ...LARGE, eraseExpiredSeconds: 0 });
-    for (let step = 1; step <= 300 && store.failure === null; step++) {
-      void store.tick();
-      const changes = model.randomChanges(store, random).map((change) => ({ ...change, isPurge: random.chance(0.5) }));
-      await Promise.race([write(store, { changes }), store.failed]);
-    }
-    await store.scrub();
-    t.equal(store.failure, null);
-    t.strictSame(await contentsOf(store), model.contents);
-    await store.close();
-  },
-);
+t.test('Erasure: partial and full erasures can overlap with each other and with writes', async (t) => {
+  const model = new Model();
+  const random = new SeededRandom(Number(process.env.SEED ?? 1), 'erasure');
+  const store = await open(temporaryDirectory(t), [], { ...LARGE, eraseExpiredSeconds: 0 });
+  for (let step = 1; step <= 300 && store.failure === null; step++) {
+    void store.tick();
+    const changes = model.randomChanges(store, random).map((change) => ({ ...change, isPurge: random.chance(0.5) }));
+    await Promise.race([write(store, { changes }), store.failed]);
+  }
+  await store.scrub();
+  t.equal(store.failure, null);
+  t.strictSame(await contentsOf(store), model.contents);
+  await store.close();
+});
 
 t.test('Erasure: eraseSeconds also covers expired messages if it is the only deadline that is set', async (t) => {
   const settings = [{}, { eraseSeconds: 600 }, { eraseSeconds: 60, eraseExpiredSeconds: 3600 }];
