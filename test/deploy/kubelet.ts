@@ -6,13 +6,13 @@
  * pkg/volume/util/atomic_writer.go and pkg/volume/volume_linux.go.
  */
 import { spawn } from 'node:child_process';
-import { chmodSync, chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, chownSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Test } from 'tap';
 import { parseAllDocuments } from 'yaml';
 import { childrenOf, Running } from '../cli/running.js';
+import { temporaryDirectory } from '../directories.js';
 import type { Hosts } from '../processes/hosts.js';
 import { until } from '../until.js';
 import { Volume } from '../volume.js';
@@ -94,9 +94,8 @@ export class Pod {
     this.spec = structuredClone(set.spec.template.spec);
     change(this.spec);
     [this.container] = this.spec.containers;
-    this.folder = mkdtempSync(join(tmpdir(), `${this.name}-`));
+    this.folder = temporaryDirectory(t);
     mkdirSync(join(this.folder, 'root'));
-    t.teardown(() => rmSync(this.folder, { recursive: true }));
   }
 
   start(): Running {

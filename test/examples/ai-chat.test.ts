@@ -1,7 +1,6 @@
 /** Uses the AI chat example in a browser, with its own configuration and packages, on three nodes. */
 import { spawn } from 'node:child_process';
-import { cpSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { SignJWT } from 'jose';
 import type { Page, Route } from 'playwright-core';
@@ -9,6 +8,7 @@ import t, { type Test } from 'tap';
 import { lacksPackages, packagesOf } from '../adapters/durable-streams/packages.js';
 import { Running, status } from '../cli/running.js';
 import { browserPath, startBrowser } from '../console/browser.js';
+import { temporaryDirectory } from '../directories.js';
 import { claimPorts } from '../ports.js';
 import { LONG_TIMEOUTS, MAIN, NODE } from '../program.js';
 import { until } from '../until.js';
@@ -17,7 +17,7 @@ const skip = browserPath === null ? 'Chromium is not installed' : lacksPackages(
 const ANSWER = `Counting: ${Array.from({ length: 200 }, (_, i) => i + 1).join(' ')}`;
 
 async function startExample(t: Test) {
-  const cwd = mkdtempSync(join(tmpdir(), 'lumesh-ai-chat-'));
+  const cwd = temporaryDirectory(t);
   const filter = (path: string): boolean => !/\/ai-chat\/(node_modules|data)$/.test(path);
   cpSync(new URL('../../examples/ai-chat', import.meta.url), cwd, { recursive: true, filter });
   symlinkSync(`${packagesOf('ai-chat')}node_modules`, join(cwd, 'node_modules'));
@@ -47,7 +47,6 @@ async function startExample(t: Test) {
     await browser.close();
     for (const running of [backend, ...nodes]) if (!running.isOver) running.signal('SIGKILL');
     await Promise.all([backend, ...nodes].map(({ ended }) => ended));
-    rmSync(cwd, { recursive: true, force: true });
   });
   await until(() => backend.output.includes('Open'), 'the backend listens');
   for (const api of apis) await until(async () => (await status(`127.0.0.1:${api}`, '/readyz')) === 200);

@@ -7,8 +7,7 @@
  * - The ports 3000, 4437 to 4459 and 6786 to 6811 are replaced with free ones. `…` in an output matches any word.
  */
 import { execFile, spawn } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
@@ -17,6 +16,7 @@ import type { Test } from 'tap';
 import { childrenOf, Running, status, trySignal } from '../cli/running.js';
 import { PYTHON_ENV } from '../clients/driver.js';
 import { browserPath, startBrowser } from '../console/browser.js';
+import { temporaryDirectory } from '../directories.js';
 import { missing } from '../missing.js';
 import { claimPorts } from '../ports.js';
 import { LONG_TIMEOUTS, MAIN, NODE } from '../program.js';
@@ -76,7 +76,7 @@ export class Guide {
   ) {
     const page = readFileSync(join(ROOT, 'docs/guides', `${name}.md`), 'utf8');
     this.text = rewrite(page.replace(PORTS, (port) => String(this.port(Number(port)))));
-    const outer = mkdtempSync(join(tmpdir(), 'lumesh-guide-'));
+    const outer = temporaryDirectory(t);
     this.folder = join(outer, name);
     mkdirSync(this.folder);
     writeFileSync(join(outer, 'package.json'), '{"type":"module"}');
@@ -92,7 +92,6 @@ export class Guide {
       const groups = this.processes.flatMap(({ child }) => [child.pid!, ...childrenOf(child)]);
       for (const group of groups) trySignal(-group, 'SIGKILL');
       await Promise.all(this.processes.map(({ ended }) => ended));
-      rmSync(outer, { recursive: true, force: true });
     });
   }
 

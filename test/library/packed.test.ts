@@ -1,27 +1,16 @@
 /** Packs the npm package, unpacks it into an empty project, and type-checks and runs a program there. */
 
 import { execFileSync, spawnSync } from 'node:child_process';
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import ts from 'typescript';
+import { temporaryDirectory } from '../directories.js';
 import { NODE } from '../program.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-const project = mkdtempSync(join(tmpdir(), 'lumesh-packed-'));
-t.teardown(() => rmSync(project, { recursive: true }));
+const project = temporaryDirectory(t);
 
 /** Type packages that every TypeScript project for Node.js installs. */
 const TYPES = ['@types/node', 'undici-types'];

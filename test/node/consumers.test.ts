@@ -1,20 +1,18 @@
 /** Tests named consumers through every interface, on two real nodes of which one is a gateway without a data directory. */
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { type ClientReadableStream, Metadata, status } from '@grpc/grpc-js';
 import type { PublicationContext } from 'centrifuge';
 import t, { type Test } from 'tap';
 import { createHandle } from '../../src/library/node-handle.js';
 import { connect, next, shipped, urlOf } from '../adapters/centrifuge/servers.js';
 import { lumeshClient } from '../api/grpc/lumesh-client.js';
+import { temporaryDirectory } from '../directories.js';
 import { failure } from '../library/embedded.js';
 import { until } from '../until.js';
 import { Client, luaFolder, post, startNode } from './cluster.js';
 import { openWith, TOKEN_SECRET, tokenOf } from './tokens.js';
 
-const directory = mkdtempSync(join(tmpdir(), 'lumesh-consumers-'));
+const directory = temporaryDirectory(t);
 const listener = { port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` };
 const anonymous = { ...listener, options: [{ name: 'inherit_clients', value: false }] };
 const settings = {
@@ -34,7 +32,6 @@ const library = createHandle(gateway, 1_000_000);
 t.teardown(async () => {
   await gateway.close();
   await leader.close();
-  rmSync(directory, { recursive: true, force: true });
 });
 await until(async () => (await failure(library.publish('d.ready', 'x'))) === null);
 

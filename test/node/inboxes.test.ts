@@ -1,19 +1,17 @@
 /** Tests what applications do with consumers, on real nodes: several tabs, large backlogs, and workers in the library. */
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
 import { createConnection } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import t from 'tap';
 import { createHandle } from '../../src/library/node-handle.js';
 import { connect, next, shipped, urlOf } from '../adapters/centrifuge/servers.js';
+import { temporaryDirectory } from '../directories.js';
 import { failure } from '../library/embedded.js';
 import { until } from '../until.js';
 import { luaFolder, startNode } from './cluster.js';
 import { openWith, TOKEN_SECRET, tokenOf } from './tokens.js';
 
 const BACKLOG = 20_000;
-const directory = mkdtempSync(join(tmpdir(), 'lumesh-inboxes-'));
+const directory = temporaryDirectory(t);
 // The clients share the nodes' event loop and block it during a backlog, so the nodes need the longest timeouts.
 const cluster = { profile: 'wan' };
 const settings = {
@@ -31,7 +29,6 @@ const library = createHandle(other, 1_000_000);
 t.teardown(async () => {
   await other.close();
   await leader.close();
-  rmSync(directory, { recursive: true, force: true });
 });
 await until(async () => (await failure(library.publish('ready', 'x'))) === null);
 for (let i = 0; i < BACKLOG; i += 1000)

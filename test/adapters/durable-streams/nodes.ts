@@ -1,12 +1,11 @@
 /** Starts nodes in this process that serve Durable Streams from temporary data directories. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import type { DeepPartial } from '../../../src/config/load.js';
 import type { Config, ServerConfig } from '../../../src/config/schema.js';
 import type { RunningNode } from '../../../src/node/running-node.js';
 import type { NodeLog } from '../../../src/observability/log.js';
+import { temporaryDirectory } from '../../directories.js';
 import { startNode } from '../../node/cluster.js';
 import { until } from '../../until.js';
 
@@ -23,11 +22,10 @@ interface Options {
 
 export async function startStreamNodes(t: Test, options: Options): Promise<RunningNode[]> {
   const { storing, gateways = 0, listener, settings } = options;
-  const root = mkdtempSync(join(tmpdir(), 'lumesh-streams-'));
+  const root = temporaryDirectory(t);
   const nodes: RunningNode[] = [];
   t.teardown(async () => {
     await Promise.all(nodes.map((node) => node.close()));
-    rmSync(root, { recursive: true, force: true });
   });
   for (let i = 0; i < storing + gateways; i++) {
     const node = await startNode(

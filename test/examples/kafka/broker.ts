@@ -1,12 +1,12 @@
 /** Runs the real Kafka broker that install.sh installs. */
 import { execFile, spawn } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import { Running } from '../../cli/running.js';
+import { temporaryDirectory } from '../../directories.js';
 import { claimPorts } from '../../ports.js';
 import { until } from '../../until.js';
 
@@ -29,7 +29,7 @@ export type Broker = Awaited<ReturnType<typeof startBroker>>;
 export async function startBroker(t: Test, partitionsByTopic: Readonly<Record<string, number>>) {
   const [port, controllerPort] = await claimPorts(2);
   const address = `127.0.0.1:${port}`;
-  const folder = mkdtempSync(join(tmpdir(), 'lumesh-kafka-'));
+  const folder = temporaryDirectory(t);
   const properties = join(folder, 'kafka.properties');
   writeFileSync(
     properties,
@@ -62,7 +62,6 @@ group.initial.rebalance.delay.ms=0
   t.teardown(async () => {
     await Promise.all([admin.close(), producer.close()]);
     await kill();
-    rmSync(folder, { recursive: true });
   });
   const topics = async (): Promise<string[] | null> => admin.listTopics().catch(() => null);
   await until(async () => broker.isOver || (await topics()) !== null, 'Kafka has started');

@@ -1,6 +1,5 @@
 /** Two real nodes for tests of subscriptions. Clients use the one without a disk, so requests to a leader take time. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import type { Mesh } from '../../../src/core/mesh/mesh.js';
@@ -9,6 +8,7 @@ import { historySettings } from '../../../src/node/mesh-settings.js';
 import { scripted, shipped } from '../../adapters/centrifuge/servers.js';
 import { APP, listener } from '../../adapters/pusher/harness.js';
 import { Arrivals } from '../../arrivals.js';
+import { temporaryDirectory } from '../../directories.js';
 import { failure } from '../../library/embedded.js';
 import { until } from '../../until.js';
 import { loadSettings, luaFolder, post, startNode } from '../cluster.js';
@@ -37,7 +37,7 @@ function on_message(channel)
 end`;
 
 export async function startStage(t: Test) {
-  const directory = mkdtempSync(join(tmpdir(), 'lumesh-subscriptions-'));
+  const directory = temporaryDirectory(t);
   const rules = [
     { channels: ['map.*'], map: { clients: ['set', 'remove'] } },
     { channels: ['durable.*'], size: 5000, ttlSeconds: 3600, durable: true },
@@ -60,7 +60,6 @@ export async function startStage(t: Test) {
   t.teardown(async () => {
     await node.close();
     await leader.close();
-    rmSync(directory, { recursive: true, force: true });
   });
   const library = createHandle(node, 1_000_000);
   await until(async () => (await failure(library.publish('durable.ready', 'x'))) === null);
