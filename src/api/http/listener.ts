@@ -132,6 +132,8 @@ export class HttpListener {
     for (let turn = 0; turn < ACCEPT_ITERATIONS; turn++) await new Promise(setImmediate);
     this.server.close();
     await this.allFinished(IN_TRANSIT_MS);
+    // Timers run before I/O, so the requests that arrived during a stall have not been read yet.
+    await new Promise(setImmediate);
     process.off('message', this.onHandedOver);
     for (const connection of this.connections) connection.closeIfIdle();
     await this.allFinished(graceMs);

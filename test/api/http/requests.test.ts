@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { Server } from 'node:net';
 import t from 'tap';
 import { live } from '../live.js';
 import { publish, RawHttp, request } from '../live-raw.js';
@@ -301,6 +302,27 @@ t.test('HTTP server: answers requests that were in transit when shutdown began',
     t.match(await answer, { status: 200, headers: { connection: 'close' }, body: OK });
   persistent.close();
   for (const client of waiting) (await client).close();
+  await closed;
+});
+
+t.test('HTTP server: answers a request that arrives while the process is stalled during shutdown', async (t) => {
+  const { api } = await live(t);
+  const port = api.httpPort;
+  const client = await RawHttp.open(port);
+  const { close } = Server.prototype;
+  const portClosed = new Promise<void>((resolve) => {
+    t.capture(Server.prototype, 'close', function (...args) {
+      if (this.address()?.port === port) resolve();
+      return close.apply(this, args);
+    });
+  });
+  const closed = api.close();
+  await portClosed;
+  const response = client.request(publish('x'));
+  // The stall lasts longer than the server waits for requests in transit.
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
+  t.match(await Promise.race([response, client.closed]), { status: 200, body: OK });
+  client.close();
   await closed;
 });
 
