@@ -179,12 +179,13 @@ function flagsOf(index: number, seeds: readonly number[], config: Config): strin
     `api.grpcPort=${shifted(api.grpcPort)}`,
     `api.redisPort=${shifted(api.redisPort)}`,
     ...servers.flatMap(({ port }, k) => [`servers.${k}.bind=127.0.0.1`, `servers.${k}.port=${shifted(port)}`]),
-    'cluster.profile=local',
     'drainSeconds=1',
     // The demo reports node exits itself, and other events are visible in the console.
     'logging.level=error',
     'logging.format=pretty',
   ];
+  // A node would otherwise form its own cluster if its seed starts slowly.
+  if (seeds.length > 0) flags.push('cluster.bootstrap=never');
   if (storage.directory !== '')
     flags.push(
       `storage.directory=${join(storage.directory, `node-${index + 1}`)}`,

@@ -1,12 +1,13 @@
 /** Tests the edge cases of `lumesh demo`. test/examples/readme.test.ts covers normal use. */
 import { spawn } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
 import { claimPorts } from '../ports.js';
 import { MAIN, NODE } from '../program.js';
 import { until } from '../until.js';
-import { childrenOf, Running } from './running.js';
+import { childrenOf, Running, status } from './running.js';
 
 t.test('demo: exits with 2 and names the setting if a port is in use', async (t) => {
   // These are the first node's ports. The other nodes use ports 10 and 20 higher.
@@ -56,4 +57,33 @@ t.test('demo: accepts port 0 for every port except cluster.port', async (t) => {
   const refused = start({ LUMESH_CONFIG: join(folder, 'lumesh.yaml') });
   t.equal(await refused.ended, 2);
   t.match(refused.output, 'cluster.port must not be 0');
+});
+
+t.test('demo: a node waits for a slow first node instead of forming its own cluster', async (t) => {
+  const [peers, api] = await claimPorts(12);
+  const folder = t.testdir({
+    'hold.cjs': `while (process.argv.includes('node.id=node-1') && !require('node:fs').existsSync(__dirname + '/go'))
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);`,
+  });
+  const names = ['API_GRPCPORT', 'API_REDISPORT', 'SERVERS_0_PORT', 'SERVERS_1_PORT'];
+  const env = {
+    PATH: process.env.PATH,
+    NODE_OPTIONS: `--require "${join(folder, 'hold.cjs')}"`,
+    LUMESH_CLUSTER_PORT: `${peers}`,
+    LUMESH_API_PORT: `${api}`,
+    ...Object.fromEntries(names.map((name) => [`LUMESH_${name}`, '0'])),
+  };
+  const demo = new Running(spawn(NODE, [MAIN, 'demo', '--nodes', '2'], { env }), false);
+  t.teardown(async () => {
+    demo.child.kill('SIGTERM');
+    await demo.ended;
+  });
+  const second = `127.0.0.1:${api + 10}`;
+  const isWaiting = async () =>
+    /no other node has been found/.test(await (await fetch(`http://${second}/readyz`)).text());
+  await until(async () => (await status(second, '/readyz')) !== 0, 'the second node listens');
+  await until(async () => (await isWaiting()) || (await status(second, '/readyz')) === 200);
+  t.equal(await status(second, '/readyz'), 503);
+  writeFileSync(join(folder, 'go'), '');
+  await until(() => demo.output.includes('2 nodes are ready'), 'both are ready');
 });
