@@ -11,8 +11,9 @@ export const hasRedis = spawnSync('redis-server', ['--version']).status === 0;
 
 /** Disables persistence and uses diskless replication. The named dump file never exists. */
 const NO_DATA = [
-  ...['--save', '', '--appendonly', 'no', '--dir', tmpdir(), '--dbfilename', 'lumesh-test-none.rdb'],
-  ...['--repl-diskless-sync-delay', '0', '--repl-diskless-load', 'on-empty-db'],
+  ...['--save', '', '--appendonly', 'no', '--dir', tmpdir(), '--dbfilename', 'lumesh-test-unused.rdb'],
+  // With `on-empty-db`, a replica that has keys would write the dump file, and all later servers would load it.
+  ...['--repl-diskless-sync-delay', '0', '--repl-diskless-load', 'swapdb'],
 ];
 
 export class RedisServer {
