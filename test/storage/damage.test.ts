@@ -21,13 +21,14 @@ import { verifyStore } from '../../src/storage/offline/verify.js';
 import { chunkKey, headKey, indexKey, totalsKey } from '../../src/storage/records/keys.js';
 import { temporaryDirectory } from '../directories.js';
 import fc from '../property.js';
+import { until } from '../until.js';
 import { contentsOf, Model, read } from './model.js';
 import { entry, filesIn, fingerprint, type LogLine, open, reopen } from './stores.js';
 
 /** The number of random cases. For a thorough run, use `DAMAGE_CASES=5000` and several values of `SEED`. */
 const CASES = Number(process.env.DAMAGE_CASES ?? 60);
 
-// Each start turns the log into a table, so the original has two tables and a log, with a trim in each batch.
+// The original has one table and a log, with a trim in each batch.
 const original = temporaryDirectory(t);
 const model = new Model();
 for (let run = 0; run < 3; run++) {
@@ -42,6 +43,9 @@ for (let run = 0; run < 3; run++) {
       5,
     );
   }
+  // The 100 key lookups of the last run start a compaction. If the close aborted it, each copy would rewrite its damaged table.
+  if (run === 2)
+    await until(() => readdirSync(join(original, 'db')).filter((name) => name.endsWith('.ldb')).length === 1);
   await store.close();
 }
 const INTACT = { wasDamaged: false, channels: model.contents };
