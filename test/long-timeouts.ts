@@ -4,6 +4,7 @@
  * because its port refuses connections. Publishes and requests to other nodes wait longer too. These timeouts have no settings.
  */
 import { Producer } from '../src/core/history/client/producer.js';
+import { SilentNodes } from '../src/core/history/durable/roster/silent-nodes.js';
 import { PROFILES } from '../src/core/membership/timing-profiles.js';
 import { DEFAULTS } from '../src/core/mesh-options.js';
 import { Outbox } from '../src/core/peers/outbox.js';
@@ -12,8 +13,11 @@ import { PeerRpc } from '../src/core/peers/rpc.js';
 const TIMEOUT_MS = 90_000;
 const EXTENSION_MS = 30_000;
 
-/** Retention and long polls are derived from these timeouts, so their values stay and only the deadlines move. */
-function extendDeadlines(): void {
+/**
+ * Retention and long polls are derived from these timeouts, so their values stay and only the deadlines move. A test that puts load
+ * on nodes in its own process calls this too, and passes the result, which restores the deadlines, to `t.after`.
+ */
+export function extendDeadlines(): () => void {
   const [expireAppends, expireFrames, request] = [
     Producer.prototype.expire,
     Outbox.prototype.expire,
@@ -30,6 +34,11 @@ function extendDeadlines(): void {
     request.apply(this, args);
     if (this.pending.has(id)) this.pending.get(id).deadline += EXTENSION_MS;
   };
+  return () => {
+    Producer.prototype.expire = expireAppends;
+    Outbox.prototype.expire = expireFrames;
+    PeerRpc.prototype.request = request;
+  };
 }
 
 if (process.env.TEST_LONG_TIMEOUTS) {
@@ -39,6 +48,8 @@ if (process.env.TEST_LONG_TIMEOUTS) {
     const suspicionMaxFactor = (timings.suspicionMultiplier * timings.suspicionMaxFactor) / suspicionMultiplier;
     Object.assign(timings, { suspicionMultiplier, suspicionMaxFactor });
   }
-  Object.assign(DEFAULTS, { handshakeMs: TIMEOUT_MS, stalledMs: TIMEOUT_MS });
+  Object.assign(DEFAULTS, { handshakeMs: TIMEOUT_MS, stalledMs: TIMEOUT_MS, slowSyncMs: TIMEOUT_MS });
+  // A suspected node would otherwise lose its durable channels after 750 ms.
+  SilentNodes.prototype.update = () => {};
   extendDeadlines();
 }

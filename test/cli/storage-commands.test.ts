@@ -19,6 +19,8 @@ async function start(t: Test, directory: string, state: string, workers = 1) {
   const [port] = await claimPorts(1);
   const settings = [
     ...ALONE,
+    // The local profile declares a worker dead if it stalls for two seconds.
+    'cluster.profile=lan',
     'servers=[{port: 0, bind: 127.0.0.1, protocol: centrifuge}]',
     'node.id=a',
     `api.port=${port}`,

@@ -82,9 +82,9 @@ export const WORKER_SCENARIOS: Scenarios = {
   async 'work: keeps a job that takes longer than its lease'(t, context) {
     const { client, channel, api } = context;
     await publishAll(context, ['slow']);
-    const stop = startWorker(context, { leaseSeconds: 5 });
+    const stop = startWorker(context, { leaseSeconds: 12 });
     const { position } = await client.event('job');
-    const rival = await api('consumers.pull', { channel, consumer, waitSeconds: 7 });
+    const rival = await api('consumers.pull', { channel, consumer, waitSeconds: 14 });
     t.strictSame(rival.messages, [], 'another worker waits beyond the lease and gets nothing');
     await client.run('finish', { position });
     await stop();

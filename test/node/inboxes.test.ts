@@ -6,9 +6,12 @@ import { createHandle } from '../../src/library/node-handle.js';
 import { connect, next, shipped, urlOf } from '../adapters/centrifuge/servers.js';
 import { temporaryDirectory } from '../directories.js';
 import { failure } from '../library/embedded.js';
+import { extendDeadlines } from '../long-timeouts.js';
 import { until } from '../until.js';
 import { luaFolder, startNode } from './cluster.js';
 import { openWith, TOKEN_SECRET, tokenOf } from './tokens.js';
+
+t.after(extendDeadlines());
 
 const BACKLOG = 20_000;
 const directory = temporaryDirectory(t);

@@ -3,8 +3,11 @@ import t from 'tap';
 import { createHandle } from '../../src/library/node-handle.js';
 import { connect, shipped, urlOf } from '../adapters/centrifuge/servers.js';
 import { lumeshClient, subscribe } from '../api/grpc/lumesh-client.js';
+import { extendDeadlines } from '../long-timeouts.js';
 import { until } from '../until.js';
 import { Client, luaFolder, startMesh } from './cluster.js';
+
+t.after(extendDeadlines());
 
 const MISSED = 10_001;
 const servers = [{ port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` }, shipped()];

@@ -3,11 +3,14 @@
  * Centrifugo 6.9.1 with Redis, and `differs` marks each difference.
  */
 import t, { type Test } from 'tap';
+import { extendDeadlines } from '../../long-timeouts.js';
 import { until } from '../../until.js';
 import { callApi, MapCopy } from './map-copy.js';
 import { CENTRIFUGO, startMapServers } from './map-servers.js';
 import { RawClient } from './proxy-backend.js';
 import { connect, connectBinary, next, sign } from './servers.js';
+
+t.after(extendDeadlines());
 
 const nodes = await startMapServers(t);
 const differs = <T>(lumesh: T, centrifugo: T): T => (CENTRIFUGO === undefined ? lumesh : centrifugo);

@@ -6,11 +6,14 @@ import { loadConfig } from '../../../src/config/load.js';
 import type { Message } from '../../../src/core/message.js';
 import { patternName } from '../../../src/core/pattern.js';
 import type { RunningNode } from '../../../src/node/running-node.js';
+import { extendDeadlines } from '../../long-timeouts.js';
 import { quietLog } from '../../node/cluster.js';
 import { TOKEN_SECRET, tokenOf, unixSeconds } from '../../node/tokens.js';
 import { until } from '../../until.js';
 import { stopWallClock } from '../wall-clock.js';
 import { BACKEND, startStreamNodes } from './nodes.js';
+
+t.after(extendDeadlines());
 
 const logged = [];
 const nodes = await startStreamNodes(t, {

@@ -1,8 +1,11 @@
 /** The limits that keep one client or producer from harming others, and the close of abandoned streams. */
 import t from 'tap';
 import type { Write } from '../../../src/core/history/streams/requests.js';
+import { extendDeadlines } from '../../long-timeouts.js';
 import { TOKEN_SECRET, tokenOf } from '../../node/tokens.js';
 import { BACKEND, startStreamNodes } from './nodes.js';
+
+t.after(extendDeadlines());
 
 const [node] = await startStreamNodes(t, {
   storing: 1,

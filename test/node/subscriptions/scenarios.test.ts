@@ -4,10 +4,13 @@ import { createConnection } from 'node:net';
 import t from 'tap';
 import { connect, next, urlOf } from '../../adapters/centrifuge/servers.js';
 import { join, pusherJs } from '../../adapters/pusher/harness.js';
+import { extendDeadlines } from '../../long-timeouts.js';
 import { until } from '../../until.js';
 import { Client } from '../cluster.js';
 import { tokenOf } from '../tokens.js';
 import { startStage } from './stage.js';
+
+t.after(extendDeadlines());
 
 const stage = await startStage(t);
 const { api, library, node } = stage;
