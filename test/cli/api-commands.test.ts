@@ -72,7 +72,8 @@ for (const [kind, names, options] of [
     // The command prints no confirmation, so publish until it has subscribed.
     await until(async () => !(await published(`${channel}.1`, 'Hello')).startsWith('delivered 0,'));
     t.equal((await lines.next()).value, `${channel}.1\tHello`);
-    await post(nodes[1], '/v1/mesh/publish', { c: `${channel}.2`, d: 'AP8=', t: 'binary' });
+    const binary = { c: `${channel}.2`, d: 'AP8=', t: 'binary' };
+    await until(async () => JSON.parse(await post(nodes[1], '/v1/mesh/publish', binary)).r.s > 0);
     t.equal((await lines.next()).value, `${channel}.2\tbase64:AP8=`);
     await Promise.all([
       t.rejects(ended, { code: 3, message: 'the node closed the connection (1012 draining)' }),
@@ -91,9 +92,12 @@ function piped(input: string | Buffer, ...args: string[]): Promise<{ out: string
 
 t.test('connect: waits for the replies to piped input before it exits', async (t) => {
   const lines = ['{"op":"subscribe","channel":"piped"}', '{"op":"publish","channel":"piped","data":"x\\u001b[2J\\ny"}'];
+  // The command counts the delivered message as a reply, so a third line makes it wait for the publish response.
+  lines.push('{"op":"ping"}');
   const { out, err } = await piped(lines.join('\n'), 'connect', `ws://${nodes[0].addresses.clients[0]}`);
   t.strictSame(out.trim().split('\n').sort(), [
     'x\\x1b[2J\\ny',
+    '{"op":"pong"}',
     '{"op":"publish","success":1,"fail":0}',
     '{"op":"subscribe","channel":"piped","success":true}',
   ]);

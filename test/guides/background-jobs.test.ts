@@ -7,6 +7,8 @@ import { testGuide } from './guide.js';
 
 testGuide(t, 'background-jobs', { skip: missing('curl', '--version') }, async (t, guide) => {
   await guide.startDemo();
+  // The worker prints an error if it pulls before durable channels are available.
+  await until(async () => (await status(guide.address(6789), '/v2/history?channel=jobs')) === 200);
   const worker = guide.start('worker.ts');
   await guide.run('enqueue.ts');
   await until(async () => worker.isOver || (await guide.run('jobs:dead')).includes('notes.txt'), 'the job has failed');

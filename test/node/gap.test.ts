@@ -102,7 +102,7 @@ async function ownNode(t: Test, proxies: FaultProxy[], history: DeepPartial<Conf
   const gaps = new EventEmitter();
   const notified = once(gaps, 'gap').then(([channel]) => channel);
   await program.subscribe('room', () => {}, { onGap: (channel) => gaps.emit('gap', channel) });
-  return { notified };
+  return { notified, program };
 }
 
 function publish(node: RunningNode, text: string): Promise<PublishResult> {
@@ -159,6 +159,7 @@ t.test('Gaps: clients and backends are notified when missed messages are no long
   const own = await ownNode(t, proxies, history);
   for (const proxy of proxies) proxy.cut();
   await until(() => nodes.every(({ mesh }) => mesh.members().length === 0));
+  await until(() => own.program.members().length === 0);
   // The last 100 messages are retained briefly regardless of the history size.
   for (let left = 101; left > 0; left--) await publish(nodes[0], 'missed');
   await publish(nodes[0], 'kept');

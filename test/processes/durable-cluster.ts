@@ -191,3 +191,7 @@ export class DurableCluster {
     return JSON.parse(reply).recovered;
   }
 }
+
+/** Returns a node's own storage status. */
+export const storageOf = async (node) =>
+  (await call(node.addresses.api, 'storage')).body?.r.find(({ self }) => self).storage;

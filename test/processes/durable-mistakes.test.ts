@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { embeddedNode } from '../library/embedded.js';
 import { until } from '../until.js';
-import { call, DurableCluster } from './durable-cluster.js';
+import { call, DurableCluster, storageOf } from './durable-cluster.js';
 
 const HOUR_MS = 3_600_000;
 const RULES = `history=[{channels: [orders.*], size: 1000, ttlSeconds: 3600, durable: true}, {channels: [room.*]}]`;
@@ -14,7 +14,6 @@ const [first, second, third] = await cluster.add(3);
 await cluster.start();
 await cluster.underLoad(72, async () => {});
 
-const storageOf = async (node) => (await call(node.addresses.api, 'storage')).body.r.find(({ self }) => self).storage;
 const warningsOf = async (node) => (await storageOf(node)).warnings.map(({ reason, nodes }) => `${reason} ${nodes}`);
 
 async function restart(node, changes): Promise<void> {
@@ -25,7 +24,8 @@ async function restart(node, changes): Promise<void> {
 }
 
 t.test('Durable history: a clock that is two hours wrong makes no message expire', async (t) => {
-  for (const clockErrorMs of [2 * HOUR_MS, -2 * HOUR_MS, 0]) {
+  // A node subtracts one second from its downtime, and would log less than two hours in minutes.
+  for (const clockErrorMs of [2 * HOUR_MS + 60_000, -2 * HOUR_MS, 0]) {
     await restart(first, { clockErrorMs });
     await cluster.underLoad(6, async () => {});
     await cluster.check(first);

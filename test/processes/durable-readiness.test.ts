@@ -2,9 +2,7 @@
 import { rmSync } from 'node:fs';
 import t from 'tap';
 import { until } from '../until.js';
-import { call, DurableCluster } from './durable-cluster.js';
-
-const storageOf = async (node) => (await call(node.addresses.api, 'storage')).body?.r.find(({ self }) => self).storage;
+import { DurableCluster, storageOf } from './durable-cluster.js';
 
 // A cluster that stores only streams has no durable rule.
 for (const [rules, settings] of [

@@ -1,9 +1,7 @@
 /** The grace period and a frozen node, on real processes. */
 import t from 'tap';
 import { until } from '../until.js';
-import { call, DurableCluster } from './durable-cluster.js';
-
-const storageOf = async (node) => (await call(node.addresses.api, 'storage')).body?.r.find(({ self }) => self).storage;
+import { call, DurableCluster, storageOf } from './durable-cluster.js';
 
 async function storedChannels(nodes): Promise<number> {
   const reports = await Promise.all(nodes.map(storageOf));

@@ -4,7 +4,8 @@ import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { DurableCluster } from './durable-cluster.js';
+import { until } from '../until.js';
+import { DurableCluster, storageOf } from './durable-cluster.js';
 
 const KILL_ROUNDS = Number(process.env.KILL_ROUNDS ?? 1);
 
@@ -51,6 +52,7 @@ t.test('Durable history: survives a wiped disk that starts first, and flipped bi
   await cluster.settled();
 
   await cluster.kill([first, third]);
+  await until(async () => (await storageOf(second)).obstacle?.reason === 'majority');
   t.match(await cluster.publish(second.addresses.api), { body: { E: { c: 104 } } }, 'a minority refuses publishes');
 });
 

@@ -69,6 +69,8 @@ t.test('Link failure: two nodes without a direct link remain members through a r
   await reaches(first, 3);
   t.equal((await first.members()).length, 3);
   cluster.heal();
+  // The next test pauses the relay.
+  await until(async () => (await first.stateOf(second.id)) === 'alive', 'the direct link is restored');
   await cluster.agrees();
   await reaches(first, 3);
   await load.verify(t, cluster);
@@ -98,6 +100,7 @@ t.test(
     // Wait for agreement first. If the other nodes have lost each other on a busy machine, either process could keep the
     // ID.
     await cluster.agrees([first, second, successor]);
+    await until(() => successor.isReady(), 'the replacement is ready');
     third.signal('SIGCONT');
     t.equal(await listener.closed, 1012);
     t.equal(await third.exited(), 4);

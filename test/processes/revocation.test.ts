@@ -41,6 +41,8 @@ t.test('Revocation: changes on both sides of a partition converge, and survive a
   );
   t.strictSame(await renewed.request({ op: 'ping' }), { op: 'pong' }, 'a connection with a newer token stays open');
 
+  // A repair is saved in the background. This call returns after both nodes have saved their whole lists.
+  await callTokens(two, 'revoke', { user: 'other' });
   await two.end('SIGKILL');
   await callTokens(one, 'restore', { user: 'undone-while-down' });
   await one.end('SIGKILL');

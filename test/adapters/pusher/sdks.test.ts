@@ -150,6 +150,8 @@ t.test('Pusher: a channel is occupied and vacated once for the whole cluster', a
   for (const name of ['occupied', 'presence-occupied', 'private-cache-occupied']) {
     const clients = nodes.map((node) => pusherJs(t, node));
     await Promise.all(clients.map((client) => join(client, name)));
+    // A subscription that ends before its node has reported it causes no events.
+    await until(() => hooks.of(name).includes('channel_occupied'));
     for (const client of clients) client.disconnect();
     await until(() => hooks.of(name).includes('channel_vacated'));
     t.strictSame(hooks.of(name, 'channel_'), ['channel_occupied', 'channel_vacated'], name);

@@ -15,7 +15,7 @@ export class Raw {
     });
     socket.on('error', () => undefined);
     socket.on('end', () => socket.end());
-    this.closed = once(socket, 'close').then(() => undefined);
+    this.closed = new Promise((resolve) => socket.once('close', () => resolve()));
   }
 
   /** Connects to a host:port address. */
