@@ -243,7 +243,7 @@ t.test('Messages: name the client that published them, whatever its request and 
   }
 });
 
-t.test('Shared subscriptions: only the tabs that ask are told of acknowledgements', async (t) => {
+t.test('Shared subscriptions: only the tabs that opt in receive acknowledgements', async (t) => {
   const channel = 'unread';
   const [reader, watcher] = [await tab(t, leader, channel), await tab(t, other, channel, { shared: true, acks: true })];
   const centrifuge = connect(t, urlOf(leader, 1), { token: await tokenOf('ann') });
