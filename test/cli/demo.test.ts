@@ -68,12 +68,13 @@ t.test('demo: a node waits for a slow first node instead of forming its own clus
   const names = ['API_GRPCPORT', 'API_REDISPORT', 'SERVERS_0_PORT', 'SERVERS_1_PORT'];
   const env = {
     PATH: process.env.PATH,
-    NODE_OPTIONS: `--require "${join(folder, 'hold.cjs')}"`,
     LUMESH_CLUSTER_PORT: `${peers}`,
     LUMESH_API_PORT: `${api}`,
     ...Object.fromEntries(names.map((name) => [`LUMESH_${name}`, '0'])),
   };
-  const demo = new Running(spawn(NODE, [MAIN, 'demo', '--nodes', '2'], { env }), false);
+  // The nodes inherit the demo's Node.js options.
+  const args = ['--require', join(folder, 'hold.cjs'), MAIN, 'demo', '--nodes', '2'];
+  const demo = new Running(spawn(NODE, args, { env }), false);
   t.teardown(async () => {
     demo.child.kill('SIGTERM');
     await demo.ended;

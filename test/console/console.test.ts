@@ -258,6 +258,8 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     ] as const) {
       for (const typed of ['other', '']) {
         await page.goto(`http://${node.addresses.api}/#channels/news`);
+        // The page shows the previous channel, with its links, until the new one has loaded.
+        await page.locator('#channels h1').getByText('news').waitFor();
         await page.getByRole('link', { name: link }).click();
         await until(async () => (await field.inputValue()) === 'news');
         await field.fill(typed);

@@ -52,6 +52,7 @@ else {
     const used = poolOf(t, { addr: name.addr, poolSize: 2 });
     const blocked = runCommand(used, 'blpop', 'list', '0');
     t.equal(await runCommand(used, 'set', 'k', '1'), 'OK');
+    await pollCommand(used, /blocked_clients:1/, 'info', 'clients');
     name.to = after;
     await runCommand(poolOf(t, { addr: before.addr }), 'replicaof', '127.0.0.1', String(after.port));
     t.match(await runCommand(used, 'set', 'k', '2'), /^refused: READONLY/);
