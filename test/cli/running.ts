@@ -18,6 +18,8 @@ export const ALONE = [
 export interface RunOptions {
   /** Extra command-line arguments. */
   readonly args?: readonly string[];
+  /** Options for Node.js. NODE_OPTIONS has no effect, because build/node unsets it. */
+  readonly execArgv?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   /** Redirects standard output to this file. */
   readonly stdout?: string;
@@ -102,8 +104,8 @@ export class Running {
 
 /** Starts a node with each setting as a `--set` flag. The node is killed when the test ends. */
 export function run(t: Test, settings: readonly string[], options: RunOptions = {}): Running {
-  const { args = [], env = {}, stdout, under = [], group = false } = options;
-  const line = [...under, NODE, MAIN, 'start', ...args, ...settings.flatMap((flag) => ['--set', flag])];
+  const { args = [], execArgv = [], env = {}, stdout, under = [], group = false } = options;
+  const line = [...under, NODE, ...execArgv, MAIN, 'start', ...args, ...settings.flatMap((flag) => ['--set', flag])];
   const child = spawn(line[0], line.slice(1), {
     env: { PATH: process.env.PATH, ...env },
     stdio: ['ignore', stdout === undefined ? 'pipe' : openSync(stdout, 'w'), 'pipe'],

@@ -1,6 +1,6 @@
 /** Tests `--workers`: several nodes share the ports, appear as one server and are replaced when they die. */
 import { once } from 'node:events';
-import { rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { connect } from 'node:net';
 import t, { type Test } from 'tap';
@@ -28,11 +28,13 @@ end`;
 
 /** A preloaded module that blocks the start of a process while the file `hold` exists in the module's folder. */
 const GATE = `
-while (require('node:fs').existsSync(__dirname + '/hold'))
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);`;
+const fs = require('node:fs');
+const file = __dirname + '/hold';
+if (fs.existsSync(file)) fs.writeFileSync(file, 'blocked');
+while (fs.existsSync(file)) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);`;
 
-async function machine(t: Test, settings: readonly string[], env = {}): Promise<Machine> {
-  const running = run(t, ['node.id=w', ...ALONE, ...settings], { ...TWO, env });
+async function machine(t: Test, settings: readonly string[], options = {}): Promise<Machine> {
+  const running = run(t, ['node.id=w', ...ALONE, ...settings], { ...TWO, ...options });
   const entry = (await running.line(({ msg }) => / worker processes share /.test(msg))) as unknown as Omit<
     Machine,
     'running'
@@ -107,7 +109,7 @@ t.test('Supervisor: two workers appear as one server and are replaced when they 
     `api.grpcPort=${grpc}`,
     `api.redisPort=${redis}`,
   ];
-  const shared = await machine(t, settings, { NODE_OPTIONS: `--require "${folder}/gate.cjs"` });
+  const shared = await machine(t, settings, { execArgv: ['--require', `${folder}/gate.cjs`] });
   await t.test('the API reports on both workers', (t) => checkSharedApi(t, shared));
   await t.test('the workers share one queue', (t) => checkSharedQueue(t, shared));
   for (const node of ['w.2', 'w']) {
@@ -218,6 +220,7 @@ async function checkReplacement(
     (line) => line.msg === 'a worker process exited; restarting it' && line.node === node,
   );
   t.match(died, { with: 'SIGKILL', level: 50 });
+  await until(() => readFileSync(holdFile, 'utf8') === 'blocked', 'the replacement is blocked');
   // The surviving worker serves requests, and reports not ready until the replacement is up.
   await until(async () => (await status(api, '/readyz')) === 503, 'readiness fails during the restart');
   const published = new Set<number>();
