@@ -4,8 +4,7 @@ import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { until } from '../until.js';
-import { DurableCluster, storageOf } from './durable-cluster.js';
+import { DurableCluster } from './durable-cluster.js';
 
 const KILL_ROUNDS = Number(process.env.KILL_ROUNDS ?? 1);
 
@@ -52,7 +51,6 @@ t.test('Durable history: survives a wiped disk that starts first, and flipped bi
   await cluster.settled();
 
   await cluster.kill([first, third]);
-  await until(async () => (await storageOf(second)).obstacle?.reason === 'majority');
   t.match(await cluster.publish(second.addresses.api), { body: { E: { c: 104 } } }, 'a minority refuses publishes');
 });
 

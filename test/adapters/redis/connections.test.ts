@@ -102,7 +102,6 @@ t.test('Redis listener: refuses a client beyond api.maxConnections and releases 
     await refused.expectReply('HELLO 3\r\n', '-ERR max number of clients reached\r\n');
     await refused.closed;
   }
-  // The first count can include a socket that the previous test was still closing.
-  await until(() => sockets() <= before, 'the sockets of refused clients are closed');
+  await until(() => sockets() === before, 'the sockets of refused clients are closed');
   t.equal(await dropped(node, 'too_many_connections'), 3);
 });
