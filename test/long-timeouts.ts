@@ -15,7 +15,7 @@ const EXTENSION_MS = 30_000;
 
 /**
  * Retention and long polls are derived from these timeouts, so their values stay and only the deadlines move. A test that puts load
- * on nodes in its own process calls this too, and passes the result, which restores the deadlines, to `t.after`.
+ * on nodes in its own process calls `t.after(extendDeadlines())`. The returned function restores the deadlines.
  */
 export function extendDeadlines(): () => void {
   const [expireAppends, expireFrames, request] = [

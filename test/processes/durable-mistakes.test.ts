@@ -24,7 +24,7 @@ async function restart(node, changes): Promise<void> {
 }
 
 t.test('Durable history: a clock that is two hours wrong makes no message expire', async (t) => {
-  // A node subtracts one second from its downtime, and would log less than two hours in minutes.
+  // The extra minute keeps the logged downtime from being formatted as "120 minutes".
   for (const clockErrorMs of [2 * HOUR_MS + 60_000, -2 * HOUR_MS, 0]) {
     await restart(first, { clockErrorMs });
     await cluster.underLoad(6, async () => {});
