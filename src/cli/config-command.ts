@@ -12,7 +12,7 @@ import { isSecretName, redactUrls } from '../config/redact.js';
 import { documentedPath } from '../config/renamed.js';
 import { retentionWarnings } from '../config/retention-warnings.js';
 import type { Config } from '../config/schema.js';
-import { heapLimits, memoryLimits } from '../node/mesh-settings.js';
+import { heapLimits, memoryLimits } from '../node/settings/mesh-settings.js';
 import { memoryFor } from '../runtime/memory.js';
 import { CommandError, EXIT } from './exit.js';
 import { comment } from './yaml-comments.js';
@@ -137,8 +137,8 @@ function roleWarnings({ config }: Loaded): string[] {
 /** Checks the settings and loads the TLS files and scripts as `start` would. Throws ConfigError with every problem. */
 export async function checkConfig(origins: Origins, print: Print, warn: Print): Promise<void> {
   const loaded = loadConfig(origins);
-  const { checkScripts } = await import('../node/check-script.js');
-  const { checkTlsFiles } = await import('../node/check-tls.js');
+  const { checkScripts } = await import('../node/checks/check-script.js');
+  const { checkTlsFiles } = await import('../node/checks/check-tls.js');
   const { problems: scriptProblems, warnings } = await checkScripts(loaded);
   const problems = [...checkTlsFiles(loaded), ...scriptProblems];
   for (const warning of [...loaded.warnings, ...warnings, ...retentionWarnings(loaded), ...roleWarnings(loaded)])

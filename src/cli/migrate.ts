@@ -51,7 +51,7 @@ export async function migrate(file: string, print: Print, printError: Print, fol
     throw unreadable(file, 'this configuration is for Centrifugo 5 or earlier; upgrade it to version 6 first');
   const { converted, dropped } = translate(leaves, dirname(file), folder);
   const config = check(converted, file);
-  const { checkScript } = await import('../node/check-script.js');
+  const { checkScript } = await import('../node/checks/check-script.js');
   const diagnostics: string[] = [];
   let failed = 0;
   // A listener without an entry uses a bundled script.

@@ -2,7 +2,7 @@
 import { loadConfig, type Origins } from '../config/load.js';
 import { parseNumber } from '../config/scalars.js';
 import { MeshError } from '../errors.js';
-import { signClientToken } from '../node/client-token.js';
+import { signClientToken } from '../node/clients/client-token.js';
 import { CommandError, EXIT } from './exit.js';
 
 export interface TokenOptions {

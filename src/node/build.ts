@@ -42,13 +42,21 @@ import { NodeObserver } from './activity/observer.js';
 import { EventLog } from './admin/event-log.js';
 import type { SelfReport } from './admin/node-list.js';
 import { createAdmin } from './admin/reports.js';
-import { advertised, hasMoved, isUnreachableLoopback, lacksIPv6, reachable } from './advertise.js';
-import { CertificateMonitor } from './certificate-monitor.js';
-import type { CleanupStack } from './cleanup-stack.js';
-import { ClientPermissions } from './client-permissions.js';
-import { ClientRouter } from './client-router.js';
-import { guardImplicitListener } from './implicit-listener.js';
-import { createLocalConnections } from './local-connections.js';
+import { ClientPermissions } from './clients/client-permissions.js';
+import { ClientRouter } from './clients/client-router.js';
+import { createLocalConnections } from './clients/local-connections.js';
+import { createSubscriptionDispatch } from './clients/subscription-dispatch.js';
+import type { CleanupStack } from './lifecycle/cleanup-stack.js';
+import { MeteredMesh } from './limits/metered-mesh.js';
+import { budgetedPresenceWatch } from './limits/presence-watch-budget.js';
+import { CertificateMonitor } from './monitoring/certificate-monitor.js';
+import { collectStats, logStall, type StatsCollector } from './monitoring/stats.js';
+import { traced, tracedScripts } from './monitoring/tracing.js';
+import { type RevocationService, startRevocations } from './revocations/service.js';
+import type { NodeOptions } from './running-node.js';
+import { createScriptHost, loadScripts, subscribeClient } from './scripts.js';
+import { advertised, hasMoved, isUnreachableLoopback, lacksIPv6, reachable } from './settings/advertise.js';
+import { guardImplicitListener } from './settings/implicit-listener.js';
 import {
   heapBytes,
   heapLimits,
@@ -56,19 +64,11 @@ import {
   memoryLimits,
   meshSettings,
   unfinishedBytes,
-} from './mesh-settings.js';
-import { MeteredMesh } from './metered-mesh.js';
-import { createPortOpener, type PortOpener } from './optional-ports.js';
-import { budgetedPresenceWatch } from './presence-watch-budget.js';
-import { type RevocationService, startRevocations } from './revocations/service.js';
-import type { NodeOptions } from './running-node.js';
-import { createScriptHost, loadScripts, subscribeClient } from './scripts.js';
-import { collectStats, logStall, type StatsCollector } from './stats.js';
+} from './settings/mesh-settings.js';
+import { createPortOpener, type PortOpener } from './settings/optional-ports.js';
+import { defaultZone } from './settings/zone.js';
 import { openDataDirectory } from './storage.js';
-import { createSubscriptionDispatch } from './subscription-dispatch.js';
-import { traced, tracedScripts } from './tracing.js';
 import { aggregateWorkers } from './workers/backplane.js';
-import { defaultZone } from './zone.js';
 
 /** The mesh and the components that it depends on. */
 interface MeshComponents {

@@ -6,8 +6,8 @@ import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
 import type { Loaded } from '../config/load.js';
 import { MeshError } from '../errors.js';
 import { build } from './build.js';
-import { CleanupStack } from './cleanup-stack.js';
-import { run } from './run.js';
+import { CleanupStack } from './lifecycle/cleanup-stack.js';
+import { run } from './lifecycle/run.js';
 import { type NodeOptions, type RunningNode, StartError } from './running-node.js';
 
 // grpc-js writes to standard error. The node logs the same errors with more context.

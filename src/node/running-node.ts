@@ -6,7 +6,7 @@ import type { Mesh } from '../core/mesh/mesh.js';
 import type { Clock, Resolver } from '../core/ports.js';
 import type { OccupancyEvent } from '../core/presence/occupancy.js';
 import type { NodeLog } from '../observability/log.js';
-import type { ClientRouter } from './client-router.js';
+import type { ClientRouter } from './clients/client-router.js';
 import type { WorkerGroup } from './workers/worker-group.js';
 
 /** A node's ID and its listening addresses as host:port. The API addresses are empty if the API is disabled. */

@@ -10,10 +10,10 @@ import { packagePath } from '../runtime/package-path.js';
 import type { ScriptConnection, ScriptHost } from '../scripting/host.js';
 import { firstMessages } from '../scripting/map-state.js';
 import { createScript, type Script } from '../scripting/script.js';
-import type { CleanupStack } from './cleanup-stack.js';
-import { namedChannelsOf } from './client-permissions.js';
-import type { ClientRouter } from './client-router.js';
-import type { SubscriptionDispatch } from './subscription-dispatch.js';
+import { namedChannelsOf } from './clients/client-permissions.js';
+import type { ClientRouter } from './clients/client-router.js';
+import type { SubscriptionDispatch } from './clients/subscription-dispatch.js';
+import type { CleanupStack } from './lifecycle/cleanup-stack.js';
 
 /** Returns the scripts in the order of `scriptSlots`. Throws a MeshError if a script is missing or invalid. */
 export async function loadScripts(

@@ -6,7 +6,7 @@ import type { Log, Meter } from '../core/ports.js';
 import { claimStore, markBypassedStores, type StoreOwner } from '../storage/files/bypass.js';
 import { StorageError } from '../storage/files/errors.js';
 import type { LevelStore } from '../storage/level-store.js';
-import type { CleanupStack } from './cleanup-stack.js';
+import type { CleanupStack } from './lifecycle/cleanup-stack.js';
 import { StartError } from './running-node.js';
 
 export async function openDataDirectory(

@@ -10,8 +10,8 @@ import { type Loaded, loadConfig, type Origins } from '../config/load.js';
 import type { Config, ServerConfig } from '../config/schema.js';
 import type { Gateway } from '../gateway/gateway.js';
 import { build, type NodeComponents } from '../node/build.js';
-import { CleanupStack } from '../node/cleanup-stack.js';
-import { run } from '../node/run.js';
+import { CleanupStack } from '../node/lifecycle/cleanup-stack.js';
+import { run } from '../node/lifecycle/run.js';
 import type { RunningNode } from '../node/running-node.js';
 import type { NodeLog } from '../observability/log.js';
 

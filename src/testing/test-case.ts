@@ -5,7 +5,7 @@ import type * as z from 'zod';
 import type { Loaded } from '../config/load.js';
 import type { ServerConfig } from '../config/schema.js';
 import { validateChannelName } from '../core/channel-name.js';
-import { signClientToken } from '../node/client-token.js';
+import { signClientToken } from '../node/clients/client-token.js';
 import type { RunningNode } from '../node/running-node.js';
 import type { NodeLog } from '../observability/log.js';
 import { withTimeout } from '../runtime/with-timeout.js';

@@ -7,7 +7,7 @@ import { Webhook as Verifier } from 'standardwebhooks';
 import t from 'tap';
 import { schema } from '../../src/config/schema.js';
 import { provenanceOf } from '../../src/core/provenance.js';
-import { WebhookConsumers } from '../../src/node/webhook-consumers.js';
+import { WebhookConsumers } from '../../src/node/hooks/webhook-consumers.js';
 import { Counts, Lines, TestClock } from '../gateway/harness.js';
 import { ConsumerStage } from '../sim/consumer-stage.js';
 import { repeatUntil } from '../until.js';

@@ -4,7 +4,7 @@ import t from 'tap';
 import { patternsOf } from '../../src/access/channel-rules.js';
 import { checkConfig, hashPassword } from '../../src/cli/config-command.js';
 import { type Loaded, loadConfig } from '../../src/config/load.js';
-import { checkScripts } from '../../src/node/check-script.js';
+import { checkScripts } from '../../src/node/checks/check-script.js';
 
 const folder = t.testdir({ 'own.lua': 'function on_message() return mix.server.option("subscriber") end' });
 

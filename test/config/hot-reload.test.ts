@@ -5,7 +5,7 @@ import { applyReloadable, differences, settingsNeedingRestart } from '../../src/
 import { type Config, schema } from '../../src/config/schema.js';
 import { HEAP_SHARES } from '../../src/core/heap-shares.js';
 import { DEFAULTS } from '../../src/core/mesh-options.js';
-import { memoryLimits, meshSettings } from '../../src/node/mesh-settings.js';
+import { memoryLimits, meshSettings } from '../../src/node/settings/mesh-settings.js';
 import { DEFAULT_LIMITS } from '../../src/peer-transport/options.js';
 
 const BEFORE = schema.parse({ lua: { redis: [{ name: 'a', password: 'one' }] } });

@@ -3,7 +3,7 @@ import t from 'tap';
 import type { FollowOutcome } from '../../src/api/backplane.js';
 import type { PresenceOutcome } from '../../src/core/message.js';
 import { createHeapBudgets } from '../../src/flow-control/heap-budget.js';
-import { budgetedPresenceWatch } from '../../src/node/presence-watch-budget.js';
+import { budgetedPresenceWatch } from '../../src/node/limits/presence-watch-budget.js';
 import { live } from '../api/live.js';
 import { until } from '../until.js';
 

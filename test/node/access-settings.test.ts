@@ -3,8 +3,8 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { SignJWT } from 'jose';
 import t, { type Test } from 'tap';
 import { loadConfig } from '../../src/config/load.js';
-import { fingerprint, RELEASED_SCRIPTS } from '../../src/node/implicit-listener.js';
 import { createNodeFrom } from '../../src/node/index.js';
+import { fingerprint, RELEASED_SCRIPTS } from '../../src/node/settings/implicit-listener.js';
 import { until } from '../until.js';
 import { Client, luaFolder, quietLog } from './cluster.js';
 

@@ -1,7 +1,13 @@
 import { networkInterfaces } from 'node:os';
 import t from 'tap';
 import { ownAddresses } from '../../src/net/listen.js';
-import { advertised, hasMoved, isUnreachableLoopback, lacksIPv6, reachable } from '../../src/node/advertise.js';
+import {
+  advertised,
+  hasMoved,
+  isUnreachableLoopback,
+  lacksIPv6,
+  reachable,
+} from '../../src/node/settings/advertise.js';
 
 t.test('advertised: normalizes a configured IPv6 address and removes brackets around IPv4', async (t) => {
   const addressFor = (advertise: string) => advertised({ advertise, bind: '::' }, 1);

@@ -6,7 +6,7 @@ import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
 import { type DeepPartial, loadConfig } from '../../src/config/load.js';
 import type { Config } from '../../src/config/schema.js';
-import { checkScripts } from '../../src/node/check-script.js';
+import { checkScripts } from '../../src/node/checks/check-script.js';
 import { Arrivals } from '../arrivals.js';
 import { Client, post, startNode } from './cluster.js';
 

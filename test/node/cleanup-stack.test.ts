@@ -1,5 +1,5 @@
 import t from 'tap';
-import { CleanupStack } from '../../src/node/cleanup-stack.js';
+import { CleanupStack } from '../../src/node/lifecycle/cleanup-stack.js';
 
 t.test('CleanupStack: runs all steps in reverse order even if some fail', async (t) => {
   const cleanup = new CleanupStack();

@@ -1,6 +1,6 @@
 /** Tests the response to uncaught exceptions in a simulated cluster. */
 import t from 'tap';
-import { CrashGuard } from '../../src/node/crash-guard.js';
+import { CrashGuard } from '../../src/node/lifecycle/crash-guard.js';
 import { Stage } from '../sim/stage.js';
 
 const MINUTE = 60_000;

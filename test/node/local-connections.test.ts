@@ -3,7 +3,7 @@ import t from 'tap';
 import type { Connection, ContextStore } from '../../src/core/connection.js';
 import type { CallOutcome } from '../../src/core/message.js';
 import { patternName } from '../../src/core/pattern.js';
-import { createLocalConnections, type LocalConnectionDeps } from '../../src/node/local-connections.js';
+import { createLocalConnections, type LocalConnectionDeps } from '../../src/node/clients/local-connections.js';
 
 t.test('Local connections: if one subscription fails, the others remain and the result gives the reason', (t) => {
   const joined = new Set<string>();

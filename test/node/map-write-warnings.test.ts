@@ -1,6 +1,6 @@
 /** Tests the warning for a publish rule that has no effect on a map. */
 import t from 'tap';
-import { checkScripts } from '../../src/node/check-script.js';
+import { checkScripts } from '../../src/node/checks/check-script.js';
 import { loadSettings, quietLog, startNode } from './cluster.js';
 
 t.test('Startup and config check: warn about a publish pattern within a map that clients can write', async (t) => {

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { type DeepPartial, loadConfig } from '../../src/config/load.js';
 import type { Config } from '../../src/config/schema.js';
-import { CertificateMonitor } from '../../src/node/certificate-monitor.js';
+import { CertificateMonitor } from '../../src/node/monitoring/certificate-monitor.js';
 import { post, quietLog, startNode } from './cluster.js';
 
 const MESSAGE = { c: 'c', d: 'x' };

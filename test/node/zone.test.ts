@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import t from 'tap';
-import { defaultZone } from '../../src/node/zone.js';
+import { defaultZone } from '../../src/node/settings/zone.js';
 
 t.test('defaultZone: is equal for one kernel boot ID and differs between machines with one host name', async (t) => {
   const folder = t.testdir({

@@ -4,7 +4,7 @@ import { ConfigError } from '../../src/config/errors.js';
 import { loadConfig } from '../../src/config/load.js';
 import type { Settings } from '../../src/config/renamed.js';
 import { STORAGE_DEFAULTS } from '../../src/core/mesh-options.js';
-import { meshSettings } from '../../src/node/mesh-settings.js';
+import { meshSettings } from '../../src/node/settings/mesh-settings.js';
 
 function problemsOf(settings: Settings): string[] {
   try {

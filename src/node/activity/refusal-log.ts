@@ -3,7 +3,7 @@
 import type { RefusalReport, RefusalTotal } from '../../api/former-names.js';
 import type { ClientIdentity } from '../../core/client-observer.js';
 import type { Refusal } from '../../core/client-refusal.js';
-import { hostOf } from '../advertise.js';
+import { hostOf } from '../settings/advertise.js';
 import { addressText } from './client-text.js';
 
 /** Each kind of refusal has its own limit, so that routine expired tokens cannot displace a denied subscribe. */

@@ -10,7 +10,7 @@ import type { Mesh } from '../../core/mesh/mesh.js';
 import { patternName, patternOf } from '../../core/pattern.js';
 import type { Subscriber } from '../../core/ports.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
-import { hostOf } from '../advertise.js';
+import { hostOf } from '../settings/advertise.js';
 import { TopK } from './top-k.js';
 
 export interface Clients {

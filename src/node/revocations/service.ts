@@ -12,7 +12,7 @@ import type { Log, Meter } from '../../core/ports.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import type { Script } from '../../scripting/script.js';
 import { RevocationFile } from '../../storage/files/revocation-file.js';
-import type { CleanupStack } from '../cleanup-stack.js';
+import type { CleanupStack } from '../lifecycle/cleanup-stack.js';
 import { StartError } from '../running-node.js';
 import { revocationCapacity } from './capacity.js';
 import { ClusterRevocations } from './cluster-revocations.js';

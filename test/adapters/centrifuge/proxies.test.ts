@@ -1,7 +1,7 @@
 /** The bundled script against an HTTP proxy backend. Unless a case says otherwise, Centrifugo 6.9.1 gives the same outcome. */
 import t from 'tap';
 import { loadConfig } from '../../../src/config/load.js';
-import { checkScripts } from '../../../src/node/check-script.js';
+import { checkScripts } from '../../../src/node/checks/check-script.js';
 import { quietLog, startNode } from '../../node/cluster.js';
 import { until } from '../../until.js';
 import { stopWallClock } from '../wall-clock.js';

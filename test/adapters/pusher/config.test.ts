@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { loadConfig } from '../../../src/config/load.js';
-import { checkScripts } from '../../../src/node/check-script.js';
+import { checkScripts } from '../../../src/node/checks/check-script.js';
 import { APP, listener } from './harness.js';
 
 const load = (servers: object[], rest = {}) => loadConfig({ settings: { servers, ...rest } });

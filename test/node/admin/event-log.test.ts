@@ -2,7 +2,7 @@
 import t from 'tap';
 import { DROPS, recordDrop } from '../../../src/core/drop-reasons.js';
 import { EventLog, mergeEvents } from '../../../src/node/admin/event-log.js';
-import { logStall } from '../../../src/node/stats.js';
+import { logStall } from '../../../src/node/monitoring/stats.js';
 import { quietLog } from '../cluster.js';
 
 t.test('EventLog: groups recurring events by cause and omits joins seen before the node is ready', async (t) => {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import type { Mesh } from '../../../src/core/mesh/mesh.js';
 import { createHandle } from '../../../src/library/node-handle.js';
-import { historySettings } from '../../../src/node/mesh-settings.js';
+import { historySettings } from '../../../src/node/settings/mesh-settings.js';
 import { scripted, shipped } from '../../adapters/centrifuge/servers.js';
 import { APP, listener } from '../../adapters/pusher/harness.js';
 import { Arrivals } from '../../arrivals.js';

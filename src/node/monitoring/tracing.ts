@@ -1,8 +1,8 @@
 /** Records spans for publishes from the API and from scripts that carry a trace context (`api.tracing`). */
 import type { Context } from '@opentelemetry/api';
-import type { Backplane } from '../api/backplane.js';
-import { callerOf, PublishSpan } from '../observability/tracing.js';
-import type { ScriptHost } from '../scripting/host.js';
+import type { Backplane } from '../../api/backplane.js';
+import { callerOf, PublishSpan } from '../../observability/tracing.js';
+import type { ScriptHost } from '../../scripting/host.js';
 
 type Publish = Backplane['publish'];
 

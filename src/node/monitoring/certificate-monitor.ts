@@ -1,8 +1,8 @@
 /** Monitors the TLS certificates of the client, API and cluster ports for changes and expiry. */
 import { createHash, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import type { Config } from '../config/schema.js';
-import type { Log } from '../core/ports.js';
+import type { Config } from '../../config/schema.js';
+import type { Log } from '../../core/ports.js';
 
 interface CertificateInfo {
   readonly hash: string;

@@ -3,14 +3,14 @@
  * one decides who can read a channel.
  */
 import { isIPv6 } from 'node:net';
-import { ChannelRules, isPlaceholder, PLACEHOLDERS, partsOf, patternsOf } from '../access/channel-rules.js';
-import { KEY_OPTIONS, type ListenerOptions } from '../access/listener-options.js';
-import type { AccessMode } from '../adapters/adapter.js';
-import { clientProtocol } from '../adapters/index.js';
-import { isLoopback } from '../config/cross-validation.js';
-import type { ServerConfig } from '../config/schema.js';
-import type { Script } from '../scripting/script.js';
-import { isBundledCentrifugeScript, isCustomScript } from './implicit-listener.js';
+import { ChannelRules, isPlaceholder, PLACEHOLDERS, partsOf, patternsOf } from '../../access/channel-rules.js';
+import { KEY_OPTIONS, type ListenerOptions } from '../../access/listener-options.js';
+import type { AccessMode } from '../../adapters/adapter.js';
+import { clientProtocol } from '../../adapters/index.js';
+import { isLoopback } from '../../config/cross-validation.js';
+import type { ServerConfig } from '../../config/schema.js';
+import type { Script } from '../../scripting/script.js';
+import { isBundledCentrifugeScript, isCustomScript } from '../settings/implicit-listener.js';
 
 export interface ListenerAccess {
   readonly server: ServerConfig;

@@ -1,15 +1,15 @@
 /** Applies a changed configuration to a running node. */
 import { isDeepStrictEqual } from 'node:util';
-import { ACCESS_OPTIONS, mergeOptions } from '../access/listener-options.js';
-import { ADAPTERS } from '../adapters/index.js';
-import { applyReloadable, differences, settingsNeedingRestart } from '../config/hot-reload.js';
-import type { Config, ServerConfig } from '../config/schema.js';
-import { scriptSlots } from '../config/script-slots.js';
-import { MeshError } from '../errors.js';
-import type { Script } from '../scripting/script.js';
-import type { NodeComponents } from './build.js';
-import { listenerWarnings } from './listener-log.js';
-import { historySettings, occupancyChannels } from './mesh-settings.js';
+import { ACCESS_OPTIONS, mergeOptions } from '../../access/listener-options.js';
+import { ADAPTERS } from '../../adapters/index.js';
+import { applyReloadable, differences, settingsNeedingRestart } from '../../config/hot-reload.js';
+import type { Config, ServerConfig } from '../../config/schema.js';
+import { scriptSlots } from '../../config/script-slots.js';
+import { MeshError } from '../../errors.js';
+import type { Script } from '../../scripting/script.js';
+import type { NodeComponents } from '../build.js';
+import { listenerWarnings } from '../checks/listener-log.js';
+import { historySettings, occupancyChannels } from '../settings/mesh-settings.js';
 
 /**
  * Applies the reloadable settings and logs those that need a restart. Some components are updated here. Other settings,

@@ -3,25 +3,25 @@
  * another node takes its ID, or when its disk fails.
  */
 
-import { clientProtocol } from '../adapters/index.js';
-import { retentionWarnings } from '../config/retention-warnings.js';
-import { scriptSlots } from '../config/script-slots.js';
-import { isInternalChannel } from '../core/internal-names.js';
-import { MeshError } from '../errors.js';
-import { createRandom } from '../runtime/clock.js';
-import { DescriptorWatch, descriptorLimit, descriptorShares } from '../runtime/file-descriptors.js';
-import { reachable } from './advertise.js';
-import { type NodeComponents, notReadyReasons } from './build.js';
+import { clientProtocol } from '../../adapters/index.js';
+import { retentionWarnings } from '../../config/retention-warnings.js';
+import { scriptSlots } from '../../config/script-slots.js';
+import { isInternalChannel } from '../../core/internal-names.js';
+import { MeshError } from '../../errors.js';
+import { createRandom } from '../../runtime/clock.js';
+import { DescriptorWatch, descriptorLimit, descriptorShares } from '../../runtime/file-descriptors.js';
+import { type NodeComponents, notReadyReasons } from '../build.js';
+import { logListeners, type OpenListener } from '../checks/listener-log.js';
+import { addOccupancySinks } from '../hooks/occupancy-hooks.js';
+import { createPresenceSink } from '../hooks/presence-hooks.js';
+import { WebhookConsumers } from '../hooks/webhook-consumers.js';
+import { registerGauges } from '../monitoring/gauges.js';
+import { type Addresses, type NodeOptions, type RunningNode, StartError } from '../running-node.js';
+import { reachable } from '../settings/advertise.js';
 import type { CleanupStack } from './cleanup-stack.js';
 import { CrashGuard } from './crash-guard.js';
-import { registerGauges } from './gauges.js';
-import { logListeners, type OpenListener } from './listener-log.js';
-import { addOccupancySinks } from './occupancy-hooks.js';
-import { createPresenceSink } from './presence-hooks.js';
 import { applyConfig } from './reload.js';
-import { type Addresses, type NodeOptions, type RunningNode, StartError } from './running-node.js';
 import { leave } from './shutdown.js';
-import { WebhookConsumers } from './webhook-consumers.js';
 
 /** Starts joining the cluster and returns the node's handle. */
 export function run(components: NodeComponents, cleanup: CleanupStack, options: NodeOptions = {}): RunningNode {

@@ -1,11 +1,11 @@
 /** Delivers occupied and vacated events to the webhooks, the first script that defines `on_occupancy`, and the library. */
 
-import { Webhook } from '../api/webhook.js';
-import { Pattern } from '../core/pattern.js';
-import type { OccupancyEvent } from '../core/presence/occupancy.js';
-import type { NodeComponents } from './build.js';
-import type { CleanupStack } from './cleanup-stack.js';
-import type { NodeOptions } from './running-node.js';
+import { Webhook } from '../../api/webhook.js';
+import { Pattern } from '../../core/pattern.js';
+import type { OccupancyEvent } from '../../core/presence/occupancy.js';
+import type { NodeComponents } from '../build.js';
+import type { CleanupStack } from '../lifecycle/cleanup-stack.js';
+import type { NodeOptions } from '../running-node.js';
 
 export function addOccupancySinks(
   { config, scripts, log, mesh, adapterContext }: NodeComponents,

@@ -1,10 +1,10 @@
 /** Collects a node's statistics. Counters are totals since startup, so clients compute rates from two readings. */
-import type { NodeStats } from '../api/former-names.js';
-import type { CounterName } from '../core/metrics.js';
-import type { Log } from '../core/ports.js';
-import type { Delay } from '../observability/event-loop-lag.js';
-import type { Metrics } from '../observability/prometheus.js';
-import { setSharedInterval } from '../runtime/timers.js';
+import type { NodeStats } from '../../api/former-names.js';
+import type { CounterName } from '../../core/metrics.js';
+import type { Log } from '../../core/ports.js';
+import type { Delay } from '../../observability/event-loop-lag.js';
+import type { Metrics } from '../../observability/prometheus.js';
+import { setSharedInterval } from '../../runtime/timers.js';
 
 /** Interval at which the maximum event-loop delay is sampled. */
 const LOOP_CHECK_INTERVAL_MS = 1000;

@@ -4,11 +4,11 @@
  */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { type ScriptUsage, withoutComments } from '../access/enforcement.js';
-import { KEY_OPTIONS } from '../access/listener-options.js';
-import type { Loaded } from '../config/load.js';
-import { packagePath } from '../runtime/package-path.js';
-import type { Script } from '../scripting/script.js';
+import { type ScriptUsage, withoutComments } from '../../access/enforcement.js';
+import { KEY_OPTIONS } from '../../access/listener-options.js';
+import type { Loaded } from '../../config/load.js';
+import { packagePath } from '../../runtime/package-path.js';
+import type { Script } from '../../scripting/script.js';
 
 /**
  * Fingerprints of the bundled scripts as released. Comparing with the installed files would not work, because users

@@ -1,11 +1,11 @@
 /** Implements sends and calls on this node's connections, for the API and for other nodes. */
 
-import { OUT_OF_SCOPE } from '../access/client-scope.js';
-import type { ConnectionCall } from '../api/backplane.js';
-import type { Connection, SendOutcome } from '../core/connection.js';
-import type { CallOutcome } from '../core/message.js';
-import { MalformedRequest } from '../core/peers/rpc.js';
-import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscription-kind.js';
+import { OUT_OF_SCOPE } from '../../access/client-scope.js';
+import type { ConnectionCall } from '../../api/backplane.js';
+import type { Connection, SendOutcome } from '../../core/connection.js';
+import type { CallOutcome } from '../../core/message.js';
+import { MalformedRequest } from '../../core/peers/rpc.js';
+import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../../core/subscription-kind.js';
 import type { ClientPermissions } from './client-permissions.js';
 import type { LocalConnections } from './client-router.js';
 import type { SubscriptionDispatch } from './subscription-dispatch.js';

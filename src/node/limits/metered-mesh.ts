@@ -1,15 +1,15 @@
 /** A mesh that reports its unfinished operations to admission control, whichever protocol or script has started them. */
-import { LOGIN_QUEUE } from '../core/features.js';
-import type { MeshComponents } from '../core/mesh/components.js';
-import { Mesh } from '../core/mesh/mesh.js';
-import { MeshMaps } from '../core/mesh/mesh-maps.js';
-import type { MeshOptions } from '../core/mesh-options.js';
-import type { PublishOptions, PublishResult } from '../core/message.js';
-import { NO_BODY, ofFeature, type PeerRequest } from '../core/peers/request.js';
-import type { Ports } from '../core/ports.js';
-import type { PublishRefusal } from '../core/publish-refusal.js';
-import type { Admission } from '../flow-control/admission.js';
-import type { AdmissionQueue } from '../flow-control/admission-queue.js';
+import { LOGIN_QUEUE } from '../../core/features.js';
+import type { MeshComponents } from '../../core/mesh/components.js';
+import { Mesh } from '../../core/mesh/mesh.js';
+import { MeshMaps } from '../../core/mesh/mesh-maps.js';
+import type { MeshOptions } from '../../core/mesh-options.js';
+import type { PublishOptions, PublishResult } from '../../core/message.js';
+import { NO_BODY, ofFeature, type PeerRequest } from '../../core/peers/request.js';
+import type { Ports } from '../../core/ports.js';
+import type { PublishRefusal } from '../../core/publish-refusal.js';
+import type { Admission } from '../../flow-control/admission.js';
+import type { AdmissionQueue } from '../../flow-control/admission-queue.js';
 
 export class MeteredMesh extends Mesh {
   override readonly maps: MeshMaps;

@@ -1,9 +1,9 @@
 /** Logs the address and access mode of each client listener, and warns about channels that one listener exposes for another. */
-import { clientProtocol } from '../adapters/index.js';
-import type { Config, ServerConfig } from '../config/schema.js';
-import { scriptSlots } from '../config/script-slots.js';
-import type { Log } from '../core/ports.js';
-import type { Script } from '../scripting/script.js';
+import { clientProtocol } from '../../adapters/index.js';
+import type { Config, ServerConfig } from '../../config/schema.js';
+import { scriptSlots } from '../../config/script-slots.js';
+import type { Log } from '../../core/ports.js';
+import type { Script } from '../../scripting/script.js';
 import { describeAccess, findExposures } from './exposure.js';
 import { listenerRuleWarnings } from './rule-warnings.js';
 

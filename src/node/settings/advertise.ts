@@ -1,7 +1,7 @@
 /** Determines the address that this node advertises to others. */
 import { isIPv4, isIPv6 } from 'node:net';
-import { isLoopback } from '../config/cross-validation.js';
-import { ownAddresses } from '../net/listen.js';
+import { isLoopback } from '../../config/cross-validation.js';
+import { ownAddresses } from '../../net/listen.js';
 
 /**
  * Returns the host:port that peers dial: `cluster.advertise` if it is set, otherwise a reachable form of the bind

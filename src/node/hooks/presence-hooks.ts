@@ -1,12 +1,12 @@
 /** Delivers presence events to all webhooks, to the adapters and to the first script that defines `on_presence`. */
 
-import { ADAPTERS } from '../adapters/index.js';
-import { Webhook } from '../api/webhook.js';
-import { infoOf, type PresenceEvent } from '../core/presence/entry-codec.js';
-import type { PresenceSink } from '../core/presence/notifier.js';
-import { parseBigIntJson } from '../core/util/bigint-json.js';
-import type { NodeComponents } from './build.js';
-import type { CleanupStack } from './cleanup-stack.js';
+import { ADAPTERS } from '../../adapters/index.js';
+import { Webhook } from '../../api/webhook.js';
+import { infoOf, type PresenceEvent } from '../../core/presence/entry-codec.js';
+import type { PresenceSink } from '../../core/presence/notifier.js';
+import { parseBigIntJson } from '../../core/util/bigint-json.js';
+import type { NodeComponents } from '../build.js';
+import type { CleanupStack } from '../lifecycle/cleanup-stack.js';
 
 export function createPresenceSink(
   { config, scripts, adapterContext }: NodeComponents,

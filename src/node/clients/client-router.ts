@@ -2,12 +2,12 @@
  * Routes a send or call to a connection by client ID. The ID identifies the node process that holds the connection
  * (core/client-id.ts).
  */
-import type { ClientScope } from '../access/client-scope.js';
-import { bootOfClientId } from '../core/client-id.js';
-import type { Mesh } from '../core/mesh/mesh.js';
-import type { CallOutcome, RpcOutcome } from '../core/message.js';
-import { jsonCodec } from '../core/peers/request.js';
-import { MalformedRequest } from '../core/peers/rpc.js';
+import type { ClientScope } from '../../access/client-scope.js';
+import { bootOfClientId } from '../../core/client-id.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import type { CallOutcome, RpcOutcome } from '../../core/message.js';
+import { jsonCodec } from '../../core/peers/request.js';
+import { MalformedRequest } from '../../core/peers/rpc.js';
 
 /** Operations on this node's own connections. */
 export interface LocalConnections {

@@ -1,5 +1,5 @@
 /** Connects the gauges of /metrics to the components that provide their values. */
-import type { NodeComponents } from './build.js';
+import type { NodeComponents } from '../build.js';
 
 export function registerGauges(components: NodeComponents): void {
   const { metrics, mesh, gateway, scripts, api, budgets } = components;

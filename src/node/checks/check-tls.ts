@@ -1,9 +1,9 @@
 /** Loads the TLS files of a configuration without starting a node. */
-import type { Problem } from '../config/errors.js';
-import type { Loaded } from '../config/load.js';
-import { MeshError } from '../errors.js';
-import { readCertificate } from '../net/tls.js';
-import { loadCertificates } from '../peer-transport/certificates.js';
+import type { Problem } from '../../config/errors.js';
+import type { Loaded } from '../../config/load.js';
+import { MeshError } from '../../errors.js';
+import { readCertificate } from '../../net/tls.js';
+import { loadCertificates } from '../../peer-transport/certificates.js';
 
 const noop = (): void => undefined;
 const SILENT = { debug: noop, info: noop, warn: noop, error: noop };

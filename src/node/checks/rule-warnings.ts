@@ -1,9 +1,9 @@
 /** Finds channel rules of a listener that do not have the effect that they appear to have. */
-import { patternsOf } from '../access/channel-rules.js';
-import { CHANNEL_RULES, KEY_OPTIONS } from '../access/listener-options.js';
-import { ruleWarnings } from '../access/rule-mistakes.js';
-import type { Config } from '../config/schema.js';
-import { Pattern } from '../core/pattern.js';
+import { patternsOf } from '../../access/channel-rules.js';
+import { CHANNEL_RULES, KEY_OPTIONS } from '../../access/listener-options.js';
+import { ruleWarnings } from '../../access/rule-mistakes.js';
+import type { Config } from '../../config/schema.js';
+import { Pattern } from '../../core/pattern.js';
 import { type ListenerAccess, mayOverlap } from './exposure.js';
 
 type History = NonNullable<Config['history']>;

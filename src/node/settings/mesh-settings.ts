@@ -3,12 +3,12 @@
  * configuration and the core both define defaults, and test/config/hot-reload.test.ts checks that they agree.
  */
 
-import { pusherHistory, pusherOccupancy } from '../config/pusher-schema.js';
-import type { Config } from '../config/schema.js';
-import { HEAP_SHARES } from '../core/heap-shares.js';
-import { UNLIMITED_RULE } from '../core/history/log/policy.js';
-import type { HistoryRule, HistorySettings, MeshOptions } from '../core/mesh-options.js';
-import { heapLimit, oldGenerationLimit } from '../runtime/memory.js';
+import { pusherHistory, pusherOccupancy } from '../../config/pusher-schema.js';
+import type { Config } from '../../config/schema.js';
+import { HEAP_SHARES } from '../../core/heap-shares.js';
+import { UNLIMITED_RULE } from '../../core/history/log/policy.js';
+import type { HistoryRule, HistorySettings, MeshOptions } from '../../core/mesh-options.js';
+import { heapLimit, oldGenerationLimit } from '../../runtime/memory.js';
 
 export function meshSettings(
   config: Config,

@@ -3,7 +3,7 @@
  * because load balancers react with a delay. The node then leaves the cluster (rule 18 in docs/internals/routing.md),
  * closes its clients and waits for their `on_close` callbacks.
  */
-import type { NodeComponents } from './build.js';
+import type { NodeComponents } from '../build.js';
 
 const POLL_INTERVAL_MS = 50;
 

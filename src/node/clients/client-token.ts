@@ -1,9 +1,9 @@
 /** Signs client tokens with a listener's HMAC secret, for `lumesh token` and `lumesh test`. */
 import { SignJWT } from 'jose';
-import { KEY_OPTIONS, mergeOptions } from '../access/listener-options.js';
-import type { Config } from '../config/schema.js';
-import { MeshError } from '../errors.js';
-import { importKey, Rejected } from '../jwt/verification-key.js';
+import { KEY_OPTIONS, mergeOptions } from '../../access/listener-options.js';
+import type { Config } from '../../config/schema.js';
+import { MeshError } from '../../errors.js';
+import { importKey, Rejected } from '../../jwt/verification-key.js';
 
 export interface TokenRequest {
   /** An index into `servers`. */

@@ -1,7 +1,7 @@
 /** Charges the member list that each presence watch of a backend keeps to the node-wide budget for filters. */
-import type { Backplane } from '../api/backplane.js';
-import type { Mesh } from '../core/mesh/mesh.js';
-import { type HeapBudget, heapBytesOf, type Reservation } from '../flow-control/heap-budget.js';
+import type { Backplane } from '../../api/backplane.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import { type HeapBudget, heapBytesOf, type Reservation } from '../../flow-control/heap-budget.js';
 
 export function budgetedPresenceWatch(
   mesh: Pick<Mesh, 'followPresence'>,

@@ -3,11 +3,11 @@
  * all state. But the same input or stored data can trigger the same bug on every node, so a node exits only with the
  * permission of the other members, and they permit one exit at a time.
  */
-import { CRASH_GUARD } from '../core/features.js';
-import { recordInternalError } from '../core/internal-error.js';
-import type { Mesh } from '../core/mesh/mesh.js';
-import { ofFeature, type PeerRequest } from '../core/peers/request.js';
-import type { Ports } from '../core/ports.js';
+import { CRASH_GUARD } from '../../core/features.js';
+import { recordInternalError } from '../../core/internal-error.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import { ofFeature, type PeerRequest } from '../../core/peers/request.js';
+import type { Ports } from '../../core/ports.js';
 
 /** The minimum time between the exits of two nodes. */
 const EXIT_INTERVAL_MS = 600_000;

@@ -1,13 +1,13 @@
 /** Applies access decisions that depend on both a connection's listener and its current subscriptions. */
-import type { ChannelRules } from '../access/channel-rules.js';
-import { type ClientScope, isInScope, OUT_OF_SCOPE } from '../access/client-scope.js';
-import { validateChannelName } from '../core/channel-name.js';
-import type { Connection } from '../core/connection.js';
-import type { Mesh } from '../core/mesh/mesh.js';
-import { patternOf } from '../core/pattern.js';
-import type { Subscriber } from '../core/ports.js';
-import { forEachBatched } from '../runtime/for-each-batched.js';
-import type { Script } from '../scripting/script.js';
+import type { ChannelRules } from '../../access/channel-rules.js';
+import { type ClientScope, isInScope, OUT_OF_SCOPE } from '../../access/client-scope.js';
+import { validateChannelName } from '../../core/channel-name.js';
+import type { Connection } from '../../core/connection.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import { patternOf } from '../../core/pattern.js';
+import type { Subscriber } from '../../core/ports.js';
+import { forEachBatched } from '../../runtime/for-each-batched.js';
+import type { Script } from '../../scripting/script.js';
 
 type Subscriptions = Pick<Mesh, 'channelsOf'>;
 
