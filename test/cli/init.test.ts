@@ -1,6 +1,6 @@
 /** `lumesh init`, and the application that it writes. */
 import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
@@ -53,4 +53,15 @@ t.test('lumesh init: keeps existing files and reports a directory that cannot be
   t.equal(readFileSync(join(app, 'compose.yaml'), 'utf8'), 'mine');
   t.match(lumesh(app, 'init', 'compose.yaml'), { status: 1, stderr: 'cannot create the application in compose.yaml' });
   t.equal(lumesh(app, 'init', '').status, 2);
+});
+
+t.test('lumesh init: new secrets are private in a directory that other users can access', async (t) => {
+  const app = t.testdir({ secrets: { api: 'existing' } });
+  chmodSync(join(app, 'secrets'), 0o755);
+  chmodSync(join(app, 'secrets/api'), 0o644);
+  const { status, stdout } = lumesh(app, 'init', '.');
+  t.equal(status, 0);
+  const modes = ['.', 'api', 'token', 'cluster'].map((name) => statSync(join(app, 'secrets', name)).mode & 0o777);
+  t.strictSame(modes, [0o755, 0o644, 0o600, 0o600]);
+  t.strictSame(stdout.match(/(?<=other users can read )[^;]+/g), ['secrets/api']);
 });

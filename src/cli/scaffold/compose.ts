@@ -1,9 +1,9 @@
 /** `lumesh compose`: writes a secured Docker Compose deployment for an application from the `orders` template. */
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { CommandError, EXIT } from '../exit.js';
 import { createCertificates } from './certificates.js';
-import { createFiles, createSecrets, type Print, readDirectory, reportingFileErrors } from './files.js';
+import { createFiles, createSecrets, isOpenToOthers, type Print, readDirectory, reportingFileErrors } from './files.js';
 import { TEMPLATES } from './init.js';
 
 /** The paths that the deployment's Dockerfile copies. */
@@ -21,7 +21,7 @@ export function compose(application: string, requestedDomain: string | undefined
   reportingFileErrors(`cannot create the deployment in ${directory}`, () => {
     const domain = chooseDomain(join(directory, '.env'), requestedDomain?.toLowerCase());
     const secrets = join(directory, 'secrets');
-    if (process.platform !== 'win32' && existsSync(secrets) && (statSync(secrets).mode & 0o077) !== 0)
+    if (isOpenToOthers(secrets))
       throw new CommandError(EXIT.refused, `other users can access ${secrets}; restrict it with chmod 700`);
     const variables = `COMPOSE_PROJECT_NAME=${projectName(application)}\nDOMAIN=${domain}\n`;
     createFiles(directory, [...readDirectory('templates/compose'), ['.env', variables]], print);

@@ -24,8 +24,20 @@ export function createFiles(directory: string, files: Files, print: Print): void
 export function createSecrets(directory: string, names: readonly string[], print: Print): void {
   const secrets = join(directory, 'secrets');
   mkdirSync(secrets, { recursive: true, mode: 0o700 });
-  const files: Files = names.map((name) => [name, `${randomBytes(32).toString('hex')}\n`, SECRET_MODE]);
+  // The mode of an existing directory is kept, because other programs may read their own files in it.
+  const mode = isOpenToOthers(secrets) ? 0o600 : SECRET_MODE;
+  const files: Files = names.map((name) => [name, `${randomBytes(32).toString('hex')}\n`, mode]);
   createFiles(secrets, [['.gitignore', IGNORE_ALL], ...files], print);
+  if (mode === SECRET_MODE) return;
+  print(`Other users can access ${secrets}, so only you can read new secrets in it.`);
+  print('Before you mount them in a container, give the directory mode 700, and then give the secrets mode 644.');
+  for (const path of names.map((name) => join(secrets, name)).filter(isOpenToOthers))
+    print(`warning: other users can read ${path}; to replace it, delete it and run this command again`);
+}
+
+/** Returns whether the path exists and grants any permission to its group or to other users. */
+export function isOpenToOthers(path: string): boolean {
+  return process.platform !== 'win32' && ((statSync(path, { throwIfNoEntry: false })?.mode ?? 0) & 0o077) !== 0;
 }
 
 /** Runs `write`, and converts an error of the file system to a CommandError that begins with `failure`. */
@@ -52,8 +64,8 @@ export function create(path: string, content: string, mode?: number): boolean {
   mkdirSync(dirname(path), { recursive: true });
   try {
     writeFileSync(path, content, { flag: 'wx', mode });
-    // Override the umask, unless the directory would then let other users read the file.
-    if (mode !== undefined && (statSync(dirname(path)).mode & 0o077) === 0) chmodSync(path, mode);
+    // Override the umask.
+    if (mode !== undefined) chmodSync(path, mode);
     return true;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EEXIST') return false;
