@@ -1,4 +1,4 @@
-/** Reads the token claims that channel rules name. */
+/** Reads the token claims that settings and channel rules name. */
 
 export type Claims = Readonly<Record<string, unknown>>;
 
@@ -14,7 +14,7 @@ export interface Subject {
  * Returns the claim at a path such as `app_metadata.tenant`. A name may itself contain dots, as
  * `https://example.com/tenant` does, so the longest name that exists at each level is used.
  */
-function claimAt(claims: unknown, path: string): unknown {
+export function claimAt(claims: unknown, path: string): unknown {
   if (typeof claims !== 'object' || claims === null || Array.isArray(claims)) return undefined;
   for (let end = path.length; end > 0; end = path.lastIndexOf('.', end - 1)) {
     const name = path.slice(0, end);

@@ -5,6 +5,7 @@ import { depthProblem, parseBigIntJson, stringifyBigIntJson } from '../core/util
 import type { RemoteKeySet } from '../jwt/jwks.js';
 import { type FoundKeys, importKey, Rejected, type VerificationKey } from '../jwt/verification-key.js';
 import { type TokenOptions, verifyWith } from '../jwt/verify.js';
+import { claimAt } from './claims.js';
 import {
   CLAIM_OPTIONS,
   invalidOption,
@@ -51,6 +52,8 @@ export class TokenVerifier {
   private readonly connection: TokenKind;
   private readonly subscription: TokenKind;
   readonly userClaim: string;
+  /** The label of the setting that names the user claim, or null if it is unset. */
+  private readonly userClaimSetting: string | null;
 
   /** Throws a MeshError that names the first unusable option. */
   constructor(options: ListenerOptions, keySetAt: (url: URL) => RemoteKeySet) {
@@ -75,6 +78,7 @@ export class TokenVerifier {
     const list = (name: string): string[] | undefined => (text(name) === '' ? undefined : [text(name)]);
     const checks = { issuer: list('token_issuer'), audience: list('token_audience') };
     this.userClaim = text('token_user_id_claim') || 'sub';
+    this.userClaimSetting = (text('token_user_id_claim') && options.get('token_user_id_claim')!.label) || null;
     this.connection = { keys: this.connectionKeys, checks, userClaims: [this.userClaim] };
     const separate = options.get(SUBSCRIPTION_SECRET);
     // As in Centrifugo, tokens with their own secret do not need the connection token's claims. Without connection tokens, the
@@ -104,8 +108,13 @@ export class TokenVerifier {
 
   async verifyConnection(token: string): Promise<VerifiedToken | Rejected> {
     const verified = await this.verify(token, this.connection);
-    if (verified instanceof Rejected || (verified.claims.channel ?? '') === '') return verified;
-    return new Rejected('the token has a channel claim, so it is valid only for a subscription');
+    if (verified instanceof Rejected) return verified;
+    if ((verified.claims.channel ?? '') !== '')
+      return new Rejected('the token has a channel claim, so it is valid only for a subscription');
+    // An anonymous client would keep the channels that its other claims allow, and could not be revoked.
+    if (this.userClaimSetting !== null && (claimAt(verified.claims, this.userClaim) ?? null) === null)
+      return new Rejected(`the token has no "${this.userClaim}" claim, which ${this.userClaimSetting} requires`);
+    return verified;
   }
 
   verifySubscription(token: string): Promise<VerifiedToken | Rejected> {
@@ -156,8 +165,8 @@ export function readClaims(payload: Buffer, userClaims: readonly string[]): Veri
     if (!(error instanceof SyntaxError)) return Rejected.unexpected(error);
     return new Rejected(`cannot parse the token's claims: ${error.message}`);
   }
-  const claim = userClaims.find((name) => Object.hasOwn(claims, name));
-  const user = userId(claim === undefined ? null : claims[claim]);
+  const claim = userClaims.find((name) => claimAt(claims, name) !== undefined);
+  const user = userId(claim === undefined ? null : claimAt(claims, claim));
   return user === null ? new Rejected(`the token's ${claim} is not a valid user ID`) : { user, claims };
 }
 
