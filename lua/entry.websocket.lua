@@ -18,7 +18,7 @@
 --   subscribe "positions":true       wraps messages: {"op":"message","channel":"c","data":"…","position":"1k2f9x-3:57"}
 --   subscribe "since":"1k2f9x-3:57"  replays later messages, then responds with "position" and "recovered":true
 --   subscribe "since":"-20"          replays the last 20 messages, for a client that has no position yet
---   publish "idempotencyKey":"…"     ensures that a retry is not delivered twice; "key" is another name for it
+--   publish "idempotencyKey":"…"     answers a retry with "duplicate":true instead of delivering it; "key" is another name for it
 --   publish "ifPosition":"…"         publishes only if the channel ends at this position
 --
 -- On a durable channel, the cluster can store the position of each of a user's devices (docs/consumers.md):
@@ -100,10 +100,11 @@ function operations.publish(_, request, text)
     return error_response('publish: "key" is another name for "idempotencyKey"; pass only one of them')
   end
   local options = { key = request.idempotencyKey or request.key, if_position = request.ifPosition, as_client = true }
-  local success, fail, err, position, code = mix.mesh.publish(request.channel, data, "text", options)
+  local success, fail, err, position, code, outcome = mix.mesh.publish(request.channel, data, "text", options)
   if err then return error_response("publish: " .. err, code) end
   local position_field = position and ',"position":' .. to_json(position) or ""
-  return '{"op":"publish","success":' .. success .. ',"fail":' .. fail .. position_field .. "}"
+  local duplicate_field = outcome == "duplicate" and ',"duplicate":true' or ""
+  return '{"op":"publish","success":' .. success .. ',"fail":' .. fail .. position_field .. duplicate_field .. "}"
 end
 
 local function write_options(request)
@@ -117,7 +118,7 @@ local function write_response(request, result, err, code)
   if not result.applied and (request.only or request.ifUnchangedSince) then
     return error_response(request.op .. ": the condition is not met (" .. result.reason .. ")", "conflict")
   end
-  local fields = json_fields(result, "position")
+  local fields = json_fields(result, "position") .. (result.duplicate and ',"duplicate":true' or "")
   return '{"op":"' .. request.op .. '","channel":' .. to_json(request.channel) .. ',"success":true' .. fields .. "}"
 end
 

@@ -4,6 +4,7 @@
  */
 
 import { AMBIGUOUS_NUMBER, isAmbiguousNumber } from '../config/scalars.js';
+import { BACKEND_ONLY } from '../core/channel-kind.js';
 import type { Connection } from '../core/connection.js';
 import type { Log, Meter } from '../core/ports.js';
 import { MeshError } from '../errors.js';
@@ -41,6 +42,8 @@ export class ClientAccess {
     public options: ListenerOptions,
     private readonly log: Log,
     private readonly meter: Meter,
+    /** Returns true for a channel that is denied regardless of the rules. */
+    readonly isBackendOnly: (channel: string) => boolean = () => false,
   ) {
     this.rejections = new RejectionLog(log, meter);
   }
@@ -67,12 +70,13 @@ export class ClientAccess {
 
   /** Returns null if no rule is configured for the action, in which case the listener's default applies. */
   allows(action: RuleName, channel: string, subject: Subject): boolean | null {
-    if (this.isSuspended()) return false;
+    if (this.isSuspended() || this.isBackendOnly(channel)) return false;
     return this.policy[action]?.allows(channel, subject) ?? null;
   }
 
   /** Explains why a rule denies the channel. */
   explain(action: RuleName, channel: string, subject: Subject): string {
+    if (this.isBackendOnly(channel)) return BACKEND_ONLY;
     const claim = this.policy[action]?.explain(channel, subject);
     const rule = action === 'map_write' ? this.options.get(action)?.label : `clients.${action}`;
     return `${rule} does not allow the channel${claim ? `, because ${claim}` : ''}`;

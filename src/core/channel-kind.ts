@@ -22,3 +22,8 @@ export const allows = (kind: ChannelKind, operation: ChannelOperation): boolean 
 
 export const notDurable = (channel: string): string =>
   `consumers require a durable channel, but ${channel} is not durable; add it to a history rule with durable: true`;
+
+/** Appended to a channel's name to form that of its default dead-letter channel. */
+export const DEAD_LETTER_SUFFIX = ':dead';
+
+export const BACKEND_ONLY = 'the channel holds messages that a forwarding rule has copied, so only backends may use it';

@@ -350,6 +350,8 @@ export interface HistorySettings {
   readonly history?: readonly HistoryRule[];
   /** The rules that other settings imply, such as Pusher apps. They precede `history`. */
   readonly appRules?: readonly HistoryRule[];
+  /** The dead-letter channels that this node's webhook consumers name explicitly. */
+  readonly deadLetterRoutes?: readonly { readonly from: string; readonly to: string }[];
 }
 
 export interface MeshOptions extends HistorySettings {

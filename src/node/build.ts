@@ -42,7 +42,7 @@ import { NodeObserver } from './activity/observer.js';
 import { EventLog } from './admin/event-log.js';
 import type { SelfReport } from './admin/node-list.js';
 import { createAdmin } from './admin/reports.js';
-import { ClientPermissions } from './clients/client-permissions.js';
+import { ClientPermissions, guardBackendOnlyChannels } from './clients/client-permissions.js';
 import { ClientRouter } from './clients/client-router.js';
 import { createLocalConnections } from './clients/local-connections.js';
 import { createSubscriptionDispatch } from './clients/subscription-dispatch.js';
@@ -127,6 +127,7 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
   const connection = gateway.connection.bind(gateway);
   const subscribing = createSubscriptionDispatch(mesh);
   const permissions: ClientPermissions = new ClientPermissions(mesh, () => scripts);
+  guardBackendOnlyChannels(mesh, connection);
   const router = new ClientRouter(mesh, createLocalConnections({ mesh: subscribing, connection, permissions }));
   const queueLimits = { ...config.lua.queue, maxBytes: heapLimits(config)['lua.queue.maxBytes'] };
   const queue = new Queue(mesh.nodeId, queueLimits, clock, { log, meter: metrics });

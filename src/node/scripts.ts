@@ -64,6 +64,7 @@ export function createScriptHost(
     channelsOf: (connection) => namedChannelsOf(mesh, connection),
     maps: mesh.maps,
     isDurable: mesh.isDurable.bind(mesh),
+    isBackendOnly: (channel) => mesh.backendOnlyChannels.has(channel),
     positionOf: mesh.positionOf.bind(mesh),
     history: mesh.history.bind(mesh),
     acknowledge: mesh.acknowledge.bind(mesh),

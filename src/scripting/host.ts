@@ -38,10 +38,12 @@ export interface ScriptHost
   readonly meter: Meter;
   /** Returns true if the channel's history is stored on disk. A host without a cluster omits it. */
   isDurable?(channel: string): boolean;
+  /** Returns true for one of `Mesh.backendOnlyChannels`. */
+  readonly isBackendOnly?: (channel: string) => boolean;
   /** Acknowledges messages for a connection's named consumer. A host without a cluster omits it. */
   readonly acknowledge?: Mesh['acknowledge'];
   /** A host without a cluster omits it. */
-  readonly maps?: Pick<Mesh['maps'], 'read' | 'write' | 'writeAsClient'>;
+  readonly maps?: Pick<Mesh['maps'], 'ruleOf' | 'read' | 'write' | 'writeAsClient'>;
   /** Returns the node's API, or undefined until the node has created it. A host without a node omits it. */
   api?(): ScriptApi | undefined;
   /** The node-wide limit on unprocessed client input. If absent, only per-connection limits apply. */

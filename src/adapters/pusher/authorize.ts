@@ -1,4 +1,6 @@
 /** Verifies the signatures that an app's backend issues for subscriptions and sign-ins. */
+
+import { BACKEND_ONLY } from '../../core/channel-kind.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { PresenceIdentity } from '../../core/ports.js';
 import { depthProblem } from '../../core/util/bigint-json.js';
@@ -22,7 +24,7 @@ const invalidData = (error: string): SubscriptionError => ({ type: 'InvalidChann
 
 export function authorizeSubscription(
   app: App,
-  mesh: Pick<Mesh, 'validatePresence'>,
+  mesh: Pick<Mesh, 'validatePresence' | 'backendOnlyChannels'>,
   { socketId, user }: Principal,
   name: string,
   { auth, channel_data }: JsonObject,
@@ -33,7 +35,8 @@ export function authorizeSubscription(
     return name.slice(USER_CHANNEL.length) === user?.user
       ? { member: null }
       : denied('only the signed-in user may subscribe to this channel');
-  if (!needsSignature(name)) return { member: null };
+  if (!needsSignature(name))
+    return mesh.backendOnlyChannels.has(app.toMesh(name)) ? denied(BACKEND_ONLY) : { member: null };
 
   const data = channel_data ?? '';
   if (typeof data !== 'string') return invalidData('channel_data must be a string that contains JSON');

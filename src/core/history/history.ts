@@ -56,8 +56,10 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     private readonly context: CoreContext,
     readonly host: HistoryHost,
   ) {
-    const { history, appRules } = host.options;
-    this.policies = new ClusterRules(context, host, { history, appRules }, (before) => this.rulesChanged(before));
+    const { history, appRules, deadLetterRoutes } = host.options;
+    this.policies = new ClusterRules(context, host, { history, appRules, deadLetterRoutes }, (before) =>
+      this.rulesChanged(before),
+    );
     this.memory = new MemoryGroup(context, this);
     this.durable = new DurableGroup(context, this);
     this.groups = [this.memory, this.durable];

@@ -372,6 +372,7 @@ export class MeshComponents implements HistoryHost {
   /** Applies changed rules to the subscriptions, and lists the subscribers of the channels that now have presence. */
   rulesChanged(before: HistoryPolicies): void {
     this.subscriptions.rulesChanged((name) => kindOf(before.of(name)));
+    this.mesh.onRulesChanged?.();
     this.presenceEnabled ||= this.history!.policies.sets.some((rules) => rules.some(({ presence }) => presence));
     for (const name of this.presenceEnabled ? this.channels.subscribed() : []) {
       if (before.match(name)?.presence || !this.hasPresence(name)) continue;

@@ -49,9 +49,13 @@ import { MeshMaps } from './mesh-maps.js';
 import { publish } from './publish.js';
 import { countsOf, departedMembers, membersOf } from './status.js';
 
+const NO_CHANNELS: ReadonlySet<string> = new Set();
+
 export class Mesh implements LinkEvents {
   /** Observes the publishes that enter the cluster at this node. It is set only while a trace is running. */
   onPublish: ((channel: string, bytes: number) => void) | null = null;
+  /** Called after the history rules in force have changed. */
+  onRulesChanged: (() => void) | null = null;
   readonly nodeId: string;
   /** The instance ID: a random number from 1 to 2^31-1. */
   readonly boot: number;
@@ -268,6 +272,10 @@ export class Mesh implements LinkEvents {
   /** Replaces this node's history rules, and sends them to the other members. */
   setHistoryRules(settings: HistorySettings): void {
     this.parts.needHistory().policies.setSettings(settings);
+  }
+  /** The forwarding targets of all members, and their dead-letter channels. No channel rule opens them to clients. */
+  get backendOnlyChannels(): ReadonlySet<string> {
+    return this.parts.history?.policies.backendOnly ?? NO_CHANNELS;
   }
   /** Returns true if the channel has a history policy. */
   hasHistory(channel: string): boolean {

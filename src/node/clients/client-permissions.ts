@@ -1,6 +1,7 @@
 /** Applies access decisions that depend on both a connection's listener and its current subscriptions. */
 import type { ChannelRules } from '../../access/channel-rules.js';
 import { type ClientScope, isInScope, OUT_OF_SCOPE } from '../../access/client-scope.js';
+import { BACKEND_ONLY } from '../../core/channel-kind.js';
 import { validateChannelName } from '../../core/channel-name.js';
 import type { Connection } from '../../core/connection.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
@@ -19,6 +20,30 @@ const CONNECTIONS_PER_BATCH = 200;
 /** Returns a subscriber's channels, without its patterns and internal channels. */
 export const namedChannelsOf = (mesh: Subscriptions, subscriber: Subscriber): string[] =>
   mesh.channelsOf(subscriber).filter((name) => validateChannelName(name) === null);
+
+/** Closes the connection with a code that makes the client reconnect, which authorizes each of its channels again. */
+function reauthorize(connection: Connection, channel: string, text: string): void {
+  connection.refused({ action: 'subscribe', reason: 'rule', channel, text });
+  const code = connection.adapter?.protocol === 'centrifuge' ? CENTRIFUGE_RECONNECT : TRY_AGAIN_LATER;
+  connection.close(code, 'the channel rules have changed');
+}
+
+/** Disconnects the clients of a channel when another member's rules make it a forwarding target. */
+export function guardBackendOnlyChannels(
+  mesh: Mesh,
+  connectionOf: (id: string) => Connection | null | undefined,
+): void {
+  let known = mesh.backendOnlyChannels;
+  mesh.onRulesChanged = () => {
+    const added = [...mesh.backendOnlyChannels].filter((channel) => !known.has(channel));
+    known = mesh.backendOnlyChannels;
+    for (const channel of added)
+      for (const { id } of mesh.subscribersTo(channel)) {
+        const connection = connectionOf(id);
+        if (connection) reauthorize(connection, channel, BACKEND_ONLY);
+      }
+  };
+}
 
 export class ClientPermissions {
   constructor(
@@ -55,10 +80,7 @@ export class ClientPermissions {
           (name) => !rule.allows(name, connection) && (previous[i]?.allows(name, connection) ?? true),
         );
         if (channel === undefined) return;
-        const text = script.access.listener.explain('subscribe', channel, connection);
-        connection.refused({ action: 'subscribe', reason: 'rule', channel, text });
-        const code = connection.adapter?.protocol === 'centrifuge' ? CENTRIFUGE_RECONNECT : TRY_AGAIN_LATER;
-        connection.close(code, 'the channel rules have changed');
+        reauthorize(connection, channel, script.access.listener.explain('subscribe', channel, connection));
       };
       forEachBatched(connections(), check, undefined, CONNECTIONS_PER_BATCH);
     }

@@ -46,11 +46,11 @@ export function applyConfig(components: NodeComponents, requested: Config): void
   });
 }
 
-/** Applies changed `apps`, and the history rules and occupancy patterns that they imply. */
+/** Applies changed `apps`, and the history rules and occupancy patterns that reloadable settings imply. */
 function reloadApps({ config, mesh, adapterContext }: NodeComponents, before: Config): void {
   const hasChanged = (read: (config: Config) => unknown): boolean => !isDeepStrictEqual(read(config), read(before));
-  if (!hasChanged(({ servers }) => servers.map(({ apps }) => apps))) return;
-  for (const adapter of ADAPTERS) adapter.reload?.(adapterContext);
+  if (hasChanged(({ servers }) => servers.map(({ apps }) => apps)))
+    for (const adapter of ADAPTERS) adapter.reload?.(adapterContext);
   if (hasChanged(historySettings)) mesh.setHistoryRules(historySettings(config));
   if (hasChanged(occupancyChannels)) mesh.setOccupancyChannels(occupancyChannels(config));
 }

@@ -62,8 +62,13 @@ export function occupancyChannels({ occupancy, servers }: Config): string[] {
   return [...occupancy.channels, ...pusherOccupancy(servers)];
 }
 
-export function historySettings({ history, servers }: Config): HistorySettings {
-  return { history: history?.map(toRule), appRules: pusherHistory(servers).map(toRule) };
+export function historySettings({ history, servers, consumers }: Config): HistorySettings {
+  const routes = consumers.webhooks.flatMap(({ channel: from, deadLetterChannel: to }) => (to ? { from, to } : []));
+  return {
+    history: history?.map(toRule),
+    appRules: pusherHistory(servers).map(toRule),
+    ...(routes.length > 0 && { deadLetterRoutes: routes }),
+  };
 }
 
 type ConfiguredRule = Omit<HistoryRule, 'ttlMs' | 'whenFull' | 'map' | 'forward'> & {

@@ -1,6 +1,7 @@
 /** `mix.access`: the listener's access policy, as lua/access.lua uses it. */
 
 import type { Claims, Subject } from '../../access/claims.js';
+import { BACKEND_ONLY } from '../../core/channel-kind.js';
 import { REFUSAL_REASONS } from '../../core/client-refusal.js';
 import { MeshError } from '../../errors.js';
 import { Rejected } from '../../jwt/verification-key.js';
@@ -104,14 +105,16 @@ export function access(script: ScriptAccess, host: ScriptHost): ModuleFactory {
         },
         /**
          * allows(action, channel, user, client_id) returns whether the rules allow the action, or nil if the action has no rules.
-         * If a claim is the cause of a denial, the second result says so. `user` and `client_id` may be nil.
+         * If a claim or a forwarding rule is the cause of a denial, the second result says so. `user` and `client_id` may be nil.
          */
         'mix.access.allows'(L) {
           const action = stack.checkText(L, 1);
           if (action !== 'subscribe' && action !== 'publish') return pushFlag(stack, L, null);
           const [channel, subject] = [stack.checkText(L, 2), subjectOf(stack, L, host, connection())];
           const allowed = listener.allows(action, channel, subject);
-          const cause = allowed === false && listener.policy[action]?.explain(channel, subject);
+          const cause =
+            allowed === false &&
+            (listener.isBackendOnly(channel) ? BACKEND_ONLY : listener.policy[action]?.explain(channel, subject));
           return pushFlag(stack, L, allowed) + (cause ? stack.pushTextOrNil(L, cause) : 0);
         },
         'mix.access.report': (L) => report(stack, L, connection()),

@@ -1,10 +1,19 @@
 /** `mix.map`: reading and writing maps. */
 
 import type { ClientAccess } from '../../access/client-access.js';
+import { scopeClientKey } from '../../access/client-keys.js';
 import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel-name.js';
+import { validateKey } from '../../core/history/client/query.js';
 import { formatPosition } from '../../core/history/log/position.js';
-import { type MapFailure, type MapState, type MapWrite, type MapWriteOutcome, notAMap } from '../../core/map.js';
-import type { ScriptHost } from '../host.js';
+import {
+  type MapFailure,
+  type MapRule,
+  type MapState,
+  type MapWrite,
+  type MapWriteOutcome,
+  notAMap,
+} from '../../core/map.js';
+import type { ScriptConnection, ScriptHost } from '../host.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
 import { isBinary, isText, NOT_UTF8 } from './connection.js';
 import { pushFailureCode } from './failure-codes.js';
@@ -13,6 +22,8 @@ import { Options, pushTable, type TableValue } from './tables.js';
 
 /** A write and its options, or the reason that an argument is invalid. */
 type WriteArguments = readonly [MapWrite, Options] | string;
+
+type KeyWrite = Exclude<MapWrite, { op: 'clear' }>;
 
 const KEY_NOT_UTF8 = 'a key must be UTF-8';
 
@@ -74,9 +85,17 @@ function writing(
       const denial = client && access.mapWriteDenial(channel, client);
       if (denial) done({ ok: false, reason: 'forbidden', problem: denial });
       else if (client === undefined || write.op === 'clear') maps.write(channel, write, done);
-      else maps.writeAsClient(client, client.user, channel, write, done);
+      else maps.writeAsClient(client, client.user, channel, withScopedKey(write, client, maps.ruleOf(channel)), done);
     });
   };
+}
+
+/** An invalid idempotency key is left unchanged, so that the write is refused. */
+function withScopedKey(write: KeyWrite, { id, user }: ScriptConnection, rule: MapRule | null): KeyWrite {
+  if (write.idempotencyKey === undefined || validateKey(write.idempotencyKey) !== null) return write;
+  const key = rule?.clientKey === 'client' ? id : write.key;
+  const content = write.op === 'set' ? [key, write.data] : [key];
+  return { ...write, idempotencyKey: scopeClientKey(write.idempotencyKey, user, content) };
 }
 
 /** Reads the arguments (channel, key, data [, type [, options]]). */

@@ -1,5 +1,6 @@
 /** `mix.mesh`: publishing, sending to a client, and reading history. */
 
+import { scopeClientKey } from '../../access/client-keys.js';
 import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel-name.js';
 import { validateExclude } from '../../core/exclusion.js';
 import { type HistoryQuery, parseHistoryQuery, validateKey } from '../../core/history/client/query.js';
@@ -104,12 +105,17 @@ export function mesh(host: ScriptHost): ModuleFactory {
  * Pushes the success and fail counts. For a channel with history, also pushes the error (if replication is unconfirmed)
  * and the position, followed by the error's code.
  */
-function pushResult(stack: Stack, L: number, { success, fail, problem, position, isConflict }: PublishResult): number {
+function pushResult(
+  stack: Stack,
+  L: number,
+  { success, fail, problem, position, isConflict, known }: PublishResult,
+): number {
   stack.pushCount(L, success);
   stack.pushCount(L, fail);
-  if (position === undefined && problem === undefined) return 2;
+  if (position === undefined && problem === undefined && !known) return 2;
   stack.pushTextOrNil(L, problem ?? null);
   stack.pushTextOrNil(L, position === undefined ? null : formatPosition(position));
+  if (known) return 4 + stack.pushTextOrNil(L, null) + stack.pushTextOrNil(L, 'duplicate');
   return problem === undefined ? 4 : 4 + pushFailureCode(stack, L, isConflict ? 'conflict' : 'unavailable');
 }
 
@@ -163,7 +169,7 @@ function readPublish(
   const headers = sender && senderHeaders(sender.user, sender.id);
   return {
     ...args,
-    key,
+    key: sender && key ? scopeClientKey(key, sender.user, [args.payload]) : key,
     exclude,
     headers,
     ifPosition,

@@ -89,8 +89,11 @@ export function tagsOf(tags: Readonly<Record<string, string>>): string {
   return Object.keys(tags).length > 0 ? writeJson({ tags }) : '';
 }
 
-/** Returns the headers as JSON members with a leading comma, to append to a publication object. */
-export const membersOf = (headers = ''): string => (headers === '' ? '' : `,${headers.slice(1, -1)}`);
+/** Returns the fields that clients may see as JSON members with a leading comma, to append to a publication object. */
+export function membersOf(headers = ''): string {
+  const members = headers && writeJson(fieldsOf(headers)).slice(1, -1);
+  return members && `,${members}`;
+}
 
 export function fieldsOf(headers = ''): Fields {
   if (headers === '') return {};

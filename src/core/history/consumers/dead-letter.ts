@@ -1,18 +1,17 @@
 /** The dead-letter channel of a worker pool, and the number of attempts after which a message moves there. */
 
+import { DEAD_LETTER_SUFFIX } from '../../channel-kind.js';
 import type { Tuning } from '../../mesh-options.js';
 import type { PullOptions } from './protocol.js';
-
-const SUFFIX = ':dead';
 
 export const deadLetterChannelOf = (
   channel: string,
   { deadLetterChannel }: Pick<PullOptions, 'deadLetterChannel'>,
-): string => deadLetterChannel ?? channel + SUFFIX;
+): string => deadLetterChannel ?? channel + DEAD_LETTER_SUFFIX;
 
 /** The setting does not apply to a dead-letter channel, which would otherwise need its own dead-letter channel. */
 export const maxAttemptsOf = (
   channel: string,
   { maxAttempts }: Pick<PullOptions, 'maxAttempts'>,
   tuning: Tuning,
-): number => maxAttempts ?? (channel.endsWith(SUFFIX) ? 0 : tuning.consumerMaxAttempts);
+): number => maxAttempts ?? (channel.endsWith(DEAD_LETTER_SUFFIX) ? 0 : tuning.consumerMaxAttempts);

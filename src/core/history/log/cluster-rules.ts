@@ -4,6 +4,7 @@
  * Releases before 0.5.0 send only a hash and apply only their own rules. See docs/internals/history.md.
  */
 
+import { DEAD_LETTER_SUFFIX } from '../../channel-kind.js';
 import type { CoreContext } from '../../context.js';
 import { SHARED_RULES } from '../../features.js';
 import type { HistoryRulesFrame } from '../../frames/history.js';
@@ -40,6 +41,8 @@ export class ClusterRules {
   mayBeBypassed = false;
   /** Identifies the `history` settings that have durable rules. Other changes do not concern the roster. */
   durableKey = '';
+  /** The forwarding targets and their dead-letter channels. They hold the messages of all users. */
+  backendOnly: ReadonlySet<string> = new Set();
   private policies = new HistoryPolicies();
   /** The settings that must all make a channel durable while no roster exists. */
   private deciding: readonly RuleSet[] = [];
@@ -170,11 +173,13 @@ export class ClusterRules {
     const announcement: Announcement = { ...settings, inherited: this.inherited, rosterSets: this.rosterSets };
     this.frame = { kind: 'historyRules', hash: hashOf(this.own), settings: JSON.stringify(announcement) };
     this.reference = JSON.stringify(settings.history ?? configured[0]);
-    const key = JSON.stringify([this.sets, rosterSets, hasRoster || this.deciding]);
+    const routes = members.flatMap(({ deadLetterRoutes = [] }) => deadLetterRoutes);
+    const key = JSON.stringify([this.sets, rosterSets, hasRoster || this.deciding, routes]);
     if (key === this.key) return;
     this.key = key;
     this.policies = new HistoryPolicies(...this.sets, ...(rosterSets ?? []));
     this.beforeRoster = hasRoster ? null : new HistoryPolicies(...this.deciding);
+    this.backendOnly = backendOnlyChannels(this.policies, routes);
   }
 
   /**
@@ -223,9 +228,20 @@ export class ClusterRules {
 function parseAnnouncement(text: string): Received | null {
   const value = parseJsonOrNull(text) as Announcement | null;
   if (value === null) return null;
-  const { history = [], appRules = [], inherited, rosterSets } = value;
+  const { history = [], appRules = [], inherited, rosterSets, deadLetterRoutes: routes = [] } = value;
+  if (!Array.isArray(routes) || routes.some((route) => typeof route?.to !== 'string')) return null;
   if (![[history, appRules], inherited, rosterSets ?? []].every(areRuleSets)) return null;
   return { ...value, historyText: JSON.stringify(value.history) };
+}
+
+function backendOnlyChannels(policies: HistoryPolicies, routes: HistorySettings['deadLetterRoutes'] = []): Set<string> {
+  const channels = new Set(policies.forwardTargets);
+  // The loop also visits the channels that it adds, because a dead-letter channel can have its own webhook.
+  for (const channel of channels) {
+    if (!channel.endsWith(DEAD_LETTER_SUFFIX)) channels.add(channel + DEAD_LETTER_SUFFIX);
+    for (const { from, to } of routes) if (from === channel) channels.add(to);
+  }
+  return new Set([...channels].filter((channel) => policies.match(channel)?.durable));
 }
 
 /** Returns the distinct sets in an order that is the same on all nodes. */
