@@ -100,6 +100,7 @@ export class Dispatcher {
       if (call.session !== undefined || !this.admitted.has(method.name)) return start();
       admitRequest(this.backplane.admission, {
         params,
+        user: call.caller.name,
         channels: () => channelsOf(method.channels?.(parsed)),
         isCancelled: () => call.isCancelled(),
         start,

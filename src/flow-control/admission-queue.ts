@@ -1,9 +1,13 @@
 /**
  * Makes new work wait while the node has too much unfinished work, and refuses it if the wait is too long. Work that waits has
- * not begun, so a refusal has no effect and costs little.
+ * not begun, so a refusal has no effect and costs little. Each user and channel is judged by its own backlog, so the
+ * heaviest one is refused first.
  */
 import type { Clock } from '../core/ports.js';
-import { type Slot, type WindowLimits, WorkWindow } from './work-window.js';
+import { setBounded } from '../core/util/bounded-map.js';
+import { BUSY_OPERATIONS, ChannelWindow, type Operation } from './channel-window.js';
+import { FairQueue, type Source } from './fair-queue.js';
+import type { WindowLimits } from './work-window.js';
 
 export const TICK_MS = 25;
 /** A longer tick counts as this long, so that a paused process does not refuse its queue when it resumes. */
@@ -14,22 +18,26 @@ export const WAIT_MS = 4000;
 const OVERLOAD_MS = 2000;
 /** Starting or refusing a whole burst at once would delay the responses to other nodes' probes. */
 const WAITERS_PER_ITERATION = 256;
-/** The approximate memory of a waiter, apart from its request. */
-const WAITER_BYTES = 1024;
+/** One channel or user may hold these multiples of the queue's free memory, so some always remains for the others. */
+const CHANNEL_MEMORY_FACTOR = 8;
+const USER_MEMORY_FACTOR = 32;
+const MAX_REFUSED_SOURCES = 1024;
+/** The connections that have stopped reading share one user's turns. */
+const STREAMS = Symbol('streams');
 
 export interface QueueLimits extends WindowLimits {
-  /** New work is refused at once if the oldest has waited this long. */
+  /** New work is refused at once if the work ahead of it has waited this long. */
   readonly burstWaitMs: number;
-  /** Replaces `burstWaitMs` during an overload, when a long queue only adds latency. */
+  /** Replaces `burstWaitMs` for a channel or user that was just refused, because a long queue only adds latency. */
   readonly overloadWaitMs: number;
   readonly maxBytes: number;
 }
 
 /** The queue calls either `start` or `refuse`, once. */
-export interface Waiter {
+export interface Waiter extends Source {
   /** The memory that the request retains while it waits. */
   readonly bytes: number;
-  /** The deadline, if it is longer than WAIT_MS. */
+  /** The deadline, if it is longer than WAIT_MS. With Infinity, only a lack of memory refuses the waiter. */
   readonly maxWaitMs?: number;
   /** Returns true if the caller has disconnected. The waiter is then refused, which does not count as overload. */
   isCancelled?(): boolean;
@@ -37,13 +45,21 @@ export interface Waiter {
   refuse(): void;
 }
 
+const hasDeadline = ({ maxWaitMs }: Waiter): boolean => maxWaitMs !== Number.POSITIVE_INFINITY;
+
 export class AdmissionQueue {
   /** The number of operations that have ever begun. */
   begun = 0;
-  private readonly window: WorkWindow;
-  /** The waiters and their arrival times, oldest first. */
-  private readonly waiters = new Map<Waiter, number>();
-  private bytes = 0;
+  private lastChannel: string | undefined;
+  private readonly window: ChannelWindow;
+  private readonly waiters = new FairQueue<Waiter>(() => this.window.all.time);
+  /** The waiters that have a deadline, and their arrival times, oldest first. */
+  private readonly arrivals = new Map<Waiter, number>();
+  /** False if only the work of busy channels is waiting. */
+  private hasQuietWaiters = false;
+  /** The times of recent refusals. A refusal is attributed to its channel if that is busy, and otherwise to its user. */
+  private readonly refusedChannels = new Map<Source['channel'], number>();
+  private readonly refusedUsers = new Map<Source['user'], number>();
   private refusedAt = Number.NEGATIVE_INFINITY;
   private tickedAt: number;
   private isTicking = false;
@@ -52,77 +68,104 @@ export class AdmissionQueue {
   constructor(
     private readonly clock: Clock,
     private readonly limits: QueueLimits,
-    private readonly onRefused: () => void,
+    private readonly onRefused: (source: Source) => void,
   ) {
-    this.window = new WorkWindow(limits);
+    this.window = new ChannelWindow(limits);
     this.tickedAt = clock.now();
   }
 
   /** True if new work may start now. Otherwise the caller must pass it to `wait`. */
   get isOpen(): boolean {
-    return this.waiters.size === 0 && !this.window.isFull;
+    return this.waiters.size === 0 && !this.window.all.isFull;
+  }
+  /** True if the connection that began the latest operation must stop reading and call `pause`. */
+  get mustPause(): boolean {
+    return !this.isOpen && (this.hasQuietWaiters || this.window.isFull || this.window.isBusy(this.lastChannel));
   }
   get isOverloaded(): boolean {
     return this.clock.now() - this.refusedAt < OVERLOAD_MS;
   }
   get hasLateWork(): boolean {
-    return this.window.late > 0;
+    return this.window.all.late > 0;
   }
   get waiting(): number {
     return this.waiters.size;
   }
 
-  /** Counts an unfinished operation until `end` is called. Operations that bypass the queue count too. */
-  begin(): Slot {
-    this.startTicking();
-    this.begun++;
-    return this.window.begin();
+  /** Returns true if the channel or the user has recently caused a refusal. */
+  isOverloadedBy({ channel, user }: Source): boolean {
+    const isRecent = (at: number | undefined): boolean => at !== undefined && this.clock.now() - at < OVERLOAD_MS;
+    return isRecent(this.refusedChannels.get(channel)) || isRecent(this.refusedUsers.get(user));
   }
 
-  end(slot: Slot): void {
-    this.window.end(slot, true);
+  /** Returns the first of the channels with the most unfinished operations. */
+  busiestOf(channels: readonly string[]): string {
+    return channels.reduce((a, b) => (this.window.countOf(b) > this.window.countOf(a) ? b : a));
+  }
+
+  /** Counts an unfinished operation until `end` is called. Operations that bypass the queue count too. */
+  begin(channel?: string): Operation {
+    this.startTicking();
+    this.begun++;
+    this.lastChannel = channel;
+    return this.window.begin(channel);
+  }
+
+  end(operation: Operation): void {
+    this.window.end(operation, true);
     this.scheduleStarts();
   }
 
   /** Like `end`, for an operation whose end says nothing about the cluster's capacity. */
-  discard(slot: Slot): void {
-    this.window.end(slot, false);
+  discard(operation: Operation): void {
+    this.window.end(operation, false);
     this.scheduleStarts();
   }
 
   /** Refuses the waiter now or later, or starts it at the end of an event-loop iteration. */
   wait(waiter: Waiter): void {
     const { burstWaitMs, overloadWaitMs, maxBytes } = this.limits;
-    const [oldest = this.window.time] = this.waiters.values();
-    const isTooSlow = this.window.time - oldest >= (this.isOverloaded ? overloadWaitMs : burstWaitMs);
-    if (isTooSlow || this.bytes >= maxBytes) this.refuse(waiter);
+    const { waitedMs, channelBytes, userBytes } = this.waiters.backlogOf(waiter);
+    const isTooSlow = hasDeadline(waiter) && waitedMs >= (this.isOverloadedBy(waiter) ? overloadWaitMs : burstWaitMs);
+    const reservedBytes = Math.max(channelBytes / CHANNEL_MEMORY_FACTOR, userBytes / USER_MEMORY_FACTOR);
+    if (isTooSlow || this.waiters.bytes + reservedBytes >= maxBytes) this.refuse(waiter);
     else this.add(waiter);
   }
 
   /** Waits without a deadline, for a connection that has stopped reading. The returned function leaves the queue. */
   pause(resume: () => void): () => void {
-    const waiter = { bytes: 0, maxWaitMs: Number.POSITIVE_INFINITY, start: resume, refuse: resume };
+    const source = { user: STREAMS, channel: this.lastChannel };
+    const waiter = { ...source, bytes: 0, maxWaitMs: Number.POSITIVE_INFINITY, start: resume, refuse: resume };
     this.add(waiter);
     return () => this.remove(waiter);
   }
 
   private add(waiter: Waiter): void {
     this.startTicking();
-    this.waiters.set(waiter, this.window.time);
-    this.bytes += waiter.bytes + WAITER_BYTES;
+    this.waiters.add(waiter);
+    if (hasDeadline(waiter)) this.arrivals.set(waiter, this.window.all.time);
+    this.hasQuietWaiters ||= !this.window.isBusy(waiter.channel);
+    this.scheduleStarts();
   }
 
   private remove(waiter: Waiter): void {
-    if (this.waiters.delete(waiter)) this.bytes -= waiter.bytes + WAITER_BYTES;
+    this.waiters.delete(waiter);
+    this.arrivals.delete(waiter);
   }
 
   private refuse(waiter: Waiter): void {
+    if (!waiter.isCancelled?.()) this.recordRefusal(waiter);
     this.remove(waiter);
-    if (!waiter.isCancelled?.()) {
-      this.refusedAt = this.clock.now();
-      this.onRefused();
-    }
     waiter.refuse();
+  }
+
+  private recordRefusal(source: Source): void {
+    const { channel, user } = source;
+    this.refusedAt = this.clock.now();
+    if (this.window.countOf(channel) + this.waiters.backlogOf(source).channelItems >= BUSY_OPERATIONS)
+      setBounded(this.refusedChannels, channel, this.refusedAt, MAX_REFUSED_SOURCES);
+    else setBounded(this.refusedUsers, user, this.refusedAt, MAX_REFUSED_SOURCES);
+    this.onRefused(source);
   }
 
   /** An operation usually ends inside a callback of the core, which new work must not reenter. */
@@ -132,15 +175,23 @@ export class AdmissionQueue {
     this.clock.defer(() => {
       this.isStartScheduled = false;
       let left = Math.min(this.waiters.size, WAITERS_PER_ITERATION);
-      for (const waiter of this.waiters.keys()) {
-        if (this.window.isFull || left-- === 0) break;
-        this.remove(waiter);
-        if (waiter.isCancelled?.()) waiter.refuse();
-        else waiter.start();
+      while (left-- > 0 && !this.window.isFull) {
+        const hasStarted = this.waiters.startNext((channel) => this.window.hasRoomFor(channel), this.start);
+        this.hasQuietWaiters &&= hasStarted && this.waiters.size > 0;
+        if (!hasStarted) return;
       }
       this.scheduleStarts();
     });
   }
+
+  /** Returns the number of operations that the waiter began. */
+  private readonly start = (waiter: Waiter): number => {
+    const { begun } = this;
+    this.arrivals.delete(waiter);
+    if (waiter.isCancelled?.()) waiter.refuse();
+    else waiter.start();
+    return this.begun - begun;
+  };
 
   private startTicking(): void {
     if (this.isTicking) return;
@@ -157,12 +208,12 @@ export class AdmissionQueue {
 
   private readonly tick = (): void => {
     this.advance(MAX_TICK_MS);
-    this.isTicking = this.window.active + this.waiters.size > 0;
+    this.isTicking = this.window.all.active + this.waiters.size > 0;
     if (this.isTicking) this.clock.after(TICK_MS, this.tick);
     const minSize = this.waiters.size - WAITERS_PER_ITERATION;
-    for (const [waiter, since] of this.waiters) {
+    for (const [waiter, since] of this.arrivals) {
       if (this.waiters.size <= minSize) break;
-      const waitedMs = this.window.time - since;
+      const waitedMs = this.window.all.time - since;
       if (waitedMs >= (waiter.maxWaitMs ?? WAIT_MS) || waiter.isCancelled?.()) this.refuse(waiter);
       else if (waitedMs < WAIT_MS) break;
     }

@@ -12,7 +12,8 @@ import { LoginAdmission } from './login-admission.js';
 
 /** Refusing a login early would only lengthen the client's backoff. */
 const LOGIN_LIMITS = { maxFloor: 128, slowMs: 3000, burstWaitMs: 2 * WAIT_MS, overloadWaitMs: WAIT_MS };
-const REQUEST_LIMITS = { maxFloor: 256, slowMs: 1500, burstWaitMs: 2000, overloadWaitMs: 250 };
+/** A frozen node pauses durable channels for over 2 seconds, which must not count as an overload. */
+const REQUEST_LIMITS = { maxFloor: 256, slowMs: 1500, burstWaitMs: WAIT_MS, overloadWaitMs: 250 };
 
 export const RETRY_AFTER_SECONDS = 1;
 export const TOO_MANY_REQUESTS = 'this node receives more requests than the cluster can complete';
@@ -33,6 +34,10 @@ export interface AdmissionOptions {
 export interface BackendRequest {
   /** The decoded request, whose memory is counted while it waits. */
   readonly params: unknown;
+  /** The API user or Pusher app. A symbol stands for a caller that has no name. */
+  readonly user: string | symbol | undefined;
+  /** Replaces the default deadline. */
+  readonly maxWaitMs?: number;
   /** Returns the channels that the request reads or writes. */
   channels(): readonly string[];
   isCancelled?(): boolean;
@@ -48,8 +53,8 @@ export class Admission {
   constructor(private readonly options: AdmissionOptions) {
     const { clock, heapBytes } = options;
     const createQueue = (limits: typeof LOGIN_LIMITS, heapShare: number, dropReason: string): AdmissionQueue =>
-      new AdmissionQueue(clock, { ...limits, maxBytes: heapBytes * heapShare }, () =>
-        recordDrop(options, dropReason, {}),
+      new AdmissionQueue(clock, { ...limits, maxBytes: heapBytes * heapShare }, ({ channel, user }) =>
+        recordDrop(options, dropReason, { channel, user: (typeof user === 'string' && user) || undefined }),
       );
     this.logins = new LoginAdmission(clock, createQueue(LOGIN_LIMITS, HEAP_SHARES.loginQueue, 'login_overload'));
     this.requests = createQueue(REQUEST_LIMITS, HEAP_SHARES.requestQueue, 'request_overload');
@@ -70,11 +75,16 @@ export class Admission {
   /** Starts or refuses a request, possibly before it returns. Channels without history never wait for those with history. */
   admit(request: BackendRequest): void {
     const { requests } = this;
-    if (requests.isOpen || !request.channels().some(this.options.hasHistory)) return request.start();
+    if (requests.isOpen) return request.start();
+    const channels = request.channels().filter(this.options.hasHistory);
+    if (channels.length === 0) return request.start();
+    const source = { user: request.user, channel: requests.busiestOf(channels) };
     requests.wait({
+      ...source,
+      maxWaitMs: request.maxWaitMs,
       bytes: heapBytesOf(request.params),
       // Some backends disconnect without reading the response, and a burst must not lose their publishes.
-      isCancelled: () => requests.isOverloaded && request.isCancelled?.() === true,
+      isCancelled: () => requests.isOverloadedBy(source) && request.isCancelled?.() === true,
       start: request.start,
       refuse: () => request.refuse(OVERLOADED),
     });

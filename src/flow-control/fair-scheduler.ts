@@ -111,7 +111,7 @@ export class FairScheduler {
     this.current = task;
     do {
       more = task.runSlice();
-      mustPause = admission !== undefined && admission.begun !== begun && !admission.isOpen;
+      mustPause = admission !== undefined && admission.begun !== begun && admission.mustPause;
     } while (more && !mustPause && !this.throttle.isFull && this.now() - start < ms);
     this.current = null;
     if (mustPause) this.pause(task, admission!);

@@ -5,7 +5,7 @@
 import type { Clock, Subscriber } from '../core/ports.js';
 import { Fifo } from '../core/util/fifo.js';
 import { type AdmissionQueue, TICK_MS, type Waiter } from './admission-queue.js';
-import type { Slot } from './work-window.js';
+import type { Operation } from './channel-window.js';
 
 /**
  * An accepted handshake reserves a slot for this many ticks, because otherwise a whole burst would be accepted before its first
@@ -22,9 +22,9 @@ const UNREAD_BYTES = 16_384;
 type Client = Pick<Subscriber, 'hasRoom'> & { readonly ageSeconds?: number };
 
 export class LoginAdmission {
-  private readonly reservations = new Fifo<{ readonly slot: Slot; readonly expiresAt: number }>();
+  private readonly reservations = new Fifo<{ readonly slot: Operation; readonly expiresAt: number }>();
   /** A client has one slot, however many subscribes it has sent. */
-  private readonly logins = new Map<Client, { readonly slot: Slot; subscribes: number }>();
+  private readonly logins = new Map<Client, { readonly slot: Operation; subscribes: number }>();
   private ticks = 0;
   private isTicking = false;
 
@@ -59,7 +59,7 @@ export class LoginAdmission {
     };
   }
 
-  private release(client: Client, slot: Slot): void {
+  private release(client: Client, slot: Operation): void {
     this.logins.delete(client);
     this.queue.end(slot);
   }

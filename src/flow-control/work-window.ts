@@ -25,7 +25,7 @@ export interface WindowLimits {
   readonly slowMs: number;
 }
 
-/** The operations that began at the same time share one slot, so an operation needs no allocation. */
+/** The operations that began at the same time share one slot. */
 export interface Slot {
   readonly beganAt: number;
   /** The number of operations that still count. */

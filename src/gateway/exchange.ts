@@ -4,7 +4,10 @@
  */
 import type { Refusal } from '../core/client-refusal.js';
 import type { FramedConnection } from '../core/connection.js';
+import type { Source } from '../flow-control/fair-queue.js';
 import type { HeaderList } from './http/response-headers.js';
+
+export type Admit = (source: Source, serve: (body: Buffer) => void) => void;
 
 export interface ExchangeRoute {
   /** Ends in `/*`. */
@@ -22,7 +25,7 @@ export interface ExchangeRoute {
    * callers without access cannot exhaust it. `serve` is not called if the client disconnects first. Otherwise it must lead
    * to a call of `respond` or `hold`, which ends the charge.
    */
-  authorize(exchange: Exchange, admit: (serve: (body: Buffer) => void) => void): void;
+  authorize(exchange: Exchange, admit: Admit): void;
   /** Responds to an authorized request for which the node has no capacity. */
   overloaded(exchange: Exchange, cause: string): void;
 }

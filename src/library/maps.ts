@@ -11,19 +11,21 @@ import type { Mesh } from '../core/mesh/mesh.js';
 import type { Message } from '../core/message.js';
 import type { Subscriber } from '../core/ports.js';
 import { MeshError } from '../errors.js';
+import type { Backpressure } from './backpressure.js';
 import type { MapListener, MapState, Maps, MapValue, MapWriteResult } from './map-types.js';
 import { decodeText, encodePayload, invokeUserCallback, validateCallback } from './values.js';
 
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 5000;
 
-export function createMaps(mesh: Mesh, maxBytes: number): Maps {
+export function createMaps(mesh: Mesh, backpressure: Backpressure, maxBytes: number): Maps {
   const handlers = mapHandlers(mesh);
   const write = (method: 'map.set' | 'map.remove' | 'map.clear', fields: object): Promise<MapWriteResult> =>
     new Promise((resolve, reject) => {
+      const handler = handlers[method] as Handler<unknown, MapWriteResult>;
       const params = parseParams(METHODS[method], { ...fields });
       if (params instanceof MeshError) reject(params);
-      else (handlers[method] as Handler<unknown, MapWriteResult>)(params, resolve, reject);
+      else backpressure.admit(params.channel, params, reject, () => handler(params, resolve, reject));
     });
   return {
     async set(channel, key, value, options) {
@@ -40,8 +42,11 @@ export function createMaps(mesh: Mesh, maxBytes: number): Maps {
           { ...options, channel },
         );
         if (params instanceof MeshError) return reject(params);
-        mesh.maps.read(channel, { key: options?.key ?? undefined }, (outcome) =>
-          outcome.ok ? resolve(stateOf(outcome.state)) : reject(mapError(outcome)),
+        const query = { key: options?.key ?? undefined };
+        backpressure.admit(channel, query, reject, () =>
+          mesh.maps.read(channel, query, (outcome) =>
+            outcome.ok ? resolve(stateOf(outcome.state)) : reject(mapError(outcome)),
+          ),
         );
       }),
     subscribe: (channel, listener) =>

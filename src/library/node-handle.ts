@@ -9,6 +9,7 @@ import { validateConsumerOptions } from '../core/history/consumers/protocol.js';
 import { formatPosition, parsePosition, validatePosition } from '../core/history/log/position.js';
 import { isAMap } from '../core/map.js';
 import type {
+  HistoryOutcome,
   Message as MeshMessage,
   PresenceOutcome,
   RecoveryResult,
@@ -22,6 +23,7 @@ import { provenanceOf } from '../core/provenance.js';
 import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscription-kind.js';
 import { MeshError } from '../errors.js';
 import type { RunningNode } from '../node/running-node.js';
+import { Backpressure } from './backpressure.js';
 import { createConsumers } from './consumers.js';
 import { createMaps } from './maps.js';
 import type {
@@ -41,6 +43,7 @@ import { decodeText, encodePayload, invokeUserCallback, validateCallback } from 
 /** Wraps a running node. `maxBytes` is the largest payload that it accepts. */
 export function createHandle(running: RunningNode, maxBytes: number): LumeshNode {
   const { mesh, router, store } = running;
+  const backpressure = new Backpressure(running.admission);
   const closed = running.closed.then(() => (store?.failure ? Promise.reject(store.failure) : undefined));
   // The failure is also logged, and applications need not await `closed`.
   closed.catch(() => undefined);
@@ -58,8 +61,11 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
             ...(position === undefined ? {} : { position: formatPosition(position) }),
           });
         };
-        const refused = publish(mesh, { channel, data: bytes, binary }, publishOptions(options ?? {}), done);
-        if (refused !== null) reject(refused);
+        const checked = publishOptions(options ?? {});
+        backpressure.admit(channel, bytes, reject, () => {
+          const refused = publish(mesh, { channel, data: bytes, binary }, checked, done);
+          if (refused !== null) reject(refused);
+        });
       }),
     send: (clientId, payload) =>
       new Promise((resolve, reject) => {
@@ -75,17 +81,20 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
         });
       }),
     subscribe: (channel, onMessage, options) => subscribe(running, CHANNELS, channel, onMessage, options),
-    history: (channel, options) => history(running, channel, options),
-    purgeHistory: (channel) => purge(running, channel),
+    history: (channel, options) => history(running, backpressure, channel, options),
+    purgeHistory: (channel) => purge(running, backpressure, channel),
     consumers: createConsumers(mesh, toMessage),
-    map: createMaps(mesh, maxBytes),
+    map: createMaps(mesh, backpressure, maxBytes),
     presence: (channel, options) => presence(running, channel, options),
     watchPresence: (channel, onChange) => watchPresence(running, channel, onChange),
     followPresence: (channel, onChange) => watchPresence(running, channel, onChange),
     psubscribe: (pattern, onMessage, { onGap } = {}) => subscribe(running, PATTERNS, pattern, onMessage, { onGap }),
     members: () =>
       mesh.members().map(({ nodeId: id, state, address, connected }) => ({ id, state, address, connected })),
-    close: () => running.close(),
+    close() {
+      backpressure.flush();
+      return running.close();
+    },
   };
 }
 
@@ -174,13 +183,18 @@ function recoveryFields(history: RecoveryResult | undefined): Pick<Subscription,
   };
 }
 
-function history({ mesh }: RunningNode, channel: string, options: HistoryQuery = {}): Promise<HistoryResult> {
+function history(
+  { mesh }: RunningNode,
+  backpressure: Backpressure,
+  channel: string,
+  options: HistoryQuery = {},
+): Promise<HistoryResult> {
   return new Promise((resolve, reject) => {
     const query = parseHistoryQuery(options);
     const problem = validateChannelName(channel);
     if (problem !== null) return reject(new MeshError('invalid_argument', problem));
     if (typeof query === 'string') return reject(new MeshError('invalid_argument', query));
-    mesh.history(channel, query, (outcome) => {
+    const done = (outcome: HistoryOutcome): void => {
       if (outcome.ok) {
         const { position, recovered, reason, messages } = outcome;
         resolve({ position: formatPosition(position), recovered, reason, messages: messages.map(toMessage) });
@@ -198,14 +212,15 @@ function history({ mesh }: RunningNode, channel: string, options: HistoryQuery =
             outcome.problem ?? `cannot read the history of ${channel}: ${READ_ERRORS[outcome.reason]}`,
           ),
         );
-    });
+    };
+    backpressure.admit(channel, query, reject, () => mesh.history(channel, query, done));
   });
 }
 
-function purge({ mesh }: RunningNode, channel: string): Promise<void> {
+function purge({ mesh }: RunningNode, backpressure: Backpressure, channel: string): Promise<void> {
   return new Promise((resolve, reject) => {
     const problem = validateChannelName(channel);
-    if (problem === null) purgeHistory(mesh, channel, resolve, reject);
+    if (problem === null) backpressure.admit(channel, null, reject, () => purgeHistory(mesh, channel, resolve, reject));
     else reject(new MeshError('invalid_argument', problem));
   });
 }

@@ -5,6 +5,7 @@ import type { EventName } from '../core/events.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { Clock, Resolver } from '../core/ports.js';
 import type { OccupancyEvent } from '../core/presence/occupancy.js';
+import type { Admission } from '../flow-control/admission.js';
 import type { NodeLog } from '../observability/log.js';
 import type { ClientRouter } from './clients/client-router.js';
 import type { WorkerGroup } from './workers/worker-group.js';
@@ -31,6 +32,7 @@ export interface NodeEvent {
 export interface RunningNode {
   readonly log: NodeLog;
   readonly mesh: Mesh;
+  readonly admission: Admission;
   readonly router: ClientRouter;
   /** Undefined without a data directory. `failure` is set if a failed or stalled write has stopped the node. */
   readonly store: { readonly failure: Error | null } | undefined;

@@ -1,7 +1,7 @@
 /** Serves the requests of one Durable Streams listener: it authorizes and parses them, and passes them to the core. */
 import type { ServerConfig } from '../../config/schema.js';
 import type { Write, Written } from '../../core/history/streams/requests.js';
-import type { Exchange, Reply } from '../../gateway/exchange.js';
+import type { Admit, Exchange, Reply } from '../../gateway/exchange.js';
 import type { Script } from '../../scripting/script.js';
 import type { NodeContext } from '../adapter.js';
 import { type Caller, type Permission, StreamAccess } from './access.js';
@@ -53,7 +53,7 @@ export class StreamService {
     };
   }
 
-  authorize(exchange: Exchange, admit: (serve: (body: Buffer) => void) => void): void {
+  authorize(exchange: Exchange, admit: Admit): void {
     const wanted = PERMISSIONS.get(exchange.method);
     if (wanted === undefined) return this.respond(exchange, new Refused(405, `Use ${METHODS}.`, [['allow', METHODS]]));
     const name = parseName(exchange.path.slice(this.prefix.length));
@@ -66,7 +66,7 @@ export class StreamService {
     this.access.authorize(exchange, name, wanted, query.get('token'), (caller) => {
       if (caller instanceof Refused) return this.respond(exchange, caller);
       const done = (reply: Reply): void => this.respond(exchange, reply, caller.backend !== null);
-      admit((body) =>
+      admit({ channel: name, user: caller.backend?.name }, (body) =>
         wanted === 'read'
           ? this.read(exchange, name, query, caller, done)
           : this.write(exchange, name, body, caller, done),

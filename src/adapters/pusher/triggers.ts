@@ -123,6 +123,7 @@ function publishAll(service: AppService, triggers: readonly Trigger[]): Promise<
   return new Promise((resolve, reject) =>
     admitRequest(service.node.backplane.admission, {
       params: triggers,
+      user: `Pusher app ${service.app.config.id}`,
       channels: () => triggers.flatMap(({ channels }) => channels.map((name) => service.app.toMesh(name))),
       start: () => resolve(Promise.all(triggers.flatMap(send))),
       refuse: ({ message }) => reject(new HttpError(503, message)),

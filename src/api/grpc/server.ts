@@ -258,7 +258,9 @@ export class GrpcApi {
         if (call.request instanceof MeshError) return this.refuse(callback, call.request);
         try {
           const authorize = (roles: Roles, scope: ChannelScope) => this.refusal(call, roles, scope);
-          authorize.clientScope = callerOf(this.callers, call.metadata).caller.clientScope;
+          const { caller } = callerOf(this.callers, call.metadata);
+          authorize.clientScope = caller.clientScope;
+          authorize.user = caller.name;
           adapter.call(name, call.request as object, authorize, (response) => callback(null, response));
         } catch (error) {
           this.refuse(callback, this.deps.guard.bug(error));
@@ -355,7 +357,15 @@ export class GrpcApi {
       }
     };
     const channels = (): string[] => [request.channel];
-    admitRequest(backplane.admission, { params: request, channels, isCancelled: () => call.cancelled, start, refuse });
+    const user = callerOf(this.callers, call.metadata).caller.name;
+    admitRequest(backplane.admission, {
+      params: request,
+      user,
+      channels,
+      isCancelled: () => call.cancelled,
+      start,
+      refuse,
+    });
   }
 
   private publishStream(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {

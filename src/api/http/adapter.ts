@@ -32,6 +32,7 @@ function post(guard: RequestGuard, maxBodyBytes: number, adapter: HttpAdapter, e
     const authorize = (roles: Roles, scope: ChannelScope): MeshError | null =>
       guard.refusal('http', caller, exchange.address, roles, scope);
     authorize.clientScope = caller.clientScope;
+    authorize.user = caller.name;
     try {
       adapter.serve(exchange.request.path, body, authorize, (json, status = 200) =>
         exchange.respond({ status, type: 'application/json', body: json }),

@@ -8,7 +8,7 @@ import { TOO_MANY_REQUESTS } from '../../flow-control/admission.js';
 import { REQUESTS_FULL, type Reservation } from '../../flow-control/heap-budget.js';
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
 import { endpointText, ipOfBytes } from '../../net/address.js';
-import type { Exchange, ExchangeRoute, HeldExchangeEvents, Reply } from '../exchange.js';
+import type { Admit, Exchange, ExchangeRoute, HeldExchangeEvents, Reply } from '../exchange.js';
 import type { WebSocketHandler } from '../handlers.js';
 import type { ListenerContext, ServerOptions } from '../listener-context.js';
 import { remoteOf } from '../websocket/handshake.js';
@@ -80,7 +80,7 @@ export class HttpExchange implements Exchange, InboundSource {
     shared.countReceived();
     shared.unfinished.update(this, bytes);
     const refuse = (): void => route.overloaded(this, TOO_MANY_REQUESTS);
-    const admit = (serve: (body: Buffer) => void): void => {
+    const admit: Admit = (source, serve) => {
       const start = (): void => {
         this.reservation = shared.requests.reserve(bytes);
         if (this.reservation === null) route.overloaded(this, REQUESTS_FULL);
@@ -90,7 +90,7 @@ export class HttpExchange implements Exchange, InboundSource {
         const queue = shared.admission?.requests;
         // Readers are connected clients, so only writes wait.
         if (queue === undefined || queue.isOpen || this.method === 'get' || this.method === 'head') start();
-        else queue.wait({ bytes, isCancelled: () => this.isOver, start, refuse });
+        else queue.wait({ ...source, bytes, isCancelled: () => this.isOver, start, refuse });
       });
     };
     this.throttled(0, () => route.authorize(this, admit));

@@ -84,7 +84,8 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   const addresses = addressesOf(components, clients);
   const reasons = (): string[] => notReadyReasons(components);
   const crashed = guardCrashes(components);
-  return { log, mesh, router, store, addresses, ready, closed, notReadyReasons: reasons, crashed, reload, close };
+  const parts = { log, mesh, admission: components.admission, router, store };
+  return { ...parts, addresses, ready, closed, notReadyReasons: reasons, crashed, reload, close };
 }
 
 function reportGaps({ mesh, scripts, gateway }: NodeComponents): void {

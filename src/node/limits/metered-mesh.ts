@@ -46,21 +46,22 @@ export class MeteredMesh extends Mesh {
   ): PublishRefusal | null {
     if (options?.skipHistory || !this.hasHistory(channel)) return super.publish(channel, data, binary, done, options);
     const { requests } = this.admission;
-    const slot = requests.begin();
-    const refusal = super.publish(channel, data, binary, counted(requests, done, slot), options);
-    if (refusal !== null) requests.discard(slot);
+    const operation = requests.begin(channel);
+    const refusal = super.publish(channel, data, binary, counted(requests, channel, done, operation), options);
+    if (refusal !== null) requests.discard(operation);
     return refusal;
   }
 
   override history(...[channel, query, done]: Parameters<Mesh['history']>): void {
-    super.history(channel, query, counted(this.admission.requests, done));
+    super.history(channel, query, counted(this.admission.requests, channel, done));
   }
 
   override get streams(): Mesh['streams'] {
     const { streams } = this.parts.needHistory();
     return {
       read: (name, from, done) => streams.read(name, from, done),
-      write: (name, write, data, done) => streams.write(name, write, data, counted(this.admission.requests, done)),
+      write: (name, write, data, done) =>
+        streams.write(name, write, data, counted(this.admission.requests, name, done)),
     };
   }
 }
@@ -74,18 +75,23 @@ class MeteredMaps extends MeshMaps {
   }
 
   override read(...[channel, query, done]: Parameters<MeshMaps['read']>): void {
-    super.read(channel, query, counted(this.requests, done));
+    super.read(channel, query, counted(this.requests, channel, done));
   }
 
   override write(...[channel, write, done]: Parameters<MeshMaps['write']>): void {
-    super.write(channel, write, counted(this.requests, done));
+    super.write(channel, write, counted(this.requests, channel, done));
   }
 }
 
 /** Counts an operation until the returned function is called in place of `done`. */
-function counted<Result>(queue: AdmissionQueue, done: ((result: Result) => void) | null, slot = queue.begin()) {
+function counted<Result>(
+  queue: AdmissionQueue,
+  channel: string,
+  done: ((result: Result) => void) | null,
+  operation = queue.begin(channel),
+) {
   return (result: Result): void => {
-    queue.end(slot);
+    queue.end(operation);
     done?.(result);
   };
 }

@@ -41,6 +41,7 @@ export class MethodDispatcher {
     if (unsupported !== null) return done(notAvailable(unsupported), {});
     admitRequest(isAdmitted ? undefined : this.mesh.admission, {
       params: request,
+      user: authorize.user,
       channels: () => channelsOf(definition.channels?.(request)),
       start: () => definition.run(this.mesh, request, done, authorize.clientScope),
       refuse: (error) => done(refusalOf(error), {}),
