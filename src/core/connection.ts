@@ -2,7 +2,7 @@
 import type { Transport } from './client-observer.js';
 import type { Refusal } from './client-refusal.js';
 import type { Message, SubscribeOutcome, SubscriptionEnd } from './message.js';
-import type { Subscriber } from './ports.js';
+import type { ReplayPacing, Subscriber } from './ports.js';
 
 /**
  * The result of a send.
@@ -74,6 +74,8 @@ export interface Connection extends Subscriber {
 export interface AdapterSession {
   /** The protocol's name in `servers[].protocol`. */
   readonly protocol: string;
+  /** The replay window of a client on an HTTP transport, if the protocol has pings that the client answers. */
+  readonly replayWindow?: ReplayPacing;
   /** Calls `done` once, possibly synchronously. */
   subscribe(channel: string, done: (outcome: SubscribeOutcome) => void): void;
   /** Returns false if the client was not subscribed to the channel. */

@@ -75,6 +75,20 @@ export interface LinkEvents {
 
 export type { PresenceIdentity };
 
+/** The limit on the replayed bytes in transit to one client. replay-window.ts implements it. */
+export interface ReplayPacing {
+  readonly size: number;
+  /** The number of bytes that may be sent now. */
+  readonly room: number;
+  readonly isOpen: boolean;
+  /** True while a replay waits for the client. */
+  readonly isWaiting: boolean;
+  /** Counts bytes that are about to be sent. */
+  charge(bytes: number): void;
+  /** Calls `send` in a later tick, when the window is open. Callers take turns. */
+  whenOpen(send: () => void): Cancel;
+}
+
 /** A recipient of messages: a client connection, a backend's stream, or a callback in the embedding process. */
 export interface Subscriber {
   /** The client ID, unique in the cluster. */
@@ -97,6 +111,8 @@ export interface Subscriber {
   skipped?(message: Message): void;
   /** Returns false while the send buffer exceeds its limit or `maxBytes`, which postpones replays. Defaults to true. */
   hasRoom?(maxBytes?: number): boolean;
+  /** Absent if the transport cannot tell how much the client has received. */
+  readonly replayWindow?: ReplayPacing;
   /**
    * Delivers a message synchronously. Returns false on failure, after counting the drop. `name` is the pattern or
    * channel that matched.

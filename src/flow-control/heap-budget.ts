@@ -50,6 +50,11 @@ export class HeapBudget {
     return reservation.grow(bytes) ? reservation : null;
   }
 
+  /** Reserves memory that the caller can do without. Returns null if that would fill more than half of the budget. */
+  reserveSpare(bytes: number): Reservation | null {
+    return this.usedBytes + bytes <= this.maxBytes / 2 ? this.reserve(bytes) : null;
+  }
+
   /** Returns false, and records a drop, if the bytes do not fit. */
   take(bytes: number): boolean {
     const fits = bytes === 0 || this.usedBytes + bytes <= this.maxBytes;
@@ -65,6 +70,10 @@ export class Reservation {
   private holders = 1;
 
   constructor(private readonly budget: HeapBudget) {}
+
+  get isHeld(): boolean {
+    return this.holders > 0;
+  }
 
   grow(bytes: number): boolean {
     if (!this.budget.take(bytes)) return false;

@@ -19,7 +19,7 @@ const LOGIN_SECONDS = 30;
 const UNREAD_BYTES = 16_384;
 
 /** Only client connections have an age. */
-type Client = Pick<Subscriber, 'hasRoom'> & { readonly ageSeconds?: number };
+type Client = Pick<Subscriber, 'hasRoom' | 'replayWindow'> & { readonly ageSeconds?: number };
 
 export class LoginAdmission {
   private readonly reservations = new Fifo<{ readonly slot: Operation; readonly expiresAt: number }>();
@@ -77,7 +77,7 @@ export class LoginAdmission {
       }
       // A replay to a client that does not read waits for that client and not for the cluster.
       for (const [client, { slot }] of this.logins)
-        if (client.hasRoom?.(UNREAD_BYTES) === false) this.release(client, slot);
+        if (client.hasRoom?.(UNREAD_BYTES) === false || client.replayWindow?.isWaiting) this.release(client, slot);
       if (this.reservations.length + this.logins.size > 0) this.scheduleTick();
     });
   }

@@ -105,7 +105,7 @@ export class ListenerContext<Script extends ServerScript> {
   pendingHandshakes: ReadonlySet<unknown> = new Set();
   /** The connection whose message is being handled. */
   dispatching: unknown = null;
-  private readonly clock: Clock;
+  readonly clock: Clock;
   readonly admission: Admission | undefined;
   readonly meter: Meter;
   readonly log: Log;

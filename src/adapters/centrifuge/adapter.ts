@@ -97,7 +97,7 @@ export class CentrifugeAdapter {
     const client = new Client(socket, format, request.headers, this.clientDeps);
     client.headersReservation = reservation;
     client.transport = transportName(request);
-    if (emulated) client.session = `${socket.id}.${this.secret()}`;
+    if (emulated) client.startEmulation(`${socket.id}.${this.secret()}`);
     socket.adapter = client;
     this.context.schedule(client);
     done({ accept: true, protocol, codec: format, first });

@@ -5,7 +5,7 @@
 
 import { clientFields, recordDrop } from '../../core/drop-reasons.js';
 import type { SubscribeOutcome } from '../../core/message.js';
-import type { Clock, Log, Meter } from '../../core/ports.js';
+import type { Clock, Log, Meter, ReplayPacing } from '../../core/ports.js';
 import {
   type HeapBudgets,
   heapBytesOf,
@@ -17,6 +17,7 @@ import { DISCONNECTS, type DisconnectCode, disconnectOf, disconnectOfError, type
 import type { Headers, Script, Socket } from './deps.js';
 import { type Grant, PLAIN } from './grant.js';
 import { callHook, type Deny, disconnects, type HookCall, type HookResult } from './hook-result.js';
+import { PingReceipts } from './ping-receipts.js';
 import { type CommitSubscribe, type Expirable, type SubscribeParams, SubscriptionTable } from './subscription.js';
 import type { TimerEntry } from './timer-wheel.js';
 import type { ProtocolCodec } from './wire/codec.js';
@@ -86,6 +87,7 @@ export class Client implements Expirable, TimerEntry {
   session = '';
   /** True if the client has sent anything since the last ping. */
   hasResponded = true;
+  private receipts: PingReceipts | null = null;
   /** Bytes of queued emulation frames, to which the gateway cannot apply backpressure. */
   private queuedBytes = 0;
   private backlog = NO_COMMANDS;
@@ -143,6 +145,22 @@ export class Client implements Expirable, TimerEntry {
   /** True if the socket is closed or closing. */
   get isClosing(): boolean {
     return this.phase === 'gone' || this.ended !== null;
+  }
+
+  /** Lets a client on an HTTP transport send commands in emulation requests. */
+  startEmulation(session: string): void {
+    this.session = session;
+    this.receipts = new PingReceipts(this.deps.clock, () => this.write({}, true));
+  }
+
+  get replayWindow(): ReplayPacing | undefined {
+    return this.receipts?.window;
+  }
+
+  ping(): void {
+    this.hasResponded = false;
+    if (this.receipts === null) this.write({});
+    else this.receipts.ping();
   }
 
   // Commands
@@ -229,8 +247,9 @@ export class Client implements Expirable, TimerEntry {
     const { id, method } = command;
     if (method === null && this.phase === 'new')
       return this.refuse('the client sent an empty command before its connect command');
-    // A pong needs no processing. Commands that were sent together with a failed connect are ignored.
-    if (method === null || this.phase === 'refused') return;
+    if (method === null) return this.receipts?.ponged();
+    // Commands that were sent together with a failed connect are ignored.
+    if (this.phase === 'refused') return;
     if (method !== 'connect' && this.phase !== 'in' && this.phase !== 'gone')
       return this.refuse(`${method} before connect`);
     if (id === 0 && method !== 'send') return this.refuse(`the ${method} command has no "id"`);

@@ -1,4 +1,5 @@
 /** Handles the commands of a connected client. See connect.ts and refresh.ts for the others. */
+
 import { validateChannelName } from '../../core/channel-name.js';
 import { isAMap, notAMap } from '../../core/map.js';
 import type { PublishOptions, PublishResult } from '../../core/message.js';
@@ -12,9 +13,10 @@ import type { Mesh } from './deps.js';
 import { type Grant, hasExpired } from './grant.js';
 import { readHistory } from './history.js';
 import { Allow } from './hook-result.js';
+import { MapPages } from './map-pages.js';
 import { keyOf, writeMap } from './maps.js';
 import { readPresence, readPresenceStats } from './presence.js';
-import { Subscription } from './subscription.js';
+import { type CommitSubscribe, Subscription } from './subscription.js';
 import type { Subscriptions } from './subscriptions.js';
 import {
   type Fields,
@@ -39,6 +41,9 @@ export class Commands {
 
   subscribe(client: Client, id: number, request: SubscribeRequest): void {
     if (request.channel === '') return client.refuse('the subscribe command has no "channel"');
+    const pages = client.subscriptions.get(request.channel)?.pages;
+    if (pages?.isNext(request)) return this.sendNextPage(client, id, request);
+    if (pages) this.subscriptions.leave(client, request.channel);
     const problem = subscribeProblem(client, request);
     if (problem !== null) return client.fail(id, problem);
     const release = client.occupy(request.channel);
@@ -58,16 +63,49 @@ export class Commands {
     subscription.refreshes =
       token !== '' && this.context.tokens.verifiesSubscriptions && !this.context.hasSubRefreshProxy();
     const since = recover ? sinceOf(request) : undefined;
-    this.subscriptions.join(client, subscription, { grant, since, presence, request }, (enter) => {
-      const { joined, after } = enter();
-      if ('error' in joined) return client.fail(id, joined.error);
+    const reply = (commandId: number, { joined, after }: ReturnType<CommitSubscribe>): void => {
+      subscription.pages = null;
+      if ('error' in joined) return client.fail(commandId, joined.error);
       if (joined.result.recovered === false && flag & REJECT_UNRECOVERED) {
         this.subscriptions.leave(client, channel);
-        return client.fail(id, ERRORS.unrecoverablePosition);
+        return client.fail(commandId, ERRORS.unrecoverablePosition);
       }
-      client.reply(id, 'subscribe', joined.result, (joined.result.publications ?? joined.result.state) !== undefined);
+      client.reply(
+        commandId,
+        'subscribe',
+        joined.result,
+        (joined.result.publications ?? joined.result.state) !== undefined,
+      );
       after();
+    };
+    this.subscriptions.join(client, subscription, { grant, since, presence, request }, (enter, outcome) => {
+      const isCurrent = client.subscriptions.get(channel) === subscription;
+      if (request.type !== MAP_TYPE || !outcome.ok || !outcome.history || !isCurrent) return reply(id, enter());
+      subscription.pages = new MapPages(this.context.clock, this.context.budgets.filters, outcome, {
+        window: client.socket.replayWindow,
+        filter: subscription.filter,
+        page: (commandId, result) => client.reply(commandId, 'subscribe', result, true),
+        finish: (commandId, rest) => reply(commandId, enter(rest)),
+        abort: () => this.subscriptions.leave(client, channel),
+      });
+      subscription.pages.send(id);
     });
+  }
+
+  /** A page may exceed the send buffer limit, so a client that requests pages without reading them has to wait. */
+  private sendNextPage(client: Client, id: number, request: SubscribeRequest): void {
+    const release = client.hold();
+    this.whenBufferHasRoom(client, () => {
+      const pages = client.subscriptions.get(request.channel)?.pages;
+      if (pages?.isNext(request)) pages.send(id);
+      else client.fail(id, ERRORS.internal);
+      release();
+    });
+  }
+
+  private whenBufferHasRoom(client: Client, reply: () => void): void {
+    if (client.socket.hasRoom?.() !== false) reply();
+    else this.context.clock.after(BACKPRESSURE_POLL_MS, () => this.whenBufferHasRoom(client, reply));
   }
 
   unsubscribe(client: Client, id: number, { channel }: Requests['unsubscribe']): void {
@@ -166,13 +204,10 @@ export class Commands {
       else client.reply(id, method, result, true);
       release();
     };
-    const begin = (): void => {
-      const { mesh, clock } = this.context;
-      if (client.socket.hasRoom?.() === false) clock.after(BACKPRESSURE_POLL_MS, begin);
-      else if (client.subscriptions.has(request.channel)) read(mesh, request, done);
+    this.whenBufferHasRoom(client, () => {
+      if (client.subscriptions.has(request.channel)) read(this.context.mesh, request, done);
       else done(ERRORS.permissionDenied, {});
-    };
-    begin();
+    });
   }
 
   rpc(client: Client, id: number, { method, data }: Requests['rpc']): void {

@@ -29,6 +29,7 @@ export interface Delivery {
   readonly isPositioned: boolean;
   /** Null if the subscription receives the same frames as all others in its format. */
   readonly view: ChannelView | null;
+  readonly filter: TagsFilter | null;
   /** The approximate memory of the tags filter. */
   readonly filterBytes: number;
   /** Returns the fields of the subscribe result that describe the position and the recovered publications. */
@@ -50,6 +51,7 @@ export function planDelivery(
   if (typeof filter === 'string') return badRequest(filter);
   const filtered = {
     joinLeave: presence === true || (override?.force_push_join_leave ?? options.force_push_join_leave(channel)),
+    filter,
     filterBytes: filter === null ? 0 : FILTER_OVERHEAD * heapBytesOf(request?.tf),
     view: filter === null ? null : filteredView(filter, format),
   };

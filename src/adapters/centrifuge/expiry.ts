@@ -36,8 +36,7 @@ export class Expiry {
     if (second >= client.nextPing) {
       // For WebSocket clients, the gateway's idle timeout detects a missing pong.
       if (client.session !== '' && !client.hasResponded) return client.end(DISCONNECTS.noPong);
-      client.hasResponded = false;
-      client.write({});
+      client.ping();
       client.nextPing = second + this.context.pingSeconds;
     }
     for (const term of expirablesOf(client)) {

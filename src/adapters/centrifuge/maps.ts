@@ -1,7 +1,4 @@
-/**
- * Map subscriptions and the writes of their clients (docs/maps.md). Centrifugo sends a map in pages. lumesh sends it in
- * one reply without a phase, which tells the client that the subscription is live.
- */
+/** Map subscriptions and the writes of their clients (docs/maps.md). A reply without a phase makes the subscription live. */
 import type { MapFailure, MapRule, MapWrite } from '../../core/map.js';
 import type { PublishOptions, RecoveryResult, SubscribeOutcome } from '../../core/message.js';
 import { refuse } from './authorize.js';
@@ -10,13 +7,12 @@ import { badRequest, ERRORS, type ErrorCode, limitExceeded, notAvailable } from 
 import type { Mesh } from './deps.js';
 import type { Override } from './override.js';
 import type { TagsFilter } from './tags-filter.js';
-import { type Fields, MAP_TYPE, type SubscribeRequest } from './wire/frames.js';
+import { type Fields, MAP_TYPE, STATE_PHASE, type SubscribeRequest } from './wire/frames.js';
 import { stateOf } from './wire/map-state.js';
 import type { Payload } from './wire/payload.js';
 import { publicationOf } from './wire/publication.js';
 
-/** The `phase` with which a client asks for the whole map. */
-const STATE_PHASE = 2;
+const UNKNOWN_CURSOR: ErrorCode = { ...ERRORS.internal, message: 'the cursor has expired; subscribe again without it' };
 
 export const SERVER_SIDE_MAP = notAvailable('a map needs a map subscription from a bidirectional client');
 export const DROPS_CHANGES = notAvailable(
@@ -26,8 +22,9 @@ export const DROPS_CHANGES = notAvailable(
 /** Returns an error if a map subscription cannot honor the request or the override. */
 export function mapRequestError(request: SubscribeRequest, override: Override | undefined): ErrorCode | null {
   if (request.asc) return notAvailable('asc, because maps are not ordered');
-  if (request.cursor !== '' || (!request.recover && request.phase !== STATE_PHASE))
-    return badRequest(`a map is sent in one reply; subscribe with phase ${STATE_PHASE} and no cursor, or with recover`);
+  if (request.cursor !== '') return UNKNOWN_CURSOR;
+  if (!request.recover && request.phase !== STATE_PHASE)
+    return badRequest(`a map subscription must start with phase ${STATE_PHASE} or with recover`);
   if (override?.force_recovery === false || override?.force_positioning === false)
     return notAvailable('an override cannot turn off recovery or positioning on a map');
   return request.recover && request.epoch === '' ? ERRORS.unrecoverablePosition : null;

@@ -4,6 +4,8 @@ import type { Since, SubscribeOutcome } from '../../core/message.js';
 import type { Reservation } from '../../flow-control/heap-budget.js';
 import type { ErrorCode } from './codes.js';
 import type { Grant } from './grant.js';
+import type { MapPages } from './map-pages.js';
+import type { TagsFilter } from './tags-filter.js';
 import type { Fields, SubscribeRequest } from './wire/frames.js';
 import type { Payload } from './wire/payload.js';
 
@@ -33,9 +35,9 @@ export type Joined = { readonly result: Fields } | { readonly error: ErrorCode; 
 
 /**
  * Activates the subscription. The caller must send `joined` to the client and then call `after`, which delivers the
- * buffered messages.
+ * buffered messages. `rest` replaces the outcome of the subscribe if pages of a map have already been sent.
  */
-export type CommitSubscribe = () => { readonly joined: Joined; after(): void };
+export type CommitSubscribe = (rest?: SubscribeOutcome) => { readonly joined: Joined; after(): void };
 
 export class Subscription implements Expirable {
   expireAt = 0;
@@ -47,6 +49,9 @@ export class Subscription implements Expirable {
   isPositioned = true;
   /** The server-side subscribes that wait for this one. Undefined while none waits, and null once the mesh has answered. */
   waiting: ((isCancelled: boolean) => void)[] | null | undefined;
+  /** Set while the client reads a map in pages. */
+  pages: MapPages | null = null;
+  filter: TagsFilter | null = null;
   /** The memory of the tags filter. */
   reservation: Reservation | null = null;
 
@@ -64,6 +69,7 @@ export class Subscription implements Expirable {
 export class SubscriptionTable extends Map<string, Subscription> {
   override delete(channel: string): boolean {
     this.get(channel)?.reservation?.release();
+    this.get(channel)?.pages?.close();
     return super.delete(channel);
   }
 

@@ -4,7 +4,7 @@
  */
 
 import { validateChannelName } from '../../core/channel-name.js';
-import type { Message, Since, SubscribeOptions, SubscribeOutcome } from '../../core/message.js';
+import type { HoldOptions, Message, Since, SubscribeOptions, SubscribeOutcome } from '../../core/message.js';
 import type { PresenceIdentity } from '../../core/ports.js';
 import { presenceStreamOf } from '../../core/presence-stream-name.js';
 import { SUBSCRIBE_ERRORS as REASONS } from '../../core/subscription-kind.js';
@@ -98,6 +98,7 @@ export class Subscriptions {
     }
     client.subscriptions.set(channel, subscription);
     subscription.isPositioned = delivery.isPositioned;
+    subscription.filter = delivery.filter;
     subscription.info = grant.info;
     subscription.expireAt = grant.expireAt;
     if (grant.expireAt > 0) client.hasExpiring = true;
@@ -105,19 +106,21 @@ export class Subscriptions {
     const begin = (startJoinLeave: () => void): void => {
       const onOutcome = (outcome: SubscribeOutcome): void => {
         const report = (): void => {
-          confirmed(() => this.enter(client, subscription, grant, delivery, outcome, startJoinLeave), outcome);
+          confirmed(
+            (rest = outcome) => this.enter(client, subscription, grant, delivery, rest, startJoinLeave),
+            outcome,
+          );
           resumeWaiting(subscription);
         };
         // The gateway ends a socket's subscriptions before it reports the close, which discards the queued commands.
         if (outcome.ok || client.socket.isOpen) report();
         else this.context.clock.defer(report);
       };
-      const hold = holdFor(client.socket, this.context);
       mesh.subscribe(client.socket, channel, onOutcome, {
         since: delivery.since,
         map: delivery.isMap ? { recoverOnly: true } : undefined,
         consumer,
-        hold,
+        hold: this.holdFor(client, subscription),
         format: delivery.view ?? undefined,
         presence: identityOf(client, grant),
       });
@@ -130,6 +133,15 @@ export class Subscriptions {
       confirmed(() => LEFT, JOINED);
       resumeWaiting(subscription);
     });
+  }
+
+  private holdFor(client: Client, subscription: Subscription): HoldOptions {
+    const hold = holdFor(client.socket, this.context);
+    const dropped = (): void => {
+      hold.dropped();
+      subscription.pages?.abandon();
+    };
+    return { ...hold, dropped };
   }
 
   private enter(

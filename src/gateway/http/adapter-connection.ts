@@ -2,8 +2,10 @@
  * An adapter's client that receives frames in a streaming HTTP response. The client sends commands in separate
  * requests, which can reach any node.
  */
+
 import type { SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
+import type { ReplayPacing } from '../../core/ports.js';
 import type { CloseReason } from '../close-reasons.js';
 import type { StreamCodec } from '../handlers.js';
 import { StreamConnection } from './stream-connection.js';
@@ -20,6 +22,10 @@ export class HttpStreamConnection extends StreamConnection {
     this.codec = codec;
     this.phase = 'open';
     this.response.begin([['content-type', codec.contentType], ...head]);
+  }
+
+  get replayWindow(): ReplayPacing | undefined {
+    return this.adapter?.replayWindow;
   }
 
   protected get filler(): Buffer {

@@ -5,9 +5,11 @@
  * threshold reading stops (read-throttle.ts). If input still exceeds maxBackpressureBytes plus one read, the client is
  * closed with code 1008.
  */
+
 import type { TemplatedApp, WebSocket } from 'uWebSockets.js';
 import type { FramedConnection, SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
+import { type ReceiptLink, ReplayWindow } from '../../core/replay-window.js';
 import type { Schedulable } from '../../flow-control/fair-scheduler.js';
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
 import { ClientConnection } from '../client-connection.js';
@@ -57,7 +59,7 @@ export interface SocketData {
 
 export class WebSocketConnection
   extends ClientConnection<WebSocketHandler>
-  implements FramedConnection, ThrottledSocket, InboundSource, Schedulable
+  implements FramedConnection, ThrottledSocket, InboundSource, Schedulable, ReceiptLink
 {
   /** The adapter's codec, or null if messages are sent unchanged. */
   codec: Codec | null = null;
@@ -85,6 +87,7 @@ export class WebSocketConnection
   private first: Queued | null = null;
   private last: Queued | null = null;
   private queuedBytes = 0;
+  private window: ReplayWindow | null = null;
 
   constructor(
     id: string,
@@ -185,6 +188,26 @@ export class WebSocketConnection
     this.bytesSinceActivity += data.length;
     this.queue(data, binary);
     this.addReplayCredit(data.length);
+  }
+
+  get replayWindow(): ReplayWindow {
+    this.window ??= new ReplayWindow(this.shared.clock, this);
+    return this.window;
+  }
+
+  requestReceipt(id: number): void {
+    this.shared.batcher.atEnd(() => {
+      if (this.isOpen) this.ws!.ping(String(id));
+      this.suspendWindowIfStopped();
+    });
+  }
+
+  /**
+   * A socket that is not being read delivers no pongs. A script handles no further input until its subscribe has ended,
+   * so the replay must continue without them.
+   */
+  private suspendWindowIfStopped(): void {
+    if (this.stopped && this.adapter === null) this.window?.suspend();
   }
 
   /** Returns the encoder for a channel or pattern, or null if messages are sent unchanged. */
@@ -333,6 +356,7 @@ export class WebSocketConnection
     if (held.pausedInTick === shared.batcher.number) return;
     held.pausedInTick = shared.batcher.number;
     shared.readThrottle.stop(this);
+    this.suspendWindowIfStopped();
   }
 
   /**
@@ -389,11 +413,16 @@ export class WebSocketConnection
 
   /** Handles a ping, which uWebSockets.js has already answered. Unread pongs count toward the send buffer limit. */
   pinged(): void {
-    this.ponged();
+    this.countControlFrame();
     if (this.isOpen && !this.fits(0)) this.closeSlow();
   }
 
-  ponged(): void {
+  ponged(payload: ArrayBuffer): void {
+    if (this.window?.confirm(Number(Buffer.from(payload).toString()))) this.recordActivity();
+    else this.countControlFrame();
+  }
+
+  private countControlFrame(): void {
     this.recordActivity();
     if (++this.controls <= MAX_CONTROL_FRAMES || !this.isOpen) return;
     this.shared.recordClientDrop('control_frames', this);

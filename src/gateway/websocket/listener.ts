@@ -343,7 +343,7 @@ function nativeIdle(config: ServerConfig): number {
 const FRAME_HANDLERS: WebSocketBehavior<SocketData> = {
   message: (ws, message, binary) => connectionOf(ws).received(message, binary),
   ping: (ws) => connectionOf(ws).pinged(),
-  pong: (ws) => connectionOf(ws).ponged(),
+  pong: (ws, payload) => connectionOf(ws).ponged(payload),
 };
 
 /** Reads the user data that uWebSockets.js copies onto the socket object, which avoids a native call. */

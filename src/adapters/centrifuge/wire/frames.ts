@@ -49,6 +49,9 @@ export interface PublishRequest {
 }
 
 export const MAP_TYPE = 1;
+/** The `phase` in which a map subscription reads the map's entries, and the one in which it reads missed changes. */
+export const STATE_PHASE = 2;
+export const STREAM_PHASE = 1;
 
 /** The subscribe flag that requests an error if missed messages cannot be recovered. */
 export const REJECT_UNRECOVERED = 2;

@@ -1,5 +1,5 @@
 /**
- * Limits the concurrent recoveries of each subscriber, and starts none while its send buffer is full. Memory use is
+ * Limits how many recoveries of a subscriber read messages at once, and starts none while its send buffer is full. Memory use is
  * therefore bounded regardless of how many channels the subscriber recovers. Subscribers without `hasRoom` are not
  * limited.
  */
@@ -13,8 +13,6 @@ const BUFFER_POLL_MS = 20;
 interface QueuedRecovery {
   readonly name: string;
   begin(): void;
-  /** Called instead of `begin` if the recovery is cancelled while queued. */
-  cancel(): void;
 }
 
 interface SubscriberQueue {
@@ -31,14 +29,15 @@ export class RecoveryLimiter {
 
   constructor(private readonly clock: Pick<Clock, 'after'>) {}
 
-  get length(): number {
-    let sum = 0;
-    for (const { entries } of this.queues.values()) sum += entries.length;
-    return sum;
+  /** Returns true if a new recovery of the subscriber would begin at once. */
+  hasSlot(subscriber: Subscriber): boolean {
+    const queue = this.queues.get(subscriber);
+    if (queue !== undefined && (queue.entries.length > 0 || queue.inFlight >= MAX_CONCURRENT)) return false;
+    return subscriber.hasRoom?.() !== false;
   }
 
   /**
-   * Queues a recovery. `entry.begin` is called now or later, and the caller must call `release` when the recovery ends.
+   * Queues a recovery. `entry.begin` is called now or later, and the caller must call `release` to free the slot.
    */
   enqueue(subscriber: Subscriber, entry: QueuedRecovery): void {
     let queue = this.queues.get(subscriber);
@@ -50,7 +49,6 @@ export class RecoveryLimiter {
     this.startNext(subscriber, queue);
   }
 
-  /** Frees the slot of a finished recovery. */
   release(subscriber: Subscriber): void {
     const queue = this.queues.get(subscriber)!;
     queue.inFlight--;
@@ -85,7 +83,7 @@ export class RecoveryLimiter {
   cancel(subscriber: Subscriber, name: string): boolean {
     const entries = this.queues.get(subscriber)?.entries ?? [];
     const at = entries.findIndex((entry) => entry.name === name);
-    if (at >= 0) entries.splice(at, 1)[0].cancel();
+    if (at >= 0) entries.splice(at, 1);
     return at >= 0;
   }
 }

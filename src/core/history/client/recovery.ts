@@ -20,6 +20,7 @@ import type { Cancel, ReplaySubscriber } from '../../ports.js';
 import { exceedsSize, messagesOf, type ReadReply } from '../leader/read-handler.js';
 import { isClear } from '../log/map-headers.js';
 import { type EpochHistory, type LogRange, positionAt, positionIn } from '../log/position.js';
+import { chargeWindow, countSendable, sendPage } from './page-sender.js';
 import type { ClientParts } from './parts.js';
 import { RecoveryLimiter } from './recovery-limiter.js';
 import { MIN_PAGE_BYTES, ReplayBudget } from './replay-budget.js';
@@ -28,6 +29,8 @@ import type { ReplayTarget } from './replay-target.js';
 type Done = (outcome: SubscribeOutcome) => void;
 
 const CLOSED: SubscribeOutcome = { ok: false, reason: 'closed' };
+/** A subscriber with a smaller replay window still gets pages of this size, which saves reads. */
+const MIN_STREAMED_PAGE_BYTES = 65_536;
 
 /** Provides the map from which a subscription to a map starts. Its later changes are then recovered like messages. */
 export interface SnapshotSource {
@@ -46,6 +49,10 @@ interface Recovery {
   readonly source: SnapshotSource | null;
   readonly options: SubscribeOptions;
   readonly done: Done;
+  /** True if the subscriber can take the replay in pages. */
+  readonly isPaged: boolean;
+  /** The limiter in which the recovery holds a slot, without which it reads no messages. */
+  slot: RecoveryLimiter | null;
   degraded: boolean;
   /** Missed messages that have been read but not yet given to the subscriber. `bytes` is their total size. */
   replay: Message[];
@@ -57,7 +64,7 @@ interface Recovery {
   streamedTo: Position | null;
   /** The part of the replay budget that the current page holds. */
   reservedBytes: number;
-  /** True while the subscriber's send buffer has to drain before the next page is read. */
+  /** True while the next read waits for the subscriber or for a slot. */
   isWaiting: boolean;
   /** Cancels the read timeout, or the timer that polls the subscriber's send buffer. */
   cancelTimer: Cancel;
@@ -65,24 +72,28 @@ interface Recovery {
   lastOffset: number | null;
   epochHistory: EpochHistory;
   cancelRead: Cancel;
+  cancelSend: Cancel;
   finished: boolean;
 }
 
 export class RecoveryCoordinator {
   private readonly active = new Map<string, Set<Recovery>>();
-  private readonly queue: RecoveryLimiter;
+  /** Subscribe replies have their own slots, because a streamed page keeps its slot until the client has received it. */
+  private readonly replySlots: RecoveryLimiter;
+  private readonly streamSlots: RecoveryLimiter;
   readonly budget: ReplayBudget;
 
   constructor(
     private readonly context: CoreContext,
     private readonly history: ClientParts,
   ) {
-    this.queue = new RecoveryLimiter(context.clock);
+    this.replySlots = new RecoveryLimiter(context.clock);
+    this.streamSlots = new RecoveryLimiter(context.clock);
     this.budget = new ReplayBudget(context.clock);
   }
 
   get waiting(): number {
-    let sum = this.queue.length;
+    let sum = 0;
     for (const recoveries of this.active.values()) sum += recoveries.size;
     return sum;
   }
@@ -93,26 +104,6 @@ export class RecoveryCoordinator {
    */
   start(target: ReplayTarget, since: Since | undefined, source: Recovery['source'], done: Done): void {
     const { subscriber, name } = target;
-    if (subscriber.hasRoom === undefined) return this.begin(target, since, source, done);
-    const ended: Done = (outcome) => {
-      done(outcome);
-      this.queue.release(subscriber);
-    };
-    let isQueued = true;
-    this.queue.enqueue(subscriber, {
-      name,
-      begin: () => {
-        isQueued = false;
-        if (target.isOver) ended(CLOSED);
-        else this.begin(target, since, source, ended);
-      },
-      cancel: () => done(CLOSED),
-    });
-    if (isQueued) target.onEnd(() => isQueued && this.queue.cancel(subscriber, name));
-  }
-
-  private begin(target: ReplayTarget, since: Since | undefined, source: Recovery['source'], done: Done): void {
-    const { subscriber, name } = target;
     const options = since === target.options.since ? target.options : { ...target.options, since };
     const recovery: Recovery = {
       target,
@@ -121,7 +112,12 @@ export class RecoveryCoordinator {
       since: since ?? { epoch: '', offset: 0 },
       source,
       options,
-      done,
+      done: (outcome) => {
+        done(outcome);
+        this.releaseSlot(recovery);
+      },
+      isPaged: source === null && !this.history.host.logConsumer.owns(name) && takesPages(subscriber, options),
+      slot: null,
       degraded: false,
       replay: [],
       bytes: 0,
@@ -133,13 +129,14 @@ export class RecoveryCoordinator {
       lastOffset: null,
       epochHistory: [],
       cancelRead: () => {},
+      cancelSend: () => {},
       finished: false,
     };
     const existing = this.active.get(name);
     if (existing) existing.add(recovery);
     else this.active.set(name, new Set([recovery]));
     target.onEnd(() => recovery.finished || this.end(recovery, CLOSED));
-    this.registerInterest(recovery);
+    if (!recovery.finished) this.registerInterest(recovery);
   }
 
   /**
@@ -172,7 +169,7 @@ export class RecoveryCoordinator {
       done({ ok: true, degraded, history: { position, recovered: null, reason: null, replay: [] } });
     };
     if (known !== null) return located(known);
-    const cancel = this.read(name, null, 0, (response) => {
+    const cancel = this.read(name, null, { maxBytes: 0 }, (response) => {
       const receiver = this.history.receivers.find(name);
       if (response?.outcome === 'ok') receiver?.begin(response.epochHistory, response.lastOffset);
       located(receiver?.position ?? null);
@@ -198,7 +195,51 @@ export class RecoveryCoordinator {
     const { source, options } = recovery;
     const readMissed = (): void => this.readMore(recovery, recovery.since);
     if (source === null) readMissed();
-    else source.whenAdmitted(options.since === undefined ? () => this.readMap(recovery, null) : readMissed);
+    else {
+      const read = options.since === undefined ? () => this.readMap(recovery, null) : readMissed;
+      this.withSlot(recovery, () => source.whenAdmitted(read));
+    }
+  }
+
+  private slotsFor({ isPaged, options }: Recovery): RecoveryLimiter {
+    return isPaged && options.hold === undefined ? this.streamSlots : this.replySlots;
+  }
+
+  /** Calls `read` when the recovery has a slot, unless it ends first. */
+  private withSlot(recovery: Recovery, read: () => void): void {
+    const { subscriber, name } = recovery;
+    if (recovery.slot !== null || subscriber.hasRoom === undefined) {
+      this.stopWaiting(recovery);
+      return read();
+    }
+    const slots = this.slotsFor(recovery);
+    const begin = (): void => {
+      recovery.slot = slots;
+      this.withSlot(recovery, read);
+    };
+    if (!slots.hasSlot(subscriber)) this.startWaiting(recovery);
+    slots.enqueue(subscriber, { name, begin });
+  }
+
+  private releaseSlot(recovery: Recovery): void {
+    const { slot, subscriber } = recovery;
+    recovery.slot = null;
+    slot?.release(subscriber);
+  }
+
+  private startWaiting(recovery: Recovery): void {
+    const { name } = recovery;
+    recovery.cancelTimer();
+    recovery.isWaiting = true;
+    // Live messages would pile up for as long as the subscribers stall. The next read returns them anyway.
+    if (everyWaiting(this.active.get(name)!)) this.history.receivers.find(name)?.endRecent();
+  }
+
+  private stopWaiting(recovery: Recovery): void {
+    if (!recovery.isWaiting) return;
+    recovery.isWaiting = false;
+    this.history.receivers.find(recovery.name)?.startRecent();
+    this.startTimeout(recovery);
   }
 
   private readMap(recovery: Recovery, failure: RecoveryFailure | null): void {
@@ -215,7 +256,7 @@ export class RecoveryCoordinator {
   private read(
     name: string,
     after: Position | null,
-    maxBytes: number,
+    page: { readonly maxBytes: number; readonly limit?: number },
     done: (response: ReadReply | null) => void,
   ): Cancel {
     const request = this.history.reader.requestFor(name, after);
@@ -226,21 +267,35 @@ export class RecoveryCoordinator {
       return () => {};
     }
     const limit = request.what === 'after' ? this.context.tuning.historyHeld : request.limit;
-    return this.history.reader.read({ ...request, limit, maxBytes }, done);
+    return this.history.reader.read({ ...request, limit, ...page }, done);
   }
 
+  /**
+   * Reads the next page. A recovery that would have to wait first sends a probe, which is a read without messages. It
+   * completes the subscriptions that have missed nothing, and lets the others reply.
+   */
   private readMore(recovery: Recovery, after: Since): void {
-    const { name, subscriber, since } = recovery;
+    const mustWait = recovery.slot === null && !this.slotsFor(recovery).hasSlot(recovery.subscriber);
+    if (mustWait && after.offset >= 0) this.readPage(recovery, after, true);
+    else this.withSlot(recovery, () => this.readPage(recovery, after, false));
+  }
+
+  private reservePage(recovery: Recovery, isNeeded: boolean): void {
+    const { subscriber, options } = recovery;
+    this.budget.release(recovery.reservedBytes);
+    const windowBytes = subscriber.replayWindow?.size ?? Number.POSITIVE_INFINITY;
+    const maxBytes = options.hold === undefined ? Math.max(windowBytes, MIN_STREAMED_PAGE_BYTES) : windowBytes;
+    recovery.reservedBytes = isNeeded ? this.budget.reserve(maxBytes) : 0;
+  }
+
+  private readPage(recovery: Recovery, after: Since, isProbe: boolean): void {
+    const { name, since } = recovery;
     // Internal streams are consumed by the node itself, and their leader decides how much they retain.
     const isInternal = this.history.host.logConsumer.owns(name);
-    // A caller that asked for the newest messages may select among them, so it cannot use a partial replay.
-    const isHeld = recovery.options.hold !== undefined;
-    const takesPages = since.offset >= 0 || recovery.options.consumer !== undefined;
-    const isPaged = !isInternal && recovery.source === null && (isHeld ? takesPages : subscriber.replay !== undefined);
-    this.budget.release(recovery.reservedBytes);
-    recovery.reservedBytes = isPaged ? this.budget.reserve() : 0;
+    this.reservePage(recovery, recovery.isPaged && !isProbe);
     const from = { epoch: after.likelyEpoch ?? after.epoch, offset: after.offset };
-    recovery.cancelRead = this.read(name, from, recovery.reservedBytes, (response) => {
+    const page = isProbe ? { maxBytes: 0, limit: 0 } : { maxBytes: recovery.reservedBytes };
+    recovery.cancelRead = this.read(name, from, page, (response) => {
       if (recovery.finished) return;
       if (response === null) return this.fail(recovery, 'unavailable');
       if (isWrongGuess(after, response)) return this.readMore(recovery, { ...after, likelyEpoch: undefined });
@@ -250,25 +305,41 @@ export class RecoveryCoordinator {
       const isFirstPage = after.offset === since.offset && after.offset >= 0;
       if (!isInternal && isFirstPage && exceedsSize(response, this.history.ruleFor(name)?.size ?? 0))
         return this.fail(recovery, 'too_old', response);
-      for (const message of messagesOf(name, response)) {
-        recovery.replay.push(message);
-        recovery.bytes += bytesOf(message);
-      }
-      const reached = response.firstOffset - 1 + response.entries.length;
-      const isTooLarge =
-        recovery.replay.length > this.context.tuning.historyHeld ||
-        recovery.bytes > this.context.tuning.historyHeldBytes;
-      if (isPaged && recovery.replay.length > 0 && (reached < response.lastOffset || isTooLarge)) {
-        this.history.receivers.find(name)?.begin(response.epochHistory, response.lastOffset);
-        return isHeld ? this.endPartial(recovery) : this.streamPage(recovery);
-      }
-      if (isTooLarge) return this.fail(recovery, 'held_too_much', response);
-      // The leader answers a `newest` read without verifying the stream, so follow it with an `after` read from the
-      // last returned position, which the leader does verify.
-      if (reached < response.lastOffset || after.offset < 0)
-        return this.readMore(recovery, positionAt(response.epochHistory, reached));
-      this.reachedEnd(recovery, response);
+      if (isProbe && after.offset < response.lastOffset) this.onBacklog(recovery, after, response);
+      else this.onPage(recovery, after, response);
     });
+  }
+
+  /** Handles a probe that has found missed messages. */
+  private onBacklog(recovery: Recovery, after: Since, response: ReadReply): void {
+    const { isPaged, options, subscriber } = recovery;
+    if (isPaged && options.hold !== undefined && subscriber.replayWindow?.isOpen === false)
+      this.onPage(recovery, after, response);
+    else this.withSlot(recovery, () => this.readPage(recovery, after, false));
+  }
+
+  private onPage(recovery: Recovery, after: Since, response: ReadReply): void {
+    const { name, subscriber, replay } = recovery;
+    const { epochHistory, lastOffset } = response;
+    for (const message of messagesOf(name, response)) {
+      replay.push(message);
+      recovery.bytes += bytesOf(message);
+    }
+    const reached = positionAt(epochHistory, response.firstOffset - 1 + response.entries.length);
+    const hasMore = reached.offset < lastOffset;
+    const { historyHeld, historyHeldBytes } = this.context.tuning;
+    const isTooLarge = replay.length > historyHeld || recovery.bytes > historyHeldBytes;
+    if (recovery.isPaged && (hasMore || isTooLarge || countSendable(subscriber, replay) < replay.length)) {
+      this.history.receivers.find(name)?.begin(epochHistory, lastOffset);
+      if (recovery.options.hold === undefined) return this.streamPage(recovery, reached);
+      const [unsent] = replay.splice(countSendable(subscriber, replay));
+      return this.endPartial(recovery, unsent ? positionAt(epochHistory, unsent.position!.offset - 1) : reached);
+    }
+    if (isTooLarge) return this.fail(recovery, 'held_too_much', response);
+    // The leader answers a `newest` read without verifying the stream, so follow it with an `after` read from the
+    // last returned position, which the leader does verify.
+    if (hasMore || after.offset < 0) return this.readMore(recovery, reached);
+    this.reachedEnd(recovery, response);
   }
 
   private reachedEnd(recovery: Recovery, { epochHistory, lastOffset }: LogRange): void {
@@ -279,32 +350,28 @@ export class RecoveryCoordinator {
   }
 
   /** Gives the buffered messages to the subscriber, and reads the next page when its send buffer has drained. */
-  private streamPage(recovery: Recovery): void {
-    const { name, subscriber } = recovery;
-    const position = recovery.replay.at(-1)!.position!;
+  private streamPage(recovery: Recovery, position: Position): void {
     const replay = replayOf(recovery);
     recovery.replay = [];
     recovery.bytes = 0;
     recovery.streamed += replay.length;
     recovery.streamedTo = position;
-    recovery.target.send(replay);
-    if (recovery.finished) return;
-    recovery.cancelTimer();
-    recovery.isWaiting = true;
-    // Live messages would pile up for as long as the subscribers stall. The next read returns them anyway.
-    if (everyWaiting(this.active.get(name)!)) this.history.receivers.find(name)?.endRecent();
-    recovery.cancelTimer = this.budget.whenDrained(subscriber, (isDrained) => {
+    this.startWaiting(recovery);
+    const drained = (isDrained: boolean): void => {
       if (!isDrained) return this.fail(recovery, 'held_too_much');
-      recovery.isWaiting = false;
-      this.history.receivers.find(name)?.startRecent();
-      this.startTimeout(recovery);
-      this.readMore(recovery, position);
+      // The subscriber's channels take turns, so that a short backlog does not wait for the end of the long ones.
+      this.reservePage(recovery, false);
+      this.releaseSlot(recovery);
+      this.withSlot(recovery, () => this.readPage(recovery, position, false));
+    };
+    recovery.cancelSend = sendPage(recovery.target, replay, () => {
+      recovery.cancelTimer = this.budget.whenDrained(recovery.subscriber, drained);
     });
   }
 
-  /** Answers with the first page only. The caller subscribes again from the end of that page. */
-  private endPartial(recovery: Recovery): void {
-    const position = recovery.replay.at(-1)!.position!;
+  /** Answers with the first messages only, or with none. The caller subscribes again from `position`. */
+  private endPartial(recovery: Recovery, position: Position): void {
+    chargeWindow(recovery.subscriber, recovery.replay);
     const history = { position, recovered: true, reason: null, replay: replayOf(recovery), partial: true };
     this.end(recovery, { ok: true, degraded: recovery.degraded, history });
   }
@@ -342,6 +409,7 @@ export class RecoveryCoordinator {
     const { done, degraded, source, options, since } = recovery;
     if (source !== null && replay.some(isClear)) return this.fail(recovery, 'too_old');
     this.remove(recovery);
+    if (source === null) chargeWindow(recovery.subscriber, replay);
     if (since === options.since) this.context.meter.count('history_recoveries_total', 1, 'recovered');
     done({
       ok: true,
@@ -394,6 +462,8 @@ export class RecoveryCoordinator {
     if (reservedBytes > 0 && recovery.bytes > MIN_PAGE_BYTES) this.budget.whenDrained(subscriber, release);
     else release();
     recovery.cancelRead();
+    recovery.cancelSend();
+    if (recovery.slot === null) this.slotsFor(recovery).cancel(subscriber, name);
     const others = this.active.get(name)!;
     others.delete(recovery);
     if (others.size === 0) this.active.delete(name);
@@ -407,6 +477,12 @@ export class RecoveryCoordinator {
  */
 function replayOf({ subscriber, since, replay }: Recovery): readonly Message[] {
   return since.offset < 0 ? replay : replay.filter((message) => !isExcluded(subscriber, message));
+}
+
+function takesPages(subscriber: ReplaySubscriber, { hold, since, consumer }: SubscribeOptions): boolean {
+  if (hold === undefined) return subscriber.replay !== undefined;
+  // A caller that asked for the newest messages may select among them, so it cannot use a partial replay.
+  return (since?.offset ?? 0) >= 0 || consumer !== undefined;
 }
 
 function everyWaiting(recoveries: Iterable<Recovery>): boolean {

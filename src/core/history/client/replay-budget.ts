@@ -22,9 +22,9 @@ export class ReplayBudget {
   constructor(private readonly clock: Pick<Clock, 'after' | 'now'>) {}
 
   /** Returns the size of the next page. It is a power of two, so that the reads of several subscribers can be merged. */
-  reserve(): number {
+  reserve(maxBytes = CHUNK_BYTES): number {
     let bytes = CHUNK_BYTES;
-    while (bytes > MIN_PAGE_BYTES && bytes > SHARE * (BUDGET_BYTES - this.usedBytes)) bytes /= 2;
+    while (bytes > MIN_PAGE_BYTES && bytes > Math.min(maxBytes, SHARE * (BUDGET_BYTES - this.usedBytes))) bytes /= 2;
     this.usedBytes += bytes;
     return bytes;
   }

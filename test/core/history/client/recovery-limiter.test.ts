@@ -12,23 +12,22 @@ function setup(hasRoom: () => boolean = () => true) {
   });
   const subscriber = { id: '1', onMessage: () => true, hasRoom };
   const started: string[] = [];
-  const cancelled: string[] = [];
   for (let i = 0; i < 10; i++) {
     const name = String(i);
-    queue.enqueue(subscriber, { name, begin: () => started.push(name), cancel: () => cancelled.push(name) });
+    queue.enqueue(subscriber, { name, begin: () => started.push(name) });
   }
-  return { queue, subscriber, started, cancelled, timers, later: () => timers.splice(0).forEach((fn) => void fn()) };
+  return { queue, subscriber, started, timers, later: () => timers.splice(0).forEach((fn) => void fn()) };
 }
 
 t.test('RecoveryLimiter: runs eight recoveries at a time and starts the rest in order', async (t) => {
   const { queue, subscriber, started } = setup();
   t.equal(started.join(''), '01234567');
-  t.equal(queue.length, 2);
+  t.equal(queue.hasSlot(subscriber), false);
   queue.release(subscriber);
   t.equal(started.join(''), '012345678');
   for (let i = 0; i < 9; i++) queue.release(subscriber);
   t.equal(started.length, 10);
-  queue.enqueue(subscriber, { name: 'again', begin: () => started.push('again'), cancel: () => {} });
+  queue.enqueue(subscriber, { name: 'again', begin: () => started.push('again') });
   t.equal(started.at(-1), 'again', 'a new recovery starts immediately');
 });
 
@@ -45,12 +44,11 @@ t.test('RecoveryLimiter: starts nothing while the send buffer is full and polls 
   t.equal(started.length, 8);
 });
 
-t.test('RecoveryLimiter: cancels one queued recovery or all of them', async (t) => {
-  const { queue, subscriber, started, cancelled } = setup();
+t.test('RecoveryLimiter: cancels a queued recovery', async (t) => {
+  const { queue, subscriber, started } = setup();
   t.notOk(queue.cancel(subscriber, '3'), 'a running recovery is not cancelled');
   t.notOk(queue.cancel({ id: '2', onMessage: () => true }, '8'), 'another subscriber has nothing to cancel');
   t.ok(queue.cancel(subscriber, '8'));
-  t.strictSame(cancelled, ['8']);
   queue.release(subscriber);
   t.equal(started.at(-1), '9');
 });
