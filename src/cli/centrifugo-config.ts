@@ -58,7 +58,7 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
     'lumesh nodes connect to each other; set cluster.seeds and cluster.secret',
   ],
   [/\.subscription_type$/, 'only the types stream and map are supported'],
-  [/\.map\.\w+_page_size$/, 'a map is sent in one reply'],
+  [/\.map\.\w+_page_size$/, 'the page size follows the speed of each client'],
   [/\.map\.(stream|meta)_ttl$/, "a map keeps its rule's `size` changes, whatever their age"],
   [/\.map_(clients|users)_presence_channel_prefix$/, 'set presence: true in the history rule instead'],
   [/^admin\./, 'lumesh has no admin settings; open its console on the API port, and define logins in access.users'],

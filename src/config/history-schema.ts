@@ -39,7 +39,7 @@ const map = z.strictObject({
   ),
   maxKeys: integer('Maximum number of keys in each map.', 10_000, 1, 100_000, 'keys'),
   maxBytes: integer(
-    'Maximum size of each map, including its keys. A subscriber receives the whole map in one reply.',
+    'Maximum size of each map, including its keys. Each new subscriber receives the whole map.',
     1_048_576,
     1024,
     MAX_MAP_BYTES,

@@ -12,7 +12,7 @@ import { stateOf } from './wire/map-state.js';
 import type { Payload } from './wire/payload.js';
 import { publicationOf } from './wire/publication.js';
 
-const UNKNOWN_CURSOR: ErrorCode = { ...ERRORS.internal, message: 'the cursor has expired; subscribe again without it' };
+const EXPIRED_CURSOR: ErrorCode = { ...ERRORS.internal, message: 'the cursor has expired; subscribe again without it' };
 
 export const SERVER_SIDE_MAP = notAvailable('a map needs a map subscription from a bidirectional client');
 export const DROPS_CHANGES = notAvailable(
@@ -22,7 +22,8 @@ export const DROPS_CHANGES = notAvailable(
 /** Returns an error if a map subscription cannot honor the request or the override. */
 export function mapRequestError(request: SubscribeRequest, override: Override | undefined): ErrorCode | null {
   if (request.asc) return notAvailable('asc, because maps are not ordered');
-  if (request.cursor !== '') return UNKNOWN_CURSOR;
+  if (request.cursor !== '')
+    return /^\d+$/.test(request.cursor) ? EXPIRED_CURSOR : badRequest('cursor must come from the previous page');
   if (!request.recover && request.phase !== STATE_PHASE)
     return badRequest(`a map subscription must start with phase ${STATE_PHASE} or with recover`);
   if (override?.force_recovery === false || override?.force_positioning === false)

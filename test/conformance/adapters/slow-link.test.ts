@@ -154,6 +154,7 @@ t.test('centrifuge-js: the missed changes of a map arrive in pages', async (t) =
   map.on('update', ({ key }) => keys.push(key)).subscribe();
   await map.ready();
   client.disconnect();
+  await until(() => node.mesh.subscribersOf('map:changes') === 0);
   for (const n of range(MESSAGES)) await set('map:changes', n);
   link.connections = 0;
   client.connect();

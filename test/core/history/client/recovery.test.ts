@@ -28,6 +28,7 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
   const pendingAcks: ((outcome: SubscribeOutcome) => void)[] = [];
   const reads: { after: Position | null; done: (respond: ReadReply | null) => void }[] = [];
   const backfills: ((respond: ReadReply | null) => void)[] = [];
+  const readLimits: number[] = [];
   const counted: string[] = [];
   let cancelled = 0;
   const receiver: StreamReceiver = new StreamReceiver(
@@ -61,7 +62,8 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
       reader: {
         requestFor,
         whyWaiting: () => undefined,
-        read: ({ what, epoch, offset }, done) => {
+        read: ({ what, epoch, offset, limit }, done) => {
+          readLimits.push(limit);
           reads.push({ after: what === 'head' ? null : { epoch, offset }, done });
           return () => void cancelled++;
         },
@@ -126,6 +128,7 @@ function setup(limits = { historyHeld: 5, historyHeldBytes: 1000 }) {
     subscribed,
     pendingAcks,
     reads,
+    readLimits,
     backfills,
     counted,
     subscribe,
@@ -358,17 +361,21 @@ t.test('RecoveryCoordinator: uses a read from the likely epoch only if the own e
     t.strictSame(recover([first, epoch('a-2', 3)]), { results: [], reads: [at(3)] });
 });
 
-t.test('RecoveryCoordinator: starts no recovery for a subscriber whose send buffer is full', async (t) => {
-  const countStarted = (more: Partial<Subscriber>): number => {
-    const { subscriptions, pendingAcks } = setup();
+t.test('RecoveryCoordinator: reads messages for eight channels at most, and checks the others at once', async (t) => {
+  const countReads = (more: Partial<Subscriber>) => {
+    const { subscriptions, acknowledge, reads, readLimits, respond } = setup();
     const subscriber = { id: '1', onMessage: () => true, ...more };
-    for (const name of ['c', 'd', 'e']) subscriptions.subscribe(subscriber, name, { since: at(3) }, () => {});
-    return pendingAcks.length;
+    let recovered = 0;
+    for (let i = 0; i < 200; i++) subscriptions.subscribe(subscriber, `c${i}`, { since: at(3) }, () => recovered++);
+    for (let i = 0; i < 200; i++) acknowledge();
+    t.equal(reads.length, 200, 'all reads share one round trip');
+    for (let i = 0; i < 200; i++) respond(4, 0, 3);
+    t.equal(recovered, 200);
+    return readLimits.filter((limit) => limit > 0).length;
   };
-  t.strictSame(
-    [countStarted({}), countStarted({ hasRoom: () => true }), countStarted({ hasRoom: () => false })],
-    [3, 3, 0],
-  );
+  t.equal(countReads({}), 200);
+  t.equal(countReads({ hasRoom: () => true }), 8);
+  t.equal(countReads({ hasRoom: () => false }), 0, 'no messages are read for a full send buffer');
 });
 
 t.test('RecoveryCoordinator: reads and keeps nothing while the subscriber stalls, and misses nothing', async (t) => {
