@@ -4,7 +4,7 @@ import type { ClientScope } from '../access/client-scope.js';
 import type { AdapterHost, AdapterListener } from '../api/adapter-host.js';
 import type { Backplane } from '../api/backplane.js';
 import type { HttpAdapter } from '../api/http/adapter.js';
-import type { WebhookBudget } from '../api/webhook-budget.js';
+import type { WebhookBudget } from '../api/webhooks/budget.js';
 import type { Config, ServerConfig } from '../config/schema.js';
 import type { Connection } from '../core/connection.js';
 import type { Mesh } from '../core/mesh/mesh.js';

@@ -14,7 +14,7 @@ import { type Api, createApi } from '../api/api.js';
 import type { Backplane } from '../api/backplane.js';
 import { Queue } from '../api/queue/queue.js';
 import { shareQueue } from '../api/queue/worker-sharing.js';
-import { WebhookBudget } from '../api/webhook-budget.js';
+import { WebhookBudget } from '../api/webhooks/budget.js';
 import type { Loaded } from '../config/load.js';
 import type { Config } from '../config/schema.js';
 import { consoleAsset } from '../console/static-files.js';

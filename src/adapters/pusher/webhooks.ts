@@ -1,6 +1,7 @@
 /** Sends an app's events to its webhooks in Pusher's format. */
-import { Webhook, type WebhookDeps } from '../../api/webhook.js';
-import type { WebhookFormat } from '../../api/webhook-format.js';
+
+import type { WebhookFormat } from '../../api/webhooks/format.js';
+import { Webhook, type WebhookDeps } from '../../api/webhooks/webhook.js';
 import type { PusherWebhookConfig, PusherWebhookEvent } from '../../config/pusher-schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import { type App, sign } from './app.js';

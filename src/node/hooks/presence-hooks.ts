@@ -1,7 +1,7 @@
 /** Delivers presence events to all webhooks, to the adapters and to the first script that defines `on_presence`. */
 
 import { ADAPTERS } from '../../adapters/index.js';
-import { Webhook } from '../../api/webhook.js';
+import { Webhook } from '../../api/webhooks/webhook.js';
 import { infoOf, type PresenceEvent } from '../../core/presence/entry-codec.js';
 import type { PresenceSink } from '../../core/presence/notifier.js';
 import { parseBigIntJson } from '../../core/util/bigint-json.js';

@@ -1,6 +1,6 @@
 /** Keeps a worker running for each entry of `consumers.webhooks`. */
 import { isDeepStrictEqual } from 'node:util';
-import { WebhookConsumer, type WebhookConsumerDeps } from '../../api/webhook-consumer.js';
+import { WebhookConsumer, type WebhookConsumerDeps } from '../../api/webhooks/consumer.js';
 import { webhooksOf } from '../../config/consumers-schema.js';
 import type { Config } from '../../config/schema.js';
 

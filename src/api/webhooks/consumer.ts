@@ -1,23 +1,23 @@
 /** A worker that pulls the messages of a consumer and posts each one to a URL (`consumers.webhooks`). */
 import { createHash } from 'node:crypto';
-import type { ConsumerWebhookConfig } from '../config/consumers-schema.js';
-import type { Consumers } from '../core/history/consumers/consumers.js';
-import { shortenError } from '../core/history/consumers/failures.js';
-import { parseLeases } from '../core/history/consumers/leases.js';
+import type { ConsumerWebhookConfig } from '../../config/consumers-schema.js';
+import type { Consumers } from '../../core/history/consumers/consumers.js';
+import { shortenError } from '../../core/history/consumers/failures.js';
+import { parseLeases } from '../../core/history/consumers/leases.js';
 import type {
   ConsumerId,
   LeasedMessage,
   PositionRange,
   PullOutcome,
   Request,
-} from '../core/history/consumers/protocol.js';
-import { formatPosition } from '../core/history/log/position.js';
-import type { Clock, Log, Meter } from '../core/ports.js';
-import { provenanceOf } from '../core/provenance.js';
-import { encodePayload } from './methods/payload.js';
-import { originOf, pause, WebhookEndpoint } from './webhook-endpoint.js';
-import { standardFormat, type WebhookFormat } from './webhook-format.js';
-import { WebhookHealth } from './webhook-health.js';
+} from '../../core/history/consumers/protocol.js';
+import { formatPosition } from '../../core/history/log/position.js';
+import type { Clock, Log, Meter } from '../../core/ports.js';
+import { provenanceOf } from '../../core/provenance.js';
+import { encodePayload } from '../methods/payload.js';
+import { originOf, pause, WebhookEndpoint } from './endpoint.js';
+import { standardFormat, type WebhookFormat } from './format.js';
+import { WebhookHealth } from './health.js';
 
 export interface WebhookConsumerDeps {
   readonly mesh: { readonly nodeId: string; readonly consumers: Consumers };

@@ -4,15 +4,15 @@
  * (core/presence/notifier.ts).
  */
 import { randomUUID } from 'node:crypto';
-import type { WebhookConfig } from '../config/presence-schema.js';
-import { recordDrop } from '../core/drop-reasons.js';
-import { Pattern } from '../core/pattern.js';
-import type { Clock, Log, Meter } from '../core/ports.js';
-import { stringifyBigIntJson } from '../core/util/bigint-json.js';
-import { Fifo } from '../core/util/fifo.js';
-import type { WebhookBacklog, WebhookBudget } from './webhook-budget.js';
-import { type DeliveryFailure, originOf, pause, WebhookEndpoint } from './webhook-endpoint.js';
-import { standardFormat, type WebhookFormat } from './webhook-format.js';
+import type { WebhookConfig } from '../../config/presence-schema.js';
+import { recordDrop } from '../../core/drop-reasons.js';
+import { Pattern } from '../../core/pattern.js';
+import type { Clock, Log, Meter } from '../../core/ports.js';
+import { stringifyBigIntJson } from '../../core/util/bigint-json.js';
+import { Fifo } from '../../core/util/fifo.js';
+import type { WebhookBacklog, WebhookBudget } from './budget.js';
+import { type DeliveryFailure, originOf, pause, WebhookEndpoint } from './endpoint.js';
+import { standardFormat, type WebhookFormat } from './format.js';
 
 export type WebhookSettings = Omit<WebhookConfig, 'secretFile'>;
 

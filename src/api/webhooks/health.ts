@@ -2,9 +2,9 @@
  * Decides whether a failed request of a webhook consumer is the fault of its message or of the endpoint. Only the former
  * uses up an attempt, so that an outage does not turn the backlog into dead letters.
  */
-import type { Clock } from '../core/ports.js';
-import { setBounded } from '../core/util/bounded-map.js';
-import type { DeliveryFailure } from './webhook-endpoint.js';
+import type { Clock } from '../../core/ports.js';
+import { setBounded } from '../../core/util/bounded-map.js';
+import type { DeliveryFailure } from './endpoint.js';
 
 const UNAVAILABLE = [429, 502, 503];
 /** A proxy without a route, or a backend with the wrong secret, gives these responses to every message. */

@@ -1,9 +1,9 @@
 /** Sends single signed requests to a webhook's URL. It follows no redirects and does not retry. */
-import type { WebhookConfig } from '../config/presence-schema.js';
-import type { Clock } from '../core/ports.js';
-import { timeoutAfterIo } from '../core/util/timeout.js';
-import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../net/http-connections.js';
-import type { WebhookFormat } from './webhook-format.js';
+import type { WebhookConfig } from '../../config/presence-schema.js';
+import type { Clock } from '../../core/ports.js';
+import { timeoutAfterIo } from '../../core/util/timeout.js';
+import { connectionErrorText, HttpConnections, takeBasicCredentials } from '../../net/http-connections.js';
+import type { WebhookFormat } from './format.js';
 
 export type EndpointSettings = Pick<WebhookConfig, 'url' | 'secret' | 'headers' | 'timeoutSeconds'>;
 
