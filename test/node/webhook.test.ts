@@ -48,7 +48,7 @@ async function setUp(t: Test, respond: Respond, settings: object = {}, credentia
       return isDone;
     });
   };
-  return { requests, lines, outcomes, send };
+  return { requests, lines, outcomes, send, clock };
 }
 
 const failOnce: Respond = (response, attempt) => response.writeHead(attempt === 1 ? 500 : 204).end();
@@ -110,12 +110,22 @@ t.test('Webhook: status 410 disables the endpoint', async (t) => {
   t.strictSame([requests.length, outcomes, lines.length], [1, ['given_up', 'given_up'], 1]);
 });
 
-t.test('Webhook: 100 Continue and an endless response body do not delay delivery', async (t) => {
+t.test('Webhook: 100 Continue and a long response body are ignored', async (t) => {
   const { outcomes, send } = await setUp(t, (response) => {
     response.writeContinue();
-    response.write('more follows');
+    response.end(Buffer.alloc(1_000_000));
   });
   await send();
   await send();
   t.strictSame(outcomes, ['delivered', 'delivered']);
+});
+
+t.test('Webhook: a 200 response that breaks off or does not end in time is retried', async (t) => {
+  const { outcomes, lines, send, clock } = await setUp(t, (response, attempt) => {
+    const afterFirstLine = [() => response.socket!.end(), () => clock.advance(11_000), () => response.end()];
+    response.write('working\n', afterFirstLine[attempt - 1]);
+  });
+  await send();
+  t.strictSame(outcomes, ['failed', 'failed', 'delivered']);
+  t.match(lines, [/before the response was complete/, /timed out/]);
 });

@@ -1,4 +1,5 @@
 /** Sends single signed requests to a webhook's URL. It follows no redirects and does not retry. */
+import { finished } from 'node:stream/promises';
 import type { WebhookConfig } from '../../config/presence-schema.js';
 import type { Clock } from '../../core/ports.js';
 import { timeoutAfterIo } from '../../core/util/timeout.js';
@@ -32,7 +33,7 @@ export class WebhookEndpoint {
     this.connections = new HttpConnections(maxConnections);
   }
 
-  /** Returns the failure, or null for a 2xx response. */
+  /** Returns the failure, or null for a 2xx response that has ended within the timeout. */
   async post(settings: EndpointSettings, id: string, body: string): Promise<DeliveryFailure | null> {
     const { secret, timeoutSeconds } = settings;
     const url = new URL(settings.url);
@@ -50,9 +51,8 @@ export class WebhookEndpoint {
     this.inFlight.add(request);
     try {
       const response = await this.connections.send({ method: 'POST', url, headers, body: Buffer.from(body), signal });
-      // Only the status matters. The connection is reused if the whole body has already arrived.
-      response.on('error', () => undefined).resume();
-      setImmediate(() => response.complete || response.destroy());
+      // A handler can send its status before it does the work, and many servers cancel it if the connection closes.
+      await finished(response.resume());
       const status = response.statusCode ?? 0;
       if (status >= 200 && status < 300) return null;
       const delayMs = retryAfterMs(response.headers['retry-after'], Date.now());
