@@ -53,8 +53,15 @@ export async function retry(
   consumer: string,
   print: Print,
 ): Promise<void> {
-  const result = await call<{ retried: number }>(options, '/v2/consumers.retry', { channel, consumer });
+  const result = await call<{ retried: number; remaining?: number }>(options, '/v2/consumers.retry', {
+    channel,
+    consumer,
+  });
   print(options.json ? JSON.stringify(result) : `dead letters retried: ${result.retried}`);
+  if (result.remaining && !options.json)
+    print(
+      `dead letters remaining: ${result.remaining}; ${channel} is full, so retry when its consumers have caught up`,
+    );
 }
 
 export async function reset(

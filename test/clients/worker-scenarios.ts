@@ -61,7 +61,7 @@ export const WORKER_SCENARIOS: Scenarios = {
     await client.run('finish', { position: letter.position });
     await stopReader();
 
-    t.strictSame(await client.run('retryDeadLetters', { channel, consumer }), { retried: 1 });
+    t.strictSame(await client.run('retryDeadLetters', { channel, consumer }), { retried: 1, remaining: 0 });
     const stopAgain = startWorker(context, { retryDelaySeconds: 600, leaseSeconds: 600 });
     const retried = await client.event('job', 4);
     t.match(retried, { attempts: 1, retryOf: { attempts: 2 } });

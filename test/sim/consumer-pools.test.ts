@@ -18,7 +18,7 @@ function publishMany(stage, count) {
 }
 
 /** Restarts all nodes with a rule for channels that the oracle does not watch, and returns a publisher for `jobs`. */
-function useRule(stage, rule) {
+function applyRule(stage, rule) {
   const { sites } = stage.cluster;
   for (const site of sites) site.history = [{ channels: ['*'], ttlMs: 3_600_000, durable: true, ...rule }];
   stage
@@ -105,7 +105,7 @@ t.test('Worker pools: a waiting pull visits neither the other pulls nor the pend
 
 t.test('whenFull: refuses a publish until the backends have acknowledged the oldest message', async (t) => {
   const stage = new ConsumerStage();
-  const publish = useRule(stage, { size: 3, whenFull: 'refuse' });
+  const publish = applyRule(stage, { size: 3, whenFull: 'refuse' });
   const { sites } = stage.cluster;
   const id = { ...stage.id, channel: 'jobs' };
   const subscriber = { id: 'phone', onMessage: () => true };
@@ -129,7 +129,7 @@ t.test('whenFull: refuses a publish until the backends have acknowledged the old
 for (const start of ['oldest', 'new'])
   t.test(`whenFull: a consumer that starts at "${start}" skips what admitted publishes push out`, async (t) => {
     const stage = new ConsumerStage();
-    const publish = useRule(stage, { size: 3, whenFull: 'refuse' });
+    const publish = applyRule(stage, { size: 3, whenFull: 'refuse' });
     const id = { ...stage.id, channel: 'jobs' };
     publish(stage.cluster.sites[0]);
     const [{ nodeId }] = replicasIn(stage.cluster.rosters.newestSettled(), 'jobs');
@@ -158,7 +158,7 @@ t.test('Consumers: a new leader reports a consumer as soon as its term begins', 
 
 t.test('Consumers: lag, losses and the oldest age are right without workers, also after restarts', async (t) => {
   const stage = new ConsumerStage();
-  const publish = useRule(stage, { size: 3 });
+  const publish = applyRule(stage, { size: 3 });
   const { sites } = stage.cluster;
   const id = { ...stage.id, channel: 'jobs' };
   const metered = () => sites.flatMap(({ node }) => (node?.alive ? node.mesh.consumers.metered() : []));
@@ -180,7 +180,7 @@ t.test('Consumers: lag, losses and the oldest age are right without workers, als
 
 t.test('Dead letters: keep their error, skip the delay, and are retried once and only for their pool', async (t) => {
   const stage = new ConsumerStage();
-  const publish = useRule(stage, { size: 1000 });
+  const publish = applyRule(stage, { size: 1000 });
   const [site, other] = stage.cluster.sites;
   const [mail, audit] = ['mail', 'audit'].map((name) => ({ channel: 'jobs', user: '', name }));
   const fail = (id, error) => {
@@ -200,7 +200,7 @@ t.test('Dead letters: keep their error, skip the delay, and are retried once and
   t.match(info(), { failures: 120, deadLetters: 120, lag: 0, lastError: { text: 'error 119' } });
   t.equal(retry(2).retried, 2);
   t.equal(info().deadLetters, 118);
-  useRule(stage, { size: 1000 });
+  applyRule(stage, { size: 1000 });
   t.strictSame([retry().retried, retry().retried, info().deadLetters, info().lag], [118, 0, 0, 120]);
   publish(site);
   t.strictSame(stage.pull(site, {}, audit), ['241:1'], 'the other pool receives only the new job');
@@ -208,9 +208,31 @@ t.test('Dead letters: keep their error, skip the delay, and are retried once and
   t.equal(retry().retried, 1, 'a job that fails again can be retried again');
 });
 
+t.test('Dead letters: a retry stops before it would push out a waiting job, and reports the remainder', async (t) => {
+  for (const rule of [{ size: 100 }, { size: 100, whenFull: 'refuse' }]) {
+    const stage = new ConsumerStage();
+    const publish = applyRule(stage, rule);
+    const [site] = stage.cluster.sites;
+    const id = { channel: 'jobs', user: '', name: 'mail' };
+    const retry = () =>
+      stage.result(site, (done) => site.node.mesh.consumers.retry({ id, max: 1000, isCancelled: () => false, done }));
+    for (let i = 0; i < 80; i++) {
+      publish(site);
+      stage.request(site, { op: 'release', id, ranges: rangesOf(stage.take(site, { maxAttempts: 1 }, id)), ms: 0 });
+    }
+    for (let i = 0; i < 60; i++) publish(site);
+    t.strictSame(retry(), { ok: true, retried: 40, remaining: 40 });
+    t.strictSame(retry(), { ok: true, retried: 0, remaining: 40 });
+    t.match(stage.list(site), [{ lag: 100, missed: 0, deadLetters: 40 }]);
+    stage.request(site, { op: 'ack', id, ranges: rangesOf(stage.take(site, { maxAttempts: 5 }, id)) });
+    t.strictSame(retry(), { ok: true, retried: 40, remaining: 0 });
+    t.match(stage.list(site), [{ lag: 40, missed: 0, deadLetters: 0 }]);
+  }
+});
+
 t.test('Worker pools: a pull on a pattern is refused, unless a channel has that name', async (t) => {
   const stage = new ConsumerStage({ nodes: 1 });
-  useRule(stage, { size: 10 });
+  applyRule(stage, { size: 10 });
   const [site] = stage.cluster.sites;
   const id = { ...stage.id, channel: 'chat:*' };
   t.match(stage.pull(site, {}, id), /takes no pattern.*"forward"/);

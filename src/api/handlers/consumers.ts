@@ -152,7 +152,7 @@ function retryHandler(source: Source): Admin['consumers.retry'] {
       id: idOf(params),
       max: params.max ?? Number.POSITIVE_INFINITY,
       isCancelled: () => context?.isCancelled() ?? false,
-      done: answer(({ retried }) => done({ retried }), fail),
+      done: answer(({ retried, remaining }) => done({ retried, remaining }), fail),
     });
 }
 

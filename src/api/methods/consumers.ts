@@ -322,16 +322,21 @@ export const CONSUMER_METHODS = {
     ...managing,
     summary: "Gives a worker pool's dead letters back to its workers.",
     details:
-      "Each is published to the pool's channel again, with `retryOf` and a new set of attempts. Other pools and forwarding rules skip it. A dead letter is retried once, so a call that failed can be repeated.",
+      "Each is published to the pool's channel again, with `retryOf` and a new set of attempts. Other pools and forwarding rules skip it. A dead letter is retried once, so a call that failed can be repeated. The call stops when the next one would push an unacknowledged message out of the channel.",
     params: z.strictObject({
       ...backendConsumer,
       max: integer(1, 1_000_000_000)
         .optional()
         .describe('Maximum number of dead letters, oldest first. The default is all.'),
     }),
-    result: z.object({ retried: count('Number of dead letters that were retried.') }),
+    result: z.object({
+      retried: count('Number of dead letters that were retried.'),
+      remaining: count(
+        'Number of dead letters that are left because the channel is full or `max` was reached. It can include expired ones. Releases before 0.8.0 omit it.',
+      ).optional(),
+    }),
     errors: { no_such_consumer: NO_CONSUMER },
-    example: { params: example, result: { retried: 3 } },
+    example: { params: example, result: { retried: 3, remaining: 0 } },
   }),
   'consumers.reset': method({
     ...managing,

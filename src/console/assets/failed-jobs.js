@@ -38,7 +38,8 @@ export async function retryClicked({ dataset: { retry: pool } }, refresh) {
   confirming = confirming === pool ? null : pool;
   if (confirming === null)
     status = await call('consumers.retry', JSON.parse(pool), { signal: null }).then(
-      ({ retried }) => `Retried ${plural(retried, 'dead letter')}.`,
+      ({ retried, remaining }) =>
+        `Retried ${plural(retried, 'dead letter')}.${remaining ? ` The channel is full, so retry the other ${remaining} later.` : ''}`,
       (error) => error.message,
     );
   refresh();

@@ -22,6 +22,7 @@ import { Reader } from './client/reader.js';
 import { StreamReceivers } from './client/receivers.js';
 import { RecoveryCoordinator } from './client/recovery.js';
 import { type ConsumerHost, Consumers } from './consumers/consumers.js';
+import { isRetriedDeadLetter } from './consumers/dead-letter-retry.js';
 import { DurableGroup } from './durable/durable-group.js';
 import { LogService } from './durable/service/log-service.js';
 import type { GroupOwner, LogObserver, ReplicationGroup } from './leader/group.js';
@@ -184,8 +185,9 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     this.receivers.onStreamPosition(frame);
   }
 
-  admits(channel: string): boolean {
-    return this.service.admits(channel);
+  admits(channel: string, headers: string): boolean {
+    const mayDisplace = this.policies.of(channel)?.whenFull !== 'refuse' && !isRetriedDeadLetter(headers);
+    return mayDisplace || this.service.admits(channel);
   }
 
   retryRequests(): void {

@@ -999,6 +999,8 @@ class ConsumersListParams(Params[ConsumersListResult]):
 class ConsumersRetryResult:
     retried: int
     """Number of dead letters that were retried."""
+    remaining: int | None = None
+    """Number of dead letters that are left because the channel is full or `max` was reached. It can include expired ones. Releases before 0.8.0 omit it."""
 
 
 @dataclass(frozen=True, kw_only=True)

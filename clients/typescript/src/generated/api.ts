@@ -769,6 +769,8 @@ export interface ConsumersListParams {
 export interface ConsumersRetryResult {
   /** Number of dead letters that were retried. */
   retried: number;
+  /** Number of dead letters that are left because the channel is full or `max` was reached. It can include expired ones. Releases before 0.8.0 omit it. */
+  remaining?: number | undefined;
 }
 
 export interface ConsumersRetryParams {

@@ -21,7 +21,7 @@ export type PublishDurable = (
   channel: string,
   message: Omit<Message, 'channel'>,
   key: string,
-  done: (result: Pick<PublishResult, 'problem'>) => void,
+  done: (result: Pick<PublishResult, 'problem' | 'isFull'>) => void,
 ) => void;
 
 export class DeadLetterMover {

@@ -17,7 +17,11 @@ import type { ConsumerRecord } from './record.js';
 
 const PAGE_MESSAGES = 100;
 
-export type RetryOutcome = { readonly ok: true; readonly retried: number } | Failure;
+export type RetryOutcome = { readonly ok: true; readonly retried: number; readonly remaining: number } | Failure;
+
+/** A leader refuses such a message if it would push out a waiting one. The search spares other messages the parsing. */
+export const isRetriedDeadLetter = (headers: string): boolean =>
+  headers.includes('"retryOf"') && provenanceOf({ headers }).retryOf !== undefined;
 
 export interface RetryHost {
   readonly policies: ClusterRules;
@@ -77,15 +81,15 @@ export class DeadLetterRetry {
 
   private publish(letters: readonly Message[]): void {
     const { id } = this.call;
-    const results: { readonly count: number; readonly problem?: string }[] = [];
+    const results: { readonly count: number; readonly problem?: string; readonly isFull?: boolean }[] = [];
     let remaining = letters.length;
     for (const [i, { data, binary, headers, position }] of letters.entries()) {
-      const ended = (count: number, problem?: string): void => {
-        results[i] = { count, problem };
+      const ended = (count: number, problem?: string, isFull?: boolean): void => {
+        results[i] = { count, problem, isFull };
         if (--remaining > 0) return;
         const failed = results.findIndex((result) => result.problem !== undefined);
         const stored = failed < 0 ? results : results.slice(0, failed);
-        if (stored.length === 0) return this.fail(results[0].problem!);
+        if (stored.length === 0) return results[0].isFull ? this.finish(false) : this.fail(results[0].problem!);
         for (const result of stored) this.retried += result.count;
         const upTo = letters[stored.length - 1].position!;
         this.save(upTo, upTo.offset === this.lastOffset);
@@ -94,8 +98,8 @@ export class DeadLetterRetry {
       if (retryOf?.channel !== id.channel || retryOf.consumer !== id.name) ended(0);
       else {
         const message = { data, binary, headers: withFailure(headers, { retryOf }) };
-        this.host.publishDurable(id.channel, message, `retry-${formatPosition(position!)}`, ({ problem }) =>
-          ended(1, problem),
+        this.host.publishDurable(id.channel, message, `retry-${formatPosition(position!)}`, ({ problem, isFull }) =>
+          ended(1, problem, isFull),
         );
       }
     }
@@ -107,9 +111,15 @@ export class DeadLetterRetry {
     const count = isAtEnd ? before.deadLetters : Math.min(before.deadLetters, (before.progress?.count ?? 0) + retried);
     this.client.send<'retried'>({ op: 'retried', id: call.id, progress: { count, upTo } }, (outcome) => {
       if (!outcome.ok) call.done(outcome);
-      else if (isAtEnd || retried >= call.max || call.isCancelled()) call.done({ ok: true, retried });
+      else if (isAtEnd || retried >= call.max || call.isCancelled()) this.finish(isAtEnd);
       else this.readAfter(upTo);
     });
+  }
+
+  private finish(isAtEnd: boolean): void {
+    const { call, before, retried } = this;
+    const remaining = isAtEnd ? 0 : Math.max(0, before.deadLetters - (before.progress?.count ?? 0) - retried);
+    call.done({ ok: true, retried, remaining });
   }
 
   private fail(problem: string): void {

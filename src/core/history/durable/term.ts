@@ -66,7 +66,7 @@ export class Term extends TermScope {
       leadership: this.leadership,
       replicator: this.replicator,
       mustLookUp: (replica: ChannelReplica, publish) => duplicates.mustLookUp(replica, publish),
-      admits: ({ name, lastOffset, maxEntries }) => lastOffset < maxEntries || owner.admits(name),
+      admits: ({ name, lastOffset, maxEntries }, headers) => lastOffset < maxEntries || owner.admits(name, headers),
       rulesDiffer: ({ name }) => !this.isVerified(name),
     };
     this.leader = new Leader(context, owner, protocol);

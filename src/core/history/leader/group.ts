@@ -77,7 +77,7 @@ export interface GroupOwner {
   /** Announces the stream's epochs to the interested nodes, which would otherwise need a read before the next delivery. */
   epochBegan(stream: AnyStream, isDurable: boolean): void;
   /** Returns false if a durable channel that this node leads must keep its oldest message (`whenFull: refuse`). */
-  admits(channel: string): boolean;
+  admits(channel: string, headers: string): boolean;
   /** Resends the pending publishes and reads whose leader has changed. */
   retryRequests(): void;
   /** Makes the local subscribers of the selected durable channels check for messages that they have missed. */

@@ -147,7 +147,7 @@ export class Leader {
         return respond({ ...APPEND_REFUSED, outcome: 'known' });
       if (condition !== null && !endsAt(stream, condition.position))
         return this.reportUnstored(stream, leaderState, 'conflict', respond);
-      if (this.protocol.admits?.(stream) === false) return respond({ ...APPEND_REFUSED, outcome: 'full' });
+      if (this.protocol.admits?.(stream, headers) === false) return respond({ ...APPEND_REFUSED, outcome: 'full' });
       this.streams.applyRule(stream, request);
       return this.add(stream, leaderState, entry, respond);
     }

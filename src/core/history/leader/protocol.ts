@@ -55,7 +55,7 @@ export interface ReplicationProtocol {
    */
   mustLookUp?(stream: AnyStream, publish: DedupKey): boolean;
   /** Returns false if the channel is full and must not lose its oldest message. */
-  admits?(stream: AnyStream): boolean;
+  admits?(stream: AnyStream, headers: string): boolean;
   /** Returns true if publishes to the stream may bypass its leader, because the members' history settings differ. */
   rulesDiffer(stream: AnyStream): boolean;
 }

@@ -21,7 +21,7 @@ export interface Handler<Request, Response> {
   handle(request: Request, respond: (response: Response | null) => void): void;
   /** Runs about once per second. */
   tick(): void;
-  /** Returns false if a channel with `whenFull: refuse` must refuse its next publish. */
+  /** Returns false if the channel's next publish would push out a message that the application needs. */
   admits?(channel: LedChannel): boolean;
 }
 
@@ -87,7 +87,7 @@ export class LogService {
 
   /** Returns false if a publish to a channel that this node leads would push out a message that an application needs. */
   admits(name: string): boolean {
-    const channel = this.owner.policies.of(name)?.whenFull === 'refuse' && this.channels?.find(name);
+    const channel = this.channels?.find(name);
     return !channel || this.registrations.every(({ handler }) => handler()?.admits?.(channel) ?? true);
   }
 
