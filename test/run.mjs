@@ -1,13 +1,18 @@
 /**
- * Runs compiled tests and prints TAP. `tap run` would do the same, but it starts a process with a module loader for every file,
- * which takes much longer.
+ * Builds the current source and runs its tests. `tap run` starts a process with a module loader for every file, which takes
+ * much longer.
  *
- *   node test/run.mjs [--isolate] PATH…    the tests in these files and folders
+ *   node test/run.mjs PATH…                the tests in these files and folders
  *   node test/run.mjs                      the tests of `npm test`
  *   node test/run.mjs --suite NAME,…       the `slow`, `external` or `install` suite (suites.mjs), or several
  *
- * `--isolate` gives every file its own process, and `--list` prints the files of each process without running them.
+ *   --grep PATTERN     runs only the top-level tests whose names match, and fails if there are none
+ *   --isolate          gives every file its own process
+ *   --list             prints the files of each process without running them
+ *   --no-build         uses the last build
+ *   --reporter NAME    selects a reporter of tap; the default is `base` on a terminal, and `tap` otherwise
  */
+import { spawn, spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join, normalize, resolve } from 'node:path';
@@ -68,13 +73,32 @@ function groupFiles(files, isolate) {
   return groups.sort((a, b) => priorityOf(b) - priorityOf(a));
 }
 
+/** The build writes to stderr, because stdout carries TAP. */
+function build() {
+  const { status } = spawnSync('npm', ['run', '--silent', 'build:all'], { stdio: ['ignore', 2, 2] });
+  if (status === 0) return;
+  console.error('`npm run build:all` failed, so no tests were run');
+  process.exit(1);
+}
+
+/** Returns a stream that formats the TAP written to it. */
+function startReporter(name) {
+  const args = ['-', '--timeout=0', `--reporter=${name}`];
+  const reporter = spawn('node_modules/.bin/tap', args, { stdio: ['pipe', 'inherit', 'inherit'] });
+  reporter.on('exit', (code) => {
+    if (code !== 0) process.exitCode = 1;
+  });
+  return reporter.stdin;
+}
+
 async function run(groups) {
   const { default: t } = await import('tap');
   t.setTimeout(0);
+  if (values.reporter !== 'tap') t.pipe(startReporter(values.reporter));
   // Most files of the other suites start a cluster, whose nodes miss their timeouts if too many share a core.
   t.jobs = values.suite === 'main' ? MAX_JOBS : Math.min(MAX_JOBS, availableParallelism() + 1);
-  const env = { ...process.env, TAP_TIMEOUT: String(PROCESS_TIMEOUT_MS / 1000) };
-  for (const files of groups) {
+  const env = { ...process.env, TAP_TIMEOUT: String(PROCESS_TIMEOUT_MS / 1000), TAP_GREP: values.grep };
+  const processes = groups.map((files) => {
     // .ci/run recognizes a shared process by its name.
     const [name, args] =
       files.length === 1
@@ -82,16 +106,34 @@ async function run(groups) {
         : [`${files.length} files in ${foldersOf(files)}`, ['build/test/shared-process.js', ...files]];
     // tap starts an unbuffered test only after all earlier tests have ended.
     const buffered = !files.some((file) => CHANGES_NETWORK.test(file));
-    t.spawn(resolve('build/node'), [...FLAGS, ...args], { env, buffered, timeout: PROCESS_TIMEOUT_MS }, name);
+    return t.spawn(resolve('build/node'), [...FLAGS, ...args], { env, buffered, timeout: PROCESS_TIMEOUT_MS }, name);
+  });
+  if (values.grep !== undefined) {
+    const results = await Promise.all(processes);
+    const hasRun = results.some(({ count, skip }) => count > skip);
+    t.ok(hasRun, `at least one test matches --grep ${values.grep}`, { diagnostic: false });
   }
+  t.end();
 }
 
 const flag = { type: 'boolean', default: false };
 const { values, positionals } = parseArgs({
-  options: { suite: { type: 'string', default: 'main' }, isolate: flag, list: flag },
+  options: {
+    suite: { type: 'string', default: 'main' },
+    grep: { type: 'string' },
+    reporter: { type: 'string', default: process.stdout.isTTY ? 'base' : 'tap' },
+    isolate: flag,
+    list: flag,
+    'no-build': flag,
+  },
   allowPositionals: true,
 });
-const groups = groupFiles(selectFiles(positionals, values.suite.split(',')), values.isolate);
+// In a shared process, the top-level tests are the files, so a pattern would not see the names of their tests.
+const isolate = values.isolate || values.grep !== undefined;
+const groups = groupFiles(selectFiles(positionals, values.suite.split(',')), isolate);
 if (groups.length === 0) throw new Error('no tests were selected; --suite takes main, slow, external or install');
 if (values.list) for (const files of groups) console.log(files.join(' '));
-else await run(groups);
+else {
+  if (!values['no-build']) build();
+  await run(groups);
+}

@@ -64,7 +64,7 @@ for version in "${versions[@]}"; do
   install_node "$root" "$version"
   mkdir "$root/project"
   git -C "$here" archive HEAD | tar -x -C "$root/project"
-  if inside "$root" npm ci --no-audit --no-fund && inside "$root" npm run --silent pretest && inside "$root" node test/run.mjs "$@"; then
+  if inside "$root" npm ci --no-audit --no-fund && inside "$root" node test/run.mjs "$@"; then
     results+=("passed on Node.js $(inside "$root" node --version), glibc $(inside "$root" ldd --version | head -1 | grep -oE '[0-9.]+$')")
   else
     results+=("FAILED on Node.js $version")
