@@ -1,4 +1,5 @@
 /** Reads the token claims that settings and channel rules name. */
+import { stringifyBigIntJson } from '../core/util/bigint-json.js';
 
 export type Claims = Readonly<Record<string, unknown>>;
 
@@ -10,24 +11,55 @@ export interface Subject {
   readonly claims?: Claims;
 }
 
+/** Takes the place of a claim that a connection has not kept. */
+const DISCARDED = Symbol('discarded claim');
+/** A connection keeps this many characters of claims that no rule uses, so that most new rules can apply to it. */
+const SPARE_LENGTH = 256;
+
+const isObject = (value: unknown): value is Claims =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
+
+/** Returns a claim that is a string or a number as text. */
+export const idOf = (claim: unknown): string | undefined =>
+  ['string', 'number', 'bigint'].includes(typeof claim) ? String(claim) : undefined;
+
 /**
  * Returns the claim at a path such as `app_metadata.tenant`. A name may itself contain dots, as
  * `https://example.com/tenant` does, so the longest name that exists at each level is used.
  */
 export function claimAt(claims: unknown, path: string): unknown {
-  if (typeof claims !== 'object' || claims === null || Array.isArray(claims)) return undefined;
+  if (!isObject(claims)) return claims === DISCARDED ? DISCARDED : undefined;
   for (let end = path.length; end > 0; end = path.lastIndexOf('.', end - 1)) {
     const name = path.slice(0, end);
     if (!Object.hasOwn(claims, name)) continue;
-    const value = (claims as Claims)[name];
+    const value = claims[name];
     return end === path.length ? value : claimAt(value, path.slice(end + 1));
   }
   return undefined;
 }
 
+/** Returns the claims at `paths` and as many others as fit into `SPARE_LENGTH`. The remaining ones are marked as discarded. */
+export function trimClaims(claims: Claims, paths: readonly string[]): Claims {
+  let spare = SPARE_LENGTH;
+  const trimmed = (value: unknown, path: string): unknown => {
+    if (paths.includes(path) || (typeof value !== 'string' && typeof value !== 'object')) return value;
+    if (isObject(value) && paths.some((one) => one.startsWith(`${path}.`))) return trimMembers(value, `${path}.`);
+    const { length } = typeof value === 'string' ? value : stringifyBigIntJson(value);
+    if (length > spare) return DISCARDED;
+    spare -= length;
+    return value;
+  };
+  const trimMembers = (object: Claims, prefix: string): Claims =>
+    Object.fromEntries(Object.entries(object).map(([name, value]) => [name, trimmed(value, prefix + name)]));
+  return trimMembers(claims, '');
+}
+
+export const isDiscarded = (claims: Claims | undefined, path: string): boolean => claimAt(claims, path) === DISCARDED;
+
 const itemsOf = (claim: unknown): readonly unknown[] => (Array.isArray(claim) ? claim : [claim]);
 
 function itemProblem(item: unknown, separators: readonly string[]): string | null {
+  if (item === DISCARDED) return 'was not used by any rule when the client sent the token; renew the token';
   if (item === '') return 'is empty';
   const isUsable =
     typeof item === 'string' ? item.isWellFormed() : typeof item === 'bigint' || Number.isSafeInteger(item);

@@ -10,8 +10,8 @@ import type { Log, Meter } from '../core/ports.js';
 import { MeshError } from '../errors.js';
 import { RemoteKeySet } from '../jwt/jwks.js';
 import { RejectionLog } from '../jwt/rejection-log.js';
-import { ChannelRules } from './channel-rules.js';
-import type { Claims, Subject } from './claims.js';
+import { ChannelRules, isClaim, partsOf, patternsOf } from './channel-rules.js';
+import { type Claims, isDiscarded, type Subject, trimClaims } from './claims.js';
 import { CHANNEL_RULES, invalidOption, KEY_OPTIONS, type ListenerOptions } from './listener-options.js';
 import { ruleError } from './rule-mistakes.js';
 import { TokenVerifier } from './token-verifier.js';
@@ -22,6 +22,8 @@ export type RuleName = (typeof CHANNEL_RULES)[number];
 interface Policy extends Readonly<Record<RuleName, ChannelRules | null>> {
   readonly tokens: TokenVerifier;
   readonly publishesPerSecond: number | null;
+  /** The claims that the rules name. */
+  readonly claimPaths: readonly string[];
 }
 
 export class ClientAccess {
@@ -93,6 +95,21 @@ export class ClientAccess {
     return this.compiled?.subscribe ?? null;
   }
 
+  /** The claims that the rules name. The list is empty if the script interprets the rules itself. */
+  get claimPaths(): readonly string[] {
+    return this.compiled?.claimPaths ?? [];
+  }
+
+  /** Returns the claims that a connection stores. Large claims that no rule names, such as a list of groups, are left out. */
+  claimsToKeep(claims: Claims): Claims {
+    return trimClaims(claims, this.claimPaths);
+  }
+
+  /** Returns whether the rules have changed to name a claim that the client's connection did not keep. */
+  needsDiscardedClaim({ claims }: Subject): boolean {
+    return this.claimPaths.some((path) => isDiscarded(claims, path));
+  }
+
   /**
    * Gives a connection the claims of its latest token. Returns those of its `channels` that only the previous claims
    * allowed, whose subscriptions the caller must end.
@@ -103,7 +120,7 @@ export class ClientAccess {
     channels: readonly string[],
   ): string[] {
     const before = { user: client.user, claims: client.claims };
-    client.claims = claims;
+    client.claims = this.claimsToKeep(claims);
     const rule = this.subscribeRule;
     const lost = channels.filter((channel) => rule?.allows(channel, before) && !rule.allows(channel, client));
     for (const channel of lost)
@@ -148,6 +165,10 @@ export class ClientAccess {
       publish: rules('publish'),
       map_write: rules('map_write'),
       publishesPerSecond: rate === undefined ? null : Number(rate.value),
+      claimPaths: patternsOf(related)
+        .flatMap(partsOf)
+        .filter(isClaim)
+        .map(({ text }) => text),
     };
   }
 

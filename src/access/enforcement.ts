@@ -69,6 +69,8 @@ export function checkEnforcement(
     }
     if (protocol === 'centrifuge' && [...ACCESS_OPTIONS, ...ANONYMOUS_OPTIONS].includes(name)) continue;
     if (name === 'client_publish' && option.label === options.get('publish')?.label) continue;
+    // The node reads the session of every token that `mix.jwt_verify` accepts.
+    if (name === 'token_session_claim' && code.includes('jwt_verify')) continue;
     const lookup = new RegExp(`\\boption\\s*\\(?\\s*["']${name}["']`);
     if (lookup.test(code)) continue;
     const isShared = SHARED_OPTIONS.includes(name);

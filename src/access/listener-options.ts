@@ -24,6 +24,9 @@ const CLAIM_SETTINGS: Readonly<Record<string, TokenSetting>> = {
   token_issuer: 'issuer',
   token_audience: 'audience',
   token_user_id_claim: 'userClaim',
+  token_session_claim: 'sessionClaim',
+  token_required_claims: 'requiredClaims',
+  token_clock_skew_seconds: 'clockSkewSeconds',
 };
 
 export const KEY_OPTIONS = Object.keys(KEY_SETTINGS);
@@ -56,7 +59,7 @@ export function mergeOptions(
     // A listener with its own key must not also accept tokens that are signed with the shared keys.
     const hasOwnKey = KEY_OPTIONS.some((name) => merged.has(name));
     for (const [name, setting] of Object.entries({ ...(hasOwnKey ? {} : KEY_SETTINGS), ...CLAIM_SETTINGS }))
-      inherit(name, `token.${setting}`, clients.token[setting] || undefined);
+      inherit(name, `token.${setting}`, optionValue(clients.token[setting]));
     inherit('subscribe', 'subscribe', clients.subscribe?.join(' '));
     inherit('publish', 'publish', clients.publish?.join(' '));
     inherit('map_write', 'mapWrite', clients.mapWrite?.join(' '));
@@ -68,6 +71,12 @@ export function mergeOptions(
   if (protocol === 'centrifuge' && publish !== undefined && !merged.has('client_publish'))
     merged.set('client_publish', { ...publish, value: true });
   return merged;
+}
+
+/** Options are scalars, so a list becomes JSON. Returns undefined for an empty setting. */
+function optionValue(value: ClientsConfig['token'][TokenSetting]): ListenerOption['value'] | undefined {
+  if (Array.isArray(value)) return value.length === 0 ? undefined : JSON.stringify(value);
+  return value === '' ? undefined : value;
 }
 
 export function booleanOption(options: ListenerOptions, name: string): boolean | undefined {

@@ -1,5 +1,6 @@
 /** Decides whether a token is revoked, and keeps a revocation in effect for as long as the tokens that it covers are valid. */
 import { MAX_REVOCATION_SECONDS } from '../config/clients-schema.js';
+import { EarlyTokens } from './early-tokens.js';
 import { type Revocation, RevocationList } from './revocation-list.js';
 import { type ListName, type RecordKey, sessionKeysOf, type Target, targetOf } from './revocation-target.js';
 import { TokenLifetimes } from './token-lifetimes.js';
@@ -15,11 +16,15 @@ export interface TokenFacts extends Target {
 /** A record's `revokedAt` can be ahead of the clock that set its `expiresAt`, which shortens it by up to this fraction. */
 const TTL_TOLERANCE = 0.01;
 
+export const lastsForYears = ({ revokedAt, expiresAt }: Revocation): boolean =>
+  expiresAt >= revokedAt + (MAX_REVOCATION_SECONDS * 1000) / 2;
+
 export class Revocations {
   readonly lists: Readonly<Record<ListName, RevocationList>>;
   /** The longest remaining lifetime that a token with an expiry had when it was seen. */
   longestLifetimeMs = 0;
-  private readonly lifetimes = new TokenLifetimes();
+  private readonly lifetimes: TokenLifetimes;
+  private readonly early = new EarlyTokens();
   /** Revocations that must be extended, because a refused token outlives them. */
   private outlived = { users: new Map<string, Revocation>(), sessions: new Map<string, Revocation>() };
 
@@ -28,6 +33,7 @@ export class Revocations {
     readonly ttlMs: () => number = () => Number.POSITIVE_INFINITY,
     private readonly now: () => number = Date.now,
   ) {
+    this.lifetimes = new TokenLifetimes(ttlMs, now);
     this.lists = { users: new RevocationList(now), sessions: new RevocationList(now) };
   }
 
@@ -40,7 +46,8 @@ export class Revocations {
     const { user, issuedAt, expiresAt } = token;
     const sessions = this.revokedSessions(token);
     const isUserRevoked = this.lists.users.covers(user, issuedAt);
-    this.lifetimes.record(user, expiresAt);
+    this.lifetimes.record(token, expiresAt);
+    this.early.record(user, issuedAt, this.now());
     if (Number.isFinite(expiresAt)) this.longestLifetimeMs = Math.max(this.longestLifetimeMs, expiresAt - this.now());
     // A token without `iat` may be new, and a series of new tokens must not extend the revocation forever.
     if (isUserRevoked && issuedAt > 0) this.noteOutliving({ list: 'users', key: user }, expiresAt);
@@ -64,9 +71,14 @@ export class Revocations {
     return true;
   }
 
-  /** Returns the latest expiry of the tokens that this node has seen for a record's user, or 0. */
+  /** Returns the latest expiry of the tokens that this node has seen for a record's target, or 0. */
   tokensExpireAt(key: RecordKey): number {
-    return this.limited(this.lifetimes.latestOf(targetOf(key).user));
+    return this.limited(this.lifetimes.latestOf(targetOf(key)));
+  }
+
+  /** Returns the time up to which a user's revocation must reach to cover the early tokens that this node has seen, or 0. */
+  tokensIssuedAt({ list, key }: RecordKey): number {
+    return list === 'users' ? this.early.latestOf(key) : 0;
   }
 
   /** Returns the record with a later end, or null. A revocation that was made shorter than the default keeps its end. */
@@ -87,7 +99,7 @@ export class Revocations {
   private noteOutliving({ list, key }: RecordKey, expiresAt: number): void {
     const record = this.outlived[list].get(key) ?? this.lists[list].get(key)!;
     // Otherwise each use of a token that never expires would move the end by a little.
-    if (record.expiresAt >= record.revokedAt + (MAX_REVOCATION_SECONDS * 1000) / 2) return;
+    if (lastsForYears(record)) return;
     const longer = this.extended(record, this.limited(expiresAt));
     if (longer !== null) this.outlived[list].set(key, longer);
   }

@@ -1,11 +1,12 @@
 /** Verifies client tokens with the keys, issuer and audience that a listener's options specify. */
 import { decodeProtectedHeader } from 'jose';
+import { MAX_CLOCK_SKEW_SECONDS } from '../config/clients-schema.js';
 import { nearest } from '../config/errors.js';
 import { depthProblem, parseBigIntJson, stringifyBigIntJson } from '../core/util/bigint-json.js';
 import type { RemoteKeySet } from '../jwt/jwks.js';
 import { type FoundKeys, importKey, Rejected, type VerificationKey } from '../jwt/verification-key.js';
 import { type TokenOptions, verifyWith } from '../jwt/verify.js';
-import { claimAt } from './claims.js';
+import { claimAt, idOf } from './claims.js';
 import {
   CLAIM_OPTIONS,
   invalidOption,
@@ -15,26 +16,35 @@ import {
   SUBSCRIPTION_CLAIMS,
   SUBSCRIPTION_SECRET,
 } from './listener-options.js';
+import { type RequiredClaim, requiredClaimsOf, unmetRequirement } from './required-claims.js';
 
 export interface VerifiedToken {
   /** Empty for an anonymous client. */
   readonly user: string;
+  /** The ID of the login session, if the token has one. */
+  readonly sid?: string;
   readonly claims: Readonly<Record<string, unknown>>;
 }
 
 type Key = VerificationKey | FoundKeys;
 
+/** The claims that contain a token's user ID and session ID. In each list, the first claim that the token has is used. */
+interface IdentityClaims {
+  readonly userClaims: readonly string[];
+  readonly sessionClaims: readonly string[];
+}
+
 /** How one kind of token is verified. */
-interface TokenKind {
+interface TokenKind extends IdentityClaims {
   readonly keys: readonly Key[];
   readonly checks: TokenOptions;
-  /** The first of these claims that a token has is the user ID. */
-  readonly userClaims: readonly string[];
+  readonly required: readonly RequiredClaim[];
 }
 
 /** Leaves room for a claim that is nested as deeply as other JSON may be. Much deeper claims would overflow the stack. */
 const MAX_CLAIMS_DEPTH = 1500;
 
+const IDENTITY_OPTIONS = ['token_user_id_claim', 'token_session_claim'];
 const TOKEN_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, SUBSCRIPTION_SECRET, ...SUBSCRIPTION_CLAIMS];
 
 /** Centrifugo's names for the keys, with or without the `token_` prefix. */
@@ -52,8 +62,8 @@ export class TokenVerifier {
   private readonly connection: TokenKind;
   private readonly subscription: TokenKind;
   readonly userClaim: string;
-  /** The label of the setting that names the user claim, or null if it is unset. */
-  private readonly userClaimSetting: string | null;
+  /** The options that name the user and session claims, if they are set. */
+  private readonly identityOptions: readonly ListenerOption[];
 
   /** Throws a MeshError that names the first unusable option. */
   constructor(options: ListenerOptions, keySetAt: (url: URL) => RemoteKeySet) {
@@ -76,20 +86,27 @@ export class TokenVerifier {
         throw invalidOption(option, 'has no effect without a token key; set clients.token.hmacSecret or another key');
     }
     const list = (name: string): string[] | undefined => (text(name) === '' ? undefined : [text(name)]);
-    const checks = { issuer: list('token_issuer'), audience: list('token_audience') };
-    this.userClaim = text('token_user_id_claim') || 'sub';
-    this.userClaimSetting = (text('token_user_id_claim') && options.get('token_user_id_claim')!.label) || null;
-    this.connection = { keys: this.connectionKeys, checks, userClaims: [this.userClaim] };
+    const earlySeconds = parseSkew(options.get('token_clock_skew_seconds'));
+    const checks = { issuer: list('token_issuer'), audience: list('token_audience'), earlySeconds };
+    const names = identityClaimsOf(options);
+    this.userClaim = names.userClaims[0];
+    this.identityOptions = IDENTITY_OPTIONS.filter(text).map((name) => options.get(name)!);
+    const required = requiredClaimsOf(options);
+    this.connection = { keys: this.connectionKeys, checks, required, ...names };
     const separate = options.get(SUBSCRIPTION_SECRET);
     // As in Centrifugo, tokens with their own secret do not need the connection token's claims. Without connection tokens, the
     // claim options can only be meant for subscription tokens.
-    const shared: TokenOptions = separate === undefined || !this.enabled ? checks : {};
+    const sharesClaims = separate === undefined || !this.enabled;
+    const shared: TokenOptions = sharesClaims ? checks : {};
     this.subscription = {
       keys: separate === undefined ? this.connectionKeys : [parseKey(SUBSCRIPTION_SECRET, separate)],
       checks: {
         issuer: list('subscription_token_issuer') ?? shared.issuer,
         audience: list('subscription_token_audience') ?? shared.audience,
+        earlySeconds,
       },
+      required: sharesClaims ? required : [],
+      sessionClaims: names.sessionClaims,
       userClaims: separate === undefined ? [this.userClaim] : [this.userClaim, 'sub'],
     };
     for (const name of SUBSCRIPTION_CLAIMS)
@@ -111,10 +128,12 @@ export class TokenVerifier {
     if (verified instanceof Rejected) return verified;
     if ((verified.claims.channel ?? '') !== '')
       return new Rejected('the token has a channel claim, so it is valid only for a subscription');
-    // An anonymous client would keep the channels that its other claims allow, and could not be revoked.
-    if (this.userClaimSetting !== null && (claimAt(verified.claims, this.userClaim) ?? null) === null)
-      return new Rejected(`the token has no "${this.userClaim}" claim, which ${this.userClaimSetting} requires`);
-    return verified;
+    // Without its user or session, a client would keep the channels that its other claims allow, and could not be revoked.
+    const missing = this.identityOptions.find(
+      ({ value }) => idOf(claimAt(verified.claims, String(value))) === undefined,
+    );
+    if (missing === undefined) return verified;
+    return new Rejected(`the token has no ID in the claim "${missing.value}", which ${missing.label} requires`);
   }
 
   verifySubscription(token: string): Promise<VerifiedToken | Rejected> {
@@ -123,10 +142,14 @@ export class TokenVerifier {
 
   private async verify(token: string, kind: TokenKind): Promise<VerifiedToken | Rejected> {
     const payload = await this.verifySignature(token, kind);
-    if (!(payload instanceof Rejected)) return readClaims(payload, kind.userClaims);
+    if (!(payload instanceof Rejected)) {
+      const verified = readClaims(payload, kind);
+      const problem = verified instanceof Rejected ? null : unmetRequirement(verified.claims, kind.required);
+      return problem === null ? verified : new Rejected(problem, 'invalid', verified.user);
+    }
     if (payload.reason !== 'expired') return payload;
     // An expired token has a valid signature, so the rejection can name its user.
-    const expired = readClaims(Buffer.from(token.split('.')[1], 'base64url'), kind.userClaims);
+    const expired = readClaims(Buffer.from(token.split('.')[1], 'base64url'), kind);
     return new Rejected(payload.error, payload.reason, expired.user);
   }
 
@@ -152,8 +175,13 @@ export class TokenVerifier {
   }
 }
 
-/** Parses the payload of a verified token. The first of `userClaims` that it has is the user ID. */
-export function readClaims(payload: Buffer, userClaims: readonly string[]): VerifiedToken | Rejected {
+export function identityClaimsOf(options: ListenerOptions): IdentityClaims {
+  const [user, session] = IDENTITY_OPTIONS.map((name) => String(options.get(name)?.value ?? ''));
+  return { userClaims: [user || 'sub'], sessionClaims: session === '' ? ['sid'] : [session, 'sid'] };
+}
+
+/** Parses the payload of a verified token. */
+export function readClaims(payload: Buffer, { userClaims, sessionClaims }: IdentityClaims): VerifiedToken | Rejected {
   const text = payload.toString();
   const tooDeep = depthProblem(text, MAX_CLAIMS_DEPTH);
   if (tooDeep !== null) return new Rejected(`cannot parse the token's claims: ${tooDeep}`);
@@ -167,7 +195,8 @@ export function readClaims(payload: Buffer, userClaims: readonly string[]): Veri
   }
   const claim = userClaims.find((name) => claimAt(claims, name) !== undefined);
   const user = userId(claim === undefined ? null : claimAt(claims, claim));
-  return user === null ? new Rejected(`the token's ${claim} is not a valid user ID`) : { user, claims };
+  const sid = sessionClaims.map((name) => idOf(claimAt(claims, name))).find((id) => id !== undefined);
+  return user === null ? new Rejected(`the token's ${claim} is not a valid user ID`) : { user, sid, claims };
 }
 
 /**
@@ -188,6 +217,12 @@ function parseKey(name: string, option: ListenerOption): VerificationKey {
   if (name.endsWith('_public_key') && key.key.type === 'secret')
     throw invalidOption(option, 'expected a public key in PEM or JWK format');
   return key;
+}
+
+function parseSkew(option: ListenerOption | undefined): number | undefined {
+  if (option === undefined) return undefined;
+  if (/^\d+$/.test(String(option.value)) && Number(option.value) <= MAX_CLOCK_SKEW_SECONDS) return Number(option.value);
+  throw invalidOption(option, `expected an integer from 0 to ${MAX_CLOCK_SKEW_SECONDS}, got "${option.value}"`);
 }
 
 function parseUrl(option: ListenerOption): URL {

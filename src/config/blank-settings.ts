@@ -17,6 +17,7 @@ const ERRORS: ReadonlyMap<string, string> = new Map([
   ['clients.token', wouldAllow('clients without a token')],
   ['clients.token.issuer', wouldAllow('tokens of any issuer')],
   ['clients.token.audience', wouldAllow('tokens for any audience')],
+  ['clients.token.requiredClaims', wouldAllow('tokens with any claims')],
   ['servers[].origins', wouldAllow('pages of any origin')],
 ]);
 

@@ -12,6 +12,16 @@ const key = (doc: string, isSecret = false) =>
 const claim = (doc: string) => z.string().default('').meta({ doc });
 const patterns = (doc: string) => z.array(z.string()).optional().meta({ doc });
 
+/** A token's `iat` counts as missing if it is further in the future than this. */
+export const MAX_CLOCK_SKEW_SECONDS = 60;
+
+export const requiredClaim = z.strictObject({
+  name: z.string().min(1).meta({
+    doc: 'A claim that every token must have. The list can also be written as a mapping, such as `{ token_use: access }`.',
+  }),
+  value: z.array(z.string().min(1)).min(1).meta({ doc: 'The accepted values of the claim.' }),
+});
+
 const token = z.strictObject({
   hmacSecret: key('Secret that verifies HS256, HS384 and HS512 tokens. With any key set, clients need a token.', true),
   hmacSecretFile: liveFile(SECRET_FILE),
@@ -25,7 +35,17 @@ const token = z.strictObject({
   jwksUrlFile: liveFile('A file that contains `jwksUrl`, for a URL that includes credentials.'),
   issuer: claim('Required value of the `iss` claim. Empty: any.'),
   audience: claim('Required value of the `aud` claim. Empty: any.'),
-  userClaim: claim('Claim that contains the user ID. Empty: `sub`.'),
+  requiredClaims: z.array(requiredClaim).optional(),
+  userClaim: claim(
+    'Claim that contains the user ID, such as `uid` or `account.id`. Connection tokens without it are refused. Empty: `sub`, and a token without it is anonymous.',
+  ),
+  sessionClaim: claim(
+    'Claim that contains the session ID by which one device is signed out, such as `session_id`. Connection tokens without it are refused. Empty: `sid`, which a token may omit.',
+  ),
+  clockSkewSeconds: z.number().int().min(0).max(MAX_CLOCK_SKEW_SECONDS).optional().meta({
+    doc: "How long before its `nbf` time a token is accepted, because the issuer's clock may be ahead. It does not apply to `exp`. Unset: 5.",
+    unit: 's',
+  }),
 });
 
 export const MAX_REVOCATION_SECONDS = 315_360_000;

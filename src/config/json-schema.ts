@@ -28,9 +28,12 @@ const DEFINITIONS = {
   duration: textOf(`${NUMBER}|(${AMOUNT}(${TIME_UNITS})\\s*)+`),
   size: textOf(`(${NUMBER}|${AMOUNT}(${anyCase('(k|m|g|t)i?b?|b|bytes?')}))(/s)?`),
   boolean: { anyOf: [{ type: 'boolean' }, { enum: [0, 1] }, textOf(anyCase('true|yes|on|1|false|no|off|0'))] },
+  /** Required claims written as `name: value`. */
+  claimMap: { type: 'object', additionalProperties: { type: ['string', 'number', 'boolean', 'array'] } },
   /** Listener options written as `name: value`. */
   optionMap: {
     type: 'object',
+    properties: { token_required_claims: { type: ['object', 'string'] } },
     additionalProperties: {
       type: ['string', 'number', 'boolean', 'object'],
       properties: {
@@ -101,6 +104,12 @@ function listSchema(element: z.ZodType): Schema {
   const node = unwrap(element);
   if (!isObject(node)) return { type: ['array', 'string', 'number', 'null'], items: valueSchema(element) };
   const isOption = 'name' in node.shape && 'value' in node.shape;
-  const item = { anyOf: [groupSchema(node), ...(isOption ? [ref('optionMap')] : []), ref('variable')] };
+  const item = {
+    anyOf: [
+      groupSchema(node),
+      ...(isOption ? [ref(isArray(node.shape.value) ? 'claimMap' : 'optionMap')] : []),
+      ref('variable'),
+    ],
+  };
   return { anyOf: [{ type: 'array', items: item }, ...item.anyOf, { enum: [null, ''] }] };
 }

@@ -123,7 +123,8 @@ function itemsOf(element: z.ZodType, value: unknown): unknown[] | undefined {
   const item = unwrap(element);
   if (isObject(item)) {
     const items = Array.isArray(value) ? value : isTree(value) ? [value] : value === '' ? [] : undefined;
-    return 'name' in item.shape && 'value' in item.shape ? items?.flatMap(optionsOf).map(keepText) : items;
+    if (!('name' in item.shape && 'value' in item.shape)) return items;
+    return items?.flatMap(optionsOf).map(isArray(item.shape.value) ? withTextList : keepText);
   }
   if (Array.isArray(value)) return value;
   if (typeof value === 'number' || value instanceof NumberLiteral) return [value];
@@ -147,9 +148,15 @@ function optionsOf(item: unknown): unknown[] {
 
 /** The built-in listener options whose values are text, even if they look like numbers. */
 const TEXT_OPTION =
-  /^(subscribe|publish|map_write|(subscription_)?token_(hmac_(previous_)?secret|issuer|audience|user_id_claim))$/;
+  /^(subscribe|publish|map_write|(subscription_)?token_(hmac_(previous_)?secret|issuer|audience|user_id_claim|session_claim))$/;
 
 const spellingOf = (value: unknown): unknown => (value instanceof NumberLiteral ? value.source : value);
+
+/** Returns one scalar or a list of them as a list of texts. A comma does not separate items. */
+const textList = (value: unknown): unknown[] =>
+  [value].flat().map((one) => (typeof one === 'boolean' || typeof one === 'number' ? String(one) : spellingOf(one)));
+
+const withTextList = (item: unknown): unknown => (isTree(item) ? { ...item, value: textList(item.value) } : item);
 
 /**
  * Keeps the spelling of a string option such as `token_audience: 1.10`, and of a rate that the listener refuses as ambiguous. Channel
@@ -163,6 +170,10 @@ function keepText(option: unknown): unknown {
     const patterns = value.map(spellingOf);
     const isList = patterns.every((pattern) => typeof pattern === 'string' || typeof pattern === 'number');
     return isList ? { ...option, value: patterns.join(' ') } : option;
+  }
+  if (name === 'token_required_claims' && isTree(value)) {
+    const claims = Object.entries(value).map(([claim, values]) => ({ name: claim, value: textList(values) }));
+    return { ...option, value: JSON.stringify(claims) };
   }
   const isText = TEXT_OPTION.test(String(name)) || (name === 'publishes_per_second' && isAmbiguousNumber(`${value}`));
   return isText && value !== option.value ? { ...option, value } : option;

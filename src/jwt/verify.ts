@@ -10,7 +10,12 @@ export interface TokenOptions {
   readonly algorithms?: readonly string[];
   /** Allowed clock skew in seconds. */
   readonly clockTolerance?: number;
+  /** How many seconds before its `nbf` a token is accepted. Unlike `clockTolerance`, it does not prolong a token. */
+  readonly earlySeconds?: number;
 }
+
+/** Many issuers set `nbf` to their current time, so a clock that is slightly ahead would make fresh tokens invalid. */
+const DEFAULT_EARLY_SECONDS = 5;
 
 /** Verifies a token and returns its claims as JSON. `key` can be in any format that `importKey` accepts. */
 export async function verifyToken(token: string, key: Buffer, options: TokenOptions): Promise<Buffer | Rejected> {
@@ -35,9 +40,10 @@ export async function verifyWith(
     ...(options.audience ? { audience: [...options.audience] } : {}),
     clockTolerance: options.clockTolerance ?? 0,
   };
+  const earlySeconds = options.earlySeconds ?? options.clockTolerance ?? DEFAULT_EARLY_SECONDS;
   try {
     const verifying = 'find' in key ? jwtVerify(token, key.find, checks) : verifyWithKey(token, key, checks);
-    await verifying.catch((error) => allowNullTimes(error, checks));
+    await verifying.catch((error) => recheckTimes(error, checks, earlySeconds));
     return Buffer.from(token.split('.')[1] ?? '', 'base64url');
   } catch (error) {
     if (error instanceof KeysUnavailable) return new Rejected(error.message, 'keys_unavailable');
@@ -67,13 +73,15 @@ function checkClaims(payload: string, checks: JWTClaimVerificationOptions): void
 }
 
 /**
- * Many libraries write `exp: null` for a token without an expiry, which jose refuses. jose checks claims only after the signature, so
- * the claims in its error are authentic. They are checked again without the null values. Any other error is rethrown.
+ * Accepts two things that jose refuses: a time claim of null, which many libraries write for a token without an expiry, and an
+ * `nbf` that is slightly in the future. jose checks claims only after the signature, so the claims in its error are authentic.
+ * They are adjusted and checked again. Any other error is rethrown.
  */
-function allowNullTimes(error: unknown, checks: JWTClaimVerificationOptions): void {
-  if (!(error instanceof errors.JWTClaimValidationFailed) || error.payload[error.claim] !== null) throw error;
+function recheckTimes(error: unknown, checks: JWTClaimVerificationOptions, earlySeconds: number): void {
+  if (!(error instanceof errors.JWTClaimValidationFailed)) throw error;
   const { iss, aud, exp, nbf, iat } = error.payload;
-  const claims = { iss, aud, exp: exp ?? undefined, nbf: nbf ?? undefined, iat: iat ?? undefined };
+  const hasBegun = nbf === null || (typeof nbf === 'number' && nbf <= Date.now() / 1000 + earlySeconds);
+  const claims = { iss, aud, exp: exp ?? undefined, nbf: hasBegun ? undefined : nbf, iat: iat ?? undefined };
   checkClaims(base64url.encode(JSON.stringify(claims)), checks);
 }
 

@@ -2,7 +2,7 @@
 import type { ClientAccess } from '../access/client-access.js';
 import { checkEnforcement, type ScriptUsage } from '../access/enforcement.js';
 import type { ListenerOptions } from '../access/listener-options.js';
-import { readClaims } from '../access/token-verifier.js';
+import { identityClaimsOf, readClaims } from '../access/token-verifier.js';
 import type { ServerConfig } from '../config/schema.js';
 import type { Log } from '../core/ports.js';
 import { Rejected } from '../jwt/verification-key.js';
@@ -46,7 +46,7 @@ export class ScriptAccess {
 
   /** Applies revocations to a token that the script verified with its own key. `claims` is the token's JSON payload. */
   checkOwnToken(claims: Buffer, connection: ScriptConnection | null): Rejected | null {
-    const token = readClaims(claims, [String(this.listener.options.get('token_user_id_claim')?.value || 'sub')]);
+    const token = readClaims(claims, identityClaimsOf(this.listener.options));
     // A script may verify tokens that name no user.
     return token instanceof Rejected ? null : this.logins.checkToken(token, connection);
   }

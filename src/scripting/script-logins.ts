@@ -2,10 +2,12 @@
  * Tracks who the connections of one script are logged in as. It applies token revocations and the limit on each user's
  * connections, both to the script's own protocol and to an adapter's.
  */
+import { idOf } from '../access/claims.js';
 import type { ListName, RecordKey, Target } from '../access/revocation-target.js';
 import { Revocations, type TokenFacts } from '../access/revocations.js';
 import type { VerifiedToken } from '../access/token-verifier.js';
 import { UserConnections } from '../access/user-connections.js';
+import { MAX_CLOCK_SKEW_SECONDS } from '../config/clients-schema.js';
 import { recordDrop } from '../core/drop-reasons.js';
 import { Rejected } from '../jwt/verification-key.js';
 import type { ConnectionState } from './connection-state.js';
@@ -32,16 +34,12 @@ export interface LoginSettings {
 
 const REVOKED = 'the token was revoked';
 const TOO_MANY_CONNECTIONS = 4429;
-/** An `iat` further in the future counts as missing. Otherwise a token with `iat` in milliseconds could not be revoked. */
-const MAX_CLOCK_SKEW_MS = 60_000;
 
-const idOf = (claim: unknown): string | undefined =>
-  ['string', 'number', 'bigint'].includes(typeof claim) ? String(claim) : undefined;
-
-function factsOf({ user, claims: { iat, exp, sid, jti } }: VerifiedToken): TokenFacts {
-  const issuedAt = typeof iat === 'number' && iat * 1000 <= Date.now() + MAX_CLOCK_SKEW_MS ? iat * 1000 : 0;
+function factsOf({ user, sid, claims: { iat, exp, jti } }: VerifiedToken): TokenFacts {
+  // An `iat` far in the future counts as missing. Otherwise a token with `iat` in milliseconds could not be revoked.
+  const issuedAt = typeof iat === 'number' && iat <= Date.now() / 1000 + MAX_CLOCK_SKEW_SECONDS ? iat * 1000 : 0;
   const expiresAt = typeof exp === 'number' ? exp * 1000 : Number.POSITIVE_INFINITY;
-  return { user, sid: idOf(sid), jti: idOf(jti), issuedAt, expiresAt };
+  return { user, sid, jti: idOf(jti), issuedAt, expiresAt };
 }
 
 export class ScriptLogins {

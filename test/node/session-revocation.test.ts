@@ -21,7 +21,7 @@ const listed = async (node: RunningNode, user: string) =>
 
 t.test('Session revocation: closes and refuses one session, and leaves the other devices connected', async (t) => {
   const [phone, laptop] = await Promise.all(
-    ['phone', 'laptop'].map(async (sid) => openWith(two, await tokenOf('ann', { sid }))),
+    ['phone', 'laptop'].map(async (sid) => openWith(two, await tokenOf('ann', { sid, exp: unixSeconds() + 3600 }))),
   );
   const result = await callTokens(one, 'revoke', { user: 'ann', sid: 'phone' });
   t.hasStrict(result, { user: 'ann', sid: 'phone', closed: 1 });

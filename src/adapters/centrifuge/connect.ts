@@ -55,7 +55,7 @@ export class ConnectHandler {
     const { client, request, claims } = pending;
     client.tokenUser = claims?.user ?? null;
     client.user = client.tokenUser ?? '';
-    client.socket.claims = claims?.all;
+    client.socket.claims = claims === null ? undefined : this.context.tokens.access.claimsToKeep(claims.all);
     client.info = claims?.info ?? null;
     client.expireAt = claims?.expireAt ?? 0;
     client.refreshes = claims !== null && client.format.isBidirectional && !this.context.hasRefreshProxy();

@@ -101,7 +101,7 @@ export class SseAuthorizer {
   ): void {
     const { socket } = client;
     socket.user = claims?.user ?? '';
-    socket.claims = claims?.all;
+    socket.claims = claims === null ? undefined : this.context.tokens.access.claimsToKeep(claims.all);
     const connection = {
       name: 'sse',
       transport: 'event_source',

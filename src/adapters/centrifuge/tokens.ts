@@ -68,13 +68,13 @@ export class Tokens {
   /** Returns the claims of a connection token. On a refresh, `currentUser` is the user that the token must name. */
   connect(token: string, socket: Socket, currentUser?: string): Promise<ConnectClaims | Rejected> {
     const { tokens } = this.access.policy;
-    return this.read(tokens.verifyConnection(token), socket, ({ user, claims }) => {
+    return this.read(tokens.verifyConnection(token), socket, ({ user, sid, claims }) => {
       if (tokens.userClaim === 'sub' && typeof (claims.sub ?? '') !== 'string')
         return new Rejected('sub must be a string');
       if (currentUser !== undefined && user !== currentUser) return new Rejected(OTHER_USER, 'mismatch', user);
       const subs = new Map([...grantsOf(claims.channels), ...grantsOf(claims.subs)]);
       const granted = { ...grantOf(claims), user, subs, all: claims };
-      return this.logins.checkToken({ user, claims }, socket) ?? granted;
+      return this.logins.checkToken({ user, sid, claims }, socket) ?? granted;
     });
   }
 
@@ -83,12 +83,12 @@ export class Tokens {
     return this.read(
       this.access.policy.tokens.verifySubscription(token),
       socket,
-      ({ user, claims }) => {
+      ({ user, sid, claims }) => {
         if (claims.channel !== channel) return new Rejected('the token is for another channel', 'mismatch', user);
         if (user !== currentUser) return new Rejected(OTHER_USER, 'mismatch', user);
         if ((claims.client ?? '') !== '' && claims.client !== socket.id)
           return new Rejected('the token is for another connection', 'mismatch', user);
-        return this.logins.checkToken({ user, claims }, null) ?? grantOf(claims);
+        return this.logins.checkToken({ user, sid, claims }, null) ?? grantOf(claims);
       },
       channel,
     );

@@ -33,6 +33,13 @@ type Done = (caller: Caller | Refused) => void;
 const unauthorized = (text: string): Refused => new Refused(401, text, [['www-authenticate', 'Bearer']]);
 const sentence = (text: string): string => `${text[0].toUpperCase()}${text.slice(1)}.`;
 
+/** A live read holds its token, but needs only the claims by which it expires or is revoked. */
+const withoutCustomClaims = ({ user, sid, claims: { iat, exp, jti } }: VerifiedToken): VerifiedToken => ({
+  user,
+  sid,
+  claims: { iat, exp, jti },
+});
+
 /** Throws a MeshError if a pattern is unsafe. */
 export function streamRules(server: ServerConfig): Record<'read' | 'write', ChannelRules> {
   const [read, write] = [server.read.join(' '), server.write.join(' ')];
@@ -122,7 +129,7 @@ export class StreamAccess {
     }
     if (wanted === 'write' && this.clients.listener.exceedsRate(user, exchange.ip))
       return deny('rate_limit', 'Too many writes (clients.publishesPerSecond).');
-    return { backend: null, token };
+    return { backend: null, token: token && withoutCustomClaims(token) };
   }
 
   private deny(

@@ -16,7 +16,10 @@ const target = {
     'a user ID',
     'The user ID, as in the `sub` claim of the tokens. It is required unless `sid` or `jti` is given.',
   ),
-  sid: id('a session ID', 'Applies the call only to the tokens with this `sid` claim.'),
+  sid: id(
+    'a session ID',
+    'Applies the call only to the tokens with this `sid` claim, or this value in `clients.token.sessionClaim`.',
+  ),
   jti: id('a token ID', 'Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`.'),
 };
 
@@ -40,7 +43,7 @@ const incomplete = {
 const revoked = revocation.extend({
   closed: count('Number of closed connections.'),
   ...incomplete,
-  warnings: texts('The ways in which the revocation covers more, or lasts less long, than you may expect.'),
+  warnings: texts('The ways in which the revocation covers more than you may expect, or lasts for an unexpected time.'),
 });
 
 const restored = z.object({ restored: flag('False if there was no such revocation.'), ...incomplete });
@@ -67,7 +70,11 @@ export const TOKEN_METHODS = {
         ),
     }),
     result: revoked,
-    errors: { not_ready: JOINING, overloaded: '`clients.revocations.maxUsers` is reached.' },
+    errors: {
+      not_ready: JOINING,
+      overloaded:
+        "The revocations have reached `clients.revocations.maxUsers` or fill their share of the node's memory.",
+    },
     example: {
       params: { user: '1001', ttlSeconds: 3600 },
       result: { ...example, closed: 3, unconfirmed: [], unsupported: [], warnings: [] },

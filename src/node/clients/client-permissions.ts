@@ -24,8 +24,7 @@ export const namedChannelsOf = (mesh: Subscriptions, subscriber: Subscriber): st
 /** Closes the connection with a code that makes the client reconnect, which authorizes each of its channels again. */
 function reauthorize(connection: Connection, channel: string, text: string): void {
   connection.refused({ action: 'subscribe', reason: 'rule', channel, text });
-  const code = connection.adapter?.protocol === 'centrifuge' ? CENTRIFUGE_RECONNECT : TRY_AGAIN_LATER;
-  connection.close(code, 'the channel rules have changed');
+  reconnect(connection);
 }
 
 /** Disconnects the clients of a channel when another member's rules make it a forwarding target. */
@@ -68,21 +67,31 @@ export class ClientPermissions {
 
   /**
    * Disconnects the clients with a subscription that only the `previous` rules allowed. A reconnect authorizes every
-   * channel again, so it also restores those that a script or a subscription token allows.
+   * channel again, so it also restores those that a script or a subscription token allows. A client must also send
+   * its token again if the rules now name a claim that its connection did not keep.
    */
   disconnectForbidden(previous: readonly (ChannelRules | null)[], connections: () => Iterable<Connection>): void {
     for (const [i, rule] of this.rules().entries()) {
-      if (rule === null || rule === previous[i]) continue;
       const script = this.scripts()[i];
+      const { listener } = script.access;
+      const hasChanged = rule !== null && rule !== previous[i];
+      if (!hasChanged && listener.claimPaths.length === 0) continue;
       const check = (connection: Connection): void => {
         if (!script.serves(connection)) return;
+        if (listener.needsDiscardedClaim(connection)) return reconnect(connection);
+        if (!hasChanged) return;
         const channel = namedChannelsOf(this.mesh, connection).find(
           (name) => !rule.allows(name, connection) && (previous[i]?.allows(name, connection) ?? true),
         );
         if (channel === undefined) return;
-        reauthorize(connection, channel, script.access.listener.explain('subscribe', channel, connection));
+        reauthorize(connection, channel, listener.explain('subscribe', channel, connection));
       };
       forEachBatched(connections(), check, undefined, CONNECTIONS_PER_BATCH);
     }
   }
+}
+
+function reconnect(connection: Connection): void {
+  const code = connection.adapter?.protocol === 'centrifuge' ? CENTRIFUGE_RECONNECT : TRY_AGAIN_LATER;
+  connection.close(code, 'the channel rules have changed');
 }

@@ -1,6 +1,9 @@
 /** Signs client tokens with a listener's HMAC secret, for `lumesh token` and `lumesh test`. */
+import { randomUUID } from 'node:crypto';
 import { SignJWT } from 'jose';
+import { claimAt } from '../../access/claims.js';
 import { KEY_OPTIONS, mergeOptions } from '../../access/listener-options.js';
+import { requiredClaimsOf } from '../../access/required-claims.js';
 import type { Config } from '../../config/schema.js';
 import { MeshError } from '../../errors.js';
 import { importKey, Rejected } from '../../jwt/verification-key.js';
@@ -14,7 +17,7 @@ export interface TokenRequest {
   readonly claims?: Readonly<Record<string, unknown>>;
 }
 
-/** Returns a JWT with the listener's issuer, audience and user claim. Throws a MeshError if it has no HMAC secret. */
+/** Returns a JWT with the claims that the listener requires. Throws a MeshError if it has no HMAC secret. */
 export async function signClientToken({ servers, clients }: Config, request: TokenRequest): Promise<string> {
   const fail = (text: string) => new MeshError('invalid_argument', `cannot sign a token: ${text}`);
   const server = servers[request.listener];
@@ -32,14 +35,25 @@ export async function signClientToken({ servers, clients }: Config, request: Tok
   if (key instanceof Rejected) throw fail(key.error);
   if (key.key.type !== 'secret') throw fail('the HMAC secret contains a public key; set it to a random secret');
   const now = Math.floor(Date.now() / 1000);
-  return new SignJWT({
-    [option('token_user_id_claim') ?? 'sub']: request.user,
+  const claims = {
     iss: option('token_issuer'),
     aud: option('token_audience'),
     iat: now,
     exp: now + request.ttlSeconds,
     ...request.claims,
-  })
-    .setProtectedHeader({ alg: key.algorithms[0], typ: 'JWT' })
-    .sign(key.key);
+  };
+  addClaim(claims, option('token_user_id_claim') ?? 'sub', request.user);
+  const sessionClaim = option('token_session_claim');
+  if (sessionClaim !== undefined) addClaim(claims, sessionClaim, randomUUID());
+  for (const { name, value } of requiredClaimsOf(options)) addClaim(claims, name, value[0]);
+  return new SignJWT(claims).setProtectedHeader({ alg: key.algorithms[0], typ: 'JWT' }).sign(key.key);
+}
+
+/** Sets a claim unless it exists. Dots in the path create nested objects, except in a URL. */
+function addClaim(claims: Record<string, unknown>, path: string, value: unknown): void {
+  if (claimAt(claims, path) !== undefined) return;
+  const [name, ...rest] = path.includes('/') ? [path] : path.split('.');
+  const nested = { ...(claims[name] as object | undefined) };
+  if (rest.length > 0) addClaim(nested, rest.join('.'), value);
+  claims[name] = rest.length > 0 ? nested : value;
 }

@@ -10,7 +10,7 @@ import {
   targetOf,
   widened,
 } from '../../access/revocation-target.js';
-import type { Revocations } from '../../access/revocations.js';
+import { lastsForYears, type Revocations } from '../../access/revocations.js';
 import type { Admin } from '../../api/methods/table.js';
 import type { Config } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
@@ -43,6 +43,13 @@ function positionOf({ list, key }: RecordKey): string {
   if (list === 'users') return key;
   const user = targetOf({ list, key }).user.slice(0, CURSOR_USER_LENGTH).toWellFormed();
   return `${user} ${crc32(key)}`;
+}
+
+/** Returns the record as if it had been made at `time`, unless it was made later. */
+function postponed(record: Revocation, time: number): Revocation {
+  const ms = time - record.revokedAt;
+  if (ms <= 0) return record;
+  return { ...record, revokedAt: time, expiresAt: record.expiresAt + ms, keepUntil: record.keepUntil + ms };
 }
 
 const union = (a: readonly string[], b: readonly string[]): string[] => [...new Set([...a, ...b])].sort();
@@ -78,7 +85,8 @@ export class RevocationMethods {
     if (refusal !== null) return fail(refusal);
     const { revoked, log } = this.deps;
     const ttlMs = ttlSeconds === undefined ? revoked.ttlMs() : ttlSeconds * 1000;
-    let [record, outcome] = await this.distribute(list, revoked.lists[list].revocationOf(key, ttlMs));
+    const requested = revoked.lists[list].revocationOf(key, ttlMs);
+    let [record, outcome] = await this.distribute(list, requested);
     const warnings: string[] = [];
     if (older.length > 0) {
       const [, wide] = await this.distribute('users', widened(record)!);
@@ -88,7 +96,11 @@ export class RevocationMethods {
         `all earlier tokens of the user were revoked too, because the release of ${older.join(', ')} cannot revoke a single session or token`,
       );
     }
-    const { tokensExpireAt, ...nodes } = outcome;
+    const { tokensExpireAt, tokensIssuedAt: _, ...nodes } = outcome;
+    if (lastsForYears(record) && !lastsForYears(requested))
+      warnings.push(
+        `the revocation is kept until ${new Date(record.expiresAt).toISOString()}, because a token has no expiry or is valid for years; give your tokens an earlier exp claim`,
+      );
     if (tokensExpireAt > record.expiresAt)
       warnings.push(
         `tokens that are valid until ${new Date(tokensExpireAt).toISOString()} will be accepted again after the revocation; omit ttlSeconds to prevent that`,
@@ -117,12 +129,13 @@ export class RevocationMethods {
     return new MeshError('overloaded', text);
   }
 
-  /** Applies a record on every member, and then extends it if a member has seen a token that would outlive it. */
+  /** Applies a record on every member, and then extends it if a member has seen a token that it would miss. */
   private async distribute(list: ListName, record: Revocation): Promise<[Revocation, Distribution]> {
     const replication = this.cluster.replication[list];
     const first = await replication.distribute(record);
-    const longer = this.deps.revoked.extended(record, first.tokensExpireAt);
-    if (longer === null) return [record, first];
+    const later = postponed(record, first.tokensIssuedAt);
+    const longer = this.deps.revoked.extended(later, first.tokensExpireAt) ?? later;
+    if (longer === record) return [record, first];
     const { closed, unconfirmed } = await replication.distribute(longer);
     return [longer, { ...first, closed: first.closed + closed, unconfirmed: union(first.unconfirmed, unconfirmed) }];
   }

@@ -24,13 +24,14 @@ const FEATURES: Readonly<Record<ListName, string>> = { users: REVOCATIONS, sessi
 
 /** The requests between nodes, by name. */
 const REQUESTS = {
-  /** Merges a record, and responds once it is applied. Release 0.5 does not send `tokensExpireAt`. */
+  /** Merges a record, and responds once it is applied. Older releases omit the optional fields. */
   store: {
     request: revocationRecord,
     response: z.object({
       closed: z.int(),
       isSaved: z.boolean(),
       tokensExpireAt: revocationRecord.shape.expiresAt.optional(),
+      tokensIssuedAt: revocationRecord.shape.revokedAt.optional(),
     }),
   },
   get: { request: z.string(), response: z.array(revocationRecord) },
@@ -49,6 +50,8 @@ export interface Distribution {
   readonly closed: number;
   /** The latest expiry of the tokens that the members have seen for the record's user, or 0. */
   readonly tokensExpireAt: number;
+  /** The latest time of issue of the user's tokens that a member accepted before that time, or 0. */
+  readonly tokensIssuedAt: number;
   /** Members that did not respond, or could not save the record. */
   readonly unconfirmed: string[];
   /** Members whose release does not have this list. */
@@ -78,8 +81,14 @@ export class RevocationReplication {
       store: this.define('store', async (record) => {
         const key = record.user;
         const tokensExpireAt = this.isValid(record) ? local.revocations.tokensExpireAt({ list: name, key }) : 0;
+        const tokensIssuedAt = local.revocations.tokensIssuedAt({ list: name, key });
         const { closed, isSaved } = await this.apply([record]);
-        return { closed: closed.filter((one) => one.list === name && one.key === key).length, isSaved, tokensExpireAt };
+        return {
+          closed: closed.filter((one) => one.list === name && one.key === key).length,
+          isSaved,
+          tokensExpireAt,
+          tokensIssuedAt,
+        };
       }),
       get: this.define('get', (user) => [list.get(user)].filter((record) => record !== undefined)),
       compare: this.define('compare', (digest) => {
@@ -107,7 +116,14 @@ export class RevocationReplication {
     const unsaved = responses.filter(([, { isSaved }]) => !isSaved).map(([nodeId]) => nodeId);
     const closed = responses.reduce((sum, [, response]) => sum + response.closed, 0);
     const tokensExpireAt = Math.max(0, ...responses.map(([, response]) => response.tokensExpireAt ?? 0));
-    return { ...missing, closed, tokensExpireAt, unconfirmed: [...missing.unconfirmed, ...unsaved].sort() };
+    const tokensIssuedAt = Math.max(0, ...responses.map(([, response]) => response.tokensIssuedAt ?? 0));
+    return {
+      ...missing,
+      closed,
+      tokensExpireAt,
+      tokensIssuedAt,
+      unconfirmed: [...missing.unconfirmed, ...unsaved].sort(),
+    };
   }
 
   /** Merges the user's record of every member into this node's list. */

@@ -689,7 +689,7 @@ class TokensRevokeResult:
     unsupported: list[str]
     """Nodes that run a release without revocations. They accept revoked tokens until they are upgraded."""
     warnings: list[str]
-    """The ways in which the revocation covers more, or lasts less long, than you may expect."""
+    """The ways in which the revocation covers more than you may expect, or lasts for an unexpected time."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -701,7 +701,7 @@ class TokensRevokeParams(Params[TokensRevokeResult]):
     user: str | None = None
     """The user ID, as in the `sub` claim of the tokens. It is required unless `sid` or `jti` is given."""
     sid: str | None = None
-    """Applies the call only to the tokens with this `sid` claim."""
+    """Applies the call only to the tokens with this `sid` claim, or this value in `clients.token.sessionClaim`."""
     jti: str | None = None
     """Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`."""
     ttl_seconds: int | None = None
@@ -727,7 +727,7 @@ class TokensRestoreParams(Params[TokensRestoreResult]):
     user: str | None = None
     """The user ID, as in the `sub` claim of the tokens. It is required unless `sid` or `jti` is given."""
     sid: str | None = None
-    """Applies the call only to the tokens with this `sid` claim."""
+    """Applies the call only to the tokens with this `sid` claim, or this value in `clients.token.sessionClaim`."""
     jti: str | None = None
     """Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`."""
 

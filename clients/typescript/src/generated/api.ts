@@ -517,14 +517,14 @@ export interface TokensRevokeResult {
   unconfirmed: Array<string>;
   /** Nodes that run a release without revocations. They accept revoked tokens until they are upgraded. */
   unsupported: Array<string>;
-  /** The ways in which the revocation covers more, or lasts less long, than you may expect. */
+  /** The ways in which the revocation covers more than you may expect, or lasts for an unexpected time. */
   warnings: Array<string>;
 }
 
 export interface TokensRevokeParams {
   /** The user ID, as in the `sub` claim of the tokens. It is required unless `sid` or `jti` is given. */
   user?: string | undefined;
-  /** Applies the call only to the tokens with this `sid` claim. */
+  /** Applies the call only to the tokens with this `sid` claim, or this value in `clients.token.sessionClaim`. */
   sid?: string | undefined;
   /** Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`. */
   jti?: string | undefined;
@@ -544,7 +544,7 @@ export interface TokensRestoreResult {
 export interface TokensRestoreParams {
   /** The user ID, as in the `sub` claim of the tokens. It is required unless `sid` or `jti` is given. */
   user?: string | undefined;
-  /** Applies the call only to the tokens with this `sid` claim. */
+  /** Applies the call only to the tokens with this `sid` claim, or this value in `clients.token.sessionClaim`. */
   sid?: string | undefined;
   /** Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`. */
   jti?: string | undefined;

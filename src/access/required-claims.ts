@@ -1,0 +1,32 @@
+/** The claims to which `clients.token.requiredClaims` restricts tokens. */
+import * as z from 'zod';
+import { requiredClaim } from '../config/clients-schema.js';
+import { parseJsonOrNull } from '../core/util/json.js';
+import { type Claims, claimAt } from './claims.js';
+import { invalidOption, type ListenerOptions } from './listener-options.js';
+
+export type RequiredClaim = z.output<typeof requiredClaim>;
+
+/** OAuth providers write these claims as one string of values that are separated by spaces. */
+const SPACE_SEPARATED = ['scope', 'scp'];
+
+/** Throws a MeshError if the option is malformed. */
+export function requiredClaimsOf(options: ListenerOptions): RequiredClaim[] {
+  const option = options.get('token_required_claims');
+  if (option === undefined) return [];
+  const { data } = z.array(requiredClaim).safeParse(parseJsonOrNull(String(option.value)));
+  if (data !== undefined) return data;
+  throw invalidOption(option, 'expected claim names with their accepted values, such as { token_use: access }');
+}
+
+/** Describes the first requirement that the claims do not meet, or returns null. */
+export function unmetRequirement(claims: Claims, required: readonly RequiredClaim[]): string | null {
+  for (const { name, value: accepted } of required) {
+    const claim = claimAt(claims, name) ?? null;
+    if (claim === null) return `the token has no ${name}`;
+    const items = typeof claim === 'string' && SPACE_SEPARATED.includes(name) ? claim.split(' ') : [claim].flat();
+    if (!items.some((item) => typeof item !== 'object' && accepted.includes(String(item))))
+      return `the token's ${name} does not have the expected value`;
+  }
+  return null;
+}
