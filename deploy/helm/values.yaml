@@ -82,6 +82,8 @@ persistence:
 gateways:
   enabled: false
   replicas: 2
+  # The `node.role` of these pods. With `full`, they also hold a share of the in-memory history and presence.
+  role: gateway
   # Set this to true if an autoscaler sets the number of gateways. An upgrade then keeps the current number.
   autoscaled: false
   # If true, the Services for clients and backends route to the gateways instead of the nodes. To add gateways to a

@@ -110,6 +110,7 @@ function program(): Command {
     .option('--presence', 'enable presence in every run')
     .option('--no-presence', 'disable presence in every run')
     .option('--maps', 'add maps to every run, in memory or with --durable')
+    .option('--gateways', 'give some nodes the gateway role, and mix in nodes that do not support it')
     .option('--zones', 'assign random zones, and mix in nodes that do not support them')
     .addOption(new Option('--consumers', 'add named consumers to every run of --durable').implies({ durable: true }))
     .addOption(new Option('--forwarding', 'add forwarding rules to every run of --durable').implies({ durable: true }))

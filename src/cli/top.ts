@@ -75,7 +75,7 @@ function nodesTable(before: readonly NodeReport[], nodes: readonly NodeReport[])
   const head = ['NODE', 'STATE', 'CLIENTS', 'PUBLISHES/S', 'DELIVERIES/S', 'DROPS/S', 'CPU', 'MEMORY', 'LOOP'];
   const rows = nodes.map((node) => {
     const { nodeId, state, role, connections, figures } = node;
-    const known = [nodeId, !role || role === 'full' ? state : role, `${connections ?? '?'}`];
+    const known = [nodeId, !role || role === 'full' || role === 'gateway' ? state : role, `${connections ?? '?'}`];
     const earlier = before.find((one) => one.nodeId === nodeId)?.figures;
     // A node that restarted between the samples has reset its counters.
     if (!figures || !earlier || figures.seconds <= earlier.seconds) return [...known, '', '', '', '', '', ''];

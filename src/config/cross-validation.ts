@@ -56,7 +56,12 @@ function histories({ history = [], servers }: Config, report: Reporter): void {
   });
 }
 
-function durability({ history = [], storage, cluster }: Config, report: Reporter): void {
+function durability({ history = [], storage, cluster, node }: Config, report: Reporter): void {
+  if (node.role === 'gateway' && storage.directory !== '')
+    report(
+      'node.role',
+      'cannot be "gateway" on a node with storage.directory, because a gateway stores nothing; remove one of the two settings',
+    );
   history.forEach(({ durable, size, whenFull }, i) => {
     if (!durable && whenFull === 'refuse')
       report(`history.${i}.whenFull`, 'can be "refuse" only in a rule with durable: true, because consumers need one');

@@ -358,6 +358,9 @@ export const schema = z.strictObject({
         .meta({
           doc: 'Failure domain of this node, such as a rack or an availability zone. The replicas of a channel are placed in as many different zones as possible. Defaults to a name that identifies the machine.',
         }),
+      role: z.enum(['full', 'gateway']).default('full').meta({
+        doc: 'A `gateway` serves clients and backends, but stores no routing entries, history, presence or idempotency keys for other nodes. Use it for nodes that start, stop or stall often. It cannot have `storage.directory`.',
+      }),
     })
     .prefault({}),
   cluster: cluster.prefault({}),

@@ -17,6 +17,7 @@ export const DURABLE_DISPLACE = 'durable-displace';
 export const DURABLE_INCREMENTAL = 'durable-incremental';
 export const EXCLUDE = 'exclude';
 export const FORWARD = 'forward';
+export const GATEWAY_ROLE = 'gateway-role';
 export const IDEMPOTENCY = 'idempotency';
 export const JOINT_LEAVE = 'joint-leave';
 export const LEADER_KEYS = 'leader-keys';
@@ -55,6 +56,7 @@ export const FEATURES: readonly string[] = [
   DURABLE_INCREMENTAL, // Durable channels are taken over on demand and copied in pages, and members may lack a data directory.
   EXCLUDE, // The headers of a message can name a connection that must not receive it.
   FORWARD, // The leader of a durable channel applies the `forward` entries of its history rule.
+  GATEWAY_ROLE, // Member records carry `node.role`, and gateways own no part of the ring. Older nodes ignore the field.
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
   JOINT_LEAVE, // The request with which a leaving node waits for the history transfer of another.
   LEADER_KEYS, // A leader checks the idempotency keys that have left its log, so a publisher need not reserve them.

@@ -12,6 +12,8 @@ export interface NodeIdentity {
   readonly version: string;
   /** The failure domain of the node, such as its machine. Replicas are spread over zones. Defaults to the node ID. */
   readonly zone?: string;
+  /** A gateway owns no part of the ring (peers/view.ts). Defaults to `full`. */
+  readonly role?: 'full' | 'gateway';
   /** The protocol features that the node announces. Defaults to all of features.ts; an empty list behaves like release 0.1.0. */
   readonly features?: readonly string[];
 }

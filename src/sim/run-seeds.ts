@@ -21,6 +21,7 @@ export interface SimOptions {
   readonly history?: boolean;
   readonly presence?: boolean;
   readonly zones?: boolean;
+  readonly gateways?: boolean;
   readonly durable?: boolean;
   readonly consumers?: boolean;
   readonly forwarding?: boolean;
@@ -44,6 +45,7 @@ export function runSim(options: SimOptions, print: Print): SimEnd {
     history,
     presence,
     zones,
+    gateways: options.gateways,
     maps,
   };
   if (profile !== undefined && !PROFILES.includes(profile as Profile)) {
@@ -122,6 +124,7 @@ export function flagsOf(options: Omit<SimOptions, 'seeds'>): string {
     history === undefined ? '' : history ? ' --history' : ' --no-history',
     presence === undefined ? '' : presence ? ' --presence' : ' --no-presence',
     zones ? ' --zones' : '',
+    options.gateways ? ' --gateways' : '',
   ].join('');
 }
 

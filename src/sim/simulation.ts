@@ -154,6 +154,7 @@ export class Simulation {
       aliases,
       olderNodes,
       zones: this.swarm.zones,
+      roles: this.swarm.roles,
       trace: this.trace,
       tuning,
       turns,

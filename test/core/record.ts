@@ -13,5 +13,6 @@ export const record = (nodeId: string, more: Partial<MemberRecord> = {}): Member
   version: '1',
   accuser: '',
   zone: '',
+  configuredRole: '',
   ...more,
 });

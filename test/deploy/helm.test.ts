@@ -240,7 +240,9 @@ function rendered(): void {
     const { storage, ...shared } = parse(find('ConfigMap x').data['lumesh.yaml']);
     t.match(storage, { bootstrap: 3 });
     shared.clients.revocations = { onDisk: true };
-    t.strictSame(parse(find('ConfigMap x-gateway').data['lumesh.yaml']), shared);
+    t.strictSame(parse(find('ConfigMap x-gateway').data['lumesh.yaml']), { ...shared, node: { role: 'gateway' } });
+    const older = objectsOf(...values, 'image.tag=0.7.0')('ConfigMap x-gateway');
+    t.strictSame(parse(older.data['lumesh.yaml']), shared, 'an older image would reject node.role');
     const { replicas, template } = find('Deployment x-gateway').spec;
     t.equal(replicas, 9);
     t.match(template.spec, {

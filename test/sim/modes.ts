@@ -2,6 +2,7 @@
 export const MODES = [
   { flags: ['--patterns', '--history', '--presence', '--zones'], seeds: 2000 },
   { flags: ['--durable', '--consumers', '--streams'], seeds: 2000 },
+  { flags: ['--history', '--presence', '--gateways'], seeds: 1000 },
   { flags: ['--maps'], seeds: 2000 },
   { flags: ['--durable'], seeds: 5000 },
   { flags: ['--durable', '--maps'], seeds: 2000 },

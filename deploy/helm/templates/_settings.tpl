@@ -44,12 +44,16 @@
 {{- toYaml $settings }}
 {{- end }}
 
-{{/* The settings of a gateway, which are those of a node without `storage`. */}}
+{{/* The settings of a gateway, which are those of a node with its own role and without `storage`. */}}
 {{- define "lumesh.gatewaySettings" -}}
 {{- $settings := include "lumesh.settings" . | fromYaml }}
 {{- /* Images before 0.7.0 reject clients.revocations.onDisk. */}}
 {{- if and (dig "storage" "directory" "" $settings) (not (regexMatch "^v?0\\.[0-6]\\." .Values.image.tag)) }}
 {{- $settings = mustMergeOverwrite (dict "clients" (dict "revocations" (dict "onDisk" true))) $settings }}
+{{- end }}
+{{- /* Images before 0.8.0 reject node.role. */}}
+{{- if not (regexMatch "^v?0\\.[0-7]\\." .Values.image.tag) }}
+{{- $settings = mustMergeOverwrite $settings (dict "node" (dict "role" (.Values.gateways.role | default "gateway"))) }}
 {{- end }}
 {{- omit $settings "storage" | toYaml }}
 {{- end }}

@@ -37,7 +37,7 @@ const node = z
   .object({
     node: text('The node name.'),
     state: text('alive, suspect, dead or left. The responding node can also be joining, starting or leaving.'),
-    role: text('joining, full, or leaving.'),
+    role: text('joining, full, gateway, or leaving. A gateway is listed as full while it has to own channels.'),
     address: text('The host:port for peer connections.'),
     api: text('The host:port of the API.'),
     version: text('The lumesh version.'),

@@ -35,6 +35,8 @@ export interface MemberRecord {
    * if the record has passed through such a member.
    */
   readonly zone: string;
+  /** The `node.role` setting. Like `zone`, it is fixed, and it is empty if an older release has dropped it. */
+  readonly configuredRole: string;
 }
 
 /** Identifies one generation of one process. */

@@ -21,7 +21,10 @@ import { SuspicionTimers } from './suspicion.js';
 import type { Timings } from './timing-profiles.js';
 import { type Ended, Tombstones } from './tombstones.js';
 
-export type MembershipSelf = Pick<MemberRecord, 'nodeId' | 'address' | 'api' | 'version' | 'zone' | 'boot'>;
+export type MembershipSelf = Pick<
+  MemberRecord,
+  'nodeId' | 'address' | 'api' | 'version' | 'zone' | 'configuredRole' | 'boot'
+>;
 
 export interface MembershipDeps {
   readonly clock: Clock;
@@ -300,7 +303,7 @@ export class Membership {
   }
 
   private mergeOther(received: MemberRecord): void {
-    const record = this.reconcileZone(received);
+    const record = this.reconcile('configuredRole', this.reconcile('zone', received));
     const known = this.member(record.nodeId);
     if (known !== undefined && isUnconfirmedDeath(record, known)) {
       this.prober.probeSoon(record.nodeId);
@@ -312,15 +315,15 @@ export class Membership {
   }
 
   /**
-   * Nodes without zone support drop the zone from the records that they gossip. A process never changes its zone, so any
-   * record of the process can supply it, regardless of precedence. Returns the received record with the known zone.
+   * Older releases drop these fields from the records that they gossip. A process never changes them, so any record of
+   * the process can supply them, regardless of precedence. Returns the received record with the known value.
    */
-  private reconcileZone(record: MemberRecord): MemberRecord {
+  private reconcile(field: 'zone' | 'configuredRole', record: MemberRecord): MemberRecord {
     const known = this.member(record.nodeId);
-    if (known === undefined || known.boot !== record.boot || known.zone === record.zone) return record;
-    if (known.zone !== '') return { ...record, zone: known.zone };
+    if (known === undefined || known.boot !== record.boot || known[field] === record[field]) return record;
+    if (known[field] !== '') return { ...record, [field]: known[field] };
     if (isLive(known)) {
-      this.store({ ...known, zone: record.zone });
+      this.store({ ...known, [field]: record[field] });
       this.scheduleReport();
     }
     return record;

@@ -4,7 +4,7 @@
 
 import { kindOf } from '../channel-kind.js';
 import type { CoreContext } from '../context.js';
-import { DURABLE, FEATURES, LEADER_KEYS, ZONES } from '../features.js';
+import { DURABLE, FEATURES, GATEWAY_ROLE, LEADER_KEYS, ZONES } from '../features.js';
 import type { MembershipFrame } from '../frames/index.js';
 import { History } from '../history/history.js';
 import type { HistoryPolicies } from '../history/log/policy.js';
@@ -165,7 +165,9 @@ export class MeshComponents implements HistoryHost {
     const { options, ports, mesh, tuning } = this;
     const { nodeId, address, api, version, features = FEATURES } = options.node;
     const zone = features.includes(ZONES) ? options.node.zone || nodeId : '';
-    return new Membership({ nodeId, address, api, version, zone, boot: mesh.boot }, PROFILES[tuning.profile], {
+    const configuredRole = features.includes(GATEWAY_ROLE) ? (options.node.role ?? 'full') : '';
+    const self = { nodeId, address, api, version, zone, configuredRole, boot: mesh.boot };
+    return new Membership(self, PROFILES[tuning.profile], {
       ...ports,
       send: (nodeId, frame) => this.sendTo(nodeId, frame),
       changed: (returned) => {

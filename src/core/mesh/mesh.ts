@@ -465,6 +465,11 @@ export class Mesh implements LinkEvents {
     this.notifyGap(channel);
   }
 
+  /** Returns true if the member owns no part of the ring because of its `node.role`. */
+  isGateway(nodeId: string): boolean {
+    return this.parts.peers.view.gateways.has(nodeId);
+  }
+
   /** Returns the IDs of the members that are known not to support a protocol feature (features.ts). */
   membersLacking(feature: string): string[] {
     return this.parts.peers.lacking(feature).map((peer) => peer.nodeId);

@@ -24,7 +24,8 @@ export class Ring {
   /** Interns the lists, because many points have the same list. */
   private readonly known = new Map<string, readonly string[]>();
   private allReplicaSets: readonly (readonly string[])[] | null = null;
-  private readonly all: boolean;
+  /** True if every member of the ring owns every channel. */
+  readonly isFullyReplicated: boolean;
   /** Null if zones do not affect placement. */
   private readonly layout: ZoneLayout | null;
 
@@ -37,7 +38,7 @@ export class Ring {
     private readonly shape: RingShape,
     zones?: ReadonlyMap<string, string>,
   ) {
-    this.all = ids.length <= Math.max(shape.replicateAllUpTo, shape.replicas);
+    this.isFullyReplicated = ids.length <= Math.max(shape.replicateAllUpTo, shape.replicas);
     this.layout = zones === undefined ? null : layoutOf(ids, zones);
   }
 
@@ -56,7 +57,7 @@ export class Ring {
    * do not affect the owners.
    */
   owners(channel: string): readonly string[] {
-    return this.all ? this.ids : this.successorsAt(this.pointOf(channel));
+    return this.isFullyReplicated ? this.ids : this.successorsAt(this.pointOf(channel));
   }
 
   /**

@@ -18,6 +18,8 @@ export class View {
    * a node without zone support computes replicas without zones in every role.
    */
   readonly zones: ReadonlyMap<string, string> | null;
+  /** The node IDs of the members that are left out of the ring because of `node.role`. */
+  readonly gateways: ReadonlySet<string>;
   readonly digest: string;
   readonly ring: Ring;
 
@@ -28,9 +30,12 @@ export class View {
     this.members = [...records].filter(isLive).sort(byNodeId);
     const hasZones = this.members.every((member) => member.zone !== '');
     this.zones = hasZones ? new Map(this.members.map(({ nodeId, zone }) => [nodeId, zone])) : null;
-    this.digest = digestOf(this.members, shape, hasZones);
+    this.gateways = new Set(gatewaysAmong(this.members).map(({ nodeId }) => nodeId));
+    this.digest = digestOf(this.members, shape, hasZones, this.gateways.size > 0);
     this.ring = new Ring(
-      this.members.filter((member) => member.role === 'full').map((member) => member.nodeId),
+      this.members
+        .filter(({ role, nodeId }) => role === 'full' && !this.gateways.has(nodeId))
+        .map(({ nodeId }) => nodeId),
       shape,
       this.zones ?? undefined,
     );
@@ -38,14 +43,30 @@ export class View {
 }
 
 /**
+ * Gateways own channels like other members in two cases: while any member's setting is unknown, because an older release
+ * puts them on its ring, and while no other member can own channels.
+ */
+function gatewaysAmong(members: readonly MemberRecord[]): MemberRecord[] {
+  const areAllKnown = members.every(({ configuredRole }) => configuredRole !== '');
+  const hasOwner = members.some(({ role, configuredRole }) => role === 'full' && configuredRole !== 'gateway');
+  return areAllKnown && hasOwner ? members.filter(({ configuredRole }) => configuredRole === 'gateway') : [];
+}
+
+/**
  * Returns 16 hexadecimal digits. The digest is the sum of the members' hashes, so order does not matter and a change
  * costs one hash. It does not include suspicion.
  *
  * Zones are included exactly when they are used for placement. A node that has not learned every zone yet therefore
- * disagrees with one that has, and a view that contains an older release has the digest that this release computes.
+ * disagrees with one that has, and a view that contains an older release has the digest that this release computes. The
+ * same applies to gateways, for which a flag suffices because a process never changes its setting.
  */
-function digestOf(members: readonly MemberRecord[], shape: RingShape, withZones: boolean): string {
-  let { a, b } = hash128(`ring ${shape.replicateAllUpTo} ${shape.replicas}`);
+function digestOf(
+  members: readonly MemberRecord[],
+  shape: RingShape,
+  withZones: boolean,
+  withGateways: boolean,
+): string {
+  let { a, b } = hash128(`ring ${shape.replicateAllUpTo} ${shape.replicas}${withGateways ? ' gateways' : ''}`);
   for (const member of members) {
     const hash = memberHash(member, withZones);
     a = (a + hash.a) >>> 0;
@@ -128,6 +149,7 @@ function removalKind(record: MemberRecord, now: MemberRecord | undefined): 'dead
 export class ViewTracker {
   /** The current view. It is replaced immediately before `changed` is called. */
   now: View;
+  private isOwningGateway = false;
 
   constructor(
     private readonly membership: Pick<Membership, 'self' | 'live' | 'member' | 'whyGone'>,
@@ -158,7 +180,20 @@ export class ViewTracker {
     for (const { nodeId: member, address } of change.joined)
       if (!replaced.has(member))
         this.log.info(`${member} has joined the cluster`, { event: 'joined', member, address });
+    this.logRoleChange(change);
     this.changed(change);
+  }
+
+  /** Tells the operator when this gateway has to own channels, and when that ends. */
+  private logRoleChange({ view }: ViewChange): void {
+    const { nodeId, role, configuredRole } = this.membership.self();
+    const isOwner = !view.gateways.has(nodeId);
+    if (configuredRole !== 'gateway' || role !== 'full' || isOwner === this.isOwningGateway) return;
+    this.isOwningGateway = isOwner;
+    if (!isOwner) return this.log.info('node.role: gateway is in effect, so this node no longer owns channels');
+    const older = view.members.find((member) => member.configuredRole === '');
+    const until = older ? `${older.nodeId} runs lumesh 0.8.0 or later` : 'a node with node.role: full has joined';
+    this.log.warn(`this gateway owns channels like a full node until ${until}`);
   }
 
   /**

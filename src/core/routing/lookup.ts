@@ -191,7 +191,7 @@ export class Lookups {
       this.serve(channel, state, state.queue.length, (queued) => this.forwarding.forwardAsOwner(channel, queued));
       return;
     }
-    for (const ownerId of this.owners.of(channel)) {
+    for (const ownerId of this.owners.toAsk(channel)) {
       const owner = this.peers.find(ownerId);
       if (!owner?.session || state.queriedOwners.has(ownerId)) continue;
       state.queriedOwners.add(ownerId);

@@ -9,7 +9,7 @@ export class Owners {
 
   constructor(private readonly peers: PeerTable) {}
 
-  /** Returns the owners' node IDs in the order in which lookups try them. */
+  /** Returns the owners' node IDs. */
   of(channel: ChannelState): readonly string[] {
     const { view } = this.peers;
     if (channel.ownersDigest !== view.digest) {
@@ -20,20 +20,26 @@ export class Owners {
     return channel.owners;
   }
 
+  /** Returns the owners that a lookup tries, in order. Gateways spread their lookups over the owners of a small ring. */
+  toAsk(channel: ChannelState): readonly string[] {
+    const { view, selfId } = this.peers;
+    return view.ring.isFullyReplicated && view.gateways.has(selfId)
+      ? view.ring.replicas(channel.name)
+      : this.of(channel);
+  }
+
   /** Returns true if this node owns the channel. */
   owns(channel: ChannelState): boolean {
     this.of(channel);
     return channel.owned;
   }
 
-  /** Returns true if every full member, including this node, owns every channel. */
+  /** Returns true if every member of the ring, including this node, owns every channel. */
   ownsAll(): boolean {
     const { view, selfId } = this.peers;
     if (this.view !== view) {
       this.view = view;
-      const owners = view.ring.owners('');
-      const everybody = owners.length === view.members.filter(({ role }) => role === 'full').length;
-      this.all = everybody && owners.includes(selfId);
+      this.all = view.ring.isFullyReplicated && view.ring.owners('').includes(selfId);
     }
     return this.all;
   }

@@ -54,7 +54,9 @@ function nodeReports(mesh: Mesh, members: readonly PeerReport[], responses: Resp
     link: null,
   };
   const others = members.map((peer) => reportOf(peer, responses.get(peer.nodeId) ?? null));
-  return [own, ...others];
+  return [own, ...others].map((node) =>
+    node.role === 'full' && mesh.isGateway(node.nodeId) ? { ...node, role: 'gateway' } : node,
+  );
 }
 
 function departedReport({ member, endedMs, why }: DepartedMember): NodeReport {

@@ -21,6 +21,7 @@ import {
   usesHistoryOrPresence,
 } from './fault-plan.js';
 import { drawMapProfile, withMaps } from './map-swarm.js';
+import { drawRoles, type RoleShape } from './roles.js';
 import type { HistoryShape, Load, Patterns, PresenceShape } from './workloads.js';
 import { backgroundLoad, drawHistory, drawHistoryTuning, drawPresence, drawPresenceTuning } from './workloads.js';
 import { drawZones, type ZoneShape } from './zones.js';
@@ -42,6 +43,7 @@ export interface Swarm {
   readonly olderNodes?: readonly string[];
   /** If omitted, each node has its own zone. */
   readonly zones?: ZoneShape;
+  readonly roles?: RoleShape;
   readonly occupancy?: SimOccupancy;
   readonly slowestClock: number;
   readonly fastestClock: number;
@@ -73,6 +75,8 @@ export interface SwarmChoice {
   readonly presence?: boolean;
   /** Whether nodes share random zones. By default they do not, so that recorded seeds keep their placement. */
   readonly zones?: boolean;
+  /** Whether some nodes have the gateway role. */
+  readonly gateways?: boolean;
   /** Whether some channels are maps. By default they are not. */
   readonly maps?: boolean;
 }
@@ -106,6 +110,7 @@ export function drawSwarm(seed: number, choice: SwarmChoice = {}): Swarm {
     laneBatches: profile === 'mixed' && random.chance(0.2) ? random.integer(4, 40) : 10_000,
     turns: drawTurns(seed),
     aliases,
+    roles: choice.gateways ? drawRoles(seed) : undefined,
     zones: choice.zones ? drawZones(seed) : undefined,
     ...drawClocks(random),
     tuning: {

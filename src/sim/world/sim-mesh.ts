@@ -20,10 +20,16 @@ export class SimMesh extends Mesh {
     if (isDurableRule(disabledRule)) disableDurableRule(disabledRule, this.parts);
     else if (isMapRule(disabledRule)) MAP_OVERRIDES[disabledRule](this.parts.needHistory());
     else if (disabledRule !== undefined) OVERRIDES[disabledRule](this.parts);
-    // The simulator passes frames unencoded, so this override stands in for a decoder that does not know the field.
-    if (this.self().zone === '')
+    // The simulator passes frames unencoded, so this override stands in for a decoder that does not know the fields.
+    const { zone, configuredRole } = this.self();
+    const unknown = { ...(zone === '' && { zone }), ...(configuredRole === '' && { configuredRole }) };
+    if (Object.keys(unknown).length > 0)
       override(this.parts.sessions, 'received', (received) => (link, lane, frames) => {
-        received(link, lane, frames.map(withoutZones));
+        received(
+          link,
+          lane,
+          frames.map((frame) => withRecordFields(frame, unknown)),
+        );
       });
   }
 
@@ -60,12 +66,12 @@ interface EvictingStore {
   empty(stream: { readonly name: string }): void;
 }
 
-/** Removes the zones from all member records in a frame, including those in relayed frames. */
-function withoutZones(frame: Frame): Frame {
-  const strip = (record: MemberRecord): MemberRecord => ({ ...record, zone: '' });
+/** Overwrites fields of all member records in a frame, including those in relayed frames. */
+function withRecordFields(frame: Frame, fields: Partial<MemberRecord>): Frame {
+  const strip = (record: MemberRecord): MemberRecord => ({ ...record, ...fields });
   switch (frame.kind) {
     case 'relay':
-      return { ...frame, frames: frame.frames.map(withoutZones) as typeof frame.frames };
+      return { ...frame, frames: frame.frames.map((inner) => withRecordFields(inner, fields)) as typeof frame.frames };
     case 'hello':
     case 'accept':
       return { ...frame, self: strip(frame.self), members: frame.members.map(strip) };

@@ -1,6 +1,6 @@
 /** A simulated process: the real core Mesh with simulated ports. */
 
-import { FEATURES, ZONES } from '../../core/features.js';
+import { FEATURES, GATEWAY_ROLE, ZONES } from '../../core/features.js';
 import type { Frame } from '../../core/frames/index.js';
 import type { HistoryRule, MeshOptions, Tuning } from '../../core/mesh-options.js';
 import type { Message } from '../../core/message.js';
@@ -8,6 +8,7 @@ import type { ChannelSubscribers, Delivered, Log, LogFields, Meter, Ports } from
 import type { PresenceEvent } from '../../core/presence/entry-codec.js';
 import type { OccupancySink } from '../../core/presence/occupancy.js';
 import type { SafetyRule } from '../safety-rules.js';
+import { lacksRoles, type RoleShape } from '../scenario/roles.js';
 import { lacksZones, type ZoneShape } from '../scenario/zones.js';
 import type { Trace } from '../trace.js';
 import type { NameService } from './dns.js';
@@ -74,6 +75,7 @@ export interface World {
   /** The IDs of the nodes that announce no protocol features, like release 0.1.0. */
   readonly olderNodes?: readonly string[];
   readonly zones?: ZoneShape;
+  readonly roles?: RoleShape;
   readonly trace: Trace;
   readonly tuning: Partial<Tuning>;
   readonly history?: readonly HistoryRule[];
@@ -159,15 +161,16 @@ export class SimNode implements Host {
 
   private options(): MeshOptions {
     const { nodeId, address, storage } = this.site;
-    const { tuning, history, occupancy, olderNodes, zones, seed } = this.world;
+    const { tuning, history, occupancy, olderNodes, zones, roles, seed } = this.world;
     const isOldest = olderNodes?.includes(nodeId) ?? false;
-    const features = FEATURES.filter(
-      (name) =>
-        !isOldest && !this.site.lacks?.includes(name) && !(name === ZONES && lacksZones(seed, this.index, zones)),
-    );
+    const lacks = [...(this.site.lacks ?? [])];
+    if (lacksZones(seed, this.index, zones)) lacks.push(ZONES, GATEWAY_ROLE);
+    if (lacksRoles(seed, this.index, roles)) lacks.push(GATEWAY_ROLE);
+    const features = FEATURES.filter((name) => !isOldest && !lacks.includes(name));
+    const role = this.site.disk === undefined && roles?.gateways.includes(this.site.index) ? 'gateway' : 'full';
     const zone = zones?.names[this.site.index % zones.names.length];
     return {
-      node: { nodeId, address, api: '', version: 'simulated', zone, features },
+      node: { nodeId, address, api: '', version: 'simulated', zone, role, features },
       tuning,
       history: 'history' in this.site ? this.site.history : history?.length ? history : undefined,
       storage,

@@ -16,6 +16,7 @@ const record: fc.Arbitrary<MemberRecord> = fc.record({
   version: fc.constant('1'),
   accuser: fc.constant(''),
   zone: fc.constant(''),
+  configuredRole: fc.constant(''),
 });
 const base = recordOf('a');
 

@@ -41,7 +41,7 @@ function setup() {
   const lookups = new Lookups(
     channels,
     peers as unknown as PeerTable,
-    { of: () => ['x', 'y'], owns: () => budget.owns } as unknown as Owners,
+    { toAsk: () => ['x', 'y'], owns: () => budget.owns } as unknown as Owners,
     {
       forwardTo: (rows, queued) =>
         budget.sends && did.push(`${textOf(queued)} to ${rows.map(({ peer }) => peer.nodeId).join(' ')}`) > 0,

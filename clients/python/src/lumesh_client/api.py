@@ -1504,7 +1504,7 @@ class Node:
     state: str
     """alive, suspect, dead or left. The responding node can also be joining, starting or leaving."""
     role: str
-    """joining, full, or leaving."""
+    """joining, full, gateway, or leaving. A gateway is listed as full while it has to own channels."""
     address: str
     """The host:port for peer connections."""
     api: str

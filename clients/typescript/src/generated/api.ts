@@ -1184,7 +1184,7 @@ export interface Node {
   node: string;
   /** alive, suspect, dead or left. The responding node can also be joining, starting or leaving. */
   state: string;
-  /** joining, full, or leaving. */
+  /** joining, full, gateway, or leaving. A gateway is listed as full while it has to own channels. */
   role: string;
   /** The host:port for peer connections. */
   address: string;
