@@ -234,7 +234,7 @@ t.test('Core: folders import only from lower layers, counting type imports', asy
   const violations: string[] = [];
   const folderOf = (path: string): string => {
     const [name, ...rest] = relative('src/core', path).split('/');
-    return rest.length > 0 && name !== 'frames' && name !== 'util' ? name : 'shared';
+    return rest.length > 0 && !['frames', 'message', 'util'].includes(name) ? name : 'shared';
   };
   for (const source of src.filter((s) => partOf(s.path) === 'core')) {
     const folder = folderOf(source.path);

@@ -1,9 +1,9 @@
 /** Publishes a message with its options. Every transport of the API and the library use this one implementation. */
 import { validateChannelName } from '../core/channel-name.js';
-import { validateExclude } from '../core/exclusion.js';
 import { validateKey } from '../core/history/client/query.js';
 import { validateCondition } from '../core/history/log/condition.js';
 import { formatPosition, parsePosition } from '../core/history/log/position.js';
+import { validateExclude } from '../core/message/exclusion.js';
 import type { Message, PublishOptions, PublishResult } from '../core/message.js';
 import type { PublishRefusal } from '../core/publish-refusal.js';
 import { MeshError } from '../errors.js';

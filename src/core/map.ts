@@ -1,5 +1,6 @@
 /** The types of maps. A map is a channel that keeps the latest value of each key. See docs/internals/maps.md. */
 import { utf8Length } from './channel-name.js';
+import type { WriterMetadata } from './message/metadata.js';
 import type { Position } from './message.js';
 
 /** The `map` part of a history rule. */
@@ -29,8 +30,7 @@ export interface MapSet extends KeyWrite {
   readonly op: 'set';
   readonly data: Uint8Array;
   readonly binary: boolean;
-  /** See `Message.headers`. */
-  readonly headers?: string;
+  readonly metadata?: WriterMetadata;
   /** Writes only if the key is absent (`new`) or present (`exists`). */
   readonly only?: 'new' | 'exists';
   /** Writes only if this exceeds the key's version, or if `versionEpoch` is set and differs from the key's. */

@@ -1,5 +1,6 @@
 /** The types of messages, and the options and results of publishing and subscribing. */
 import type { MapChange, MapState, MapSubscribeOptions, MapVerdict } from './map.js';
+import type { WriterMetadata } from './message/metadata.js';
 import type { PublishRefusal } from './publish-refusal.js';
 import type { Format } from './subscription-record.js';
 
@@ -11,7 +12,7 @@ export interface Message {
   readonly binary: boolean;
   /** The message's position. Set only on channels with history. */
   readonly position?: Position;
-  /** Metadata that adapters pass along with the payload. The core does not read it. Usually absent or empty. */
+  /** The encoded metadata, which includes private fields. Read it through message/views.ts. Usually absent or empty. */
   readonly headers?: string;
   /** The client ID of a connection that must not receive the message. It is set on delivery (exclusion.ts). */
   readonly exclude?: string;
@@ -188,8 +189,7 @@ export interface PublishOptions {
   readonly key?: string;
   /** Publishes only if this is the last position of the channel, which must have history. */
   readonly ifPosition?: Position;
-  /** See `Message.headers`. */
-  readonly headers?: string;
+  readonly metadata?: WriterMetadata;
   /** Delivers to current subscribers without storing the message in the channel's history. */
   readonly skipHistory?: boolean;
   /**

@@ -9,7 +9,7 @@
 
 import type { TemplatedApp } from 'uWebSockets.js';
 import type { Miss } from '../core/client-observer.js';
-import { isExcluded } from '../core/exclusion.js';
+import { isExcluded } from '../core/message/exclusion.js';
 import type { Message } from '../core/message.js';
 import type { ChannelSubscribers, Delivered, Subscriber } from '../core/ports.js';
 import type { MessageEncoder, WebSocketHandler } from './handlers.js';

@@ -8,6 +8,7 @@ import { parseHistoryQuery } from '../core/history/client/query.js';
 import { validateConsumerOptions } from '../core/history/consumers/protocol.js';
 import { formatPosition, parsePosition, validatePosition } from '../core/history/log/position.js';
 import { isAMap } from '../core/map.js';
+import { backendView } from '../core/message/views.js';
 import type {
   HistoryOutcome,
   Message as MeshMessage,
@@ -19,7 +20,6 @@ import type {
 import { READ_ERRORS } from '../core/message.js';
 import { infoOf } from '../core/presence/entry-codec.js';
 import { validateLimit } from '../core/presence/local-presence.js';
-import { provenanceOf } from '../core/provenance.js';
 import { CHANNELS, PATTERNS, SUBSCRIBE_ERRORS, type SubscriptionKind } from '../core/subscription-kind.js';
 import { MeshError } from '../errors.js';
 import type { RunningNode } from '../node/running-node.js';
@@ -168,7 +168,7 @@ function subscribe(
 }
 
 function toMessage({ channel, data, binary, position, headers }: MeshMessage): Message {
-  const message = { channel, data, binary, text: () => decodeText(data), ...provenanceOf({ headers }) };
+  const message = { channel, data, binary, text: () => decodeText(data), ...backendView({ headers }) };
   if (position === undefined) return message;
   return { ...message, position: formatPosition(position) };
 }

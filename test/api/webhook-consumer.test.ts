@@ -6,7 +6,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { Webhook as Verifier } from 'standardwebhooks';
 import t from 'tap';
 import { schema } from '../../src/config/schema.js';
-import { provenanceOf } from '../../src/core/provenance.js';
+import { backendView } from '../../src/core/message/views.js';
 import { WebhookConsumers } from '../../src/node/hooks/webhook-consumers.js';
 import { Counts, Lines, TestClock } from '../gateway/harness.js';
 import { ConsumerStage } from '../sim/consumer-stage.js';
@@ -79,7 +79,7 @@ async function setUp(t, respond, settings = {}) {
     deadLetters: () =>
       stage
         .result(site, (done) => mesh.history('jobs:dead', {}, done))
-        .messages.map((one) => provenanceOf(one).deadLetter.error),
+        .messages.map((one) => backendView(one).deadLetter.error),
   };
 }
 

@@ -12,13 +12,13 @@ import { readProtobuf } from '../../src/adapters/centrifuge/wire/protobuf.js';
 import { Glob } from '../../src/adapters/redis/glob.js';
 import { GrpcFrameDecoder } from '../../src/api/grpc/frame-decoder.js';
 import { depthProblem, parseBigIntJson, stringifyBigIntJson } from '../../src/core/util/bigint-json.js';
+import { itemTexts, memberText, memberTexts } from '../../src/core/util/raw-json.js';
 import { MeshError } from '../../src/errors.js';
 import { formatEventId, parseEventId } from '../../src/gateway/sse/encoding.js';
 import { readEventRequest } from '../../src/gateway/sse/request.js';
 import { selectOffer } from '../../src/gateway/websocket/compression.js';
 import { readProxyHeader } from '../../src/net/proxy-protocol.js';
 import { TrustedProxies } from '../../src/net/trusted-proxies.js';
-import { itemTexts, memberText, memberTexts } from '../../src/wire/raw-json.js';
 import fc from '../property.js';
 
 function fuzz<T>(name: string, input: fc.Arbitrary<T>, check: (value: T) => void): void {

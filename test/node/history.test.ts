@@ -24,7 +24,7 @@ t.test('History: a client of the default script reconnects to another node and r
   const three = await publishText('three', 'k');
   t.strictSame(
     await publishText('three', 'k'),
-    { op: 'publish', success: 0, fail: 0, position: three.position },
+    { op: 'publish', success: 0, fail: 0, position: three.position, duplicate: true },
     'a repeated key is not delivered again',
   );
 

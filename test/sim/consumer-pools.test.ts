@@ -4,7 +4,7 @@ import { formatRanges, parseLeases } from '../../src/core/history/consumers/leas
 import { Pending } from '../../src/core/history/consumers/pending.js';
 import { WaitingPulls } from '../../src/core/history/consumers/waiting-pulls.js';
 import { formatPosition } from '../../src/core/history/log/position.js';
-import { provenanceOf } from '../../src/core/provenance.js';
+import { backendView } from '../../src/core/message/views.js';
 import { replicasIn } from '../../src/sim/durable/roster-model.js';
 import { quietScenario } from '../../src/sim/durable/scenario.js';
 import { ConsumerStage, withDeadLetters } from './consumer-stage.js';
@@ -63,7 +63,7 @@ t.test('Worker pools: a job that stops its worker becomes a dead letter alone, w
   }
   t.strictSame(batches, [10, 10, ...Array(10).fill(1)]);
   t.strictSame(
-    stage.take(second, {}, stage.deadId).map((message) => provenanceOf(message).deadLetter),
+    stage.take(second, {}, stage.deadId).map((message) => backendView(message).deadLetter),
     [{ channel: stage.id.channel, consumer: 'workers', position: formatPosition(poison.position), attempts: 3 }],
   );
 });
@@ -187,7 +187,7 @@ t.test('Dead letters: keep their error, skip the delay, and are retried once and
     const messages = stage.take(site, { maxAttempts: 1 }, id);
     stage.request(site, { op: 'release', id, ranges: rangesOf(messages), ms: 3_600_000, error });
     stage.run(200);
-    return provenanceOf(messages[0]);
+    return backendView(messages[0]);
   };
   const retry = (max = 1000) =>
     stage.result(other, (done) => other.node.mesh.consumers.retry({ id: mail, max, isCancelled: () => false, done }));

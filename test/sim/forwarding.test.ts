@@ -1,7 +1,7 @@
 /** Tests forwarding rules in the simulator: random seeds, scripted faults, and the exceptions of the oracle. */
 import t from 'tap';
 import { HistoryPolicies } from '../../src/core/history/log/policy.js';
-import { provenanceOf } from '../../src/core/provenance.js';
+import { backendView } from '../../src/core/message/views.js';
 import { ForwardModel } from '../../src/sim/durable/forward-model.js';
 import { runDurableSeed } from '../../src/sim/durable/run-seeds.js';
 import { quietScenario } from '../../src/sim/durable/scenario.js';
@@ -36,7 +36,7 @@ function setUp(source, { target = {}, nodes = 1, tuning = {} } = {}) {
     /** Returns the sources of the copies, as channel and offset. */
     copies: () =>
       call((mesh, done) => mesh.history('push', { limit: 1000 }, done))
-        .messages.map((message) => provenanceOf(message).source)
+        .messages.map((message) => backendView(message).source)
         .map(({ channel, position }) => `${channel}@${position.split(':')[1]}`)
         .sort(),
     /** Creates a consumer, and returns the function that acknowledges for it. */

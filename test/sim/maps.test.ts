@@ -14,7 +14,7 @@ const positionOf = (outcome: MapWriteOutcome): Position => (outcome as { positio
 
 t.test('Maps: a subscriber gets the whole map, and then each change once', async (t) => {
   const stage = new MapStage();
-  stage.write(0, setOf('a', '1', { headers: '{"tags":{"color":"red"}}' }));
+  stage.write(0, setOf('a', '1', { metadata: { tags: { color: 'red' } } }));
   stage.write(1, setOf('b"],', '2'));
   const follower = stage.follower(2);
   t.match(stage.follow(2, follower), { ok: true, history: { recovered: null }, map: { keys: 2 } });

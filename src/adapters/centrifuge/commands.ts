@@ -2,6 +2,7 @@
 
 import { validateChannelName } from '../../core/channel-name.js';
 import { isAMap, notAMap } from '../../core/map.js';
+import type { Tags } from '../../core/message/metadata.js';
 import type { PublishOptions, PublishResult } from '../../core/message.js';
 import { parseJsonObject } from '../../wire/json-input.js';
 import { authorizeSubscribe, needsPublishHook, publishError, refuse } from './authorize.js';
@@ -28,7 +29,7 @@ import {
   type SubscribeRequest,
 } from './wire/frames.js';
 import type { Payload } from './wire/payload.js';
-import { infoOf, membersOf, sinceOf, tagsOf } from './wire/publication.js';
+import { senderOf, sinceOf } from './wire/publication.js';
 
 /** Polling interval while a client's send buffer is full. */
 const BACKPRESSURE_POLL_MS = 20;
@@ -239,22 +240,21 @@ const INVALID_TAGS: ErrorCode = {
 
 /** Reads the options that `on_publish` returned. Returns null if its tags are invalid. */
 function publishOptions(client: Client, channel: string, approval: Allow): PublishOptions | null {
-  const info = infoOf(client, channel);
   const tags = readTags(approval.text('tags'));
   if (tags === null) return null;
   return {
-    headers: tags === '' ? info : `${info.slice(0, -1)}${membersOf(tags)}}`,
+    metadata: { ...senderOf(client, channel), tags },
     key: approval.text('idempotency_key') || undefined,
     skipHistory: approval.flag('skip_history'),
   };
 }
 
-/** Converts a JSON object of strings to message headers. Returns null for any other JSON. */
-function readTags(json: string | null): string | null {
-  if (json === null) return '';
+/** Parses a JSON object of strings. Returns null for any other JSON. */
+function readTags(json: string | null): Tags | null {
+  if (json === null) return {};
   const tags = parseJsonObject(json);
   const isValid = tags !== null && Object.values(tags).every((tag) => typeof tag === 'string');
-  return isValid ? tagsOf(tags as Record<string, string>) : null;
+  return isValid ? (tags as Tags) : null;
 }
 
 function channelError(channel: string): ErrorCode | null {

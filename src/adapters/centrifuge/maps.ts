@@ -58,13 +58,13 @@ export function writeMap(
   id: number,
   { channel, key }: { readonly channel: string; readonly key: string },
   payload: Payload | null,
-  { headers, key: idempotencyKey, skipHistory }: PublishOptions,
+  { metadata, key: idempotencyKey, skipHistory }: PublishOptions,
 ): void {
   if (skipHistory) return client.fail(id, notAvailable('on_publish returned skip_history for a map'));
   const write: MapWrite =
     payload === null
       ? { op: 'remove', key, idempotencyKey }
-      : { op: 'set', key, data: payload.data, binary: payload.binary, headers, idempotencyKey };
+      : { op: 'set', key, data: payload.data, binary: payload.binary, metadata, idempotencyKey };
   mesh.maps.writeAsClient(client.socket, client.user, channel, write, (outcome) => {
     if (outcome.ok) return client.reply(id, 'publish', {});
     const { reason, problem } = outcome;

@@ -1,11 +1,11 @@
 /** Compiles the tags filter of a subscribe request (`tf`) into a predicate over publications. */
 
+import type { Tags } from '../../core/message/metadata.js';
+import { clientView } from '../../core/message/views.js';
 import type { Message } from '../../core/message.js';
-import { parseJsonObject } from '../../wire/json-input.js';
 
 export type TagsFilter = (message: Pick<Message, 'headers'>) => boolean;
 
-type Tags = Readonly<Record<string, string>>;
 type Predicate = (tags: Tags) => boolean;
 /** Tests the value of one tag, which is undefined if the publication does not have the tag. */
 type TagTest = (tag: string | undefined) => boolean;
@@ -19,7 +19,7 @@ class InvalidFilter extends Error {}
 export function compileTagsFilter(expression: unknown): TagsFilter | string {
   try {
     const predicate = compileNode(expression, { nodes: 0 });
-    return ({ headers }) => predicate(parseTags(headers));
+    return (message) => predicate(clientView(message).tags ?? {});
   } catch (error) {
     if (error instanceof InvalidFilter) return `invalid tags filter: ${error.message}`;
     throw error;
@@ -111,13 +111,4 @@ function asList(value: unknown, name: string): readonly unknown[] {
   if (value === undefined || value === null) return [];
   if (!Array.isArray(value)) throw new InvalidFilter(`${name} must be an array`);
   return value;
-}
-
-/** All subscribers of a channel test the same publication in a row, so its headers are parsed once. */
-let cached: { readonly headers: string; readonly tags: Tags } = { headers: '', tags: {} };
-
-function parseTags(headers = ''): Tags {
-  if (headers !== cached.headers)
-    cached = { headers, tags: (headers !== '' && (parseJsonObject(headers)?.tags as typeof cached.tags)) || {} };
-  return cached.tags;
 }

@@ -2,8 +2,9 @@
  * Follows a stream for one live reader. It reads pages from the leader until it reaches the end, and then takes the new
  * entries from the node's subscription. Whenever an entry does not continue its position, it reads again.
  */
-import { type Failure, MARKS, type Page, type Read } from '../../core/history/streams/requests.js';
+import type { Failure, Page, Read } from '../../core/history/streams/requests.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
+import { MARKS } from '../../core/message/stream-marks.js';
 import type { Message } from '../../core/message.js';
 import type { Cancel, Clock } from '../../core/ports.js';
 import type { Watcher, Watches } from './watches.js';

@@ -4,7 +4,7 @@ import { BACKEND_ONLY } from '../../core/channel-kind.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { PresenceIdentity } from '../../core/ports.js';
 import { depthProblem } from '../../core/util/bigint-json.js';
-import { memberText } from '../../wire/raw-json.js';
+import { memberText } from '../../core/util/raw-json.js';
 import type { App } from './app.js';
 import { isPresence, isUserChannel, needsSignature, USER_CHANNEL } from './channels.js';
 import { type JsonObject, objectOf, type SubscriptionError } from './frames.js';

@@ -5,11 +5,11 @@ import { clientFields } from '../../core/drop-reasons.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import type { PresenceIdentity } from '../../core/ports.js';
 import { depthProblem } from '../../core/util/bigint-json.js';
-import { memberText } from '../../wire/raw-json.js';
+import { memberText } from '../../core/util/raw-json.js';
 import type { AppClient, AppService } from './app-service.js';
 import { authorizeSignIn, authorizeSubscription } from './authorize.js';
 import { isEncrypted, needsSignature } from './channels.js';
-import { eventHeaders, textOf } from './events.js';
+import { eventMetadata, textOf } from './events.js';
 import {
   CODES,
   closeWith,
@@ -200,7 +200,7 @@ export class Client implements AdapterSession, AppClient {
     if (problem !== null) return refuse('bad_request', problem);
 
     const user_id = subscription.member?.user;
-    const headers = eventHeaders(
+    const metadata = eventMetadata(
       {
         pusher_event: event,
         pusher_user_id: user_id,
@@ -208,7 +208,7 @@ export class Client implements AdapterSession, AppClient {
       },
       { user: this.connection.user, client: this.connection.id },
     );
-    const options = { headers, skipHistory: true, exclude: this.connection.id };
+    const options = { metadata, skipHistory: true, exclude: this.connection.id };
     const failure = node.mesh.publish(app.toMesh(name), Buffer.from(data), false, null, options);
     if (failure !== null)
       return refuse(failure.reason === 'invalid_argument' ? 'bad_request' : 'unavailable', failure.text);

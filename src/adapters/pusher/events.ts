@@ -1,11 +1,12 @@
 /**
  * Maps events to mesh messages. The payload is the event's data, so that subscribers of other protocols can read it. The name and other
- * fields travel as tags in the message's headers, which is the only header format that the Centrifugo adapter of every release accepts.
+ * fields travel as tags, which the Centrifugo adapter of every release accepts.
  */
 import { isUtf8 } from 'node:buffer';
+import type { Sender, Tags, WriterMetadata } from '../../core/message/metadata.js';
+import { clientView } from '../../core/message/views.js';
 import type { Message } from '../../core/message.js';
-import type { Sender } from '../../core/provenance.js';
-import { isJson, parseJsonObject } from '../../wire/json-input.js';
+import { isJson } from '../../wire/json-input.js';
 
 /** The name of a message that was not published as a Pusher event. */
 const DEFAULT_EVENT = 'message';
@@ -22,11 +23,10 @@ interface EventTags {
 
 export const isReservedEvent = (name: string): boolean => /^pusher(_internal)?:/.test(name);
 
-export const eventHeaders = (tags: EventTags, info?: Sender): string => JSON.stringify({ info, tags });
+/** Tags whose value is undefined are not stored. */
+export const eventMetadata = (tags: EventTags, sender?: Sender): WriterMetadata => ({ sender, tags: tags as Tags });
 
-export function tagsOf({ headers }: Pick<Message, 'headers'>): EventTags {
-  return (headers && parseJsonObject(headers)?.tags) || {};
-}
+export const tagsOf = (message: Pick<Message, 'headers'>): EventTags => clientView(message).tags ?? {};
 
 /** Returns a payload as text. The protocol has no binary frames, so bytes that are not UTF-8 become Base64. */
 export function textOf(data: Uint8Array): string {

@@ -8,7 +8,7 @@ import { admitRequest } from '../../flow-control/admission.js';
 import type { App } from './app.js';
 import type { AppService } from './app-service.js';
 import { isCache } from './channels.js';
-import { eventHeaders, isReservedEvent, textOf } from './events.js';
+import { eventMetadata, isReservedEvent, textOf } from './events.js';
 import { type JsonObject, objectOf } from './frames.js';
 import { check, HttpError } from './http-error.js';
 import { type Attribute, parseInfo, readAttributes } from './queries.js';
@@ -134,8 +134,8 @@ function publishAll(service: AppService, triggers: readonly Trigger[]): Promise<
 /** Resolves when the event has been delivered and, on a cache channel, stored. */
 function publish(service: AppService, { name: event, data, exclude }: Trigger, name: string): Promise<void> {
   const { app, node } = service;
-  const headers = eventHeaders({ pusher_event: event, pusher_time: isCache(name) ? String(Date.now()) : undefined });
-  const options = { headers, exclude };
+  const metadata = eventMetadata({ pusher_event: event, pusher_time: isCache(name) ? String(Date.now()) : undefined });
+  const options = { metadata, exclude };
   return new Promise((resolve, reject) => {
     const fail = (problem: string, status = 503): void =>
       reject(new HttpError(status, `cannot publish to ${name}: ${problem}`));

@@ -4,8 +4,9 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { formatPosition } from '../../core/history/log/position.js';
+import type { DeadLetter } from '../../core/message/metadata.js';
+import { backendView } from '../../core/message/views.js';
 import type { Message, PublishResult } from '../../core/message.js';
-import { type DeadLetter, provenanceOf } from '../../core/provenance.js';
 import type { MeshError } from '../../errors.js';
 import {
   ByteReader,
@@ -180,7 +181,7 @@ export function encodeMessage(message: Message, pattern: string | null): Buffer 
   if (binary) parts.push(Buffer.from([BINARY, 1]));
   if (pattern !== null) parts.push(field(PATTERN, Buffer.from(pattern)));
   if (position !== undefined) parts.push(field(POSITION, Buffer.from(formatPosition(position))));
-  const { deadLetter, sender, source, retryOf } = provenanceOf(message);
+  const { deadLetter, sender, source, retryOf } = backendView(message);
   if (deadLetter !== undefined) parts.push(field(DEAD_LETTER, encodeDeadLetter(deadLetter)));
   if (sender !== undefined) parts.push(field(SENDER, encodeTexts(sender.user, sender.client)));
   if (source !== undefined) parts.push(field(SOURCE, encodeTexts(source.channel, source.position)));

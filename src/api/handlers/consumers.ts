@@ -12,8 +12,8 @@ import {
   toRanges,
 } from '../../core/history/consumers/protocol.js';
 import { formatPosition } from '../../core/history/log/position.js';
+import { backendView } from '../../core/message/views.js';
 import type { Position } from '../../core/message.js';
-import { provenanceOf } from '../../core/provenance.js';
 import { MeshError } from '../../errors.js';
 import { excerpt } from '../json.js';
 import { type CONSUMER_METHODS, notAPosition, parseMessagePosition } from '../methods/consumers.js';
@@ -94,7 +94,7 @@ function pullAsJson(source: Source): Admin['consumers.pull'] {
           position: formatPosition(message.position),
           attempts: message.attempts,
           lease: message.lease,
-          ...provenanceOf(message),
+          ...backendView(message),
         })),
         gap,
         blockedBy,

@@ -2,9 +2,9 @@
 
 import { formatPosition, parsePosition } from '../../core/history/log/position.js';
 import { isAMap } from '../../core/map.js';
+import { backendView } from '../../core/message/views.js';
 import { type HistoryOutcome, type PresenceOutcome, READ_ERRORS } from '../../core/message.js';
 import { infoOf, type PresenceMember } from '../../core/presence/entry-codec.js';
-import { provenanceOf } from '../../core/provenance.js';
 import { MeshError } from '../../errors.js';
 import { FILTERS_FULL } from '../../flow-control/heap-budget.js';
 import type { Backplane, FollowOutcome } from '../backplane.js';
@@ -75,7 +75,7 @@ function historyOf({
       ...encodePayload(message),
       position: formatPosition(message.position!),
       at: message.ageMs === undefined ? undefined : new Date(now - message.ageMs).toISOString(),
-      ...provenanceOf(message),
+      ...backendView(message),
     })),
   };
 }

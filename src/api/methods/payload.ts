@@ -1,6 +1,6 @@
 /** The payload of a message in requests and results: `data` for text, and `base64` for binary data. */
 import * as z from 'zod';
-import { memberText } from '../../wire/raw-json.js';
+import { memberText } from '../../core/util/raw-json.js';
 import { isBase64 } from '../../wire/text-encoding.js';
 import { count, type Fields, text } from './declaration.js';
 import { checked } from './params.js';

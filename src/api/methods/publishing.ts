@@ -1,10 +1,10 @@
 /** The methods that publish to channels. */
 import * as z from 'zod';
 import { validateChannelName } from '../../core/channel-name.js';
-import { validateExclude } from '../../core/exclusion.js';
 import { validateKey } from '../../core/history/client/query.js';
 import { validateCondition } from '../../core/history/log/condition.js';
-import { itemTexts, memberText } from '../../wire/raw-json.js';
+import { validateExclude } from '../../core/message/exclusion.js';
+import { itemTexts, memberText } from '../../core/util/raw-json.js';
 import { PUBLISHERS } from '../auth/authenticator.js';
 import { isObject } from '../json.js';
 import { count, EXAMPLE_POSITION, type Fields, flag, type Infer, method, number, text, texts } from './declaration.js';

@@ -1,6 +1,7 @@
 /** The parts from which the methods of version 1 are built. Each of them translates to a method of the table. */
+
+import { memberText } from '../../core/util/raw-json.js';
 import { MeshError } from '../../errors.js';
-import { memberText } from '../../wire/raw-json.js';
 import type { Endpoint, JsonRequest, Presenter } from '../dispatcher.js';
 import { mayBeRounded } from '../json.js';
 import type { Fields } from '../methods/declaration.js';

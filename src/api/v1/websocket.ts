@@ -1,7 +1,7 @@
 /** Version 1 over WebSocket: requests of the form `{"m":method,"p":{parameters},"i":id}`, and events with the field `e`. */
 import { depthProblem } from '../../core/util/bigint-json.js';
+import { memberText } from '../../core/util/raw-json.js';
 import { MeshError } from '../../errors.js';
-import { memberText } from '../../wire/raw-json.js';
 import { excerpt, isObject, mayBeRounded, parseObject, stringifyWithRaw } from '../json.js';
 import type { Fields } from '../methods/declaration.js';
 import type { EventName, EventOf, ResultOf } from '../methods/table.js';

@@ -1,7 +1,7 @@
 /** Version 2 over WebSocket: JSON-RPC 2.0 with named parameters, in which events are notifications. */
 import { depthProblem } from '../../core/util/bigint-json.js';
+import { memberText, memberTexts } from '../../core/util/raw-json.js';
 import { type ErrorName, MeshError } from '../../errors.js';
-import { memberText, memberTexts } from '../../wire/raw-json.js';
 import { isObject, mayBeRounded, parseObject, stringifyWithRaw } from '../json.js';
 import type { Fields } from '../methods/declaration.js';
 import { describeError } from '../methods/error.js';

@@ -12,8 +12,8 @@ import type {
   Request,
 } from '../../core/history/consumers/protocol.js';
 import { formatPosition } from '../../core/history/log/position.js';
+import { backendView } from '../../core/message/views.js';
 import type { Clock, Log, Meter } from '../../core/ports.js';
-import { provenanceOf } from '../../core/provenance.js';
 import { encodePayload } from '../methods/payload.js';
 import { originOf, pause, WebhookEndpoint } from './endpoint.js';
 import { standardFormat, type WebhookFormat } from './format.js';
@@ -131,7 +131,7 @@ export class WebhookConsumer {
       position,
       attempts,
       ...encodePayload(message),
-      ...provenanceOf(message),
+      ...backendView(message),
     };
     const failure = await this.endpoint.post(this.config, id, this.format.body(JSON.stringify([event])));
     const lease = { id: this.id, ranges: parseLeases([message.lease]) as PositionRange[] };

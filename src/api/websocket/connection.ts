@@ -7,8 +7,8 @@ import { isUtf8 } from 'node:buffer';
 import type { ApiConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import { formatPosition } from '../../core/history/log/position.js';
+import { backendView } from '../../core/message/views.js';
 import type { Message, PublishResult, SubscriptionEnd } from '../../core/message.js';
-import { provenanceOf } from '../../core/provenance.js';
 import type { TokenBucket } from '../../core/util/token-bucket.js';
 import { MeshError } from '../../errors.js';
 import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
@@ -74,7 +74,7 @@ function messageEvent(protocol: Protocol, message: Message, pattern: string | nu
     pattern: pattern ?? undefined,
     ...encodePayload(message),
     position: message.position && formatPosition(message.position),
-    ...provenanceOf(message),
+    ...backendView(message),
   });
   lastEvents.set(protocol, { message, pattern, json });
   return json;

@@ -1,8 +1,8 @@
 /** Decides whether the cluster can exclude a connection from a publish (exclusion.ts). */
 
 import { bootOfClientId } from '../client-id.js';
-import { validateExclude } from '../exclusion.js';
 import { EXCLUDE } from '../features.js';
+import { validateExclude } from '../message/exclusion.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { PublishRefusal } from '../publish-refusal.js';
 

@@ -2,7 +2,6 @@
 import { MAP_WRITE_OPTIONS } from '../features.js';
 import { validateKey } from '../history/client/query.js';
 import { validateMapCondition } from '../history/log/condition.js';
-import { encodeMapWrite, type MapMark } from '../history/log/map-headers.js';
 import { parsePosition } from '../history/log/position.js';
 import {
   type MapFailure,
@@ -14,6 +13,8 @@ import {
   notAMap,
   validateMapKey,
 } from '../map.js';
+import { encodeMetadata } from '../message/codec.js';
+import { encodeMapWrite, type MapMark } from '../message/map-headers.js';
 import { type Message, type PublishResult, READ_ERRORS } from '../message.js';
 import type { Subscriber } from '../ports.js';
 import type { PublishRefusal } from '../publish-refusal.js';
@@ -219,7 +220,7 @@ function messageOf(channel: string, write: MapWrite, writer: string | undefined)
     const mark: MapMark = write.op === 'clear' ? ['clear'] : ['remove', write.key, 0];
     return { channel, data: NO_DATA, binary: false, headers: encodeMapWrite('always', mark, '', options) };
   }
-  const { key, data, binary, headers, only = 'always', version, versionEpoch = '' } = write;
+  const { key, data, binary, metadata, only = 'always', version, versionEpoch = '' } = write;
   const mark: MapMark = version === undefined ? ['set', key] : ['set', key, String(version), versionEpoch];
-  return { channel, data, binary, headers: encodeMapWrite(only, mark, headers, options) };
+  return { channel, data, binary, headers: encodeMapWrite(only, mark, metadata && encodeMetadata(metadata), options) };
 }

@@ -1,9 +1,11 @@
 /** Validates a publish that enters the cluster at this node, deduplicates it, and passes it to history or the router. */
-import { encodeExclusion } from '../exclusion.js';
 import { IDEMPOTENCY } from '../features.js';
-import { encodeCondition } from '../history/log/condition.js';
+import { formatPosition } from '../history/log/position.js';
 import { isAMap } from '../map.js';
 import type { HistoryRule } from '../mesh-options.js';
+import { encodeMetadata } from '../message/codec.js';
+import { encodeCondition } from '../message/condition-headers.js';
+import type { Metadata } from '../message/metadata.js';
 import type { Message, PublishOptions, PublishResult } from '../message.js';
 import { notReady, type PublishRefusal } from '../publish-refusal.js';
 import type { MeshComponents } from './components.js';
@@ -23,11 +25,11 @@ export function publish(
   if (!lifecycle.isServing()) return notReady(lifecycle.notReadyReasons().join('; '));
   const rule = parts.ruleFor(channel);
   const stored = !options.skipHistory && rule !== null;
-  let { headers } = options;
+  let metadata: Metadata | undefined = options.metadata;
   if (options.exclude !== undefined) {
     const refusal = exclusionRefusal(options.exclude, peers);
     if (refusal !== null) return refusal;
-    headers = encodeExclusion(options.exclude, headers);
+    metadata = { ...metadata, exclude: options.exclude };
   }
   if (options.ifPosition !== undefined) {
     const refusal = conditionRefusal(channel, stored, peers);
@@ -35,7 +37,7 @@ export function publish(
   }
   parts.traffic.published(channel);
   parts.mesh.onPublish?.(channel, data.length);
-  const message = { channel, data, binary, headers };
+  const message = { channel, data, binary, headers: metadata && encodeMetadata(metadata) };
   const needsDeduplicator = options.key !== undefined || deduplicator.isBlocked(channel);
   if (!needsDeduplicator || !parts.supports(IDEMPOTENCY) || rule?.map) return send(parts, message, rule, options, done);
   const { key } = options;
@@ -70,6 +72,8 @@ function send(
   if (!rule && ifPosition) return conditionRefusal(message.channel, false, peers);
   if (!rule) return router.publish(message, done, steps, allNodes);
   router.entered();
-  const sent = ifPosition ? { ...message, headers: encodeCondition(ifPosition, message.headers) } : message;
+  const sent = ifPosition
+    ? { ...message, headers: encodeCondition(formatPosition(ifPosition), message.headers) }
+    : message;
   return history!.publish(sent, rule, key, done);
 }

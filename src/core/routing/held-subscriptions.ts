@@ -3,7 +3,7 @@
  * reply first (`SubscribeOptions.hold`). The publisher counts a held message as delivered.
  */
 
-import { isExcluded } from '../exclusion.js';
+import { isExcluded } from '../message/exclusion.js';
 import { bytesOf, type HoldOptions, type Message } from '../message.js';
 import type { Delivered, Subscriber } from '../ports.js';
 

@@ -2,8 +2,8 @@
 
 import { nameBytes } from '../channel-name.js';
 import { recordDrop } from '../drop-reasons.js';
-import { decodeExclusion } from '../exclusion.js';
 import type { Tuning } from '../mesh-options.js';
+import { decodeExclusion } from '../message/exclusion.js';
 import type { HoldOptions, Message, SubscribeOptions, SubscribeOutcome } from '../message.js';
 import { isPatternName } from '../pattern.js';
 import type { Clock, Delivered, LocalDelivery, Log, Meter, PresenceIdentity, Subscriber } from '../ports.js';

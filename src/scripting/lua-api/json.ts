@@ -1,7 +1,7 @@
 /** `mix.json_encode`, `mix.json_decode`, `mix.json_member`, and the constants `mix.null` and `mix.empty_array`. */
 
 import { isUtf8 } from 'node:buffer';
-import { memberTexts } from '../../wire/raw-json.js';
+import { memberTexts } from '../../core/util/raw-json.js';
 import { JsonDecoder } from './json-decode.js';
 import { JsonEncoder } from './json-encode.js';
 import type { ModuleFactory } from './module.js';

@@ -2,12 +2,11 @@
 
 import { scopeClientKey } from '../../access/client-keys.js';
 import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel-name.js';
-import { validateExclude } from '../../core/exclusion.js';
 import { type HistoryQuery, parseHistoryQuery, validateKey } from '../../core/history/client/query.js';
 import { validateCondition } from '../../core/history/log/condition.js';
 import { formatPosition, parsePosition } from '../../core/history/log/position.js';
+import { validateExclude } from '../../core/message/exclusion.js';
 import type { HistoryOutcome, PublishResult } from '../../core/message.js';
-import { senderHeaders } from '../../core/provenance.js';
 import type { PublishRefusal } from '../../core/publish-refusal.js';
 import type { ConnectionState } from '../connection-state.js';
 import type { ScriptConnection, ScriptHost } from '../host.js';
@@ -166,12 +165,12 @@ function readPublish(
   const ifPosition = condition === undefined ? undefined : parsePosition(condition)!;
   const sender = options.flag('as_client') ? current : undefined;
   if (sender === null) return 'as_client needs a current connection, which this callback does not have';
-  const headers = sender && senderHeaders(sender.user, sender.id);
+  const metadata = sender && { sender: { user: sender.user, client: sender.id } };
   return {
     ...args,
     key: sender && key ? scopeClientKey(key, sender.user, [args.payload]) : key,
     exclude,
-    headers,
+    metadata,
     ifPosition,
     wait: options.flag('wait'),
     traceparent: options.text('traceparent'),

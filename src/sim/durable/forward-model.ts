@@ -1,6 +1,6 @@
 /** The oracle of forwarding rules: which messages must be copied, and which must not (docs/guarantees.md). */
 
-import type { Source } from '../../core/provenance.js';
+import type { Source } from '../../core/message/metadata.js';
 import type { Report } from './workload.js';
 
 /** Each copy of a message rounds its timestamp. */

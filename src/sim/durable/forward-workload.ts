@@ -8,8 +8,8 @@ import { hasCursors } from '../../core/history/consumers/forwarding/cursors.js';
 import { toRanges } from '../../core/history/consumers/protocol.js';
 import type { StoreBatch } from '../../core/history/durable/model/store.js';
 import type { HistoryRule } from '../../core/mesh-options.js';
+import { backendView } from '../../core/message/views.js';
 import type { Message } from '../../core/message.js';
-import { provenanceOf } from '../../core/provenance.js';
 import { override } from '../world/override.js';
 import { SeededRandom } from '../world/random.js';
 import { addedEntries } from '../world/sim-log.js';
@@ -173,7 +173,7 @@ export class ForwardWorkload {
   }
 
   private seeCopy(message: Message): void {
-    this.model.seeCopy(idOf(message.data), message.channel, message.position!.offset, provenanceOf(message).source);
+    this.model.seeCopy(idOf(message.data), message.channel, message.position!.offset, backendView(message).source);
   }
 
   /** Call it when a backup begins. The returned function is called after a restore. */

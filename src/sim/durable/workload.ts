@@ -3,6 +3,8 @@
  * position after each disconnect. Every result goes to the channel's `LogModel`.
  */
 
+import { encodeMetadata } from '../../core/message/codec.js';
+import type { WriterMetadata } from '../../core/message/metadata.js';
 import type { Message, Position, PublishResult, SubscribeOutcome } from '../../core/message.js';
 import type { ChannelSubscribers, Delivered, Subscriber } from '../../core/ports.js';
 import { SeededRandom } from '../world/random.js';
@@ -34,7 +36,7 @@ interface Connection extends Subscriber {
 
 export type Report = (invariant: string, text: string, channel: string | null) => void;
 
-const headersOf = (id: number): string => (id % 3 === 0 ? `h${id}` : '');
+const metadataOf = (id: number): WriterMetadata => (id % 3 === 0 ? { tags: { id: `${id}` } } : {});
 
 export class DurableWorkload {
   isStopped = false;
@@ -196,7 +198,7 @@ export class DurableWorkload {
     const refusal = node.mesh.publish(channel.name, data, id % 2 === 0, done, {
       key,
       ifPosition,
-      headers: headersOf(id),
+      metadata: metadataOf(id),
     });
     if (refusal !== null) done({ success: 0, fail: 0, unconfirmed: [], problem: refusal.text });
   }
@@ -237,7 +239,7 @@ export class DurableWorkload {
       publication?.channel === model.channel &&
       data.length === publication.bytes &&
       binary === (id % 2 === 0) &&
-      (headers ?? '') === headersOf(id);
+      (headers ?? '') === encodeMetadata(metadataOf(id));
     if (this.scenario.nodes > 1 && (this.synced.get(id)?.size ?? 0) < 2)
       this.report('visible messages are replicated', `#${id} was seen before two disks had it`, model.channel.name);
     if (isIntact && position !== undefined) model.seeMessage(publication, position);

@@ -1,9 +1,10 @@
 /** Checks one map against the Maps section of docs/guarantees.md: its leaders' entries and its clients' results. */
 import type { StoredEntry } from '../../core/frames/history.js';
-import { decodeMapHeaders } from '../../core/history/log/map-headers.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { MapEntry, MapQuery, MapRule, MapSet, MapState, MapWrite, MapWriteOutcome } from '../../core/map.js';
 import type { Tuning } from '../../core/mesh-options.js';
+import { encodeMetadata } from '../../core/message/codec.js';
+import { decodeMapHeaders } from '../../core/message/map-headers.js';
 import type { Position } from '../../core/message.js';
 import { FASTEST_TIMER } from '../oracle/history-guarantees.js';
 import { type Content, describe, idOf, includes, ORIGIN, Reference, type Revision, verdictOn } from './reference.js';
@@ -105,7 +106,12 @@ export class MapModel {
     content.delete(key);
     if (write.op !== 'set') return content;
     const { version = '', versionEpoch = '' } = write.version === undefined ? (before.get(key) ?? {}) : write;
-    const value = { id: idOf(data), bytes: write.data.length, headers: write.headers ?? '', writtenAt: time };
+    const value = {
+      id: idOf(data),
+      bytes: write.data.length,
+      headers: encodeMetadata(write.metadata ?? {}),
+      writtenAt: time,
+    };
     return content.set(key, { ...value, version: String(version), versionEpoch });
   }
 

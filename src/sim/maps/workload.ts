@@ -159,8 +159,8 @@ export class MapWorkload {
     const id = model.sets.length;
     new DataView(data.buffer).setUint32(0, id);
     this.writtenBytes += data.length;
-    const headers = id % 3 === 0 ? `{"tags":{"id":"${id}"}}` : undefined;
-    model.sets.push({ op: 'set', key, data, binary: true, headers, idempotencyKey, ...this.drawCondition() });
+    const metadata = id % 3 === 0 ? { tags: { id: `${id}` } } : undefined;
+    model.sets.push({ op: 'set', key, data, binary: true, metadata, idempotencyKey, ...this.drawCondition() });
     return model.sets[id];
   }
 

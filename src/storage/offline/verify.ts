@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { mkdtemp, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { NodeRecord } from '../../core/history/durable/model/store.js';
-import { isMapEntry } from '../../core/history/log/map-headers.js';
+import { isMapEntry } from '../../core/message/map-headers.js';
 import type { Database } from '../files/database.js';
 import { isExpected, orIfFailed, StorageError, StoreDamage, throwStorageError } from '../files/errors.js';
 import { createScratchDirectory, namesIn, removeTree } from '../files/files.js';

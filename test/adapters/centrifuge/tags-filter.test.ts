@@ -1,7 +1,7 @@
 /** Tags filter expressions. Expectations follow Centrifugo 6.9.1. */
 import t from 'tap';
 import { compileTagsFilter, MAX_FILTER_NODES, type TagsFilter } from '../../../src/adapters/centrifuge/tags-filter.js';
-import { tagsOf } from '../../../src/adapters/centrifuge/wire/publication.js';
+import { encodeMetadata } from '../../../src/core/message/codec.js';
 
 const leaf = (cmp: string, val?: string) => ({ key: 'k', cmp, val });
 const TAGS = [null, '', 'abc', '10', '-0.5', '9007199254740993', '1e3'];
@@ -28,7 +28,12 @@ t.test('Tags filter: each operator selects the expected publications', async (t)
   for (const [expression, expected] of cases) {
     const filter = compileTagsFilter(expression) as TagsFilter;
     const passes = (k: string | null) =>
-      filter({ channel: 'a', data: new Uint8Array(), binary: false, headers: tagsOf(k === null ? {} : { k }) });
+      filter({
+        channel: 'a',
+        data: new Uint8Array(),
+        binary: false,
+        headers: encodeMetadata({ tags: k === null ? {} : { k } }),
+      });
     t.strictSame(TAGS.filter(passes), expected, JSON.stringify(expression));
   }
 });

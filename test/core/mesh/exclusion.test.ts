@@ -8,8 +8,8 @@ t.test("Exclusion: subscribers and history readers get the publisher's headers u
   stage.join(0, stage.client(0, { onMessage: (message) => received.push(message) > 0 }), 'h1');
   const exclude = stage.client(2).id;
   const all = ['', '{"tags":{"exclude":"x"}}'];
-  for (const headers of all)
-    stage.call(1, (mesh, done) => mesh.publish('h1', bytes('a'), false, done, { exclude, headers }));
+  for (const metadata of [{}, { tags: { exclude: 'x' } }])
+    stage.call(1, (mesh, done) => mesh.publish('h1', bytes('a'), false, done, { exclude, metadata }));
   const read = stage.call<HistoryOutcome>(2, (mesh, done) => mesh.history('h1', {}, done));
   for (const messages of [received, read.ok ? read.messages : []])
     t.strictSame(

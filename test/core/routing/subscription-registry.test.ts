@@ -1,5 +1,5 @@
 import t from 'tap';
-import { encodeExclusion } from '../../../src/core/exclusion.js';
+import { encodeMetadata } from '../../../src/core/message/codec.js';
 import type { Message, SubscribeOutcome } from '../../../src/core/message.js';
 import { isPatternName, patternName } from '../../../src/core/pattern.js';
 import type { ChannelSubscribers, Log, Subscriber } from '../../../src/core/ports.js';
@@ -356,7 +356,7 @@ t.test(
       [all.isSubscribed(subscriber, 'c'), [...all.matching('c')], channels.subscriberCount('c')],
       [true, [subscriber], 1],
     );
-    const messages = [text('one'), text('unwanted'), text('own', 'c', encodeExclusion('1')), text('two')];
+    const messages = [text('one'), text('unwanted'), text('own', 'c', encodeMetadata({ exclude: '1' })), text('two')];
     t.strictSame(
       messages.map((message) => all.deliver(channels.find('c'), message).success),
       [1, 0, 0, 1],

@@ -1,7 +1,7 @@
 /** The node operations that the server API needs. index.ts implements them. */
 
 import type { Mesh } from '../../../core/mesh/mesh.js';
-import type { PublishResult } from '../../../core/message.js';
+import type { PublishOptions, PublishResult } from '../../../core/message.js';
 import type { PublishRefusal } from '../../../core/publish-refusal.js';
 import type { Admission } from '../../../flow-control/admission.js';
 import type { HeapBudget } from '../../../flow-control/heap-budget.js';
@@ -42,7 +42,7 @@ export interface ServerDeps
     data: Uint8Array,
     binary: boolean,
     done: (result: PublishResult) => void,
-    options: { readonly key?: string; readonly headers: string; readonly skipHistory: boolean },
+    options: Pick<PublishOptions, 'key' | 'metadata' | 'skipHistory'>,
   ): PublishRefusal | null;
   /** Lists the channels that match `pattern`, or all channels if it is empty. */
   channels(pattern: string, limit: number, done: (page: ChannelPage) => void): void;

@@ -4,8 +4,8 @@
  * cannot be decoded gets status 400, and none of its commands run.
  */
 import type { Authorize } from '../../../api/auth/authenticator.js';
+import { itemTexts, memberText } from '../../../core/util/raw-json.js';
 import { InvalidJson, parseJsonInput } from '../../../wire/json-input.js';
-import { itemTexts, memberText } from '../../../wire/raw-json.js';
 import { badRequest, type ErrorCode } from '../codes.js';
 import { type Fields, Malformed } from '../wire/frames.js';
 import { readFields, writeJson } from '../wire/json.js';

@@ -8,7 +8,7 @@ import { mapError } from '../maps.js';
 import type { Fields } from '../wire/frames.js';
 import { entryFields } from '../wire/map-state.js';
 import { Payload } from '../wire/payload.js';
-import { sinceOf, tagsOf } from '../wire/publication.js';
+import { sinceOf } from '../wire/publication.js';
 import type { ServerDeps } from './deps.js';
 import { type Done, ofChannel, payloadOf, type Request, type ServerMethod } from './request.js';
 
@@ -104,7 +104,7 @@ function publish(mesh: ServerDeps, request: Request, done: Done): void {
     ...keyFields(request),
     data: payload.data,
     binary: payload.binary,
-    headers: tagsOf(request.tags),
+    metadata: { tags: request.tags },
     only: KEY_MODES.get(request.key_mode),
     version: request.version || undefined,
     versionEpoch: request.version_epoch,

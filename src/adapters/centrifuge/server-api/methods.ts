@@ -16,7 +16,6 @@ import { overrideProblem, readOverride } from '../override.js';
 import { readPresence, readPresenceStats } from '../presence.js';
 import type { Fields, Shape } from '../wire/frames.js';
 import { Payload } from '../wire/payload.js';
-import { tagsOf } from '../wire/publication.js';
 import type { ControlCommand } from './control-commands.js';
 import type { ServerDeps } from './deps.js';
 import { MAP_METHODS } from './map-methods.js';
@@ -130,7 +129,7 @@ function publishTo(mesh: ServerDeps, channel: string, payload: Payload, request:
   };
   const options = {
     key: request.idempotency_key || undefined,
-    headers: tagsOf(request.tags),
+    metadata: { tags: request.tags },
     skipHistory: request.skip_history,
   };
   const refused = mesh.publish(channel, payload.data, payload.binary, counted, options);

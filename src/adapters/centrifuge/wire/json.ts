@@ -3,8 +3,8 @@
  * source text instead of being reserialized, which would round large numbers.
  */
 import { isUtf8 } from 'node:buffer';
+import { memberText, memberTexts } from '../../../core/util/raw-json.js';
 import { InvalidJson, parseJsonInput } from '../../../wire/json-input.js';
-import { memberText, memberTexts } from '../../../wire/raw-json.js';
 import {
   type Command,
   checkRequest,

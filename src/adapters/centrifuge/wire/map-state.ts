@@ -37,7 +37,7 @@ export function entryFields({ key, data, binary, headers, offset }: MapEntry): F
   return { key, data: new Payload(data, binary), offset, ...fieldsOf(headers) };
 }
 
-/** Returns the same JSON as `entryFields` would give, without parsing the headers. */
+/** Returns the same JSON as `entryFields` would give, but faster. */
 function entryJson({ key, data, binary, headers, offset }: MapEntry): string {
   return `{"key":${JSON.stringify(key)},"data":${jsonOf(data, binary)},"offset":${offset}${membersOf(headers)}}`;
 }

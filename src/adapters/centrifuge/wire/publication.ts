@@ -4,11 +4,11 @@
  */
 
 import { runOf } from '../../../core/history/log/runs.js';
+import { encodeMetadata } from '../../../core/message/codec.js';
+import type { WriterMetadata } from '../../../core/message/metadata.js';
+import { clientView } from '../../../core/message/views.js';
 import type { Message, RecoveryResult, Since } from '../../../core/message.js';
-import { parseJsonObject } from '../../../wire/json-input.js';
-import { memberText } from '../../../wire/raw-json.js';
 import { type Fields, MAP_TYPE } from './frames.js';
-import { writeJson } from './json.js';
 import { Payload } from './payload.js';
 
 export function publicationOf({ data, binary, position, headers, change }: Message): Fields {
@@ -58,20 +58,6 @@ export function recoveryFields(
   };
 }
 
-/**
- * Publication metadata: the publishing client's info, and tags. It travels through the mesh in the message's headers,
- * as the JSON that clients receive.
- */
-interface PublicationHeaders {
-  readonly info?: {
-    readonly user: string;
-    readonly client: string;
-    readonly conn_info?: unknown;
-    readonly chan_info?: unknown;
-  };
-  readonly tags?: Readonly<Record<string, string>>;
-}
-
 interface Publisher {
   readonly user: string;
   readonly socket: { readonly id: string };
@@ -79,27 +65,33 @@ interface Publisher {
   readonly subscriptions: ReadonlyMap<string, { readonly info: Payload | null }>;
 }
 
-/** Returns the encoded message headers that carry the publisher's identity and info on the channel. */
-export function infoOf({ user, socket, info, subscriptions }: Publisher, channel: string): string {
-  const chan_info = subscriptions.get(channel)?.info ?? undefined;
-  return writeJson({ info: { user, client: socket.id, conn_info: info ?? undefined, chan_info } });
+/** Returns the publisher's identity and its info on the channel. */
+export function senderOf({ user, socket, info, subscriptions }: Publisher, channel: string): WriterMetadata {
+  return {
+    sender: { user, client: socket.id },
+    senderInfo: { connection: info?.json, channel: subscriptions.get(channel)?.info?.json },
+  };
 }
 
-export function tagsOf(tags: Readonly<Record<string, string>>): string {
-  return Object.keys(tags).length > 0 ? writeJson({ tags }) : '';
-}
-
-/** Returns the fields that clients may see as JSON members with a leading comma, to append to a publication object. */
+/**
+ * Returns the JSON members of `fieldsOf`, with a leading comma, to append to a publication object. These fields are stored
+ * in the protocol's own form.
+ */
 export function membersOf(headers = ''): string {
-  const members = headers && writeJson(fieldsOf(headers)).slice(1, -1);
-  return members && `,${members}`;
+  if (headers === '') return '';
+  const { sender, senderInfo, tags } = clientView({ headers });
+  const json = encodeMetadata({ sender, senderInfo, tags });
+  return json && `,${json.slice(1, -1)}`;
 }
 
 export function fieldsOf(headers = ''): Fields {
-  if (headers === '') return {};
-  const { info, tags }: PublicationHeaders = parseJsonObject(headers) ?? {};
-  if (info === undefined) return { tags };
-  const payloadOf = (name: 'conn_info' | 'chan_info'): Payload | undefined =>
-    info[name] === undefined ? undefined : Payload.ofText(memberText(headers, ['info', name]));
-  return { info: { ...info, conn_info: payloadOf('conn_info'), chan_info: payloadOf('chan_info') }, tags };
+  const { sender, senderInfo, tags } = clientView({ headers });
+  if (sender === undefined) return tags === undefined ? {} : { tags };
+  return {
+    info: { ...sender, conn_info: payloadOf(senderInfo?.connection), chan_info: payloadOf(senderInfo?.channel) },
+    tags,
+  };
 }
+
+const payloadOf = (json: string | undefined): Payload | undefined =>
+  json === undefined ? undefined : Payload.ofText(json);

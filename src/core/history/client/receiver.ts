@@ -4,11 +4,11 @@
  */
 
 import type { CoreContext } from '../../context.js';
+import { changeOf, isClear } from '../../message/map-headers.js';
 import { bytesOf, type Message, type Position } from '../../message.js';
 import type { Cancel, Delivered } from '../../ports.js';
 import type { ReadReply } from '../leader/read-handler.js';
 import { messagesOf } from '../leader/read-handler.js';
-import { changeOf, isClear } from '../log/map-headers.js';
 import { containsPosition, type EpochHistory, epochIndex, epochIndexAt, positionAt } from '../log/position.js';
 import type { BackfillCounts } from './backfill-counts.js';
 import type { ClientParts } from './parts.js';

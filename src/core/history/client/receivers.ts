@@ -5,11 +5,11 @@
 
 import type { CoreContext } from '../../context.js';
 import type { StreamPosition } from '../../frames/history.js';
+import { isMapEntry } from '../../message/map-headers.js';
 import type { Message } from '../../message.js';
 import type { Peer } from '../../peers/peer.js';
 import type { Delivered } from '../../ports.js';
 import type { ChannelState } from '../../routing/channel-state.js';
-import { isMapEntry } from '../log/map-headers.js';
 import { BackfillCounts } from './backfill-counts.js';
 import type { ClientParts } from './parts.js';
 import { NOT_DELIVERED, StreamReceiver } from './receiver.js';

@@ -5,7 +5,8 @@
  */
 
 import type { CoreContext } from '../../context.js';
-import { decodeExclusion, isExcluded } from '../../exclusion.js';
+import { decodeExclusion, isExcluded } from '../../message/exclusion.js';
+import { isClear } from '../../message/map-headers.js';
 import {
   bytesOf,
   type Message,
@@ -18,7 +19,6 @@ import {
 } from '../../message.js';
 import type { Cancel, ReplaySubscriber } from '../../ports.js';
 import { exceedsSize, messagesOf, type ReadReply } from '../leader/read-handler.js';
-import { isClear } from '../log/map-headers.js';
 import { type EpochHistory, type LogRange, positionAt, positionIn } from '../log/position.js';
 import { chargeWindow, countSendable, sendPage } from './page-sender.js';
 import type { ClientParts } from './parts.js';

@@ -1,8 +1,8 @@
 /** Moves the messages of a worker pool that have no attempts left to the dead-letter channel. */
 
+import { copyView } from '../../message/views.js';
 import type { Message, PublishResult } from '../../message.js';
 import { hash128 } from '../../peers/hash128.js';
-import { withFailure } from '../../provenance.js';
 import type { Entry } from '../log/entry-log.js';
 import { formatPosition } from '../log/position.js';
 import type { ConsumerChannel } from './consumer-channel.js';
@@ -85,7 +85,7 @@ export class DeadLetterMover {
       error: finalErrorOf(record, offset),
     };
     const { a, b } = hash128(`${id.channel} ${id.name} ${resetAt}`);
-    const message = { data, binary, headers: withFailure(headers, { deadLetter }) };
+    const message = { data, binary, headers: copyView({ headers }, 'deadLetter', { deadLetter }) };
     this.publish(target, message, `dead-${a}-${b}-${position}`, ({ problem }) => {
       if (problem === undefined) this.removeMoved(offset, resetAt);
       else this.postpone(target, problem);

@@ -3,8 +3,8 @@
  * skip them. The original messages cannot be leased again instead, because dead letters often outlive them.
  */
 
+import { backendView, copyView } from '../../message/views.js';
 import { type HistoryOutcome, type Message, type Position, READ_ERRORS } from '../../message.js';
-import { provenanceOf, withFailure } from '../../provenance.js';
 import type { HistoryQuery } from '../client/query.js';
 import type { ClusterRules } from '../log/cluster-rules.js';
 import { formatPosition } from '../log/position.js';
@@ -21,7 +21,7 @@ export type RetryOutcome = { readonly ok: true; readonly retried: number; readon
 
 /** A leader refuses such a message if it would push out a waiting one. The search spares other messages the parsing. */
 export const isRetriedDeadLetter = (headers: string): boolean =>
-  headers.includes('"retryOf"') && provenanceOf({ headers }).retryOf !== undefined;
+  headers.includes('"retryOf"') && backendView({ headers }).retryOf !== undefined;
 
 export interface RetryHost {
   readonly policies: ClusterRules;
@@ -94,10 +94,10 @@ export class DeadLetterRetry {
         const upTo = letters[stored.length - 1].position!;
         this.save(upTo, upTo.offset === this.lastOffset);
       };
-      const { deadLetter: retryOf } = provenanceOf({ headers });
+      const { deadLetter: retryOf } = backendView({ headers });
       if (retryOf?.channel !== id.channel || retryOf.consumer !== id.name) ended(0);
       else {
-        const message = { data, binary, headers: withFailure(headers, { retryOf }) };
+        const message = { data, binary, headers: copyView({ headers }, 'retry', { retryOf }) };
         this.host.publishDurable(id.channel, message, `retry-${formatPosition(position!)}`, ({ problem, isFull }) =>
           ended(1, problem, isFull),
         );

@@ -3,8 +3,9 @@
  * has arrived, so no message is reserved meanwhile.
  */
 
+import { encodeMetadata } from '../../message/codec.js';
+import { backendView } from '../../message/views.js';
 import type { Cancel } from '../../ports.js';
-import { provenanceHeaders, provenanceOf } from '../../provenance.js';
 import type { Entry } from '../log/entry-log.js';
 import type { ConsumerChannel } from './consumer-channel.js';
 import { maxAttemptsOf } from './dead-letter.js';
@@ -174,8 +175,8 @@ export class Dispatcher {
       const isNew = offset === record.offset + 1 && offset <= offer.last;
       const run = isNew ? undefined : pending.find(offset);
       if (!isNew && (run === undefined || run.leaseEnd > now || isExhausted(run, maxAttempts))) continue;
-      const provenance = provenanceOf({ headers });
-      if (isNew && (provenance.retryOf?.consumer ?? this.id.name) !== this.id.name) {
+      const metadata = backendView({ headers });
+      if (isNew && (metadata.retryOf?.consumer ?? this.id.name) !== this.id.name) {
         record.offset = offset;
         otherPools.push(offset);
         continue;
@@ -188,7 +189,7 @@ export class Dispatcher {
       else pending.update(offset, offset, () => ({ attempts, leaseEnd, lease, isUnconfirmed }));
       if (attempts > 1) channel.context.meter.count('consumer_redeliveries_total');
       const position = channel.positionAt(offset);
-      messages.push({ data, binary, position, attempts, headers: provenanceHeaders(provenance) });
+      messages.push({ data, binary, position, attempts, headers: encodeMetadata(metadata) || undefined });
     }
     if (record.offset > before)
       pending.append({ from: before + 1, to: record.offset, attempts: 1, leaseEnd, lease, isUnconfirmed });

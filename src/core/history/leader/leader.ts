@@ -8,9 +8,11 @@ import { invariant } from '../../../errors.js';
 import type { CoreContext } from '../../context.js';
 import type { Append, StoredEntry } from '../../frames/history.js';
 import { isInternalChannel } from '../../internal-names.js';
+import { decodeCondition } from '../../message/condition-headers.js';
+import { isMapWrite, withoutSnapshotData } from '../../message/map-headers.js';
 import { bytesOf, type PublishResult } from '../../message.js';
 import type { Peer } from '../../peers/peer.js';
-import { decodeCondition, endsAt } from '../log/condition.js';
+import { endsAt } from '../log/condition.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
 import {
   type AppendCallback,
@@ -19,8 +21,7 @@ import {
   type PendingPurge,
   UncommittedEntry,
 } from '../log/leader-state.js';
-import { isMapWrite, withoutSnapshotData } from '../log/map-headers.js';
-import { positionAt } from '../log/position.js';
+import { parsePosition, positionAt } from '../log/position.js';
 import type { AnyStream, RetentionRule } from '../log/stream.js';
 import type { GroupOwner } from './group.js';
 import type { LedLog, Unstored } from './led-log.js';
@@ -141,11 +142,12 @@ export class Leader {
       if (map !== null) return this.writeToMap(map, entry, last - seq, respond);
       const earlier = key === '' ? undefined : this.owner.host.leaderKeys.find(request);
       if (earlier !== undefined) return respond({ ...APPEND_REFUSED, outcome: 'known', ...earlier.position });
+      const position = condition && parsePosition(condition.position);
       // This is a retry of a publish whose entry has already been trimmed from the log. A conditional publish can only have
       // been stored right after its position, so if that entry is retained, it was a conflict.
-      if (isSame && stream.firstOffset > (condition?.position?.offset ?? -1) + 1)
+      if (isSame && stream.firstOffset > (position?.offset ?? -1) + 1)
         return respond({ ...APPEND_REFUSED, outcome: 'known' });
-      if (condition !== null && !endsAt(stream, condition.position))
+      if (condition !== null && !endsAt(stream, position))
         return this.reportUnstored(stream, leaderState, 'conflict', respond);
       if (this.protocol.admits?.(stream, headers) === false) return respond({ ...APPEND_REFUSED, outcome: 'full' });
       this.streams.applyRule(stream, request);

@@ -4,12 +4,12 @@
  */
 
 import type { CoreContext } from '../../context.js';
-import { decodeExclusion } from '../../exclusion.js';
 import type { Read, ReadAnswer } from '../../frames/history.js';
+import { decodeExclusion } from '../../message/exclusion.js';
+import { withoutSnapshotData } from '../../message/map-headers.js';
 import type { Message } from '../../message.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
 import type { LeaderState } from '../log/leader-state.js';
-import { withoutSnapshotData } from '../log/map-headers.js';
 import { endOf, epochIndex, positionAt, precedesEpochs } from '../log/position.js';
 import type { AnyStream } from '../log/stream.js';
 import { CHUNK_BYTES, chunks, toWireEntries } from '../log/wire-entries.js';

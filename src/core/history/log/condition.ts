@@ -1,12 +1,7 @@
-/**
- * A conditional publish is appended only if the channel ends at a given position. The position travels to the leader in
- * front of the message's headers, so other publishes have no overhead, and it is not stored.
- */
-import type { Position } from '../../message.js';
-import { containsPosition, formatPosition, type LogRange, parsePosition } from './position.js';
+/** A conditional publish is appended only if the channel ends at a given position. */
 
-/** Headers are empty or a JSON object, so they never begin with this. */
-const PREFIX = 'if ';
+import type { Position } from '../../message.js';
+import { containsPosition, type LogRange, parsePosition } from './position.js';
 
 /** Returns an error message unless the value is a position, `"0"` or omitted. */
 export function validateCondition(value: unknown): string | null {
@@ -19,19 +14,6 @@ export function validateCondition(value: unknown): string | null {
 export function validateMapCondition(value: unknown): string | null {
   if (typeof value === 'string' && parsePosition(value)?.epoch) return null;
   return 'the condition must be a position from a read, write or change of the map, such as "1k2f9x-3:57"';
-}
-
-export function encodeCondition(position: Position, headers = ''): string {
-  return `${PREFIX}${formatPosition(position)} ${headers}`;
-}
-
-/** Returns null if the publish is unconditional. */
-export function decodeCondition(
-  headers: string,
-): { readonly position: Position | null; readonly headers: string } | null {
-  if (!headers.startsWith(PREFIX)) return null;
-  const end = headers.indexOf(' ', PREFIX.length);
-  return { position: parsePosition(headers.slice(PREFIX.length, end)), headers: headers.slice(end + 1) };
 }
 
 export function endsAt(log: LogRange, position: Position | null): boolean {

@@ -2,8 +2,9 @@
  * Finds the durable maps that lost their last key in an earlier term, so that their logs are purged even if they get no
  * more requests. It scans the store once per term, and reads only the last entry of each idle map.
  */
+
+import { leavesMapEmpty } from '../../message/map-headers.js';
 import type { LedChannels } from '../durable/service/led-channels.js';
-import { leavesMapEmpty } from '../log/map-headers.js';
 
 export class EmptyMapFinder {
   private hasScanned = false;

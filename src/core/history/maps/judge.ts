@@ -1,7 +1,7 @@
 /** Decides whether a write changes a map. */
 import type { StoredEntry } from '../../frames/history.js';
+import type { DecodedWrite, MapHeaders } from '../../message/map-headers.js';
 import type { Unstored } from '../leader/led-log.js';
-import type { DecodedWrite, MapHeaders } from '../log/map-headers.js';
 import { containsPosition } from '../log/position.js';
 import type { MapIndex, Value } from './map-index.js';
 import type { LedMap } from './map-log.js';

@@ -3,8 +3,8 @@
  * plus the later changes. The index is only a cache, and the leader can rebuild it from the log at any time.
  */
 import type { MapEntry } from '../../map.js';
+import { decodeMapHeaders, type MapHeaders } from '../../message/map-headers.js';
 import type { Entry } from '../log/entry-log.js';
-import { decodeMapHeaders, type MapHeaders } from '../log/map-headers.js';
 import { decodeEntries, sizeOf } from './snapshot.js';
 
 export interface Value extends Omit<MapEntry, 'ageMs'> {

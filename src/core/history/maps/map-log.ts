@@ -2,10 +2,10 @@
 import type { CoreContext } from '../../context.js';
 import type { StoredEntry } from '../../frames/history.js';
 import type { MapRule } from '../../map.js';
+import { encodeMapHeaders, type MapHeaders } from '../../message/map-headers.js';
 import type { LedLog } from '../leader/led-log.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
 import type { AppendCallback } from '../log/leader-state.js';
-import { encodeMapHeaders, type MapHeaders } from '../log/map-headers.js';
 import { epochIndexAt } from '../log/position.js';
 import type { IndexCache } from './index-cache.js';
 import type { MapIndex, Snapshot } from './map-index.js';

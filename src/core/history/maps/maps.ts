@@ -2,6 +2,7 @@
 import type { CoreContext } from '../../context.js';
 import { MAP_ADMIN, MAPS } from '../../features.js';
 import { type MapFailure, type MapQuery, type MapRule, type MapState, notAMap } from '../../map.js';
+import { changeOf } from '../../message/map-headers.js';
 import { bytesOf, READ_ERRORS, type RecoveryFailure, type SubscribeOutcome } from '../../message.js';
 import { PeerRequest } from '../../peers/request.js';
 import type { Cancel } from '../../ports.js';
@@ -10,7 +11,6 @@ import { MIN_PAGE_BYTES } from '../client/replay-budget.js';
 import type { ReplayTarget } from '../client/replay-target.js';
 import { LeaderClient } from '../durable/service/leader-client.js';
 import type { LogService } from '../durable/service/log-service.js';
-import { changeOf } from '../log/map-headers.js';
 import { Admission } from './admission.js';
 import { EmptyMapFinder } from './empty-map-finder.js';
 import { KnownStates } from './known-states.js';

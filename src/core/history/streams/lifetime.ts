@@ -3,11 +3,11 @@
  * replicate that time, but reads do so only every few minutes.
  */
 
+import { MARKS } from '../../message/stream-marks.js';
 import type { LedChannel } from '../durable/service/led-channel.js';
 import type { LedChannels } from '../durable/service/led-channels.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
 import { RETIRED_ATTACHMENT } from './producers.js';
-import { MARKS } from './requests.js';
 import { encodeState, STATE_ATTACHMENT, type StreamState } from './state.js';
 
 /** The longest time for which the replicas may be unaware of a read. */

@@ -120,6 +120,3 @@ export interface Failure {
 }
 
 export type StreamResult = Written | Page | Failure;
-
-/** The `headers` of the entries that are not plain appends. Only a closing entry can have data. */
-export const MARKS = { create: 'create', close: 'close', delete: 'delete' } as const;

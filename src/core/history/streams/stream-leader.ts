@@ -4,6 +4,7 @@
  */
 
 import { resumableChannelOf } from '../../internal-names.js';
+import { MARKS } from '../../message/stream-marks.js';
 import type { LedChannel } from '../durable/service/led-channel.js';
 import type { LedChannels } from '../durable/service/led-channels.js';
 import type { Handler } from '../durable/service/log-service.js';
@@ -11,15 +12,7 @@ import type { Found } from '../durable/service/retry-finder.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
 import { Lifetime, NO_DATA } from './lifetime.js';
 import { Producers, RETIRED_ATTACHMENT, TOO_MANY_PRODUCERS } from './producers.js';
-import {
-  type Append,
-  type ClientQuota,
-  type Create,
-  MARKS,
-  type Read,
-  type StreamRequest,
-  type StreamResult,
-} from './requests.js';
+import type { Append, ClientQuota, Create, Read, StreamRequest, StreamResult } from './requests.js';
 import {
   addData,
   checkAppend,

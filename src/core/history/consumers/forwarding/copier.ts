@@ -2,8 +2,8 @@
 
 import { recordDrop } from '../../../drop-reasons.js';
 import type { ForwardRule } from '../../../mesh-options.js';
+import { backendView, copyView } from '../../../message/views.js';
 import { hash128 } from '../../../peers/hash128.js';
-import { provenanceHeaders, provenanceOf } from '../../../provenance.js';
 import type { LedChannel } from '../../durable/service/led-channel.js';
 import type { LedChannels } from '../../durable/service/led-channels.js';
 import type { Entry } from '../../log/entry-log.js';
@@ -104,8 +104,8 @@ export class Copier {
  * could go round in a circle while the members have different rules.
  */
 function headersOfCopy(log: LedChannel, entry: Entry): string | undefined {
-  const { sender, source, deadLetter, retryOf } = provenanceOf(entry);
+  const { source, deadLetter, retryOf } = backendView(entry);
   if (retryOf !== undefined || (source !== undefined && deadLetter === undefined)) return undefined;
   const position = formatPosition(log.positionAt(entry.offset));
-  return provenanceHeaders({ sender, source: { channel: log.name, position }, deadLetter });
+  return copyView(entry, 'forward', { source: { channel: log.name, position } });
 }

@@ -2,8 +2,8 @@
  * The headers of a map's entries. The map's mark is the first property of the JSON object, and the writer's own headers
  * follow it. Durable maps store these headers, so the format must not change.
  */
-import type { Message, Position } from '../../message.js';
-import { parseJsonOrNull } from '../../util/json.js';
+import type { Message, Position } from '../message.js';
+import { parseJsonOrNull } from '../util/json.js';
 
 /** `keys` is the number of keys that the map has after the entry. */
 export type MapMark =
@@ -61,7 +61,7 @@ export function changeOf({ channel, data, binary, position, headers: stored }: M
   return { channel, data, binary, position, headers, change: { key: mark[1], isRemoval: mark[0] === 'remove' } };
 }
 
-/** A write travels to the leader with its condition in front of the headers, like a conditional publish (condition.ts). */
+/** A write travels to the leader with its condition in front of the headers, like a conditional publish (condition-headers.ts). */
 const WRITE_PREFIX = 'map ';
 
 export type KeyCondition = 'always' | 'new' | 'exists';

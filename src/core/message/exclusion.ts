@@ -3,9 +3,10 @@
  * property of the message's JSON headers, so messages without an exclusion have no overhead. The ID is moved to
  * `Message.exclude` before delivery.
  */
-import { bootOfClientId } from './client-id.js';
-import type { Message } from './message.js';
-import type { Subscriber } from './ports.js';
+
+import { bootOfClientId } from '../client-id.js';
+import type { Message } from '../message.js';
+import type { Subscriber } from '../ports.js';
 
 const PREFIX = '{"exclude":"';
 
@@ -14,11 +15,6 @@ export function validateExclude(value: unknown, name = 'exclude'): string | null
   if (value === undefined || value === null) return null;
   if (typeof value === 'string' && bootOfClientId(value) !== null) return null;
   return `${name} must be the client ID of a connection, as a decimal string`;
-}
-
-/** Adds the client ID to `headers`, which must be empty or a JSON object. */
-export function encodeExclusion(clientId: string, headers = ''): string {
-  return `${PREFIX}${clientId}"${headers.length <= 2 ? '}' : `,${headers.slice(1)}`}`;
 }
 
 /** Returns the message with `exclude` set and the publisher's original headers. */

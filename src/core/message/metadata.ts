@@ -1,0 +1,68 @@
+/** The metadata of a message, who may see each field, and which copies keep it. See docs/internals/messages.md. */
+
+export interface Sender {
+  /** Empty for an anonymous client. */
+  readonly user: string;
+  readonly client: string;
+}
+
+/** What a Centrifugo client's tokens or the script say about it. Each value is one line of JSON. */
+export interface SenderInfo {
+  readonly connection?: string;
+  readonly channel?: string;
+}
+
+export type Tags = Readonly<Record<string, string>>;
+
+export interface Source {
+  readonly channel: string;
+  readonly position: string;
+}
+
+/** Where a message ran out of attempts. */
+export interface DeadLetter extends Source {
+  readonly consumer: string;
+  readonly attempts: number;
+  readonly error?: string;
+}
+
+export interface Metadata {
+  /** The client ID of a connection that must not receive the message. */
+  readonly exclude?: string;
+  /** The client that published the message. */
+  readonly sender?: Sender;
+  /** Stored only together with `sender`. */
+  readonly senderInfo?: SenderInfo;
+  /** The tags of a Centrifugo publication, or the fields of a Pusher event. */
+  readonly tags?: Tags;
+  /** The message that a forwarding rule copied. */
+  readonly source?: Source;
+  readonly deadLetter?: DeadLetter;
+  /** The failure of a dead letter that was published again. Only that consumer's workers receive the message. */
+  readonly retryOf?: DeadLetter;
+}
+
+export type Audience = 'clients' | 'backends';
+export type CopyKind = 'forward' | 'deadLetter' | 'retry';
+
+export interface FieldPolicy {
+  /** If the list is empty, only nodes see the field. */
+  readonly audience: readonly Audience[];
+  readonly keptBy: readonly CopyKind[];
+}
+
+/** Fields are encoded in this order, and `exclude` must be the first (exclusion.ts). */
+export const FIELDS = {
+  exclude: { audience: [], keptBy: ['deadLetter', 'retry'] },
+  sender: { audience: ['clients', 'backends'], keptBy: ['forward', 'deadLetter', 'retry'] },
+  senderInfo: { audience: ['clients'], keptBy: ['deadLetter', 'retry'] },
+  tags: { audience: ['clients'], keptBy: ['forward', 'deadLetter', 'retry'] },
+  source: { audience: ['backends'], keptBy: ['deadLetter', 'retry'] },
+  deadLetter: { audience: ['backends'], keptBy: ['forward'] },
+  retryOf: { audience: ['backends'], keptBy: [] },
+} as const satisfies Record<keyof Metadata, FieldPolicy>;
+
+export const FIELD_NAMES = Object.keys(FIELDS) as readonly (keyof Metadata)[];
+
+/** The fields that the entry point of a write supplies. The core sets the others. */
+export type WriterMetadata = Pick<Metadata, 'sender' | 'senderInfo' | 'tags'>;
