@@ -187,7 +187,7 @@ export async function channel(options: ApiCommandOptions, name: string, print: P
     print(
       map
         ? `Map rule: ${channels.join(' ')}; up to ${map.maxKeys} keys and ${map.maxBytes} bytes, ${storage}${expiry}; ${size} changes are kept for reconnects`
-        : `History rule: ${channels.join(' ')}; ${size} messages for ${formatDuration(ttlSeconds!)}, ${storage}`,
+        : `History rule: ${channels.join(' ')}; ${size} messages ${ttlSeconds ? `for ${formatDuration(ttlSeconds)}` : 'without a time limit'}, ${storage}`,
     );
   }
   if (report.durable && report.history?.keepers.length === 0) {

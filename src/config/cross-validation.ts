@@ -62,7 +62,9 @@ function durability({ history = [], storage, cluster, node }: Config, report: Re
       'node.role',
       'cannot be "gateway" on a node with storage.directory, because a gateway stores nothing; remove one of the two settings',
     );
-  history.forEach(({ durable, size, whenFull }, i) => {
+  history.forEach(({ durable, size, ttlSeconds, whenFull }, i) => {
+    if (ttlSeconds < 0.1 && !(durable && ttlSeconds === 0))
+      report(`history.${i}.ttlSeconds`, 'must be at least 0.1, or 0 for no time limit in a rule with durable: true');
     if (!durable && whenFull === 'refuse')
       report(`history.${i}.whenFull`, 'can be "refuse" only in a rule with durable: true, because consumers need one');
     if (durable && size === 0) report(`history.${i}.size`, 'must be at least 1 in a durable rule');

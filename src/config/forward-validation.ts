@@ -27,7 +27,7 @@ export function validateForwarding(config: Config, report: Reporter): void {
       else if (ruleOf(history, to)!.forward?.length)
         refuse('to', `a target cannot forward; give "${to}" an earlier history rule without forward`);
       else if (forward.findIndex((other) => other.to === to) < j) refuse('to', `"${to}" is listed twice`);
-      if (unacknowledgedSeconds !== undefined && unacknowledgedSeconds >= ttlSeconds)
+      if (unacknowledgedSeconds !== undefined && ttlSeconds > 0 && unacknowledgedSeconds >= ttlSeconds)
         refuse(
           'unacknowledgedSeconds',
           `must be below ttlSeconds (${ttlSeconds}), or messages expire before they are due`,

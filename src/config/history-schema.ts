@@ -74,12 +74,10 @@ const rule = z.strictObject({
     .boolean()
     .default(false)
     .meta({ doc: 'Track which clients are on these channels, and send join and leave events.' }),
-  ttlSeconds: z
-    .number()
-    .min(0.1)
-    .max(31_536_000)
-    .default(300)
-    .meta({ doc: 'How long each message is stored.', unit: 's' }),
+  ttlSeconds: z.number().min(0).max(31_536_000).default(300).meta({
+    doc: 'How long each message is stored. In a durable rule, 0 means no time limit, so only `size` removes messages.',
+    unit: 's',
+  }),
   durable: z.boolean().default(false).meta({
     doc: 'Write each message to disk on all its replicas before it is delivered and acknowledged, so that it survives a restart of the whole cluster. Requires nodes with `storage.directory`.',
   }),

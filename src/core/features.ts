@@ -11,6 +11,7 @@ export const CONSUMERS = 'consumers';
 export const CONDITIONAL_PUBLISH = 'conditional-publish';
 export const CRASH_GUARD = 'crash-guard';
 export const DEAD_LETTER_RETRY = 'dead-letter-retry';
+export const DELETION_MARKS = 'deletion-marks';
 export const DURABLE = 'durable';
 export const DURABLE_AWAY = 'durable-away';
 export const DURABLE_DISPLACE = 'durable-displace';
@@ -50,6 +51,7 @@ export const FEATURES: readonly string[] = [
   CONDITIONAL_PUBLISH, // The headers of an `Append` can begin with a condition, and its outcome can be `conflict`.
   CRASH_GUARD, // The request with which a node asks for permission to exit after an uncaught exception.
   DEAD_LETTER_RETRY, // The consumer request `retried`, and messages that only one worker pool receives.
+  DELETION_MARKS, // Segments and reports of durable channels say which removals were requested.
   DURABLE, // Roster requests, `DurableBatch` and the `durable` flag. Only a node with a data directory lists it.
   DURABLE_AWAY, // A roster can have members that are away, and a term can leave out a member that is silent.
   DURABLE_DISPLACE, // An uncommitted append can remove the entry that it displaces, and a takeover that loses it keeps the entry.

@@ -2,6 +2,7 @@
 import { utf8Length } from '../core/channel-name.js';
 import type {
   Attachment,
+  DeletionMarks,
   DurableBatch,
   LogSegment,
   OffsetRange,
@@ -43,6 +44,9 @@ const LONG_VARINT_16 = 16 * 8;
 const LONG_BYTES_16 = 16 * 8 + 2;
 const LONG_VARINT_17 = 17 * 8;
 const LONG_BYTES_18 = 18 * 8 + 2;
+const LONG_VARINT_19 = 19 * 8;
+const LONG_VARINT_20 = 20 * 8;
+const LONG_VARINT_21 = 21 * 8;
 /** Adds the second byte of the tag to the size of a field that is present. */
 const withLongTag = (size: number) => (size === 0 ? 0 : size + 1);
 
@@ -54,6 +58,28 @@ function added<T>(list: readonly T[], element: T): readonly T[] {
   if (list === NONE) return [element];
   (list as T[]).push(element);
   return list;
+}
+
+const putLongNumber = (bytes: Buffer, at: number, tag: number, value: number): number =>
+  value === 0 ? at : writeVarint(bytes, writeVarint(bytes, at, tag), value);
+
+/** The marks have the same field numbers in a segment and in a summary. */
+const marksSize = (marks: DeletionMarks): number =>
+  withLongTag(to.numberSize(marks.purgedBefore)) +
+  withLongTag(to.numberSize(marks.detachedRevision)) +
+  withLongTag(to.numberSize(marks.lastErasure));
+
+function putMarks(bytes: Buffer, start: number, marks: DeletionMarks): number {
+  let at = putLongNumber(bytes, start, LONG_VARINT_19, marks.purgedBefore);
+  at = putLongNumber(bytes, at, LONG_VARINT_20, marks.detachedRevision);
+  return putLongNumber(bytes, at, LONG_VARINT_21, marks.lastErasure);
+}
+
+function readMarkOrSkip(from: ByteReader, tag: number, marks: Writable<DeletionMarks>): void {
+  if (tag === LONG_VARINT_19) marks.purgedBefore = from.varint();
+  else if (tag === LONG_VARINT_20) marks.detachedRevision = from.varint();
+  else if (tag === LONG_VARINT_21) marks.lastErasure = from.varint();
+  else from.skip(tag);
 }
 
 const RANGE: MessageCodec<OffsetRange> = {
@@ -147,7 +173,8 @@ const SEGMENT: Omit<MessageCodec<LogSegment>, 'read'> = {
     to.numberSize(segment.revision) +
     listSize(segment.attachments, ATTACHMENT, LONG_BYTES_16) +
     withLongTag(to.numberSize(segment.requestId)) +
-    withLongTag(to.textSize(segment.key)),
+    withLongTag(to.textSize(segment.key)) +
+    marksSize(segment),
   write(bytes, start, segment) {
     const { requestId, key } = segment;
     let at = to.putNumber(bytes, start, to.VARINT_1, ACTIONS.indexOf(segment.action));
@@ -166,8 +193,9 @@ const SEGMENT: Omit<MessageCodec<LogSegment>, 'read'> = {
     at = putList(bytes, at, to.BYTES_14, segment.publishers, PUBLISHER);
     at = to.putNumber(bytes, at, to.VARINT_15, segment.revision);
     at = putList(bytes, at, LONG_BYTES_16, segment.attachments, ATTACHMENT);
-    if (requestId !== 0) at = writeVarint(bytes, writeVarint(bytes, at, LONG_VARINT_17), requestId);
-    return key === '' ? at : to.putElement(bytes, at, LONG_BYTES_18, key);
+    at = putLongNumber(bytes, at, LONG_VARINT_17, requestId);
+    if (key !== '') at = to.putElement(bytes, at, LONG_BYTES_18, key);
+    return putMarks(bytes, at, segment);
   },
 };
 
@@ -188,9 +216,9 @@ const SUMMARY: Omit<MessageCodec<ReplicaSummary>, 'read'> = {
     to.numberSize(summary.revision) +
     listSize(summary.holes, RANGE) +
     listSize(summary.publishers, PUBLISHER) +
-    withLongTag(to.numberSize(summary.lastAgeMs)),
+    withLongTag(to.numberSize(summary.lastAgeMs)) +
+    marksSize(summary),
   write(bytes, start, summary) {
-    const { lastAgeMs } = summary;
     let at = to.putText(bytes, start, to.BYTES_1, summary.channel);
     at = to.putNumber(bytes, at, to.VARINT_2, summary.term);
     at = putList(bytes, at, to.BYTES_3, summary.epochHistory, EPOCH);
@@ -206,7 +234,8 @@ const SUMMARY: Omit<MessageCodec<ReplicaSummary>, 'read'> = {
     at = to.putNumber(bytes, at, to.VARINT_13, summary.revision);
     at = putList(bytes, at, to.BYTES_14, summary.holes, RANGE);
     at = putList(bytes, at, to.BYTES_15, summary.publishers, PUBLISHER);
-    return lastAgeMs === 0 ? at : writeVarint(bytes, writeVarint(bytes, at, LONG_VARINT_16), lastAgeMs);
+    at = putLongNumber(bytes, at, LONG_VARINT_16, summary.lastAgeMs);
+    return putMarks(bytes, at, summary);
   },
 };
 
@@ -306,6 +335,9 @@ function readSegment(from: ByteReader, stop: number, names: ChannelInterner): Lo
     attachments: NONE,
     requestId: 0,
     key: '',
+    purgedBefore: 0,
+    detachedRevision: 0,
+    lastErasure: 0,
   };
   while (from.at < stop) {
     const tag = from.varint();
@@ -328,7 +360,7 @@ function readSegment(from: ByteReader, stop: number, names: ChannelInterner): Lo
       segment.attachments = added(segment.attachments, ATTACHMENT.read(from, from.span()));
     else if (tag === LONG_VARINT_17) segment.requestId = from.varint();
     else if (tag === LONG_BYTES_18) segment.key = from.text();
-    else from.skip(tag);
+    else readMarkOrSkip(from, tag, segment);
   }
   return endMessage(from, stop, 'log segment', segment);
 }
@@ -356,6 +388,9 @@ function readSummary(from: ByteReader, stop: number): ReplicaSummary {
     holes: NONE,
     publishers: NONE,
     lastAgeMs: 0,
+    purgedBefore: 0,
+    detachedRevision: 0,
+    lastErasure: 0,
   };
   while (from.at < stop) {
     const tag = from.varint();
@@ -376,7 +411,7 @@ function readSummary(from: ByteReader, stop: number): ReplicaSummary {
     else if (tag === to.BYTES_14) summary.holes = added(summary.holes, RANGE.read(from, from.span()));
     else if (tag === to.BYTES_15) summary.publishers = added(summary.publishers, PUBLISHER.read(from, from.span()));
     else if (tag === LONG_VARINT_16) summary.lastAgeMs = from.varint();
-    else from.skip(tag);
+    else readMarkOrSkip(from, tag, summary);
   }
   return endMessage(from, stop, 'replica summary', summary);
 }

@@ -20,7 +20,7 @@ t.test('Erasing a user: the documented steps remove their data from every disk, 
       storage: { directory, eraseSeconds: 1 },
       history: [
         { channels: ['settings:*', 'board'], durable: true, map: {} },
-        { channels: ['user:*', 'room'], durable: true, size: 100, ttlSeconds: 3600 },
+        { channels: ['user:*', 'room'], durable: true, size: 100, ttlSeconds: 0 },
       ],
       clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['user:{user}'] },
     };
@@ -57,6 +57,12 @@ t.test('Erasing a user: the documented steps remove their data from every disk, 
   await api('map.set', { channel: 'board', key: 'ann', data: PRIVATE[3] });
   await api('map.set', { channel: 'board', key: 'bob', data: KEPT[1] });
   await untilStored([...PRIVATE, ...KEPT]);
+
+  for (const channel of ['user:ann:*', 'other:*'])
+    t.match(JSON.parse(await post(nodes[0], '/v2/history.purge', { channel })).error, {
+      code: 'invalid_argument',
+      message: /patterns are not supported/,
+    });
 
   const user = 'ann';
   t.equal((await api('tokens.revoke', { user })).closed, 1);

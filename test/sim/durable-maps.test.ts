@@ -9,6 +9,7 @@ import type { DurableSite } from '../../src/sim/durable/durable-cluster.js';
 import { quietScenario } from '../../src/sim/durable/scenario.js';
 import { addedEntries } from '../../src/sim/world/sim-log.js';
 import type { SimMesh } from '../../src/sim/world/sim-mesh.js';
+import { watchDeletions } from './deletion-watch.js';
 import { DurableStage } from './durable-stage.js';
 import { contentOf, Follower, mapRule, setOf } from './map-stage.js';
 
@@ -91,6 +92,32 @@ t.test('Durable maps: values, versions, idempotency keys and positions survive a
     history: { recovered: true, replay: [{ change: { key: 'large', isRemoval: true } }] },
   });
   t.strictSame(stage.sim.violations, []);
+});
+
+t.test('Durable maps: a full disk refuses to set keys, but removes and clears them', async (t) => {
+  const stage = new DurableMapStage();
+  const [leader, other] = stage.replicas;
+  for (const key of ['a', 'b']) stage.write(other, setOf(key, '1'));
+  for (const { disk } of stage.replicas) disk.isNearlyFull = true;
+  t.match(stage.run(3000).write(other, setOf('c', '1')), { ok: false, problem: /minFreeBytes/ });
+  t.match(stage.write(other, { op: 'remove', key: 'a' }), { ok: true });
+  t.strictSame(stage.content(leader), { b: '1' });
+  t.match(stage.write(leader, { op: 'clear' }), { ok: true });
+  t.strictSame([stage.content(leader), stage.run(1000).storedEntries()], [{}, [1, 1, 1]]);
+});
+
+t.test('Durable maps: a clear and a compaction are requested deletions, and a routine snapshot is not', async (t) => {
+  const stage = new DurableMapStage();
+  const [leader] = stage.replicas;
+  const told = watchDeletions(stage.replicas);
+  for (let i = 0; i < 8; i++) stage.write(leader, setOf('large', LARGE + i));
+  t.strictSame([stage.storedEntries()[0]! < 8, told.size], [true, 0]);
+  stage.resultOf(stage.start(leader, ({ maps }, done) => maps.compact(MAP, done)));
+  t.equal(told.size, 3);
+  told.clear();
+  stage.write(leader, { op: 'clear' });
+  stage.run(1000);
+  t.equal(told.size, 3);
 });
 
 for (const holders of [1, 2, 3])

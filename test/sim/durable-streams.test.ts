@@ -1,4 +1,5 @@
 /** Runs resumable streams in the simulator. `lumesh sim --streams` runs more seeds. */
+
 import t from 'tap';
 import type { Failure, Page, Write, Written } from '../../src/core/history/streams/requests.js';
 import { runDurableSeed } from '../../src/sim/durable/run-seeds.js';
@@ -6,6 +7,7 @@ import { type DurableScenario, quietScenario } from '../../src/sim/durable/scena
 import { DurableSimulation } from '../../src/sim/durable/simulation.js';
 import { StreamWorkload } from '../../src/sim/durable/stream-workload.js';
 import type { SimNode } from '../../src/sim/world/sim-node.js';
+import { watchDeletions } from './deletion-watch.js';
 
 t.test('Resumable streams: keep their guarantees under faults', async (t) => {
   const reached = new Set<string>();
@@ -65,6 +67,17 @@ t.test('Resumable streams: expired and deleted ones leave every disk without a r
   sim.runFor(60_000);
   t.strictSame([stored('channels'), stored('entries')], [Array(3).fill(1), Array(3).fill(2)]);
   t.strictSame(sim.violations, []);
+});
+
+t.test('Resumable streams: the stores are told of a deletion, but not of an expiry', async (t) => {
+  const { sim, create, remove, stored } = stage();
+  const told = watchDeletions(sim.cluster.sites);
+  create('expired', 5);
+  sim.runFor(60_000);
+  t.strictSame([stored('entries'), told.size], [[0, 0, 0], 0]);
+  create('deleted', 3600);
+  remove('deleted');
+  t.equal(told.size, 3);
 });
 
 t.test('Resumable streams: a read extends the TTL even if its leader is then lost', async (t) => {

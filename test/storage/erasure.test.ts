@@ -36,7 +36,7 @@ async function storeWithRemovals(t: Test, settings: object) {
     { ...model.change(store, 'purged', [], { firstOffset: 3 }), isPurge: true },
     model.change(store, 'truncated', [{ kind: 'truncate', after: 1 }]),
     model.change(store, 'deleted', [], null),
-    attach(null),
+    { ...attach(null), isDetach: true },
   ];
   await write(store, { changes });
   /** Runs the maintenance, closes the store, and returns the channels whose text is still in a file. */
@@ -46,7 +46,7 @@ async function storeWithRemovals(t: Test, settings: object) {
     await running.close();
     return CHANNELS.filter((channel) => holdsText(directory, textOf(channel)));
   };
-  return { directory, store, remaining };
+  return { directory, model, store, remaining };
 }
 
 // The store's clock is frozen, so maintenance runs only when a test triggers it.
@@ -66,6 +66,29 @@ t.test('Erasure: a start continues after a graceful stop, and erases everything 
   rmSync(join(directory, 'lumesh.removals'));
   t.strictSame(await remaining(await restart()), []);
 });
+
+t.test('Erasure: the finished forwarding cursors of 17,000 channels do not cause a rewrite of the store', async (t) => {
+  const { model, store, remaining } = await storeWithRemovals(t, {});
+  const cursors = (value: Buffer | null) =>
+    Array.from({ length: 17_000 }, (_, i) =>
+      model.change(store, `inbox:${i}`, [{ kind: 'attach', name: 'forward', value }]),
+    );
+  for (const value of [Buffer.from('[]'), null]) await write(store, { changes: cursors(value) });
+  t.strictSame(await remaining(store), ['expired']);
+});
+
+for (const isDeleted of [false, true])
+  t.test(
+    `Erasure: a purge erases messages that expired earlier${isDeleted ? ', with their channel' : ''}`,
+    async (t) => {
+      const { directory, model, store, remaining } = await storeWithRemovals(t, {});
+      if (isDeleted) await write(store, { changes: [model.change(store, 'expired', [], null)] });
+      t.strictSame(await remaining(store), ['expired']);
+      const restarted = await open(directory, [], LARGE);
+      await write(restarted, { changes: [{ ...model.change(restarted, 'expired', []), isPurge: true }] });
+      t.strictSame(await remaining(restarted), []);
+    },
+  );
 
 t.test('Erasure: partial and full erasures can overlap with each other and with writes', async (t) => {
   const model = new Model();

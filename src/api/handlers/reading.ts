@@ -50,7 +50,14 @@ export function purgeHistory(
   done: () => void,
   fail: (error: MeshError) => void,
 ): void {
-  backplane.removeHistory(channel, (problem) => {
+  backplane.removeHistory(channel, (problem, wasUnused) => {
+    if (channel.includes('*') && (wasUnused || problem === 'no_history'))
+      return fail(
+        new MeshError(
+          'invalid_argument',
+          `nothing was purged, because patterns are not supported and no channel with history is named ${channel}; purge each channel by its name`,
+        ),
+      );
     if (problem === null) return done();
     if (problem !== 'no_history')
       return fail(new MeshError('not_ready', `the purge of ${channel} was not confirmed: ${READ_ERRORS[problem]}`, 1));

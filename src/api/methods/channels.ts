@@ -39,7 +39,9 @@ const report = z.object({
       size: count(
         'Maximum number of retained messages. For a map, the number of changes that are kept for reconnects.',
       ),
-      ttlSeconds: number('Maximum age of retained messages. Null for a map.').nullable(),
+      ttlSeconds: number(
+        'Maximum age of retained messages, or 0 if there is no time limit. Null for a map.',
+      ).nullable(),
       map: z
         .object({
           maxKeys: count('Maximum number of keys.'),

@@ -157,7 +157,8 @@ async function details(root, name) {
 function settings({ rule, history, durable, presence }) {
   if (rule === null)
     return element('p', { class: 'quiet' }, 'This channel has no history, because no history rule matches it.');
-  const retention = history ? `${plural(rule.size, 'message')}, for up to ${age(rule.ttlSeconds)}` : 'No history';
+  const timeLimit = rule?.ttlSeconds ? `for up to ${age(rule.ttlSeconds)}` : 'without a time limit';
+  const retention = history ? `${plural(rule.size, 'message')}, ${timeLimit}` : 'No history';
   const row = [
     element('span', { class: 'mono wrap' }, rule.channels.join(' ')),
     retention,

@@ -26,8 +26,21 @@ export interface Attachment {
   readonly isRemoved: boolean;
 }
 
+/**
+ * Identifies the latest requested deletions in a channel, which must leave the disks sooner than expired data. Each mark is
+ * 0 if there has been none, or if the sender lacks the feature `deletion-marks`.
+ */
+export interface DeletionMarks {
+  /** The offset after the last purged entry. */
+  readonly purgedBefore: number;
+  /** The revision in which an attachment was last deleted. */
+  readonly detachedRevision: number;
+  /** No entry after this offset erases other entries. */
+  readonly lastErasure: number;
+}
+
 /** Describes a replica without its entries. */
-export interface ReplicaSummary {
+export interface ReplicaSummary extends DeletionMarks {
   readonly channel: string;
   /** The effective term (rule D4). In an answer, it is 0 if the sender has no replica. */
   readonly term: number;
@@ -62,7 +75,7 @@ export interface ReportDigest {
  * The frame of one segment (history/durable/model/segment.ts). Fields that the action does not use are zero or empty.
  * segment-frames.ts has the meaning of the fields for each action.
  */
-export interface LogSegment {
+export interface LogSegment extends DeletionMarks {
   /** `stage` carries entries for the next segment. `read`, `findKey`, `page`, `fill` and `setAside` are incremental. */
   readonly action:
     | 'append'

@@ -135,7 +135,9 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
       return notReady(
         `no node can store the history of ${channel} because all nodes are shutting down; retry when a node is ready`,
       );
-    return this.groupFor(channel, rule).refusal(channel) ?? this.producer.publish(message, rule, key, done);
+    return (
+      this.groupFor(channel, rule).refusal(channel, message.headers) ?? this.producer.publish(message, rule, key, done)
+    );
   }
 
   /** Publishes a dead letter or a forwarded message. */
@@ -159,11 +161,11 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     new PagedRead(this.reader, request, query, this.context.tuning.historyHeldBytes, ended).start();
   }
 
-  /** Purges all committed messages of the channel. Calls `done(false)` if the replicas do not all confirm in time. */
-  remove(channel: string, done: (purged: boolean) => void): void {
-    if (!this.hasReplicas) return done(false);
+  /** Purges all committed messages of the channel. `done` receives the last offset, or null unless all replicas confirm in time. */
+  remove(channel: string, done: (lastOffset: number | null) => void): void {
+    if (!this.hasReplicas) return done(null);
     const request = this.reader.requestFor(channel, null);
-    this.reader.read({ ...request, what: 'remove' }, (response) => done(response !== null));
+    this.reader.read({ ...request, what: 'remove' }, (response) => done(response?.lastOffset ?? null));
   }
 
   // ── called by the groups ──

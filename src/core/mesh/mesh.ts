@@ -255,12 +255,14 @@ export class Mesh implements LinkEvents {
   }
   /**
    * Purges the channel's history on all replicas. Offsets and live delivery continue. Calls `done` once, with null or
-   * the reason that the purge was not confirmed.
+   * the reason that the purge was not confirmed. `wasUnused` is true if the channel has no record of any message.
    */
-  removeHistory(channel: string, done: (problem: NotAnswered | null) => void): void {
+  removeHistory(channel: string, done: (problem: NotAnswered | null, wasUnused?: boolean) => void): void {
     if (!this.parts.lifecycle.isServing()) return done('not_ready');
     if (!this.allows(channel, 'history')) return done('no_history');
-    this.parts.history!.remove(channel, (isGone) => done(isGone ? null : 'unavailable'));
+    this.parts.history!.remove(channel, (lastOffset) =>
+      done(lastOffset === null ? 'unavailable' : null, lastOffset === 0),
+    );
   }
   /**
    * Returns the position of the last message delivered to local subscribers. Null if the channel has no history, no

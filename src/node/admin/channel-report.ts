@@ -1,6 +1,7 @@
 /** Reports where a channel's subscribers are and how this node would route a publish to it. */
 
 import type { Admin, ResultOf } from '../../api/methods/table.js';
+import { NO_TTL_MS } from '../../core/history/log/policy.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { StreamReport } from '../../core/history/status.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
@@ -52,7 +53,7 @@ function channelReport(mesh: Mesh, channel: string, responses: Responses<NodeCha
 
 /** Reports a map with its own settings, because the size and TTL of its log are unlimited. */
 function ruleReport({ channels, size, ttlMs, map }: HistoryRule): ChannelReport['rule'] {
-  if (map === undefined) return { channels, size, ttlSeconds: ttlMs / 1000 };
+  if (map === undefined) return { channels, size, ttlSeconds: ttlMs === NO_TTL_MS ? 0 : ttlMs / 1000 };
   const { changes, keyTtlMs, maxKeys, maxBytes, clients, clientKey = 'any', removeOnLeave } = map;
   const settings = { maxKeys, maxBytes, keyTtlSeconds: keyTtlMs / 1000, clients, clientKey, removeOnLeave };
   return { channels, size: changes, ttlSeconds: null, map: settings };

@@ -6,7 +6,7 @@
 import { pusherHistory, pusherOccupancy } from '../../config/pusher-schema.js';
 import type { Config } from '../../config/schema.js';
 import { HEAP_SHARES } from '../../core/heap-shares.js';
-import { UNLIMITED_RULE } from '../../core/history/log/policy.js';
+import { NO_TTL_MS, UNLIMITED_RULE } from '../../core/history/log/policy.js';
 import type { HistoryRule, HistorySettings, MeshOptions } from '../../core/mesh-options.js';
 import { heapLimit, oldGenerationLimit } from '../../runtime/memory.js';
 
@@ -87,7 +87,7 @@ function toRule({ ttlSeconds, whenFull, map, forward: targets = [], ...rule }: C
   if (map === undefined)
     return {
       ...rule,
-      ttlMs: ttlSeconds * 1000,
+      ttlMs: ttlSeconds === 0 ? NO_TTL_MS : ttlSeconds * 1000,
       ...(whenFull === 'refuse' && { whenFull }),
       ...(forward.length > 0 && { forward }),
     };

@@ -82,9 +82,10 @@ function assertHolds(channel: string, head: Head, entries: ReadonlyMap<number, E
 export function copyOfBatch({ node, changes }: StoreBatch): StoreBatch {
   return {
     node: JSON.parse(JSON.stringify(node)),
-    changes: changes.map(({ stored, isPurge, operations, head }) => ({
+    changes: changes.map(({ stored, isPurge, isDetach, operations, head }) => ({
       stored,
       isPurge,
+      isDetach,
       head: head && { ...head, publishers: head.publishers.map((publisher) => ({ ...publisher })) },
       operations: operations.map((operation) =>
         operation.kind === 'add'

@@ -22,6 +22,8 @@ export interface HeadRecord extends LogState {
 const IS_TRIMMED = 1;
 const HAS_ATTACHMENTS = 2;
 const IS_SPLIT = 4;
+/** Releases before 0.8.0 ignore this flag and the fields that it announces. */
+const HAS_MARKS = 8;
 const LAYOUT_FLAGS = { none: 0, shared: HAS_ATTACHMENTS, split: HAS_ATTACHMENTS | IS_SPLIT } as const;
 
 export function retainedEntries({ firstOffset, lastOffset, holes }: Head): number {
@@ -37,7 +39,7 @@ export function retainedBytes({ head, storedEntries, chunkBytes }: HeadRecord): 
 
 export function writeHead(writer: ByteWriter, record: HeadRecord): ByteWriter {
   const { head } = record;
-  writer.number((record.isTrimmed ? IS_TRIMMED : 0) | LAYOUT_FLAGS[record.attachments]);
+  writer.number((record.isTrimmed ? IS_TRIMMED : 0) | LAYOUT_FLAGS[record.attachments] | (head.marks ? HAS_MARKS : 0));
   writer.number(record.logId).number(record.storedEntries).number(record.chunkBytes);
   writer.number(head.term).number(head.epochHistory.length);
   for (const { epoch, from, unverified } of head.epochHistory)
@@ -47,7 +49,9 @@ export function writeHead(writer: ByteWriter, record: HeadRecord): ByteWriter {
   writer.number(head.size).number(head.ttlMs).number(head.firstTime).number(head.lastTime).number(head.touchedAt);
   writer.number(head.publishers.length);
   for (const { by, seq, offset } of head.publishers) writer.number(by).number(seq).number(offset);
-  return writer.number(head.revision);
+  writer.number(head.revision);
+  if (head.marks === undefined) return writer;
+  return writer.number(head.marks.purgedBefore).number(head.marks.detachedRevision).number(head.marks.lastErasure);
 }
 
 const readEpoch = (reader: ByteReader) => ({
@@ -57,12 +61,17 @@ const readEpoch = (reader: ByteReader) => ({
 });
 const readHole = (reader: ByteReader) => ({ from: reader.number(), to: reader.number() });
 const readPublisher = (reader: ByteReader) => ({ by: reader.number(), seq: reader.number(), offset: reader.number() });
+const readMarks = (reader: ByteReader) => ({
+  purgedBefore: reader.number(),
+  detachedRevision: reader.number(),
+  lastErasure: reader.number(),
+});
 
 export function decodeHead(value: Buffer): HeadRecord {
   const reader = new ByteReader(value);
   const flags = reader.number();
   // The properties are evaluated in the order in which they are stored.
-  return {
+  const record: HeadRecord = {
     logId: reader.number(),
     storedEntries: reader.number(),
     chunkBytes: reader.number(),
@@ -84,4 +93,6 @@ export function decodeHead(value: Buffer): HeadRecord {
       revision: reader.number(),
     },
   };
+  if (flags & HAS_MARKS) record.head = { ...record.head, marks: readMarks(reader) };
+  return record;
 }

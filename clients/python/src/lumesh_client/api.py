@@ -1188,7 +1188,7 @@ class ChannelsGetRule:
     size: int
     """Maximum number of retained messages. For a map, the number of changes that are kept for reconnects."""
     ttl_seconds: float | None
-    """Maximum age of retained messages. Null for a map."""
+    """Maximum age of retained messages, or 0 if there is no time limit. Null for a map."""
     map: ChannelsGetRuleMap | None = None
     """The map settings. Absent unless the channel is a map."""
 

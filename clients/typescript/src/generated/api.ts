@@ -920,7 +920,7 @@ export interface ChannelsGetRule {
   channels: Array<string>;
   /** Maximum number of retained messages. For a map, the number of changes that are kept for reconnects. */
   size: number;
-  /** Maximum age of retained messages. Null for a map. */
+  /** Maximum age of retained messages, or 0 if there is no time limit. Null for a map. */
   ttlSeconds: number | null;
   /** The map settings. Absent unless the channel is a map. */
   map?: ChannelsGetRuleMap | undefined;

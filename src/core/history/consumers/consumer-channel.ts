@@ -4,6 +4,7 @@ import type { CoreContext } from '../../context.js';
 import type { Position } from '../../message.js';
 import type { LedChannel } from '../durable/service/led-channel.js';
 import type { LedChannels } from '../durable/service/led-channels.js';
+import type { RemovalCause } from '../log/stream.js';
 import type { ConsumerId, Operation, Outcome, PositionRange, Respond } from './protocol.js';
 import { attachmentName, type ConsumerRecord, decodeRecord, encodeRecord } from './record.js';
 
@@ -105,11 +106,11 @@ export class ConsumerChannel {
     this.log.withNextPublish(() => this.sendHeld());
   }
 
-  remove(id: ConsumerId): void {
+  remove(id: ConsumerId, cause: RemovalCause): void {
     const name = attachmentName(id);
     this.sendHeld();
     this.decoded.delete(name);
-    this.log.attach(name, null);
+    this.log.detach(name, cause);
   }
 
   /** Responds once the changes so far are synced and no other leader has replaced this one. Refusals and queries wait too. */

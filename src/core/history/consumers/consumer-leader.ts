@@ -6,6 +6,7 @@ import type { ConsumerEnd } from '../../message.js';
 import type { LedChannel } from '../durable/service/led-channel.js';
 import type { LedChannels } from '../durable/service/led-channels.js';
 import type { Handler } from '../durable/service/log-service.js';
+import type { RemovalCause } from '../log/stream.js';
 import type { AckNotices } from './ack-notices.js';
 import { advance, isAcknowledged, settle, unknownPosition, wrongKind } from './acknowledgements.js';
 import { Admission } from './admission.js';
@@ -243,20 +244,20 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
   ): Outcome<'delete'> {
     const found = record && (record.createdAt ?? 0);
     if (isQuery) return { ok: true, deleted: false, createdAt: found };
-    if (record !== undefined && (createdAt ?? found) === found) this.delete(channel, id, record);
+    if (record !== undefined && (createdAt ?? found) === found) this.delete(channel, id, record, 'request');
     return { ok: true, deleted: (createdAt ?? found) !== undefined };
   }
 
-  private delete(channel: ConsumerChannel, id: ConsumerId, record: ConsumerRecord): void {
+  private delete(channel: ConsumerChannel, id: ConsumerId, record: ConsumerRecord, cause: RemovalCause): void {
     this.setHolder(channel, record, undefined, 'deleted');
-    channel.remove(id);
+    channel.remove(id, cause);
     this.inventory.changed(id, -1);
   }
 
   private expire(id: ConsumerId): void {
     this.withRecord(id, ({ channel }, record) => {
       if (this.inventory.expiresIn(record) > 0) return;
-      this.delete(channel, id, record);
+      this.delete(channel, id, record, 'retention');
       channel.context.meter.count('consumers_expired_total');
     });
   }

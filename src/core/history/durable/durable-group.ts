@@ -6,6 +6,7 @@
 import type { CoreContext } from '../../context.js';
 import { DURABLE, DURABLE_INCREMENTAL } from '../../features.js';
 import type { DurableBatch } from '../../frames/durable.js';
+import { decodeMapWrite, isMapWrite } from '../../message/map-headers.js';
 import type { Peer } from '../../peers/peer.js';
 import { ofFeature, PeerRequest } from '../../peers/request.js';
 import { notReady, overloaded, type PublishRefusal } from '../../publish-refusal.js';
@@ -21,6 +22,8 @@ import { obstacleOf } from './roster/roster-plan.js';
 import { SilentNodes } from './roster/silent-nodes.js';
 import { StorageNode } from './storage-node.js';
 import type { Term } from './term.js';
+
+const isMapRemoval = (headers: string): boolean => isMapWrite(headers) && decodeMapWrite(headers)?.mark[0] !== 'set';
 
 export class DurableGroup implements ReplicationGroup {
   readonly isDurable = true;
@@ -149,7 +152,7 @@ export class DurableGroup implements ReplicationGroup {
   }
 
   /** Returns why a publish cannot succeed soon, or null. A publish waits for a roster that is about to form. */
-  refusal(channel: string): PublishRefusal | null {
+  refusal(channel: string, headers = ''): PublishRefusal | null {
     const { obstacle, term } = this;
     if (obstacle !== null) return notReady(`the durable channel ${channel} is unavailable: ${obstacle.text}`);
     const missing = (term ?? this.cluster.placement)?.witnesses.missing(channel) ?? [];
@@ -158,7 +161,7 @@ export class DurableGroup implements ReplicationGroup {
         `the durable channel ${channel} is unavailable because its replicas on ${missing.join(', ')} are missing`,
       );
     const full = this.fullReplicaOf(channel);
-    if (full === undefined) return null;
+    if (full === undefined || isMapRemoval(headers)) return null;
     return overloaded(
       `the disk of ${full} has less free space than storage.minFreeBytes, so the durable channel ${channel} refuses publishes; free space or shorten retention`,
     );
@@ -192,17 +195,24 @@ export class DurableGroup implements ReplicationGroup {
 
   append(peer: Peer | null, request: AppendRequest, respond: AppendCallback): void {
     const { term } = this;
-    if (term === null || this.fullReplicaOf(request.channel) !== undefined) respond(APPEND_REFUSED);
+    const { channel, headers } = request;
+    // A removal from a stored map may use the reserve, because it is how an operator frees space.
+    const hasRoom = this.fullReplicaOf(channel) === undefined || (isMapRemoval(headers) && this.mayOpen(channel));
+    if (term === null || !hasRoom) respond(APPEND_REFUSED);
     else term.append(peer, request, respond);
   }
 
   read(request: ReadRequest, reply: (response: ReadReply) => void): void {
     const { term } = this;
-    const { channel } = request;
-    // A read creates the channel, which needs room too.
-    const hasNoRoom = this.fullReplicaOf(channel) !== undefined && term?.cache.get(channel).term === 0;
-    if (term === null || (hasNoRoom && term.leadership.transfer !== 'running')) reply(READ_REFUSED);
+    if (term === null || !this.mayOpen(request.channel)) reply(READ_REFUSED);
     else term.read(request, reply);
+  }
+
+  /** Any request creates its channel, which needs room too. */
+  private mayOpen(channel: string): boolean {
+    const { term } = this;
+    const hasRoom = this.fullReplicaOf(channel) === undefined || term?.cache.get(channel).term !== 0;
+    return hasRoom || term?.leadership.transfer === 'running';
   }
 
   receive(peer: Peer, batch: DurableBatch): void {

@@ -7,7 +7,7 @@
 import { DURABLE_DISPLACE } from '../../features.js';
 import { isInternalChannel } from '../../internal-names.js';
 import { ABANDONED_SIZE, hasMapLimits } from '../log/abandoned-map.js';
-import { UNLIMITED_RULE } from '../log/policy.js';
+import { MAX_TTL_MS, UNLIMITED_RULE } from '../log/policy.js';
 import type { RetentionRule } from '../log/stream.js';
 import type { ChannelReplica } from './disk/channel-replica.js';
 import type { Change } from './model/segment.js';
@@ -179,7 +179,7 @@ export class Expiry {
     const graceIn = this.startedAt + Math.min(RECONNECT_MS, historyMetaTtlMs) - context.clock.now();
     // A channel outlives its purged entries, so that they have expired on a returning disk when the channel is gone.
     // The entries of an internal channel never expire, so it stays only for `historyMetaTtlMs`.
-    const purgedMs = ttlMs === UNLIMITED_RULE.ttlMs ? 0 : ttlMs;
+    const purgedMs = ttlMs === UNLIMITED_RULE.ttlMs ? 0 : Math.min(ttlMs, MAX_TTL_MS);
     return Math.max(graceIn, historyMetaTtlMs - idleMs, lastOffset === 0 ? 0 : purgedMs - lastAgeMs);
   }
 

@@ -88,8 +88,8 @@ export class Term extends TermScope {
         return offset;
       },
       trim: (replica: ChannelReplica) => this.expiry.trim(replica),
-      remove: (replica: ChannelReplica, upTo) => {
-        replica.remove(upTo);
+      remove: (replica: ChannelReplica, upTo, cause) => {
+        replica.remove(upTo, cause);
         this.owner.logObserver.purged(replica.name, upTo);
       },
     };

@@ -30,8 +30,8 @@ export interface ReplicationGroup {
   readonly leader: Leader | null;
   /** Returns the node IDs of the channel's replicas with the leader first, or an empty array if there is no leader. */
   replicasOf(channel: string): readonly string[];
-  /** Returns why a publish to the channel cannot succeed soon, or null. */
-  refusal(channel: string): PublishRefusal | null;
+  /** Returns why a publish with these headers cannot succeed soon, or null. */
+  refusal(channel: string, headers?: string): PublishRefusal | null;
   /**
    * Checks whether the channel's replicas are running, because a request has waited for `STALLED_REQUEST_MS`. Returns true
    * if the group may soon continue without one of them. Only durable channels do that before a node is declared dead.

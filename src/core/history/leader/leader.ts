@@ -22,7 +22,7 @@ import {
   UncommittedEntry,
 } from '../log/leader-state.js';
 import { parsePosition, positionAt } from '../log/position.js';
-import type { AnyStream, RetentionRule } from '../log/stream.js';
+import type { AnyStream, RemovalCause, RetentionRule } from '../log/stream.js';
 import type { GroupOwner } from './group.js';
 import type { LedLog, Unstored } from './led-log.js';
 import type { PageLoader } from './page-loader.js';
@@ -323,12 +323,18 @@ export class Leader {
   // ── purge ──
 
   /** Purges the entries up to `upTo`. Uncommitted entries and offset numbering are not affected. */
-  remove(stream: AnyStream, leaderState: LeaderState, upTo: number, done: PendingPurge['done'] = () => {}): void {
+  remove(
+    stream: AnyStream,
+    leaderState: LeaderState,
+    upTo: number,
+    done: PendingPurge['done'] = () => {},
+    cause: RemovalCause = 'request',
+  ): void {
     if (leaderState.pendingPurges.length >= MAX_PARKED) return done(false);
     leaderState.pendingPurges = [...leaderState.pendingPurges, { upTo, done }];
     // Read the sequence numbers before the entries are deleted, so that retries are still recognized.
     leaderState.lastSeqs ??= stream.log.lastSeqByPublisher();
-    this.streams.remove(stream, upTo);
+    this.streams.remove(stream, upTo, cause);
     this.protocol.replicator.removed(stream, leaderState);
     this.commit(stream);
   }

@@ -6,7 +6,7 @@
 import type { StoredEntry } from '../../frames/history.js';
 import type { DedupKey } from '../log/entry-log.js';
 import type { LeaderState } from '../log/leader-state.js';
-import type { AnyStream, RetentionRule } from '../log/stream.js';
+import type { AnyStream, RemovalCause, RetentionRule } from '../log/stream.js';
 import type { Leader } from './leader.js';
 import type { PageLoader } from './page-loader.js';
 
@@ -20,7 +20,7 @@ export interface ChannelLogs {
   /** Applies the size and TTL limits. */
   trim(stream: AnyStream): void;
   /** Purges the entries up to `upTo`. */
-  remove(stream: AnyStream, upTo: number): void;
+  remove(stream: AnyStream, upTo: number, cause: RemovalCause): void;
 }
 
 export interface ChannelLeadership {

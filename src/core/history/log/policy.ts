@@ -12,6 +12,11 @@ export type RuleSet = readonly HistoryRule[];
 /** The rule of every channel that stores a resumable stream. Its limits are never reached, and maps have them too. */
 export const UNLIMITED_RULE: HistoryRule = { channels: [], size: 1e9, ttlMs: 3e12, presence: false, durable: true };
 
+/** The TTL of a rule without a time limit. It is about 90 years, and differs from the TTL that identifies a stored map. */
+export const NO_TTL_MS = 2.9e12;
+/** The highest TTL of a rule with a time limit. */
+export const MAX_TTL_MS = 31_536_000_000;
+
 type Patterns = readonly { readonly pattern: Pattern; readonly rule: HistoryRule }[];
 
 export function distinctSets(sets: readonly RuleSet[]): RuleSet[] {

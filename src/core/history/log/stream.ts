@@ -10,6 +10,9 @@ export interface RetentionRule {
   readonly ttlMs: number;
 }
 
+/** Why data is removed. A store erases a requested deletion sooner, at a higher cost per channel. */
+export type RemovalCause = 'request' | 'retention';
+
 /** Merges two cursors. The later one wins, unless `one` is 0. */
 export function laterNotifyOffset(one: number, other: number): number {
   return one === 0 ? 0 : Math.max(one, other);

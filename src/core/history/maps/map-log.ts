@@ -161,7 +161,10 @@ export class MapLog {
   purgeUpTo(map: LedMap, upTo: number): void {
     const { index, leader, stream, state } = map;
     if (upTo < stream.firstOffset || stream.leaderState !== state || !this.mayPurge(map)) return;
+    const isCleared = index.snapshots.some(
+      ({ isClear, from }) => isClear && from > stream.firstOffset && from <= upTo + 1,
+    );
     index.snapshots = index.snapshots.filter(({ from }) => from > upTo);
-    leader.remove(stream, state, upTo);
+    leader.remove(stream, state, upTo, () => {}, isCleared ? 'request' : 'retention');
   }
 }

@@ -7,6 +7,7 @@ import { MARKS } from '../../message/stream-marks.js';
 import type { LedChannel } from '../durable/service/led-channel.js';
 import type { LedChannels } from '../durable/service/led-channels.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
+import type { RemovalCause } from '../log/stream.js';
 import { RETIRED_ATTACHMENT } from './producers.js';
 import { encodeState, STATE_ATTACHMENT, type StreamState } from './state.js';
 
@@ -63,11 +64,11 @@ export class Lifetime {
   }
 
   /** Removes the state, and appends an entry that tells live readers. The entries are purged once it is committed. */
-  delete(channel: LedChannel, publish = NO_DEDUP_KEY): void {
-    channel.attach(STATE_ATTACHMENT, null);
+  delete(channel: LedChannel, cause: RemovalCause, publish = NO_DEDUP_KEY): void {
+    channel.detach(STATE_ATTACHMENT, cause);
     this.removeProducers(channel);
     channel.append({ ...publish, binary: true, data: NO_DATA, headers: MARKS.delete });
     const { lastOffset } = channel;
-    channel.confirm((isConfirmed) => isConfirmed && channel.purge(lastOffset));
+    channel.confirm((isConfirmed) => isConfirmed && channel.purge(lastOffset, cause));
   }
 }

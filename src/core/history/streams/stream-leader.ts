@@ -73,7 +73,7 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
   private currentState(channel: LedChannel): StreamState | null {
     const state = decodeState(channel.attachments);
     if (state === null || !this.lifetime.hasExpired(state, channel.idleMs, channel)) return state;
-    this.lifetime.delete(channel);
+    this.lifetime.delete(channel, 'retention');
     this.channels.context.meter.count('stream_changes_total', 1, 'expired');
     return null;
   }
@@ -93,7 +93,8 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
       const state = this.currentState(channel);
       if (state === null) this.lifetime.removeProducers(channel);
       else this.closeIfAbandoned(channel, state);
-      if (channel.isIdle) channel.purge(state === null ? channel.lastOffset : state.start - 1);
+      // These entries remain from an interrupted deletion, whose cause is unknown.
+      if (channel.isIdle) channel.purge(state === null ? channel.lastOffset : state.start - 1, 'request');
     });
   }
 
@@ -118,7 +119,7 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
     if (action.op === 'create') return this.create(channel, request, state, action);
     if (state === null) return NOT_FOUND;
     if (action.op === 'append') return this.append(channel, request, state, action);
-    this.lifetime.delete(channel, { key: '', by, seq: id });
+    this.lifetime.delete(channel, 'request', { key: '', by, seq: id });
     this.channels.context.meter.count('stream_changes_total', 1, 'deleted');
     return { outcome: 'written', tail: channel.positionAt(channel.lastOffset), closed: false };
   }

@@ -23,6 +23,7 @@ const NONE: readonly Cursor[] = [];
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
+export const isCursorsName = (name: string): boolean => name === NAME;
 export const hasCursors = (attachments: Attachments): boolean => attachments.has(NAME);
 
 export function cursorsIn(attachments: Attachments): readonly Cursor[] {

@@ -4,13 +4,13 @@
  */
 
 import { invariant } from '../../../../errors.js';
-import type { Attachment } from '../../../frames/durable.js';
+import type { Attachment, DeletionMarks } from '../../../frames/durable.js';
 import type { StoredEntry } from '../../../frames/history.js';
 import type { Clock } from '../../../ports.js';
 import type { DedupKey } from '../../log/entry-log.js';
-import { type LogIndex, type RetentionRule, Stream } from '../../log/stream.js';
+import { type LogIndex, type RemovalCause, type RetentionRule, Stream } from '../../log/stream.js';
+import { isSameMarks, marksOf, NO_MARKS } from '../model/deletions.js';
 import { countOffsets, NO_RANGES, type Ranges, rangeAt, rangeOf, within, without } from '../model/ranges.js';
-import { mayBePurge } from '../model/removal.js';
 import type { Replace } from '../model/segment.js';
 import type {
   ChannelChange,
@@ -45,6 +45,7 @@ class PendingChange {
   truncatedAfter = Number.POSITIVE_INFINITY;
   keys: Map<string, number> | null = null;
   isPurge = false;
+  isDetach = false;
 }
 
 export const dedupName = ({ key, by, seq }: DedupKey): string => (key === '' ? `${by} ${seq}` : `k${key}`);
@@ -110,6 +111,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
   firstTime = 0;
   lastTime = 0;
   revision = 0;
+  marks = NO_MARKS;
   attachments = NO_ATTACHMENTS;
   private ownAttachments: Map<string, Uint8Array> | null = null;
   /** The number of trailing entries that this node appended as leader but did not deliver. */
@@ -141,6 +143,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
     this.firstTime = head.firstTime;
     this.lastTime = head.lastTime;
     this.revision = head.revision;
+    this.marks = head.marks ?? NO_MARKS;
     this.attachments = attachments;
     this.markOffset = head.lastOffset;
     this.markTime = head.lastTime;
@@ -160,7 +163,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
   head(): Head | null {
     const { term, epochHistory, firstOffset, lastOffset, committed, ttlMs, firstTime, lastTime, revision, log } = this;
     if (term === 0) return null;
-    return {
+    const head = {
       term,
       epochHistory,
       firstOffset,
@@ -175,6 +178,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
       publishers: log.publishers.map(({ by, seq, offset }) => ({ by, seq, offset })),
       revision,
     };
+    return this.marks === NO_MARKS ? head : { ...head, marks: this.marks };
   }
 
   /**
@@ -217,10 +221,8 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
     log.inFlight = log.open;
     log.open = null;
     this.savedTouchedAt = this.touchedAt;
-    const { operations } = log.inFlight!;
-    // A log that is still full has only lost entries beyond its size.
-    const isPurge = log.inFlight!.isPurge && this.lastOffset - log.firstOffset + 1 < this.maxEntries;
-    return { stored: log.stored, operations, head: this.head(), isPurge };
+    const { operations, isPurge, isDetach } = log.inFlight!;
+    return { stored: log.stored, operations, head: this.head(), isPurge, isDetach };
   }
 
   changeSynced(): void {
@@ -292,13 +294,24 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
   }
 
   /** Removes the entries up to `upTo`. */
-  remove(upTo: number): void {
+  remove(upTo: number, cause: RemovalCause = 'retention'): void {
     const { log } = this;
     const first = Math.min(upTo, this.lastOffset) + 1;
+    if (cause === 'request') this.setMarks({ ...this.marks, purgedBefore: Math.max(first, log.firstOffset) });
     if (first <= log.firstOffset) return;
     log.firstOffset = first;
     log.holes = within(log.holes, first, this.lastOffset);
-    this.save().isPurge ||= mayBePurge(this, first - 1, this.deps.retention.ageOf(this.lastTime));
+    this.save();
+  }
+
+  /** Adopts the marks, and tells the store about the deletions that are new to this replica. */
+  setMarks(marks: DeletionMarks): void {
+    if (isSameMarks(marks, this.marks)) return;
+    const isNew = (mark: keyof DeletionMarks): boolean => marks[mark] !== 0 && marks[mark] !== this.marks[mark];
+    const change = this.save();
+    change.isPurge ||= isNew('purgedBefore');
+    change.isDetach ||= isNew('detachedRevision');
+    this.marks = marksOf(marks);
   }
 
   /** Rule D5: adopts a leader's log in one batch, so that the new term never comes with the old suffix. */
@@ -309,8 +322,9 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
     const isWhole = kept > 0 && kept === from - 1;
     log.holes = holesAfter(log, kept, firstOffset, from);
     this.truncate(kept);
-    // The replica may have missed a purge, and later appends hide whether the log was emptied.
-    this.save().isPurge ||= firstOffset > log.firstOffset;
+    // The marks of a log that is replaced whole may belong to an earlier channel with this name.
+    if (kept === 0) this.marks = NO_MARKS;
+    this.setMarks(segment);
     log.firstOffset = firstOffset;
     log.located = null;
     this.setLastOffset(from - 1);
@@ -365,6 +379,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
     if (this.attachments.size > 0) this.attach([], 0, true);
     this.save();
     this.setLastOffset(0);
+    this.marks = NO_MARKS;
     Object.assign(log, { firstOffset: 1, holes: NO_RANGES, publishers: [], located: null });
     Object.assign(this, { term: 0, epochHistory: [], committed: 0, revision: 0, undelivered: 0, lastTime: 0 });
   }

@@ -5,6 +5,7 @@
  */
 
 import type { CoreContext } from '../../../context.js';
+import { MAX_TTL_MS } from '../../log/policy.js';
 import type { ClockGap, ClockRecord } from '../model/store.js';
 
 /** The clock readings that a node reports to the coordinator. */
@@ -31,8 +32,6 @@ const SHORT_OUTAGE_MS = 5 * MINUTE_MS;
 const CONFIRMATION_DELAY_MS = 30 * MINUTE_MS;
 /** A longer outage is more likely to be a wrong clock, so it never counts. */
 const MAX_OUTAGE_MS = 90 * DAY_MS;
-/** The highest `ttlSeconds`. No message is older than a gap of this age. */
-const MAX_TTL_MS = 365 * DAY_MS;
 const MAX_GAPS = 16;
 /** A node saves its clock when the wall clock has moved against it by more than this. */
 export const STEP_MS = 1000;
@@ -238,6 +237,7 @@ export class RetentionClock {
     const isDue = ({ confirmAt }: ClockGap): boolean => confirmAt !== 0 && confirmAt <= now;
     if (this.offsetBeforeStart !== null || this.differing.length > 0 || !this.gaps.some(isDue)) return false;
     this.gaps = this.gaps.flatMap((gap) => {
+      // No message that can expire is older than a gap of this age.
       if (!isDue(gap)) return this.ageOf(gap.to) > MAX_TTL_MS ? [] : [gap];
       const setBackMs = gap.offset - this.offset;
       return setBackMs <= TOLERANCE_MS ? [] : [{ ...gap, to: Math.min(gap.to, gap.from + setBackMs), confirmAt: 0 }];

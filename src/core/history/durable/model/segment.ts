@@ -1,6 +1,6 @@
 /** The steps in the replication of a channel. replication/segment-frames.ts converts them to and from their frames. */
 
-import type { Attachment, Publisher } from '../../../frames/durable.js';
+import type { Attachment, DeletionMarks, Publisher } from '../../../frames/durable.js';
 import type { Epoch, StoredEntry } from '../../../frames/history.js';
 import type { RetentionRule } from '../../log/stream.js';
 
@@ -16,7 +16,7 @@ interface Entries {
 }
 
 /** The leader's state that a replica adopts with each change. */
-interface LeaderHead extends RetentionRule {
+interface LeaderHead extends RetentionRule, DeletionMarks {
   readonly firstOffset: number;
   readonly committed: number;
   readonly revision: number;

@@ -6,7 +6,7 @@
  * If a store finds damage, it never returns a partial result. It reports the damage to the node, which stops.
  */
 
-import type { OffsetRange, Publisher } from '../../../frames/durable.js';
+import type { DeletionMarks, OffsetRange, Publisher } from '../../../frames/durable.js';
 import type { Epoch } from '../../../frames/history.js';
 import type { Ancestry } from './ancestry.js';
 import type { ChangeList } from './change-list.js';
@@ -77,6 +77,8 @@ export interface Head {
   readonly publishers: readonly Publisher[];
   /** Counts the changes of the channel's attachments. It is 0 if the channel has never had one. */
   readonly revision: number;
+  /** Absent unless a deletion was ever requested. */
+  readonly marks?: DeletionMarks;
 }
 
 /** One message. */
@@ -132,8 +134,10 @@ export interface ChannelChange {
    * no longer returned, and the store erases them in the background.
    */
   readonly head: Head | null;
-  /** True if `head.firstOffset` may have passed entries that neither expired nor exceeded `size`. They are erased sooner. */
+  /** True if all removed entries of the channel must be erased soon, including those that retention removed earlier. */
   readonly isPurge?: boolean;
+  /** The same for its removed attachments. */
+  readonly isDetach?: boolean;
 }
 
 export interface StoreBatch {

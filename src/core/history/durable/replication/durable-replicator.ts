@@ -127,7 +127,7 @@ export class DurableReplicator implements ChannelReplicator {
 
   /** Returns the segment for each replica, and marks the changes as sent. */
   private takeChanges(replica: ChannelReplica, state: DurableLeaderState): (nodeId: string) => Change {
-    const { name: channel, firstOffset, lastOffset, maxEntries: size, ttlMs, committed, revision } = replica;
+    const { name: channel, firstOffset, lastOffset, maxEntries: size, ttlMs, committed, revision, marks } = replica;
     const { uncommitted, sentLast, replacements } = state;
     const entries: StoredEntry[] = [];
     for (let i = uncommitted.length - (lastOffset - sentLast); i < uncommitted.length; i++)
@@ -149,11 +149,14 @@ export class DurableReplicator implements ChannelReplicator {
         committed,
         revision,
         attachments,
+        purgedBefore: marks.purgedBefore,
+        detachedRevision: marks.detachedRevision,
+        lastErasure: marks.lastErasure,
       };
       return () => segment;
     }
     const { epochHistory, idleMs } = replica;
-    const head = { channel, firstOffset, epochHistory, size, ttlMs, idleMs, committed, revision };
+    const head = { channel, firstOffset, epochHistory, size, ttlMs, idleMs, committed, revision, ...marks };
     return (nodeId) => {
       const inherited = replacements.get(nodeId)!;
       return {

@@ -68,5 +68,8 @@ function framed(
     attachments: fields.attachments ?? NOTHING,
     requestId: fields.requestId ?? 0,
     key: fields.key ?? '',
+    purgedBefore: fields.purgedBefore ?? 0,
+    detachedRevision: fields.detachedRevision ?? 0,
+    lastErasure: fields.lastErasure ?? 0,
   };
 }

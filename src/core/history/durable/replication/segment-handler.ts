@@ -1,9 +1,11 @@
 /** The replica role for durable channels: applies the leaders' segments and answers their requests. */
 
 import { invariant } from '../../../../errors.js';
+import { DELETION_MARKS } from '../../../features.js';
 import type { StoredEntry } from '../../../frames/history.js';
 import { CHUNK_BYTES } from '../../log/wire-entries.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
+import { mayBePurge } from '../model/deletions.js';
 import type { Append, Change, Page, Replace, Request } from '../model/segment.js';
 import { attachmentsOf } from './replica-reader.js';
 import type { TermLink } from './term-link.js';
@@ -12,8 +14,13 @@ import type { TermScope } from './term-scope.js';
 export class SegmentHandler {
   /** The channels whose entries were saved for the operator, until their replicas are replaced. */
   private readonly setAside = new Set<string>();
+  /** True if an older participant sends no marks, so that any removal may have been requested. */
+  private readonly infersDeletions: boolean;
 
-  constructor(private readonly term: TermScope) {}
+  constructor(private readonly term: TermScope) {
+    const { peers } = term.owner.host;
+    this.infersDeletions = [...term.links.keys()].some((nodeId) => !peers.find(nodeId)!.supports(DELETION_MARKS));
+  }
 
   /** Handles a segment from the channel's leader on another node. Returns false if it does not fit the replica. */
   receive(link: TermLink, segment: Change | Request): boolean {
@@ -50,15 +57,23 @@ export class SegmentHandler {
         replica.drop();
         return true;
       case 'drop':
+        // No later purge reaches a former replica, so it erases its expired entries too.
+        if (replica.firstOffset > 1 && !this.isReplicaOf(replica)) replica.save().isPurge = true;
         replica.drop();
         return true;
     }
+  }
+
+  private isReplicaOf({ name }: ChannelReplica): boolean {
+    return this.term.replicasOf(name).includes(this.term.context.selfId);
   }
 
   private append(replica: ChannelReplica, segment: Append): boolean {
     if (replica.term !== this.term.number || replica.lastOffset !== segment.from - 1) return false;
     replica.save();
     replica.setRule(segment);
+    if (this.infersDeletions) this.inferDeletions(replica, segment);
+    replica.setMarks(segment);
     replica.committed = Math.max(replica.committed, segment.committed);
     for (const entry of segment.entries) replica.append(entry);
     replica.remove(segment.firstOffset - 1);
@@ -79,10 +94,21 @@ export class SegmentHandler {
     // A replica that keeps nothing gets a new copy, and a leader of an older release saves no entries.
     const mayDrop = this.setAside.delete(replica.name) || kept === 0 || !isIncremental;
     invariant(mayDrop || kept >= replica.committed, 'a replica never drops a committed entry');
+    if (this.infersDeletions) this.inferDeletions(replica, segment);
     replica.replace(number, segment, kept);
     if (isIncremental && revision + replica.revision > 0) replica.attach(segment.attachments, revision, true);
     this.term.owner.logObserver.attachmentsChanged(replica.name, replica.attachments);
     return true;
+  }
+
+  private inferDeletions(replica: ChannelReplica, segment: Append | Replace): void {
+    const change = replica.save();
+    const mayHaveMissed = segment.action === 'replace';
+    if (segment.firstOffset > replica.firstOffset)
+      change.isPurge ||= mayHaveMissed || mayBePurge(segment, this.term.retention.ageOf(replica.lastTime));
+    change.isDetach ||= mayHaveMissed
+      ? segment.revision !== replica.revision
+      : segment.attachments.some(({ isRemoved }) => isRemoved);
   }
 
   private answer(link: TermLink, request: Request): void {

@@ -4,6 +4,7 @@ import type { StoredEntry } from '../../../frames/history.js';
 import type { Position } from '../../../message.js';
 import type { Entry } from '../../log/entry-log.js';
 import { epochIndex, positionAt } from '../../log/position.js';
+import type { RemovalCause } from '../../log/stream.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
 import { untagged } from '../model/epoch-names.js';
 import type { DurableLeaderState } from '../replication/durable-leader-state.js';
@@ -108,10 +109,10 @@ export class LedChannel {
   }
 
   /** Removes the committed entries up to an offset. */
-  purge(upTo: number): void {
+  purge(upTo: number, cause: RemovalCause): void {
     const last = Math.min(upTo, this.committed);
     if (last < this.firstOffset || !this.isLed) return;
-    this.replica.remove(last);
+    this.replica.remove(last, cause);
     this.term.replicator.appended(this.replica, this.state);
   }
 
@@ -139,6 +140,13 @@ export class LedChannel {
       value: value ?? NO_VALUE,
       isRemoved: value === null,
     });
+  }
+
+  /** Removes an attachment that can hold personal data. */
+  detach(name: string, cause: RemovalCause): void {
+    const { replica } = this;
+    this.attach(name, null);
+    if (cause === 'request') replica.setMarks({ ...replica.marks, detachedRevision: replica.revision });
   }
 
   /**

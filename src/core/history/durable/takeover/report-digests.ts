@@ -7,6 +7,7 @@ import type { ReplicaSummary, ReportDigest } from '../../../frames/durable.js';
 import { hash128 } from '../../../peers/hash128.js';
 import { compareNames } from '../../../util/compare-names.js';
 import { Fifo } from '../../../util/fifo.js';
+import { isSameMarks, NO_MARKS } from '../model/deletions.js';
 import type { TermLink } from '../replication/term-link.js';
 import type { TermScope } from '../replication/term-scope.js';
 import type { Review } from './review.js';
@@ -21,6 +22,8 @@ function hashOf(reports: readonly ReplicaSummary[]): number {
   for (const one of reports) {
     text += `${one.channel} ${one.writtenTerm} ${one.firstOffset} ${one.lastOffset} ${one.committed} ${one.undelivered}`;
     text += ` ${one.revision} ${one.size} ${one.ttlMs}`;
+    // A channel without deletions has the same digest as in older releases.
+    if (!isSameMarks(one, NO_MARKS)) text += ` ${one.purgedBefore} ${one.detachedRevision} ${one.lastErasure}`;
     for (const { epoch, from, unverified } of one.epochHistory) text += ` ${epoch}${unverified ? '?' : ':'}${from}`;
     for (const { from, to } of one.holes) text += ` ${from}-${to}`;
     text += '\n';

@@ -5,6 +5,7 @@
 
 import type { ReplicaSummary } from '../../../frames/durable.js';
 import { compareNames } from '../../../util/compare-names.js';
+import { NO_MARKS } from '../model/deletions.js';
 import { NO_RANGES } from '../model/ranges.js';
 import { storingMembers } from '../model/roster.js';
 import type { ChannelSummary, Head } from '../model/store.js';
@@ -31,6 +32,7 @@ const ABSENT: Omit<ReplicaSummary, 'channel'> = {
   holes: NO_RANGES,
   publishers: [],
   lastAgeMs: 0,
+  ...NO_MARKS,
 };
 
 export const absentSummary = (channel: string): ReplicaSummary => ({ ...ABSENT, channel });
@@ -166,6 +168,7 @@ export class Reporter {
   summarize({ channel, head, bytes }: ChannelSummary): ReplicaSummary {
     const { retention, cache } = this.term;
     const { epochHistory, firstOffset, lastOffset, size, ttlMs, committed, revision, holes, publishers } = head;
+    const { purgedBefore, detachedRevision, lastErasure } = head.marks ?? NO_MARKS;
     return {
       channel,
       term: this.effectiveTerm(channel, head),
@@ -183,6 +186,9 @@ export class Reporter {
       holes,
       publishers,
       lastAgeMs: retention.ageOf(head.lastTime),
+      purgedBefore,
+      detachedRevision,
+      lastErasure,
     };
   }
 

@@ -161,7 +161,7 @@ export class TakeoverPlanner {
     const { lastOffset } = newest;
     const setAside = [...rivals];
     const sources = new Map<string, Ranges>();
-    let { firstOffset, committed } = newest;
+    let { firstOffset, committed, purgedBefore } = newest;
     let undelivered = 0;
     for (const [nodeId, report] of reports) {
       const shared = sharedOffset(report, newest);
@@ -169,6 +169,7 @@ export class TakeoverPlanner {
       committed = Math.max(committed, Math.min(report.committed, shared));
       if (lastEpochOf(report) !== lastEpochOf(newest)) continue;
       firstOffset = Math.max(firstOffset, firstOffsetAt(report, lastOffset));
+      purgedBefore = Math.max(purgedBefore, report.purgedBefore);
       // If the previous leader is gone, all entries count as delivered.
       if (report.lastOffset === lastOffset) undelivered = Math.max(undelivered, report.undelivered);
     }
@@ -183,7 +184,7 @@ export class TakeoverPlanner {
     }
     const idleMs = Math.min(...[...reports.values()].map((report) => report.idleMs));
     undelivered = Math.min(undelivered, lastOffset - firstOffset + 1);
-    const log = { ...newest, firstOffset, committed, undelivered, idleMs };
+    const log = { ...newest, firstOffset, committed, undelivered, idleMs, purgedBefore };
     return { holder, log, sources, setAside, reset, lostUpTo };
   }
 }

@@ -8,6 +8,7 @@ import type { Epoch, StoredEntry } from '../../../frames/history.js';
 import { continuedWithEntries } from '../../log/position.js';
 import { CHUNK_BYTES } from '../../log/wire-entries.js';
 import { type ChannelReplica, holesAfter } from '../disk/channel-replica.js';
+import { marksOf } from '../model/deletions.js';
 import { retagged } from '../model/epoch-names.js';
 import type { Ranges } from '../model/ranges.js';
 import type { Change, Inheritance } from '../model/segment.js';
@@ -128,7 +129,16 @@ export class Takeover {
     const epoch = this.replicator.newEpoch(name, log.lastOffset + 1);
     const { size, ttlMs } = term.ruleFor(name, log);
     const { firstOffset, idleMs, committed, revision } = log;
-    const head = { firstOffset, idleMs, committed, revision, size, ttlMs, attachments: tail.attachments };
+    const head = {
+      firstOffset,
+      idleMs,
+      committed,
+      revision,
+      size,
+      ttlMs,
+      attachments: tail.attachments,
+      ...marksOf(log),
+    };
     const epochHistory = this.epochsOf(adoption, epoch);
     const state = new DurableLeaderState(epoch.epoch, log.lastOffset, term.followersOf(name));
     const holes = new Map<string, Ranges>();
