@@ -3,6 +3,7 @@
  * and contains the bugs of handlers. It needs no socket, so tests call it directly.
  */
 
+import { convertOnce } from '../core/util/shared-value.js';
 import { MeshError } from '../errors.js';
 import { admitRequest } from '../flow-control/admission.js';
 import { channelsOf } from './auth/authenticator.js';
@@ -120,7 +121,8 @@ export class Dispatcher {
   /** A result usually arrives in a callback of the core, which an exception must not reach. */
   private present<Response>(presenter: Presenter<Response>, result: unknown, params: never): Response | MeshError {
     try {
-      return presenter.result(result as never, params);
+      // Calls share a result only if their parameters are equivalent.
+      return convertOnce(result, () => presenter.result(result as never, params), presenter);
     } catch (error) {
       return this.guard.bug(error);
     }

@@ -399,6 +399,7 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   Decompression: 'gateway/input-throttle',
   'HTTP responses of a client listener': 'gateway/http/responder',
   'HTTP output of client listeners': 'gateway/output-pacer conformance/adapters/budgets',
+  'Results of history, presence and map reads': 'core/history/client/shared-reads node/shared-reads',
   'Backend input': 'flow-control/fair-scheduler',
   'Script callbacks': 'scripting/callback-throttle',
   Delivery: 'gateway/websocket/compression',

@@ -5,6 +5,7 @@
 import { validateChannelName } from '../../core/channel-name.js';
 import { type HistoryQuery, MAX_READ } from '../../core/history/client/query.js';
 import type { HistoryOutcome, Message, NotAnswered } from '../../core/message.js';
+import { convertOnce } from '../../core/util/shared-value.js';
 import { badRequest, ERRORS, type ErrorCode, notAvailable } from './codes.js';
 import type { Fields, Requests } from './wire/frames.js';
 import { publicationOf, sinceOf } from './wire/publication.js';
@@ -29,7 +30,11 @@ export function readHistory(
   const respond = (outcome: HistoryOutcome): void => {
     if (!outcome.ok) return done(outcome.reason === 'no_history' ? NO_HISTORY : ERRORS.internal, {});
     if (!outcome.recovered) return done(ERRORS.unrecoverablePosition, {});
-    done(null, { publications: pageOf(outcome.messages, page).map(publicationOf), ...outcome.position });
+    const resultOf = (): Fields => ({
+      publications: pageOf(outcome.messages, page).map(publicationOf),
+      ...outcome.position,
+    });
+    done(null, convertOnce(outcome, resultOf, `centrifuge ${JSON.stringify(page)}`));
   };
   const query = queryFor(page);
   const readAll = (): void => mesh.history(channel, { limit: MAX_READ }, respond);

@@ -8,6 +8,7 @@ import { recordDrop } from '../../core/drop-reasons.js';
 import type { Message, PresenceOutcome } from '../../core/message.js';
 import { type PresenceChangeEntry, type PresenceMember, presenceEvent } from '../../core/presence/entry-codec.js';
 import { parseBigIntJson, stringifyBigIntJson } from '../../core/util/bigint-json.js';
+import { convertOnce } from '../../core/util/shared-value.js';
 import { parseJsonObject } from '../../wire/json-input.js';
 import { badRequest, ERRORS, type ErrorCode, limitExceeded } from './codes.js';
 import type { AdapterDeps, Mesh } from './deps.js';
@@ -63,9 +64,11 @@ type Done = (error: ErrorCode | null, result: Fields) => void;
 
 /** Calls `done` once with either an error or a result. */
 export function readPresence(mesh: PresenceMesh, { channel }: { readonly channel: string }, done: Done): void {
-  queryPresence(mesh, channel, undefined, done, ({ members }) => ({
-    presence: Object.fromEntries(members.map((member) => [member.client, clientInfo(member)])),
-  }));
+  queryPresence(mesh, channel, undefined, done, (found) => convertOnce(found, presenceResult));
+}
+
+function presenceResult({ members }: Found): Fields {
+  return { presence: Object.fromEntries(members.map((member) => [member.client, clientInfo(member)])) };
 }
 
 export function readPresenceStats(mesh: PresenceMesh, { channel }: { readonly channel: string }, done: Done): void {

@@ -3,6 +3,7 @@ import { unescape as percentDecode } from 'node:querystring';
 import type { HandshakeRequest } from '../../core/connection.js';
 import { recordInternalError } from '../../core/internal-error.js';
 import type { Log, Meter } from '../../core/ports.js';
+import { convertOnce } from '../../core/util/shared-value.js';
 import type { HttpRoute } from '../../gateway/handlers.js';
 import type { AppService } from './app-service.js';
 import { authenticate } from './http-auth.js';
@@ -68,7 +69,7 @@ export function apiRoute(
     maxBodySource: 'the largest request that maxDataBytes and maxBatchSize allow',
     serve(request, body, respond) {
       handle(request, body).then(
-        (result) => respond(200, JSON.stringify(result)),
+        (result) => respond(200, convertOnce(result, JSON.stringify)),
         (error: unknown) => {
           if (error instanceof HttpError) return respond(error.status, JSON.stringify({ error: error.message }));
           recordInternalError(reporter, 'a Pusher API request', error);

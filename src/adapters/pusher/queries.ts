@@ -1,6 +1,7 @@
 /** The HTTP API's requests about channels and users. Results cover the whole cluster; an incomplete result is a 503 error. */
 import type { ResultOf } from '../../api/methods/table.js';
 import type { HistoryOutcome, PresenceOutcome } from '../../core/message.js';
+import { convertOnce } from '../../core/util/shared-value.js';
 import type { AppService } from './app-service.js';
 import { isCache, isPresence, isUserChannel } from './channels.js';
 import type { RemoteCount } from './connection-counts.js';
@@ -101,14 +102,20 @@ export async function countConnections({ clients, remoteConnections }: AppServic
 export async function listUsers(service: AppService, name: string): Promise<object> {
   check(service.app.validateChannel(name));
   if (!isPresence(name)) throw new HttpError(400, 'only presence channels have users');
-  return { users: [...(await usersOf(service, name))].map((id) => ({ id })) };
+  return convertOnce(await usersOf(service, name), userList);
 }
+
+const userList = (users: ReadonlySet<string>): object => ({ users: [...users].map((id) => ({ id })) });
 
 async function usersOf({ app, node }: AppService, name: string): Promise<ReadonlySet<string>> {
   const list = await new Promise<PresenceOutcome>((resolve) => node.mesh.presence(app.toMesh(name), {}, resolve));
   if (!list.ok) throw new HttpError(503, `cannot read the members of ${name} (${list.reason}); retry the request`);
   if (!list.complete) throw new HttpError(503, `${name} has too many members to list (presence.maxListSize)`);
-  return new Set(list.members.map(({ user }) => user).filter((user) => user !== ''));
+  return convertOnce(list, distinctUsers);
+}
+
+function distinctUsers({ members }: Extract<PresenceOutcome, { ok: true }>): ReadonlySet<string> {
+  return new Set(members.map(({ user }) => user).filter((user) => user !== ''));
 }
 
 async function userCount(service: AppService, name: string): Promise<number> {

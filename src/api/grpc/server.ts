@@ -8,6 +8,7 @@ import type { ApiConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { LogFields } from '../../core/ports.js';
+import { convertOnce } from '../../core/util/shared-value.js';
 import { MeshError } from '../../errors.js';
 import { admitRequest } from '../../flow-control/admission.js';
 import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
@@ -292,7 +293,7 @@ export class GrpcApi {
     };
     if (method.responseStream || UNCOUNTED_PATHS.includes(method.path)) return { ...method, requestDeserialize };
     const responseSerialize = (response: unknown): Buffer => {
-      const bytes = method.responseSerialize(response);
+      const bytes = convertOnce(response, method.responseSerialize);
       // grpc-js writes the response in a later microtask.
       setImmediate(() => this.deps.outbound.recordWrite(bytes.length));
       return bytes;

@@ -1,6 +1,7 @@
 /** Implements the methods that methods/maps.ts declares. The library uses the same handlers. */
 import { formatPosition } from '../../core/history/log/position.js';
-import type { MapEntry, MapFailure, MapWrite } from '../../core/map.js';
+import type { MapEntry, MapFailure, MapState, MapWrite } from '../../core/map.js';
+import { convertOnce } from '../../core/util/shared-value.js';
 import { type ErrorName, MeshError } from '../../errors.js';
 import type { Backplane } from '../backplane.js';
 import type { MAP_METHODS } from '../methods/maps.js';
@@ -54,24 +55,16 @@ export function mapHandlers(backplane: Pick<Backplane, 'maps'>): Handlers<keyof 
     'map.get': ({ channel, key, limit }, done, fail, context) =>
       backplane.maps.read(channel, limit === 0 ? { countOnly: true } : { key }, (outcome) => {
         if (!outcome.ok) return fail(mapError(outcome));
-        const { position, keys, bytes, entries } = outcome.state;
         // Thousands of pipelined calls can share one read, so skip the encoding once their connection has closed.
-        const newest = context?.isCancelled()
-          ? []
-          : limit === undefined
-            ? encodeAll(entries)
-            : entries.slice(-limit).map(entryOf);
-        done({ position: formatPosition(position), keys, bytes, entries: newest });
+        const count = context?.isCancelled() ? 0 : (limit ?? Number.POSITIVE_INFINITY);
+        done(convertOnce(outcome, ({ state }) => newestOf(state, count), `map.get ${count}`));
       }),
   };
 }
 
-/** Calls that share a read also share its encoded entries. */
-const encoded = new WeakMap<readonly MapEntry[], ResultOf<'map.get'>['entries']>();
-
-function encodeAll(entries: readonly MapEntry[]): ResultOf<'map.get'>['entries'] {
-  if (!encoded.has(entries)) encoded.set(entries, entries.map(entryOf));
-  return encoded.get(entries)!;
+function newestOf({ position, keys, bytes, entries }: MapState, count: number): ResultOf<'map.get'> {
+  const newest = entries.slice(Math.max(0, entries.length - count));
+  return { position: formatPosition(position), keys, bytes, entries: newest.map(entryOf) };
 }
 
 const entryOf = (entry: MapEntry): ResultOf<'map.get'>['entries'][number] => ({

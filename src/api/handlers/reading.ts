@@ -5,6 +5,7 @@ import { isAMap } from '../../core/map.js';
 import { backendView } from '../../core/message/views.js';
 import { type HistoryOutcome, type PresenceOutcome, READ_ERRORS } from '../../core/message.js';
 import { infoOf, type PresenceMember } from '../../core/presence/entry-codec.js';
+import { convertOnce } from '../../core/util/shared-value.js';
 import { MeshError } from '../../errors.js';
 import { FILTERS_FULL } from '../../flow-control/heap-budget.js';
 import type { Backplane, FollowOutcome } from '../backplane.js';
@@ -23,7 +24,7 @@ export function readHandlers(backplane: Backplane): Handlers<keyof typeof READ_M
         ...(withTimes ? { withAges: true } : {}),
       };
       backplane.history(channel, query, (outcome) => {
-        if (outcome.ok) return done(historyOf(outcome));
+        if (outcome.ok) return done(convertOnce(outcome, historyOf));
         if (outcome.reason === 'no_history')
           return fail(
             new MeshError(
@@ -38,7 +39,7 @@ export function readHandlers(backplane: Backplane): Handlers<keyof typeof READ_M
     'history.purge': ({ channel }, done, fail) => purgeHistory(backplane, channel, () => done({}), fail),
     presence: ({ channel, limit }, done, fail) =>
       backplane.presence(channel, { limit }, (outcome) => {
-        if (outcome.ok) done(memberListOf(outcome));
+        if (outcome.ok) done(convertOnce(outcome, memberListOf));
         else fail(presenceError(channel, outcome.reason));
       }),
   };

@@ -3,6 +3,7 @@
  * later changes are sent as events.
  */
 import type { Cancel } from '../../core/ports.js';
+import { convertOnce } from '../../core/util/shared-value.js';
 import { MeshError } from '../../errors.js';
 import type { Backplane } from '../backplane.js';
 import { memberListOf, memberOf, presenceError } from '../handlers/reading.js';
@@ -40,7 +41,7 @@ export class PresenceWatches {
         this.write({ channel, event: change.event, ...memberOf(change), clients: change.clients, users: change.users }),
       (outcome) => {
         follow.fail = null;
-        if (outcome.ok) return done(memberListOf(outcome));
+        if (outcome.ok) return done(convertOnce(outcome, memberListOf));
         this.follows.delete(channel);
         fail(presenceError(channel, outcome.reason));
       },

@@ -18,6 +18,7 @@ import { notReady, type PublishRefusal } from '../publish-refusal.js';
 import type { ClientParts } from './client/parts.js';
 import { Producer } from './client/producer.js';
 import { type HistoryQuery, PagedRead } from './client/query.js';
+import { weightOfEntries } from './client/read-pacer.js';
 import { Reader } from './client/reader.js';
 import { StreamReceivers } from './client/receivers.js';
 import { RecoveryCoordinator } from './client/recovery.js';
@@ -153,6 +154,17 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
   /** Reads the messages after a position, or the newest ones. `done` is called once. */
   read(channel: string, query: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
     if (!this.hasReplicas) return done({ ok: false, reason: 'unavailable' });
+    this.reader.shared.read<HistoryOutcome>(
+      {
+        key: `history ${JSON.stringify(query)} ${channel}`,
+        start: (ended) => this.readPages(channel, query, ended),
+        weigh: (outcome) => (outcome.ok ? weightOfEntries(outcome.messages) : 0),
+      },
+      done,
+    );
+  }
+
+  private readPages(channel: string, query: HistoryQuery, done: (outcome: HistoryOutcome) => void): void {
     const request = this.reader.requestFor(channel, query.since ?? null);
     const ended = (outcome: HistoryOutcome): void => {
       const problem = outcome.ok ? undefined : this.reader.whyWaiting(channel);
@@ -313,6 +325,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
   }
 
   stop(): void {
+    this.reader.shared.stop();
     this.consumers.stop();
     this.service.stop();
     this.maps.stop();

@@ -363,6 +363,7 @@ export class MeshComponents implements HistoryHost {
           if (channel !== undefined) subscribers.reevaluate(channel);
         },
         has: (channel) => this.hasPresence(channel),
+        reads: history.reader.shared,
         members: (...request) => history.reader.readSnapshot(...request),
       },
       context,

@@ -18,6 +18,7 @@ import { encodeMapWrite, type MapMark } from '../message/map-headers.js';
 import { type Message, type PublishResult, READ_ERRORS } from '../message.js';
 import type { Subscriber } from '../ports.js';
 import type { PublishRefusal } from '../publish-refusal.js';
+import { convertOnce } from '../util/shared-value.js';
 import type { MeshComponents } from './components.js';
 
 type Written = (outcome: MapWriteOutcome) => void;
@@ -60,7 +61,7 @@ export class MeshMaps {
     const refusal = problem === null ? this.refusal(channel) : failure('invalid', problem);
     if (refusal !== null) return done(refusal);
     this.parts.history!.maps.read(channel, query, (result) =>
-      done('problem' in result ? result : { ok: true, state: result.state }),
+      done('problem' in result ? result : convertOnce(result, ({ state }) => ({ ok: true, state }), 'outcome')),
     );
   }
 

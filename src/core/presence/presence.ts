@@ -10,6 +10,8 @@ import type { CoreContext } from '../context.js';
 import { PRESENCE_SYNC } from '../features.js';
 import type { DataFrame } from '../frames/index.js';
 import type { PresenceFrame } from '../frames/presence.js';
+import { weightOf } from '../history/client/read-pacer.js';
+import type { SharedQuery, SharedReads } from '../history/client/shared-reads.js';
 import type { InternalStreams } from '../history/memory/internal-streams.js';
 import type { OccupancyOptions, Tuning } from '../mesh-options.js';
 import type { Position, PresenceOutcome, SubscribeOutcome } from '../message.js';
@@ -26,7 +28,7 @@ import {
 } from '../presence-stream-name.js';
 import { Confirmations } from './confirmations.js';
 import { type CorrectionRequest, type CorrectionResponse, Corrections } from './corrections.js';
-import { type PresenceChangeEntry, readEntry } from './entry-codec.js';
+import { type PresenceChangeEntry, type PresenceMember, readEntry } from './entry-codec.js';
 import { LocalPresence } from './local-presence.js';
 import { LocalViews } from './local-views.js';
 import { PresenceConsumer } from './log-consumer.js';
@@ -51,6 +53,7 @@ export interface PresenceDeps {
   readonly peers: PeerTable;
   readonly rpc: PeerRpc;
   readonly streams: InternalStreams;
+  readonly reads: SharedReads;
   /** Called when the leader has recorded members of the channel, so that their pending subscribes can be confirmed. */
   confirmed(channel: string): void;
   readonly subscriptions: PresenceSubscriptions;
@@ -78,6 +81,11 @@ export interface PresenceSubscriptions {
 
 /** Returns the grace period of a channel in milliseconds, or undefined if the node's default applies. */
 export type GracePolicy = (channel: string, kind: 'presence' | 'occupancy') => number | undefined;
+
+function weightOfMembers(members: readonly PresenceMember[]): number {
+  const bytes = members.reduce((sum, { user, info }) => sum + user.length + info.length, 0);
+  return weightOf(members.length, bytes);
+}
 
 export class Presence {
   gracePolicy: GracePolicy | null = null;
@@ -247,10 +255,22 @@ export class Presence {
   }
 
   list(channel: string, limit = Number.POSITIVE_INFINITY, done: (outcome: PresenceOutcome) => void): void {
+    const max = Math.min(limit, this.tuning.presenceListed);
+    // Subscribes wait for the counts, which cost little.
+    if (max === 0) return this.readList(channel, 0, done);
+    const query: SharedQuery<PresenceOutcome> = {
+      key: `presence ${max} ${channel}`,
+      start: (ended) => this.readList(channel, max, ended),
+      weigh: (outcome) => (outcome.ok ? weightOfMembers(outcome.members) : 0),
+    };
+    this.deps.reads.read(query, done);
+  }
+
+  private readList(channel: string, limit: number, done: (outcome: PresenceOutcome) => void): void {
     this.localPresence.flushChannel(channel);
     this.deps.members(
       presenceStreamOf(channel),
-      Math.min(limit, this.tuning.presenceListed),
+      limit,
       (position, snapshot) => {
         const entry = readEntry(snapshot);
         if (entry === null || !('members' in entry)) return done({ ok: false, reason: 'unavailable' });

@@ -3,6 +3,7 @@
 import type { ServiceDefinition } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
 import type { Authorize } from '../../../api/auth/authenticator.js';
+import { convertOnce } from '../../../core/util/shared-value.js';
 import { lazy } from '../../../runtime/lazy.js';
 import { packagePath } from '../../../runtime/package-path.js';
 import { plain, readMessage } from '../wire/protobuf.js';
@@ -36,7 +37,7 @@ export class ServerGrpc {
     if (name === 'Batch') return this.batch(request as Batch, authorize, respond);
     const method = name.replace(/\B[A-Z]/g, '_$&').toLowerCase();
     this.calls.run(callOf(method, request as Raw), authorize, (error, result) =>
-      respond(error === null ? { result: plain(result) } : { error: errorFields(error) }),
+      respond(error === null ? convertOnce(result, responseOf) : { error: errorFields(error) }),
     );
   }
 
@@ -46,9 +47,11 @@ export class ServerGrpc {
       return callOf(method, command[method] as Raw);
     });
     const replyOf = ([error, result]: CallResult, i: number): object =>
-      error === null ? { [calls[i].method]: plain(result) } : { error: errorFields(error) };
+      error === null ? { [calls[i].method]: convertOnce(result, plain) } : { error: errorFields(error) };
     this.calls.runAll(calls, parallel, authorize, (outcomes) => respond({ replies: outcomes.map(replyOf) }));
   }
 }
+
+const responseOf = (result: CallResult[1]): object => ({ result: plain(result) });
 
 const callOf = (method: string, raw: Raw): Call => ({ method, read: (shape) => readMessage(shape, raw) });

@@ -3,6 +3,7 @@ import { PUBLISHERS, READERS } from '../../../api/auth/authenticator.js';
 import { validateChannelName } from '../../../core/channel-name.js';
 import { formatPosition } from '../../../core/history/log/position.js';
 import type { MapEntry, MapQuery, MapSet, MapState, MapWrite } from '../../../core/map.js';
+import { convertOnce } from '../../../core/util/shared-value.js';
 import { badRequest, notAvailable } from '../codes.js';
 import { mapError } from '../maps.js';
 import type { Fields } from '../wire/frames.js';
@@ -69,14 +70,15 @@ export const MAP_METHODS: Readonly<Record<string, ServerMethod>> = {
     run(mesh, request, done) {
       const { channel, key, limit } = request;
       const query = key === '' ? { countOnly: limit === 0 } : { key };
-      read(mesh, channel, query, done, (state) => pageOf(state, request));
+      const format = `centrifuge ${limit} ${request.cursor}`;
+      read(mesh, channel, query, done, (found) => convertOnce(found, () => pageOf(found, request), format));
     },
   },
   map_stats: {
     ...reading,
     shape: { channel: 'text' },
     run: (mesh, { channel }, done) =>
-      read(mesh, channel, { countOnly: true }, done, ({ keys }) => ({ num_keys: keys })),
+      read(mesh, channel, { countOnly: true }, done, ({ state }) => ({ num_keys: state.keys })),
   },
   map_read_stream: {
     ...reading,
@@ -123,17 +125,18 @@ function write(mesh: ServerDeps, channel: string, change: MapWrite, done: Done):
   });
 }
 
-function read(mesh: ServerDeps, channel: string, query: MapQuery, done: Done, of: (state: MapState) => Fields): void {
+type Found = { readonly state: MapState };
+
+function read(mesh: ServerDeps, channel: string, query: MapQuery, done: Done, of: (found: Found) => Fields): void {
   const problem = validateChannelName(channel);
   if (problem !== null) return done(badRequest(problem), {});
-  mesh.maps.read(channel, query, (outcome) =>
-    outcome.ok ? done(null, of(outcome.state)) : done(mapError(outcome), {}),
-  );
+  mesh.maps.read(channel, query, (outcome) => (outcome.ok ? done(null, of(outcome)) : done(mapError(outcome), {})));
 }
 
 /** Pages are sorted by key, and the cursor is the last key of the previous page. A negative limit selects all entries. */
-function pageOf({ entries, position }: MapState, { key, cursor, limit }: Request): Fields {
-  const rest = key === '' ? entries.filter((entry) => entry.key > cursor).sort(byKey) : entries;
+function pageOf(found: Found, { key, cursor, limit }: Request): Fields {
+  const { entries, position } = found.state;
+  const rest = key === '' ? convertOnce(found, sortedByKey).filter((entry) => entry.key > cursor) : entries;
   const page = limit > 0 ? rest.slice(0, limit) : rest;
   const now = Date.now();
   return {
@@ -143,4 +146,4 @@ function pageOf({ entries, position }: MapState, { key, cursor, limit }: Request
   };
 }
 
-const byKey = (a: MapEntry, b: MapEntry): number => (a.key < b.key ? -1 : 1);
+const sortedByKey = ({ state }: Found): MapEntry[] => state.entries.toSorted((a, b) => (a.key < b.key ? -1 : 1));

@@ -4,6 +4,7 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { memberText, memberTexts } from '../../../core/util/raw-json.js';
+import { convertOnce } from '../../../core/util/shared-value.js';
 import { InvalidJson, parseJsonInput } from '../../../wire/json-input.js';
 import {
   type Command,
@@ -138,19 +139,22 @@ function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
+const MAX_CONCATENATED = 16;
+const withComma = (text: string, member: string): string => (text === '' ? member : `${text},${member}`);
+
 /** Encodes a reply or push as one line, without a line terminator. */
 export function writeJson(fields: Fields): string {
-  let text = '{';
-  for (const [name, value] of Object.entries(fields)) {
-    if (value === undefined) continue;
-    text += `${text === '{' ? '' : ','}${JSON.stringify(name)}:${writeValue(value)}`;
-  }
-  return `${text}}`;
+  const members: string[] = [];
+  for (const [name, value] of Object.entries(fields))
+    if (value !== undefined) members.push(`${JSON.stringify(name)}:${writeValue(value)}`);
+  // Concatenation does not copy a large member, but a string of many parts is slow to copy for each receiver of a shared result.
+  const text = members.length > MAX_CONCATENATED ? members.join(',') : members.reduce(withComma, '');
+  return `{${text}}`;
 }
 
 function writeValue(value: Exclude<Value, undefined>): string {
   if (value instanceof Payload || value instanceof EncodedList) return value.json;
   if (typeof value !== 'object') return JSON.stringify(value);
   if (Array.isArray(value)) return `[${value.map(writeValue).join(',')}]`;
-  return writeJson(value as Fields);
+  return convertOnce(value as Fields, writeJson);
 }

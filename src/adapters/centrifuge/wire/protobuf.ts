@@ -1,6 +1,7 @@
 /** The protobuf format: any number of length-prefixed commands or replies per frame. See proto/centrifuge.proto. */
 import { isUtf8 } from 'node:buffer';
 import { loadSync, type MessageTypeDefinition } from '@grpc/proto-loader';
+import { convertOnce } from '../../../core/util/shared-value.js';
 import { lazy } from '../../../runtime/lazy.js';
 import { packagePath } from '../../../runtime/package-path.js';
 import { ByteReader, varintLength, writeVarint } from '../../../wire/protobuf.js';
@@ -105,19 +106,27 @@ export function readEmulationRequest(body: Uint8Array): EmulationRequest | null 
 
 /** Encodes a length-prefixed reply. */
 export function writeProtobuf(fields: Fields): Uint8Array {
-  return withLength(replyCodec().serialize(plain(fields) as object));
+  const method = SHARED_RESULTS.find((name) => fields[name] !== undefined);
+  if (method === undefined) return withLength([serializeReply(fields)]);
+  // Concatenated messages decode as one, so only the ID is encoded for each receiver.
+  const result = convertOnce(fields[method], (value) => serializeReply({ [method]: value }), writeProtobuf);
+  return withLength([serializeReply({ id: fields.id }), result]);
 }
+
+const SHARED_RESULTS = ['presence', 'history'] as const;
+const serializeReply = (fields: Fields): Buffer => replyCodec().serialize(plain(fields) as object);
 
 /** Encodes a publication for an EncodedList. */
 export function writePublication(fields: Fields): Uint8Array {
   return publicationCodec().serialize(plain(fields) as object);
 }
 
-function withLength(message: Buffer): Uint8Array {
-  const head = varintLength(message.length);
-  const frame = Buffer.allocUnsafe(head + message.length);
-  writeVarint(frame, 0, message.length);
-  message.copy(frame, head);
+function withLength(parts: readonly Buffer[]): Uint8Array {
+  const length = parts.reduce((sum, part) => sum + part.length, 0);
+  let at = varintLength(length);
+  const frame = Buffer.allocUnsafe(at + length);
+  writeVarint(frame, 0, length);
+  for (const part of parts) at += part.copy(frame, at);
   return frame;
 }
 

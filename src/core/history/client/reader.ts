@@ -1,6 +1,6 @@
 /**
  * Sends read requests to a channel's current leader, and retries until it responds or the request times out. Identical
- * requests made in the same tick are sent once.
+ * requests made in the same tick are sent once, and their callers are paced.
  */
 
 import type { CoreContext } from '../../context.js';
@@ -15,6 +15,8 @@ import { STALLED_REQUEST_MS } from '../leader/group.js';
 import type { ReadReply, ReadRequest } from '../leader/read-handler.js';
 import { positionAt } from '../log/position.js';
 import type { ClientParts } from './parts.js';
+import { ReadPacer, weightOfEntries } from './read-pacer.js';
+import { SharedReads } from './shared-reads.js';
 
 type Done = (response: ReadReply | null) => void;
 
@@ -38,6 +40,8 @@ const MAX_PROBED = 16;
 const NO_LIMIT = 1_000_000;
 
 export class Reader {
+  readonly shared: SharedReads;
+  private readonly pacer: ReadPacer;
   private readonly pendingReads = new Set<PendingRead>();
   private readonly inFlight = new Map<number, PendingRead>();
   /** The reads started in this tick, by request key. */
@@ -48,7 +52,10 @@ export class Reader {
   constructor(
     private readonly context: CoreContext,
     private readonly history: ClientParts,
-  ) {}
+  ) {
+    this.pacer = new ReadPacer(context.clock);
+    this.shared = new SharedReads(context.clock, this.pacer);
+  }
 
   get waiting(): number {
     return this.pendingReads.size;
@@ -172,7 +179,11 @@ export class Reader {
 
   private end(pending: PendingRead, response: ReadReply | null): void {
     this.inFlight.delete(pending.id);
-    if (this.pendingReads.delete(pending)) for (const { done } of pending.callers) done(response);
+    if (!this.pendingReads.delete(pending)) return;
+    const { callers } = pending;
+    const calls = [...callers].map((caller) => () => callers.has(caller) && caller.done(response));
+    if (calls.length === 1) calls[0]();
+    else this.pacer.deliver(weightOfEntries(response?.entries ?? []), calls);
   }
 
   /**

@@ -6,9 +6,11 @@ import { changeOf } from '../../message/map-headers.js';
 import { bytesOf, READ_ERRORS, type RecoveryFailure, type SubscribeOutcome } from '../../message.js';
 import { PeerRequest } from '../../peers/request.js';
 import type { Cancel } from '../../ports.js';
+import { weightOfEntries } from '../client/read-pacer.js';
 import type { SnapshotSource } from '../client/recovery.js';
 import { MIN_PAGE_BYTES } from '../client/replay-budget.js';
 import type { ReplayTarget } from '../client/replay-target.js';
+import type { SharedQuery } from '../client/shared-reads.js';
 import { LeaderClient } from '../durable/service/leader-client.js';
 import type { LogService } from '../durable/service/log-service.js';
 import { Admission } from './admission.js';
@@ -16,7 +18,6 @@ import { EmptyMapFinder } from './empty-map-finder.js';
 import { KnownStates } from './known-states.js';
 import { MapLeader } from './map-leader.js';
 import type { MapHost } from './ports.js';
-import { ReadPacer } from './read-pacer.js';
 import { STATE_REQUEST, type StateRequest, type StateResponse } from './state-request.js';
 
 type Result = StateResponse | MapFailure;
@@ -34,14 +35,7 @@ export class Maps {
   readonly leader: MapLeader;
   private readonly client: LeaderClient<StateRequest, Result>;
   private readonly admission: Admission;
-  /** The reads that have not been sent yet, by their query. */
-  private readonly batch = new Map<
-    string,
-    { readonly request: Read; readonly done: ((result: Result) => void)[]; ended: number }
-  >();
-  private isSendScheduled = false;
   private reads = 0;
-  private readonly pacer: ReadPacer;
   private readonly knownStates = new KnownStates();
 
   constructor(
@@ -50,7 +44,6 @@ export class Maps {
     service: LogService,
   ) {
     this.leader = new MapLeader(context, history);
-    this.pacer = new ReadPacer(context.clock, () => this.sendSoon());
     this.admission = new Admission(context.clock, history.recoveries.budget);
     const request = new PeerRequest(history.host.rpc, STATE_REQUEST, (body, respond) => this.serve(body, respond));
     const leaderOf = (channel: string): string | undefined => history.groupFor(channel).replicasOf(channel)[0];
@@ -84,7 +77,7 @@ export class Maps {
     return waiting === undefined ? null : unavailable(waiting);
   }
 
-  /** Calls `done` once. Identical reads in one tick share a request, which stops once all their targets have ended. */
+  /** Calls `done` once. Identical reads share a request, which stops once all their targets have ended. */
   read(
     channel: string,
     { key, countOnly, isForSubscriber }: Query,
@@ -93,13 +86,19 @@ export class Maps {
   ): void {
     if (this.reads >= MAX_READS) return done(unavailable(`this node has ${MAX_READS} open reads of maps; retry later`));
     const request = { channel, key, countOnly, isForSubscriber };
-    const name = JSON.stringify(request);
-    const shared = this.batch.get(name) ?? { request, done: [], ended: 0 };
-    this.batch.set(name, shared);
-    shared.done.push(done);
+    const query: SharedQuery<Result> = {
+      key: `map ${JSON.stringify(request)}`,
+      overlaps: key !== undefined || countOnly || isForSubscriber,
+      start: (ended, isAbandoned) => this.send(request, ended, isAbandoned),
+      // `Admission` paces the subscribers by the size of the map.
+      weigh: (result) => ('state' in result && !isForSubscriber ? weightOfEntries(result.state.entries) : 0),
+    };
     this.reads++;
-    target?.onEnd(() => shared.ended++);
-    this.sendSoon();
+    const cancel = this.history.reader.shared.read(query, (result) => {
+      this.reads--;
+      done(result);
+    });
+    target?.onEnd(cancel);
   }
 
   /** Deletes the earlier values of a map from all replicas. Calls `done` once, with null if that has succeeded. */
@@ -124,41 +123,20 @@ export class Maps {
       : unavailable(`${operation} requires lumesh 0.7.0 or later on all nodes; upgrade ${older.join(', ')}`);
   }
 
-  private sendSoon(): void {
-    if (this.isSendScheduled || this.batch.size === 0) return;
-    this.isSendScheduled = true;
-    this.context.clock.defer(() => this.sendBatch());
-  }
-
-  private sendBatch(): void {
-    const batch = [...this.batch].filter(([name]) => !this.pacer.isDelivering(name));
-    for (const [name] of batch) this.batch.delete(name);
-    this.isSendScheduled = false;
-    for (const [name, shared] of batch) {
-      const { request, done } = shared;
-      const { channel, key, countOnly, isForSubscriber } = request;
-      const known = isForSubscriber ? this.knownStates.get(channel) : undefined;
-      this.client.send({
-        channel,
-        timeoutMs: this.context.tuning.subscribeTimeoutMs,
-        isLargeRead: key === undefined && !countOnly,
-        requestFor: () => ({ channel, key, countOnly, known: known?.position }),
-        refusal: () =>
-          shared.ended === done.length ? unavailable('the subscribers have left') : this.refusal(channel),
-        failure: (why) =>
-          unavailable(`cannot read ${channel}: ${READ_ERRORS[why === 'stopped' ? 'not_ready' : 'unavailable']}`),
-        done: (response) => {
-          const result = isForSubscriber && 'state' in response ? this.complete(channel, known, response) : response;
-          const readers = done.map((one) => () => {
-            this.reads--;
-            one(result);
-          });
-          // Subscribers share their encodings, and `Admission` paces them.
-          if ('state' in result && !isForSubscriber) this.pacer.deliver(name, result.state, readers);
-          else for (const reader of readers) reader();
-        },
-      });
-    }
+  private send(request: Read, done: (result: Result) => void, isAbandoned: () => boolean): void {
+    const { channel, key, countOnly, isForSubscriber } = request;
+    const known = isForSubscriber ? this.knownStates.get(channel) : undefined;
+    this.client.send({
+      channel,
+      timeoutMs: this.context.tuning.subscribeTimeoutMs,
+      isLargeRead: key === undefined && !countOnly,
+      requestFor: () => ({ channel, key, countOnly, known: known?.position }),
+      refusal: () => (isAbandoned() ? unavailable('the subscribers have left') : this.refusal(channel)),
+      failure: (why) =>
+        unavailable(`cannot read ${channel}: ${READ_ERRORS[why === 'stopped' ? 'not_ready' : 'unavailable']}`),
+      done: (response) =>
+        done(isForSubscriber && 'state' in response ? this.complete(channel, known, response) : response),
+    });
   }
 
   private complete(channel: string, known: MapState | undefined, response: StateResponse): Result {
@@ -221,6 +199,5 @@ export class Maps {
   stop(): void {
     this.leader.upkeep.stop();
     this.client.stop();
-    this.pacer.stop();
   }
 }
