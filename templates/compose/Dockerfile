@@ -1,4 +1,5 @@
 # The images contain no secrets. The application's secrets/ directory is a link to those that Compose mounts.
+# Compose also mounts lua/.
 
 # Build this base image in a clone of the lumesh repository: `docker build -t lumesh .`
 FROM lumesh AS node
@@ -6,15 +7,26 @@ USER root
 WORKDIR /srv/app
 RUN ln -s /run/secrets secrets
 COPY --chown=1000 lumesh.yaml ./
-COPY --chown=1000 lua ./lua
 USER 1000:1000
+
+FROM node:24-trixie-slim AS packages
+WORKDIR /srv/app
+COPY . .
+# The backend does not need the server. The other packages keep their versions from package-lock.json. `npm ls` fails if a
+# dependency is a link to a directory outside the application, and .npmrc may contain a token.
+RUN if [ -f package.json ]; then \
+    npm pkg delete dependencies.lumesh devDependencies && npm install --omit=dev --no-audit --no-fund && npm ls --omit=dev; \
+  fi && rm -rf .npmrc deploy lua lumesh.yaml
 
 FROM node:24-trixie-slim AS backend
 WORKDIR /srv/app
+ENV NODE_ENV=production
 RUN ln -s /run/secrets secrets
-COPY --chown=1000 *.mjs ./
-COPY --chown=1000 public ./public
+COPY --from=packages --chown=1000 /srv/app ./
 USER 1000:1000
+# Any status below 500 passes, so that the page can require a login.
+HEALTHCHECK --interval=5s --timeout=5s --start-period=1m \
+  CMD ["node", "-e", "http.get('http://127.0.0.1:3000', ({ statusCode }) => process.exit(statusCode < 500 ? 0 : 1))"]
 CMD ["node", "backend.mjs"]
 
 FROM caddy:2 AS proxy

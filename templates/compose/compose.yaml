@@ -3,9 +3,9 @@
 #
 #   docker compose up --build --wait
 #
-# To deploy a change without an outage, replace one container at a time:
+# The nodes reload ../lua when it changes, and keep their clients. To deploy another change without an outage:
 #
-#   for service in node-1 node-2 node-3 backend; do docker compose up --build --wait --no-deps $service || break; done
+#   sh update.sh
 #
 # To run a command against the cluster:
 #
@@ -23,7 +23,8 @@ x-node: &node
   # A node derives its buffer and cache sizes from this limit.
   mem_limit: ${NODE_MEMORY:-1g}
   stop_grace_period: 140s
-  secrets: [token, backend, monitor, operator, cluster, ca.crt, node.crt, node.key]
+  # `lumesh compose` adds the secrets that ../lumesh.yaml names, here and at the end of this file.
+  secrets: [cluster, ca.crt, node.crt, node.key]
 
 x-environment: &environment
   LUMESH_CLUSTER_BIND: 0.0.0.0
@@ -50,17 +51,17 @@ services:
   node-1:
     <<: *node
     environment: { <<: *environment, LUMESH_NODE_ID: node-1 }
-    volumes: ["data-1:/var/lib/lumesh"]
+    volumes: ["data-1:/var/lib/lumesh", "../lua:/srv/app/lua:ro"]
     ports: ["127.0.0.1:7001:6789"]
   node-2:
     <<: *node
     environment: { <<: *environment, LUMESH_NODE_ID: node-2 }
-    volumes: ["data-2:/var/lib/lumesh"]
+    volumes: ["data-2:/var/lib/lumesh", "../lua:/srv/app/lua:ro"]
     ports: ["127.0.0.1:7002:6789"]
   node-3:
     <<: *node
     environment: { <<: *environment, LUMESH_NODE_ID: node-3 }
-    volumes: ["data-3:/var/lib/lumesh"]
+    volumes: ["data-3:/var/lib/lumesh", "../lua:/srv/app/lua:ro"]
     ports: ["127.0.0.1:7003:6789"]
 
   backend:
@@ -92,8 +93,6 @@ volumes:
 secrets:
   token: { file: secrets/token }
   backend: { file: secrets/backend }
-  monitor: { file: secrets/monitor }
-  operator: { file: secrets/operator }
   cluster: { file: secrets/cluster }
   ca.crt: { file: secrets/ca.crt }
   node.crt: { file: secrets/node.crt }

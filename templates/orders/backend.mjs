@@ -39,8 +39,8 @@ async function call(method, params) {
       .catch((error) => ({ error: { message: (error.cause ?? error).message, retry: true } }));
     const { error } = result;
     if (error === undefined) return result;
-    if (error.code === 'map_full') throw new HttpError(409, 'You have too many orders.');
-    if (!error.retry || attempt === MAX_ATTEMPTS) throw new Error(`${method} failed on ${node}: ${error.message}`);
+    if (!error.retry || attempt === MAX_ATTEMPTS)
+      throw new Error(`${method} failed on ${node}: ${error.message}`, { cause: error });
     if (nodes[0] === node) nodes.push(nodes.shift());
     await sleep((error.retryAfterSeconds ?? attempt / 4) * 1000);
   }
@@ -67,8 +67,25 @@ async function place(user, { item = '' }) {
   if (item.trim() === '' || item.length > 100) throw new HttpError(400, 'An item has 1 to 100 characters.');
   const id = randomUUID();
   const data = { item, status: 'placed', placedAt: Date.now() };
-  await call('map.set', { channel: `orders:${user}`, key: id, data, idempotencyKey: id });
-  return { id };
+  const channel = `orders:${user}`;
+  for (let attempt = 1; ; attempt++) {
+    try {
+      await call('map.set', { channel, key: id, data, idempotencyKey: id });
+      return { id };
+    } catch (error) {
+      if (error.cause?.code !== 'map_full' || attempt === MAX_ATTEMPTS) throw error;
+      await removeOldestFinished(channel);
+    }
+  }
+}
+
+/** Makes room in a customer's full map. An open order is never removed. */
+async function removeOldestFinished(channel) {
+  const { entries } = await call('map.get', { channel });
+  const oldest = entries.find(({ data }) => JSON.parse(data).status !== 'placed');
+  if (oldest === undefined)
+    throw new HttpError(409, `You have ${entries.length} open orders. Cancel one, or wait until one has shipped.`);
+  await call('map.remove', { channel, key: oldest.key, idempotencyKey: `removed:${oldest.key}` });
 }
 
 async function ship(user, { id = '' }) {

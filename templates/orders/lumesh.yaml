@@ -15,7 +15,7 @@ clients:
   maxConnectionsPerUser: 20
 
 history:
-  # A map keeps the latest state of each order.
+  # A map keeps the latest state of each order. When it is full, the backend removes the oldest finished order.
   - { channels: ["orders:*"], durable: true, map: { maxKeys: 1000 } }
   - { channels: ["inbox:*"], durable: true, size: 1000, ttlSeconds: 7d }
 
@@ -29,7 +29,9 @@ access:
   users:
     - { username: backend, passwordFile: secrets/backend, roles: [read, publish], channels: ["orders:*", "inbox:*"] }
     # For the console. It can read every channel, so give Prometheus its own user with the role `metrics`.
+    # `npx lumesh init .` creates the password of a new user, and `npx lumesh compose` does so for the deployment.
     - { username: monitor, passwordFile: secrets/monitor, roles: [read] }
+    # - { username: prometheus, passwordFile: secrets/prometheus, roles: [metrics] }
     # For backups and repairs.
     - { username: operator, passwordFile: secrets/operator, roles: [read, write] }
 

@@ -3,6 +3,7 @@
  * `lumesh`, and they need the host ports that the Compose files publish.
  */
 import { once } from 'node:events';
+import { resolve } from 'node:path';
 import t, { type Test } from 'tap';
 import { Agent, fetch } from 'undici';
 import { lumeshClient, publishStream } from '../api/grpc/lumesh-client.js';
@@ -173,7 +174,7 @@ test('lumesh init: the application runs on two nodes and notices replaced files'
   await t.resolves(logged('still reads its old content'));
 });
 
-test('lumesh compose: starts without a warning, and an open page survives the loss of its node', async (t) => {
+test('lumesh compose: starts without a warning, and an open page survives a lost node and changes', async (t) => {
   await sh(`"${NODE}" "${MAIN}" init shop --template orders && "${NODE}" "${MAIN}" compose shop`);
   useComposeFile(t, project.path('shop/deploy/compose.yaml'));
   const [start, update, status] = project
@@ -206,11 +207,39 @@ test('lumesh compose: starts without a warning, and an open page survives the lo
   await finishOrder(page, 'Cups', 'Cancel');
 
   await sh('docker compose up --wait');
-  project.edit('shop/lua/orders.lua', (text) => text.replace('Canceled: ', 'Refunded: '));
-  await sh(update);
+  const containers = (services = '') => sh(`docker compose ps --all --quiet ${services} | sort`);
+  const nodes = () => containers('node-1 node-2 node-3');
+  const [firstContainers, firstNodes] = [await containers(), await nodes()];
+  let reconnects = 0;
+  page.on('websocket', () => reconnects++);
+  project.edit(
+    'shop/lua/orders.lua',
+    (text) => `${text.replace('Canceled: ', 'Refunded: ')}mix.log(mix.INFO, "edited")`,
+  );
+  for (const node of ['node-1', 'node-2', 'node-3'])
+    await until(async () => (await sh(`docker compose logs ${node}`)).includes('edited'), `${node} reloads the script`);
   await placeOrder(page, 'Kettle');
   await finishOrder(page, 'Kettle', 'Cancel');
   t.strictSame(await notices(page), ['Refunded: Kettle', 'Canceled: Cups', 'Shipped: Teapot']);
+
+  project.edit('shop/backend.mjs', (text) => `import 'lumesh-client';\n${text.replace('Shipped: ', 'Sent: ')}`);
+  await t.rejects(sh(update), /Cannot find package 'lumesh-client'.*Nothing was replaced/s);
+  t.equal(await containers(), firstContainers);
+  await sh(`cd shop && npm pack "${resolve('clients/typescript')}" && npm install --ignore-scripts --offline ./*.tgz`);
+  await sh(update);
+  await placeOrder(page, 'Spoon');
+  await finishOrder(page, 'Spoon', 'Ship');
+  t.equal((await notices(page))[0], 'Sent: Spoon');
+  t.strictSame([await nodes(), reconnects], [firstNodes, 0], 'a new script and a new backend disconnect no client');
+
+  project.edit('shop/lumesh.yaml', (text) => text.replace('# - { username: prometheus', '- { username: prometheus'));
+  await t.rejects(sh(update), /Nothing was replaced.*npx lumesh compose/);
+  t.equal(await nodes(), firstNodes);
+  await sh(`"${NODE}" "${MAIN}" compose shop && ${update}`);
+  const headers = { authorization: `Bearer ${as('prometheus')}` };
+  for (const port of [7001, 7002, 7003])
+    t.equal((await fetch(`https://127.0.0.1:${port}/metrics`, { method: 'HEAD', headers, dispatcher })).status, 200);
+  await placeOrder(page, 'Tray');
 });
 
 /** Starts a container of the image, and resolves with its ID when it is healthy. */

@@ -6,6 +6,7 @@ import { chmodSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path';
 import { Centrifuge } from 'centrifuge';
 import t from 'tap';
+import { Agent, fetch } from 'undici';
 import { WebSocket } from 'ws';
 import { parse } from 'yaml';
 import { compose } from '../../src/cli/scaffold/compose.js';
@@ -72,7 +73,12 @@ t.test(
     const flags = [
       ...['cluster', 'api', 'servers.0'].flatMap((group) => [`${group}.bind=127.0.0.1`, `${group}.port=0`]),
       ...['cluster.seeds=[]', 'api.grpcPort=0', 'storage.directory=data/node', 'storage.bootstrap=1'],
-      ...['drainSeconds=0', 'acceptWhileDrainingSeconds=0'],
+      ...[
+        'drainSeconds=0',
+        'acceptWhileDrainingSeconds=0',
+        'history.0.map.maxKeys=3',
+        'consumers.maxPerUserAndChannel=1',
+      ],
     ];
     const node = await createNodeFrom(loadConfig({ file: join(app, 'lumesh.yaml'), env, flags }), { log: quietLog() });
     t.teardown(() => node.close());
@@ -90,6 +96,25 @@ t.test(
     });
     t.teardown(() => void backend.kill('SIGKILL'));
     const url = `http://127.0.0.1:${/\d+/.exec(String(await once(backend.stdout, 'data')))}`;
+
+    const dispatcher = new Agent({ pipelining: 0, connect: { ca: read('deploy/secrets/ca.crt') } });
+    const api = (path: string, init = {}) => fetch(`https://${node.addresses.api}${path}`, { ...init, dispatcher });
+
+    await t.test('the browser client needs no credentials, but the console does', async (t) => {
+      for (const [path, status] of Object.entries({ '/centrifuge.js': 200, '/': 401, '/console/app.js': 401 }))
+        t.equal((await api(path, { method: 'HEAD' })).status, status, path);
+    });
+
+    await t.test('a full map loses its oldest finished order, and never an open one', async (t) => {
+      const post = (path: string) =>
+        fetch(url + path, { method: 'POST', headers: { cookie: `guest=${'f'.repeat(36)}` } });
+      const ids: string[] = [];
+      for (let i = 0; i < 3; i++) ids.push((await (await post('/place?item=Cup')).json()).id);
+      t.match(await (await post('/place?item=Cup')).text(), 'You have 3 open orders');
+      for (const id of ids.slice(1)) await post(`/ship?id=${id}`);
+      t.equal((await post('/place?item=Cup')).status, 200);
+      t.strictSame(await Promise.all(ids.map(async (id) => (await post(`/ship?id=${id}`)).status)), [200, 404, 200]);
+    });
 
     await t.test('an order is either shipped or canceled, never both', async (t) => {
       for (let round = 0; round < 10; round++) {
@@ -119,16 +144,34 @@ t.test(
         t.teardown(() => browser.close());
         const page = await browser.newPage({ viewport: { width: 800, height: 560 } });
         await page.goto(url);
-        for (const item of ['Teapot', '<b>Cups</b>', 'Kettle']) await placeOrder(page, item);
+        for (const item of ['Teapot', '<b>Cups</b>', 'Kettle with a whistle, in stainless steel'])
+          await placeOrder(page, item);
         await finishOrder(page, 'Teapot', 'Cancel');
+        const phone = await browser.newPage({ viewport: { width: 360, height: 560 } });
+        await phone.context().addCookies(await page.context().cookies());
+        await phone.goto(url);
+        await phone.getByText('Canceled: Teapot').waitFor();
         await page.getByRole('button', { name: 'Mark as read' }).click();
-        await page.locator('#inbox li').waitFor({ state: 'detached' });
+        for (const device of [page, phone]) await device.locator('#inbox li').waitFor({ state: 'detached' });
         await finishOrder(page, 'Cups', 'Ship');
         await page.reload();
         for (const text of ['Kettle', 'Shipped:']) await page.getByText(text).waitFor();
         t.strictSame(await page.locator('.status').allInnerTexts(), ['placed', 'shipped', 'canceled']);
         t.strictSame(await notices(page), ['Shipped: <b>Cups</b>']);
+        t.equal(await phone.evaluate('document.documentElement.scrollWidth'), 360);
         if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/orders.png` });
+
+        const { user } = await (await page.request.post(`${url}/session`)).json();
+        await api('/v2/consumers.delete', {
+          method: 'POST',
+          headers: {
+            authorization: `Bearer operator:${read('secrets/operator').trim()}`,
+            'content-type': 'application/json',
+          },
+          body: JSON.stringify({ channel: `inbox:${user}`, consumer: 'read', user }),
+        });
+        await t.resolves(phone.getByText('not up to date (consumer deleted)').waitFor());
+        if (process.env.SCREENSHOTS) await phone.screenshot({ path: `${process.env.SCREENSHOTS}/orders-phone.png` });
       },
     );
   },

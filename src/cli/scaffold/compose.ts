@@ -3,11 +3,15 @@ import { existsSync, readFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { CommandError, EXIT } from '../exit.js';
 import { createCertificates } from './certificates.js';
+import { mountSecrets } from './compose-secrets.js';
+import { deploymentWarnings } from './compose-warnings.js';
+import { configuredFiles, randomSecrets } from './configured-files.js';
 import { createFiles, createSecrets, isOpenToOthers, type Print, readDirectory, reportingFileErrors } from './files.js';
-import { TEMPLATES } from './init.js';
 
-/** The paths that the deployment's Dockerfile copies. */
+/** The paths that the deployment needs. */
 const APPLICATION_PATHS = ['lumesh.yaml', 'lua', 'backend.mjs', 'public'];
+/** The secrets that compose.yaml uses, whatever the configuration says. */
+const OWN_SECRETS = ['token', 'backend', 'cluster'];
 const DOMAIN = /^([a-z0-9][a-z0-9-]{0,62}\.)*[a-z][a-z0-9-]{0,62}$/;
 
 export function compose(application: string, requestedDomain: string | undefined, print: Print): void {
@@ -23,10 +27,17 @@ export function compose(application: string, requestedDomain: string | undefined
     const secrets = join(directory, 'secrets');
     if (isOpenToOthers(secrets))
       throw new CommandError(EXIT.refused, `other users can access ${secrets}; restrict it with chmod 700`);
+    const files = configuredFiles(join(application, 'lumesh.yaml'));
     const variables = `COMPOSE_PROJECT_NAME=${projectName(application)}\nDOMAIN=${domain}\n`;
     createFiles(directory, [...readDirectory('templates/compose'), ['.env', variables]], print);
-    createSecrets(directory, [...TEMPLATES.orders.secrets, 'cluster'], print);
+    createSecrets(directory, [...OWN_SECRETS, ...randomSecrets(files)], print);
     createCertificates(secrets, print);
+    const composeFile = join(directory, 'compose.yaml');
+    const added = mountSecrets(
+      composeFile,
+      files.flatMap(({ secret }) => secret ?? []),
+    );
+    if (added.length > 0) print(`updated ${composeFile}: the nodes now mount ${added.join(', ')}`);
     print(`
 Build the base image once, in a clone of the lumesh repository:
   docker build -t lumesh .
@@ -34,7 +45,11 @@ Build the base image once, in a clone of the lumesh repository:
 Then start the deployment in ${directory}, and open https://${domain}:
   docker compose up --build --wait
 
+To deploy a change later, run this there:
+  sh update.sh
+
 Back up ${secrets}, which Git ignores.`);
+    for (const warning of deploymentWarnings(application, files)) print(`\nwarning: ${warning}`);
   });
 }
 

@@ -26,7 +26,7 @@ export function createSecrets(directory: string, names: readonly string[], print
   mkdirSync(secrets, { recursive: true, mode: 0o700 });
   // The mode of an existing directory is kept, because other programs may read their own files in it.
   const mode = isOpenToOthers(secrets) ? 0o600 : SECRET_MODE;
-  const files: Files = names.map((name) => [name, `${randomBytes(32).toString('hex')}\n`, mode]);
+  const files: Files = [...new Set(names)].map((name) => [name, `${randomBytes(32).toString('hex')}\n`, mode]);
   createFiles(secrets, [['.gitignore', IGNORE_ALL], ...files], print);
   if (mode === SECRET_MODE) return;
   print(`Other users can access ${secrets}, so only you can read new secrets in it.`);

@@ -1,10 +1,11 @@
 /** `lumesh init`: writes an application from a directory in templates/. It never changes a file that exists. */
 import { existsSync, mkdirSync, readFileSync, realpathSync, symlinkSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { dirname, join, relative, resolve } from 'node:path';
+import { dirname, isAbsolute, join, relative, resolve } from 'node:path';
 import { packagePath } from '../../runtime/package-path.js';
 import { DEFAULT_FILES } from '../config-file.js';
 import { CommandError, EXIT } from '../exit.js';
+import { configuredFiles, randomSecrets } from './configured-files.js';
 import {
   create,
   createFiles,
@@ -78,8 +79,10 @@ function restoreIgnoredFiles(directory: string, config: string, print: Print): v
   const text = readFileSync(config, 'utf8');
   const isOrders = text.includes('secrets/backend') && existsSync(join(directory, 'backend.mjs'));
   const template = isOrders ? TEMPLATES.orders : TEMPLATES.chat;
-  if (text.includes('secrets/token')) createSecrets(directory, template.secrets, print);
   createFiles(directory, editorFiles(), print);
+  const configured = randomSecrets(configuredFiles(config).filter(({ path }) => !isAbsolute(path)));
+  const secrets = [...(text.includes('secrets/token') ? template.secrets : []), ...configured];
+  if (secrets.length > 0) createSecrets(directory, secrets, print);
 }
 
 /** Returns the browser bundle of centrifuge-js with its license, so that the page needs no build step and no CDN. */

@@ -47,14 +47,15 @@ orders.on('sync', ({ entries }) => {
 });
 orders.on('update', showOrder);
 
-// The cluster remembers the last notice that this browser has acknowledged. Its tabs share that position.
-localStorage.device ??= crypto.randomUUID();
+// The cluster remembers the last notice that the customer has read, and reports it to all their tabs and devices.
 const inbox = client.newSubscription(`inbox:${user}`, {
-  data: { 'lumesh.consumer': localStorage.device, 'lumesh.shared': true },
+  data: { 'lumesh.consumer': 'read', 'lumesh.shared': true, 'lumesh.acks': true },
 });
+let readOffset = 0;
 const unread = new Map();
 
 function showInbox() {
+  for (const offset of unread.keys()) if (offset <= readOffset) unread.delete(offset);
   const rows = [...unread.values()].map((text) => Object.assign(document.createElement('li'), { textContent: text }));
   find('#inbox').replaceChildren(...rows.reverse());
   find('#read').hidden = unread.size === 0;
@@ -66,11 +67,33 @@ inbox.on('publication', ({ offset, data }) => {
   showInbox();
 });
 
-async function markAsRead() {
-  const offsets = [...unread.keys()];
-  await client.rpc('lumesh.ack', { channel: inbox.channel, offset: Math.max(...offsets) });
-  for (const offset of offsets) unread.delete(offset);
+client.on('message', ({ data }) => {
+  readOffset = data['lumesh.acknowledged']?.offset ?? readOffset;
   showInbox();
+});
+
+// A new subscription repeats all unread notices. Their offsets start again if the cluster has lost the inbox.
+inbox.on('subscribed', ({ recovered }) => {
+  if (recovered) return;
+  unread.clear();
+  readOffset = 0;
+  showInbox();
+});
+
+async function markAsRead() {
+  const offset = Math.max(...unread.keys());
+  await client.rpc('lumesh.ack', { channel: inbox.channel, offset });
+  readOffset = Math.max(readOffset, offset);
+  showInbox();
+}
+
+/** Subscribes, and shows failures in `output`. centrifuge-js retries after `error`, but not after `unsubscribed`. */
+function subscribe(subscription, output) {
+  const show = (cause, next) => (output.textContent = `This list is not up to date (${cause}). ${next}`);
+  subscription.on('error', ({ error }) => show(error.message, 'Retrying…'));
+  subscription.on('unsubscribed', ({ reason }) => show(reason, 'Reload the page to try again.'));
+  subscription.on('subscribed', () => (output.textContent = ''));
+  subscription.subscribe();
 }
 
 find('#read').onclick = () => report(markAsRead());
@@ -81,6 +104,6 @@ find('form').onsubmit = (event) => {
 };
 find('form button').disabled = false;
 
-orders.subscribe();
-inbox.subscribe();
+subscribe(orders, find('#orders-error'));
+subscribe(inbox, find('#inbox-error'));
 client.connect();

@@ -1,0 +1,69 @@
+/** `lumesh compose` and `lumesh init` after the application has changed. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { parse, stringify } from 'yaml';
+import { compose } from '../../src/cli/scaffold/compose.js';
+import { init } from '../../src/cli/scaffold/init.js';
+import { temporaryDirectory } from '../directories.js';
+import { missing } from '../missing.js';
+
+const skip = missing('openssl', 'version');
+
+function deployedApplication(t) {
+  const app = temporaryDirectory(t);
+  const read = (name) => readFileSync(join(app, name), 'utf8');
+  const edit = (name, change) => writeFileSync(join(app, name), change(read(name)));
+  const warnings = () => {
+    const lines = [];
+    compose(app, undefined, (line) => lines.push(line));
+    return lines.filter((line) => line.includes('warning:'));
+  };
+  init(app, 'orders', () => {});
+  t.strictSame(warnings(), []);
+  return { app, read, edit, warnings };
+}
+
+const STYLES = {
+  'the generated file': (text) => text,
+  'block style and CRLF': (text) =>
+    text
+      .replace(/secrets: (\[.*\])/, (_, list) => `secrets:\n${stringify(parse(list)).replace(/^-/gm, '    -')}`)
+      .replaceAll('\n', '\r\n'),
+};
+
+for (const [style, format] of Object.entries(STYLES))
+  t.test(
+    `lumesh compose: mounts the password of a new user and changes nothing else, with ${style}`,
+    { skip },
+    async (t) => {
+      const { app, read, edit, warnings } = deployedApplication(t);
+      edit('deploy/compose.yaml', format);
+      const before = read('deploy/compose.yaml');
+      edit('lumesh.yaml', (text) => text.replace('# - { username', '- { username'));
+      for (let run = 0; run < 2; run++) t.strictSame(warnings(), []);
+      const after = read('deploy/compose.yaml');
+      const { services, secrets } = parse(after, { merge: true });
+      t.strictSame(secrets.prometheus, { file: 'secrets/prometheus' });
+      t.strictSame(services['node-3'].secrets.toSorted(), Object.keys(secrets).sort());
+      t.equal(after.replace('prometheus, ', '').replace(/.*prometheus.*\r?\n/g, ''), before);
+      init(app, 'chat', () => {});
+      t.not(read('secrets/prometheus'), read('deploy/secrets/prometheus'));
+    },
+  );
+
+t.test('lumesh compose: names the files that the containers will lack', { skip }, async (t) => {
+  const { app, edit, warnings } = deployedApplication(t);
+  edit('lumesh.yaml', (text) =>
+    text
+      .replace('hmacSecretFile: secrets/token', 'rsaPublicKeyFile: ./secrets/key.pem')
+      .replace('lua/orders', 'orders'),
+  );
+  edit('package.json', () => JSON.stringify({ dependencies: { inside: 'file:a.tgz', outside: 'file:../b' } }));
+  t.match(warnings(), [/servers.0.entry names/, /rsaPublicKeyFile needs .*key.pem/, /dependency outside is/]);
+  t.notOk(existsSync(join(app, 'deploy/secrets/key.pem')));
+  edit('deploy/compose.yaml', () => 'services: {}');
+  t.throws(warnings, /cannot add the secret key.pem .* expected the list x-node.secrets/);
+  edit('lumesh.yaml', () => 'servers: [');
+  t.throws(warnings, /lumesh.yaml cannot be read/);
+});
