@@ -12,6 +12,8 @@ import { packagePath } from '../runtime/package-path.js';
 export interface ConsoleAsset {
   readonly type: string;
   readonly body: Uint8Array;
+  /** True if the file needs no credentials, because the pages of an application load it. */
+  readonly isPublic?: boolean;
 }
 
 const FOLDER = packagePath('src/console/assets');
@@ -23,7 +25,7 @@ const CLIENT = join(dirname(createRequire(import.meta.url).resolve('centrifuge')
 
 const assets: ReadonlyMap<string, ConsoleAsset> = new Map([
   ['/', read('index.html')],
-  ['/centrifuge.js', { type: 'text/javascript; charset=utf-8', body: readFileSync(CLIENT) }],
+  ['/centrifuge.js', { type: 'text/javascript; charset=utf-8', body: readFileSync(CLIENT), isPublic: true }],
   ...FILES.map((name) => [`/console/${name}`, read(name)] as const),
   ['/console/drops.json', { type: 'application/json', body: Buffer.from(JSON.stringify(DROPS)) }],
 ]);

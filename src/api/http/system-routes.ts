@@ -11,7 +11,9 @@ import { sendAllowedMethods } from './handlers.js';
 import type { Routes, Serve } from './routes.js';
 
 /** Returns the console file for a URL path, or null if there is none. */
-export type Asset = (path: string) => { readonly type: string; readonly body: string | Uint8Array } | null;
+export type Asset = (
+  path: string,
+) => { readonly type: string; readonly body: string | Uint8Array; readonly isPublic?: boolean } | null;
 
 const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 
@@ -63,9 +65,9 @@ export function serveOther(asset: Asset): Serve {
 }
 
 function servePage(exchange: Exchange, page: NonNullable<ReturnType<Asset>>): void {
-  exchange.admit('read', () => {
-    // The console can publish, so forbid framing to prevent clickjacking.
-    const headers = { 'x-content-type-options': 'nosniff', 'x-frame-options': 'DENY', 'cache-control': 'no-cache' };
-    exchange.respond({ status: 200, type: page.type, body: page.body, headers });
-  });
+  // The console can publish, so forbid framing to prevent clickjacking.
+  const headers = { 'x-content-type-options': 'nosniff', 'x-frame-options': 'DENY', 'cache-control': 'no-cache' };
+  const send = (): void => exchange.respond({ status: 200, type: page.type, body: page.body, headers });
+  if (page.isPublic) send();
+  else exchange.admit('read', send);
 }
