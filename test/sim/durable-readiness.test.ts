@@ -1,5 +1,7 @@
 /** A node that lacks its copies must not look ready, whatever happens to the other nodes during the copy. */
 import t from 'tap';
+import { quietScenario } from '../../src/sim/durable/scenario.js';
+import { DurableSimulation } from '../../src/sim/durable/simulation.js';
 import { DurableStage } from './durable-stage.js';
 
 const isReady = ({ node }) => node.mesh.phase === 'ready' && !node.mesh.isCatchingUp;
@@ -82,4 +84,51 @@ t.test('Readiness: the first node of a restarting cluster is ready, so that a ro
   stage.cluster.powerLoss();
   for (const site of sites) stage.cluster.world.network.kill(stage.cluster.place(site), false);
   t.equal(wasEverReady(stage.boot(sites[0]), sites[0]), true);
+});
+
+const JITTER = { minMs: 1, jitterMs: 10, slowShare: 0, slowMs: 0, spread: 1 };
+
+t.test('Readiness: the nodes of a new cluster stay ready while they form its first roster', async (t) => {
+  for (let seed = 1; seed <= 2; seed++) {
+    const sim = new DurableSimulation(quietScenario({ seed, latency: JITTER }));
+    const { sites, world } = sim.cluster;
+    const states = sites.map(() => '');
+    for (const site of sites) world.network.kill(sim.cluster.place(site), false);
+    for (const site of sites) {
+      sim.cluster.boot(site);
+      for (let ms = 0; ms < 6000; ms++) {
+        sim.runFor(1);
+        sites.forEach((site, i) => (states[i] += site.node && isReady(site) ? '+' : '-'));
+      }
+    }
+    t.strictSame(
+      states.map((text) => text.replace(/(.)\1+/g, '$1')),
+      ['-+', '-+', '-+'],
+      `seed ${seed}`,
+    );
+  }
+});
+
+t.test('Readiness: a restarted node becomes ready once, and only with the messages that it missed', async (t) => {
+  for (let seed = 1; seed <= 4; seed++) {
+    const stage = new DurableStage({ seed, latency: JITTER, restartGraceMs: seed % 2 === 0 ? 60_000 : 0 });
+    const [site, other] = [0, 1].map((i) => stage.cluster.sites[(seed + i) % 3]);
+    stage.publish(other);
+    if (seed % 4 < 2) stage.crash(site);
+    else
+      stage.cluster.leave(
+        site,
+        () => {},
+        () => {},
+      );
+    stage.run().publish(other);
+    stage.boot(site);
+    const states: string[] = [];
+    for (let ms = 0; ms < 6000; ms++) {
+      const state = isReady(site) ? `ready with ${site.disk.logs.get('orders')?.entries.size}` : 'not ready';
+      if (state !== states.at(-1)) states.push(state);
+      stage.run(1);
+    }
+    t.strictSame(states, ['not ready', 'ready with 2'], `seed ${seed}`);
+  }
 });

@@ -191,6 +191,7 @@ export class RosterAgent implements RosterParticipant {
     const { participants, ruleSets, isIncremental, run } = proposal;
     const isLeaving = participants.some((disk) => disk.diskId === diskId && disk.isLeaving);
     retention.resume(proposal.clock);
+    this.readiness.rosterAccepting(log);
     identity.save({
       rosters: mergeLogs(rosters === null || isDiverged ? [log] : [log, rosters]),
       ancestry: proposal.ancestry

@@ -14,6 +14,8 @@ export class Readiness {
   private isNew = false;
   /** True once this node has learned that a roster exists. */
   private knowsCluster = false;
+  /** True if this node was ready when the first roster was formed, and has been a member of every roster since. */
+  private isFounder = false;
   /** True once a roster with this disk as a member has settled. */
   private hasCopies = false;
   /** True while the record that ends the wait is being synced. */
@@ -25,7 +27,7 @@ export class Readiness {
   ) {}
 
   get isCatchingUp(): boolean {
-    return !this.hasCopies && (this.isStarting || this.awaitsSync || this.lacksCopies);
+    return !this.hasCopies && !this.isFounder && (this.isStarting || this.awaitsSync || this.lacksCopies);
   }
 
   private get lacksCopies(): boolean {
@@ -40,6 +42,7 @@ export class Readiness {
   storeOpened(): void {
     this.isNew = this.identity.record.rosters === null;
     this.hasCopies = false;
+    this.isFounder = false;
   }
 
   clusterSeen(): void {
@@ -49,6 +52,12 @@ export class Readiness {
   /** A waiting cluster needs its nodes to start, and a rollout that waits for readiness would not start them. */
   clusterWaits(): void {
     this.isStarting = false;
+  }
+
+  /** Called before the node records a roster. A new cluster has nothing to copy, so its nodes stay ready. */
+  rosterAccepting(log: RosterLog): void {
+    this.isFounder ||= this.isNew && log.settled === null && !this.isCatchingUp;
+    this.isFounder &&= openRosters(log).every((roster) => this.isMemberOf(roster));
   }
 
   /** If all open rosters have the same members, every replica is where the cluster expects it. */
