@@ -1,7 +1,6 @@
 /** Finds the parts of an application that work on this machine, but that its containers cannot read. */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { isAbsolute, join, relative, resolve } from 'node:path';
-import { parseJsonOrNull } from '../../core/util/json.js';
 import type { ConfiguredFile } from './configured-files.js';
 
 const CONTAINER_USER_ID = 1000;
@@ -27,7 +26,13 @@ function unavailableFile(application: string, { setting, path, secret }: Configu
 /** Docker builds the backend's image only from the application's directory. */
 function externalDependencies(application: string): string[] {
   const file = join(application, 'package.json');
-  const manifest = existsSync(file) ? parseJsonOrNull(readFileSync(file, 'utf8').trim()) : null;
+  if (!existsSync(file)) return [];
+  let manifest: unknown;
+  try {
+    manifest = JSON.parse(readFileSync(file, 'utf8').trim());
+  } catch (error) {
+    return [`${file} cannot be read: ${(error as Error).message}`];
+  }
   return Object.entries(Object(manifest).dependencies ?? {}).flatMap(([name, source]) => {
     if (name === 'lumesh' || !String(source).startsWith('file:')) return [];
     const path = relative(application, resolve(application, String(source).slice('file:'.length)));
