@@ -5,11 +5,14 @@
 
 import { MAX_META_TTL_SECONDS } from '../config/history-schema.js';
 import { convertMap, type Source } from './centrifugo-maps.js';
+import { describeUnknown, reasonToOmit } from './centrifugo-reasons.js';
 
 export interface Conversion {
   readonly settings: Record<string, unknown>;
   /** Settings that were not converted, by path, with the reason. Values are left out because they may be secrets. */
   readonly dropped: ReadonlyMap<string, string>;
+  /** The paths in `dropped` that have an unknown name or an invalid value. */
+  readonly unknown: readonly string[];
   /** Differences in behavior that the operator must review. */
   readonly warnings: readonly string[];
 }
@@ -22,7 +25,9 @@ export function isCentrifugoConfig(paths: readonly string[]): boolean {
 
 /** Centrifugo 5 and earlier kept these settings at the top level. */
 export function isOldCentrifugoConfig(paths: readonly string[]): boolean {
-  return paths.some((path) => /^(token_hmac_secret_key|api_key|allowed_origins|namespaces)\b/.test(path));
+  return paths.some((path) =>
+    /^(token_hmac_secret_key|api_key|allowed_origins|namespaces|client_insecure|allow_\w+_for_\w+)\b/.test(path),
+  );
 }
 
 /** Converts a configuration. `values` maps the dotted path of each setting to its scalar or list of scalars. */
@@ -52,27 +57,15 @@ const LIMITS = {
 const ALWAYS_ON =
   /^(sse|http_stream|uni_sse|uni_http_stream|uni_websocket|prometheus|health)\.enabled$|\.(allow_tags_filter|delta_publish|(force|allow)_(recovery|positioning)|allow_(history|presence)_for_subscriber)$/;
 
-const REASONS: readonly (readonly [RegExp, string])[] = [
-  [
-    /^(engine|broker|map_broker|presence_manager|controller)\./,
-    'lumesh nodes connect to each other; set cluster.seeds and cluster.secret',
-  ],
-  [/\.subscription_type$/, 'only the types stream and map are supported'],
-  [/\.map\.\w+_page_size$/, 'the page size follows the speed of each client'],
-  [/\.map\.(stream|meta)_ttl$/, "a map keeps its rule's `size` changes, whatever their age"],
-  [/\.map_(clients|users)_presence_channel_prefix$/, 'set presence: true in the history rule instead'],
-  [/^admin\./, 'lumesh has no admin settings; open its console on the API port, and define logins in access.users'],
-  [/^consumers\./, 'lumesh does not read messages from Kafka or other brokers; publish them through the API'],
-  [/^websocket\.compression_level$/, 'the compression level is fixed'],
-  [/decompressed_message_size_limit$/, 'servers.0.maxPayloadBytes limits the decompressed size'],
-  [/^uni_websocket\.compression/, 'servers.0.compression applies to both WebSocket transports'],
-  [/tls/, 'set servers.0.tls and api.tls'],
-  [/^proxies\.|_proxy_name$/, 'named proxies are not supported'],
-  [/^client\.(ping_interval|pong_timeout)$/, 'both are derived from servers.0.idleTimeoutSeconds'],
-  [/^client\.subscribe_to_user_personal_channel\./, 'return the channel from on_connect in a Lua script'],
-  [/_regex$|allow_publish_for_subscriber$|publication_data_format$/, 'check this in a Lua callback'],
-  [/allow_(history|presence)_for_/, 'only subscribers can read history and presence'],
-];
+const LOG_LEVELS: ReadonlyMap<string, string> = new Map([
+  ['trace', 'debug'],
+  ['fatal', 'error'],
+  ['none', 'error'],
+]);
+
+/** Centrifugo also reads these strings as booleans. */
+const QUOTED_FALSE = /^(false|f|0)$/i;
+const FLAG = /[._](enabled|insecure|presence|join_leave|compression|auto_cache_recover|allow_\w+)$/;
 
 interface Namespace {
   /** The dotted path of the namespace's options, with a trailing dot. */
@@ -86,6 +79,7 @@ type Rule = { readonly channels: readonly string[] } & Readonly<Record<string, u
 class Converter implements Source {
   private readonly used = new Set<string>();
   private readonly reasons = new Map<string, string>();
+  private readonly unknown: string[] = [];
   private readonly warnings: string[] = [];
   private readonly options = new Map<string, unknown>();
   private readonly namespaces: Namespace[] = [];
@@ -115,14 +109,24 @@ class Converter implements Source {
     const clients = { token, ...this.permissions(), ...(maxConnectionsPerUser ? { maxConnectionsPerUser } : {}) };
     const history = this.history();
     const hasKey = ['hmacSecret', 'rsaPublicKey', 'ecdsaPublicKey', 'jwksUrl'].some((name) => name in token);
-    const settings = { ...this.api(), clients, servers: [this.listener(hasKey)], ...history };
+    const settings = { ...this.api(), clients, servers: [this.listener(hasKey)], ...history, ...this.logging() };
     const dropped = new Map<string, string>();
     for (const path of this.values.keys()) {
       const known = this.reasons.get(path);
       if (known === undefined && (this.used.has(path) || !this.peek(path) || ALWAYS_ON.test(path))) continue;
-      dropped.set(path, known ?? REASONS.find(([paths]) => paths.test(path))?.[1] ?? 'no equivalent in lumesh');
+      const reason = known ?? reasonToOmit(path);
+      if (reason === undefined) this.unknown.push(path);
+      dropped.set(path, reason ?? describeUnknown(path));
     }
-    return { settings, dropped, warnings: this.warnings };
+    return { settings, dropped, unknown: this.unknown, warnings: this.warnings };
+  }
+
+  private logging(): Record<string, unknown> {
+    const given = this.take('log.level')?.toString().toLowerCase();
+    if (given === undefined) return {};
+    const level = LOG_LEVELS.get(given) ?? given;
+    if (level !== given) this.warn(`log.level ${given} becomes ${level}, which is the nearest level in lumesh.`);
+    return { logging: { level } };
   }
 
   private listener(hasKey: boolean): Record<string, unknown> {
@@ -217,10 +221,10 @@ class Converter implements Source {
   private permissions(): { subscribe: string[]; publish: string[] } {
     const admitsAnonymous = this.peek('client.allow_anonymous_connect_without_token');
     const allowed = (action: string): string[] => {
-      if (this.peek('client.insecure')) return ['*'];
       return this.patterns(`allow_${action}_for_client`, (path) => {
         const forClient = this.take(`${path}allow_${action}_for_client`);
         const forAnonymous = this.take(`${path}allow_${action}_for_anonymous`);
+        if (this.peek('client.insecure')) return true;
         if (this.peek(`${path}${action}_proxy_enabled`))
           return this.usesDefaultProxy(path, `${action}_`) && this.options.has(`${action}_proxy`);
         if (!forClient || forAnonymous || !admitsAnonymous) return forClient;
@@ -348,6 +352,7 @@ class Converter implements Source {
     if (parts.map(([part]) => part).join('') === text)
       return parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNIT_MS[unit], 0) / 1000;
     this.drop(path, 'expected a duration such as "300s"');
+    this.unknown.push(path);
     return undefined;
   }
 
@@ -366,6 +371,7 @@ class Converter implements Source {
    */
   peek(path: string): unknown {
     const value = this.values.get(path);
+    if (FLAG.test(path) && QUOTED_FALSE.test(String(value))) return undefined;
     return (Array.isArray(value) && value.length === 0) || value === '0s' ? undefined : value || undefined;
   }
 }

@@ -19,6 +19,8 @@ import { comment } from './yaml-comments.js';
 
 type Print = (text: string) => void;
 
+const UNKNOWN_KEY = 'not a known CONNMIX 1.0 key';
+
 interface ConvertedSetting {
   /** The path in the lumesh configuration, such as `servers.0.port`. */
   readonly path: string;
@@ -46,10 +48,18 @@ export async function migrate(file: string, print: Print, printError: Print, fol
   if (file.endsWith('.toml')) throw unreadable(file, 'TOML is not supported; convert the file to JSON or YAML');
   const leaves = read(file);
   const paths = leaves.map(({ path }) => path);
+  if (paths.some((path) => path.startsWith('appManager.')))
+    throw unreadable(
+      file,
+      'this configuration is for soketi; docs/compatibility/pusher.md shows how to define its apps',
+    );
   if (isCentrifugoConfig(paths)) return migrateCentrifugo(file, leaves, print, printError);
   if (isOldCentrifugoConfig(paths))
     throw unreadable(file, 'this configuration is for Centrifugo 5 or earlier; upgrade it to version 6 first');
   const { converted, dropped } = translate(leaves, dirname(file), folder);
+  const unknown = dropped.filter(({ why }) => why === UNKNOWN_KEY).map(({ from }) => from);
+  if (converted.length === 0 && unknown.length === dropped.length)
+    throw unreadable(file, 'expected a configuration of CONNMIX or Centrifugo 6, but found no setting to convert');
   const config = check(converted, file);
   const { checkScript } = await import('../node/checks/check-script.js');
   const diagnostics: string[] = [];
@@ -66,10 +76,20 @@ export async function migrate(file: string, print: Print, printError: Print, fol
   for (const line of diagnostics) printError(line);
   if (failed > 0)
     throw new CommandError(EXIT.refused, `${failed} of ${servers.length} scripts failed to load; see the errors above`);
+  failIfIncomplete(file, unknown);
+}
+
+/** The output is still useful, but a misspelled key may have been a restriction. */
+function failIfIncomplete(file: string, unknown: readonly string[]): void {
+  if (unknown.length === 0) return;
+  throw new CommandError(
+    EXIT.refused,
+    `the output is incomplete, because these keys were not understood: ${unknown.join(', ')}; correct or remove them in ${file}`,
+  );
 }
 
 function migrateCentrifugo(file: string, leaves: readonly Leaf[], print: Print, printError: Print): void {
-  const { settings, dropped, warnings } = convertCentrifugoConfig(
+  const { settings, dropped, unknown, warnings } = convertCentrifugoConfig(
     new Map(leaves.map(({ path, value }) => [path, value])),
   );
   const sections = Object.entries(settings).map(([path, value]) => ({
@@ -93,6 +113,7 @@ function migrateCentrifugo(file: string, leaves: readonly Leaf[], print: Print, 
     .replace(/^(?=.)/gm, ' ');
   print(document.toString({ lineWidth: 0 }).trimEnd());
   for (const line of report) printError(line);
+  failIfIncomplete(file, unknown);
 }
 
 /** Returns every value in the file with its path and line number. */
@@ -165,7 +186,7 @@ function translate(
     const key = path.replace(/\.\d+(?=\.)/g, '.*');
     const rule = Object.hasOwn(KEYS, key) ? KEYS[key] : undefined;
     if (isEmpty(value)) continue;
-    const outcome = rule?.(value, context) ?? { dropped: 'not a known CONNMIX 1.0 key' };
+    const outcome = rule?.(value, context) ?? { dropped: UNKNOWN_KEY };
     if ('dropped' in outcome) dropped.push({ from: written, value, why: outcome.dropped });
     else {
       const to = indexes.reduce((text, index) => text.replace('*', index), outcome.to);
@@ -272,5 +293,5 @@ function written(file: string, converted: readonly ConvertedSetting[], dropped: 
 }
 
 function shown(path: string, value: unknown): string {
-  return /password|activationCode/i.test(path) ? '…' : JSON.stringify(value);
+  return /password|secret|token|key|activationCode/i.test(path) ? '…' : JSON.stringify(value);
 }

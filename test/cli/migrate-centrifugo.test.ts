@@ -84,6 +84,10 @@ t.test('Migrate: does not grant a permission that it cannot express', async (t) 
   const open = { allow_subscribe_for_client: true };
   const cases = {
     'no permission': { client: { token } },
+    'a quoted false': {
+      client: { token, insecure: 'false' },
+      channel: { without_namespace: { allow_subscribe_for_client: 'false' } },
+    },
     'a closed namespace': { client: { token }, channel: { without_namespace: open, namespaces: [{ name: 'closed' }] } },
     'anonymous clients': {
       client: { token, allow_anonymous_connect_without_token: true },
@@ -127,7 +131,7 @@ t.test('Migrate: converts the longest history_meta_ttl, and names the replacemen
   });
   t.equal(settings.historyMetaTtlSeconds, 2_592_000);
   t.match(report, 'history_meta_ttl becomes 2592000 seconds for all channels');
-  t.notMatch(report, 'no equivalent');
+  t.notMatch(report, 'no automatic conversion');
 });
 
 t.test('Migrate: binds to loopback if the file has no authentication', async (t) => {
@@ -236,4 +240,23 @@ t.test('Migrate: converts map namespaces of all modes, and reports what it narro
   t.strictSame(rulesOf(anonymous.settings), [{ size: 100, map: { clients: ['remove'] } }]);
   t.match(anonymous.report, /allow_publish_for_client.*anonymous/);
   t.match(anonymous.report, /without_namespace\.subscription_type.*also match the namespaces/);
+});
+
+t.test('Migrate: converts the log level, and the permissions of an insecure configuration', async (t) => {
+  const channel = { without_namespace: { allow_subscribe_for_client: true } };
+  for (const [level, expected] of Object.entries({ WARN: 'warn', trace: 'debug', none: 'error' })) {
+    const { settings, report } = await convert(t, { log: { level }, client: { insecure: true }, channel });
+    t.strictSame([settings.logging, settings.clients.subscribe], [{ level: expected }, ['*']]);
+    t.notMatch(report, 'Not converted');
+  }
+});
+
+t.test('Migrate: fails for a misspelled key, a misplaced key and an invalid duration', async (t) => {
+  for (const [path, value] of Object.entries({
+    'client.token.audiense': 'shop',
+    'channel.allow_subscribe_for_client': true,
+    token_hmac_secret_key: 'from version 5',
+    'channel.without_namespace.history_ttl': '1 day',
+  }))
+    await t.rejects(convert(t, { client: { token }, [path]: value }), { code: 1, message: `not understood: ${path};` });
 });

@@ -108,7 +108,7 @@ t.test('migrate: converts a CONNMIX 1.0.3 file to a valid configuration and comm
     'lua/rooms.lua': ROOMS,
     'lua/tcp.lua': TCP,
   });
-  t.equal(error, null);
+  t.match(error, { code: 1, message: 'not understood: engine.surprise, constructor;' });
   const [text = ''] = printed;
   t.match(parse(text), {
     logging: { level: 'debug' },
@@ -208,6 +208,9 @@ t.test('migrate: reports invalid input with its key and line and writes nothing'
   const rows: readonly (readonly [yaml: string, message: RegExp])[] = [
     ['a: [1, 2\nb: 3', /line 2: .*nothing was written/],
     ['a: *b', /Unresolved alias.*nothing was written/],
+    ['{"debug":true,"port":6001,"appManager.array.apps":[{"id":"a","secret":"b"}]}', /is for soketi/],
+    ['{"debug":true,"port":6001}', /found no setting to convert/],
+    ['{}', /found no setting to convert/],
     ['- 1', /line 1: expected "name: value"; nothing was written/],
     [
       'engine:\n  meshPoint:\n    port: many',
