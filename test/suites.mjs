@@ -5,7 +5,7 @@ const EXTERNAL = [
   /^test\/(console|deploy|examples|guides|upgrade)\//,
   /^test\/adapters\/(centrifuge\/(failover|gocent|libraries)|pusher\/(echo|java)|redis\/(clients|django-channels))\./,
   /^test\/adapters\/durable-streams\/(conformance|clients)\./,
-  /^test\/clients\/(python|python-hosts|runtimes|node-hosts)\./,
+  /^test\/clients\/(python|python-hosts|runtimes|node-hosts|workerd)\./,
   /^test\/api\/(nginx|openapi\/generated-client)\./,
   /^test\/(bench|gateway\/sse\/readers|library\/packed|net\/documented-proxies|processes\/streamed-response)\./,
 ];

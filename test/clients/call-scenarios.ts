@@ -158,12 +158,8 @@ export const CALL_SCENARIOS: Scenarios = {
     for (const status of [404, 500, 521, 403]) t.ok((await publishAfter(status, [proxy.url, urls[1]])).position);
     await t.rejects(publishAfter(413, [proxy.url, urls[1]]), { code: 'too_large', message: /proxy.*size limit/ });
     for (const retryAfter of ['3600', new Date(Date.now() + 3_600_000).toUTCString()])
-      await t.rejects(
-        publishAfter(503, [proxy.url], retryAfter),
-        { code: 'unreachable' },
-        'the delay exceeds the time limit',
-      );
-    t.equal(proxy.calls.length, 7);
+      t.ok((await publishAfter(503, [proxy.url], retryAfter)).position, 'a delay above the time limit is ignored');
+    t.equal(proxy.calls.length, 9);
     t.ok((await publishAfter(404, [proxy.url], 'soon')).position);
   },
 

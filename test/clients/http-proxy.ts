@@ -23,6 +23,8 @@ export async function startProxy(t: Test, target: string, certificate?: 'first' 
   const pem = (part: string) => readFileSync(`test/api/fixtures/${certificate}.${part}.pem`);
   const server = certificate ? createTlsServer({ cert: pem('cert'), key: pem('key') }) : createServer();
   server.on('request', async (request, response) => {
+    // Common firewalls have this rule.
+    if (!request.headers['user-agent']) return response.writeHead(403).end();
     const body = await text(request);
     calls.push({ method: request.url!.replace('/v2/', ''), params: JSON.parse(body) });
     await beforeForwarding();

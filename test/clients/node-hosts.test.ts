@@ -16,9 +16,18 @@ import { until } from '../until.js';
 const MODULES = resolve('node_modules/.cache/runtimes/node_modules');
 const JEST = join(MODULES, 'jest/bin/jest.js');
 
-const JEST_TEST = `import { Lumesh } from 'lumesh-client';
+const JEST_TEST = `import { Lumesh, type OccupancyEvent, type PresenceEvent, verifyWebhook, type WebhookRequest } from 'lumesh-client';
 import { startNode } from 'lumesh-client/testing';
 declare const test: any, expect: any, Buffer: any;
+
+export async function usersOf(request: WebhookRequest) {
+  for (const job of (await verifyWebhook(request)).events) if (job.event === 'message') job.json();
+  const [one] = (await verifyWebhook<PresenceEvent | OccupancyEvent>(request)).events;
+  switch (one.event) {
+    case 'occupied': case 'vacated': return 0;
+    default: return one.users;
+  }
+}
 
 test('reads back what it wrote', async () => {
   const node = await startNode({ settings: { history: [{ channels: ['orders'], map: { maxKeys: 5 } }] } });
@@ -30,6 +39,7 @@ test('reads back what it wrote', async () => {
   const total: number = entries[0].json<{ total: number }>().total;
   expect(total).toBe(7);
   expect(entries).toEqual([{ key: 'a', data: '{"total":7}' }, { key: 'b', base64: '/w==' }, { key: 'c', base64: 'Yw==' }]);
+  expect({ ...Object.assign(entries[2], { json: 1, bytes: 2 }) }).toEqual({ key: 'c', base64: 'Yw==', json: 1, bytes: 2 });
 }, 600_000);
 `;
 

@@ -6,7 +6,7 @@ import { missing } from '../missing.js';
 import { MAIN, NODE } from '../program.js';
 import { PYTHON_ENV } from './driver.js';
 
-const skip = missing('python3', '-c', 'import celery, django, gunicorn, pytest');
+const skip = missing('python3', '-c', 'import celery, django, gunicorn, pytest, trio');
 
 t.test('lumesh-client for Python: passes its pytest suite', { skip }, async (t) => {
   const args = '-m pytest -q --tb=short -p no:cacheprovider -p lumesh_client.pytest_plugin'.split(' ');

@@ -142,7 +142,7 @@ function rendered(): void {
   t.test('Helm chart: omits drainExtensionSeconds for an image that rejects it', async (t) => {
     const drainOf = (tag: string) =>
       helm('template', 'lumesh', chart, ...SECRETS, '--set', `image.tag=${tag}`).out.match(/ drain\w+: \d+/g);
-    t.strictSame(drainOf('0.6.0'), [' drainSeconds: 20']);
+    for (const tag of ['0.6.0', '0.6', 'v0.6-arm64']) t.strictSame(drainOf(tag), [' drainSeconds: 20'], tag);
     t.strictSame(drainOf('0.7.0'), [' drainExtensionSeconds: 40', ' drainSeconds: 20']);
   });
 

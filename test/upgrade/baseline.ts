@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { missing } from '../missing.js';
 import { NODE } from '../program.js';
 
-const COMMITS = {
+export const COMMITS = {
   '0.1.0': 'dd18a2449c03b6a3972caab4e1a8b8d78e05a389',
   '0.2.0': '50a59d6801b8013d54ec78409ca29010fed4118d',
   '0.3.0': 'fddc799a2a2bfecf0e9c3214ab812300a9918c9f',

@@ -23,6 +23,8 @@ const LOOPBACK = /^(127(\.\d+){3}|0\.0\.0\.0|\[::1?\]|(.+\.)?localhost\.?)$/;
  * own function names undici; if that changes, the client only becomes slower.
  */
 const BUILT_IN_FETCH = 'Deno' in globalThis || /undici/i.test(String(globalThis.fetch)) ? globalThis.fetch : undefined;
+/** The `fetch` of Node.js sends these headers, and common firewalls refuse a request without them. */
+const FETCH_HEADERS = { 'user-agent': 'node', accept: '*/*' };
 const DIRECT_AGENT_OPTIONS = { keepAlive: true, timeout: 4000, proxyEnv: {} };
 /** The agents for loopback addresses, by protocol. All clients share them, because a client is never closed. */
 const directAgents: Record<string, import('node:http').Agent> = {};
@@ -43,7 +45,7 @@ export function createPost(url: string, headers: HeaderValues, customFetch: Fetc
   const hasNodeHttp = prefersNodeHttp && typeof globalThis.process?.getBuiltinModule === 'function';
   const withFetch = postWithFetch(url, headers, (address, init) => fetch(address, init));
   if (!hasNodeHttp) return withFetch;
-  const withNode = postWithNode(new URL(url), headers, isDirect);
+  const withNode = postWithNode(new URL(url), { ...FETCH_HEADERS, ...headers }, isDirect);
   return (path, body) => (globalThis.fetch === BUILT_IN_FETCH ? withNode : withFetch)(path, body);
 }
 

@@ -21,5 +21,16 @@ export function payloadOf({ data, base64 }: Encoded): Payload {
 /** The added methods are not enumerable, so the item still compares and clones as plain data. */
 export function withPayload<Item extends Encoded>(item: Item): Item & Payload {
   const { json, bytes } = payloadOf(item);
-  return Object.defineProperties(item, { json: { value: json }, bytes: { value: bytes } }) as Item & Payload;
+  return Object.defineProperties(item, { json: hidden('json', json), bytes: hidden('bytes', bytes) }) as Item & Payload;
+}
+
+/** Assigning to the name creates an ordinary property, as it would on an object without the method. */
+function hidden(name: string, method: unknown): PropertyDescriptor {
+  return {
+    configurable: true,
+    get: () => method,
+    set(value: unknown): void {
+      Object.defineProperty(this, name, { value, writable: true, enumerable: true, configurable: true });
+    },
+  };
 }

@@ -1,28 +1,37 @@
+/** Limits the number of requests in flight. */
+
+export type Release = () => void;
+
+export interface SlotPool {
+  tryAcquire(): Release | null;
+  /** Waits for a released slot. Resolves with null if the time runs out or `signal` is aborted first. */
+  wait(seconds: number, isRetry: boolean, signal: AbortSignal | undefined): Promise<Release | null>;
+}
+
 /**
- * Limits the number of requests in flight. Calls get a slot in the order in which they asked for one, but retries come first,
+ * Calls get a slot in the order in which they asked for one, but retries come first,
  * because they have already waited once and have less time left.
  */
-export class Slots {
+export class Slots implements SlotPool {
   private readonly firstAttempts = new Set<(hasSlot: boolean) => void>();
   private readonly retries = new Set<(hasSlot: boolean) => void>();
 
   constructor(private free: number) {}
 
-  tryAcquire(): boolean {
-    if (this.free === 0) return false;
+  tryAcquire(): Release | null {
+    if (this.free === 0) return null;
     this.free--;
-    return true;
+    return this.release;
   }
 
-  /** Waits for a released slot. Resolves with false if the time runs out or `signal` is aborted first. */
-  wait(seconds: number, isRetry: boolean, signal: AbortSignal | undefined): Promise<boolean> {
+  wait(seconds: number, isRetry: boolean, signal: AbortSignal | undefined): Promise<Release | null> {
     const queue = isRetry ? this.retries : this.firstAttempts;
     return new Promise((resolve) => {
       const finish = (hasSlot: boolean): void => {
         queue.delete(finish);
         clearTimeout(timer);
         signal?.removeEventListener('abort', giveUp);
-        resolve(hasSlot);
+        resolve(hasSlot ? this.release : null);
       };
       const giveUp = (): void => finish(false);
       const timer = setTimeout(giveUp, seconds * 1000);
@@ -31,9 +40,9 @@ export class Slots {
     });
   }
 
-  release(): void {
+  private readonly release = (): void => {
     const [next] = this.retries.size > 0 ? this.retries : this.firstAttempts;
     if (next) next(true);
     else this.free++;
-  }
+  };
 }

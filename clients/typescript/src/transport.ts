@@ -1,10 +1,11 @@
 /** Sends calls over HTTP, and retries them on the next node. */
 import { toBase64, utf8 } from './encoding.js';
 import { LumeshError } from './error.js';
+import { ExpiringSlots } from './expiring-slots.js';
 import { createPost, type Fetch, type HttpResponse, type Post } from './http.js';
 import { checkCount, checkDuration, checkNoOthers } from './options.js';
 import { parseResponse } from './response.js';
-import { Slots } from './slots.js';
+import { type Release, type SlotPool, Slots } from './slots.js';
 import { backoffSeconds, sleep } from './time.js';
 
 export interface LumeshOptions {
@@ -17,7 +18,7 @@ export interface LumeshOptions {
   readonly timeoutSeconds?: number | undefined;
   /** The time after which a node counts as failed if it has not responded. Default: 10. */
   readonly attemptTimeoutSeconds?: number | undefined;
-  /** The maximum number of concurrent requests. Further calls wait. Default: 256. */
+  /** The maximum number of concurrent requests. Further calls wait. Default: 256, or 10,000 in Cloudflare Workers. */
   readonly maxInFlight?: number | undefined;
   /** Sends the requests, for example with a proxy or a client certificate. Default: `node:http` or the global `fetch`. */
   readonly fetch?: Fetch | undefined;
@@ -52,6 +53,8 @@ interface Endpoint {
   readonly post: Post;
 }
 
+const MAX_IN_FLIGHT = 10_000;
+const IS_WORKERD = 'WebSocketPair' in globalThis;
 /** An attempt with less time than this would only replace the last error with a timeout. */
 const MIN_ATTEMPT_SECONDS = 0.25;
 /** A call stops waiting for a slot this long before its deadline, so that nodes get no requests that will time out. */
@@ -64,7 +67,7 @@ export class Transport {
   private readonly endpoints: readonly Endpoint[];
   private readonly timeoutSeconds: number;
   private readonly attemptTimeoutSeconds: number;
-  private readonly slots: Slots;
+  private readonly slots: SlotPool;
   /** The index of the URL that the next attempt uses. */
   private current = 0;
 
@@ -78,9 +81,11 @@ export class Transport {
     const headers: Record<string, string> = { 'content-type': 'application/json' };
     if (user !== undefined) headers.authorization = `Basic ${toBase64(utf8(`${user}:${password}`))}`;
     this.endpoints = urls.map((address) => ({ url: address, post: createPost(address, headers, fetch) }));
-    this.slots = new Slots(checkCount('maxInFlight', maxInFlight ?? 256, 10_000));
     this.timeoutSeconds = checkDuration('timeoutSeconds', timeoutSeconds ?? 30);
     this.attemptTimeoutSeconds = checkDuration('attemptTimeoutSeconds', attemptTimeoutSeconds ?? 10);
+    // Cloudflare limits connections itself, and abandoned calls would fill a low limit until their slots expire.
+    const count = checkCount('maxInFlight', maxInFlight ?? (IS_WORKERD ? MAX_IN_FLIGHT : 256), MAX_IN_FLIGHT);
+    this.slots = IS_WORKERD ? new ExpiringSlots(count, this.attemptTimeoutSeconds) : new Slots(count);
   }
 
   get addressCount(): number {
@@ -97,7 +102,9 @@ export class Transport {
     let lastError: LumeshError | undefined;
     for (let failures = 1; ; failures++) {
       signal?.throwIfAborted();
-      if (needsSlot && !this.slots.tryAcquire()) await this.waitForSlot(secondsLeft(), signal, lastError);
+      const release = needsSlot
+        ? (this.slots.tryAcquire() ?? (await this.waitForSlot(secondsLeft(), signal, lastError)))
+        : null;
       const node = this.current;
       const limits = { seconds: Math.max(Math.min(attemptSeconds + waitSeconds, secondsLeft()), 0), signal };
       try {
@@ -108,9 +115,9 @@ export class Transport {
         // Concurrent calls that fail on the same node move on by one node, not by one each.
         if (this.current === node) this.current = (node + 1) % this.endpoints.length;
       } finally {
-        if (needsSlot) this.slots.release();
+        release?.();
       }
-      const delaySeconds = this.retryDelay(lastError, failures);
+      const delaySeconds = this.retryDelay(lastError, failures, secondsLeft() - MIN_ATTEMPT_SECONDS);
       const isOver = failures === options.maxAttempts || delaySeconds + MIN_ATTEMPT_SECONDS > secondsLeft();
       // After an invalid response, only another address can help.
       const canHelp = lastError.retry || failures < this.endpoints.length;
@@ -120,15 +127,19 @@ export class Transport {
   }
 
   /** Returns the seconds to wait after a number of failures. They are random, so that backends do not retry in step. */
-  retryDelay({ code, retryAfterSeconds = 0 }: LumeshError, failures: number): number {
-    // The Retry-After of a proxy says nothing about the addresses that have not been tried.
-    const hasAlternative = code === 'unreachable' && failures < this.endpoints.length;
-    return Math.max(backoffSeconds(failures), hasAlternative ? 0 : retryAfterSeconds * (1 + Math.random() / 2));
+  retryDelay({ code, retryAfterSeconds = 0 }: LumeshError, failures: number, maxSeconds = Infinity): number {
+    // The Retry-After of a proxy says nothing about the addresses that have not been tried. It is often a fixed value, so
+    // it is no reason to give up either.
+    if (code === 'unreachable' && (failures < this.endpoints.length || retryAfterSeconds > maxSeconds))
+      return backoffSeconds(failures);
+    const jitter = (Math.random() / 2) * Math.max(Math.min(retryAfterSeconds, maxSeconds - retryAfterSeconds), 0);
+    return Math.max(backoffSeconds(failures), retryAfterSeconds + jitter);
   }
 
-  private async waitForSlot(secondsLeft: number, signal?: AbortSignal, lastError?: LumeshError): Promise<void> {
+  private async waitForSlot(secondsLeft: number, signal?: AbortSignal, lastError?: LumeshError): Promise<Release> {
     const seconds = Math.max(secondsLeft - RESPONSE_RESERVE_SECONDS, secondsLeft / 2, 0);
-    if (await this.slots.wait(seconds, lastError !== undefined, signal)) return;
+    const release = await this.slots.wait(seconds, lastError !== undefined, signal);
+    if (release !== null) return release;
     signal?.throwIfAborted();
     const message = 'the call timed out while too many requests were in flight; use batch or raise maxInFlight';
     throw lastError ?? new LumeshError({ code: 'timeout', message, retry: true });

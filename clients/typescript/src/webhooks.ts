@@ -32,9 +32,11 @@ export interface JobEvent extends Readonly<Omit<PulledMessage, 'lease'>>, Payloa
   readonly consumer: string;
 }
 
-export interface Webhook {
+type WebhookEvent = PresenceEvent | OccupancyEvent | JobEvent;
+
+export interface Webhook<Event extends WebhookEvent = WebhookEvent> {
   readonly node: string;
-  readonly events: readonly (PresenceEvent | OccupancyEvent | JobEvent)[];
+  readonly events: readonly Event[];
 }
 
 export interface WebhookRequest {
@@ -66,8 +68,13 @@ function parseWebhook(text: string): Webhook {
   return webhook;
 }
 
-/** Returns the events of a webhook request, or rejects with the code `invalid_signature`. */
-export async function verifyWebhook(request: WebhookRequest): Promise<Webhook> {
+/**
+ * Returns the events of a webhook request, or rejects with the code `invalid_signature`. `Event` names the kinds of events
+ * that are configured for this endpoint, and is not checked at run time.
+ */
+export async function verifyWebhook<Event extends WebhookEvent = WebhookEvent>(
+  request: WebhookRequest,
+): Promise<Webhook<Event>> {
   const { secret, body, headers, toleranceSeconds = 300, ...others } = request;
   checkNoOthers('verifyWebhook', others);
   checkDuration('toleranceSeconds', toleranceSeconds);
@@ -86,7 +93,8 @@ export async function verifyWebhook(request: WebhookRequest): Promise<Webhook> {
   const signed = utf8(`${headerOf(headers, 'webhook-id')}.${timestamp}.${text}`);
   for (const signature of signatures) {
     const base64 = SIGNATURE.exec(signature)?.[1];
-    if (base64 && (await crypto.subtle.verify('HMAC', key, fromBase64(base64), signed))) return parseWebhook(text);
+    if (base64 && (await crypto.subtle.verify('HMAC', key, fromBase64(base64), signed)))
+      return parseWebhook(text) as Webhook<Event>;
   }
   return refuse('its signature does not match; check the secret, and pass the body unchanged');
 }

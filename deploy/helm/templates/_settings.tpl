@@ -39,7 +39,7 @@
 {{- end }}
 {{- $settings := mustMergeOverwrite $defaults (deepCopy .Values.config) (dict "access" (dict "users" $users)) }}
 {{- /* Images before 0.7.0 reject drainExtensionSeconds. */}}
-{{- if regexMatch "^v?0\\.[0-6]\\." .Values.image.tag }}{{ $_ := unset $settings "drainExtensionSeconds" }}{{ end }}
+{{- if regexMatch "^v?0\\.[0-6](\\D|$)" .Values.image.tag }}{{ $_ := unset $settings "drainExtensionSeconds" }}{{ end }}
 {{- if not .Values.allowAnonymousClients }}{{ include "lumesh.requireAuthentication" (dict "settings" $settings "env" .Values.env) }}{{ end }}
 {{- toYaml $settings }}
 {{- end }}
@@ -48,7 +48,7 @@
 {{- define "lumesh.gatewaySettings" -}}
 {{- $settings := include "lumesh.settings" . | fromYaml }}
 {{- /* Images before 0.7.0 reject clients.revocations.onDisk. */}}
-{{- if and (dig "storage" "directory" "" $settings) (not (regexMatch "^v?0\\.[0-6]\\." .Values.image.tag)) }}
+{{- if and (dig "storage" "directory" "" $settings) (not (regexMatch "^v?0\\.[0-6](\\D|$)" .Values.image.tag)) }}
 {{- $settings = mustMergeOverwrite (dict "clients" (dict "revocations" (dict "onDisk" true))) $settings }}
 {{- end }}
 {{- /* Images before 0.8.0 reject node.role. */}}

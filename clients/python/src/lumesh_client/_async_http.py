@@ -11,6 +11,7 @@ from collections.abc import AsyncGenerator
 from ._http import Request, Response, network_error
 from ._process import ProcessId, current_process
 from ._slots import AsyncSlots
+from ._trio import is_in_trio, run_in_asyncio
 
 CONNECT_SHARE = 0.9
 """Connecting times out before the whole request does, so that the error shows that nothing was sent."""
@@ -104,7 +105,9 @@ class AsyncPools:
         return pool
 
     async def close(self) -> None:
-        if entry := self._pools.pop((current_process(), asyncio.get_running_loop()), None):
+        if is_in_trio():
+            await run_in_asyncio(self.close)
+        elif entry := self._pools.pop((current_process(), asyncio.get_running_loop()), None):
             await entry[1].aclose()
 
     async def _forget_closed_loops(self) -> None:

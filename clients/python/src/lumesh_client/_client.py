@@ -19,6 +19,7 @@ from ._payload import Encoder, json_encoder
 from ._publish import Message, batch_call, broadcast_call, publish_params
 from ._sync_http import Pools
 from ._transport import Attempts, Call, Cluster, check_duration
+from ._trio import is_in_trio
 from ._worker import Consumer, Worker
 
 
@@ -195,7 +196,7 @@ class Lumesh(_Client):
 
 
 class AsyncLumesh(_Client):
-    """A client for asyncio, with the same methods as `Lumesh`. Event loops and forked processes can share it."""
+    """A client for asyncio and Trio, with the methods of `Lumesh`. Event loops and forked processes can share it."""
 
     @property
     def map(self) -> AsyncMaps:
@@ -324,5 +325,7 @@ class AsyncLumesh(_Client):
         If `stop` is set or the task is cancelled, the worker finishes its running jobs and ends. It does the same, and
         then raises `LumeshError`, after an error that retrying cannot fix, such as a wrong password.
         """
+        if is_in_trio():
+            raise RuntimeError("AsyncLumesh.work needs asyncio; under Trio, run Lumesh.work in a thread")
         source = Consumer(self._cluster, self._async_pools, channel, consumer)
         await Worker(source, TaskRunner(handler), options or WorkOptions(), stop).run()

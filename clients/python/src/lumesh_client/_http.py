@@ -8,7 +8,7 @@ import urllib.request
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
-from urllib.parse import unquote, urlsplit
+from urllib.parse import SplitResult, unquote, urlsplit
 
 import certifi
 
@@ -117,9 +117,16 @@ def _environment_proxy(text: str) -> str | None:
         return None
     proxies = urllib.request.getproxies()
     proxy = proxies.get(url.scheme) or proxies.get("all")
-    if not proxy or urllib.request.proxy_bypass(url.netloc):
+    if not proxy or urllib.request.proxy_bypass(url.netloc) or _is_exempt(url, proxies.get("no", "")):
         return None
     return proxy if "://" in proxy else f"http://{proxy}"
+
+
+def _is_exempt(url: SplitResult, no_proxy: str) -> bool:
+    """Matches the entries that urllib ignores: `*` in a list, an IPv6 address without brackets, and a URL."""
+    entries = {entry.strip().lower().rstrip("/") for entry in no_proxy.split(",")}
+    urls = {f"{scheme}://{host}" for scheme in (url.scheme, "all") for host in (url.hostname, url.netloc.lower())}
+    return not entries.isdisjoint({"*", url.hostname, *urls})
 
 
 def _is_loopback(host: str) -> bool:

@@ -14,6 +14,7 @@ from ._error import LumeshError
 from ._http import Endpoint, NotSentError, Request, Response
 from ._response import parse_response
 from ._sync_http import Pools
+from ._trio import is_in_trio, run_in_asyncio
 
 FIRST_BACKOFF_SECONDS = 0.05
 MAX_BACKOFF_SECONDS = 2.0
@@ -39,13 +40,17 @@ class Cluster:
     attempt_timeout_seconds: float
     current: int = 0
 
-    def retry_delay(self, error: LumeshError, failures: int) -> float:
+    def retry_delay(self, error: LumeshError, failures: int, max_seconds: float = float("inf")) -> float:
         """Returns the delay after a number of failures. It is random, so that backends do not retry in step."""
         backoff = min(FIRST_BACKOFF_SECONDS * 2.0 ** min(failures - 1, 16), MAX_BACKOFF_SECONDS)
-        # The Retry-After of a proxy says nothing about the addresses that have not been tried.
-        has_alternative = error.code == "unreachable" and failures < len(self.endpoints)
-        requested = 0 if has_alternative else error.retry_after_seconds or 0
-        return max(backoff * random.uniform(0.5, 1), requested * random.uniform(1, 1.5))
+        backoff *= random.uniform(0.5, 1)
+        requested = error.retry_after_seconds or 0
+        # The Retry-After of a proxy says nothing about the addresses that have not been tried. It is often a fixed
+        # value, so it is no reason to give up either.
+        if error.code == "unreachable" and (failures < len(self.endpoints) or requested > max_seconds):
+            return backoff
+        jitter = random.uniform(0, 0.5) * max(min(requested, max_seconds - requested), 0)
+        return max(backoff, requested + jitter)
 
 
 class Call(Generic[ResultT]):
@@ -110,6 +115,8 @@ class Attempts(Generic[ResultT]):
             time.sleep(delay)
 
     async def run_async(self, pools: AsyncPools) -> ResultT:
+        if is_in_trio():
+            return await run_in_asyncio(lambda: self.run_async(pools))
         while True:
             pool = await pools.current()
             if self._needs_slot and not await pool.slots.acquire(self._slot_seconds(), is_retry=self._failures > 0):
@@ -160,7 +167,7 @@ class Attempts(Generic[ResultT]):
             self._cluster.current = (self._node + 1) % nodes
         self._failures += 1
         self._last_error = error
-        delay = self._cluster.retry_delay(error, self._failures)
+        delay = self._cluster.retry_delay(error, self._failures, self._seconds_left() - MIN_ATTEMPT_SECONDS)
         is_over = self._failures == self._max_attempts or delay + MIN_ATTEMPT_SECONDS > self._seconds_left()
         is_safe = self._call.is_repeatable or isinstance(error, NotSentError)
         # After an invalid response, only another address can help.
