@@ -50,6 +50,7 @@ import type { CleanupStack } from './lifecycle/cleanup-stack.js';
 import { MeteredMesh } from './limits/metered-mesh.js';
 import { budgetedPresenceWatch } from './limits/presence-watch-budget.js';
 import { CertificateMonitor } from './monitoring/certificate-monitor.js';
+import { recordSamples, type SampleRecorder } from './monitoring/samples.js';
 import { collectStats, logStall, type StatsCollector } from './monitoring/stats.js';
 import { traced, tracedScripts } from './monitoring/tracing.js';
 import { type RevocationService, startRevocations } from './revocations/service.js';
@@ -102,6 +103,7 @@ export interface NodeComponents extends MeshComponents {
   readonly implicitBypass: (index: number) => string | null;
   readonly revocations: RevocationService;
   readonly figures: StatsCollector;
+  readonly samples: SampleRecorder;
   readonly certificates: CertificateMonitor;
   readonly api: Api;
   readonly adapterContext: NodeContext;
@@ -154,6 +156,8 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
     events.logDrops(metrics.sums('drops_total'), log);
   });
   cleanup.add(figures.stop);
+  const samples = recordSamples(meshComponents.clock, figures.read, () => meshComponents.gateway.count());
+  cleanup.add(samples.stop);
   const certificates = new CertificateMonitor(config);
   metrics.gauge('certificate_ends_seconds', () => certificates.secondsToExpiry());
   certificates.logExpiry(log);
@@ -168,6 +172,7 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
     implicitBypass,
     revocations,
     figures,
+    samples,
     state: { open: false, leaving: false },
   };
   const backplane = buildBackplane(components, queue, options);

@@ -57,6 +57,15 @@ t.test(
     t.notMatch(await page.locator('#overview .health').innerText(), /retention|unavailable/i, 'the banner is current');
     t.match(await page.locator('#overview .past').innerText(), /\d\d:\d\d:\d\d\s+node-1: .*retention/i);
     await open('channels', 'Job queue');
+    let resume = () => {};
+    const resumed = new Promise<void>((resolve) => (resume = resolve));
+    await page.route('**/consumers.list', (route) => resumed.then(() => route.continue()));
+    await page.goto(`${url}/#consumers`);
+    t.equal(
+      await page.evaluate("getComputedStyle(document.querySelector('#consumers'), '::before').content"),
+      '"Loading…"',
+    );
+    resume();
     await open('consumers', 'bob');
     t.strictSame(await column('pull', 'Consumer'), ['resize', 'slow'], 'the largest lag is first');
     t.strictSame(await column('pull', 'Missed'), ['0', '5']);
@@ -74,7 +83,28 @@ t.test(
     await publish('mail', 1);
     await call('consumers.release', { ...pool, leases: [(await pull())[0].lease], error: '<b>no such mailbox</b>' });
     await page.fill('#consumers input[name=user]', '');
+    await open('overview', 'The pool sender on mail has 1 dead letter;');
+    for (const user of ['cy', 'dee', 'eve', 'fay']) {
+      const client = await openWith(node, await tokenOf(user));
+      for (let i = 0; i < 8; i++)
+        await client.request({ op: 'subscribe', channel: `user:${user}`, consumer: `tab-${i}` });
+      client.close();
+    }
     await open('consumers', '<b>no such mailbox</b>');
+    await page.getByRole('button', { name: 'Show 24 more' }).waitFor();
+    t.equal(await page.locator('[data-label="Dead letters"] .bad-text').innerText(), '1');
+    for (const [width, maxHeight] of [
+      [360, 4000],
+      [1280, 1500],
+    ]) {
+      await page.setViewportSize({ width, height: 800 });
+      const height = await page.evaluate('document.documentElement.scrollHeight');
+      t.ok(height < maxHeight, `the page is ${height} pixels tall at a width of ${width}`);
+      if (process.env.SCREENSHOTS)
+        await page.screenshot({ path: `${process.env.SCREENSHOTS}/consumers-${width}.png`, fullPage: true });
+    }
+    await page.getByRole('button', { name: 'Show 24 more' }).click();
+    await until(async () => (await column('subscription', 'User')).length === 34, 'all devices are listed');
     for (const name of ['Retry', 'Retry 1 job?']) await page.getByRole('button', { name }).click();
     await open('consumers', 'Retried 1 dead letter.');
     t.equal((await pull())[0].retryOf.error, '<b>no such mailbox</b>');

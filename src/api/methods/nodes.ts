@@ -2,6 +2,7 @@
 import * as z from 'zod';
 import { count, flag, method, nextCursor, number, text, texts } from './declaration.js';
 import { noParams, option, pageByIndex } from './params.js';
+import { listSamples } from './samples.js';
 
 const stats = z.object({
   uptimeSeconds: number('Uptime. All counters cover this period.'),
@@ -121,6 +122,7 @@ export const NODE_METHODS = {
       },
     },
   }),
+  'nodes.samples': listSamples,
   'links.list': method({
     summary: 'Lists the links between nodes.',
     roles: ['read'],

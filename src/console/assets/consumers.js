@@ -4,6 +4,7 @@ import { card, draw, element, filterForm, prose, table } from './dom.js';
 import { failuresCard, retryClicked } from './failed-jobs.js';
 import { age, count, plural } from './format.js';
 import { Pager } from './pager.js';
+import { shorten, toggleList } from './short-list.js';
 
 /** The rows of one page are sorted in the browser, so a page is as large as the API allows. */
 const PAGE = 1000;
@@ -103,8 +104,20 @@ async function load(type, cursor) {
 /** Returns the first page of worker pools, for the summaries on other pages. */
 export const listPools = () => call('consumers.list', { type: 'pull', limit: PAGE }).then((page) => page.consumers);
 
+export const poolProblems = (pools) => [...blockedPools(pools), ...waitingDeadLetters(pools)];
+
+/** Returns one sentence for all pools, because one outage of a backend can affect hundreds of them. */
+function waitingDeadLetters(pools) {
+  const failed = pools.filter(({ deadLetters }) => deadLetters > 0);
+  if (failed.length === 0) return [];
+  const total = failed.reduce((sum, { deadLetters }) => sum + deadLetters, 0);
+  const [{ consumer, channel }] = failed;
+  const subject = failed.length === 1 ? `The pool ${consumer} on ${channel} has` : `${count(failed.length)} pools have`;
+  return [`${subject} ${plural(total, 'dead letter')}; see Failed jobs on the Consumers page.`];
+}
+
 /** Returns one sentence for each pool that a limit is holding back. */
-export function poolProblems(pools) {
+function blockedPools(pools) {
   return pools.flatMap(({ channel, consumer, blockedBy, pending, delayed }) => {
     if (!blockedBy) return [];
     const cause =
@@ -119,7 +132,8 @@ function sectionCard(type, { consumers, nextCursor, unconfirmed }) {
   const { title, about, columns, pager, sortKey, isDescending } = SECTIONS[type];
   const isOnlyPage = pager.after === '' && nextCursor === null;
   const compare = (a, b) => (a[sortKey] < b[sortKey] ? -1 : a[sortKey] > b[sortKey] ? 1 : 0);
-  const rows = consumers.toSorted((a, b) => (isDescending ? compare(b, a) : compare(a, b)));
+  const sorted = consumers.toSorted((a, b) => (isDescending ? compare(b, a) : compare(a, b)));
+  const { rows, more } = shorten(type, sorted);
   const heads = columns.map(({ title, key, kind }) => [
     title,
     kind,
@@ -137,6 +151,7 @@ function sectionCard(type, { consumers, nextCursor, unconfirmed }) {
       rows.map((row) => columns.map(({ render }) => render(row))),
       empty,
     ),
+    more,
     pager.draw(nextCursor),
   );
   created.dataset.type = type;
@@ -156,6 +171,7 @@ function listen(root) {
   };
   root.onclick ??= ({ target }) => {
     if (target.dataset.retry !== undefined) return void retryClicked(target, refresh);
+    if (toggleList(target)) return refresh();
     const clicked = SECTIONS[target.closest('[data-type]')?.dataset.type];
     const { sort } = target.dataset;
     if (clicked === undefined || (sort === undefined && !clicked.pager.turn(target))) return;

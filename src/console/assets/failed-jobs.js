@@ -2,6 +2,7 @@
 import { call } from './api.js';
 import { card, element, table } from './dom.js';
 import { age, count, plural } from './format.js';
+import { shorten } from './short-list.js';
 
 /** The pool whose button has been clicked once, and the result of the last retry. */
 let confirming = null;
@@ -12,7 +13,11 @@ export function failuresCard(pools) {
   const failing = pools.filter(({ lastError, deadLetterChannel }) => lastError || deadLetterChannel);
   if (failing.length === 0) return null;
   const heads = [['Pool'], ['Last error'], ['When', 'number'], ['Dead letters', 'number'], ['Action']];
-  return card('Failed jobs', element('span', { role: 'status' }, status), table(heads, failing.map(rowOf), ''));
+  const { rows, more } = shorten(
+    'failures',
+    failing.toSorted((a, b) => b.deadLetters - a.deadLetters),
+  );
+  return card('Failed jobs', element('span', { role: 'status' }, status), table(heads, rows.map(rowOf), ''), more);
 }
 
 function rowOf({ channel, consumer, lastError, lastErrorAgeSeconds, deadLetters, deadLetterChannel }) {
@@ -23,7 +28,11 @@ function rowOf({ channel, consumer, lastError, lastErrorAgeSeconds, deadLetters,
     element('span', { class: 'error-text' }, lastError ?? '–'),
     lastError ? `${age(lastErrorAgeSeconds)} ago` : '–',
     deadLetterChannel
-      ? element('a', { href: `#channels/${encodeURIComponent(deadLetterChannel)}` }, count(deadLetters))
+      ? element(
+          'a',
+          { href: `#channels/${encodeURIComponent(deadLetterChannel)}`, class: deadLetters > 0 ? 'bad-text' : 'quiet' },
+          count(deadLetters),
+        )
       : '0',
     element(
       'button',

@@ -1,12 +1,16 @@
 /**
- * Holds the cluster state. It is polled every two seconds, rates are computed from consecutive samples, and five
- * minutes of samples are kept for the charts.
+ * Holds the cluster state. It is polled every two seconds, rates are computed from consecutive samples, and 15
+ * minutes of samples are kept for the charts. The nodes supply those from before the page was opened or while it was hidden.
  */
 import { listAll } from './api.js';
 
 export const POLL_INTERVAL_MS = 2000;
 /** The longest time span of a chart. */
-const CHART_SPAN_MS = 300_000;
+export const CHART_SPAN_MS = 900_000;
+/** This is half the interval of the nodes' samples, so that the chart omits none of them. */
+const FILL_STEP_MS = 5000;
+const MAX_GAP_MS = 20_000;
+const CHARTED_RATES = ['publishes', 'deliveries', 'drops'];
 const COUNTERS = ['publishes', 'deliveries', 'received'];
 
 export const mesh = {
@@ -26,7 +30,16 @@ export const mesh = {
 let before = new Map();
 
 export async function poll() {
-  const nodes = await listAll('nodes.list', 'nodes', { gone: true });
+  const hasGap = Date.now() - (mesh.past.at(-1)?.at ?? 0) > MAX_GAP_MS;
+  const [nodes, recorded] = await Promise.all([
+    listAll('nodes.list', 'nodes', { gone: true }),
+    // The console works without them, for example if a proxy sends this call to an older node.
+    hasGap ? listAll('nodes.samples', 'nodes').catch(() => []) : [],
+  ]);
+  if (hasGap) {
+    fillGap(recorded);
+    before = new Map();
+  }
   const now = new Map(nodes.filter(({ stats }) => stats).map(({ node: nodeId, stats }) => [nodeId, stats]));
   mesh.living = nodes.filter(({ gone }) => !gone);
   mesh.gone = nodes.filter(({ gone }) => gone).sort((a, b) => a.gone.ageSeconds - b.gone.ageSeconds);
@@ -42,6 +55,24 @@ export async function poll() {
     drops: of('drops'),
   });
   while (mesh.past[0].at < Date.now() - CHART_SPAN_MS) mesh.past.shift();
+}
+
+/** Adds the nodes' samples since the last poll. The charts stack the nodes, so all are read at the same times. */
+function fillGap(recorded) {
+  const now = Date.now();
+  const since = Math.max(mesh.past.at(-1)?.at ?? 0, now - CHART_SPAN_MS);
+  for (let at = since + FILL_STEP_MS; at < now; at += FILL_STEP_MS) {
+    const reading = { at, connections: new Map(), publishes: new Map(), deliveries: new Map(), drops: new Map() };
+    for (const { node, samples } of recorded) {
+      const sample = samples.findLast(
+        ({ ageSeconds, durationSeconds }) => now - (ageSeconds + durationSeconds) * 1000 <= at,
+      );
+      if (sample === undefined) continue;
+      reading.connections.set(node, sample.connections);
+      for (const name of CHARTED_RATES) reading[name].set(node, sample[name] / sample.durationSeconds);
+    }
+    if (reading.connections.size > 0) mesh.past.push(reading);
+  }
 }
 
 /** Returns null if there is no earlier sample or the node restarted between the samples. */

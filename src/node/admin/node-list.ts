@@ -6,6 +6,7 @@ import type { Admin } from '../../api/methods/table.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { DepartedMember, PeerReport } from '../../core/mesh-status.js';
 import type { Responses } from '../../core/peers/request.js';
+import type { SampleRecorder } from '../monitoring/samples.js';
 import { queryPage } from './query-rows.js';
 
 /** The status that a node reports about itself. */
@@ -34,6 +35,12 @@ export function listNodes(mesh: Mesh, self: () => SelfReport): Admin['nodes.list
 export function listLinks(mesh: Mesh): Admin['links.list'] {
   const query = queryPage(mesh, 'links', () => linkReports(mesh));
   return (page, done) => query(page, (links, nextCursor) => done({ links, nextCursor }));
+}
+
+/** A release before 0.8.0 refuses the unknown request, so its nodes are left out. */
+export function listSamples(mesh: Mesh, samples: SampleRecorder): Admin['nodes.samples'] {
+  const query = queryPage(mesh, 'samples', () => [{ node: mesh.nodeId, samples: samples.list() }]);
+  return (page, done) => query(page, (nodes, nextCursor) => done({ nodes, nextCursor }));
 }
 
 /** Combines the member list with each member's own status. */

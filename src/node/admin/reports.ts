@@ -12,6 +12,7 @@ import { version } from '../../runtime/version.js';
 import type { Script } from '../../scripting/script.js';
 import type { LocalTraces } from '../activity/local-traces.js';
 import type { NodeObserver } from '../activity/observer.js';
+import type { SampleRecorder } from '../monitoring/samples.js';
 import type { RevocationService } from '../revocations/service.js';
 import { listChannels } from './channel-list.js';
 import { reportChannel } from './channel-report.js';
@@ -19,7 +20,7 @@ import { traceMethods } from './cluster-traces.js';
 import { type Clients, closeConnections, listConnections } from './connection-list.js';
 import { type EventLog, listEvents } from './event-log.js';
 import { listMaps } from './map-list.js';
-import { listLinks, listNodes, type SelfReport } from './node-list.js';
+import { listLinks, listNodes, listSamples, type SelfReport } from './node-list.js';
 import { queryPage } from './query-rows.js';
 import { listRefusals } from './refusal-list.js';
 import { serveBackups } from './storage-backup.js';
@@ -55,6 +56,7 @@ export interface ReportDeps extends StorageDeps {
   readonly config: Config;
   readonly gateway: Clients;
   readonly events: EventLog;
+  readonly samples: SampleRecorder;
   readonly observer: NodeObserver;
   readonly traces: LocalTraces;
   readonly scripts: readonly Script[];
@@ -65,6 +67,7 @@ export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfRepo
   const { mesh, config, gateway, events, scripts } = deps;
   return {
     'nodes.list': listNodes(mesh, self),
+    'nodes.samples': listSamples(mesh, deps.samples),
     'links.list': listLinks(mesh),
     version: (_, done) => done({ version, node: mesh.nodeId }),
     'channels.get': reportChannel(mesh),
