@@ -30,7 +30,10 @@ export function nodeTable(storage, brief) {
     ...(brief ? [] : [['Loop delay', 'number'], ['Uptime', 'number'], 'Version', 'View']),
   ];
   const majority = commonDigest(list);
-  const rows = list.map((node) => ({ class: node.gone ? 'gone' : null, cells: cells(node, brief, majority) }));
+  const rows = list.map((node) => ({
+    class: node.gone ? 'gone' : null,
+    cells: cells(node, brief, majority, slownessOf(node.node, storage)),
+  }));
   const absent = absentNodes(storage).filter((name) => !list.some(({ node }) => node === name));
   return table(columns, [...rows, ...absent.map((name) => absentRow(name, columns))]);
 }
@@ -43,14 +46,21 @@ function absentRow(name, columns) {
   };
 }
 
-function cells(node, brief, majority) {
+/** Returns a label for each kind of slowness that any node's storage report attributes to this node. */
+function slownessOf(nodeId, reports) {
+  const warnings = reports.flatMap(({ storage }) => storage?.warnings ?? []);
+  const own = warnings.filter(({ reason, nodes }) => reason.startsWith('slow_') && nodes.includes(nodeId));
+  return [...new Set(own.map(({ reason }) => reason.replace('_', ' ')))];
+}
+
+function cells(node, brief, majority, slowness) {
   const { node: nodeId, self, gone, reasons, stats, connections, channels, zone, version, link } = node;
   const rates = mesh.rates.get(nodeId);
-  const why = gone ? [`${age(gone.ageSeconds)} ago: ${gone.reason}`] : (reasons ?? []);
+  const why = gone ? [`${age(gone.ageSeconds)} ago: ${gone.reason}`] : [...(reasons ?? []), ...slowness];
   const state = element(
     'span',
     { class: 'state' },
-    dot(toneOf(node)),
+    dot(toneOf(node) === 'good' && slowness.length > 0 ? 'warn' : toneOf(node)),
     stateOf(node),
     why.map((text) => element('small', {}, text)),
   );
@@ -60,6 +70,7 @@ function cells(node, brief, majority) {
     element('i', { class: `shade ${shadeOf(nodeId)}`, 'aria-hidden': 'true' }),
     nodeName(nodeId),
     self ? element('small', {}, 'this node') : null,
+    node.role === 'gateway' ? element('small', {}, 'gateway') : null,
     self || gone || brief || node.api === ''
       ? null
       : element('a', { href: `//${node.api}/`, class: 'quiet' }, node.api),

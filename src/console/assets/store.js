@@ -11,6 +11,7 @@ export const CHART_SPAN_MS = 900_000;
 const FILL_STEP_MS = 5000;
 const MAX_GAP_MS = 20_000;
 const CHARTED_RATES = ['publishes', 'deliveries', 'drops'];
+const STEADY_ROLES = ['full', 'gateway'];
 const COUNTERS = ['publishes', 'deliveries', 'received'];
 
 export const mesh = {
@@ -92,14 +93,14 @@ export const total = (counts) => Object.values(counts).reduce((sum, one) => sum 
 /** Returns the CSS class for a member's state. */
 export function toneOf({ gone, state, role, reasons }) {
   if (gone) return state === 'left' ? 'off' : 'bad';
-  if (role !== 'full' || reasons?.length > 0 || !/^(alive)$/.test(state))
+  if (!STEADY_ROLES.includes(role) || reasons?.length > 0 || !/^(alive)$/.test(state))
     return /not connected/.test(state) ? 'bad' : 'warn';
   return 'good';
 }
 
 export function stateOf({ gone, state, role }) {
   if (gone) return state === 'left' ? 'left' : 'dead';
-  return role === 'full' ? state : role;
+  return STEADY_ROLES.includes(role) ? state : role;
 }
 
 /** Returns the CSS class that gives a node the same color in every chart. */
