@@ -1554,6 +1554,50 @@ class NodesListParams(Params[NodesListResult]):
 
 
 @dataclass(frozen=True, kw_only=True)
+class Sample:
+    age_seconds: float
+    """Time since the end of the interval."""
+    duration_seconds: float
+    """Length of the interval, which is about 10 seconds unless the node was stalled."""
+    connections: int
+    """Number of client connections at the end of the interval."""
+    publishes: int
+    """Publishes that entered the cluster at this node during the interval."""
+    deliveries: int
+    """Messages delivered to subscribers on this node during the interval."""
+    drops: int
+    """Messages and connections dropped during the interval."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeSamples:
+    node: str
+    """The node name."""
+    samples: list[Sample]
+    """Consecutive intervals, oldest first."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodesSamplesResult:
+    nodes: list[NodeSamples]
+    """The nodes, sorted by name."""
+    next_cursor: str | None
+    """The `cursor` of the next page, or null on the last page."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodesSamplesParams(Params[NodesSamplesResult]):
+    """Returns the traffic of each node over the last 15 minutes."""
+
+    _method = "nodes.samples"
+    _is_repeatable = True
+    limit: int | None = None
+    """Maximum number of items."""
+    cursor: str | None = None
+    """The `nextCursor` of the previous page."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class Link:
     from_: str
     """The reporting node."""

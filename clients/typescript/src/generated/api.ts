@@ -1228,6 +1228,42 @@ export interface NodesListParams {
   cursor?: string | undefined;
 }
 
+export interface Sample {
+  /** Time since the end of the interval. */
+  ageSeconds: number;
+  /** Length of the interval, which is about 10 seconds unless the node was stalled. */
+  durationSeconds: number;
+  /** Number of client connections at the end of the interval. */
+  connections: number;
+  /** Publishes that entered the cluster at this node during the interval. */
+  publishes: number;
+  /** Messages delivered to subscribers on this node during the interval. */
+  deliveries: number;
+  /** Messages and connections dropped during the interval. */
+  drops: number;
+}
+
+export interface NodeSamples {
+  /** The node name. */
+  node: string;
+  /** Consecutive intervals, oldest first. */
+  samples: Array<Sample>;
+}
+
+export interface NodesSamplesResult {
+  /** The nodes, sorted by name. */
+  nodes: Array<NodeSamples>;
+  /** The `cursor` of the next page, or null on the last page. */
+  nextCursor: string | null;
+}
+
+export interface NodesSamplesParams {
+  /** Maximum number of items. */
+  limit?: number | undefined;
+  /** The `nextCursor` of the previous page. */
+  cursor?: string | undefined;
+}
+
 export interface Link {
   /** The reporting node. */
   from: string;
@@ -1629,6 +1665,8 @@ export interface Methods {
   "traces.stop": { params: TracesStopParams; result: TracesStopResult };
   /** Lists the members of the cluster as this node sees them. */
   "nodes.list": { params: NodesListParams; result: NodesListResult };
+  /** Returns the traffic of each node over the last 15 minutes. */
+  "nodes.samples": { params: NodesSamplesParams; result: NodesSamplesResult };
   /** Lists the links between nodes. */
   "links.list": { params: LinksListParams; result: LinksListResult };
   /** Returns the lumesh version and the name of the node. */

@@ -29,6 +29,7 @@ export const REPEATABLE_METHODS: ReadonlySet<string> = new Set([
   "traces.read",
   "traces.stop",
   "nodes.list",
+  "nodes.samples",
   "links.list",
   "version",
   "scripts.list",
