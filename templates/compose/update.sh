@@ -1,6 +1,6 @@
 #!/bin/sh
 # Deploys a change without an outage. No container is replaced unless the new configuration is valid and the new backend
-# starts.
+# starts. Arguments select the services to replace, as in `sh update.sh backend`.
 set -eu
 cd "$(dirname "$0")"
 
@@ -25,6 +25,7 @@ if [ "$(state)" != 'running healthy' ]; then
 fi
 docker stop "$trial" >/dev/null
 
-for service in $(docker compose config --services | grep '^node-' | sort) backend; do
+[ $# -gt 0 ] || set -- $(docker compose config --services | grep '^node-' | sort) backend
+for service in "$@"; do
   docker compose up --wait --no-deps "$service"
 done

@@ -226,7 +226,7 @@ test('lumesh compose: starts without a warning, and an open page survives a lost
   await t.rejects(sh(update), /Cannot find package 'lumesh-client'.*Nothing was replaced/s);
   t.equal(await containers(), firstContainers);
   await sh(`cd shop && npm pack "${resolve('clients/typescript')}" && npm install --ignore-scripts --offline ./*.tgz`);
-  await sh(update);
+  await sh(`${update} backend`);
   await placeOrder(page, 'Spoon');
   await finishOrder(page, 'Spoon', 'Ship');
   t.equal((await notices(page))[0], 'Sent: Spoon');
