@@ -126,6 +126,11 @@ tests:
       - { series: 'lumesh_storage_waiting{instance="b"}', values: "1x60" }
       - { series: 'lumesh_storage_full{instance="a"}', values: "0x60" }
       - { series: 'lumesh_storage_full{instance="b"}', values: "1x60" }
+      - { series: 'lumesh_storage_slow{instance="a"}', values: "0x39 1 0x20" }
+      - { series: 'lumesh_storage_slow{instance="b"}', values: "1x60" }
+      - { series: 'lumesh_history_append_seconds_bucket{instance="a", le="0.25"}', values: "0+90x60" }
+      - { series: 'lumesh_history_append_seconds_bucket{instance="a", le="1"}', values: "0+100x60" }
+      - { series: 'lumesh_history_append_seconds_bucket{instance="a", le="+Inf"}', values: "0+100x60" }
       - { series: 'lumesh_storage_free_bytes{instance="a"}', values: "9000000000x60" }
       - { series: 'lumesh_storage_free_bytes{instance="b"}', values: "5x60" }
       - { series: 'lumesh_storage_damaged{instance="a"}', values: "0x60" }
@@ -137,6 +142,12 @@ tests:
       - alertname: LumeshStorageFull
         eval_time: 10m
         exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b has no room for durable messages } }]
+      - alertname: LumeshReplicaSlow
+        eval_time: 10m
+        exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b is a slow replica of durable channels } }]
+      - alertname: LumeshHistoryPublishSlow
+        eval_time: 10m
+        exp_alerts: [{ exp_annotations: { summary: The p99 latency of publishes with history is above 250 ms } }]
       - alertname: LumeshStorageDiskLow
         eval_time: 10m
         exp_alerts: [{ exp_labels: { instance: b }, exp_annotations: { summary: b has less than 1 GiB of free disk space } }]

@@ -36,6 +36,11 @@ groups:
         for: 5m
         annotations:
           summary: "The p99 publish latency is above 250 ms"
+      - alert: LumeshHistoryPublishSlow
+        expr: histogram_quantile(0.99, sum by (le) (rate(lumesh_history_append_seconds_bucket[5m]))) > 0.25
+        for: 5m
+        annotations:
+          summary: "The p99 latency of publishes with history is above 250 ms"
       - alert: LumeshPeerQueueGrows
         expr: max by (instance, peer) (lumesh_peer_queue_bytes) > 8388608
         for: 1m
@@ -82,6 +87,11 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} has no room for durable messages"
+      - alert: LumeshReplicaSlow
+        expr: lumesh_storage_slow > 0
+        for: 30s
+        annotations:
+          summary: "{{ $labels.instance }} is a slow replica of durable channels"
       - alert: LumeshStorageDiskLow
         expr: lumesh_storage_free_bytes < 1073741824
         for: 5m

@@ -24,6 +24,10 @@ export const storage = z.strictObject({
     doc: 'How long the durable channels of a stopped or failed node run on their other replicas before they are copied to further nodes. A node that returns within this time fetches only what it missed. 0 copies at once. The lowest value of any node applies.',
     unit: 's',
   }),
+  slowReplicaMs: z.int().min(10).max(60_000).optional().meta({
+    doc: 'The other nodes continue without this one if its syncs and responses take this much longer than theirs, and four times as long, for about 15 seconds. A warning starts at 40% of this value. Raise it on a node that is deliberately distant or slow. The default is 250, or 1000 with `cluster.profile: wan`.',
+    unit: 'ms',
+  }),
   minFreeBytes: integer(
     'Durable publishes are refused while the disk has less free space than this, until 25% more is free. The reserve is needed for compaction and for replicas that move to this node. The node reserves more if a compaction could need more.',
     268_435_456,

@@ -25,7 +25,8 @@ export const EVENTS = {
   storage_failed: 'The data directory failed, stalled or is damaged, and the node is stopping.',
   storage_full: 'The disk is nearly full, and durable publishes are refused.',
   storage_freed: 'The disk has enough free space again.',
-  storage_slow: 'The disk syncs too slowly, and the other nodes continue without it if they can.',
+  replica_slow: 'The node syncs or responds much more slowly than the other nodes with disks.',
+  storage_slow: 'The node or its disk is too slow, and the other nodes continue without it if they can.',
   storage_diverged:
     'Some acknowledged messages are missing from the history, because a disk was reverted or forgotten; they were saved in set-aside/.',
   clock_differs:

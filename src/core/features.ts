@@ -16,6 +16,7 @@ export const DURABLE = 'durable';
 export const DURABLE_AWAY = 'durable-away';
 export const DURABLE_DISPLACE = 'durable-displace';
 export const DURABLE_INCREMENTAL = 'durable-incremental';
+export const DURABLE_LATENCY = 'durable-latency';
 export const EXCLUDE = 'exclude';
 export const FORWARD = 'forward';
 export const GATEWAY_ROLE = 'gateway-role';
@@ -56,6 +57,7 @@ export const FEATURES: readonly string[] = [
   DURABLE_AWAY, // A roster can have members that are away, and a term can leave out a member that is silent.
   DURABLE_DISPLACE, // An uncommitted append can remove the entry that it displaces, and a takeover that loses it keeps the entry.
   DURABLE_INCREMENTAL, // Durable channels are taken over on demand and copied in pages, and members may lack a data directory.
+  DURABLE_LATENCY, // The request with which the nodes with disks compare their sync and response times.
   EXCLUDE, // The headers of a message can name a connection that must not receive it.
   FORWARD, // The leader of a durable channel applies the `forward` entries of its history rule.
   GATEWAY_ROLE, // Member records carry `node.role`, and gateways own no part of the ring. Older nodes ignore the field.

@@ -198,6 +198,9 @@ export interface Tuning {
   /** A disk is slow if a sync takes this long. It takes replicas again after `slowDiskWaitMs` of fast syncs. */
   readonly slowSyncMs: number;
   readonly slowDiskWaitMs: number;
+  /** A node is also left out if it is this much slower than the others for `slowReplicaSeconds` (latency-monitor.ts). */
+  readonly slowReplicaMs: number;
+  readonly slowReplicaSeconds: number;
 
   /** The `consumers` settings, which config/consumers-schema.ts describes. */
   readonly consumerIdleMs: number;
@@ -292,6 +295,8 @@ export const DEFAULTS: Tuning = {
   durableEmptyChannels: 100_000,
   slowSyncMs: 2000,
   slowDiskWaitMs: 30_000,
+  slowReplicaMs: 250,
+  slowReplicaSeconds: 12,
   consumerIdleMs: 2_592_000_000,
   consumerMaxPending: 1000,
   consumerMaxDelayed: 10_000,

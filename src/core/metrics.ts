@@ -195,6 +195,7 @@ export const METRICS = {
     help: 'Durable channels with a replica on this node that cannot be served.',
   },
   storage_full: { type: 'gauge', help: 'Whether the disk of this node is nearly full (1) or not (0).' },
+  storage_slow: { type: 'gauge', help: 'Whether this node is a slow replica of durable channels (1) or not (0).' },
   storage_damaged: { type: 'gauge', help: 'Whether this node found a damaged store at startup (1) or not (0).' },
   storage_sync_seconds: {
     type: 'histogram',

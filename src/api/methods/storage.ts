@@ -28,7 +28,9 @@ const status = {
   warnings: z
     .array(
       z.object({
-        reason: text('One of rules_differ, clock_differs, downtime, slow_disk, node_away, few_replicas and diverged.'),
+        reason: text(
+          'One of rules_differ, clock_differs, downtime, slow_disk, slow_replica, node_away, few_replicas and diverged.',
+        ),
         nodes: texts('The nodes that the warning refers to.'),
         text: text('The condition and its effect.'),
       }),

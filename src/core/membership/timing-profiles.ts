@@ -33,6 +33,8 @@ export interface Timings {
   readonly healMs: number;
   /** The interval at which seed names are resolved again, so that separate meshes find each other. */
   readonly lookUpMs: number;
+  /** The default of `storage.slowReplicaMs`. */
+  readonly slowReplicaMs: number;
   /** Maximum age of a tombstone. A removed identity cannot rejoin while its tombstone exists. */
   readonly tombstoneMs: number;
   /** Maximum number of tombstones. */
@@ -53,6 +55,7 @@ const lan: Timings = {
   stateExchangeMs: 30_000,
   healMs: 5000,
   lookUpMs: 30_000,
+  slowReplicaMs: 250,
   tombstoneMs: 86_400_000,
   tombstones: 4096,
 };
@@ -81,6 +84,7 @@ export const PROFILES = {
     stateExchangeMs: 60_000,
     healMs: 10_000,
     lookUpMs: 60_000,
+    slowReplicaMs: 1000,
   },
 } as const satisfies Readonly<Record<string, Timings>>;
 

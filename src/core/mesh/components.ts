@@ -100,11 +100,12 @@ export class MeshComponents implements HistoryHost {
     readonly mesh: Mesh,
   ) {
     const profile = options.tuning?.profile ?? DEFAULTS.profile;
-    const { healMs, lookUpMs } = PROFILES[profile];
+    const { healMs, lookUpMs, slowReplicaMs } = PROFILES[profile];
     const tuning = {
       ...DEFAULTS,
       healMs,
       lookUpMs,
+      slowReplicaMs,
       subscribeTimeoutMs: subscribeTimeoutOf(profile),
       ...options.tuning,
     };

@@ -77,5 +77,10 @@ function registerStorageGauges({ metrics, mesh }: NodeComponents, store: NonNull
   metrics.gauge('storage_waiting', () => Number(['waiting', 'degraded'].includes(status().state)));
   metrics.gauge('storage_waiting_channels', () => status().waitingChannels);
   metrics.gauge('storage_full', () => Number(store.isNearlyFull || status().full.includes(mesh.nodeId)));
+  const slowNodes = (): string[] =>
+    status().warnings.flatMap(({ reason, nodes }) =>
+      reason === 'slow_disk' || reason === 'slow_replica' ? nodes : [],
+    );
+  metrics.gauge('storage_slow', () => Number(slowNodes().includes(mesh.nodeId)));
   metrics.gauge('storage_damaged', () => Number(status().wasDamaged));
 }

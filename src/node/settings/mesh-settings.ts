@@ -15,6 +15,7 @@ export function meshSettings(
   { historyBytes }: Pick<MemoryLimits, 'historyBytes'>,
 ): Omit<MeshOptions, 'node'> {
   const { profile, ring, queueBytes, queueFrames, maxPatterns, beginAlone } = config.cluster;
+  const { slowReplicaMs } = config.storage;
   return {
     ...historySettings(config),
     occupancy: {
@@ -31,6 +32,7 @@ export function meshSettings(
       ...ring,
       queueBytes,
       queueFrames,
+      ...(slowReplicaMs !== undefined && { slowReplicaMs }),
       durableListBytes: config.cluster.maxFrameBytes / 8,
       maxPatterns,
       beginAlone,

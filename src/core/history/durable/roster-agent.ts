@@ -106,7 +106,7 @@ export class RosterAgent implements RosterParticipant {
   forget(nodeId: string): string | null {
     const { obstacle, missing, slow } = this.cluster;
     const isDamaged = obstacle?.reason === 'damaged' && obstacle.nodes.includes(nodeId);
-    if (slow.includes(nodeId)) return `cannot forget ${nodeId}: it is running, but its disk is slow`;
+    if (slow.includes(nodeId)) return `cannot forget ${nodeId}: it is running, but it or its disk is slow`;
     if (this.owner.host.membership.stateOf(nodeId) === 'suspect' && !this.view.nodeIds.includes(nodeId))
       return `cannot forget ${nodeId}: it has stopped responding, but is still a member; stop it first`;
     if (!isDamaged && !missing.some((disk) => disk.nodeId === nodeId))

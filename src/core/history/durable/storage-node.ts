@@ -5,6 +5,8 @@ import type { DurableBatch } from '../../frames/durable.js';
 import type { GroupOwner } from '../leader/group.js';
 import { LocalDisk } from './disk/local-disk.js';
 import { formatDuration } from './disk/retention-clock.js';
+import { LatencyMonitor } from './latency-monitor.js';
+import { describeLag, isDiskLag } from './model/latency.js';
 import type { TermDefinition } from './model/placement.js';
 import { diskIdsOf, nodeIdsOf, openRosters, ruleSetsOf, storingMembers } from './model/roster.js';
 import type { StorageStatus, StorageWarning } from './model/status.js';
@@ -20,6 +22,7 @@ const STATES = { running: 'transferring', blocked: 'degraded', complete: 'settle
 export class StorageNode {
   readonly disk: LocalDisk;
   readonly agent: RosterAgent;
+  private readonly latency: LatencyMonitor;
   private wasDamaged = false;
   /** The number of channels whose acknowledged messages this node has set aside. */
   private diverged = 0;
@@ -36,6 +39,7 @@ export class StorageNode {
       healthChanged: (what) => this.healthChanged(what),
       evicting: (replica) => this.agent.term?.expiry.evicting(replica),
     });
+    this.latency = new LatencyMonitor(context, owner.host.rpc, cluster, this.disk);
     this.agent = new RosterAgent(context, owner, cluster, this.disk, {
       createTerm: (definition, compared) => this.createTerm(definition, compared),
       updateGateway: deps.updateGateway,
@@ -73,6 +77,7 @@ export class StorageNode {
       hasSubscribers: this.deps.hasSubscribers,
       transferred: () => agent.coordinator.stateChanged(),
       progressed: () => void agent.progress++,
+      replicated: (ms) => this.latency.replicated(ms),
       setAside: (channel) => {
         this.diverged++;
         context.log.error(
@@ -99,6 +104,7 @@ export class StorageNode {
 
   private tick(): void {
     this.cancelTimer = this.context.clock.after(TICK_MS, () => this.tick());
+    this.latency.tick();
     const hasAged = this.disk.tick();
     const { term } = this.agent;
     if (hasAged) term?.expiry.rescan();
@@ -149,6 +155,7 @@ export class StorageNode {
 
   private warnings(): StorageWarning[] {
     const { retention } = this.disk;
+    const { lags } = this.latency;
     const self = [this.context.selfId];
     const warning = (reason: StorageWarning['reason'], nodes: readonly string[], text: string): StorageWarning[] =>
       nodes.length === 0 ? [] : [{ reason, nodes, text: text.replace('NODES', () => nodes.join(', ')) }];
@@ -170,9 +177,10 @@ export class StorageNode {
       ),
       ...warning(
         'slow_disk',
-        this.cluster.slow,
+        this.cluster.slow.filter((nodeId) => !lags.has(nodeId) || isDiskLag(lags.get(nodeId)!)),
         'the disk of NODES syncs too slowly; the other nodes continue without it if they can',
       ),
+      ...[...lags].flatMap(([nodeId, lag]) => warning('slow_replica', [nodeId], describeLag('NODES', lag))),
       ...warning(
         'node_away',
         nodeIdsOf(this.agent.absences.members),
@@ -181,7 +189,7 @@ export class StorageNode {
       ...warning(
         'few_replicas',
         this.idleVoters(),
-        'durable channels have fewer replicas than before, because NODES no longer stores any; start that node, or add another',
+        'durable channels have fewer replicas than before, because NODES no longer stores any; start or repair that node, or add another',
       ),
       ...warning(
         'diverged',

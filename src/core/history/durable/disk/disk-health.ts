@@ -29,6 +29,8 @@ export class DiskHealth implements SyncObserver {
   private streak = 0;
   private lastSlowAt = Number.NEGATIVE_INFINITY;
   private backoff = 1;
+  private syncStartedAt = 0;
+  private slowestSyncMs: number | null = null;
 
   constructor(
     private readonly context: CoreContext,
@@ -77,7 +79,7 @@ export class DiskHealth implements SyncObserver {
     // A node that is left out of the roster writes nothing, so it tests its disk with the node record.
     if (clock.now() - this.lastSlowAt < this.backoff * tuning.slowDiskWaitMs) return this.identity.save();
     this.isSlow = false;
-    log.info('the disk syncs quickly again, so this node stores durable channels again');
+    log.info('this node is no longer slow, so it stores durable channels again');
     this.changed('slow');
   }
 
@@ -99,14 +101,23 @@ export class DiskHealth implements SyncObserver {
 
   syncStarted(): void {
     this.pendingSteps = 0;
+    this.syncStartedAt = this.context.clock.now();
     if (!this.isTiming) this.timeStep();
   }
 
   syncEnded(): void {
     const isLong = this.pendingSteps! >= STEPS / 2;
     this.pendingSteps = null;
+    this.slowestSyncMs = Math.max(this.slowestSyncMs ?? 0, this.context.clock.now() - this.syncStartedAt);
     this.streak = isLong ? this.streak + 1 : 0;
     if (this.streak >= SLOW_STREAK || (isLong && this.isSlow)) this.markSlow();
+  }
+
+  /** Returns the duration of the slowest sync that has ended since the last call, or null if none has. */
+  takeSlowestSync(): number | null {
+    const { slowestSyncMs } = this;
+    this.slowestSyncMs = null;
+    return slowestSyncMs;
   }
 
   private timeStep(): void {
@@ -119,14 +130,15 @@ export class DiskHealth implements SyncObserver {
     });
   }
 
-  private markSlow(): void {
+  /** Asks the coordinator to leave this node out, or extends that time. */
+  markSlow(cause = 'the disk syncs too slowly for durable publishes'): void {
     const { clock, log, tuning } = this.context;
     const isRelapse = clock.now() - this.lastSlowAt < 2 * MAX_BACKOFF * tuning.slowDiskWaitMs;
     this.lastSlowAt = clock.now();
     if (this.isSlow) return;
     this.isSlow = true;
     this.backoff = isRelapse ? Math.min(MAX_BACKOFF, 2 * this.backoff) : 1;
-    log.warn('the disk syncs too slowly for durable publishes; the other nodes continue without it if they can', {
+    log.warn(`${cause}; the other nodes continue without it if they can`, {
       event: 'storage_slow',
     });
     this.changed('slow');

@@ -37,6 +37,7 @@ export interface StorageWarning {
    * - `clock_differs`: the wall clocks of `nodes` differ from the others'.
    * - `downtime`: an outage does not count toward the age of messages yet.
    * - `slow_disk`: the disks of `nodes` sync too slowly.
+   * - `slow_replica`: the node in `nodes` syncs or responds much more slowly than the others.
    * - `node_away`: `nodes` are absent, and their replicas are not replaced yet.
    * - `few_replicas`: fewer than three nodes store replicas, because `nodes` no longer do.
    * - `diverged`: this node has saved messages in set-aside/ since it started, because the cluster continued without them.
@@ -46,6 +47,7 @@ export interface StorageWarning {
     | 'clock_differs'
     | 'downtime'
     | 'slow_disk'
+    | 'slow_replica'
     | 'node_away'
     | 'few_replicas'
     | 'diverged';

@@ -30,6 +30,8 @@ export interface TermDeps {
   /** Called when this node has taken over all channels that it can, and when it gets a step further. */
   transferred(): void;
   progressed(): void;
+  /** Reports how long all replicas took to sync a change. */
+  replicated(ms: number): void;
   /** Called when this node saves entries that the cluster continues without. */
   setAside(channel: string): void;
   /** Called when replication cannot continue in this term. */
@@ -96,9 +98,13 @@ export abstract class TermScope extends Placement {
 
   /** Sends a segment to each of the peers. Calls `done` when they have synced it and this node's journal is synced too. */
   sendToAll(nodeIds: readonly string[], segmentFor: (nodeId: string) => Change, done: () => void): void {
+    const { clock } = this.context;
+    const sentAt = clock.now();
     let remaining = nodeIds.length + 1;
     const synced = (): void => {
-      if (--remaining === 0 && !this.hasEnded) done();
+      if (--remaining > 0 || this.hasEnded) return;
+      this.deps.replicated(clock.now() - sentAt);
+      done();
     };
     for (const nodeId of nodeIds) this.links.get(nodeId)!.send(segmentFor(nodeId), synced);
     this.journal.afterSync(synced);
