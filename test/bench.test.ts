@@ -24,21 +24,21 @@ t.test('bench: a failed scenario keeps the other results and can be recorded lat
   const missing = join(output, 'missing');
   const programs = { BENCH_NATS: join(output, 'broken-nats'), BENCH_CENTRIFUGO: missing, BENCH_REDIS: missing };
 
-  await t.rejects(bench([...record, 'fanout', 'redis'], programs), {
+  await t.rejects(bench([...record, 'fanout', 'compression'], programs), {
     code: 1,
     stderr: /-- --record fanout\n/,
   });
-  t.strictSame(recorded(), ['redis']);
+  t.strictSame(recorded(), ['compression']);
   t.match(read(output, 'docs/performance.md'), 'Not recorded. Run `npm run bench -- --record fanout`.');
 
   const path = join(output, 'bench/results.json');
   const results = JSON.parse(read(path));
-  Object.assign(results.scenarios.redis, { release: 'older', runtime: 'Node.js 18.0.0' });
+  Object.assign(results.scenarios.compression, { release: 'older', runtime: 'Node.js 18.0.0' });
   writeFileSync(path, JSON.stringify(results));
   await bench([...record, '--only-lumesh', 'fanout']);
-  t.match(read(output, 'docs/performance.md'), /\| Runtime \| Node\.js 18\.0\.0; .*`redis`, release older, /s);
+  t.match(read(output, 'docs/performance.md'), /\| Runtime \| Node\.js 18\.0\.0; .*`compression`, release older, /s);
   t.match(JSON.parse(read(path)).scenarios.fanout, { release: /^(?!older)/, runtime: process.versions.node });
-  t.strictSame(recorded(), ['redis', 'fanout']);
+  t.strictSame(recorded(), ['compression', 'fanout']);
   t.notMatch(read(output, 'docs/performance.md'), '--record fanout`');
 });
 

@@ -3,8 +3,6 @@ import { errorOf, publishStream } from '../clients/grpc.mjs';
 import { quick } from './measure.mjs';
 
 const WINDOW = quick ? 256 : 4096;
-/** A smaller window for warm-up, when a large one would cause publish timeouts. */
-export const COLD_WINDOW = 64;
 const BATCH = 64;
 
 /** Publishes `requests` repeatedly until `isEnough(sent)`, and returns the responses per second. */

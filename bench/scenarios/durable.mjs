@@ -1,7 +1,6 @@
-/** Durable history: the restart of a whole cluster, and disk use under retention. */
-import { CHANNELS, directoryBytes, publishWhile, randomPayloads, untilAvailable } from '../lib/durable-load.mjs';
+/** Durable history: the restart of a whole cluster. */
+import { CHANNELS, publishWhile, untilAvailable } from '../lib/durable-load.mjs';
 import { lower, quick } from '../lib/measure.mjs';
-import { using } from '../lib/workloads.mjs';
 import { startDurableLumesh } from '../systems/durable.mjs';
 import { LUMESH } from '../systems/index.mjs';
 
@@ -38,28 +37,6 @@ async function coldStart() {
   return { seconds };
 }
 
-const DISK = { retained: 5, messageBytes: 2000, messagesPerQuarter: quick ? 1000 : 25_000 };
-
-async function diskUse(system) {
-  const writer = await system.writer();
-  await untilAvailable(writer);
-  const payload = randomPayloads(DISK.messageBytes);
-  const peaks = {};
-  for (let quarter = 1; quarter <= 4; quarter++) {
-    let peak = 0;
-    const sample = () => {
-      peak = Math.max(peak, ...system.directories.map(directoryBytes));
-    };
-    const timer = setInterval(sample, 100);
-    await publishWhile(writer, WINDOW, (sent) => sent < DISK.messagesPerQuarter, payload);
-    clearInterval(timer);
-    sample();
-    peaks[`quarter ${quarter}`] = peak / 1e6;
-  }
-  writer.close();
-  return peaks;
-}
-
 export const DURABLE = {
   'durable-restart': {
     title: 'Cold start',
@@ -68,15 +45,5 @@ export const DURABLE = {
     systems: [LUMESH],
     metrics: { seconds: lower('Seconds until all channels accept publishes', { aim: { limit: 10 } }) },
     run: coldStart,
-  },
-  'durable-disk': {
-    title: 'Disk use under retention',
-    description:
-      '1,000 durable channels each retain 5 messages of 2 KB, which is 10 MB per node, while 200 MB of random data is published. Each value is the largest size of any data directory during that part of the run.',
-    systems: [LUMESH],
-    metrics: Object.fromEntries(
-      [1, 2, 3, 4].map((n) => [`quarter ${n}`, lower(`MB on disk, from ${(n - 1) * 50} to ${n * 50} MB published`)]),
-    ),
-    run: () => using(() => startDurableLumesh(DISK.retained), diskUse),
   },
 };

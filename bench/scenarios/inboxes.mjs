@@ -1,8 +1,8 @@
-/** One durable channel for each user: publishes to new, existing and full inboxes, and reads of one inbox. */
+/** One durable channel for each user: publishes to new, existing and full inboxes. */
 import { publishWhile, retrying, smallPayload, untilAvailable } from '../lib/durable-load.mjs';
 import { sleep } from '../lib/fanout.mjs';
 import { withStore } from '../lib/fill-stores.mjs';
-import { lower, percentile } from '../lib/measure.mjs';
+import { lower } from '../lib/measure.mjs';
 import { cpuOf, writtenBytesOf } from '../lib/process.mjs';
 import { startDurableLumesh, startJetStream } from '../systems/durable.mjs';
 import { LUMESH, NATS } from '../systems/index.mjs';
@@ -185,44 +185,6 @@ async function fullInboxes(systems, rounds) {
 const startFullJetStream = async () =>
   Object.assign(await startJetStream(FULL_SIZE, 1), { maxChannels: scaled(20_000) });
 
-const READ_MESSAGES = 2;
-const READ_TURNS = 20;
-const READ_WARM_UP_ROUNDS = 3;
-
-async function reads(systems, rounds) {
-  const channels = scaled(1_000_000);
-  await fill(systems, channels, READ_MESSAGES);
-  const readers = await Promise.all(systems.map((system) => system.reader()));
-  const measure = async () => {
-    const tallies = systems.map(() => ({ cpu: 0, times: [] }));
-    for (let turn = 0; turn < READ_TURNS; turn++) {
-      const chosen = Array.from({ length: Math.max(5, scaled(100)) }, randomOf(channels));
-      for (const [i, { servers }] of systems.entries()) {
-        const cpu = cpuOf(servers);
-        for (const channel of chosen) {
-          const began = performance.now();
-          const count = await readers[i].read(channel);
-          tallies[i].times.push(performance.now() - began);
-          if (count < READ_MESSAGES) throw new Error(`expected at least ${READ_MESSAGES} messages, found ${count}`);
-        }
-        tallies[i].cpu += cpuOf(servers) - cpu;
-        sampleMemory(systems[i]);
-      }
-    }
-    return tallies.map(({ cpu, times }, i) => ({
-      p50: percentile(times, 0.5),
-      p99: percentile(times, 0.99),
-      cpu: cpu / times.length,
-      memory: systems[i].peakBytes / 1e6,
-    }));
-  };
-  for (let i = 0; i < READ_WARM_UP_ROUNDS; i++) await measure();
-  const results = [];
-  while (results.length < rounds) results.push(await measure());
-  for (const reader of readers) reader.close();
-  return results;
-}
-
 export const INBOXES = {
   inboxes: {
     title: 'Publishes to 100,000 inboxes',
@@ -250,14 +212,5 @@ export const INBOXES = {
       memory: MEMORY,
     },
     runRounds: together(fullInboxes),
-  },
-  'inbox-reads': {
-    title: 'Reading one inbox among a million',
-    description:
-      'Each of 1 million durable channels has two messages of 128 bytes. One connection then reads random channels, one at a time. All systems run at the same time and read in turns of 100 channels, first 6,000 to warm up and then 2,000 in each round. The rounds use the same servers.',
-    caveat: `${FILLED} JetStream is read with a batched direct get, which needs no consumer. Any replica can answer that request, so it can miss the newest messages, whereas the leader in lumesh first confirms its leadership with the other replicas.`,
-    systems: [stored(UNLIMITED), jetStream(UNLIMITED)],
-    metrics: { p50: lower('p50 ms'), p99: lower('p99 ms'), cpu: lower('CPU µs per read'), memory: MEMORY },
-    runRounds: together(reads),
   },
 };

@@ -10,8 +10,6 @@
  */
 import { API_COST } from './api-cost.mjs';
 import { backendClients } from './backend-clients.mjs';
-import { clientTraffic } from './client-traffic.mjs';
-import { COMPATIBILITY } from './compatibility.mjs';
 import { compression } from './compression.mjs';
 import { CONNECTIONS } from './connections.mjs';
 import { consumers } from './consumers.mjs';
@@ -22,31 +20,24 @@ import { DURABLE_PUBLISHES } from './durable-publishes.mjs';
 import { erasure } from './erasure.mjs';
 import { FORWARDING } from './forwarding.mjs';
 import { handover } from './handover.mjs';
-import { history } from './history.mjs';
 import { httpPublish } from './http-publish.mjs';
 import { inboxCosts } from './inbox-costs.mjs';
 import { INBOXES } from './inboxes.mjs';
 import { maps } from './maps.mjs';
-import { replay, stalledReplays } from './replay.mjs';
+import { stalledReplays } from './replay.mjs';
 import { RESTARTS } from './restarts.mjs';
 import { scaleConnections } from './scale-connections.mjs';
 import { scaleNodes } from './scale-nodes.mjs';
-import { soak } from './soak.mjs';
 import { STORED } from './stored.mjs';
 import { streams } from './streams.mjs';
-import { subscribeGuarantee } from './subscribe-guarantee.mjs';
 
 export const SCENARIOS = {
   ...DELIVERY,
   ...CONNECTIONS,
   compression,
-  'subscribe-guarantee': subscribeGuarantee,
   'http-publish': httpPublish,
   ...API_COST,
   'backend-clients': backendClients,
-  'client-traffic': clientTraffic,
-  ...COMPATIBILITY,
-  history,
   handover,
   maps,
   ...DURABLE_PUBLISHES,
@@ -59,12 +50,10 @@ export const SCENARIOS = {
   ...FORWARDING,
   ...STORED,
   ...RESTARTS,
-  replay,
   'stalled-replays': stalledReplays,
   streams,
   'scale-nodes': scaleNodes,
   'scale-connections': scaleConnections,
-  soak,
 };
 
 /** The scenarios that a user would choose a system by, in the order of docs/performance.md. The others run only when named. */

@@ -1,22 +1,19 @@
-/** Replays of durable history from disk: the speed of one, and the cost of many that stall. */
+/** The cost of many replays of durable history that stall. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { pullAll } from '../clients/jetstream.mjs';
 import { RawClient } from '../clients/websocket.mjs';
-import { CHANNELS, publishDuring, publishWhile, smallPayload } from '../lib/durable-load.mjs';
+import { CHANNELS, publishDuring } from '../lib/durable-load.mjs';
 import { sleep } from '../lib/fanout.mjs';
-import { higher, lower, quick } from '../lib/measure.mjs';
-import { cpuOf, Server } from '../lib/process.mjs';
+import { lower, quick } from '../lib/measure.mjs';
+import { Server } from '../lib/process.mjs';
 import { waitFor } from '../lib/wait.mjs';
 import { using } from '../lib/workloads.mjs';
-import { startJetStream } from '../systems/durable.mjs';
-import { LUMESH, NATS } from '../systems/index.mjs';
+import { LUMESH } from '../systems/index.mjs';
 import { equalChannels, scaled, startStored } from '../systems/stored.mjs';
 
 const LIMIT_MS = 10 * 60_000;
-const REPLAYED = scaled(200_000);
 const STALLED = scaled(1000);
 const STALLED_MESSAGES = 10_000;
 const OBSERVE_MS = quick ? 500 : 5000;
@@ -40,41 +37,6 @@ async function replayLumesh(system, node, channel) {
   if (JSON.parse(response).recovered !== true) throw new Error(`the replay failed: ${response}`);
   return received;
 }
-
-/** Replays the channel once through each node to warm them up, and measures a second pass. */
-async function replaySpeed(system) {
-  const writer = await system.writer();
-  await publishWhile(writer, 1024, (sent) => sent < REPLAYED, smallPayload, 1);
-  writer.close();
-  const replayThroughAll = async () => {
-    for (let node = 0; node < 3; node++) {
-      const isNats = system.name === NATS.name;
-      const received = await (isNats
-        ? pullAll(system.ports[node], 'orders0', REPLAYED)
-        : replayLumesh(system, node, 0));
-      if (received !== REPLAYED) throw new Error(`expected ${REPLAYED} replayed messages, received ${received}`);
-    }
-  };
-  await replayThroughAll();
-  const [began, cpu] = [performance.now(), cpuOf(system.servers)];
-  await replayThroughAll();
-  const messages = 3 * REPLAYED;
-  return { rate: (1000 * messages) / (performance.now() - began), cpu: (cpuOf(system.servers) - cpu) / messages };
-}
-
-export const replay = {
-  title: 'Replay from disk',
-  description:
-    "One client reads a durable channel with 200,000 messages of 128 bytes from its start, once through each of three nodes. The files are in the operating system's cache.",
-  caveat:
-    'The lumesh client subscribes over WebSocket with `since`. The NATS client uses TCP and a JetStream pull consumer without acknowledgments, and keeps two requests for 5,000 messages open.',
-  systems: [
-    { ...LUMESH, start: startStored },
-    { ...NATS, start: () => startJetStream(REPLAYED, 1) },
-  ],
-  metrics: { rate: higher('Messages per second'), cpu: lower('CPU µs per message') },
-  run: (start) => using(start, replaySpeed, LIMIT_MS),
-};
 
 /** Returns the number of bytes that the kernel has queued for sending on the connections to a local port. */
 function queuedBytes(port) {

@@ -1,9 +1,8 @@
 /**
  * Starts three nodes that sync every message to three disks, on lumesh or NATS JetStream. `writer()` opens a connection
  * with `send(channel, payload, id)`, `flush()` and `onResult(id, error, offset)`, where `channel` is a number.
- * `reader()` opens one with `read(channel)`, which resolves with the number of messages that it has read.
  */
-import { openDirectGetter, openRequester } from '../clients/jetstream.mjs';
+import { openRequester } from '../clients/jetstream.mjs';
 import { RawClient, textFrame } from '../clients/websocket.mjs';
 import { until } from '../lib/fanout.mjs';
 import { startScript, temporaryFolder } from '../lib/process.mjs';
@@ -23,7 +22,6 @@ export async function startDurableLumesh(size, historyBytes = 1e9) {
     ...lumesh,
     directories,
     writer: () => openLumeshWriter(lumesh.apis[0]),
-    reader: () => openLumeshReader(lumesh.apis[0]),
     // A graceful stop would first try to transfer the history to the remaining nodes.
     stop: () => Promise.all(lumesh.servers.map((server) => server.stop('SIGKILL'))),
   };
@@ -49,22 +47,6 @@ export async function openLumeshWriter(port) {
   return writer;
 }
 
-export async function openLumeshReader(port) {
-  const client = await RawClient.open({ port, path: '/ws/v1' });
-  let pending;
-  client.listen((_client, buffer, start, end) => {
-    const { E: error, r: result } = JSON.parse(buffer.toString('utf8', start, end));
-    if (error) pending.reject(new Error(`a read failed: ${error.m}`));
-    else pending.resolve(result.messages.length);
-  });
-  const read = (channel) =>
-    new Promise((resolve, reject) => {
-      pending = { resolve, reject };
-      client.write(textFrame(`{"m":"history","p":{"c":"orders.${channel}","limit":100},"i":1}`));
-    });
-  return { read, close: () => client.close() };
-}
-
 /** Divides the subjects among `streams` streams. The writer connects to the leader of the first one. */
 export async function startJetStream(size, streams) {
   const nats = await startNats(NODES, { jetStream: true });
@@ -76,10 +58,6 @@ export async function startJetStream(size, streams) {
   return {
     ...nats,
     writer: () => openJetStreamWriter(port, streams),
-    async reader() {
-      const { get, close } = await openDirectGetter(port);
-      return { read: (channel) => get(`orders${channel % streams}`, `orders${channel % streams}.${channel}`), close };
-    },
   };
 }
 

@@ -4,19 +4,16 @@ import { startBare, startBareCluster, startWs } from './bare.mjs';
 import { centrifugoVersion, startCentrifugeAdapter, startCentrifugo } from './centrifugo.mjs';
 import { startLumesh } from './lumesh.mjs';
 import { natsVersion, startNats } from './nats.mjs';
-import { redisVersion, startRedis, startRedisAdapter } from './redis.mjs';
 import { startSocketio } from './socketio.mjs';
 
 export const LUMESH = { name: 'lumesh', start: (nodes) => startLumesh(nodes) };
 export const CENTRIFUGE_ADAPTER = { name: 'lumesh', start: startCentrifugeAdapter };
-export const REDIS_ADAPTER = { name: 'lumesh', start: startRedisAdapter };
 
 export const NATS = { name: 'NATS', start: startNats, version: natsVersion };
 export const CENTRIFUGO = { name: 'Centrifugo', start: startCentrifugo, version: centrifugoVersion };
 export const BARE_CLUSTER = { name: 'Bare cluster', start: startBareCluster };
 
 // The following systems always run as one process, whatever the number of nodes.
-export const REDIS = { name: 'Redis', start: startRedis, version: redisVersion };
 export const SOCKET_IO = {
   name: 'Socket.IO',
   start: startSocketio,

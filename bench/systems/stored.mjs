@@ -3,7 +3,7 @@ import { copyStores, fillStores } from '../lib/fill-stores.mjs';
 import { quick } from '../lib/measure.mjs';
 import { temporaryFolder } from '../lib/process.mjs';
 import { waitFor } from '../lib/wait.mjs';
-import { openLumeshReader, openLumeshWriter } from './durable.mjs';
+import { openLumeshWriter } from './durable.mjs';
 import { startLumesh } from './lumesh.mjs';
 
 const TRANSFER_TIMEOUT_MS = 25 * 60_000;
@@ -41,7 +41,6 @@ export async function startStored({
     ...lumesh,
     directories,
     writer: (node = 0) => openLumeshWriter(lumesh.apis[node]),
-    reader: () => openLumeshReader(lumesh.apis[0]),
     /** The most anonymous memory that any node has used so far, in MB. */
     peakMemory: () => Math.max(...peaks) / 1e6,
     /** Returns the sum of a metric over its labels. */
