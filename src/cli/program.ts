@@ -119,7 +119,6 @@ function program(): Command {
       new Option('--durable', 'test durable history with power losses and disk faults').conflicts([
         'patterns',
         'history',
-        'presence',
         'zones',
       ]),
     )

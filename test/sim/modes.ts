@@ -1,7 +1,7 @@
 /** The flags of each mode of `lumesh sim`, and the number of seeds that `npm run test:long` runs in it. */
 export const MODES = [
   { flags: ['--patterns', '--history', '--presence', '--zones'], seeds: 2000 },
-  { flags: ['--durable', '--consumers', '--streams'], seeds: 2000 },
+  { flags: ['--durable', '--consumers', '--streams', '--presence'], seeds: 2000 },
   { flags: ['--history', '--presence', '--gateways'], seeds: 1000 },
   { flags: ['--maps'], seeds: 2000 },
   { flags: ['--durable'], seeds: 5000 },

@@ -110,6 +110,20 @@ export class ConsumerModel {
     };
   }
 
+  isConfirmed(position: Position): boolean {
+    return this.progressAt(position).confirmedAt.has(position.offset);
+  }
+
+  /** Checks a notice that the consumer's position has advanced. It must not cover a message that is still unread. */
+  advanced(position: Position): void {
+    const { offset } = position;
+    const { sent, lowestDelivered } = this.progressAt(position);
+    const log = this.log.logOf(position);
+    if (sent.has(offset) || offset < lowestDelivered) return;
+    if (this.log.firstRequired(log, offset, offset, Math.max(log.head, this.log.highestWritten)) !== null)
+      this.report('notices follow acknowledgements', `was notified of offset ${offset}, which no tab has acknowledged`);
+  }
+
   /** Records a gap. It covers at most the messages that retention can have removed by now. */
   sawGap(): void {
     const { current, highestWritten } = this.log;

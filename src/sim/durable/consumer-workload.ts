@@ -33,7 +33,11 @@ export class ConsumerWorkload {
     if (logs.length === 0) return;
     for (const log of logs) {
       const workers = new Workers(clients, this.addModel('workers', log));
-      const device = new Device(clients, this.addModel(DEVICE, log));
+      const device = new Device(
+        clients,
+        this.addModel(DEVICE, log),
+        this.stage.scenario.hasAcks === true && log === logs[0],
+      );
       this.devices.push(device);
       clients.repeat(300, (node) => workers.pull(node));
       clients.repeat(2500, (node) => device.subscribe(node));

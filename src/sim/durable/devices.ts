@@ -22,10 +22,13 @@ export class Device {
   /** The position of the tab that was closed last. Every second subscribe continues from it. */
   private closedAt: Position | undefined;
   private subscriptions = 0;
+  /** The offset in the last acknowledgement notice that each subscriber has received. */
+  private readonly notices = new WeakMap<ReplaySubscriber, number>();
 
   constructor(
     private readonly clients: ConsumerClients,
     private readonly model: ConsumerModel,
+    private readonly hasAcks: boolean,
   ) {
     this.isShared = clients.random.chance(0.5);
   }
@@ -82,8 +85,23 @@ export class Device {
     };
     mesh.subscribe(subscriber, channel, done, {
       since,
-      consumer: { name: model.name, user: 'u1', shared: this.isShared, notify },
+      consumer: {
+        name: model.name,
+        user: 'u1',
+        shared: this.isShared,
+        notify,
+        onAdvance: this.noticeHandler(subscriber),
+      },
     });
+  }
+
+  private noticeHandler(subscriber: ReplaySubscriber): ((position: Position) => void) | undefined {
+    if (!this.hasAcks || !this.isShared) return undefined;
+    return (position) => {
+      this.clients.count('acknowledgement notices');
+      this.model.advanced(position);
+      this.notices.set(subscriber, position.offset);
+    };
   }
 
   /** Checks a subscription that continues after `offset` without a gap. */
@@ -118,6 +136,16 @@ export class Device {
     const late = this.tabs.find(
       ({ node, position }) => node.alive && (log.logOf(position) !== log.current || position.offset < log.current.head),
     );
-    return late ? `a tab on ${late.node.name} is at offset ${late.position.offset} of ${log.channel.name}` : null;
+    if (late) return `a tab on ${late.node.name} is at offset ${late.position.offset} of ${log.channel.name}`;
+    // The last message is published after the faults, so no failure can lose the notice of its acknowledgement.
+    const unaware =
+      this.hasAcks &&
+      this.tabs.find(
+        ({ node, subscriber, position }) =>
+          node.alive && this.model.isConfirmed(position) && this.notices.get(subscriber) !== position.offset,
+      );
+    return unaware
+      ? `a tab on ${unaware.node.name} has no notice of the last acknowledgement in ${log.channel.name}`
+      : null;
   }
 }

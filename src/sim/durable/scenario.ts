@@ -171,6 +171,9 @@ export interface DurableScenario {
   readonly hasConsumers?: boolean;
   readonly hasStreams?: boolean;
   readonly hasForwarding?: boolean;
+  readonly hasPresence?: boolean;
+  /** The tabs of one device ask for notices of each other's acknowledgements. */
+  readonly hasAcks?: boolean;
   readonly maps?: MapShape;
 }
 
@@ -179,6 +182,7 @@ export interface DurableChoice {
   readonly nodes?: number;
   readonly profile?: DurableProfile;
   readonly consumers?: boolean;
+  readonly presence?: boolean;
   readonly streams?: boolean;
   readonly forwarding?: boolean;
   readonly maps?: boolean;
@@ -218,6 +222,8 @@ export function drawDurableScenario(seed: number, choice: DurableChoice = {}): D
     ...drawn,
     hasConsumers: choice.consumers ?? drawn.hasConsumers,
     hasStreams: choice.streams ?? drawn.hasStreams,
+    hasPresence: choice.presence,
+    hasAcks: choice.profile === undefined && !drawn.startsOlder,
     ...(choice.maps && { maps: mapsFor(drawn) }),
     // With room for one channel, the nodes must find the others with a scan.
     ...(choice.forwarding && {

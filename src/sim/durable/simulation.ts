@@ -28,7 +28,8 @@ import { ForwardWorkload, forwardRulesOf, isForwardChannel } from './forward-wor
 import { LogModel, type Publication } from './log-model.js';
 import { DurableNemesis } from './nemesis.js';
 import { RevertedDisk } from './reverted-disk.js';
-import type { DurableChannel, DurableScenario } from './scenario.js';
+import { Rooms } from './rooms.js';
+import type { DurableScenario } from './scenario.js';
 import { watchSkippedChannels } from './skipped-channels.js';
 import { StreamWorkload } from './stream-workload.js';
 import { DurableWorkload } from './workload.js';
@@ -64,6 +65,7 @@ export class DurableSimulation {
   readonly maps: MapWorkload | null;
   private readonly consumers: ConsumerWorkload;
   private readonly forwarding: ForwardWorkload | null;
+  private readonly rooms: Rooms | null;
   private readonly nemesis: DurableNemesis;
   private readonly random: SeededRandom;
   /** The number of failed purges at the previous poll, or 0 if the cluster was not calm then. */
@@ -98,6 +100,7 @@ export class DurableSimulation {
     this.nemesis.backups.models.push(...this.models, this.consumers, this.streams, ...(this.maps ? [this.maps] : []));
     this.forwarding = scenario.hasForwarding ? new ForwardWorkload(this) : null;
     if (this.forwarding) this.nemesis.backups.models.push(this.forwarding);
+    this.rooms = scenario.hasPresence ? new Rooms(this) : null;
     this.connect();
   }
 
@@ -106,7 +109,7 @@ export class DurableSimulation {
   };
 
   private world(without: SafetyRule | undefined): World {
-    const { seed, channels, latency, tuning, turns, zones, maps } = this.scenario;
+    const { seed, latency, tuning, turns, zones, maps } = this.scenario;
     const { time, trace } = this;
     return {
       seed,
@@ -119,7 +122,7 @@ export class DurableSimulation {
       network: new Network(time, new SeededRandom(seed, 'network'), latency, LANE_BATCHES),
       names: new NameService(time, new SeededRandom(seed, 'names'), false),
       history: [
-        ...rulesOf(channels),
+        ...rulesOf(this.scenario),
         ...mapRulesOf(maps),
         ...(this.scenario.hasConsumers ? [DEAD_LETTER_RULE] : []),
         ...forwardRulesOf(this.scenario),
@@ -148,6 +151,7 @@ export class DurableSimulation {
     cluster.onStart = (node) => {
       watchSkippedChannels(node, cluster, this.report);
       this.maps?.started(node);
+      this.rooms?.started(node);
       this.forwarding?.started(node);
     };
     cluster.onEnd = (node) => {
@@ -218,6 +222,7 @@ export class DurableSimulation {
     if (this.scenario.hasStreams) this.streams.begin();
     this.maps?.begin();
     this.forwarding?.begin();
+    this.rooms?.begin();
     this.nemesis.begin();
     while (!this.nemesis.isDone && this.runFor(POLL_MS)) this.closeFailedPurges();
     // After a disaster, the clients keep trying for longer than the cluster waits for the lost nodes.
@@ -287,6 +292,7 @@ export class DurableSimulation {
     for (const model of checked) if (!this.checkChannel(model, clusterBlocker)) return;
     if (!this.waitFor(() => workload.convergenceBlocker() ?? this.consumers.convergenceBlocker())) return;
     if (!this.waitFor(() => this.forwarding?.convergenceBlocker() ?? null)) return;
+    if (!this.waitFor(() => this.rooms?.convergenceBlocker() ?? null)) return;
     if (!this.streams.finish() || this.maps?.finish() === false) return;
     for (const { node } of cluster.gateways) if (node !== null && !this.checkGateway(node)) return;
     for (const node of cluster.nodes) this.checkResets(node);
@@ -371,12 +377,19 @@ export class DurableSimulation {
 const isPurge = (frame: Frame): boolean => frame.kind === 'read' && frame.what === 'remove';
 
 /** Channels with equal settings share a rule, because nodes compare all rules whenever a session changes. */
-function rulesOf(channels: readonly DurableChannel[]): HistoryRule[] {
+function rulesOf({ channels, hasPresence: presence }: DurableScenario): HistoryRule[] {
   const rules = new Map<string, HistoryRule>();
   for (const { name, size, ttlMs, whenFull } of channels) {
     const key = `${size} ${ttlMs} ${whenFull}`;
     const names = [...(rules.get(key)?.channels ?? []), name];
-    rules.set(key, { channels: names, size, ttlMs, durable: true, ...(whenFull && { whenFull }) });
+    rules.set(key, {
+      channels: names,
+      size,
+      ttlMs,
+      durable: true,
+      ...(whenFull && { whenFull }),
+      ...(presence && { presence }),
+    });
   }
   return [...rules.values()];
 }

@@ -1,6 +1,6 @@
 /** Checks one map against the Maps section of docs/guarantees.md: its leaders' entries and its clients' results. */
 import type { StoredEntry } from '../../core/frames/history.js';
-import { formatPosition } from '../../core/history/log/position.js';
+import { formatPosition, parsePosition } from '../../core/history/log/position.js';
 import type { MapEntry, MapQuery, MapRule, MapSet, MapState, MapWrite, MapWriteOutcome } from '../../core/map.js';
 import type { Tuning } from '../../core/mesh-options.js';
 import { encodeMetadata } from '../../core/message/codec.js';
@@ -62,6 +62,11 @@ export class MapModel {
     return { latest: this.latest, time: this.oracle.now() };
   }
 
+  /** The age of a stored entry omits part of its node's downtime (docs/durability.md "Clocks"), so a snapshot can seem recent. */
+  diskRestarted(): void {
+    if (Number.isFinite(this.snapshotAt)) this.snapshotAt = this.oracle.now();
+  }
+
   // ── The leaders' logs ──
 
   appended({ previous, position, entry, retained }: Appended): void {
@@ -102,6 +107,7 @@ export class MapModel {
     const write: MapWrite = op === 'set' ? this.sets[idOf(data)] : { op, key };
     const verdict = verdictOn(before, write, this.rule);
     if (verdict !== null) this.fail('conditions hold', `a leader applied a ${op} of ${key} despite ${verdict}`);
+    this.checkUnchanged(write, before);
     const content = new Map(before);
     content.delete(key);
     if (write.op !== 'set') return content;
@@ -113,6 +119,30 @@ export class MapModel {
       writtenAt: time,
     };
     return content.set(key, { ...value, version: String(version), versionEpoch });
+  }
+
+  /** Returns the revision that a compare-and-set has read, or undefined for another write. */
+  private readBy(write: MapWrite): Revision | undefined {
+    return write.op === 'clear' || write.ifUnchangedSince === undefined
+      ? undefined
+      : this.reference.at(parsePosition(write.ifUnchangedSince)!);
+  }
+
+  /** A compare-and-set may only replace or remove the value that it has read. */
+  private checkUnchanged(write: MapWrite, before: Content): void {
+    const read = this.readBy(write);
+    if (write.op !== 'clear' && read !== undefined && read.content.get(write.key) !== before.get(write.key))
+      this.fail(
+        'conditions hold',
+        `a ${write.op} of ${write.key} read ${describe(read.content)} and changed ${describe(before)}`,
+      );
+  }
+
+  /** A key may be reported as changed if it was written, or if a later epoch may have forgotten the position of the read. */
+  private mayHaveChanged(write: MapWrite, { epoch }: Position, content: Content): boolean {
+    const read = this.readBy(write);
+    if (write.op === 'clear' || read === undefined) return false;
+    return read.content.get(write.key) !== content.get(write.key) || !write.ifUnchangedSince!.startsWith(`${epoch}:`);
   }
 
   /** While the log has a write, neither that write nor an earlier one of the same node may be applied. */
@@ -183,9 +213,18 @@ export class MapModel {
     const { position, suppressed } = outcome;
     const isStored = suppressed === null || suppressed === 'duplicate';
     // The retry of a write with an idempotency key has the position of the original.
-    const { op, key, content, writer } = this.see(position, isStored && write.idempotencyKey ? undefined : baseline);
+    const { op, key, content, writer, parent } = this.see(
+      position,
+      isStored && write.idempotencyKey ? undefined : baseline,
+    );
     const text = `a ${write.op} was ${suppressed ?? 'applied'} at ${formatPosition(position)}, which has ${describe(content)}`;
-    if (!isStored && verdictOn(content, write, this.rule) !== suppressed) this.fail('conditions hold', text);
+    const isJustified =
+      suppressed === 'key_changed'
+        ? this.mayHaveChanged(write, position, content)
+        : verdictOn(content, write, this.rule) === suppressed;
+    if (!isStored && !isJustified) this.fail('conditions hold', text);
+    // The entry of a removal does not identify its write, so its condition can only be checked here.
+    if (isStored && op === 'remove') this.checkUnchanged(write, parent!.content);
     const isThisWrite =
       op === write.op &&
       writer.key === (write.idempotencyKey ?? '') &&

@@ -71,6 +71,7 @@ export function includes(later: Revision, earlier: Revision): boolean {
 export function verdictOn(content: Content, write: MapWrite, { maxKeys }: MapRule): MapVerdict | null {
   if (write.op === 'clear') return null;
   const old = content.get(write.key);
+  if (old === undefined && write.ifUnchangedSince !== undefined) return 'key_not_found';
   if (write.op === 'remove') return old === undefined ? 'key_not_found' : null;
   if (old === undefined && write.only === 'exists') return 'key_not_found';
   if (old === undefined) return content.size >= maxKeys ? 'too_many_keys' : null;

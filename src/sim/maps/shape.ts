@@ -28,6 +28,9 @@ export interface MapShape {
   readonly olderShare: number;
   /** The mean interval at which a node evicts a map from memory, as an older release can. 0 disables it. */
   readonly evictMs: number;
+  /** The mean intervals between compare-and-set updates and between compactions. 0 disables them. */
+  readonly updateMs: number;
+  readonly compactMs: number;
 }
 
 /** A few values of up to this size need a snapshot in several parts. */
@@ -68,6 +71,8 @@ export function drawMaps(seed: number, isDurable: boolean): MapShape {
     hasTinyCache: random.chance(0.3),
     olderShare: random.chance(0.1) ? 0.3 : 0,
     evictMs: !isDurable && random.chance(0.1) ? random.logUniform(500, 4000) : 0,
+    updateMs: random.chance(0.3) ? random.logUniform(30, 600) : 0,
+    compactMs: random.chance(0.2) ? random.logUniform(200, 3000) : 0,
   };
 }
 

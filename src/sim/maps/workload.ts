@@ -1,6 +1,8 @@
 /** The map workload of `lumesh sim --maps`, in memory and on disk. Clients write, retry, read and subscribe. */
 import { MAPS } from '../../core/features.js';
+import { formatPosition } from '../../core/history/log/position.js';
 import type { MapQuery, MapSet, MapWrite } from '../../core/map.js';
+import type { Position } from '../../core/message.js';
 import { FASTEST_TIMER } from '../oracle/history-guarantees.js';
 import type { Cluster } from '../world/cluster.js';
 import { SeededRandom } from '../world/random.js';
@@ -77,6 +79,11 @@ export class MapWorkload {
     this.repeat(shape.writeMs, (node, model) => {
       for (let left = random.integer(1, shape.burst); left > 0; left--) this.write(node, model, this.drawWrite(model));
     });
+    if (shape.updateMs > 0) this.repeat(shape.updateMs, (node, model) => this.update(node, model));
+    if (shape.compactMs > 0)
+      this.repeat(shape.compactMs, (node, { name }) =>
+        node.mesh.maps.compact(name, (failure) => this.host.count(`map compactions: ${failure?.reason ?? 'ok'}`)),
+      );
   }
 
   // ── Processes ──
@@ -84,6 +91,7 @@ export class MapWorkload {
   /** Call it before a new process starts. */
   started(node: SimNode): void {
     watchLogs(node, this.models, (model, text) => this.note(node, model, text));
+    if (node.site.disk !== undefined) for (const model of this.models) model.diskRestarted();
     if (this.shape.hasTinyCache) shrinkIndexCache(node);
   }
 
@@ -147,12 +155,22 @@ export class MapWorkload {
     return `k${this.random.below(this.shape.keys)}`;
   }
 
-  private drawWrite(model: MapModel): MapWrite {
+  /** Reads the map, and later writes through another node on the condition that the key has not changed. */
+  private update(node: SimNode, model: MapModel): void {
+    this.read(node, model, {}, (_revision, position) =>
+      this.later(this.random.logUniform(1, 500), () => {
+        if (!this.isStopped)
+          this.onAnyNode((other) => this.write(other, model, this.drawWrite(model, formatPosition(position))));
+      }),
+    );
+  }
+
+  private drawWrite(model: MapModel, ifUnchangedSince?: string): MapWrite {
     const { random, shape } = this;
     const idempotencyKey = random.chance(shape.keyShare) ? `once${this.writes++}` : undefined;
     if (random.chance(shape.clearShare)) return { op: 'clear', idempotencyKey };
     const key = this.anyKey();
-    if (random.chance(shape.removeShare)) return { op: 'remove', key, idempotencyKey };
+    if (random.chance(shape.removeShare)) return { op: 'remove', key, idempotencyKey, ifUnchangedSince };
     const data = new Uint8Array(
       ID_BYTES + (this.writtenBytes < MAX_WRITTEN_BYTES ? random.below(shape.maxPayload) : 0),
     );
@@ -160,7 +178,8 @@ export class MapWorkload {
     new DataView(data.buffer).setUint32(0, id);
     this.writtenBytes += data.length;
     const metadata = id % 3 === 0 ? { tags: { id: `${id}` } } : undefined;
-    model.sets.push({ op: 'set', key, data, binary: true, metadata, idempotencyKey, ...this.drawCondition() });
+    const condition = ifUnchangedSince === undefined ? this.drawCondition() : { ifUnchangedSince };
+    model.sets.push({ op: 'set', key, data, binary: true, metadata, idempotencyKey, ...condition });
     return model.sets[id];
   }
 
@@ -192,12 +211,17 @@ export class MapWorkload {
     });
   }
 
-  private read(node: SimNode, model: MapModel, query: MapQuery, done: (revision: Revision) => void): void {
+  private read(
+    node: SimNode,
+    model: MapModel,
+    query: MapQuery,
+    done: (revision: Revision, position: Position) => void,
+  ): void {
     const baseline = model.baseline();
     node.mesh.maps.read(model.name, query, (outcome) => {
       this.note(node, model, () => `reads ${JSON.stringify(outcome.ok ? outcome.state.position : outcome)}`);
       this.host.count(`map reads: ${outcome.ok ? 'ok' : outcome.reason}`);
-      if (outcome.ok) done(model.checkState(outcome.state, query, baseline));
+      if (outcome.ok) done(model.checkState(outcome.state, query, baseline), outcome.state.position);
     });
   }
 
