@@ -6,7 +6,7 @@ import { webhook as eventWebhook } from './presence-schema.js';
 
 export const MAX_ATTEMPTS = 1_000_000;
 
-const { url, secretFile, headers, timeoutSeconds } = eventWebhook.shape;
+const { url, secretFile, previousSecret, previousSecretFile, headers, proxy, timeoutSeconds } = eventWebhook.shape;
 
 const webhook = z.strictObject({
   channel: channelName.meta({ doc: 'The durable channel whose messages are delivered.' }),
@@ -14,9 +14,19 @@ const webhook = z.strictObject({
   url,
   secret: secret('Secret for signing the requests. It is required.', true),
   secretFile,
+  previousSecret,
+  previousSecretFile,
   headers,
+  proxy,
   timeoutSeconds,
   concurrency: integer('Maximum number of requests that this node has in flight.', 8, 1, 256, 'requests'),
+  graceSeconds: integer(
+    'If one message keeps failing and no others show whether the endpoint works, its attempts start to count after this time.',
+    300,
+    1,
+    604_800,
+    's',
+  ),
   deadLetterChannel: channelName
     .optional()
     .meta({ doc: "Receives the dead letters. Unset: the channel's name followed by `:dead`." }),

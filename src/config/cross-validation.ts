@@ -4,7 +4,7 @@ import { validateProxy } from '../net/trusted-proxies.js';
 import { covers } from './channel-patterns.js';
 import { nearest } from './errors.js';
 import { COMPRESSION_MIN_BYTES, HOST_PORT } from './fields.js';
-import { validateForwarding, validateWebhookConsumers } from './forward-validation.js';
+import { validateForwarding, validateWebhookConsumers, validateWebhookSecrets } from './forward-validation.js';
 import { MAX_MEMORY_SIZE } from './history-schema.js';
 import { validateMaps } from './map-validation.js';
 import { pusherHistory, validatePusherApps } from './pusher-schema.js';
@@ -31,6 +31,7 @@ export function crossValidate(config: Config, isSet: (path: string) => boolean =
   validateMaps(config, isSet, report);
   validateForwarding(config, report);
   validateWebhookConsumers(config, report);
+  validateWebhookSecrets(config, report);
   if (config.occupancy.webhooks.length > 0 && config.occupancy.channels.length === 0)
     report('occupancy.channels', 'must list at least one pattern, or occupancy.webhooks receive no events');
   proxies(config, report);

@@ -1,4 +1,4 @@
-/** Validates forwarding rules and webhook consumers (docs/consumers.md). */
+/** Validates forwarding rules and webhooks (docs/consumers.md). */
 import { covers, PLACEHOLDERS, patternsOf } from './channel-patterns.js';
 import { webhooksOf } from './consumers-schema.js';
 import type { Config, ServerConfig } from './schema.js';
@@ -52,6 +52,14 @@ export function validateWebhookConsumers({ consumers, history, cluster }: Config
     if (own !== null) refuse('channel', own);
     else if (maxAttempts > 0 && dead !== null) refuse('maxAttempts', `the dead-letter channel ${dead}`);
   });
+}
+
+export function validateWebhookSecrets(config: Config, report: Reporter): void {
+  for (const group of ['presence', 'occupancy'] as const)
+    config[group].webhooks.forEach(({ secret, previousSecret }, i) => {
+      if (previousSecret !== '' && secret === '')
+        report(`${group}.webhooks.${i}.previousSecret`, 'requires a current secret; also set secret or secretFile');
+    });
 }
 
 /** Returns how clients can reach a target or its dead letters, or null. */

@@ -9,6 +9,8 @@ export const webhook = z.strictObject({
     .meta({ doc: 'URL that receives the events in POST requests.' }),
   secret: secret('Secret for signing the requests. If empty, requests are not signed.', true),
   secretFile: liveFile(SECRET_FILE),
+  previousSecret: secret('A second secret that also signs the requests while `secret` is being rotated.', true),
+  previousSecretFile: liveFile(`${SECRET_FILE} The file may be empty.`),
   ...webhookFields,
   timeoutSeconds: z.number().min(0.1).max(300).default(10).meta({ doc: 'Timeout for each request.', unit: 's' }),
   giveUpSeconds: z.number().min(0).max(86_400).default(300).meta({

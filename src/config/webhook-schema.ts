@@ -26,6 +26,12 @@ export const webhookFields = {
     doc: 'Patterns of the channels whose events are sent to this URL. `*` matches any characters.',
   }),
   headers: z.array(header).max(32).default([]).meta({ doc: 'Additional request headers.', live: true }),
+  proxy: z
+    .url({ protocol: /^https?$/, error: 'an http or https URL' })
+    .optional()
+    .meta({
+      doc: 'URL of an HTTP proxy for the requests, with any credentials. Unset: the node connects directly, and ignores `HTTP_PROXY` and `HTTPS_PROXY`.',
+    }),
   maxBodyBytes: integer(
     'Maximum size of a request that combines several events. A larger event is sent alone.',
     65_536,

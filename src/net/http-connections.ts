@@ -4,7 +4,9 @@
  */
 import * as http from 'node:http';
 import * as https from 'node:https';
+import { TLSSocket } from 'node:tls';
 import { messageOf } from '../errors.js';
+import { type HttpProxy, requestToProxy, TunnelAgent, type TunnelOptions } from './proxy-tunnel.js';
 
 /** Idle connections are closed before the 5-second keep-alive timeout that many servers use. */
 const IDLE_TIMEOUT_MS = 4000;
@@ -16,6 +18,8 @@ export interface OutgoingRequest {
   readonly body?: Buffer | undefined;
   /** Aborts the request in every phase: queueing, connecting, the TLS handshake, and reading the response body. */
   readonly signal: AbortSignal;
+  /** Called once the request has a connection, after any TLS handshake. */
+  readonly onConnected?: () => void;
 }
 
 interface OriginQueue {
@@ -24,41 +28,66 @@ interface OriginQueue {
 }
 
 export class HttpConnections {
+  private readonly proxy: HttpProxy | null;
+  /** The agents for http and https URLs. */
   private readonly plain: http.Agent;
   private readonly secure: https.Agent;
   /** Requests wait here rather than in the agent, which keeps an aborted request until a connection becomes free. */
   private readonly origins = new Map<string, OriginQueue>();
   private closed = false;
 
-  constructor(private readonly maxPerOrigin: number) {
+  /** An empty `proxyUrl` means direct connections. */
+  constructor(
+    private readonly maxPerOrigin: number,
+    readonly proxyUrl = '',
+  ) {
     const options = { keepAlive: true, maxSockets: maxPerOrigin, timeout: IDLE_TIMEOUT_MS };
-    this.plain = new http.Agent(options);
-    this.secure = new https.Agent(options);
+    this.proxy = proxyUrl === '' ? null : parseProxy(proxyUrl);
+    this.plain = this.proxy?.url.protocol === 'https:' ? new https.Agent(options) : new http.Agent(options);
+    this.secure = this.proxy === null ? new https.Agent(options) : new TunnelAgent(this.proxy, options);
   }
 
   /** Resolves with the final response. The caller must consume or destroy its body. */
-  async send({ method, url, headers, body, signal }: OutgoingRequest): Promise<http.IncomingMessage> {
+  async send({ method, url, headers, body, signal, onConnected }: OutgoingRequest): Promise<http.IncomingMessage> {
     const release = await this.acquire(url.origin, signal);
     let request: http.ClientRequest;
     try {
       if (this.closed) throw new Error('the HTTP client is closed');
       const length = body === undefined ? {} : { 'content-length': String(body.length) };
-      const options = { method, headers: { ...headers, ...length }, signal };
-      request =
-        url.protocol === 'https:'
-          ? https.request(url, { ...options, agent: this.secure })
-          : http.request(url, { ...options, agent: this.plain });
+      request = this.start(url, { method, headers: { ...headers, ...length }, signal });
     } catch (error) {
       release();
       throw error;
     }
     return new Promise((resolve, reject) => {
       request.on('response', resolve).on('error', reject);
+      if (onConnected !== undefined)
+        request.on('socket', (socket) => {
+          if (socket instanceof TLSSocket && socket.getFinished() === undefined)
+            socket.once('secureConnect', onConnected);
+          else if (socket.connecting) socket.once('connect', onConnected);
+          else onConnected();
+        });
       request.on('close', () => {
         release();
         reject(new Error('the connection closed without a response'));
       });
       request.end(body);
+    });
+  }
+
+  private start(url: URL, options: http.RequestOptions): http.ClientRequest {
+    if (url.protocol === 'https:') {
+      const secure: TunnelOptions = { ...options, agent: this.secure, tunnelSignal: options.signal };
+      return https.request(url, secure);
+    }
+    if (this.proxy === null) return http.request(url, { ...options, agent: this.plain });
+    const path = url.origin + url.pathname + url.search;
+    return requestToProxy(this.proxy, {
+      ...options,
+      path,
+      headers: { host: url.host, ...options.headers },
+      agent: this.plain,
     });
   }
 
@@ -82,6 +111,12 @@ export class HttpConnections {
       else if (--queue.active === 0) this.origins.delete(origin);
     };
   }
+}
+
+function parseProxy(text: string): HttpProxy {
+  const url = new URL(text);
+  const credentials = takeBasicCredentials(url);
+  return { url, headers: credentials === null ? {} : { 'proxy-authorization': credentials } };
 }
 
 function waitInQueue(waiting: Set<() => void>, signal: AbortSignal): Promise<void> {

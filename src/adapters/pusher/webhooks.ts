@@ -24,7 +24,10 @@ export class AppWebhooks {
   private readonly format: WebhookFormat = {
     body: (events) => `{"time_ms":${Date.now()},"events":${events}}`,
     // The PHP SDK looks these headers up in exactly this spelling.
-    headers: (secret, _id, body) => ({ 'X-Pusher-Key': this.app.config.key, 'X-Pusher-Signature': sign(secret, body) }),
+    headers: ({ secret }, _id, body) => ({
+      'X-Pusher-Key': this.app.config.key,
+      'X-Pusher-Signature': sign(secret, body),
+    }),
   };
 
   constructor(

@@ -8,22 +8,29 @@ import type {
   ConsumerId,
   LeasedMessage,
   PositionRange,
+  PullOptions,
   PullOutcome,
   Request,
 } from '../../core/history/consumers/protocol.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import { backendView } from '../../core/message/views.js';
-import type { Clock, Log, Meter } from '../../core/ports.js';
+import type { Clock, Log, Meter, Random } from '../../core/ports.js';
 import { encodePayload } from '../methods/payload.js';
-import { originOf, pause, WebhookEndpoint } from './endpoint.js';
+import { type DeliveryFailure, originOf, pause, WebhookEndpoint } from './endpoint.js';
 import { standardFormat, type WebhookFormat } from './format.js';
-import { WebhookHealth } from './health.js';
+import { RetryPolicy } from './retry-policy.js';
 
 export interface WebhookConsumerDeps {
   readonly mesh: { readonly nodeId: string; readonly consumers: Consumers };
   readonly clock: Clock;
   readonly log: Log;
   readonly meter: Meter;
+}
+
+/** The parts that a simulation replaces. */
+export interface WebhookConsumerPorts {
+  readonly endpoint?: Pick<WebhookEndpoint, 'post' | 'close'>;
+  readonly random?: Pick<Random, 'fraction'>;
 }
 
 const WAIT_MS = 20_000;
@@ -35,86 +42,125 @@ const MAX_BYTES = 4_194_304;
 /** At a stop, the requests get this long to finish, and their acknowledgements or releases then get as long again. */
 const STOP_MS = 3000;
 const WARN_EVERY_MS = 10_000;
+/** After this many failures in a row, every other pull is a probe, which asks for the newest untried message. */
+const PROBE_AFTER_FAILURES = 3;
+/** After a timeout, a share of `concurrency` is reserved for probes, for longer than the longest delay of a retry. */
+const RESERVE = { share: 0.25, ms: 900_000 };
+/** A probe cannot wait for a message, so it is repeated at this interval while nothing else may be sent. */
+const PROBE_POLL_MS = 250;
 
 export class WebhookConsumer {
   private readonly id: ConsumerId;
   private readonly format: WebhookFormat;
-  private readonly endpoint: WebhookEndpoint;
-  private readonly health: WebhookHealth;
+  private readonly endpoint: Pick<WebhookEndpoint, 'post' | 'close'>;
+  private readonly policy: RetryPolicy;
   private readonly stopping = new AbortController();
   private readonly finished = new AbortController();
   private deliveries = 0;
+  /** The number of deliveries that are probes. */
+  private probes = 0;
+  private isProbeDue = false;
+  private reservesUntil = Number.NEGATIVE_INFINITY;
   private bytes = 0;
-  private onDelivered = (): void => {};
+  private wake = (): void => {};
   private warnedAt = Number.NEGATIVE_INFINITY;
 
   constructor(
     readonly config: ConsumerWebhookConfig,
     private readonly deps: WebhookConsumerDeps,
+    { endpoint, random = { fraction: Math.random } }: WebhookConsumerPorts = {},
   ) {
     this.id = { channel: config.channel, user: '', name: config.consumer };
     this.format = standardFormat(deps.mesh.nodeId);
-    this.endpoint = new WebhookEndpoint(deps.clock, this.format, config.concurrency);
-    this.health = new WebhookHealth(deps.clock);
+    this.endpoint = endpoint ?? new WebhookEndpoint(deps.clock, this.format, config.concurrency);
+    this.policy = new RetryPolicy(deps.clock, random, config.graceSeconds * 1000);
     void this.run();
   }
 
   /** Stops pulling. A request that does not finish in time is aborted, and uses up no attempt. */
   async stop(): Promise<void> {
     this.stopping.abort();
+    this.wake();
     await pause(this.deps.clock, STOP_MS, this.finished.signal);
     this.endpoint.close();
     await pause(this.deps.clock, STOP_MS, this.finished.signal);
   }
 
   private async run(): Promise<void> {
-    const { health } = this;
-    const { clock } = this.deps;
     const { signal } = this.stopping;
     while (!signal.aborted || this.deliveries > 0) {
-      const room = (health.isDown ? 1 : this.config.concurrency) - this.deliveries;
-      if (room <= 0 || this.bytes > MAX_BYTES || signal.aborted)
-        await new Promise<void>((resolve) => {
-          this.onDelivered = resolve;
-        });
-      else if (clock.now() < health.notBefore) await pause(clock, health.notBefore - clock.now(), signal);
-      else await this.pull(room);
+      const waitMs = this.policy.notBefore - this.deps.clock.now();
+      if (this.deliveries >= this.config.concurrency || this.bytes > MAX_BYTES || signal.aborted) await this.sleep();
+      else if (waitMs > 0) await this.sleep(Math.ceil(waitMs));
+      else await this.pullNext();
     }
     this.finished.abort();
   }
 
-  private async pull(max: number): Promise<void> {
+  /** Resolves when a delivery ends, when the worker stops, or after `ms`. */
+  private sleep(ms?: number): Promise<void> {
+    return new Promise((resolve) => {
+      const cancel = ms === undefined ? undefined : this.deps.clock.after(ms, resolve);
+      this.wake = () => {
+        cancel?.();
+        resolve();
+      };
+    });
+  }
+
+  private async pullNext(): Promise<void> {
+    const { concurrency } = this.config;
+    const isReserving = concurrency > 1 && this.deps.clock.now() < this.reservesUntil;
+    const reserved = isReserving ? Math.ceil(concurrency * RESERVE.share) : 0;
+    const room = this.policy.allowsRetries ? concurrency - this.deliveries - Math.max(0, reserved - this.probes) : 0;
+    if (this.isProbeDue || room <= 0) {
+      const { deliveries } = this;
+      this.isProbeDue = false;
+      const hasProbe = await this.pull(1, 'newestUntried');
+      if (!hasProbe && room <= 0 && deliveries === this.deliveries) await this.sleep(PROBE_POLL_MS);
+    } else if (!this.policy.isPaced) await this.pull(room);
+    // At a slow pace, the oldest messages would be due again before the others had their turn.
+    else if (!(await this.pull(1, 'longestDue')) && !this.stopping.signal.aborted) await this.pull(1);
+  }
+
+  /** Starts the deliveries of the pulled messages. Returns false if there are none. */
+  private async pull(max: number, pick?: PullOptions['pick']): Promise<boolean> {
     const { mesh, clock } = this.deps;
     const { timeoutSeconds, maxAttempts, deadLetterChannel } = this.config;
     const { signal } = this.stopping;
-    const { notBefore } = this.health;
     const options = {
       max,
-      waitMs: WAIT_MS,
+      pick,
+      waitMs: pick === undefined ? WAIT_MS : 0,
       leaseMs: Math.ceil(timeoutSeconds * 1000) + LEASE_MARGIN_MS,
       maxAttempts,
       deadLetterChannel,
     };
-    const isCancelled = (): boolean => signal.aborted || this.health.notBefore !== notBefore;
-    const outcome = await new Promise<PullOutcome>((done) => mesh.consumers.pull(this.id, options, done, isCancelled));
+    const outcome = await new Promise<PullOutcome>((done) =>
+      mesh.consumers.pull(this.id, options, done, () => signal.aborted),
+    );
     if (outcome.ok) {
-      for (const message of outcome.messages) void this.deliver(message);
-      return;
+      for (const message of outcome.messages) void this.deliver(message, pick === 'newestUntried');
+      return outcome.messages.length > 0;
     }
     // The storage layer already reports why durable channels are unavailable.
     if (outcome.reason !== 'unavailable') this.warn('a webhook consumer cannot pull its messages', outcome.text);
     await pause(clock, PULL_RETRY_MS, signal);
+    return false;
   }
 
-  private async deliver(message: LeasedMessage): Promise<void> {
+  private async deliver(message: LeasedMessage, isProbe: boolean): Promise<void> {
     this.deliveries++;
+    if (isProbe) this.probes++;
     this.bytes += message.data.length;
     const request = await this.post(message);
+    if (!isProbe && this.policy.failuresInARow >= PROBE_AFTER_FAILURES) this.isProbeDue = true;
     // If this request fails, the lease ends and the message is delivered again.
     await new Promise((done) => this.deps.mesh.consumers.request<'ack' | 'release'>(request, done));
     this.deliveries--;
+    if (isProbe) this.probes--;
     this.bytes -= message.data.length;
-    this.onDelivered();
+    this.wake();
   }
 
   /** Returns the request that ends the message's lease. */
@@ -133,18 +179,25 @@ export class WebhookConsumer {
       ...encodePayload(message),
       ...backendView(message),
     };
+    const attempt = this.policy.begin(id, attempts);
     const failure = await this.endpoint.post(this.config, id, this.format.body(JSON.stringify([event])));
     const lease = { id: this.id, ranges: parseLeases([message.lease]) as PositionRange[] };
     this.deps.meter.count('webhook_requests_total', 1, failure === null ? 'delivered' : 'failed');
     if (failure === null) {
-      this.health.succeeded(id);
+      this.policy.succeeded(attempt);
       return { op: 'ack', ...lease };
     }
     if (this.stopping.signal.aborted) return { op: 'release', ...lease, ms: 0, isUnseen: true };
-    const { countsAttempt, delayMs } = this.health.failed(id, attempts, failure);
-    const effect = countsAttempt ? 'the message has used up an attempt' : 'the message waits and keeps its attempts';
-    this.warn(`webhook request failed; ${effect}`, failure.problem);
-    return { op: 'release', ...lease, ms: delayMs, isUnseen: !countsAttempt, error: shortenError(failure.problem) };
+    if (failure.isTimeout) this.reservesUntil = this.deps.clock.now() + RESERVE.ms;
+    const { countsAttempt, delayMs } = this.policy.failed(attempt, failure);
+    this.warn(`webhook request failed; ${this.effectOf(countsAttempt)}`, failure.problem);
+    return { op: 'release', ...lease, ms: delayMs, isUnseen: !countsAttempt, error: errorOf(failure) };
+  }
+
+  private effectOf(countsAttempt: boolean): string {
+    if (this.policy.isGone)
+      return 'the endpoint responds with 410 Gone, so delivery is suspended and the messages wait; correct its url in consumers.webhooks';
+    return countsAttempt ? 'the message has used up an attempt' : 'the message waits and keeps its attempts';
   }
 
   private warn(text: string, problem: string): void {
@@ -155,3 +208,6 @@ export class WebhookConsumer {
     log.warn(text, { event: 'webhook_failed', channel, consumer, url: originOf(this.config), problem });
   }
 }
+
+const errorOf = ({ problem, excerpt }: DeliveryFailure): string =>
+  shortenError(excerpt ? `${problem}: ${excerpt}` : problem);

@@ -1,11 +1,16 @@
-/** The body and the signatures of presence and occupancy webhooks. An adapter can provide its own format. */
+/** The body and the signatures of webhook requests. An adapter can provide its own format. */
 import { createHmac } from 'node:crypto';
+
+export interface Secrets {
+  readonly secret: string;
+  readonly previousSecret?: string;
+}
 
 export interface WebhookFormat {
   /** `events` is a JSON array. */
   body(events: string): string;
   /** Returns the headers of one attempt. `id` is the same in all attempts to send a body. */
-  headers(secret: string, id: string, body: string): Record<string, string>;
+  headers(secrets: Secrets, id: string, body: string): Record<string, string>;
 }
 
 export function standardFormat(nodeId: string): WebhookFormat {
@@ -16,17 +21,22 @@ export function standardFormat(nodeId: string): WebhookFormat {
  * Returns the Standard Webhooks headers and lumesh's own signature headers. Both signatures cover the timestamp, so a
  * receiver can reject replayed requests.
  */
-function signatureHeaders(secret: string, id: string, body: string): Record<string, string> {
+function signatureHeaders({ secret, previousSecret }: Secrets, id: string, body: string): Record<string, string> {
   const time = String(Math.floor(Date.now() / 1000));
   const unsigned = { 'webhook-id': id, 'webhook-timestamp': time };
   if (secret === '') return unsigned;
-  // Standard Webhooks writes a key as "whsec_" followed by base64. Any other secret is the key itself.
-  const encoded = /^whsec_([A-Za-z0-9+/]{2,}={0,2})$/.exec(secret)?.[1];
-  const key = encoded === undefined ? secret : Buffer.from(encoded, 'base64');
+  const secrets = previousSecret ? [secret, previousSecret] : [secret];
   return {
     ...unsigned,
-    'webhook-signature': `v1,${createHmac('sha256', key).update(`${id}.${time}.${body}`).digest('base64')}`,
+    'webhook-signature': secrets.map((one) => standardSignature(one, `${id}.${time}.${body}`)).join(' '),
     'x-lumesh-time': time,
     'x-lumesh-signature': createHmac('sha256', secret).update(`${time}.${body}`).digest('hex'),
   };
+}
+
+function standardSignature(secret: string, content: string): string {
+  // Standard Webhooks writes a key as "whsec_" followed by base64. Any other secret is the key itself.
+  const encoded = /^whsec_([A-Za-z0-9+/]{2,}={0,2})$/.exec(secret)?.[1];
+  const key = encoded === undefined ? secret : Buffer.from(encoded, 'base64');
+  return `v1,${createHmac('sha256', key).update(content).digest('base64')}`;
 }

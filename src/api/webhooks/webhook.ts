@@ -11,10 +11,10 @@ import type { Clock, Log, Meter } from '../../core/ports.js';
 import { stringifyBigIntJson } from '../../core/util/bigint-json.js';
 import { Fifo } from '../../core/util/fifo.js';
 import type { WebhookBacklog, WebhookBudget } from './budget.js';
-import { type DeliveryFailure, originOf, pause, WebhookEndpoint } from './endpoint.js';
+import { type DeliveryFailure, type EndpointSettings, GONE, originOf, pause, WebhookEndpoint } from './endpoint.js';
 import { standardFormat, type WebhookFormat } from './format.js';
 
-export type WebhookSettings = Omit<WebhookConfig, 'secretFile'>;
+export type WebhookSettings = EndpointSettings & Pick<WebhookConfig, 'channels' | 'maxBodyBytes' | 'giveUpSeconds'>;
 
 export interface WebhookDeps {
   readonly mesh: { readonly nodeId: string };
@@ -36,7 +36,6 @@ interface PendingEvent {
 const MAX_BATCH_EVENTS = 500;
 const INITIAL_BACKOFF_MS = 250;
 const MAX_BACKOFF_MS = 30_000;
-const GONE = 410;
 const TOO_LARGE = 413;
 /** The memory that the sender retains until `done` is called, such as the notifier's record of a channel. */
 const CALLBACK_BYTES = 2048;

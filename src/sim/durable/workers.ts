@@ -23,6 +23,8 @@ interface Job {
 
 const offsetsOf = (jobs: readonly Job[]): number[] => jobs.map(({ message }) => message.position.offset);
 
+const PICKS = [undefined, 'newestUntried', 'longestDue'] as const;
+
 export class Workers {
   /** The IDs of the messages that a worker has received. */
   readonly received = new Set<number>();
@@ -67,8 +69,10 @@ export class Workers {
     );
     const until = this.endOf(leaseMs);
     const options = { ...settings, max: random.pick([1, 3, 100]), waitMs: random.pick([0, 0, 300, 1500]), leaseMs };
+    // The lease time selects the pick, so that it takes no random number.
+    const pick = options.max === 1 && options.waitMs === 0 ? PICKS[leaseMs % PICKS.length] : undefined;
     this.openPulls++;
-    node.mesh.consumers.pull(this.id, options, (outcome) => {
+    node.mesh.consumers.pull(this.id, { ...options, pick }, (outcome) => {
       this.openPulls--;
       if (!outcome.ok) return;
       const jobs = outcome.messages.map((message) => {

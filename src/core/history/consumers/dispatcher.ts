@@ -11,12 +11,13 @@ import type { ConsumerChannel } from './consumer-channel.js';
 import { maxAttemptsOf } from './dead-letter.js';
 import { DeadLetterMover, type PublishDurable } from './dead-letter-mover.js';
 import type { Losses } from './losses.js';
-import type { Pending } from './pending.js';
+import { isSkipped, type Pending } from './pending.js';
+import { longestDue, newestUntried, skipTo } from './picks.js';
 import { isExhausted, reachedLimit, type Survey, surveyOf } from './pool.js';
 import type { ConsumerId, PoolLimit, PulledMessage, Request, Respond, Results } from './protocol.js';
 import type { ReadAhead } from './read-ahead.js';
 import type { ConsumerRecord } from './record.js';
-import { WaitingPulls } from './waiting-pulls.js';
+import { type WaitingPull, WaitingPulls } from './waiting-pulls.js';
 
 /** The longest pause of a dispatcher, so that it notices the end of its term. */
 const MAX_PAUSE_MS = 1000;
@@ -29,10 +30,10 @@ export interface DispatcherDeps {
   finished(): void;
 }
 
-/** The entries of a page that no pull has taken yet, and the last offset that the pool's limits allow. */
+/** The entries of a page that no pull has taken yet, and the number of new ones that the pool's limits allow. */
 interface Offer {
   readonly entries: readonly Entry[];
-  readonly last: number;
+  room: number;
   next: number;
 }
 
@@ -74,8 +75,10 @@ export class Dispatcher {
     const survey = this.survey(record, now);
     if (survey.exhausted !== undefined) this.mover.move(record, survey.exhausted);
     if (this.isReading) return;
+    const [picking] = this.waiting.picking;
+    if (picking !== undefined) return this.pick(record, survey, picking);
     const range = this.availableRange(record, survey, now);
-    if (range !== null) return this.read(range);
+    if (range !== null) return this.read(range, (current, entries) => this.distribute(current, entries));
     this.endWaits(record, survey);
     this.schedule(survey, now);
   }
@@ -113,10 +116,17 @@ export class Dispatcher {
       to = Math.min(last, first + wanted - 1);
       wanted -= to - first + 1;
     };
-    if (survey.hasAvailable && wanted > 0)
+    let room = this.roomOf(survey);
+    const includeNew = (first: number, last: number): void => {
+      const count = Math.min(room, last - first + 1);
+      include(first, first + count - 1);
+      room -= count;
+    };
+    if ((survey.hasAvailable || survey.skipped > 0) && wanted > 0)
       for (const run of record.pending.runs)
-        if (run.leaseEnd <= now && !isExhausted(run, maxAttempts)) include(run.from, run.to);
-    include(record.offset + 1, Math.min(this.channel.log.committed, record.offset + this.roomOf(survey)));
+        if (isSkipped(run)) includeNew(run.from, run.to);
+        else if (run.leaseEnd <= now && !isExhausted(run, maxAttempts)) include(run.from, run.to);
+    includeNew(record.offset + 1, this.channel.log.committed);
     return from === 0 ? null : { from, to };
   }
 
@@ -131,31 +141,60 @@ export class Dispatcher {
     return this.limitOf(survey) === null ? this.channel.context.tuning.consumerMaxPending - survey.active : 0;
   }
 
-  private read({ from, to }: { from: number; to: number }): void {
+  private read(
+    { from, to }: { from: number; to: number },
+    use: (record: ConsumerRecord, entries: readonly Entry[]) => void,
+  ): void {
     this.isReading = true;
     this.deps.readAhead.read(this.channel, this.id.name, from, to, (entries) => {
       this.isReading = false;
       const { record } = this;
       if (entries === null) this.waiting.refuseAll();
-      else if (record !== undefined) this.distribute(record, entries);
+      else if (record !== undefined) {
+        this.deps.losses.count(this.channel, this.id, record);
+        use(record, entries);
+      }
       this.run();
     });
   }
 
   /** Distributes a page among the waiting pulls, in the order of their arrival. */
   private distribute(record: ConsumerRecord, entries: readonly Entry[]): void {
+    const offer = { entries, room: this.roomOf(this.survey(record, this.channel.now)), next: 0 };
+    for (const pull of this.waiting.all())
+      if (pull.request.pick === undefined && !this.serve(record, offer, pull)) return;
+  }
+
+  /** Failed messages that are due count toward `maxPending`, so only the sum of both limits holds back an untried one. */
+  private pick(record: ConsumerRecord, { active, delayed }: Survey, pull: WaitingPull): void {
     const { channel } = this;
-    const { now } = channel;
-    this.deps.losses.count(channel, this.id, record);
-    const offer = { entries, last: record.offset + this.roomOf(this.survey(record, now)), next: 0 };
-    for (const pull of this.waiting.all()) {
-      const { offset } = record;
-      const result = this.lease(record, offer, pull.request, now);
-      if (result.messages.length === 0) return record.offset > offset ? channel.save(this.id, record) : undefined;
-      record.isGapNew = undefined;
-      channel.save(this.id, record);
-      channel.confirm<'pull'>({ ok: true, ...result }, this.waiting.remove(pull).respond);
+    const { consumerMaxPending, consumerMaxDelayed } = channel.context.tuning;
+    let offset: number | undefined;
+    if (pull.request.pick === 'longestDue') offset = longestDue(record, this.maxAttemptsOf(record), channel.now);
+    else if (active + delayed < consumerMaxPending + consumerMaxDelayed && !channel.isLarge)
+      offset = newestUntried(record, channel.log.committed);
+    if (offset === undefined) {
+      this.respondEmpty(record, this.waiting.remove(pull));
+      return this.run();
     }
+    this.read({ from: offset, to: offset }, (current, [entry]) => {
+      if (!this.waiting.picking.has(pull)) return;
+      if (entry !== undefined) skipTo(current, entry.offset);
+      if (entry === undefined || !this.serve(current, { entries: [entry], room: 1, next: 0 }, pull))
+        this.respondEmpty(current, this.waiting.remove(pull));
+    });
+  }
+
+  /** Returns false if the offer has no message for the pull, which then keeps waiting. */
+  private serve(record: ConsumerRecord, offer: Offer, pull: WaitingPull): boolean {
+    const { channel } = this;
+    const { version } = record.pending;
+    const result = this.lease(record, offer, pull.request, channel.now);
+    const hasMessages = result.messages.length > 0;
+    if (hasMessages) record.isGapNew = undefined;
+    if (record.pending.version !== version) channel.save(this.id, record);
+    if (hasMessages) channel.confirm<'pull'>({ ok: true, ...result }, this.waiting.remove(pull).respond);
+    return hasMessages;
   }
 
   /** A last attempt is leased alone, so that a message which stops its worker does not fail together with others. */
@@ -172,12 +211,14 @@ export class Dispatcher {
     let isUnconfirmed: true | undefined;
     for (; offer.next < offer.entries.length && messages.length < request.max && !isLast; offer.next++) {
       const { offset, data, binary, headers } = offer.entries[offer.next];
-      const isNew = offset === record.offset + 1 && offset <= offer.last;
+      const isNew = offset === record.offset + 1;
       const run = isNew ? undefined : pending.find(offset);
       if (!isNew && (run === undefined || run.leaseEnd > now || isExhausted(run, maxAttempts))) continue;
+      const isUntried = run === undefined || isSkipped(run);
+      if (isUntried && offer.room <= 0) continue;
       const metadata = backendView({ headers });
-      if (isNew && (metadata.retryOf?.consumer ?? this.id.name) !== this.id.name) {
-        record.offset = offset;
+      if (isUntried && (metadata.retryOf?.consumer ?? this.id.name) !== this.id.name) {
+        if (isNew) record.offset = offset;
         otherPools.push(offset);
         continue;
       }
@@ -185,6 +226,7 @@ export class Dispatcher {
       isLast = maxAttempts > 0 && attempts >= maxAttempts;
       if (isLast && messages.length > 0) break;
       isUnconfirmed = isLast && lease !== undefined ? true : undefined;
+      if (isUntried) offer.room--;
       if (isNew) record.offset = offset;
       else pending.update(offset, offset, () => ({ attempts, leaseEnd, lease, isUnconfirmed }));
       if (attempts > 1) channel.context.meter.count('consumer_redeliveries_total');
@@ -203,13 +245,17 @@ export class Dispatcher {
     const ended = this.waiting.takeDue(record.isGapNew === true);
     if (ended.length === 0) return;
     if (record.isGapNew) channel.save(this.id, Object.assign(record, { isGapNew: undefined }));
-    const blockedBy = (record.offset < channel.log.committed && this.limitOf(survey)) || undefined;
+    const blockedBy =
+      ((record.offset < channel.log.committed || survey.skipped > 0) && this.limitOf(survey)) || undefined;
     if (blockedBy !== undefined) this.deps.losses.blocked(this.id, blockedBy);
+    for (const pull of ended) this.respondEmpty(record, pull, blockedBy);
+  }
+
+  private respondEmpty(record: ConsumerRecord, { respond }: WaitingPull, blockedBy?: PoolLimit): void {
     const outcome = { ok: true, messages: [], gap: record.gapAt !== undefined, blockedBy } as const;
     // An idle worker must not cause writes, but the creation of its consumer must be confirmed.
-    for (const { respond } of ended)
-      if (channel.isIdle) respond(outcome);
-      else channel.confirm<'pull'>(outcome, respond);
+    if (this.channel.isIdle) respond(outcome);
+    else this.channel.confirm<'pull'>(outcome, respond);
   }
 
   private schedule({ changesAt, exhaustsAt }: Survey, now: number): void {

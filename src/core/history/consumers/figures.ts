@@ -67,7 +67,7 @@ export function figuresOf(channels: LedChannels, view: ChannelView | null, id: C
     delayed: survey.delayed,
     missed: (record.missed ?? 0) + uncounted,
     oldestAgeMs: 0,
-    blockedBy: unread > 0 ? reachedLimit(survey, context.tuning) : null,
+    blockedBy: unread + survey.skipped > 0 ? reachedLimit(survey, context.tuning) : null,
     shared: isSharedHolder(record.holder),
     idleMs: Math.max(0, now - record.usedAt),
     failures: record.failures ?? 0,

@@ -17,6 +17,9 @@ export interface Run {
 /** No worker holds the messages, and `leaseEnd` is the end of their delay. */
 export const RELEASED = 0;
 
+/** A pull has jumped over these messages (picks.ts). They have never been leased, so they count as new. */
+export const isSkipped = ({ attempts, leaseEnd }: Run): boolean => attempts === 0 && leaseEnd === 0;
+
 type Lease = Omit<Run, 'from' | 'to'>;
 
 export class Pending {

@@ -2,7 +2,7 @@
 
 import type { Tuning } from '../../mesh-options.js';
 import { firstLeaseOf } from './leases.js';
-import { type Pending, RELEASED, type Run, runOf } from './pending.js';
+import { isSkipped, type Pending, RELEASED, type Run, runOf } from './pending.js';
 import type { PoolLimit, PositionRange, Request, Results } from './protocol.js';
 
 /** The state of the pending messages at one time. */
@@ -10,6 +10,8 @@ export interface Survey {
   /** The number of pending messages that wait for the end of a release's delay, and the number of the others. */
   readonly delayed: number;
   readonly active: number;
+  /** The number of skipped messages, which the other fields ignore. */
+  readonly skipped: number;
   /** True if a pending message can be leased again. */
   readonly hasAvailable: boolean;
   /** The first run that must move to the dead-letter channel. */
@@ -26,11 +28,16 @@ export const isExhausted = ({ attempts, isUnconfirmed }: Run, maxAttempts: numbe
 export function surveyOf({ runs }: Pending, maxAttempts: number, now: number): Survey {
   let delayed = 0;
   let active = 0;
+  let skipped = 0;
   let hasAvailable = false;
   let exhausted: Run | undefined;
   let changesAt = Number.POSITIVE_INFINITY;
   let exhaustsAt = Number.POSITIVE_INFINITY;
   for (const run of runs) {
+    if (isSkipped(run)) {
+      skipped += run.to - run.from + 1;
+      continue;
+    }
     // The delay of a release separates two attempts, so it does not apply after the last one.
     const hasEnded = run.leaseEnd <= now || (run.lease === RELEASED && isExhausted(run, maxAttempts));
     if (!hasEnded && run.lease === RELEASED) delayed += run.to - run.from + 1;
@@ -41,7 +48,7 @@ export function surveyOf({ runs }: Pending, maxAttempts: number, now: number): S
       if (hasEnded) exhausted ??= run;
     } else hasAvailable ||= hasEnded;
   }
-  return { delayed, active, hasAvailable, exhausted, changesAt, exhaustsAt };
+  return { delayed, active, skipped, hasAvailable, exhausted, changesAt, exhaustsAt };
 }
 
 /** Returns the limit that keeps a pool from leasing new messages, or null. */

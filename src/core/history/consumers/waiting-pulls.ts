@@ -18,6 +18,8 @@ export class WaitingPulls {
   private readonly pulls = new Map<number, WaitingPull>();
   /** The pulls whose time is up. They still receive the messages that are available now. */
   private readonly due = new Set<WaitingPull>();
+  /** The pulls with a `pick`. They are served first, so they never wait. */
+  readonly picking = new Set<WaitingPull>();
   private lastUnnamed = 0;
 
   constructor(
@@ -37,6 +39,7 @@ export class WaitingPulls {
     const pull = { key, request, respond, cancelTimer: waitMs > 0 ? this.clock.after(waitMs, timeOut) : () => {} };
     this.pulls.set(key, pull);
     this.wanted += request.max;
+    if (request.pick !== undefined) this.picking.add(pull);
     if (waitMs <= 0) this.due.add(pull);
   }
 
@@ -53,6 +56,7 @@ export class WaitingPulls {
   remove(pull: WaitingPull): WaitingPull {
     this.pulls.delete(pull.key);
     this.due.delete(pull);
+    this.picking.delete(pull);
     this.wanted -= pull.request.max;
     pull.cancelTimer();
     return pull;

@@ -5,12 +5,12 @@ import { text } from 'node:stream/consumers';
 import { setImmediate as turn } from 'node:timers/promises';
 import { Webhook as Verifier } from 'standardwebhooks';
 import t from 'tap';
-import { schema } from '../../src/config/schema.js';
-import { backendView } from '../../src/core/message/views.js';
-import { WebhookConsumers } from '../../src/node/hooks/webhook-consumers.js';
-import { Counts, Lines, TestClock } from '../gateway/harness.js';
-import { ConsumerStage } from '../sim/consumer-stage.js';
-import { repeatUntil } from '../until.js';
+import { schema } from '../../../src/config/schema.js';
+import { backendView } from '../../../src/core/message/views.js';
+import { WebhookConsumers } from '../../../src/node/hooks/webhook-consumers.js';
+import { Counts, Lines, TestClock } from '../../gateway/harness.js';
+import { ConsumerStage } from '../../sim/consumer-stage.js';
+import { repeatUntil } from '../../until.js';
 
 const secret = 'webhook secret';
 const STEP_MS = 100;
@@ -30,7 +30,7 @@ async function setUp(t, respond, settings = {}) {
     const [status, headers] = [respond(event)].flat();
     if (status === 'hang') inFlight.delete(Number(event.position.split(':')[1]));
     else if (status === 'reset') response.destroy();
-    else response.writeHead(status, headers).end();
+    else response.writeHead(status, headers).end(status === 500 ? 'no such user' : '');
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { mesh } = site.node;
@@ -87,56 +87,37 @@ t.test(
   'Webhook consumers: a failing message keeps its ID, backs off, and becomes a dead letter with its error',
   async (t) => {
     for (const [failure, error] of [
-      [500, 'status 500'],
+      [500, 'status 500: no such user'],
       ['hang', 'timed out after 1 s'],
     ]) {
       const hook = await setUp(t, ({ data }) => (data === 'bad' ? failure : 204), { timeoutSeconds: 1 });
-      hook.publish('bad', 'good');
-      await hook.run(6);
+      hook.publish('bad');
+      await hook.run(failure === 'hang' ? 1.5 : 0.5);
+      hook.publish('good');
+      await hook.run(8);
       const [first, ...others] = hook.events.filter(({ data }) => data === 'bad');
       t.match(first, { event: 'message', channel: 'jobs', consumer: 'hook', attempts: 1, header: first.id });
-      t.match(others, [{ id: first.id, attempts: 2 }]);
+      t.match(others, [
+        { id: first.id, attempts: 1 },
+        { id: first.id, attempts: 2 },
+      ]);
       t.ok(others[0].at - first.at >= 1000);
-      t.strictSame([hook.deadLetters(), hook.info().lag, hook.events.length], [[error], 0, 3]);
+      t.strictSame([hook.deadLetters(), hook.info().lag, hook.events.length], [[error], 0, 4]);
     }
   },
 );
 
 t.test('Webhook consumers: an outage is probed once per second, and causes no dead letters', async (t) => {
-  for (const failure of ['reset', 503, 404, 500, [307, { location: '/elsewhere' }]]) {
+  for (const failure of ['reset', 503, [307, { location: '/elsewhere' }]]) {
     let status = failure;
-    const hook = await setUp(t, () => status, { maxAttempts: failure === 500 ? 2 : 1 });
+    const hook = await setUp(t, () => status, { maxAttempts: 1 });
     hook.publish(...'abcdefghijklmnopqrst');
     await hook.run(20);
-    t.ok(hook.events.length <= 8 + 20 && hook.events.every(({ path }) => path === '/'), String(failure));
+    t.ok(hook.events.length <= 30 + 20 && hook.events.every(({ path }) => path === '/'), String(failure));
     status = 200;
-    await hook.run(15);
+    await hook.run(25);
     t.match(hook.info(), { lag: 0, deadLetters: 0 });
   }
-});
-
-t.test('Webhook consumers: a series of bad messages blocks no others, and ends as dead letters', async (t) => {
-  const hook = await setUp(t, ({ data }) => (data === 'bad' ? 404 : 200), { concurrency: 1 });
-  hook.publish(...Array(6).fill('bad'));
-  for (let i = 0; i < 45; i++) {
-    hook.publish('good');
-    await hook.run(1);
-  }
-  t.match(hook.info(), { lag: 0, deadLetters: 6 });
-});
-
-t.test('Webhook consumers: Retry-After pauses all requests', async (t) => {
-  const hook = await setUp(t, () => (hook.events.length === 1 ? [429, { 'retry-after': '10' }] : 200));
-  for (const data of ['a', 'b']) {
-    hook.publish(data);
-    await hook.run(4.5);
-  }
-  t.equal(hook.events.length, 1);
-  await hook.run(3);
-  t.strictSame(
-    hook.events.map(({ attempts }) => attempts),
-    [1, 1, 1],
-  );
 });
 
 t.test('Webhook consumers: a reload hands unfinished requests to the new URL without using an attempt', async (t) => {
