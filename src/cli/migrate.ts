@@ -59,7 +59,7 @@ export async function migrate(file: string, print: Print, printError: Print, fol
   const { converted, dropped } = translate(leaves, dirname(file), folder);
   const unknown = dropped.filter(({ why }) => why === UNKNOWN_KEY).map(({ from }) => from);
   if (converted.length === 0 && unknown.length === dropped.length)
-    throw unreadable(file, 'expected a configuration of CONNMIX or Centrifugo 6, but found no setting to convert');
+    throw unreadable(file, 'expected a CONNMIX or Centrifugo 6 configuration, but found no setting to convert');
   const config = check(converted, file);
   const { checkScript } = await import('../node/checks/check-script.js');
   const diagnostics: string[] = [];

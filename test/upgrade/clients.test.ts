@@ -5,14 +5,17 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import t from 'tap';
+import { LONG_SCENARIOS } from '../clients/scenarios.js';
 import { temporaryDirectory } from '../directories.js';
 import { missing } from '../missing.js';
 import { NODE } from '../program.js';
 import { baselineMissing, CHECKOUT, COMMITS, RELEASES } from './baseline.js';
 
-/** The scenarios that assert a result that has changed on purpose. docs/upgrading.md explains each change. */
-const CHANGED = {
-  // A proxy's long Retry-After no longer fails a call at once.
+/** The scenarios that cannot pass, by release. */
+const OUTDATED = {
+  // It matches only the start of an array, which array-lengths.ts forbids. 0.7.0 has the same calls in its scenario.
+  '0.6.0': ['publishes text, JSON, null and bytes'],
+  // A proxy's long Retry-After no longer fails a call at once; see docs/upgrading.md.
   '0.7.0': ['tries the next address after any failure of a proxy'],
 };
 
@@ -29,16 +32,20 @@ async function importTests(t, release) {
     define: { 'import.meta.url': JSON.stringify(pathToFileURL(`${source}/`).href) },
   });
   const load = (name) => import(pathToFileURL(join(outdir, name)).href);
+  const { CALL_SCENARIOS } = await load('call-scenarios.js');
+  const { WORKER_SCENARIOS } = await load('worker-scenarios.js');
+  const omitted = new RegExp([LONG_SCENARIOS.source, ...(OUTDATED[release] ?? [])].join('|'));
+  for (const scenarios of [CALL_SCENARIOS, WORKER_SCENARIOS])
+    for (const title of Object.keys(scenarios)) if (omitted.test(title)) delete scenarios[title];
   return { ...(await load('scenarios.js')), ...(await load('driver.js')) };
 }
 
 for (const release of RELEASES.slice(RELEASES.indexOf('0.6.0')))
   t.test(`lumesh-client: passes the tests of ${release}`, { skip: baselineMissing }, async (t) => {
-    const { runScenarios, LONG_SCENARIOS, JAVASCRIPT_DRIVER, PYTHON_DRIVER } = await importTests(t, release);
-    const except = new RegExp([LONG_SCENARIOS.source, ...(CHANGED[release] ?? [])].join('|'));
+    const { runScenarios, JAVASCRIPT_DRIVER, PYTHON_DRIVER } = await importTests(t, release);
     const skip = missing('python3', '-c', 'import aiohttp, urllib3');
     await runScenarios(t, [
-      { name: 'Node.js', command: [NODE, JAVASCRIPT_DRIVER], except },
-      ...['sync', 'async'].map((name) => ({ name, command: ['python3', PYTHON_DRIVER, name], skip, except })),
+      { name: 'Node.js', command: [NODE, JAVASCRIPT_DRIVER] },
+      ...['sync', 'async'].map((name) => ({ name, command: ['python3', PYTHON_DRIVER, name], skip })),
     ]);
   });
