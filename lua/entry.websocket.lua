@@ -26,6 +26,7 @@
 --   subscribe "consumer":"phone"     replays the messages that this consumer has not acknowledged, with positions
 --   subscribe "shared":true          lets several tabs use the consumer at once
 --   subscribe "acks":true            sends {"op":"acknowledged","channel":"c","position":"…"} when any of them acknowledges
+--   subscribe "replay":false         skips the replay, and responds with "unread" and the "acknowledged" position
 --   {"op":"ack","channel":"c","position":"1k2f9x-3:57"} → {"op":"ack","channel":"c","success":true}
 --
 -- A map keeps the latest value of each key (docs/maps.md):
@@ -67,10 +68,10 @@ function operations.subscribe(conn, request)
   -- With read_ahead, the subscribe requests that are queued behind this one share its round trip to the other nodes.
   local options = { since = request.since, positions = request.positions == true or nil, read_ahead = true }
   options.consumer, options.start, options.shared, options.map = request.consumer, request.start, request.shared, request.map
-  options.acks = request.acks
+  options.acks, options.replay = request.acks, request.replay
   local err, recovery, code = conn:subscribe(request.channel, options)
   if err then return error_response("subscribe: " .. err, code) end
-  local recovery_fields = recovery and json_fields(recovery, "position", "recovered", "reason") or ""
+  local recovery_fields = recovery and json_fields(recovery, "position", "recovered", "reason", "unread", "acknowledged") or ""
   return '{"op":"subscribe","channel":' .. to_json(request.channel) .. ',"success":true' .. recovery_fields .. "}"
 end
 
@@ -144,7 +145,7 @@ local function query_response(request, result, err, code)
 end
 
 function operations.history(_, request)
-  local options = { since = request.since, limit = request.limit, reverse = request.reverse }
+  local options = { since = request.since, before = request.before, limit = request.limit, reverse = request.reverse }
   local history, err, code = mix.mesh.history(request.channel, options)
   -- Messages have the same fields as in on_publish.
   for _, message in ipairs(history and history.messages or {}) do
@@ -174,12 +175,14 @@ local CHANNEL_TYPE = {
 }
 -- The types of the optional fields that only some operations have.
 local OWN_FIELDS = {
-  subscribe = { positions = "boolean", consumer = "string", start = "string", shared = "boolean", acks = "boolean", map = "boolean" },
+  subscribe = {
+    positions = "boolean", consumer = "string", start = "string", shared = "boolean", acks = "boolean", replay = "boolean", map = "boolean",
+  },
   ack = { position = "string" },
   publish = { idempotencyKey = "string", ifPosition = "string" },
   set = { idempotencyKey = "string", ifUnchangedSince = "string", only = "string" },
   remove = { idempotencyKey = "string", ifUnchangedSince = "string" },
-  history = { limit = "number", reverse = "boolean" },
+  history = { before = "string", limit = "number", reverse = "boolean" },
   presence = { limit = "number" },
 }
 -- Fields that have a meaning on other interfaces. They are refused, because the client would rely on their effect.

@@ -47,6 +47,7 @@ local redis = {}
 ---@field consumer? string Replay the messages that this consumer of the client's user has not acknowledged.
 ---@field start? "oldest"|"new" Where a new consumer starts.
 ---@field shared? boolean Join the consumer's other shared subscriptions instead of replacing them.
+---@field replay? boolean If false, count the consumer's unacknowledged messages instead of replaying them.
 ---@field acks? boolean Call `on_consumer_event` when the shared consumer's position advances.
 ---@field map? boolean Subscribe to a map: send its state, and then its changes, through `on_publish`.
 
@@ -54,6 +55,8 @@ local redis = {}
 ---@field position? string Live messages start after this position.
 ---@field recovered? boolean
 ---@field replayed? integer
+---@field unread? integer With `replay = false`, the number of messages after `acknowledged`.
+---@field acknowledged? string With `replay = false`, the consumer's position.
 ---@field reason? string Why recovery failed.
 
 ---@class lumesh.PublishOptions
@@ -280,10 +283,10 @@ function mix.mesh.publish_nowait(channel, data, type, options) end
 ---@return string? err
 function mix.mesh.send(client_id, data, type) end
 
----Reads the stored messages of a channel. The options `limit`, `since` and `reverse` work as in the history API. The result has the
+---Reads the stored messages of a channel. The options `limit`, `since`, `before` and `reverse` work as in the history API. The result has the
 ---fields `messages`, `position`, `recovered` and `reason`. Each message has `data`, `type` and `position`. Yields.
 ---@param channel string
----@param options? { limit?: integer, since?: string, reverse?: boolean }
+---@param options? { limit?: integer, since?: string, before?: string, reverse?: boolean }
 ---@return lumesh.History? history
 ---@return string? err
 ---@return string? code

@@ -1,5 +1,7 @@
 /** The subscriptions of one backend connection or stream, independent of the transport. */
+
 import { validateConsumerOptions } from '../core/history/consumers/protocol.js';
+import { type UnreadFields, unreadFields } from '../core/history/consumers/unread.js';
 import { parsePosition } from '../core/history/log/position.js';
 import { isAMap, notAMap } from '../core/map.js';
 import type {
@@ -42,10 +44,11 @@ export interface StartingPoint {
   readonly consumer?: unknown;
   readonly start?: unknown;
   readonly shared?: boolean;
+  readonly replay?: boolean;
 }
 
 /** The starting position and recovery result of a subscription to a channel with history. */
-export type SubscribeResult = Pick<RecoveryResult, 'position' | 'recovered' | 'reason'>;
+export type SubscribeResult = Pick<RecoveryResult, 'position' | 'recovered' | 'reason'> & UnreadFields;
 export type SubscribePositions = ReadonlyMap<string, SubscribeResult>;
 const NONE: SubscribePositions = new Map();
 
@@ -99,11 +102,12 @@ export class SubscriberSession {
     done: (error: MeshError | null, began: SubscribePositions) => void,
     from: StartingPoint = {},
   ): void {
-    const { since, consumer, start, shared } = from;
+    const { since, consumer, start, shared, replay } = from;
+    const consumerOptions = { name: consumer ?? undefined, start: start ?? undefined, shared, replay };
     const problem =
       validateList(type, texts) ??
       validatePositions(since, texts as string[]) ??
-      validateConsumerOptions(consumer ?? undefined, start ?? undefined, Object.values(since ?? {}), shared);
+      validateConsumerOptions(consumerOptions, Object.values(since ?? {}));
     if (problem !== null) return done(invalid(problem), NONE);
     const named = [...new Set(texts as string[])];
     const added = named.filter((text) => !this.subscriptions.has(type.name(text)));
@@ -127,12 +131,12 @@ export class SubscriberSession {
     });
   }
 
-  private consumerOf(channel: string, name: string, { start, shared }: StartingPoint): ConsumerOptions {
+  private consumerOf(channel: string, name: string, { start, shared, replay }: StartingPoint): ConsumerOptions {
     const notify: ConsumerOptions['notify'] = (event) => {
       if (event === 'gap') this.sink.gap(channel, null);
       else this.ended(channel, event);
     };
-    return { name, user: '', start: (start ?? undefined) as ConsumerOptions['start'], shared, notify };
+    return { name, user: '', start: (start ?? undefined) as ConsumerOptions['start'], shared, replay, notify };
   }
 
   private ended(channel: string, why: SubscriptionEnd): void {
@@ -191,10 +195,13 @@ export class SubscriberSession {
   /** Updates each channel's position, because live messages may have arrived while other subscriptions were pending. */
   private withCurrentPositions(began: ReadonlyMap<string, RecoveryResult>): SubscribePositions {
     return new Map(
-      [...began].map(([channel, { position, recovered, reason }]) => [
-        channel,
-        { position: this.backplane.positionOf(channel) ?? position, recovered, reason },
-      ]),
+      [...began].map(([channel, result]) => {
+        const position = this.backplane.positionOf(channel) ?? result.position;
+        return [
+          channel,
+          { position, recovered: result.recovered, reason: result.reason, ...unreadFields(result, position) },
+        ];
+      }),
     );
   }
 

@@ -94,6 +94,7 @@ export function formatMessage({ t, d }: Record<string, unknown>, { raw }: { read
 export interface HistoryOptions extends ApiCommandOptions {
   readonly raw?: boolean;
   readonly since?: string;
+  readonly before?: string;
   readonly limit: number;
   readonly reverse?: boolean;
 }
@@ -107,16 +108,18 @@ interface HistoryResponse {
 
 /** Prints a channel's history as `position<TAB>data` lines. */
 export async function history(options: HistoryOptions, name: string, print: Print): Promise<void> {
-  const { since, limit, reverse = false } = options;
+  const { since, before, limit, reverse = false } = options;
   const query = new URLSearchParams({
     limit: `${limit}`,
     reverse: `${reverse}`,
     ...(since === undefined ? {} : { since }),
+    ...(before === undefined ? {} : { before }),
   });
   const result = await call<HistoryResponse>(options, `/v1/channels/${encodeURIComponent(name)}/history?${query}`);
   if (options.json) return print(JSON.stringify(result));
   if (!result.recovered) {
-    const text = `cannot recover all messages since ${since} (${result.reason}); the current position is ${result.position}`;
+    const failed = before === undefined ? `recover all messages since ${since}` : `read the messages before ${before}`;
+    const text = `cannot ${failed} (${result.reason}); the current position is ${result.position}`;
     throw new CommandError(EXIT.refused, text);
   }
   for (const message of result.messages) print(`${message.position}\t${formatMessage(message, options)}`);

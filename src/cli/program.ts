@@ -250,6 +250,7 @@ function clients(root: Command): void {
       '--since <position>',
       'start after this position instead of showing the latest messages; "0" is the beginning',
     )
+    .option('--before <position>', 'show the last messages before this position')
     .option('--reverse', 'print the newest message first')
     .option('--raw', 'do not escape control characters in messages')
     .action(async (name, options) => (await loadApiCommands()).history(options, name, print));

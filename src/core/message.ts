@@ -126,6 +126,8 @@ export interface ConsumerOptions {
   readonly start?: 'oldest' | 'new';
   /** Joins the consumer's other shared subscriptions instead of replacing them. */
   readonly shared?: boolean;
+  /** If false, the subscription starts with live messages, or at `since`, and reports `RecoveryResult.backlog`. */
+  readonly replay?: boolean;
   /** Reports that retention has removed unacknowledged messages, or that the cluster has ended the subscription. */
   notify(event: 'gap' | SubscriptionEnd): void;
   /** Reports that an acknowledgement has moved the consumer's position. */
@@ -265,6 +267,8 @@ export interface RecoveryResult {
    * `position`. Set only for a subscribe with `hold`.
    */
   readonly partial?: boolean;
+  /** The messages that a consumer with `replay: false` has not acknowledged. */
+  readonly backlog?: { readonly acknowledged: Position; readonly lastOffset: number };
 }
 
 /**

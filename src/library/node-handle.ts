@@ -6,6 +6,7 @@ import { notSubscribed } from '../api/subscriber-session.js';
 import { validateChannelName } from '../core/channel-name.js';
 import { parseHistoryQuery } from '../core/history/client/query.js';
 import { validateConsumerOptions } from '../core/history/consumers/protocol.js';
+import { unreadFields } from '../core/history/consumers/unread.js';
 import { formatPosition, parsePosition, validatePosition } from '../core/history/log/position.js';
 import { isAMap } from '../core/map.js';
 import { backendView } from '../core/message/views.js';
@@ -116,7 +117,7 @@ function subscribe(
   kind: SubscriptionKind,
   text: string,
   onMessage: (message: Message) => void,
-  { since, as, presence: listed = as, onGap, consumer, start, shared, onEnd }: SubscribeOptions = {},
+  { since, as, presence: listed = as, onGap, consumer, start, shared, replay, onEnd }: SubscribeOptions = {},
 ): Promise<Subscription> {
   return new Promise((resolve, reject) => {
     if (as !== undefined && listed !== as)
@@ -127,7 +128,7 @@ function subscribe(
       validateCallback('onMessage', onMessage) ??
       (onGap === undefined ? null : validateCallback('onGap', onGap)) ??
       (onEnd === undefined ? null : validateCallback('onEnd', onEnd)) ??
-      validateConsumerOptions(consumer, start, [since], shared) ??
+      validateConsumerOptions({ name: consumer, start, shared, replay }, [since]) ??
       kind.problem(text) ??
       (since === undefined ? null : validatePosition(since)) ??
       (identity ? mesh.validatePresence(identity) : null);
@@ -162,7 +163,7 @@ function subscribe(
       event === 'gap' ? subscriber.gap(name) : invokeUserCallback(() => onEnd?.(event));
     mesh.subscribe(subscriber, name, done, {
       since: since === undefined ? undefined : parsePosition(since)!,
-      consumer: consumer === undefined ? undefined : { name: consumer, user: '', start, shared, notify },
+      consumer: consumer === undefined ? undefined : { name: consumer, user: '', start, shared, replay, notify },
     });
   });
 }
@@ -173,13 +174,14 @@ function toMessage({ channel, data, binary, position, headers }: MeshMessage): M
   return { ...message, position: formatPosition(position) };
 }
 
-function recoveryFields(history: RecoveryResult | undefined): Pick<Subscription, 'position' | 'recovered' | 'reason'> {
+function recoveryFields(history: RecoveryResult | undefined): Omit<Subscription, 'channel' | 'close'> {
   if (history === undefined) return {};
   const { position, recovered, reason } = history;
   return {
     ...(position === null ? {} : { position: formatPosition(position) }),
     ...(recovered === null ? {} : { recovered }),
     ...(reason === null ? {} : { reason }),
+    ...unreadFields(history, position),
   };
 }
 

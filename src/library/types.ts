@@ -171,6 +171,8 @@ export interface SubscribeOptions extends SinceOption, GapOption {
   readonly start?: 'oldest' | 'new';
   /** Joins the consumer's other shared subscriptions instead of replacing them. Each receives every message. */
   readonly shared?: boolean;
+  /** If false, the consumer's unacknowledged messages are counted in {@link Subscription.unread} instead of being replayed. */
+  readonly replay?: boolean;
   /** Called if the cluster ends the subscription. After `reset` or `interrupted`, subscribe again. */
   readonly onEnd?: (reason: 'replaced' | 'reset' | 'deleted' | 'interrupted' | 'kind_changed') => void;
   /** @deprecated Use {@link SubscribeOptions.presence}. */
@@ -187,12 +189,18 @@ export interface Subscription {
   readonly recovered?: boolean;
   /** The reason why recovery failed. See docs/history.md. */
   readonly reason?: string;
+  /** The number of messages after `acknowledged`. Set only with `replay: false`. */
+  readonly unread?: number;
+  /** The consumer's position. Set only with `replay: false`. */
+  readonly acknowledged?: string;
   /** Unsubscribes. No message is delivered after this call. */
   close(): void;
 }
 
 /** Options of {@link LumeshNode.history}. */
 export interface HistoryQuery extends SinceOption {
+  /** Returns the last messages before the one at this position. It cannot be combined with `since`. */
+  readonly before?: string;
   /** Maximum number of messages. Defaults to 100. */
   readonly limit?: number;
   /** If true, the newest message comes first. */

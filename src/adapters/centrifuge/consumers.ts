@@ -4,17 +4,21 @@
  */
 
 import { validateConsumerOptions } from '../../core/history/consumers/protocol.js';
-import type { ConsumerOptions, SubscriptionEnd } from '../../core/message.js';
+import { unreadFields } from '../../core/history/consumers/unread.js';
+import type { ConsumerOptions, RecoveryResult, SubscriptionEnd } from '../../core/message.js';
 import { parseJsonObject } from '../../wire/json-input.js';
 import { ACK_METHOD, type Client } from './client.js';
-import { badRequest, type DisconnectCode, ERRORS, type ErrorCode, UNSUBSCRIBES } from './codes.js';
+import { badRequest, type DisconnectCode, ERRORS, type ErrorCode, notAvailable, UNSUBSCRIBES } from './codes.js';
 import type { Mesh } from './deps.js';
+import type { SubscribeParams } from './subscription.js';
 import { Payload } from './wire/payload.js';
 
 const NAME_FIELD = 'lumesh.consumer';
 const START_FIELD = 'lumesh.start';
 const SHARED_FIELD = 'lumesh.shared';
 const ACKS_FIELD = 'lumesh.acks';
+const REPLAY_FIELD = 'lumesh.replay';
+const UNREAD_FIELD = 'lumesh.unread';
 const NOTICE_FIELD = 'lumesh.acknowledged';
 
 /** Clients subscribe again after a code of 2500 or more. */
@@ -26,25 +30,41 @@ const END_CODES: Readonly<Record<SubscriptionEnd, DisconnectCode>> = {
   interrupted: UNSUBSCRIBES.insufficientState,
 };
 
+const textOf = ({ data }: Payload): string => Buffer.from(data.buffer, data.byteOffset, data.length).toString();
+
 function fieldsOf(payload: Payload | null | undefined): Readonly<Record<string, unknown>> {
-  if (!payload) return {};
-  const bytes = Buffer.from(payload.data.buffer, payload.data.byteOffset, payload.data.length);
-  return parseJsonObject(bytes.toString()) ?? {};
+  return (payload && parseJsonObject(textOf(payload))) ?? {};
+}
+
+/** Returns the `data` of a subscribe result. The unread count of a consumer is added to the data of the grant. */
+export function resultData(granted: Payload | null, history: RecoveryResult | undefined): Payload | undefined {
+  if (history?.backlog === undefined) return granted ?? undefined;
+  const { unread } = unreadFields(history, history.position);
+  const counts = JSON.stringify({ [UNREAD_FIELD]: unread, [NOTICE_FIELD]: history.backlog.acknowledged.offset });
+  // The members are copied as text, so that large numbers keep their digits.
+  const members = granted === null ? '' : textOf(granted).trim().slice(1, -1).trim();
+  return Payload.ofText(members === '' ? counts : `{${members},${counts.slice(1)}`);
 }
 
 /** Returns the consumer that the data of a subscribe names, if any. `end` must unsubscribe the client with the code. */
 export function consumerOf(
   client: Client,
   channel: string,
-  data: Payload | null | undefined,
+  { request, grant }: SubscribeParams,
   end: (code: DisconnectCode) => void,
 ): ConsumerOptions | ErrorCode | undefined {
-  const { [NAME_FIELD]: name, [START_FIELD]: start, [SHARED_FIELD]: shared, [ACKS_FIELD]: acks } = fieldsOf(data);
-  const problem = validateConsumerOptions(name, start, [], shared, acks);
+  const fields = fieldsOf(request?.data);
+  const { [NAME_FIELD]: name, [START_FIELD]: start, [SHARED_FIELD]: shared, [ACKS_FIELD]: acks } = fields;
+  const replay = fields[REPLAY_FIELD];
+  const problem = validateConsumerOptions({ name, start, shared, acks, replay }, []);
   if (problem !== null) return badRequest(problem);
   if (name === undefined) return undefined;
   const { user } = client;
   if (user === '') return { ...ERRORS.permissionDenied, message: 'a consumer requires a user ID' };
+  if (replay === false && grant.data !== null && parseJsonObject(textOf(grant.data)) === null)
+    return notAvailable(
+      `${REPLAY_FIELD}, because the data that the server attaches to this channel is not a JSON object`,
+    );
   const onAdvance: ConsumerOptions['onAdvance'] = ({ offset }) =>
     client.write({
       push: { message: { data: Payload.ofText(JSON.stringify({ [NOTICE_FIELD]: { channel, offset } })) } },
@@ -54,6 +74,7 @@ export function consumerOf(
     user,
     start: start as ConsumerOptions['start'],
     shared: shared === true,
+    replay: replay !== false,
     onAdvance: acks ? onAdvance : undefined,
     // The subscribe reply reports a gap as `recovered: false`.
     notify: (event) => event === 'gap' || end(END_CODES[event]),

@@ -86,7 +86,7 @@ export function planDelivery(
       if (selected && since === newest) selected = recoverFromCache(selected, requested);
       const fields = recoveryFields(
         isPositioned ? selected : undefined,
-        since !== undefined || hasConsumer,
+        since !== undefined || (hasConsumer && history?.recovered !== null),
         delta ? (messages) => delta.encodeAll(messages) : undefined,
       );
       return { ...fields, ...(recovers ? {} : { recoverable: undefined }), ...(delta ? { delta: true } : {}) };

@@ -2,9 +2,10 @@
  * Centrifugo's history queries for clients and backends. Pages run from the oldest message, or from the newest in
  * reverse. Evicted messages are skipped; the caller can detect this from the offsets.
  */
+
 import { validateChannelName } from '../../core/channel-name.js';
 import { type HistoryQuery, MAX_READ } from '../../core/history/client/query.js';
-import type { HistoryOutcome, Message, NotAnswered } from '../../core/message.js';
+import type { HistoryOutcome, NotAnswered } from '../../core/message.js';
 import { convertOnce } from '../../core/util/shared-value.js';
 import { badRequest, ERRORS, type ErrorCode, notAvailable } from './codes.js';
 import type { Fields, Requests } from './wire/frames.js';
@@ -30,19 +31,9 @@ export function readHistory(
   const respond = (outcome: HistoryOutcome): void => {
     if (!outcome.ok) return done(outcome.reason === 'no_history' ? NO_HISTORY : ERRORS.internal, {});
     if (!outcome.recovered) return done(ERRORS.unrecoverablePosition, {});
-    const resultOf = (): Fields => ({
-      publications: pageOf(outcome.messages, page).map(publicationOf),
-      ...outcome.position,
-    });
-    done(null, convertOnce(outcome, resultOf, `centrifuge ${JSON.stringify(page)}`));
+    done(null, convertOnce(outcome, resultOf));
   };
-  const query = queryFor(page);
-  const readAll = (): void => mesh.history(channel, { limit: MAX_READ }, respond);
-  if (query === null) return readAll();
-  mesh.history(channel, query, (outcome) => {
-    if (outcome.ok && outcome.reason === 'too_old') readAll();
-    else respond(outcome);
-  });
+  mesh.history(channel, queryFor(page), respond);
 }
 
 /** Deletes the messages of a channel but keeps its stream position. */
@@ -58,23 +49,14 @@ export function removeHistory(
   );
 }
 
-/** Returns a query for only the requested page, or null if the entire history must be read to find the page. */
-function queryFor({ limit, since, reverse }: PageRequest): HistoryQuery | null {
-  if (limit === 0 || (since === null && reverse)) return { limit };
-  if (since === null) return { since: { epoch: '', offset: 0 }, limit };
-  if (since.epoch === '') return null;
-  if (!reverse) return { since: sinceOf(since), limit };
-  const first = Math.max(0, since.offset - 1 - limit);
-  return { since: sinceOf({ ...since, offset: first }), limit: Math.max(0, since.offset - 1 - first) };
+function resultOf({ messages, position }: Extract<HistoryOutcome, { ok: true }>): Fields {
+  return { publications: messages.map(publicationOf), ...position };
 }
 
-/** Selects the requested page from `messages`, which are ordered oldest first. */
-function pageOf(messages: readonly Message[], { limit, since, reverse }: PageRequest): readonly Message[] {
-  const offsetOf = ({ position }: Message): number => position?.offset ?? 0;
-  const boundary = since?.offset ?? (reverse ? Number.POSITIVE_INFINITY : 0);
-  if (!reverse) return messages.filter((message) => offsetOf(message) > boundary).slice(0, limit);
-  const before = messages.filter((message) => offsetOf(message) < boundary);
-  return before.reverse().slice(0, limit);
+function queryFor({ limit, since, reverse }: PageRequest): HistoryQuery {
+  if (limit === 0) return { limit };
+  if (reverse) return { before: since === null ? undefined : sinceOf(since), limit, reverse };
+  return { since: sinceOf(since ?? { epoch: '', offset: 0 }), skipsExpired: true, limit };
 }
 
 const NO_HISTORY = notAvailable('the channel has no history');

@@ -21,7 +21,7 @@ import {
   permissionDenied,
   UNSUBSCRIBES,
 } from './codes.js';
-import { consumerOf } from './consumers.js';
+import { consumerOf, resultData } from './consumers.js';
 import type { AdapterContext } from './context.js';
 import { type Delivery, planDelivery } from './delivery.js';
 import type { Grant } from './grant.js';
@@ -77,7 +77,7 @@ export class Subscriptions {
   ): void {
     const { channel } = subscription;
     const { grant } = params;
-    const consumer = consumerOf(client, channel, params.request?.data, (code) => this.take(client, channel, code));
+    const consumer = consumerOf(client, channel, params, (code) => this.take(client, channel, code));
     const delivery = planDelivery(this.context.mesh, this.options, client.format, channel, params, !!consumer);
     const refuse = (error: ErrorCode, reason: Refused): void => {
       // The protocol has no error reply for one channel of a connect command.
@@ -202,7 +202,9 @@ export class Subscriptions {
     const { channel } = subscription;
     if (outcome.ok) {
       const position = withCurrentRun(delivery.result(outcome), this.context.mesh.currentRun(channel));
-      return { result: { ...this.expiryFields(subscription), ...position, data: grant.data ?? undefined } };
+      return {
+        result: { ...this.expiryFields(subscription), ...position, data: resultData(grant.data, outcome.history) },
+      };
     }
     client.subscriptions.delete(channel);
     const error = SUBSCRIBE_ERRORS[outcome.reason];

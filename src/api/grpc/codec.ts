@@ -71,6 +71,8 @@ const SOURCE = 0x62;
 const RETRY_OF = 0x6a;
 const REPLY_POSITION = 0x32;
 const RECOVERED = 0x10;
+const UNREAD = 0x20;
+const ACKNOWLEDGED = 0x2a;
 const REASON = 0x1a;
 
 /** Decodes a PublishRequest or throws MalformedBatch. The payload shares memory with the reader. */
@@ -199,11 +201,13 @@ function encodeDeadLetter({ channel, consumer, position, attempts, error }: Dead
 }
 
 /** Encodes a Message that reports the result of a recovery. */
-export function encodeBeginning(channel: string, { position, recovered, reason }: SubscribeResult): Buffer {
+export function encodeBeginning(channel: string, result: SubscribeResult): Buffer {
+  const { position, recovered, reason, unread, acknowledged } = result;
   const parts: Buffer[] = [];
   if (position !== null) parts.push(field(CHANNEL, Buffer.from(formatPosition(position))));
-  if (recovered) parts.push(Buffer.from([RECOVERED, 1]));
+  if (recovered !== false) parts.push(Buffer.from([RECOVERED, 1]));
   if (reason !== null) parts.push(field(REASON, Buffer.from(reason)));
+  if (unread !== undefined) parts.push(number(UNREAD, unread), field(ACKNOWLEDGED, Buffer.from(acknowledged!)));
   return Buffer.concat([field(CHANNEL, Buffer.from(channel)), field(BEGAN, Buffer.concat(parts))]);
 }
 

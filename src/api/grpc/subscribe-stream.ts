@@ -21,6 +21,7 @@ export interface SubscribeRequest {
   readonly consumer: string;
   readonly start: string;
   readonly shared: boolean;
+  readonly replay?: boolean | null;
 }
 
 export class GrpcSubscription extends StreamSession implements MessageSink {
@@ -40,10 +41,16 @@ export class GrpcSubscription extends StreamSession implements MessageSink {
     this.ended(null);
   }
 
-  begin({ channels, patterns, since, consumer, start, shared }: SubscribeRequest): void {
-    if ((consumer || shared) && patterns.length > 0)
+  begin({ channels, patterns, since, consumer, start, shared, replay }: SubscribeRequest): void {
+    if ((consumer || shared || typeof replay === 'boolean') && patterns.length > 0)
       return this.close(new MeshError('invalid_argument', 'consumer cannot be combined with patterns'));
-    const from = { since, consumer: consumer || undefined, start: start || undefined, shared };
+    const from = {
+      since,
+      consumer: consumer || undefined,
+      start: start || undefined,
+      shared,
+      replay: replay ?? undefined,
+    };
     const lists: [SubscriptionKind, readonly string[], StartingPoint][] =
       patterns.length > 0 ? [[PATTERNS, patterns, {}]] : [];
     // A request with no channels and no patterns is rejected as an empty channel list.
@@ -53,7 +60,8 @@ export class GrpcSubscription extends StreamSession implements MessageSink {
       if (this.finished) return;
       if (error !== null) return this.close(error);
       for (const [channel, beginning] of began)
-        if (beginning.recovered !== null) this.writer.add(encodeBeginning(channel, beginning));
+        if (beginning.recovered !== null || beginning.unread !== undefined)
+          this.writer.add(encodeBeginning(channel, beginning));
       if (--waiting === 0) this.call.sendMetadata(new grpc.Metadata());
     };
     for (const [kind, texts, from] of lists) this.subscriptions.subscribe(kind, texts, onConfirmed, from);

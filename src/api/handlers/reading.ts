@@ -1,6 +1,7 @@
 /** Implements the methods that methods/reading.ts declares. */
 
-import { formatPosition, parsePosition } from '../../core/history/log/position.js';
+import { parseHistoryQuery } from '../../core/history/client/query.js';
+import { formatPosition } from '../../core/history/log/position.js';
 import { isAMap } from '../../core/map.js';
 import { backendView } from '../../core/message/views.js';
 import { type HistoryOutcome, type PresenceOutcome, READ_ERRORS } from '../../core/message.js';
@@ -16,14 +17,10 @@ import type { Handlers, ResultOf } from '../methods/table.js';
 
 export function readHandlers(backplane: Backplane): Handlers<keyof typeof READ_METHODS> {
   return {
-    history({ channel, since, limit, reverse, withTimes }, done, fail) {
-      const query = {
-        reverse,
-        limit,
-        ...(since === undefined ? {} : { since: parsePosition(since)! }),
-        ...(withTimes ? { withAges: true } : {}),
-      };
-      backplane.history(channel, query, (outcome) => {
+    history({ channel, withTimes, ...range }, done, fail) {
+      const query = parseHistoryQuery(range);
+      if (typeof query === 'string') return fail(new MeshError('invalid_argument', query));
+      backplane.history(channel, withTimes ? { ...query, withAges: true } : query, (outcome) => {
         if (outcome.ok) return done(convertOnce(outcome, historyOf));
         if (outcome.reason === 'no_history')
           return fail(

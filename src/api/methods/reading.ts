@@ -1,6 +1,6 @@
 /** The methods that read and purge the history of a channel, and that read its presence. */
 import * as z from 'zod';
-import { MAX_READ } from '../../core/history/client/query.js';
+import { MAX_READ, validateBefore } from '../../core/history/client/query.js';
 import { validatePosition } from '../../core/history/log/position.js';
 import { READERS } from '../auth/authenticator.js';
 import { stringifyWithRaw } from '../json.js';
@@ -60,7 +60,7 @@ export const READ_METHODS = {
   history: method({
     summary: 'Reads the stored messages of a channel with [history](../history.md).',
     details:
-      "Without `since`, the call returns the newest messages. A response holds at most 16 MB. If its last message is not at `position`, pass that message's position as `since` to read the next page.",
+      "Without `since`, the call returns the newest messages. A response holds at most 16 MB. If its last message is not at `position`, pass that message's position as `since` to read the next page. To page backward, pass the position of the oldest message as `before`, until a page is empty.",
     roles: READERS,
     channels: ({ channel }) => [channel],
     kind: 'read',
@@ -69,13 +69,23 @@ export const READ_METHODS = {
       since: checked<string>(validatePosition, SINCE)
         .optional()
         .describe('Reads after this position. `"0"` is the beginning, and `"-20"` is 20 messages before the end.'),
+      before: checked<string>(validateBefore, {
+        type: 'string',
+        pattern: '^([1-9][0-9]{0,14}|[0-9a-z]{1,16}-[0-9a-z]{1,16}:[0-9]{1,15})$',
+      })
+        .optional()
+        .describe(
+          'Reads the last messages before the one at this position, or at an offset such as `"57"`. It cannot be combined with `since`.',
+        ),
       limit: integer(0, MAX_READ).default(100).describe('Maximum number of messages.'),
       reverse: option.default(false).describe('Returns the newest message first.'),
       withTimes: option.default(false).describe('Adds `at` to each message.'),
     }),
     result: z.object({
       position: text('The latest position of the channel.'),
-      recovered: flag('False if some messages after `since` are unavailable. `messages` is then empty.'),
+      recovered: flag(
+        'False if some messages after `since` are unavailable, or if `before` is not in this history. `messages` is then empty.',
+      ),
       reason: recoveryReason,
       messages: z.array(message).describe('Oldest first, unless `reverse` is set.'),
     }),

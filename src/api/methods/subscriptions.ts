@@ -4,7 +4,7 @@ import { validateConsumerName } from '../../core/history/consumers/protocol.js';
 import { validatePosition } from '../../core/history/log/position.js';
 import { READERS } from '../auth/authenticator.js';
 import { excerpt, isObject } from '../json.js';
-import { type EventDeclaration, EXAMPLE_POSITION, flag, method, noResult, text } from './declaration.js';
+import { count, type EventDeclaration, EXAMPLE_POSITION, flag, method, noResult, text } from './declaration.js';
 import { channelName, channelNames, checked, expected, option, patterns } from './params.js';
 import { payloadFields, provenanceFields } from './payload.js';
 import { member, memberCounts, memberList, recoveryReason, SINCE } from './reading.js';
@@ -67,6 +67,11 @@ export const SUBSCRIPTION_METHODS = {
         .describe(
           "Joins the consumer's other shared subscriptions instead of replacing them. Each of them receives every message.",
         ),
+      replay: option
+        .optional()
+        .describe(
+          "If false, the consumer's unacknowledged messages are [counted instead of replayed](../consumers.md#unread-counts).",
+        ),
     }),
     result: z.object({
       channels: z
@@ -78,6 +83,8 @@ export const SUBSCRIPTION_METHODS = {
               'False if messages after `since` are unavailable. The subscription is active regardless.',
             ).optional(),
             reason: recoveryReason,
+            unread: count('With `replay: false`, the number of messages after `acknowledged`.').optional(),
+            acknowledged: text("With `replay: false`, the consumer's position.").optional(),
           }),
         )
         .describe('The channels that have history.'),

@@ -188,9 +188,9 @@ export const MESSAGING_METHODS: readonly Version1Method[] = [
   translate('history', {
     name: 'history',
     route: 'GET /v1/channels/*/history',
-    query: { limit: 'limit', since: 'since', reverse: 'reverse', times: 'withTimes' },
-    params: ({ params: { c, limit, since, reverse, times } }) =>
-      c === undefined ? NO_CHANNEL : { channel: c, limit, since, reverse, withTimes: times },
+    query: { limit: 'limit', since: 'since', before: 'before', reverse: 'reverse', times: 'withTimes' },
+    params: ({ params: { c, limit, since, before, reverse, times } }) =>
+      c === undefined ? NO_CHANNEL : { channel: c, limit, since, before, reverse, withTimes: times },
     error: namingFields({ channel: 'c', withTimes: 'times' }),
     result: (result) => JSON.stringify({ ...result, messages: result.messages.map(withTypedPayload) }),
   }),

@@ -229,6 +229,7 @@ const MESSAGING_METHODS: Readonly<Record<string, MethodDescription>> = {
       since: text(
         'Returns messages after this position. "0" is the start of the channel, and "-20" is 20 messages before the end.',
       ),
+      before: text('Returns the last messages before the one at this position.'),
       reverse: { type: 'boolean', description: 'Newest first.' },
       times: { type: 'boolean', description: 'Adds `at` to each message.' },
     },

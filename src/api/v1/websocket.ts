@@ -29,12 +29,13 @@ const result = (): string => SUCCESS;
 const SESSION_METHODS: readonly Version1Method[] = [
   translate('subscribe', {
     name: 'mesh.subscribe',
-    params: ({ params: { c, since, consumer, start, shared } }) => ({
+    params: ({ params: { c, since, consumer, start, shared, replay } }) => ({
       channels: c,
       since: isEmpty(since) ? null : since,
       consumer,
       start,
       shared,
+      replay,
     }),
     result: subscribedJson,
   }),

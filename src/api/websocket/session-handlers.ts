@@ -64,11 +64,12 @@ export function sessionHandlers({ subscriptions, watches, queue, reader, receive
 }
 
 function resultOf(began: SubscribePositions): ResultOf<'subscribe'> {
-  const channels = [...began].map(([channel, { position, recovered, reason }]) => ({
+  const channels = [...began].map(([channel, { position, recovered, reason, ...unread }]) => ({
     channel,
     position: position === null ? null : formatPosition(position),
     recovered: recovered ?? undefined,
     reason: reason ?? undefined,
+    ...unread,
   }));
   return { channels };
 }

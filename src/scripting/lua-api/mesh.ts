@@ -177,13 +177,14 @@ function readPublish(
   };
 }
 
-/** Reads the arguments (channel [, { limit, since, reverse }]). */
+/** Reads the arguments (channel [, { limit, since, before, reverse }]). */
 function readHistory(stack: Stack, L: number): { channel: string; query: HistoryQuery } | string {
   if (!isText(stack.checkBytes(L, 1))) return NOT_UTF8_CHANNEL;
   const channel = stack.checkText(L, 1);
-  const options = new Options(stack, L, 2, 'mix.mesh.history').only('limit', 'since', 'reverse');
+  const options = new Options(stack, L, 2, 'mix.mesh.history').only('limit', 'since', 'before', 'reverse');
   const query = parseHistoryQuery({
     since: options.text('since'),
+    before: options.text('before'),
     limit: options.number('limit'),
     reverse: options.flag('reverse'),
   });

@@ -1,8 +1,10 @@
 /** The `conn` methods that subscribe to and unsubscribe from channels and patterns. */
+
 import { isUtf8 } from 'node:buffer';
 import type { ClientAccess } from '../../access/client-access.js';
 import { NOT_UTF8 } from '../../core/channel-name.js';
 import { validateConsumerOptions } from '../../core/history/consumers/protocol.js';
+import { unreadFields } from '../../core/history/consumers/unread.js';
 import { formatPosition, parsePosition, validatePosition } from '../../core/history/log/position.js';
 import type {
   ClientSubscribeOptions,
@@ -57,7 +59,7 @@ function addName(stack: Stack, L: number, at: number, { kind, problem, name }: S
 interface SubscribeOptions {
   readonly delivery: ClientSubscribeOptions;
   readonly readAhead: boolean;
-  readonly consumer?: Pick<ConsumerOptions, 'name' | 'start' | 'shared'> & { readonly acks?: boolean };
+  readonly consumer?: Pick<ConsumerOptions, 'name' | 'start' | 'shared' | 'replay'> & { readonly acks?: boolean };
 }
 
 /** Reads the options of `conn:subscribe`. Returns an error message if they are invalid. */
@@ -70,6 +72,7 @@ function optionsAt(stack: Stack, L: number, at: number, channels: number): Subsc
     'start',
     'shared',
     'acks',
+    'replay',
     'map',
   );
   const since = options.text('since');
@@ -79,12 +82,13 @@ function optionsAt(stack: Stack, L: number, at: number, channels: number): Subsc
   const start = options.text('start') as ConsumerOptions['start'];
   const shared = options.flag('shared');
   const acks = options.flag('acks');
-  const problem = validateConsumerOptions(name, start, [since], shared, acks);
+  const replay = options.flag('replay');
+  const problem = validateConsumerOptions({ name, start, shared, acks, replay }, [since]);
   if (problem !== null) return problem;
   if (isMap && name !== undefined) return 'a subscription to a map cannot have a consumer';
   if (name !== undefined && channels !== 1)
     return `a consumer belongs to one channel, but the request names ${channels}; subscribe to each separately`;
-  const consumer = name === undefined ? undefined : { name, start, shared, acks };
+  const consumer = name === undefined ? undefined : { name, start, shared, acks, replay };
   const positions = options.flag('positions') === true || consumer !== undefined;
   const delivery = isMap ? { positions: true, map: {} } : { positions };
   if (since === undefined) return { delivery, readAhead, consumer };
@@ -228,7 +232,7 @@ function pushRefusal(stack: Stack, L: number, reason: keyof typeof SUBSCRIBE_ERR
 function pushRecovery(
   stack: Stack,
   L: number,
-  { position, recovered, reason, replay, streamed = 0 }: RecoveryResult,
+  { position, recovered, reason, replay, backlog, streamed = 0 }: RecoveryResult,
   now: Position | null,
 ): 2 {
   const at = now ?? position;
@@ -236,6 +240,8 @@ function pushRecovery(
   if (at !== null) state.set('position', formatPosition(at));
   if (recovered !== null) state.set('recovered', recovered).set('replayed', BigInt(streamed + replay.length));
   if (reason !== null) state.set('reason', reason);
+  const { unread, acknowledged } = unreadFields({ backlog }, at);
+  if (unread !== undefined) state.set('unread', BigInt(unread)).set('acknowledged', acknowledged!);
   pushTable(stack, L, state);
   return 2;
 }

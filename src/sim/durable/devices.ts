@@ -2,11 +2,22 @@
 
 import type { Message, Position, SubscribeOutcome } from '../../core/message.js';
 import type { ReplaySubscriber } from '../../core/ports.js';
+import { MIN_WINDOW_BYTES, ReplayWindow } from '../../core/replay-window.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { ConsumerClients } from './consumer-clients.js';
 import type { ConsumerModel } from './consumer-model.js';
 
 const MAX_TABS = 3;
+const RECEIPT_MS = 40;
+
+/** Returns the flow control of a connection whose link is already filled by other channels. */
+function slowLink({ clock }: SimNode): Pick<ReplaySubscriber, 'hasRoom' | 'replayWindow'> {
+  const requestReceipt = (id: number): void => void clock.after(RECEIPT_MS, () => replayWindow.confirm(id));
+  const replayWindow = new ReplayWindow(clock, { requestReceipt });
+  replayWindow.charge(MIN_WINDOW_BYTES);
+  const drainsAt = clock.now() + RECEIPT_MS;
+  return { replayWindow, hasRoom: () => clock.now() >= drainsAt };
+}
 
 /** A confirmed subscription that has not ended. */
 interface Tab {
@@ -69,7 +80,12 @@ export class Device {
     };
     const replay = (messages: readonly Message[]): void => messages.forEach(receive);
     const id = `${model.name} ${channel} ${++this.subscriptions}`;
-    const subscriber: ReplaySubscriber = { id, onMessage: receive, replay };
+    const subscriber: ReplaySubscriber = {
+      id,
+      onMessage: receive,
+      replay,
+      ...(this.subscriptions % 3 === 0 && slowLink(node)),
+    };
     const notify = (event: string): void => {
       clients.note(node, model, () => `is notified: ${event}`);
       clients.count(`consumer subscriptions notified: ${event}`);

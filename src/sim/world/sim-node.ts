@@ -101,7 +101,7 @@ export class SimNode implements Host {
   readonly endpoint: Endpoint;
   /** The counters of the Meter port, keyed by name, or by name and label. */
   readonly counters = new Map<string, number>();
-  private readonly clock: SkewedClock;
+  readonly clock: SkewedClock;
   private readonly chance: SeededRandom;
   /** True while the turn is extended and its end is scheduled as a separate event. */
   private inTurn = false;

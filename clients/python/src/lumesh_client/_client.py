@@ -136,13 +136,16 @@ class Lumesh(_Client):
         channel: str,
         *,
         since: str | None = None,
+        before: str | None = None,
         limit: int | None = None,
         reverse: bool | None = None,
         with_times: bool | None = None,
         timeout_seconds: float | None = None,
     ) -> api.HistoryResult:
         """Reads a channel's retained messages."""
-        params = api.HistoryParams(channel=channel, since=since, limit=limit, reverse=reverse, with_times=with_times)
+        params = api.HistoryParams(
+            channel=channel, since=since, before=before, limit=limit, reverse=reverse, with_times=with_times
+        )
         return self.call(params, timeout_seconds=timeout_seconds)
 
     def pages(self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> Iterator[ResultT]:
@@ -263,13 +266,16 @@ class AsyncLumesh(_Client):
         channel: str,
         *,
         since: str | None = None,
+        before: str | None = None,
         limit: int | None = None,
         reverse: bool | None = None,
         with_times: bool | None = None,
         timeout_seconds: float | None = None,
     ) -> api.HistoryResult:
         """Reads a channel's retained messages."""
-        params = api.HistoryParams(channel=channel, since=since, limit=limit, reverse=reverse, with_times=with_times)
+        params = api.HistoryParams(
+            channel=channel, since=since, before=before, limit=limit, reverse=reverse, with_times=with_times
+        )
         return await self.call(params, timeout_seconds=timeout_seconds)
 
     async def pages(self, params: Params[ResultT], *, timeout_seconds: float | None = None) -> AsyncIterator[ResultT]:

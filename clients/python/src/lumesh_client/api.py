@@ -219,7 +219,7 @@ class HistoryResult:
     position: str
     """The latest position of the channel."""
     recovered: bool
-    """False if some messages after `since` are unavailable. `messages` is then empty."""
+    """False if some messages after `since` are unavailable, or if `before` is not in this history. `messages` is then empty."""
     reason: str | None = None
     """Why recovery failed."""
     messages: list[HistoryMessage]
@@ -236,6 +236,8 @@ class HistoryParams(Params[HistoryResult]):
     """The channel name."""
     since: str | None = None
     """Reads after this position. `\"0\"` is the beginning, and `\"-20\"` is 20 messages before the end."""
+    before: str | None = None
+    """Reads the last messages before the one at this position, or at an offset such as `\"57\"`. It cannot be combined with `since`."""
     limit: int | None = None
     """Maximum number of messages."""
     reverse: bool | None = None

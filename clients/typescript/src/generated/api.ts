@@ -178,7 +178,7 @@ export interface HistoryMessage {
 export interface HistoryResult {
   /** The latest position of the channel. */
   position: string;
-  /** False if some messages after `since` are unavailable. `messages` is then empty. */
+  /** False if some messages after `since` are unavailable, or if `before` is not in this history. `messages` is then empty. */
   recovered: boolean;
   /** Why recovery failed. */
   reason?: string | undefined;
@@ -191,6 +191,8 @@ export interface HistoryParams {
   channel: string;
   /** Reads after this position. `"0"` is the beginning, and `"-20"` is 20 messages before the end. */
   since?: string | undefined;
+  /** Reads the last messages before the one at this position, or at an offset such as `"57"`. It cannot be combined with `since`. */
+  before?: string | undefined;
   /** Maximum number of messages. */
   limit?: number | undefined;
   /** Returns the newest message first. */

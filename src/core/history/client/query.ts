@@ -2,9 +2,11 @@
 
 import { utf8Length } from '../../channel-name.js';
 import type { Since } from '../../message.js';
-import { bytesOf, type HistoryOutcome, type Message, type RecoveryFailure } from '../../message.js';
-import { exceedsSize, messagesOf, type ReadRequest } from '../leader/read-handler.js';
-import { parsePosition, positionAt, positionIn, validatePosition } from '../log/position.js';
+import { bytesOf, type HistoryOutcome, type Message } from '../../message.js';
+import type { ReadRequest } from '../leader/read-handler.js';
+import { parsePosition, positionAt, validatePosition } from '../log/position.js';
+import { BackwardRead } from './backward-read.js';
+import { endOfPage, fromOldest, isExpired, notRecovered, resolve, visibleMessages } from './query-page.js';
 import type { Reader } from './reader.js';
 
 export interface HistoryQuery {
@@ -12,6 +14,10 @@ export interface HistoryQuery {
   readonly withAges?: boolean;
   /** Returns the messages after this position. If omitted, the query returns the newest messages. */
   readonly since?: Since;
+  /** Starts at the oldest retained message if those right after `since` are gone, instead of reporting `too_old`. */
+  readonly skipsExpired?: boolean;
+  /** Returns the last messages before the one at this position. It cannot be combined with `since`. */
+  readonly before?: Since;
   /** The maximum number of messages to return. */
   readonly limit?: number;
   /** Returns the newest message first. */
@@ -36,9 +42,24 @@ export function validateKey(key: unknown, name = 'key'): string | null {
   return bytes >= 1 && bytes <= MAX_KEY_BYTES ? null : `${name} must have 1 to ${MAX_KEY_BYTES} bytes, not ${bytes}`;
 }
 
+/** Centrifugo clients know only the offsets of their messages, so `before` also takes an offset without an epoch. */
+function parseBefore(before: unknown): Since | null {
+  if (typeof before !== 'string') return null;
+  if (/^[1-9][0-9]{0,14}$/.test(before)) return { epoch: '', offset: Number(before), anyEpoch: true };
+  const position = parsePosition(before);
+  return position?.epoch ? position : null;
+}
+
+/** Returns an error message if the value is neither the position nor the offset of a message, otherwise null. */
+export function validateBefore(before: unknown): string | null {
+  if (parseBefore(before) !== null) return null;
+  return `before must be a string with the position or offset of a message, such as "1k2f9x-3:57" or "57", not ${describeValue(before)}`;
+}
+
 /** Converts untrusted input to a query, or returns an error message. Null fields are treated as omitted. */
 export function parseHistoryQuery(input: {
   readonly since?: unknown;
+  readonly before?: unknown;
   readonly limit?: unknown;
   readonly reverse?: unknown;
 }): HistoryQuery | string {
@@ -47,12 +68,18 @@ export function parseHistoryQuery(input: {
   const reverse = input.reverse ?? false;
   const error = since === undefined ? null : validatePosition(since);
   if (error !== null) return `since: ${error}`;
+  const before = input.before ?? undefined;
+  const beforeError = before === undefined ? null : validateBefore(before);
+  if (beforeError !== null) return beforeError;
+  if (before !== undefined && since !== undefined)
+    return 'since and before cannot be combined; pass since to page forward, or before to page backward';
   if (limit !== undefined && !(Number.isInteger(limit) && (limit as number) >= 0 && (limit as number) <= MAX_READ))
     return `limit must be a whole number from 0 to ${MAX_READ}, not ${describeValue(limit)}`;
   if (typeof reverse !== 'boolean') return 'reverse must be true or false';
   return {
     reverse,
     ...(since === undefined ? {} : { since: parsePosition(since as string)! }),
+    ...(before === undefined ? {} : { before: parseBefore(before)! }),
     ...(limit === undefined ? {} : { limit: limit as number }),
   };
 }
@@ -80,36 +107,35 @@ export class PagedRead {
     private readonly done: (outcome: HistoryOutcome) => void,
   ) {
     this.maxMessages = Math.min(query.limit ?? DEFAULT_LIMIT, MAX_READ, request.size);
-    this.newest = query.since === undefined || query.reverse === true;
+    this.newest = query.reverse === true;
   }
 
   start(): void {
-    const { request, query, maxMessages } = this;
+    const { request, query, maxMessages, maxBytes } = this;
+    if (query.since === undefined)
+      new BackwardRead(this.reader, request, { ...query, maxMessages, maxBytes }, this.done).start();
     // A negative offset -N starts the result N entries before the end, so all N are requested regardless of `limit`.
-    if (request.what === 'newest') this.read(request);
-    else if (query.since !== undefined) this.read({ ...request, limit: Math.min(request.limit, this.nextPageLimit) });
-    else this.read({ ...request, what: maxMessages === 0 ? 'head' : 'newest', limit: maxMessages });
+    else if (request.what === 'newest') this.read(request);
+    else this.read({ ...request, limit: Math.min(request.limit, this.nextPageLimit) });
   }
 
   private read(request: ReadRequest): void {
     this.reader.read(request, (response) => {
       if (response === null) return this.done({ ok: false, reason: 'unavailable' });
       const { epochHistory, lastOffset } = response;
-      const isFirstPage = request.what === 'after' && this.found.length === 0;
-      const outcome = isFirstPage && exceedsSize(response, request.size) ? 'too_old' : response.outcome;
-      const position = positionAt(epochHistory, lastOffset);
-      const { since } = this.query;
-      const resolved = outcome === 'unknown_epoch' && since?.anyEpoch ? positionIn(response, since) : null;
+      const { since, skipsExpired, withAges } = this.query;
+      const isFirstPage = this.found.length === 0;
+      const outcome = isFirstPage && isExpired(request, response) ? 'too_old' : response.outcome;
+      const resolved = isFirstPage && outcome === 'unknown_epoch' ? resolve(response, since!) : null;
+      const precedesEpochs = resolved !== null && resolved.offset < epochHistory[0].from - 1;
+      if (skipsExpired && (outcome === 'too_old' || precedesEpochs)) return this.read(fromOldest(request));
       if (resolved !== null && resolved.epoch !== request.epoch) return this.read({ ...request, ...resolved });
-      if (outcome !== 'ok')
-        return this.done({ ok: true, position, recovered: false, reason: outcome as RecoveryFailure, messages: [] });
-      const messages = messagesOf(request.channel, response);
-      const withAge = (message: Message, i: number): Message => ({ ...message, ageMs: response.entries[i].ageMs });
-      this.add(this.query.withAges ? messages.map(withAge) : messages);
-      const last = messages.at(-1)?.position;
-      if (last !== undefined && last.offset < lastOffset && (this.newest || !this.isFull))
-        return this.read({ ...this.request, what: 'after', ...last, limit: this.nextPageLimit });
-      this.end(position);
+      if (outcome !== 'ok') return this.done(notRecovered(response, outcome));
+      this.add(visibleMessages(request.channel, response, withAges));
+      const reached = endOfPage(response);
+      if (response.entries.length > 0 && reached.offset < lastOffset && (this.newest || !this.isFull))
+        return this.read({ ...this.request, what: 'after', ...reached, limit: this.nextPageLimit });
+      this.end(positionAt(epochHistory, lastOffset));
     });
   }
 

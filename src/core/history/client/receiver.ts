@@ -40,6 +40,8 @@ export class StreamReceiver {
   private reading = false;
   /** True if a check was requested after the read in flight had been sent. */
   private isCheckDue = false;
+  /** While the position is unknown, the offset up to which this node may have missed messages without being able to check. */
+  private uncheckedUpTo = 0;
   private reads = 0;
   private closed = false;
   private cancelForgetting: Cancel | null = null;
@@ -193,6 +195,7 @@ export class StreamReceiver {
   /** Backfills with a new read, because the response to an earlier one may predate the messages that were lost. */
   check(): void {
     this.isCheckDue = this.reading;
+    if (this.position === null) this.uncheckedUpTo = Number.POSITIVE_INFINITY;
     this.backfill();
   }
 
@@ -270,6 +273,7 @@ export class StreamReceiver {
    */
   onLeaderPosition(epochHistory: EpochHistory, lastOffset: number): void {
     this.epochHistory = epochHistory;
+    this.uncheckedUpTo = Math.max(this.uncheckedUpTo, lastOffset);
     if (this.position === null) return;
     this.drain();
     if (!containsPosition({ epochHistory, lastOffset }, this.position) || this.position.offset < lastOffset)
@@ -302,6 +306,11 @@ export class StreamReceiver {
   }
   private isBehind(offset: number): boolean {
     return !this.closed && this.position !== null && this.position.offset < offset;
+  }
+
+  /** Returns false if a leader's report that the log ends at this offset may predate messages that this node has missed. */
+  mayBeginAt(lastOffset: number): boolean {
+    return this.position !== null || lastOffset >= this.uncheckedUpTo;
   }
 
   /** Sets the initial position if no message has arrived yet. */

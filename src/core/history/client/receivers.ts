@@ -19,9 +19,13 @@ const BACKFILL_BATCH_SIZE = 500;
 const PAUSE_MS = 10;
 /** A paced check starts no backfill while this many reads are waiting. */
 const MAX_PACED_READS = 128;
+/** Each login in progress lowers that limit by one, down to this. */
+const MIN_PACED_READS = 32;
 
 export class StreamReceivers {
   readonly counts: BackfillCounts;
+  /** The number of consumer subscribes in progress, to which paced checks yield. */
+  logins = 0;
   private readonly byName = new Map<string, StreamReceiver>();
   /** The receivers that wait for their turn in a paced check. */
   private readonly unchecked = new Set<StreamReceiver>();
@@ -95,7 +99,7 @@ export class StreamReceivers {
   }
 
   private checkNext(): void {
-    let room = MAX_PACED_READS - this.history.reader.waiting;
+    let room = Math.max(MIN_PACED_READS, MAX_PACED_READS - this.logins) - this.history.reader.waiting;
     for (const receiver of this.unchecked) {
       if (room-- <= 0) return void this.context.clock.after(PAUSE_MS, () => this.checkNext());
       this.unchecked.delete(receiver);

@@ -19,7 +19,7 @@ import {
 } from '../../message.js';
 import type { Cancel, ReplaySubscriber } from '../../ports.js';
 import { exceedsSize, messagesOf, type ReadReply } from '../leader/read-handler.js';
-import { type EpochHistory, type LogRange, positionAt, positionIn } from '../log/position.js';
+import { type EpochHistory, isEndOf, type LogRange, positionAt, positionIn } from '../log/position.js';
 import { chargeWindow, countSendable, sendPage } from './page-sender.js';
 import type { ClientParts } from './parts.js';
 import { RecoveryLimiter } from './recovery-limiter.js';
@@ -47,6 +47,7 @@ interface Recovery {
   since: Since;
   /** Null unless the channel is a map. */
   readonly source: SnapshotSource | null;
+  readonly knownEnd: LogRange | undefined;
   readonly options: SubscribeOptions;
   readonly done: Done;
   /** True if the subscriber can take the replay in pages. */
@@ -100,9 +101,16 @@ export class RecoveryCoordinator {
 
   /**
    * Replays the messages after `since`. With `source`, the replay includes the entries of the map's snapshots. Calls
-   * `done` once. If the outcome is a success, live delivery must start before `done` returns.
+   * `done` once. If the outcome is a success, live delivery must start before `done` returns. `knownEnd` saves the
+   * read if `since` is that end. The leader must have reported it after the cluster confirmed this node's interest.
    */
-  start(target: ReplayTarget, since: Since | undefined, source: Recovery['source'], done: Done): void {
+  start(
+    target: ReplayTarget,
+    since: Since | undefined,
+    source: Recovery['source'],
+    done: Done,
+    knownEnd?: LogRange,
+  ): void {
     const { subscriber, name } = target;
     const options = since === target.options.since ? target.options : { ...target.options, since };
     const recovery: Recovery = {
@@ -111,6 +119,7 @@ export class RecoveryCoordinator {
       name,
       since: since ?? { epoch: '', offset: 0 },
       source,
+      knownEnd,
       options,
       done: (outcome) => {
         done(outcome);
@@ -192,7 +201,9 @@ export class RecoveryCoordinator {
 
   /** Reads the missed messages. The subscriber receives no live messages until `complete`. */
   startReading(recovery: Recovery): void {
-    const { source, options } = recovery;
+    const { source, options, knownEnd, name, since } = recovery;
+    if (knownEnd && isEndOf(knownEnd, since) && this.history.receivers.find(name)?.mayBeginAt(knownEnd.lastOffset))
+      return this.reachedEnd(recovery, knownEnd);
     const readMissed = (): void => this.readMore(recovery, recovery.since);
     if (source === null) readMissed();
     else {

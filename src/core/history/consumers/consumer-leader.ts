@@ -64,6 +64,12 @@ const notAPattern = (channel: string): Failure =>
     `a consumer reads one channel and takes no pattern, and no channel named ${channel} has had a message; to collect the messages of many channels, add "forward" to their history rule and pull from its target`,
   );
 
+/** Adds the end of the log as it is when the response leaves, so that it covers every message that was routed earlier. */
+const withEnd =
+  (log: LedChannel, respond: Respond): Respond =>
+  (outcome) =>
+    respond(outcome?.ok ? { ...outcome, end: log.end } : outcome);
+
 export class ConsumerLeader implements Handler<Request, Outcome> {
   private readonly inventory: Inventory;
   private readonly losses: Losses;
@@ -111,7 +117,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
       if (request.op === 'pull') return this.pull(served, request, respond);
       const outcome = this.apply(channel, request);
       if (outcome === null) return respond(null);
-      channel.confirm(outcome, respond);
+      channel.confirm(outcome, request.op === 'open' ? withEnd(log, respond) : respond);
       if (id.user !== '') return;
       if (request.op === 'release' && request.unseenBefore !== undefined)
         dispatchers.get(id.name)?.waiting.refuseAttemptsBefore(request.unseenBefore);
@@ -278,6 +284,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
   // ── subscriptions ──
 
   private open(channel: ConsumerChannel, request: Request<'open'>): Outcome<'open'> {
+    this.channels.countLogin();
     const record = this.findOrCreate(channel, request);
     if ('ok' in record) return record;
     const { id, stamp, shared } = request;

@@ -5,7 +5,7 @@
  */
 
 import type { ConsumerEnd, Message, Position } from '../../message.js';
-import { parsePosition } from '../log/position.js';
+import { type LogRange, parsePosition } from '../log/position.js';
 
 /** Identifies a consumer. The user ID is empty for a backend's consumer. */
 export interface ConsumerId {
@@ -106,7 +106,13 @@ interface LeaseChange {
 
 export interface Results {
   /** The subscription continues after `since`. `gap` is true if unacknowledged messages before it are gone. */
-  readonly open: { readonly since: Position; readonly gap: boolean; readonly holder?: string };
+  readonly open: {
+    readonly since: Position;
+    readonly gap: boolean;
+    readonly holder?: string;
+    /** The committed end of the log, with its last epochs. A leader before 0.8.0 omits it. */
+    readonly end?: LogRange;
+  };
   readonly keepAlive: object;
   readonly advance: object;
   readonly pull: Omit<PullResult, 'messages'> & {
@@ -173,14 +179,14 @@ export function validateConsumerUser(user: string): string | null {
   return `the user ID of a consumer must be valid Unicode text of at most ${MAX_USER_LENGTH} bytes`;
 }
 
-/** Validates the `consumer`, `start`, `since` and `shared` options of a subscribe, all of which may be absent. */
+/** Validates the options of a subscribe that concern its consumer, all of which may be absent. */
 export function validateConsumerOptions(
-  name: unknown,
-  start: unknown,
+  { name, start, shared, acks, replay }: Partial<Record<'name' | 'start' | 'shared' | 'acks' | 'replay', unknown>>,
   since: readonly unknown[],
-  shared?: unknown,
-  acks?: unknown,
 ): string | null {
+  if (replay !== undefined && typeof replay !== 'boolean') return 'replay must be true or false';
+  if (replay !== undefined && name === undefined)
+    return '"replay" applies only to a named consumer; set "consumer" too';
   if (acks !== undefined && typeof acks !== 'boolean') return 'acks must be true or false';
   if (acks && !shared) return '"acks" applies only to a shared consumer; set "consumer" and "shared" too';
   if (shared !== undefined && typeof shared !== 'boolean') return 'shared must be true or false';

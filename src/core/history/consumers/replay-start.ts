@@ -4,7 +4,7 @@
  */
 
 import type { Position, RecoveryFailure, Since } from '../../message.js';
-import { containsPosition, type LogRange, positionIn } from '../log/position.js';
+import { containsPosition, type LogRange, positionAt, positionIn } from '../log/position.js';
 
 export interface ReplayStart {
   readonly since: Since;
@@ -12,6 +12,8 @@ export interface ReplayStart {
   readonly gap: boolean;
   /** The consumer's stored position, if `since` is the subscriber's own. */
   readonly stored?: Position;
+  /** With `replay: false`, the end of the log, at which the subscription starts if it cannot recover from `since`. */
+  readonly live?: Position;
   readonly restarts: number;
 }
 
@@ -37,8 +39,19 @@ export function firstStart(
   return { since: stored, gap: gap || !isKnown, restarts: 0 };
 }
 
+/** Returns the start of a subscription with `replay: false`, which ignores the stored position. */
+export function liveStart(gap: boolean, own: Since | undefined, { epochHistory, lastOffset }: LogRange): ReplayStart {
+  const live = positionAt(epochHistory, lastOffset);
+  return { since: own?.epoch ? own : live, gap, live, restarts: 0 };
+}
+
 /** Returns where a failed replay continues, or null if the subscribe must fail. The channel retains `size` messages. */
-export function nextStart({ stored, restarts }: ReplayStart, why: RecoveryFailure, size: number): ReplayStart | null {
+export function nextStart(
+  { stored, live, restarts }: ReplayStart,
+  why: RecoveryFailure,
+  size: number,
+): ReplayStart | null {
+  if (live !== undefined) return restarts === 0 ? { since: live, gap: true, live, restarts: 1 } : null;
   if (stored !== undefined && (why === 'unknown_epoch' || why === 'future' || why === 'rules_differ'))
     return { since: stored, gap: true, restarts };
   if ((why !== 'too_old' && why !== 'unknown_epoch') || restarts >= MAX_RESTARTS || size === 0) return null;

@@ -9,10 +9,18 @@ import type { ConsumerEnd, ConsumerOptions, Position, SubscribeOutcome } from '.
 import type { Cancel } from '../../ports.js';
 import type { ClientParts } from '../client/parts.js';
 import type { ReplayTarget } from '../client/replay-target.js';
+import type { LogRange } from '../log/position.js';
 import { Acknowledger } from './acknowledger.js';
 import type { ConsumerClient } from './consumer-client.js';
-import { type ConsumerId, type Failure, failure, type Outcome, validateConsumerUser } from './protocol.js';
-import { firstStart, needsLog, nextStart, type ReplayStart } from './replay-start.js';
+import {
+  type ConsumerId,
+  type Failure,
+  failure,
+  type Outcome,
+  type Results,
+  validateConsumerUser,
+} from './protocol.js';
+import { firstStart, liveStart, needsLog, nextStart, type ReplayStart } from './replay-start.js';
 
 const SUBSCRIBE_REASONS = {
   invalid: 'consumer_refused',
@@ -64,16 +72,35 @@ export class ConsumerSubscriptions {
 
   /** Takes the consumer over and replays its messages. `done` may not be called if the target ends first. */
   open(subscription: ConsumerSubscription, target: ReplayTarget, done: Done): void {
-    const { id, holder, consumer } = subscription;
-    const { start, shared } = consumer;
+    const { id, consumer } = subscription;
+    const { shared } = consumer;
     const problem = target.subscriber.dropsMessages ? DROPS_MESSAGES : validateConsumerUser(id.user);
     if (problem !== null) return done(refused(failure('invalid', problem)));
-    const watcher = consumer.onAdvance && this.context.boot;
     const outdated =
-      watcher !== undefined
+      consumer.onAdvance !== undefined
         ? this.leader.versionProblem(ACK_NOTICES, '"acks" requires lumesh 0.7.0')
         : shared && this.leader.versionProblem(SHARED_CONSUMERS, 'shared subscriptions require lumesh 0.6.0');
-    if (outdated) return done(refused(outdated));
+    const refusal = outdated || this.leader.refusal(id.channel, false);
+    if (refusal) return done(refused(refusal));
+    const { receivers } = this.history;
+    receivers.logins++;
+    target.onEnd(() => receivers.logins--);
+    this.registerInterest(target, (joined) => {
+      if (target.isOver) return;
+      if (joined.ok) this.takeOver(subscription, target, !joined.degraded, done);
+      else done(joined);
+    });
+  }
+
+  /** Every message after the end that the leader then reports is routed to this node, so that end can replace a read. */
+  registerInterest(target: ReplayTarget, done: Done): void {
+    target.join(done);
+  }
+
+  private takeOver(subscription: ConsumerSubscription, target: ReplayTarget, isRouted: boolean, done: Done): void {
+    const { id, holder, consumer } = subscription;
+    const { start, shared } = consumer;
+    const watcher = consumer.onAdvance && this.context.boot;
     this.hold(subscription, holder);
     const opened = (outcome: Outcome<'open'>): void => {
       if (!outcome.ok) return done(refused(outcome));
@@ -81,19 +108,38 @@ export class ConsumerSubscriptions {
       this.keepAlive(subscription);
       target.accept();
       this.reportAdvance(subscription, outcome.since);
-      if (target.isOver) return;
-      const own = target.options.since;
-      if (!needsLog(outcome.since, own)) return this.replay(target, firstStart(outcome, own), done);
-      const { reader } = this.history;
-      const cancel = reader.read(reader.requestFor(id.channel, null), (log) => {
-        if (log === null) done({ ok: false, reason: 'timeout' });
-        else this.replay(target, firstStart(outcome, own, log), done);
-      });
-      target.onEnd(cancel);
+      if (!target.isOver) this.chooseStart(target, isRouted ? outcome : { ...outcome, end: undefined }, done);
     };
     target.onEnd(
       this.leader.send<'open'>({ op: 'open', id, holder, start, shared: shared || undefined, watcher }, opened),
     );
+  }
+
+  private chooseStart(target: ReplayTarget, opened: Results['open'], done: Done): void {
+    const { since: own, consumer } = target.options;
+    const { end } = opened;
+    const skipsBacklog = consumer!.replay === false;
+    if (!skipsBacklog && !needsLog(opened.since, own)) return this.replay(target, firstStart(opened, own), done, end);
+    if (skipsBacklog && end !== undefined) return this.skipBacklog(target, opened, end, done);
+    const { reader } = this.history;
+    const cancel = reader.read(reader.requestFor(target.name, null), (log) => {
+      if (log === null) done({ ok: false, reason: 'timeout' });
+      else if (skipsBacklog) this.skipBacklog(target, opened, log, done);
+      else this.replay(target, firstStart(opened, own, log), done);
+    });
+    target.onEnd(cancel);
+  }
+
+  private skipBacklog(target: ReplayTarget, { since, gap, end }: Results['open'], log: LogRange, done: Done): void {
+    const own = target.options.since;
+    const backlog = { acknowledged: since, lastOffset: log.lastOffset };
+    const started: Done = (outcome) => {
+      if (!outcome.ok) return done(outcome);
+      const history = outcome.history!;
+      const recovered = history.recovered && !own?.epoch ? null : history.recovered;
+      done({ ...outcome, history: { ...history, recovered, backlog } });
+    };
+    this.replay(target, liveStart(gap, own, log), started, end);
   }
 
   private hold(subscription: ConsumerSubscription, holder: string): void {
@@ -108,12 +154,12 @@ export class ConsumerSubscriptions {
   }
 
   /** A gap is reported before the messages that follow it, because their acknowledgement also covers the gap. */
-  private replay(target: ReplayTarget, start: ReplayStart, done: Done): void {
+  private replay(target: ReplayTarget, start: ReplayStart, done: Done, end?: LogRange): void {
     const { name, options } = target;
     const { since, gap } = start;
     if (gap) options.consumer!.notify('gap');
     if (target.isOver) return;
-    this.history.recoveries.start(target, since.offset === 0 ? { epoch: '', offset: 0 } : since, null, (outcome) => {
+    const replayed: Done = (outcome) => {
       if (!outcome.ok) return done(outcome);
       const history = outcome.history!;
       if (history.recovered)
@@ -122,7 +168,8 @@ export class ConsumerSubscriptions {
       const next = nextStart(start, history.reason!, this.history.ruleFor(name)?.size ?? 0);
       if (next !== null) return this.replay(target, next, done);
       done({ ok: false, reason: 'timeout', problem: `cannot replay the messages of ${name} (${history.reason})` });
-    });
+    };
+    this.history.recoveries.start(target, since.offset === 0 ? { epoch: '', offset: 0 } : since, null, replayed, end);
   }
 
   /** Keeps the consumer from expiring while it has a subscription but no messages. */

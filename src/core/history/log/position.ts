@@ -85,6 +85,13 @@ export function positionIn({ epochHistory, lastOffset }: LogRange, { epoch, offs
   return isOtherRun && epochIndexAt(epochHistory, offset) > named ? null : position;
 }
 
+/** Returns true if a read after the position would succeed and return nothing. */
+export function isEndOf(log: LogRange, since: Since): boolean {
+  if (since.offset !== log.lastOffset || log.epochHistory.some(({ unverified }) => unverified)) return false;
+  if (since.epoch === '') return since.offset === 0;
+  return since.anyEpoch ? positionIn(log, since) !== null : containsPosition(log, since);
+}
+
 /** Returns true if log `a` is a prefix of log `b`. Epochs without entries are ignored. */
 export function isPrefix(a: LogRange, b: LogRange): boolean {
   if (a.epochHistory.length === 0) return true;

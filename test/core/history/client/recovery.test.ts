@@ -363,13 +363,17 @@ t.test('RecoveryCoordinator: uses a read from the likely epoch only if the own e
 
 t.test('RecoveryCoordinator: reads messages for eight channels at most, and checks the others at once', async (t) => {
   const countReads = (more: Partial<Subscriber>) => {
-    const { subscriptions, acknowledge, reads, readLimits, respond } = setup();
+    const { subscriptions, acknowledge, reads, readLimits, respond, receiver } = setup();
     const subscriber = { id: '1', onMessage: () => true, ...more };
     let recovered = 0;
     for (let i = 0; i < 200; i++) subscriptions.subscribe(subscriber, `c${i}`, { since: at(3) }, () => recovered++);
     for (let i = 0; i < 200; i++) acknowledge();
     t.equal(reads.length, 200, 'all reads share one round trip');
-    for (let i = 0; i < 200; i++) respond(4, 0, 3);
+    for (let i = 0; i < 200; i++) {
+      // All channels share the one receiver of this setup.
+      receiver.startRecent();
+      respond(4, 0, 3);
+    }
     t.equal(recovered, 200);
     return readLimits.filter((limit) => limit > 0).length;
   };

@@ -3,7 +3,7 @@
 import type { StoredEntry } from '../../../frames/history.js';
 import type { Position } from '../../../message.js';
 import type { Entry } from '../../log/entry-log.js';
-import { epochIndex, positionAt } from '../../log/position.js';
+import { epochIndex, epochIndexAt, type LogRange, MAX_EPOCHS, positionAt } from '../../log/position.js';
 import type { RemovalCause } from '../../log/stream.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
 import { untagged } from '../model/epoch-names.js';
@@ -69,6 +69,14 @@ export class LedChannel {
 
   positionAt(offset: number): Position {
     return positionAt(this.replica.epochHistory, offset);
+  }
+
+  /** The committed end of the log, with its last epochs. It is undefined while publishes may bypass the log. */
+  get end(): LogRange | undefined {
+    if (!this.isLed || !this.term.isVerified(this.name)) return undefined;
+    const { epochHistory } = this.replica;
+    const first = Math.max(0, epochIndexAt(epochHistory, this.committed) + 1 - MAX_EPOCHS);
+    return { epochHistory: epochHistory.slice(first), lastOffset: this.committed };
   }
 
   /** Identifies an entry even after a reset, which changes its position. */

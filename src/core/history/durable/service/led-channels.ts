@@ -159,6 +159,11 @@ export class LedChannels {
     this.term.deps.store.list(after, SCAN_PAGE, (page) => done(page, page.length < SCAN_PAGE));
   }
 
+  /** Reports a client's subscribe, to which the term's first scans yield. */
+  countLogin(): void {
+    this.term.scans.logins++;
+  }
+
   /** Like `scan`, but also covers the channels whose creation is not on disk yet. */
   scanSynced(visitor: ScanVisitor): void {
     this.term.journal.afterSync(() => this.scan(visitor));
