@@ -20,6 +20,8 @@ export interface BackwardQuery {
 interface Range {
   readonly after: number;
   readonly upTo: number;
+  /** If the newest messages expire during the read, the query fails, because the channel would appear to be empty. */
+  readonly isNewest?: boolean;
 }
 
 /** If a range has too few visible messages, the next one covers at least this many entries. */
@@ -32,7 +34,7 @@ export class BackwardRead {
   private bytes = 0;
   /** True once no earlier message can be part of the result. */
   private isComplete = false;
-  /** The end of the channel in the first reply. */
+  /** The end of the channel when the read began. */
   private position!: Position;
 
   constructor(
@@ -47,8 +49,11 @@ export class BackwardRead {
     const { before, maxMessages } = this.query;
     if (before !== undefined) return this.startBefore(before);
     this.read({ ...this.request, what: maxMessages === 0 ? 'head' : 'newest', limit: maxMessages }, (reply) => {
-      const { lastOffset } = reply;
-      this.onPage({ after: reply.firstOffset - 1, upTo: lastOffset }, reply, lastOffset - maxMessages);
+      const { epochHistory, firstOffset, lastOffset } = reply;
+      // Messages that were committed while the leader loaded the page are left to the next query.
+      const upTo = Math.min(lastOffset, firstOffset - 1 + maxMessages);
+      this.position = positionAt(epochHistory, upTo);
+      this.onPage({ after: firstOffset - 1, upTo, isNewest: true }, reply, upTo - maxMessages);
     });
   }
 
@@ -81,7 +86,7 @@ export class BackwardRead {
   private readPage(range: Range, after: Position): void {
     const request: ReadRequest = { ...this.request, what: 'after', ...after, limit: range.upTo - after.offset };
     this.read(request, (reply) => {
-      if (!isExpired(request, reply)) return this.onPage(range, reply, after.offset);
+      if (range.isNewest || !isExpired(request, reply)) return this.onPage(range, reply, after.offset);
       this.read(fromOldest(request), (oldest) => {
         // The leader does not verify this read, and the history may have been reset since the last one.
         const isSame = oldest.epochHistory.some(({ epoch }) => epoch === this.position.epoch);

@@ -116,6 +116,20 @@ t.test('PagedRead: treats a negative offset as a position relative to the end', 
   t.strictSame(runQuery({ since: before, limit: 5, reverse: true }).offsets, range(126, 130).reverse());
 });
 
+t.test('PagedRead: returns the last messages before a position, across epochs and within the byte limit', async (t) => {
+  t.strictSame(runQuery({ before: since, limit: 20 }).offsets, range(20, 39));
+  t.strictSame(runQuery({ before: since }).offsets, range(1, 39));
+  t.strictSame(runQuery({ before: since }, 50).offsets, range(35, 39));
+});
+
+t.test('PagedRead: returns the newest messages although later ones displace them during the read', async (t) => {
+  const reply = { outcome: 'ok', epochHistory: EPOCH_HISTORY, firstOffset: 27, lastOffset: 28, entries: [entry()] };
+  const replies = [reply, { ...reply, outcome: 'too_old', entries: [] }];
+  const reader = { read: (_request, done) => done(replies.shift()) };
+  const outcome = await new Promise((done) => new PagedRead(reader, { size: 1 } as ReadRequest, {}, 1e6, done).start());
+  t.match(outcome, { recovered: true, position: { offset: 27 }, messages: [{ position: { offset: 27 } }] });
+});
+
 t.test('PagedRead: reads no more messages than the limit', async (t) => {
   const { reads } = runQuery({ since, limit: 10 });
   t.strictSame(
