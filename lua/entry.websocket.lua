@@ -46,12 +46,13 @@ local to_json = mix.json_encode
 local operations = {}
 
 -- The error codes (docs/clients.md) after which the same request can succeed later.
-local RETRY = { unavailable = true, rate_limited = true, too_many_connections = true }
+local RETRY = { unavailable = true, channel_full = true, rate_limited = true, too_many_connections = true }
 
--- Functions return no code for an invalid argument.
-local function error_response(reason, code)
+-- Functions return no code for an invalid argument. `outcome` is the last result of a write.
+local function error_response(reason, code, outcome)
   code = code or "invalid_request"
-  return '{"error":' .. to_json(reason) .. ',"code":"' .. code .. '","retry":' .. tostring(RETRY[code] == true) .. "}"
+  local executed = outcome == "refused" and ',"executed":false' or ""
+  return '{"error":' .. to_json(reason) .. ',"code":"' .. code .. '","retry":' .. tostring(RETRY[code] == true) .. executed .. "}"
 end
 
 -- Returns the named fields of a table as JSON members, each with a leading comma. Nil fields are omitted.
@@ -102,7 +103,7 @@ function operations.publish(_, request, text)
   end
   local options = { key = request.idempotencyKey or request.key, if_position = request.ifPosition, as_client = true }
   local success, fail, err, position, code, outcome = mix.mesh.publish(request.channel, data, "text", options)
-  if err then return error_response("publish: " .. err, code) end
+  if err then return error_response("publish: " .. err, code, outcome) end
   local position_field = position and ',"position":' .. to_json(position) or ""
   local duplicate_field = outcome == "duplicate" and ',"duplicate":true' or ""
   return '{"op":"publish","success":' .. success .. ',"fail":' .. fail .. position_field .. duplicate_field .. "}"
@@ -114,8 +115,8 @@ local function write_options(request)
   }
 end
 
-local function write_response(request, result, err, code)
-  if not result then return error_response(request.op .. ": " .. err, code) end
+local function write_response(request, result, err, code, outcome)
+  if not result then return error_response(request.op .. ": " .. err, code, outcome) end
   if not result.applied and (request.only or request.ifUnchangedSince) then
     return error_response(request.op .. ": the condition is not met (" .. result.reason .. ")", "conflict")
   end
@@ -147,7 +148,7 @@ end
 function operations.history(_, request)
   local options = { since = request.since, before = request.before, limit = request.limit, reverse = request.reverse }
   local history, err, code = mix.mesh.history(request.channel, options)
-  -- Messages have the same fields as in on_publish.
+  -- The data is encoded as in on_publish.
   for _, message in ipairs(history and history.messages or {}) do
     if message.type == "binary" then message.data = mix.base64_encode(message.data) else message.type = nil end
   end

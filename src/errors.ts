@@ -112,6 +112,8 @@ export class MeshError extends Error {
   readonly status: number;
   /** Seconds after which a retry may succeed, if known. */
   readonly retryAfter: number | undefined;
+  /** False if the request certainly had no effect. If it is absent, the request may have been executed. */
+  declare readonly executed?: false;
 
   constructor(
     readonly kind: ErrorName,
@@ -129,6 +131,9 @@ export class MeshError extends Error {
     this.retryAfter = retryAfter;
   }
 }
+
+/** Marks and returns the error of a request that has had no effect and will have none. */
+export const notExecuted = (error: MeshError): MeshError => Object.assign(error, { executed: false });
 
 /**
  * Returns an error's message. For OpenSSL errors, returns only the reason, without the addresses, source locations and

@@ -4,7 +4,7 @@
  */
 
 import { convertOnce } from '../core/util/shared-value.js';
-import { MeshError } from '../errors.js';
+import { MeshError, notExecuted } from '../errors.js';
 import { admitRequest } from '../flow-control/admission.js';
 import { channelsOf } from './auth/authenticator.js';
 import type { RequestGuard } from './auth/request-guard.js';
@@ -80,9 +80,9 @@ export class Dispatcher {
     const fail = (error: MeshError): void => settle(presenter.error?.(error) ?? error);
     try {
       const parsed = parseParams(method, fields);
-      if (parsed instanceof MeshError) return fail(parsed);
+      if (parsed instanceof MeshError) return fail(notExecuted(parsed));
       const refused = this.guard.callRefusal(call, method, parsed);
-      if (refused !== null) return fail(refused);
+      if (refused !== null) return fail(notExecuted(refused));
       const params = (presenter.overrides ? { ...parsed, ...presenter.overrides } : parsed) as never;
       const done = (result: unknown): void => settle(this.present(presenter, result, params));
       const recheck = (): MeshError | null => this.guard.callRefusal(call, method, parsed);
@@ -91,7 +91,7 @@ export class Dispatcher {
         try {
           const handler = this.handlerOf(method, call);
           const revoked = hasWaited ? recheck() : null;
-          if (revoked !== null) fail(revoked);
+          if (revoked !== null) fail(notExecuted(revoked));
           else (parsed.waitSeconds ? whileAuthorized(handler, recheck) : handler)(params, done, fail, call);
         } catch (error) {
           fail(this.guard.bug(error));

@@ -4,17 +4,25 @@ import { validateKey } from '../core/history/client/query.js';
 import { validateCondition } from '../core/history/log/condition.js';
 import { formatPosition, parsePosition } from '../core/history/log/position.js';
 import { validateExclude } from '../core/message/exclusion.js';
-import type { Message, PublishOptions, PublishResult } from '../core/message.js';
+import {
+  type FailureReason,
+  NO_COUNTS,
+  type PublishResult,
+  refusedResult,
+  type WriteFailure,
+  type WriteSuccess,
+} from '../core/message/outcome.js';
+import type { Message, PublishOptions } from '../core/message.js';
 import type { PublishRefusal } from '../core/publish-refusal.js';
-import { MeshError } from '../errors.js';
+import { type ErrorName, MeshError, notExecuted } from '../errors.js';
 import type { Backplane } from './backplane.js';
 import type { Receipt } from './methods/publishing.js';
 
 export type PublishTarget = Pick<Backplane, 'publish' | 'isDurable'>;
 /** `data` must be UTF-8 unless `binary` is set. */
 export type Outgoing = Pick<Message, 'channel' | 'data' | 'binary'>;
-/** `result` is meaningful only if `error` is null. */
-export type Published = (error: MeshError | null, result: PublishResult) => void;
+/** After an error, only `unconfirmed` of the result is meaningful. */
+export type Published = (error: MeshError | null, result: WriteSuccess) => void;
 
 /** The options of the `publish` method. */
 export interface PublisherOptions {
@@ -23,8 +31,6 @@ export interface PublisherOptions {
   readonly ifPosition?: string;
   readonly wait?: boolean;
 }
-
-export const NO_COUNTS: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
 
 /**
  * Validates and publishes a message, and takes ownership of its data. Returns the error if the node refuses the message
@@ -42,10 +48,10 @@ export function publish(
     validateKey(idempotencyKey) ??
     validateExclude(exclude) ??
     validateCondition(ifPosition);
-  if (problem !== null) return new MeshError('invalid_argument', problem);
+  if (problem !== null) return notExecuted(new MeshError('invalid_argument', problem));
   // A publish must not report success before a durable message is stored or a condition is checked.
   const mustWait = wait !== false || ifPosition !== undefined || target.isDurable(channel);
-  const counted = mustWait ? (result: PublishResult): void => done(publishError(result), result) : null;
+  const counted = mustWait ? (result: PublishResult): void => report(result, done) : null;
   const refusal = target.publish(channel, data, binary, counted, coreOptions(options));
   if (refusal !== null) return refusalError(refusal);
   if (!mustWait) done(null, NO_COUNTS);
@@ -57,20 +63,40 @@ function coreOptions({ idempotencyKey: key, exclude, ifPosition }: PublisherOpti
   return { key, exclude, ifPosition: ifPosition === undefined ? undefined : parsePosition(ifPosition)! };
 }
 
-/** Returns an error if the message was not confirmed as stored, because the publisher must not assume that it was. */
-export function publishError({ problem, isConflict, isFull, refusal }: PublishResult): MeshError | null {
-  if (problem === undefined) return null;
-  if (isConflict) return new MeshError('conflict', problem);
-  if (isFull) return new MeshError('channel_full', problem, 1);
-  return refusalError({ reason: refusal ?? 'overloaded', text: problem });
+/** Passes a result to `done`. An unknown outcome is an error, because the publisher must not assume that it succeeded. */
+export function report(result: PublishResult, done: Published): void {
+  switch (result.kind) {
+    case 'accepted':
+    case 'duplicate':
+      return done(null, result);
+    case 'refused':
+    case 'unknown':
+      return done(failureError(result), { ...NO_COUNTS, unconfirmed: result.unconfirmed });
+    default:
+      result satisfies never;
+  }
 }
 
-export const refusalError = ({ reason, text }: PublishRefusal): MeshError =>
-  new MeshError(reason, text, reason === 'invalid_argument' ? undefined : 1);
+const FAILURES: Readonly<Record<FailureReason, readonly [ErrorName, retryAfterSeconds?: number]>> = {
+  invalid_argument: ['invalid_argument'],
+  conflict: ['conflict'],
+  channel_full: ['channel_full', 1],
+  not_ready: ['not_ready', 1],
+  overloaded: ['overloaded', 1],
+  timeout: ['overloaded', 1],
+};
 
-export function receiptOf({ success, fail, unconfirmed, position, known }: PublishResult): Receipt {
+function failureError({ kind, reason, problem }: WriteFailure): MeshError {
+  const [name, retryAfter] = FAILURES[reason];
+  const error = new MeshError(name, problem, retryAfter);
+  return kind === 'refused' ? notExecuted(error) : error;
+}
+
+export const refusalError = (refusal: PublishRefusal): MeshError => failureError(refusedResult(refusal));
+
+export function receiptOf({ success, fail, unconfirmed, position, kind }: WriteSuccess): Receipt {
   const at = position === undefined ? null : formatPosition(position);
-  return { delivered: success, failed: fail, unconfirmed, position: at, duplicate: known === true };
+  return { delivered: success, failed: fail, unconfirmed, position: at, duplicate: kind === 'duplicate' };
 }
 
 /** Returns the backplane for one publish, which records an OpenTelemetry span if the caller asks for one. */

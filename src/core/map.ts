@@ -46,14 +46,14 @@ export type MapWrite =
 /** Why a write changed nothing. `duplicate` means that an earlier write had the same idempotency key. */
 export type MapSuppression = 'key_exists' | 'key_not_found' | 'key_changed' | 'version' | 'duplicate';
 
-/** Why a leader did not store a write. The last three are the memory limits of all maps, all clients and one client. */
-export type MapVerdict =
-  | Exclude<MapSuppression, 'duplicate'>
-  | 'too_many_keys'
-  | 'map_too_large'
-  | 'maps_full'
-  | 'client_maps_full'
-  | 'client_limit';
+/** The last three are the memory limits of all maps, all clients and one client. */
+const LIMITS = ['too_many_keys', 'map_too_large', 'maps_full', 'client_maps_full', 'client_limit'] as const;
+export type MapLimit = (typeof LIMITS)[number];
+
+/** Why a leader did not store a write. */
+export type MapVerdict = Exclude<MapSuppression, 'duplicate'> | MapLimit;
+
+export const isMapLimit = (verdict: MapVerdict): verdict is MapLimit => LIMITS.includes(verdict as MapLimit);
 
 export interface MapFailure {
   readonly ok: false;
@@ -62,10 +62,12 @@ export interface MapFailure {
    * - `invalid`: the key or another field is invalid.
    * - `forbidden`: the rule does not allow this write by a client.
    * - `limit`: the write would exceed a limit of the map or of its leader.
-   * - `unavailable`: the request can be retried. A write may still take effect.
+   * - `unavailable`: the request can be retried.
    */
   readonly reason: 'not_a_map' | 'invalid' | 'forbidden' | 'limit' | 'unavailable';
   readonly problem: string;
+  /** Set if a write may have taken effect, or may later. Any other failed write was refused. */
+  readonly isUnknown?: true;
 }
 
 export type MapWriteOutcome =

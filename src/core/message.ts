@@ -1,7 +1,6 @@
 /** The types of messages, and the options and results of publishing and subscribing. */
-import type { MapChange, MapState, MapSubscribeOptions, MapVerdict } from './map.js';
+import type { MapChange, MapState, MapSubscribeOptions } from './map.js';
 import type { WriterMetadata } from './message/metadata.js';
-import type { PublishRefusal } from './publish-refusal.js';
 import type { Format } from './subscription-record.js';
 
 /** A published message. It owns `data`, so the creator must copy borrowed bytes. */
@@ -49,37 +48,6 @@ export interface Since extends Position {
   readonly run?: string;
   /** With `anyEpoch`, the epoch that probably wrote the offset. A correct guess saves a read. */
   readonly likelyEpoch?: string;
-}
-
-/** The result of a publish (rule 13 in docs/internals/routing.md). */
-export interface PublishResult {
-  /** The number of subscribers that the message was delivered to. It is a lower bound unless `unconfirmed` is empty. */
-  readonly success: number;
-  /** The number of failed deliveries. Each unconfirmed node adds its last known subscriber count, or at least 1. */
-  readonly fail: number;
-  /** The IDs of the recipient nodes that did not acknowledge in time. If it is empty, the counts are exact. */
-  readonly unconfirmed: readonly string[];
-  /**
-   * The message's position on a channel with history. If storage was not confirmed, it is absent and `problem` is set.
-   */
-  readonly position?: Position;
-  /**
-   * Why storage in the history was not confirmed. The message may still be delivered, and retrying with the same key is
-   * safe.
-   */
-  readonly problem?: string;
-  /**
-   * True if the idempotency key was seen before, so this message was not delivered. `position` is that of the original.
-   */
-  readonly known?: boolean;
-  /** True if the channel did not end at `ifPosition`. `problem` is then set, and the message is never delivered. */
-  readonly isConflict?: boolean;
-  /** True if `whenFull: refuse` kept the message out. `problem` is then set, and the publisher can retry later. */
-  readonly isFull?: boolean;
-  /** Why a write to a map was not stored. `problem` is then set. */
-  readonly unstored?: MapVerdict;
-  /** Why the node refused a publish that had waited for its idempotency key. `problem` is then set. */
-  readonly refusal?: PublishRefusal['reason'];
 }
 
 /** Options for `Mesh.subscribe`. */

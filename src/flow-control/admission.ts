@@ -5,7 +5,7 @@
 import { recordDrop } from '../core/drop-reasons.js';
 import { HEAP_SHARES } from '../core/heap-shares.js';
 import type { Clock, Log, Meter } from '../core/ports.js';
-import { MeshError } from '../errors.js';
+import { MeshError, notExecuted } from '../errors.js';
 import { AdmissionQueue, WAIT_MS } from './admission-queue.js';
 import { heapBytesOf } from './heap-budget.js';
 import { LoginAdmission } from './login-admission.js';
@@ -17,10 +17,12 @@ const REQUEST_LIMITS = { maxFloor: 256, slowMs: 1500, burstWaitMs: WAIT_MS, over
 
 export const RETRY_AFTER_SECONDS = 1;
 export const TOO_MANY_REQUESTS = 'this node receives more requests than the cluster can complete';
-const OVERLOADED = new MeshError(
-  'overloaded',
-  `overloaded: ${TOO_MANY_REQUESTS}, so the request was not executed; retry later`,
-  RETRY_AFTER_SECONDS,
+const OVERLOADED = notExecuted(
+  new MeshError(
+    'overloaded',
+    `overloaded: ${TOO_MANY_REQUESTS}, so the request was not executed; retry later`,
+    RETRY_AFTER_SECONDS,
+  ),
 );
 
 export interface AdmissionOptions {

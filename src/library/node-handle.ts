@@ -54,11 +54,11 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
     publish: (channel, payload, options) =>
       new Promise((resolve, reject) => {
         const { bytes, binary } = encodePayload(payload, maxBytes);
-        const done: Published = (error, { position, ...counts }) => {
+        const done: Published = (error, { kind, position, ...counts }) => {
           if (error !== null) return reject(error);
           resolve({
             ...counts,
-            ...(counts.known === undefined ? {} : { duplicate: counts.known }),
+            ...(kind === 'duplicate' ? { known: true, duplicate: true } : {}),
             ...(position === undefined ? {} : { position: formatPosition(position) }),
           });
         };

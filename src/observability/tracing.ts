@@ -15,7 +15,8 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api';
-import type { PublishResult, TraceStep } from '../core/message.js';
+import { isSuccess, type PublishResult } from '../core/message/outcome.js';
+import type { TraceStep } from '../core/message.js';
 import { version } from '../runtime/version.js';
 
 /** Matches version 00, or a later version, which may have additional fields. */
@@ -63,9 +64,10 @@ export class PublishSpan {
   ) {}
 
   /** Records the completed publish, with a child span for each lookup and delivery in `steps`. */
-  counted(steps: readonly TraceStep[], { success, fail, unconfirmed, problem }: PublishResult): void {
+  counted(steps: readonly TraceStep[], result: PublishResult): void {
+    const { success, fail, unconfirmed } = result;
     let failure: SpanFailure | undefined;
-    if (problem !== undefined) failure = { type: 'not_stored', message: problem };
+    if (!isSuccess(result)) failure = { type: 'not_stored', message: result.problem };
     else if (unconfirmed.length > 0)
       failure = { type: 'unconfirmed', message: `no response from ${unconfirmed.join(', ')}` };
     const parent = this.recordSpan({ 'lumesh.success': success, 'lumesh.fail': fail }, failure);

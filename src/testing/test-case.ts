@@ -5,6 +5,7 @@ import type * as z from 'zod';
 import type { Loaded } from '../config/load.js';
 import type { ServerConfig } from '../config/schema.js';
 import { validateChannelName } from '../core/channel-name.js';
+import { isSuccess } from '../core/message/outcome.js';
 import { signClientToken } from '../node/clients/client-token.js';
 import type { RunningNode } from '../node/running-node.js';
 import type { NodeLog } from '../observability/log.js';
@@ -141,8 +142,8 @@ export class TestCase {
       const fail = (cause: string) => reject(new Error(`cannot publish: ${cause}`));
       const refused =
         validateChannelName(channel) ??
-        mesh.publish(channel, data, type === 'binary', ({ success, problem }) =>
-          problem ? fail(problem) : resolve(success),
+        mesh.publish(channel, data, type === 'binary', (result) =>
+          isSuccess(result) ? resolve(result.success) : fail(result.problem),
         )?.text;
       if (refused !== undefined) fail(refused);
     });

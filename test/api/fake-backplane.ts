@@ -4,6 +4,7 @@ import type { Backplane, ConnectionCall } from '../../src/api/backplane.js';
 import type { Admin } from '../../src/api/methods/table.js';
 import type { HistoryQuery } from '../../src/core/history/client/query.js';
 import { formatPosition } from '../../src/core/history/log/position.js';
+import type { PublishResult } from '../../src/core/message/outcome.js';
 import type {
   CallOutcome,
   HistoryOutcome,
@@ -11,7 +12,6 @@ import type {
   Position,
   PresenceOutcome,
   PublishOptions,
-  PublishResult,
   SubscribeOutcome,
 } from '../../src/core/message.js';
 import { patternOf } from '../../src/core/pattern.js';
@@ -43,7 +43,7 @@ export class FakeBackplane implements Backplane {
   /** If set, `publish` fails with this message. */
   refusal: string | null = null;
   /** The base result of `publish`. Deliveries to subscribed backends are added to it. */
-  result: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
+  result: PublishResult = { kind: 'accepted', success: 0, fail: 0, unconfirmed: [] };
   outcome: CallOutcome = { ok: true };
   subscribeOutcome: SubscribeOutcome = { ok: true, degraded: false };
   /** If not null, collects the callbacks of `publish` for the test to run. */

@@ -4,7 +4,7 @@ import { connect as connectHttp2 } from 'node:http2';
 import { connect } from 'node:net';
 import t from 'tap';
 import { WebSocket } from 'ws';
-import type { PublishResult } from '../../src/core/message.js';
+import type { PublishResult } from '../../src/core/message/outcome.js';
 import fc from '../property.js';
 import { upgrade } from '../raw-web-socket.js';
 import { until } from '../until.js';

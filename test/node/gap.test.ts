@@ -8,7 +8,7 @@ import { isDeepStrictEqual } from 'node:util';
 import t, { type Test } from 'tap';
 import type { DeepPartial } from '../../src/config/load.js';
 import type { Config } from '../../src/config/schema.js';
-import type { PublishResult } from '../../src/core/message.js';
+import type { PublishResult } from '../../src/core/message/outcome.js';
 import type { RunningNode } from '../../src/node/running-node.js';
 import { lumeshClient, subscribe } from '../api/grpc/lumesh-client.js';
 import { embeddedNode } from '../library/embedded.js';

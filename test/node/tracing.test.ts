@@ -152,11 +152,11 @@ t.test('Tracing: records no spans for unsampled or invalid contexts, or when api
 
 t.test('PublishSpan: every failed span has error.type', async (t) => {
   const span = () => new PublishSpan(callerOf(parent('01'))!, { channel: 'news', bytes: 1 });
-  const counts = { success: 0, fail: 0, unconfirmed: [] };
+  const counts = { kind: 'accepted', success: 0, fail: 0, unconfirmed: [] };
   seen();
   span().counted([], counts);
   span().refused('not ready');
-  span().counted([], { ...counts, problem: 'no leader' });
+  span().counted([], { ...counts, kind: 'unknown', problem: 'no leader' });
   span().counted([{ ms: 1, what: 'silent', node: 'node-2', success: 0, fail: 0 }], {
     ...counts,
     unconfirmed: ['node-2'],

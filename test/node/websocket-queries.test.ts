@@ -15,8 +15,9 @@ for (const dialect of ['connmix', 'lua54'] as const) {
     const { position: first } = await member.request({ op: 'publish', channel, data: 'one' });
     await new Promise((resolve) => nodes[0].mesh.publish(channel, Buffer.of(255), true, resolve));
     const { position } = await member.request({ op: 'subscribe', channel });
+    const [{ id: client }] = nodes[0].mesh.subscribersTo(channel);
     const messages = [
-      { data: 'one', position: first },
+      { data: 'one', position: first, sender: { user: '', client } },
       { data: '/w==', type: 'binary', position },
     ];
     t.strictSame(await history({ id: 7 }), { op: 'history', channel, messages, position, recovered: true, id: 7 });

@@ -308,7 +308,7 @@ t.test('mix.connection: finds another local connection by its ID', async (t) => 
 
 t.test('mix.mesh and mix.queue: publish, send and push, or return the reason for a failure', async (t) => {
   const { run, host } = await loadScript(t, RUN_ENTRY);
-  host.publishResult = { success: 7, fail: 1, unconfirmed: [] };
+  host.publishResult = { kind: 'accepted', success: 7, fail: 1, unconfirmed: [] };
   t.equal(run('local s, f = mix.mesh.publish("c", "data") return s .. " " .. f'), '7 1');
   t.match(host.published.at(-1), { channel: 'c', text: 'data', binary: false });
   t.equal(run('return mix.mesh.publish_nowait("c", "\\0\\255", "binary")'), 'nil');

@@ -9,7 +9,7 @@ const entry = readFileSync(join(dirname(fileURLToPath(import.meta.url)), '../../
 
 t.test('entry.websocket.lua: sends the documented responses', async (t) => {
   const { connect, sendText: say, host } = await loadScript(t, entry);
-  host.publishResult = { success: 2, fail: 0, unconfirmed: [] };
+  host.publishResult = { kind: 'accepted', success: 2, fail: 0, unconfirmed: [] };
   const connection = connect('1');
   const cases: readonly [string, object][] = [
     ['{"op":"subscribe","channel":"c"}', { op: 'subscribe', channel: 'c', success: true }],

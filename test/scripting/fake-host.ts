@@ -1,13 +1,13 @@
 /** A fake ScriptHost and fake connections that record what a script does. */
 
 import type { HistoryQuery } from '../../src/core/history/client/query.js';
+import type { PublishResult } from '../../src/core/message/outcome.js';
 import type {
   ClientSubscribeOptions,
   HistoryOutcome,
   Message,
   Position,
   PresenceOutcome,
-  PublishResult,
   SubscribeOutcome,
 } from '../../src/core/message.js';
 import type { PresenceIdentity } from '../../src/core/ports.js';
@@ -99,7 +99,7 @@ export class FakeHost implements ScriptHost {
   immediate = true;
   readonly held: (() => void)[] = [];
   subscribeOutcome: SubscribeOutcome = { ok: true, degraded: false };
-  publishResult: PublishResult = { success: 1, fail: 0, unconfirmed: [] };
+  publishResult: PublishResult = { kind: 'accepted', success: 1, fail: 0, unconfirmed: [] };
 
   readonly log = {
     debug: (message: string, fields = {}) => this.line('debug', message, fields),

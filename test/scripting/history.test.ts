@@ -44,13 +44,26 @@ t.test('mix.mesh.publish: accepts an idempotency key and returns the position or
     run(
       `local s, f, err, at = mix.mesh.publish("room.1", "hi"${args}) return s .. f .. " " .. tostring(err) .. " " .. tostring(at)`,
     );
-  host.publishResult = { success: 2, fail: 0, unconfirmed: [], position: { epoch: 'a-1', offset: 5 } };
+  host.publishResult = {
+    kind: 'accepted',
+    success: 2,
+    fail: 0,
+    unconfirmed: [],
+    position: { epoch: 'a-1', offset: 5 },
+  };
   t.equal(publish(', nil, { key = "k1" }'), '20 nil a-1:5');
   publish(', nil, { key = "é" }');
   t.strictSame(host.keys, ['k1', 'é']);
   t.match(publish(', nil, { key = "\\255" }'), /key must be UTF-8/);
   t.match(publish(', nil, { key = "" }'), /^00 key must have 1 to 255 bytes/);
-  host.publishResult = { success: 0, fail: 0, unconfirmed: ['n'], problem: 'replication timed out' };
+  host.publishResult = {
+    kind: 'unknown',
+    reason: 'timeout',
+    success: 0,
+    fail: 0,
+    unconfirmed: ['n'],
+    problem: 'replication timed out',
+  };
   t.equal(publish(''), '00 replication timed out nil');
 });
 

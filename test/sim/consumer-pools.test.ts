@@ -114,7 +114,8 @@ t.test('whenFull: refuses a publish until the backends have acknowledged the old
   stage.pull(sites[0], {}, id);
   const outcomes = () => sites.map((site) => publish(site).position?.offset ?? 'refused');
   t.strictSame(outcomes(), [1, 2, 3]);
-  for (const site of sites) t.match(publish(site), { isFull: true, problem: /jobs is full/ });
+  for (const site of sites)
+    t.match(publish(site), { kind: 'refused', reason: 'channel_full', problem: /jobs is full/ });
   const messages = stage.take(sites[0], {}, id);
   stage.request(sites[0], { op: 'ack', id, ranges: rangesOf([messages[0], messages[2]]) });
   stage

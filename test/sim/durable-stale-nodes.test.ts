@@ -53,7 +53,7 @@ t.test('Replaced leader: it reports no conflict for a position of the next leade
     mesh.publish('orders', DATA, true, done, { ifPosition: position }),
   );
   stage.run(5100).cluster.heal();
-  t.equal(resultOf(stage, published).isConflict, undefined);
+  t.not(resultOf(stage, published).reason, 'conflict');
 });
 
 /** Publishes while a storage node and a subscriber's diskless node are cut off. Returns the channels that stay behind. */

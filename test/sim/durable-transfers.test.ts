@@ -44,7 +44,11 @@ for (const [role, index] of [
     const other = stage.replicas[2];
     replaceDisk(stage, site);
     t.match(publish(stage, other), { position: { offset: COUNT + 1 } });
-    t.match(publish(stage, other, 'first'), { position: first, known: true }, 'an old idempotency key is recognized');
+    t.match(
+      publish(stage, other, 'first'),
+      { position: first, kind: 'duplicate' },
+      'an old idempotency key is recognized',
+    );
     const read = call(stage, other, (mesh, done) => mesh.history('orders', { since: { ...first, offset: 8 } }, done));
     t.equal(read.messages.length, COUNT + 1 - 8);
     t.equal(holesOf(site), 1, 'the copy is still running');

@@ -54,7 +54,13 @@ class Scene extends HistoryStage {
   request(channel: string): { readonly id: number; accept(offset: number): void } {
     const id = this.model.newMessage(channel, true);
     const requestedAt = this.sim.oracle.moment();
-    const result = (offset: number) => ({ success: 0, fail: 0, unconfirmed: [], position: at(offset) });
+    const result = (offset: number) => ({
+      kind: 'accepted',
+      success: 0,
+      fail: 0,
+      unconfirmed: [],
+      position: at(offset),
+    });
     return { id, accept: (offset) => this.model.result(this.node(0), id, channel, requestedAt, true, result(offset)) };
   }
 

@@ -90,7 +90,7 @@ t.test(
       );
       stage.pull(sites[0], {}, POOL);
       const refused = Array.from({ length: 7 }, () => stage.run(10_000) && publish('user:a')).filter(
-        ({ isFull }) => isFull,
+        ({ reason }) => reason === 'channel_full',
       );
       stage.run(10_000);
       t.strictSame([refused.length, drops('forward_missed'), backlog().messages], whenFull ? [3, 0, 2] : [0, 3, 2]);

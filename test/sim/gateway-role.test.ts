@@ -27,7 +27,7 @@ t.test('Gateway role: a gateway stores nothing for the cluster', async (t) => {
   for (const channel of CHANNELS) publishOnce(stage, 3, channel);
   restart(stage, 4, []);
   stage.subscribed(0, 'c0');
-  t.ok(publishOnce(stage, 4, 'h0').known);
+  t.equal(publishOnce(stage, 4, 'h0').kind, 'duplicate');
   const { mesh } = stage.node(4);
   t.strictSame(
     [mesh.counts().directory, mesh.historyCounts().entries, mesh.components.keyReplicas.store.size],

@@ -1,6 +1,6 @@
 /** Checks the delivery counts of a message that a node backfills before the leader's copy of it arrives. */
 import t from 'tap';
-import type { PublishResult } from '../../src/core/message.js';
+import type { PublishResult } from '../../src/core/message/outcome.js';
 import { bytes, HistoryStage } from './history-stage.js';
 
 const CHANNEL = 'h';

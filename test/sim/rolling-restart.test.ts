@@ -1,6 +1,6 @@
 /** Scenarios in which nodes join or leave together while the cluster is slow, as when its hosts are short of CPU. */
 import t from 'tap';
-import type { PublishResult } from '../../src/core/message.js';
+import type { PublishResult } from '../../src/core/message/outcome.js';
 import { bytes, HistoryStage } from './history-stage.js';
 import { Stage } from './stage.js';
 

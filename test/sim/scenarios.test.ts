@@ -1,6 +1,6 @@
 /** Scripted fault scenarios. Each ends with the same checks as a seeded run: convergence and no unreported loss. */
 import t from 'tap';
-import type { PublishResult } from '../../src/core/message.js';
+import type { PublishResult } from '../../src/core/message/outcome.js';
 import { quietSwarm } from '../../src/sim/scenario/baseline.js';
 import type { HistoryShape, Load } from '../../src/sim/scenario/workloads.js';
 import { Stage } from './stage.js';

@@ -1,6 +1,7 @@
 /** Zone placement in simulated clusters: the loss of a zone, rolling upgrades and rollbacks, and seeded runs. */
 import t from 'tap';
-import type { HistoryOutcome, PublishResult } from '../../src/core/message.js';
+import type { PublishResult } from '../../src/core/message/outcome.js';
+import type { HistoryOutcome } from '../../src/core/message.js';
 import { flagsOf, runSeed } from '../../src/sim/run-seeds.js';
 import type { SwarmChoice } from '../../src/sim/scenario/swarm.js';
 import { bytes, HistoryStage, textOf } from './history-stage.js';
@@ -44,7 +45,7 @@ for (const silent of [false, true]) {
     loseZone(stage, [0, 2, 4], 1, silent);
     t.strictSame(damaged(stage, 1, ['once']), []);
     t.strictSame(
-      plain.filter((channel) => !publishOnce(stage, 3, channel).known),
+      plain.filter((channel) => publishOnce(stage, 3, channel).kind !== 'duplicate'),
       [],
     );
   });
@@ -125,7 +126,7 @@ t.test('Zones: idempotency keys survive the change to zone placement and back', 
     stage.ready();
     t.equal(inOneZone(stage, 0).length > 0, olderShare === 1, 'the placement has changed');
     t.strictSame(
-      plain.filter((channel) => !publishOnce(stage, 5, channel).known),
+      plain.filter((channel) => publishOnce(stage, 5, channel).kind !== 'duplicate'),
       [],
     );
   }

@@ -3,7 +3,8 @@
 import { validateChannelName } from '../../core/channel-name.js';
 import { isAMap, notAMap } from '../../core/map.js';
 import type { Tags } from '../../core/message/metadata.js';
-import type { PublishOptions, PublishResult } from '../../core/message.js';
+import { NO_COUNTS, type PublishResult, refusedResult } from '../../core/message/outcome.js';
+import type { PublishOptions } from '../../core/message.js';
 import { parseJsonObject } from '../../wire/json-input.js';
 import { authorizeSubscribe, needsPublishHook, publishError, refuse } from './authorize.js';
 import { ACK_METHOD, type Client } from './client.js';
@@ -164,17 +165,24 @@ export class Commands {
     options: PublishOptions,
   ): void {
     const { mesh } = this.context;
-    const reply = (problem: string | undefined): void => {
-      if (problem === undefined) client.reply(id, 'publish', {});
-      else {
-        client.socket.refused({ action: 'publish', reason: 'unavailable', channel, text: problem });
-        client.fail(id, ERRORS.internal);
+    const reply = (result: PublishResult): void => {
+      switch (result.kind) {
+        case 'accepted':
+        case 'duplicate':
+          return client.reply(id, 'publish', {});
+        case 'refused':
+        case 'unknown':
+          client.socket.refused({ action: 'publish', reason: 'unavailable', channel, text: result.problem });
+          return client.fail(id, ERRORS.internal);
+        default:
+          result satisfies never;
       }
     };
     const hasHistory = mesh.hasHistory(channel);
-    const done = hasHistory ? ({ problem }: PublishResult) => reply(problem) : null;
+    const done = hasHistory ? reply : null;
     const refused = mesh.publish(channel, data, binary, done, options);
-    if (refused !== null || !hasHistory) reply(refused?.text);
+    if (refused !== null) reply(refusedResult(refused));
+    else if (!hasHistory) reply(NO_COUNTS);
   }
 
   presence(client: Client, id: number, request: Requests['presence']): void {

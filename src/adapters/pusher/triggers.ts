@@ -3,6 +3,7 @@
 import { isUtf8 } from 'node:buffer';
 import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
+import { type PublishResult, refusedResult } from '../../core/message/outcome.js';
 import { depthProblem } from '../../core/util/bigint-json.js';
 import { admitRequest } from '../../flow-control/admission.js';
 import type { App } from './app.js';
@@ -137,12 +138,26 @@ function publish(service: AppService, { name: event, data, exclude }: Trigger, n
   const metadata = eventMetadata({ pusher_event: event, pusher_time: isCache(name) ? String(Date.now()) : undefined });
   const options = { metadata, exclude };
   return new Promise((resolve, reject) => {
-    const fail = (problem: string, status = 503): void =>
-      reject(new HttpError(status, `cannot publish to ${name}: ${problem}`));
-    const done = ({ problem }: { readonly problem?: string }): void => (problem ? fail(problem) : resolve());
+    const done = (result: PublishResult): void => {
+      switch (result.kind) {
+        case 'accepted':
+        case 'duplicate':
+          return resolve();
+        case 'refused':
+        case 'unknown':
+          return reject(
+            new HttpError(
+              result.reason === 'invalid_argument' ? 400 : 503,
+              `cannot publish to ${name}: ${result.problem}`,
+            ),
+          );
+        default:
+          result satisfies never;
+      }
+    };
     const refusal = node.mesh.publish(app.toMesh(name), data, false, done, options);
     if (refusal === null) service.count('pusher_events_total');
-    else fail(refusal.text, refusal.reason === 'invalid_argument' ? 400 : 503);
+    else done(refusedResult(refusal));
   });
 }
 

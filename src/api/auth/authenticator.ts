@@ -12,7 +12,7 @@ import type { ClientScope } from '../../access/client-scope.js';
 import type { AccessConfig } from '../../config/schema.js';
 import { Pattern } from '../../core/pattern.js';
 import { setBounded } from '../../core/util/bounded-map.js';
-import { MeshError } from '../../errors.js';
+import { MeshError, notExecuted } from '../../errors.js';
 import { textOfHead } from '../../wire/text-encoding.js';
 import { LoginThrottle } from './login-throttle.js';
 import { verifyScrypt } from './password.js';
@@ -195,7 +195,7 @@ export class Authenticator {
     const credentials = parseAuthorization(authorization);
     if (credentials === null) {
       return done(
-        new MeshError('not_authorised', 'authentication required: use HTTP Basic or Bearer name:password'),
+        notExecuted(new MeshError('not_authorised', 'authentication required: use HTTP Basic or Bearer name:password')),
         ANONYMOUS,
       );
     }
@@ -230,7 +230,10 @@ export class Authenticator {
     const attempt = this.digest(JSON.stringify([address, name, password])).toString('base64');
     const onOutcome = (outcome: CheckOutcome): void => {
       if (outcome === 'busy')
-        return done(new MeshError('overloaded', 'too many logins are in progress; retry later', 1), ANONYMOUS);
+        return done(
+          notExecuted(new MeshError('overloaded', 'too many logins are in progress; retry later', 1)),
+          ANONYMOUS,
+        );
       if (outcome === 'right' && user !== undefined && this.users.get(name) === user) {
         this.throttle.succeeded(throttleKey);
         this.cacheLogin(login, user);
@@ -238,13 +241,16 @@ export class Authenticator {
       }
       setBounded(rejected, attempt, true, MAX_CACHED_LOGINS);
       this.onFailure(name.slice(0, MAX_NAME), address);
-      done(new MeshError('not_authorised', `wrong name or password, or not allowed from ${address}`), ANONYMOUS);
+      done(
+        notExecuted(new MeshError('not_authorised', `wrong name or password, or not allowed from ${address}`)),
+        ANONYMOUS,
+      );
     };
     if (rejected.has(attempt)) return onOutcome('wrong');
     const delay = this.throttle.delayMs(throttleKey);
     if (delay === null) {
       const text = `too many failed logins for ${name.slice(0, MAX_NAME)} from this address`;
-      return done(new MeshError('overloaded', text, 10), ANONYMOUS);
+      return done(notExecuted(new MeshError('overloaded', text, 10)), ANONYMOUS);
     }
     const verify = (): void => this.check(user, { name, password }, digest, throttleKey, onOutcome);
     if (delay === 0) verify();

@@ -7,7 +7,7 @@ import type { AccessConfig, ApiConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import { recordInternalError } from '../../core/internal-error.js';
 import type { TokenBucket } from '../../core/util/token-bucket.js';
-import { MeshError } from '../../errors.js';
+import { MeshError, notExecuted } from '../../errors.js';
 import { matchesOrigin } from '../../net/origins.js';
 import type { Backplane } from '../backplane.js';
 import type { Declaration, Fields } from '../methods/declaration.js';
@@ -111,7 +111,7 @@ export class RequestGuard {
     this.calls[transport] = (this.calls[transport] ?? 0) + 1;
     if (!this.flushScheduled) this.countLater();
     const forbidden = this.accessRefusal(caller, address, roles, scope);
-    if (forbidden !== null) return forbidden;
+    if (forbidden !== null) return notExecuted(forbidden);
     const seconds = this.rate.take(caller.name === '' ? rateLimitKey(address) : caller.name);
     if (seconds > 0) return this.rateLimitError(caller, address, 'requestsPerSecond', seconds);
     const ownSeconds = connectionBucket?.take(this.now()) ?? 0;
@@ -147,10 +147,8 @@ export class RequestGuard {
     waitSeconds: number,
   ): MeshError {
     recordDrop(this.backplane, 'too_many_calls', { user: name, address, limit: `api.${setting}` });
-    return new MeshError(
-      'overloaded',
-      `more than ${this.limits[setting]} calls per second (api.${setting})`,
-      waitSeconds,
+    return notExecuted(
+      new MeshError('overloaded', `more than ${this.limits[setting]} calls per second (api.${setting})`, waitSeconds),
     );
   }
 

@@ -58,5 +58,6 @@ export function statusOf(error: MeshError): StatusObject {
   const metadata = new grpc.Metadata();
   metadata.set('lumesh-code', String(error.code));
   if (error.retryAfter !== undefined) metadata.set('retry-after', String(error.retryAfter));
+  if (error.executed === false) metadata.set('lumesh-executed', 'false');
   return { code: grpc.status[ERRORS[error.kind].grpc], details: error.message, metadata };
 }

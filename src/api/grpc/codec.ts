@@ -5,8 +5,9 @@
 import { isUtf8 } from 'node:buffer';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { DeadLetter } from '../../core/message/metadata.js';
+import type { WriteSuccess } from '../../core/message/outcome.js';
 import { backendView } from '../../core/message/views.js';
-import type { Message, PublishResult } from '../../core/message.js';
+import type { Message } from '../../core/message.js';
 import type { MeshError } from '../../errors.js';
 import {
   ByteReader,
@@ -73,6 +74,7 @@ const REPLY_POSITION = 0x32;
 const RECOVERED = 0x10;
 const UNREAD = 0x20;
 const ACKNOWLEDGED = 0x2a;
+const EXECUTED = 0x20;
 const REASON = 0x1a;
 
 /** Decodes a PublishRequest or throws MalformedBatch. The payload shares memory with the reader. */
@@ -145,7 +147,7 @@ class CountsReply implements Framed {
 
   constructor(
     private readonly id: RequestId,
-    private readonly result: PublishResult,
+    private readonly result: WriteSuccess,
   ) {
     this.position = result.position === undefined ? '' : formatPosition(result.position);
     this.length = countsSize(result) + idSize(id) + bytesSize(this.position.length);
@@ -157,8 +159,9 @@ class CountsReply implements Framed {
 }
 
 /** Encodes a PublishReply. `error` is null on success. */
-export function encodeReply(id: RequestId, error: MeshError | null, result: PublishResult): Framed {
-  if (error === null && result.unconfirmed.length === 0 && !result.known) return new CountsReply(id, result);
+export function encodeReply(id: RequestId, error: MeshError | null, result: WriteSuccess): Framed {
+  if (error === null && result.unconfirmed.length === 0 && result.kind === 'accepted')
+    return new CountsReply(id, result);
   const parts: Uint8Array[] = [];
   const head = Buffer.allocUnsafe(countsSize(result));
   if (error === null) {
@@ -171,7 +174,7 @@ export function encodeReply(id: RequestId, error: MeshError | null, result: Publ
   parts.push(tail);
   if (error !== null) parts.push(field(ERROR, encodeError(error)));
   if (result.position !== undefined) parts.push(field(REPLY_POSITION, Buffer.from(formatPosition(result.position))));
-  if (result.known) parts.push(Buffer.from([DUPLICATE, 1]));
+  if (result.kind === 'duplicate') parts.push(Buffer.from([DUPLICATE, 1]));
   return Buffer.concat(parts);
 }
 
@@ -220,13 +223,14 @@ export function encodeGap(channel: string | null, pattern: string | null): Buffe
 function encodeError(error: MeshError): Buffer {
   const parts = [number(SUCCESS, error.code), field(DATA, Buffer.from(error.message))];
   if (error.retryAfter !== undefined) parts.push(number(BINARY, Math.ceil(error.retryAfter * 1000)));
+  if (error.executed === false) parts.push(Buffer.from([EXECUTED, 0]));
   return Buffer.concat(parts);
 }
 
-const countsSize = ({ success, fail }: PublishResult): number => numberSize(success) + numberSize(fail);
+const countsSize = ({ success, fail }: WriteSuccess): number => numberSize(success) + numberSize(fail);
 const idSize = (id: RequestId): number => (typeof id === 'number' ? numberSize(id) : 1 + id.length);
 
-function putCounts(bytes: Buffer, at: number, { success, fail }: PublishResult): number {
+function putCounts(bytes: Buffer, at: number, { success, fail }: WriteSuccess): number {
   return putNumber(bytes, putNumber(bytes, at, SUCCESS, success), FAIL, fail);
 }
 

@@ -3,7 +3,7 @@
  * while replies are backed up, and HTTP/2 flow control then limits the client to one 64 KB window.
  */
 
-import type { PublishResult } from '../../core/message.js';
+import { NO_COUNTS, type WriteSuccess } from '../../core/message/outcome.js';
 import { Fifo } from '../../core/util/fifo.js';
 import { MeshError } from '../../errors.js';
 import type { FairScheduler, Schedulable } from '../../flow-control/fair-scheduler.js';
@@ -12,7 +12,7 @@ import { type ByteReader, MalformedBatch } from '../../wire/protobuf.js';
 import { type ChannelScope, NO_CHANNELS } from '../auth/authenticator.js';
 import type { Backplane } from '../backplane.js';
 import { invalid } from '../json.js';
-import { NO_COUNTS, type Published, publish, tracedBackplane } from '../publisher.js';
+import { type Published, publish, tracedBackplane } from '../publisher.js';
 import { statusOf } from './auth-interceptor.js';
 import { decodePublish, encodeReply, type PublishRequest, type RequestId, validatePayload } from './codec.js';
 import type { GrpcFrameDecoder } from './frame-decoder.js';
@@ -150,7 +150,7 @@ export class PublishStream implements Schedulable, InboundSource {
   }
 
   /** Stores a reply and writes all completed replies at the front of the queue. */
-  private settle(slot: Slot, error: MeshError | null, result: PublishResult): void {
+  private settle(slot: Slot, error: MeshError | null, result: WriteSuccess): void {
     if (error !== null) this.deps.failed(error);
     slot.reply = encodeReply(slot.id, error, result);
     for (let first = this.slots.first(); first?.reply; first = this.slots.first()) {

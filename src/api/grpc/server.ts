@@ -333,7 +333,7 @@ export class GrpcApi {
       ifPosition: if_position || undefined,
       wait,
     };
-    const published: Published = (error, { success, fail, unconfirmed, position, known }) => {
+    const published: Published = (error, { success, fail, unconfirmed, position, kind }) => {
       if (error !== null) this.refuse(callback, error);
       else
         callback(null, {
@@ -341,7 +341,7 @@ export class GrpcApi {
           fail,
           unconfirmed,
           position: position && formatPosition(position),
-          duplicate: known,
+          duplicate: kind === 'duplicate',
         });
     };
     const traceparent = (): unknown => request.traceparent || call.metadata.get('traceparent')[0];

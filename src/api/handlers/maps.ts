@@ -2,7 +2,7 @@
 import { formatPosition } from '../../core/history/log/position.js';
 import type { MapEntry, MapFailure, MapState, MapWrite } from '../../core/map.js';
 import { convertOnce } from '../../core/util/shared-value.js';
-import { type ErrorName, MeshError } from '../../errors.js';
+import { type ErrorName, MeshError, notExecuted } from '../../errors.js';
 import type { Backplane } from '../backplane.js';
 import type { MAP_METHODS } from '../methods/maps.js';
 import { decodePayload, encodePayload } from '../methods/payload.js';
@@ -26,7 +26,7 @@ export function mapHandlers(backplane: Pick<Backplane, 'maps'>): Handlers<keyof 
     ): Handler<Params, ResultOf<'map.set'>> =>
     (params, done, fail) =>
       backplane.maps.write(params.channel, writeOf(params), (outcome) => {
-        if (!outcome.ok) return fail(mapError(outcome));
+        if (!outcome.ok) return fail(outcome.isUnknown ? mapError(outcome) : notExecuted(mapError(outcome)));
         const duplicate = outcome.suppressed === 'duplicate';
         const reason = duplicate ? null : outcome.suppressed;
         const position = formatPosition(outcome.position);

@@ -1,4 +1,6 @@
 /** Implements the methods that methods/publishing.ts declares. */
+
+import { NO_COUNTS } from '../../core/message/outcome.js';
 import type { TraceStep } from '../../core/message.js';
 import { MeshError } from '../../errors.js';
 import type { Backplane } from '../backplane.js';
@@ -8,14 +10,13 @@ import { decodePayload } from '../methods/payload.js';
 import type { PUBLISH_METHODS } from '../methods/publishing.js';
 import type { Handlers, ParamsOf, ResultOf } from '../methods/table.js';
 import {
-  NO_COUNTS,
   type Outgoing,
   type Published,
   type PublisherOptions,
   publish,
-  publishError,
   receiptOf,
   refusalError,
+  report,
   tracedBackplane,
 } from '../publisher.js';
 
@@ -44,15 +45,13 @@ export function publishHandlers(backplane: Backplane): Handlers<keyof typeof PUB
     },
     'routes.test'({ channel, data }, done, fail, context) {
       const steps: TraceStep[] = [];
+      const published: Published = (error, result) =>
+        error === null ? done(withCurrentNames('routes.test', { ...receiptOf(result), steps })) : fail(error);
       const refusal = tracedBackplane(backplane, context).publish(
         channel,
         Buffer.from(data),
         false,
-        (result) => {
-          const error = publishError(result);
-          if (error === null) done(withCurrentNames('routes.test', { ...receiptOf(result), steps }));
-          else fail(error);
-        },
+        (result) => report(result, published),
         { steps, skipHistory: true },
       );
       if (refusal !== null) fail(refusalError(refusal));

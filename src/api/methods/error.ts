@@ -11,6 +11,7 @@ export const apiError = z
     field: text('The invalid parameter, such as `channel` or `publishes.2.data`.').optional(),
     retry: flag('True if repeating the call can help.'),
     retryAfterSeconds: number('How long to wait before the retry.').optional(),
+    executed: flag('False if the call certainly had no effect. Otherwise it is absent.').optional(),
   })
   .meta({ title: 'ApiError' });
 export type ApiError = Infer<typeof apiError>;
@@ -24,5 +25,6 @@ export function describeError(error: MeshError): ApiError {
     field,
     retry: retryAfter !== undefined || kind === 'not_ready',
     retryAfterSeconds: retryAfter,
+    ...(error.executed === false && { executed: false }),
   };
 }

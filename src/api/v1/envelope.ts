@@ -9,9 +9,10 @@ export function resultEnvelope(resultJson: string, idJson: string | null = null)
   return idJson === null ? `{"E":null,"r":${resultJson}}` : `{"E":null,"r":${resultJson},"i":${idJson}}`;
 }
 
-/** `retryAfter` (seconds) is included only if a retry can succeed. */
+/** `retryAfter` (seconds) and `executed` are included only if a retry can succeed. */
 export function errorEnvelope(error: MeshError, idJson: string | null = null): string {
   const retry = error.retryAfter === undefined ? '' : `,"retryAfter":${error.retryAfter}`;
-  const body = `{"E":{"c":${error.code},"m":${JSON.stringify(error.message)}${retry}}`;
+  const executed = retry !== '' && error.executed === false ? ',"executed":false' : '';
+  const body = `{"E":{"c":${error.code},"m":${JSON.stringify(error.message)}${retry}${executed}}`;
   return idJson === null ? `${body}}` : `${body},"i":${idJson}}`;
 }

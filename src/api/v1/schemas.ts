@@ -331,6 +331,7 @@ export const ERROR_ENVELOPE = object({
         type: 'number',
         description: 'Seconds to wait before retrying. Present only if a retry can succeed.',
       },
+      executed: { type: 'boolean', description: 'False if a call that can be retried certainly had no effect.' },
     },
     ['c', 'm'],
   ),

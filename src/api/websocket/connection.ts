@@ -7,10 +7,11 @@ import { isUtf8 } from 'node:buffer';
 import type { ApiConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import { formatPosition } from '../../core/history/log/position.js';
+import { NO_COUNTS, type WriteSuccess } from '../../core/message/outcome.js';
 import { backendView } from '../../core/message/views.js';
-import type { Message, PublishResult, SubscriptionEnd } from '../../core/message.js';
+import type { Message, SubscriptionEnd } from '../../core/message.js';
 import type { TokenBucket } from '../../core/util/token-bucket.js';
-import { MeshError } from '../../errors.js';
+import { MeshError, notExecuted } from '../../errors.js';
 import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
 import { type HeapBudget, heapBytesOf, REQUESTS_FULL, SMALL_REQUEST_BYTES } from '../../flow-control/heap-budget.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
@@ -23,7 +24,7 @@ import { tooLarge } from '../http/exchange.js';
 import type { Effect } from '../methods/declaration.js';
 import { encodePayload } from '../methods/payload.js';
 import { METHODS, type SessionHandlers } from '../methods/table.js';
-import { NO_COUNTS, type Published, publish, receiptOf } from '../publisher.js';
+import { type Published, publish, receiptOf } from '../publisher.js';
 import type { Consumer } from '../queue/consumer.js';
 import type { Queue } from '../queue/queue.js';
 import { type MessageSink, SubscriberSession } from '../subscriber-session.js';
@@ -181,7 +182,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
     const reservation = this.deps.requestBudget.reserve(this.queuedBytes + bytes < SMALL_REQUEST_BYTES ? 0 : bytes);
     if (reservation === null) {
       this.inFlight--;
-      return this.refuse(new MeshError('overloaded', REQUESTS_FULL, 1), id);
+      return this.refuse(notExecuted(new MeshError('overloaded', REQUESTS_FULL, 1)), id);
     }
     this.queuedBytes += bytes;
     this.order.enqueue(effect, () => {
@@ -248,12 +249,14 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
   private refusal(roles: readonly Role[], scope: ChannelScope): MeshError | null {
     const refused = this.deps.guard.refusal('websocket', this.caller, this.address, roles, scope, this.bucket);
     if (refused !== null) return refused;
-    if (this.leaving) return drainingError();
+    if (this.leaving) return notExecuted(drainingError());
     if (this.inFlight >= MAX_IN_FLIGHT)
-      return new MeshError(
-        'overloaded',
-        `too many calls in flight on this connection (limit ${MAX_IN_FLIGHT}); wait for responses before you send more`,
-        1,
+      return notExecuted(
+        new MeshError(
+          'overloaded',
+          `too many calls in flight on this connection (limit ${MAX_IN_FLIGHT}); wait for responses before you send more`,
+          1,
+        ),
       );
     return null;
   }
@@ -397,7 +400,7 @@ export class ApiConnection extends Session implements Consumer, MessageSink {
 }
 
 /** Returns true if the result has only counts, with no position or unconfirmed nodes. */
-const isPlain = ({ unconfirmed, position }: PublishResult): boolean =>
+const isPlain = ({ unconfirmed, position }: WriteSuccess): boolean =>
   unconfirmed.length === 0 && position === undefined;
 
 const jsonOf = (id: number | null): RequestId => (id === null ? null : `${id}`);

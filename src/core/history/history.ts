@@ -12,7 +12,8 @@ import { WHEN_FULL } from '../features.js';
 import type { Append, HistoryDataFrame, Read, StreamPosition } from '../frames/history.js';
 import { isAMap } from '../map.js';
 import type { HistoryRule } from '../mesh-options.js';
-import type { HistoryOutcome, Message, PublishResult } from '../message.js';
+import { isSuccess, type PublishResult } from '../message/outcome.js';
+import type { HistoryOutcome, Message } from '../message.js';
 import type { Peer } from '../peers/peer.js';
 import { notReady, type PublishRefusal } from '../publish-refusal.js';
 import type { ClientParts } from './client/parts.js';
@@ -147,7 +148,9 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     if (!rule?.durable) return done({ problem: `${channel} is not durable; set durable: true in its history rule` });
     if (rule.map)
       return done({ problem: isAMap(channel, 'dead letters and forwarded messages need an ordinary durable channel') });
-    const refusal = this.publish({ channel, data, binary, headers }, rule, key, done);
+    const refusal = this.publish({ channel, data, binary, headers }, rule, key, (result) =>
+      done(isSuccess(result) ? {} : { problem: result.problem, isFull: result.reason === 'channel_full' }),
+    );
     if (refusal !== null) done({ problem: refusal.text });
   };
 

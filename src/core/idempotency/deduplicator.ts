@@ -4,7 +4,8 @@
  * order.
  */
 import type { Tuning } from '../mesh-options.js';
-import { bytesOf, type Message, type PublishResult } from '../message.js';
+import { isSuccess, NO_COUNTS, type PublishResult, refusedResult } from '../message/outcome.js';
+import { bytesOf, type Message } from '../message.js';
 import type { Ports } from '../ports.js';
 import { notReady, overloaded, type PublishRefusal } from '../publish-refusal.js';
 import type { Claim, KeyReplicas } from './key-replicas.js';
@@ -146,19 +147,19 @@ export class Deduplicator {
       meter.count('idempotency_keys_total', 1, 'duplicate');
       meter.count('publishes_total');
       const { position } = claimResult;
-      item.done?.({ success: 0, fail: 0, unconfirmed: [], known: true, ...(position === null ? {} : { position }) });
+      item.done?.({ ...NO_COUNTS, kind: 'duplicate', ...(position === null ? {} : { position }) });
       return;
     }
-    const settle = ({ problem, position }: Pick<PublishResult, 'problem' | 'position'>): void => {
-      if (problem !== undefined) return this.replicas.release(replicas, { ...claim, keys: [key] });
+    const settle = (result: PublishResult): void => {
+      if (!isSuccess(result)) return this.replicas.release(replicas, { ...claim, keys: [key] });
       meter.count('idempotency_keys_total', 1, 'new');
-      this.replicas.commit(replicas, { channel: claim.channel, key, position: position ?? null });
+      this.replicas.commit(replicas, { channel: claim.channel, key, position: result.position ?? null });
     };
     // Without a history, commit the key as soon as the message is sent, because the delivery counts may take much
     // longer to arrive.
     if (!item.stored) {
       const refusal = item.send(item.done);
-      settle({ problem: refusal?.text });
+      settle(refusal === null ? NO_COUNTS : refusedResult(refusal));
       if (refusal !== null) this.fail(item, refusal);
       return;
     }
@@ -193,9 +194,9 @@ export class Deduplicator {
     this.take(queue, count);
   }
 
-  private fail({ done }: QueuedPublish, { reason, text }: PublishRefusal): void {
+  private fail({ done }: QueuedPublish, refusal: PublishRefusal): void {
     this.ports.meter.count('idempotency_keys_total', 1, 'failed');
-    done?.({ success: 0, fail: 1, unconfirmed: [], problem: text, refusal: reason });
+    done?.(refusedResult(refusal));
   }
 }
 

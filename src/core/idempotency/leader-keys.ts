@@ -4,7 +4,8 @@
  * keys and all members have finished copying keys to it. Otherwise the key is looked up on the replicas.
  */
 import { LEADER_KEYS } from '../features.js';
-import type { Position, PublishResult } from '../message.js';
+import { isSuccess, type PublishResult } from '../message/outcome.js';
+import type { Position } from '../message.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import { ofFeature, PeerRequest } from '../peers/request.js';
 import type { PeerRpc } from '../peers/rpc.js';
@@ -56,9 +57,9 @@ export class LeaderKeys {
 
   /** Called on the publishing node with the leader's result. Records a new key on its replicas. */
   published({ channel, key }: KeyedPublish, result: PublishResult, isLeaving: boolean): void {
-    if (result.problem !== undefined) return;
-    this.ports.meter.count('idempotency_keys_total', 1, result.known ? 'duplicate' : 'new');
-    if (result.known) return;
+    if (!isSuccess(result)) return;
+    this.ports.meter.count('idempotency_keys_total', 1, result.kind === 'duplicate' ? 'duplicate' : 'new');
+    if (result.kind === 'duplicate') return;
     const used = { channel, key, position: result.position ?? null };
     if (isLeaving) this.replicas.commit([], used);
     else this.replicas.commitLater(used);

@@ -4,7 +4,9 @@ import { validateKey } from '../history/client/query.js';
 import { validateMapCondition } from '../history/log/condition.js';
 import { parsePosition } from '../history/log/position.js';
 import {
+  isMapLimit,
   type MapFailure,
+  type MapLimit,
   type MapQuery,
   type MapReadOutcome,
   type MapRule,
@@ -15,7 +17,8 @@ import {
 } from '../map.js';
 import { encodeMetadata } from '../message/codec.js';
 import { encodeMapWrite, type MapMark } from '../message/map-headers.js';
-import { type Message, type PublishResult, READ_ERRORS } from '../message.js';
+import { type PublishResult, refusedResult, type WriteFailure } from '../message/outcome.js';
+import { type Message, READ_ERRORS } from '../message.js';
 import type { Subscriber } from '../ports.js';
 import type { PublishRefusal } from '../publish-refusal.js';
 import { convertOnce } from '../util/shared-value.js';
@@ -80,7 +83,7 @@ export class MeshMaps {
     if (write.op !== 'set' || write.data.length <= this.ruleOf(channel)!.maxBytes)
       return this.send(channel, write, done, writer);
     this.parts.ports.meter.count('map_writes_total', 1, 'limit');
-    done(this.outcomeOf(channel, { success: 0, fail: 0, unconfirmed: [], unstored: 'map_too_large' }));
+    done(this.limitFailure(channel, 'map_too_large'));
   }
 
   /** Writes for a client if it is subscribed and the rule's `clients` allows it. `user` is empty for an anonymous client. */
@@ -161,12 +164,34 @@ export class MeshMaps {
       key === undefined && !deduplicator.isBlocked(channel)
         ? send(finished)
         : deduplicator.publish(message, { key, stored: true, send, done: finished });
-    if (refusal !== null) finished({ success: 0, fail: 1, unconfirmed: [], problem: refusal.text });
+    if (refusal !== null) finished(refusedResult(refusal));
   }
 
-  private outcomeOf(channel: string, { position, problem, known, unstored }: PublishResult): MapWriteOutcome {
+  private outcomeOf(channel: string, result: PublishResult): MapWriteOutcome {
+    switch (result.kind) {
+      case 'accepted':
+      case 'duplicate':
+        if (result.position === undefined)
+          return { ...failure('unavailable', `the write to ${channel} was not confirmed`), isUnknown: true };
+        return { ok: true, position: result.position, suppressed: result.kind === 'duplicate' ? 'duplicate' : null };
+      case 'refused':
+        return this.unstoredOutcome(channel, result);
+      case 'unknown': {
+        const outcome = this.unstoredOutcome(channel, result);
+        return outcome.ok ? outcome : { ...outcome, isUnknown: true };
+      }
+    }
+  }
+
+  private unstoredOutcome(channel: string, { map, problem }: WriteFailure): MapWriteOutcome {
+    if (map === undefined) return failure('unavailable', problem);
+    const { verdict, position } = map;
+    return isMapLimit(verdict) ? this.limitFailure(channel, verdict) : { ok: true, position, suppressed: verdict };
+  }
+
+  private limitFailure(channel: string, limit: MapLimit): MapFailure {
     const rule = this.ruleOf(channel);
-    switch (unstored) {
+    switch (limit) {
       case 'too_many_keys':
         return failure(
           'limit',
@@ -193,8 +218,6 @@ export class MeshMaps {
           `${channel} cannot grow because the maps in memory use half of historyBytes on its leader; remove keys, raise historyBytes or make maps durable`,
         );
     }
-    if (position === undefined) return failure('unavailable', problem ?? `the write to ${channel} was not confirmed`);
-    return { ok: true, position, suppressed: unstored ?? (known ? 'duplicate' : null) };
   }
 }
 

@@ -18,6 +18,7 @@ import type { StreamTotals } from '../history/streams/sweeper.js';
 import { isAMap } from '../map.js';
 import type { HistoryRule, HistorySettings, MeshOptions } from '../mesh-options.js';
 import type { ChannelExplanation, DepartedMember, MeshCounts, PeerReport, Phase } from '../mesh-status.js';
+import type { PublishResult } from '../message/outcome.js';
 import type {
   HistoryOutcome,
   Message,
@@ -25,7 +26,6 @@ import type {
   Position,
   PresenceOutcome,
   PublishOptions,
-  PublishResult,
   RpcOutcome,
   SubscribeFailure,
   SubscribeOptions,

@@ -1,5 +1,7 @@
 /** Sums the delivery counts of one publish from the acknowledgements of its recipients (rule 13). */
-import type { PublishResult, TraceStep } from '../message.js';
+
+import type { PublishResult } from '../message/outcome.js';
+import type { TraceStep } from '../message.js';
 
 const COMPLETE: readonly string[] = [];
 
@@ -38,7 +40,7 @@ export class PublishTracker {
   }
 
   private finish(): void {
-    this.done({ success: this.success, fail: this.fail, unconfirmed: this.unconfirmed ?? COMPLETE });
+    this.done({ kind: 'accepted', success: this.success, fail: this.fail, unconfirmed: this.unconfirmed ?? COMPLETE });
   }
 }
 

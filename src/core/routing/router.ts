@@ -6,7 +6,8 @@
 import { recordDrop } from '../drop-reasons.js';
 import type { Publish } from '../frames/index.js';
 import type { Tuning } from '../mesh-options.js';
-import type { Message, PublishResult, TraceStep } from '../message.js';
+import type { PublishResult } from '../message/outcome.js';
+import type { Message, TraceStep } from '../message.js';
 import type { Counted } from '../peers/outbox.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';

@@ -17,7 +17,9 @@ export function api(host: Pick<ScriptHost, 'api'>): ModuleFactory {
               resume((L) =>
                 error === null
                   ? stack.pushTextOrNil(L, result)
-                  : stack.pushFailure(L, error.message) + stack.pushTextOrNil(L, error.kind),
+                  : stack.pushFailure(L, error.message) +
+                    stack.pushTextOrNil(L, error.kind) +
+                    stack.pushTextOrNil(L, error.executed === false ? 'refused' : 'unknown'),
               );
             const target = host.api?.();
             if (target === undefined) return respond(new MeshError('not_ready', 'this node is still starting'), '');

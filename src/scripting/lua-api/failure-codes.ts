@@ -1,14 +1,13 @@
 /** The codes that Lua functions return after an error message, so that a script need not parse the message. */
 import type { MapFailure } from '../../core/map.js';
+import type { WriteFailure } from '../../core/message/outcome.js';
 import type { HistoryOutcome, PresenceOutcome, SubscribeOutcome } from '../../core/message.js';
-import type { PublishRefusal } from '../../core/publish-refusal.js';
 import type { Stack } from '../vm/stack.js';
 
 export type FailureReason =
   | Extract<SubscribeOutcome | HistoryOutcome | PresenceOutcome, { ok: false }>['reason']
-  | 'conflict'
   | MapFailure['reason']
-  | PublishRefusal['reason'];
+  | WriteFailure['reason'];
 
 /** The default protocol passes these codes on to clients, so they must not change. */
 const CODES: Readonly<Record<FailureReason, string | null>> = {
@@ -16,6 +15,7 @@ const CODES: Readonly<Record<FailureReason, string | null>> = {
   invalid: null,
   forbidden: 'forbidden',
   conflict: 'conflict',
+  channel_full: 'channel_full',
   not_ready: 'unavailable',
   leaving: 'unavailable',
   timeout: 'unavailable',

@@ -133,7 +133,8 @@ const pushFailure = (stack: Stack, L: number, { reason, problem }: MapFailure): 
   stack.pushFailure(L, problem) + pushFailureCode(stack, L, reason);
 
 function pushOutcome(stack: Stack, L: number, outcome: MapWriteOutcome): number {
-  if (!outcome.ok) return pushFailure(stack, L, outcome);
+  if (!outcome.ok)
+    return pushFailure(stack, L, outcome) + stack.pushTextOrNil(L, outcome.isUnknown ? 'unknown' : 'refused');
   const duplicate = outcome.suppressed === 'duplicate';
   const reason = duplicate ? null : outcome.suppressed;
   const result = new Map<string, TableValue>([

@@ -6,8 +6,9 @@ import { type HistoryQuery, parseHistoryQuery, validateKey } from '../../core/hi
 import { validateCondition } from '../../core/history/log/condition.js';
 import { formatPosition, parsePosition } from '../../core/history/log/position.js';
 import { validateExclude } from '../../core/message/exclusion.js';
-import type { HistoryOutcome, PublishResult } from '../../core/message.js';
-import type { PublishRefusal } from '../../core/publish-refusal.js';
+import { isSuccess, NO_COUNTS, type PublishResult, refusedResult } from '../../core/message/outcome.js';
+import { clientView } from '../../core/message/views.js';
+import type { HistoryOutcome, Message } from '../../core/message.js';
 import type { ConnectionState } from '../connection-state.js';
 import type { ScriptConnection, ScriptHost } from '../host.js';
 import type { Stack } from '../vm/stack.js';
@@ -26,9 +27,6 @@ type PublishArguments = SendArguments & NonNullable<Parameters<ScriptHost['publi
 
 const PUBLISH_OPTIONS = ['idempotency_key', 'key', 'if_position', 'exclude', 'traceparent', 'as_client'];
 
-/** The result of a publish that does not wait. */
-const ACCEPTED: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
-
 /** A publish must not report success before a durable message is stored or a condition is checked. */
 const mustWait = (host: ScriptHost, { to, ifPosition }: PublishArguments): boolean =>
   ifPosition !== undefined || host.isDurable?.(to) === true;
@@ -41,16 +39,12 @@ export function mesh(host: ScriptHost): ModuleFactory {
         if (typeof args === 'string') return pushPublishError(stack, L, args);
         if (args.wait === false && !mustWait(host, args)) {
           const refused = host.publish(args.to, args.payload, args.binary, null, args);
-          return refused === null ? pushResult(stack, L, ACCEPTED) : pushRefusal(stack, L, refused);
+          return pushResult(stack, L, refused === null ? NO_COUNTS : refusedResult(refused));
         }
         return wait(L, (resume) => {
-          const refuse = (refusal: PublishRefusal): void => resume((L) => pushRefusal(stack, L, refusal));
-          const done = (result: PublishResult): void => {
-            if (result.refusal === undefined) resume((L) => pushResult(stack, L, result));
-            else refuse({ reason: result.refusal, text: result.problem! });
-          };
+          const done = (result: PublishResult): void => resume((L) => pushResult(stack, L, result));
           const refused = host.publish(args.to, args.payload, args.binary, done, args);
-          if (refused !== null) refuse(refused);
+          if (refused !== null) done(refusedResult(refused));
         });
       },
       'mix.mesh.publish_nowait'(L) {
@@ -64,7 +58,7 @@ export function mesh(host: ScriptHost): ModuleFactory {
             args.to,
             args.payload,
             args.binary,
-            ({ problem }) => finish(problem ?? null),
+            (result) => finish(isSuccess(result) ? null : result.problem),
             args,
           );
           if (refused !== null) finish(refused.text);
@@ -100,26 +94,26 @@ export function mesh(host: ScriptHost): ModuleFactory {
   });
 }
 
-/**
- * Pushes the success and fail counts. For a channel with history, also pushes the error (if replication is unconfirmed)
- * and the position, followed by the error's code.
- */
-function pushResult(
-  stack: Stack,
-  L: number,
-  { success, fail, problem, position, isConflict, known }: PublishResult,
-): number {
-  stack.pushCount(L, success);
-  stack.pushCount(L, fail);
-  if (position === undefined && problem === undefined && !known) return 2;
-  stack.pushTextOrNil(L, problem ?? null);
-  stack.pushTextOrNil(L, position === undefined ? null : formatPosition(position));
-  if (known) return 4 + stack.pushTextOrNil(L, null) + stack.pushTextOrNil(L, 'duplicate');
-  return problem === undefined ? 4 : 4 + pushFailureCode(stack, L, isConflict ? 'conflict' : 'unavailable');
-}
-
-function pushRefusal(stack: Stack, L: number, { reason, text }: PublishRefusal): number {
-  return pushPublishError(stack, L, text) + stack.pushTextOrNil(L, null) + pushFailureCode(stack, L, reason);
+/** Pushes the success and fail counts, and as many as apply of the error, the position, the error's code and the outcome. */
+function pushResult(stack: Stack, L: number, result: PublishResult): number {
+  const push = (text: string | undefined): number => stack.pushTextOrNil(L, text ?? null);
+  stack.pushCount(L, result.success);
+  stack.pushCount(L, result.fail);
+  switch (result.kind) {
+    case 'accepted':
+      return result.position === undefined ? 2 : 2 + push(undefined) + push(formatPosition(result.position));
+    case 'duplicate':
+      return (
+        2 +
+        push(undefined) +
+        push(result.position && formatPosition(result.position)) +
+        push(undefined) +
+        push(result.kind)
+      );
+    case 'refused':
+    case 'unknown':
+      return 2 + push(result.problem) + push(undefined) + pushFailureCode(stack, L, result.reason) + push(result.kind);
+  }
 }
 
 /**
@@ -198,19 +192,28 @@ const HISTORY_ERRORS: Readonly<Record<Extract<HistoryOutcome, { ok: false }>['re
   unavailable: "the channel's leader did not respond in time",
 };
 
+/** `pushTable` takes each character of a string as one byte, so text must be encoded first. */
+const textTable = (entries: readonly (readonly [string, string])[]): TableValue =>
+  new Map(entries.map(([name, text]) => [Buffer.from(name).toString('latin1'), Buffer.from(text)]));
+
+/** Scripts pass this table on to their clients, so it has only fields that clients may see. */
+function messageTable(message: Message): TableValue {
+  const { data, binary, position } = message;
+  const { sender, tags } = clientView(message);
+  const table = new Map<string, TableValue>([
+    ['data', Buffer.from(data.buffer, data.byteOffset, data.length)],
+    ['type', binary ? 'binary' : 'text'],
+    ['position', formatPosition(position!)],
+  ]);
+  if (sender !== undefined) table.set('sender', textTable(Object.entries(sender)));
+  return tags === undefined ? table : table.set('tags', textTable(Object.entries(tags)));
+}
+
 function historyTable({ position, recovered, reason, messages }: Extract<HistoryOutcome, { ok: true }>): TableValue {
-  const list = messages.map(
-    ({ data, binary, position }) =>
-      new Map<string, TableValue>([
-        ['data', Buffer.from(data.buffer, data.byteOffset, data.length)],
-        ['type', binary ? 'binary' : 'text'],
-        ['position', formatPosition(position!)],
-      ]),
-  );
   const table = new Map<string, TableValue>([
     ['position', formatPosition(position)],
     ['recovered', recovered],
-    ['messages', list],
+    ['messages', messages.map(messageTable)],
   ]);
   return reason === null ? table : table.set('reason', reason);
 }

@@ -17,7 +17,7 @@ function mix.map.update(channel, key, fn, extra)
   check(extra, 4, "nil")
   for _ = 1, MAX_ATTEMPTS do
     local map, err, code = get(channel, { key = key })
-    if not map then return nil, err, code end
+    if not map then return nil, err, code, "refused" end
     local old = map.entries[1] or {}
     local data, data_type = fn(old.data, old.type)
     if data == nil or (data == false and not old.data) then
@@ -25,16 +25,16 @@ function mix.map.update(channel, key, fn, extra)
       return { applied = false, duplicate = false, reason = reason, position = map.position }
     end
     local condition = old.data and { if_unchanged_since = map.position } or { only = "new" }
-    local result
+    local result, outcome
     if data == false then
-      result, err, code = remove(channel, key, condition)
+      result, err, code, outcome = remove(channel, key, condition)
     elseif type(data) == "string" or type(data) == "number" then
-      result, err, code = set(channel, key, data, data_type or old.type, condition)
+      result, err, code, outcome = set(channel, key, data, data_type or old.type, condition)
     else
       error("mix.map.update: the function must return a string, false or nil, not a " .. type(data), 2)
     end
     -- A failed write may still take effect, so it must not be repeated.
-    if not result then return nil, err, code end
+    if not result then return nil, err, code, outcome end
     if result.applied then return result end
   end
   return nil, "other writers changed the key " .. key .. " of " .. channel .. " during each of " .. MAX_ATTEMPTS .. " attempts", "conflict"

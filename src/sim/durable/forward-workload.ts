@@ -8,6 +8,7 @@ import { hasCursors } from '../../core/history/consumers/forwarding/cursors.js';
 import { toRanges } from '../../core/history/consumers/protocol.js';
 import type { StoreBatch } from '../../core/history/durable/model/store.js';
 import type { HistoryRule } from '../../core/mesh-options.js';
+import { isSuccess } from '../../core/message/outcome.js';
 import { backendView } from '../../core/message/views.js';
 import type { Message } from '../../core/message.js';
 import { override } from '../world/override.js';
@@ -129,7 +130,12 @@ export class ForwardWorkload {
     const { id, stored } = this.model.publish(channel, channel === SHORT ? [ARCHIVE] : [ARCHIVE, PUSH]);
     const data = new Uint8Array(4);
     new DataView(data.buffer).setUint32(0, id);
-    mesh.publish(channel, data, true, ({ position }) => position && stored(position.offset));
+    mesh.publish(
+      channel,
+      data,
+      true,
+      (result) => isSuccess(result) && result.position && stored(result.position.offset),
+    );
   }
 
   private subscribe({ mesh }: SimNode, channel: string): void {

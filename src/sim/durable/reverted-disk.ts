@@ -4,6 +4,7 @@
  * every acknowledged message is in the history or in set-aside/, and no recovery silently skips one.
  */
 
+import { isSuccess } from '../../core/message/outcome.js';
 import type { HistoryOutcome, Position } from '../../core/message.js';
 import { SeededRandom } from '../world/random.js';
 import { rosterBlocker } from './convergence.js';
@@ -78,7 +79,7 @@ export class RevertedDisk {
         const data = new Uint8Array(4);
         new DataView(data.buffer).setUint32(0, id);
         const result = this.call<{ position?: Position }>(random.pick(sites), ({ mesh }, done) => {
-          if (mesh.publish(channel, data, true, done) !== null) done({});
+          if (mesh.publish(channel, data, true, (result) => done(isSuccess(result) ? result : {})) !== null) done({});
         });
         if (result?.position) this.acknowledged.push({ id, channel, position: result.position });
       }

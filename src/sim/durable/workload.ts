@@ -5,7 +5,8 @@
 
 import { encodeMetadata } from '../../core/message/codec.js';
 import type { WriterMetadata } from '../../core/message/metadata.js';
-import type { Message, Position, PublishResult, SubscribeOutcome } from '../../core/message.js';
+import { isSuccess, type PublishResult, refusedResult, type WriteSuccess } from '../../core/message/outcome.js';
+import type { Message, Position, SubscribeOutcome } from '../../core/message.js';
 import type { ChannelSubscribers, Delivered, Subscriber } from '../../core/ports.js';
 import { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
@@ -184,11 +185,15 @@ export class DurableWorkload {
     const done = (result: PublishResult): void => {
       finished();
       this.note(node, model, () => `result of #${id}: ${JSON.stringify(result)}`);
-      if (result.isConflict) this.cluster.count('conditional publishes refused');
-      if (result.isFull) this.cluster.count('publishes refused by a full channel');
-      // A publication with a key may have other attempts.
-      if ((result.isConflict || result.isFull) && key === undefined) model.seeRefusal(publication);
-      if (result.problem !== undefined) return failed();
+      if (!isSuccess(result)) {
+        const { kind, reason } = result;
+        if (reason === 'conflict') this.cluster.count('conditional publishes refused');
+        if (reason === 'channel_full') this.cluster.count('publishes refused by a full channel');
+        const isRefused = kind === 'refused' || reason === 'conflict' || reason === 'channel_full';
+        // A publication with a key may have other attempts.
+        if (isRefused && key === undefined) model.seeRefusal(publication);
+        return failed();
+      }
       if (minority !== null && minority === this.cluster.partition)
         this.report('a minority acknowledges nothing', `${node.name} acknowledged #${id}`, channel.name);
       this.acknowledge(model, publication, result);
@@ -200,7 +205,7 @@ export class DurableWorkload {
       ifPosition,
       metadata: metadataOf(id),
     });
-    if (refusal !== null) done({ success: 0, fail: 0, unconfirmed: [], problem: refusal.text });
+    if (refusal !== null) done(refusedResult(refusal));
   }
 
   private retry(model: LogModel, publication: Publication, attempt: number, ms: number): void {
@@ -212,7 +217,8 @@ export class DurableWorkload {
     });
   }
 
-  private acknowledge(model: LogModel, publication: Publication, { position, known }: PublishResult): void {
+  private acknowledge(model: LogModel, publication: Publication, { position, kind }: WriteSuccess): void {
+    const known = kind === 'duplicate';
     const { id, channel } = publication;
     this.acknowledged.add(publication);
     this.cluster.count(known ? 'duplicates recognized' : 'publishes acknowledged');

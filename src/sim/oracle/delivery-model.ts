@@ -2,7 +2,9 @@
  * The oracle's record of every subscription, publish and delivery in a run. This model reports violations that are
  * evident immediately; delivery-checker.ts finds the rest.
  */
-import type { PublishResult, SubscribeOutcome } from '../../core/message.js';
+
+import type { DeliveryCounts } from '../../core/message/outcome.js';
+import type { SubscribeOutcome } from '../../core/message.js';
 import { isPatternName } from '../../core/pattern.js';
 import type { Subscriber } from '../../core/ports.js';
 import type { Trace } from '../trace.js';
@@ -47,7 +49,7 @@ export interface Publication {
   readonly at: Moment;
   readonly time: number;
   doneAt: Moment;
-  result: PublishResult | null;
+  result: DeliveryCounts | null;
   /** The subscriptions that were acknowledged and not degraded when the publish started. */
   readonly expected: readonly Subscription[];
   readonly got: Subscription[];
@@ -206,7 +208,7 @@ export class DeliveryModel {
       this.reportViolation('rejected publishes are not delivered', `#${publication.id} was rejected but delivered`);
   }
 
-  done(publication: Publication, result: PublishResult): void {
+  done(publication: Publication, result: DeliveryCounts): void {
     const { node, id, channel } = publication;
     this.trace.mix(id);
     this.trace.mix(result.success * 1000 + result.fail);
@@ -216,7 +218,8 @@ export class DeliveryModel {
     if (!this.readyAt.has(node))
       this.reportViolation('no service before ready', `${node.name} published #${id}`, channel);
     publication.doneAt = this.moment();
-    publication.result = result;
+    const { success, fail, unconfirmed } = result;
+    publication.result = { success, fail, unconfirmed };
     this.onResult(publication);
   }
 

@@ -2,7 +2,9 @@
  * The oracle's record of channels with history: the message at each position, the accepted publishes, and what each
  * reconnecting client has received. Some violations are reported immediately, and history-guarantees.ts finds the rest.
  */
-import type { Message, Position, PublishResult, RecoveryResult } from '../../core/message.js';
+
+import { isSuccess, type PublishResult } from '../../core/message/outcome.js';
+import type { Message, Position, RecoveryResult } from '../../core/message.js';
 import type { Trace } from '../trace.js';
 import type { SimNode } from '../world/sim-node.js';
 import { type DeliveryModel, type Moment, NEVER, type SimSubscriber, type Subscription } from './delivery-model.js';
@@ -121,9 +123,9 @@ export class HistoryModel {
   /** Records the result of a publish that started at `requestedAt`. */
   result(node: SimNode, id: number, channel: string, requestedAt: Moment, once: boolean, result: PublishResult): void {
     this.trace.mix(id);
-    this.trace.mix(result.position?.offset ?? 0);
+    this.trace.mix(isSuccess(result) ? (result.position?.offset ?? 0) : 0);
     this.note(node, () => `result of h#${id}: ${JSON.stringify(result)}`, channel);
-    if (result.problem !== undefined) {
+    if (!isSuccess(result)) {
       this.failed++;
       return;
     }
@@ -134,7 +136,7 @@ export class HistoryModel {
         channel,
       );
     this.place(id, channel, result.position);
-    if (result.known) return;
+    if (result.kind === 'duplicate') return;
     const { position, success, unconfirmed } = result;
     const awaited = unconfirmed.length === 0 ? [...(this.awaited.get(nameOf(channel, position)) ?? [])] : [];
     this.observeView(node);

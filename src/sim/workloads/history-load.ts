@@ -2,6 +2,8 @@
  * The history workload. Clients publish, retry failed publishes with idempotency keys, disconnect, and recover from
  * their position on another node.
  */
+
+import { isSuccess } from '../../core/message/outcome.js';
 import type { Message, SubscribeOutcome } from '../../core/message.js';
 import { isPatternName } from '../../core/pattern.js';
 import type { ChannelSubscribers, Delivered } from '../../core/ports.js';
@@ -139,7 +141,7 @@ export class HistoryLoad {
       id % 2 === 0,
       (result) => {
         this.model.result(node, id, channel, at, key === undefined, result);
-        if (result.problem !== undefined && key !== undefined && tries < MAX_RETRIES)
+        if (!isSuccess(result) && key !== undefined && tries < MAX_RETRIES)
           this.retry(channel, id, data, key, at, tries + 1);
       },
       key === undefined ? {} : { key },

@@ -3,7 +3,7 @@ import t, { type Test } from 'tap';
 import { PUBSUB } from '../../../src/adapters/redis/commands/pubsub.js';
 import type { CommandClient } from '../../../src/adapters/redis/commands/types.js';
 import { failure } from '../../../src/adapters/redis/resp/encoder.js';
-import type { PublishResult } from '../../../src/core/message.js';
+import type { PublishResult } from '../../../src/core/message/outcome.js';
 import { Client, post, startMesh, startNode } from '../../node/cluster.js';
 import { until } from '../../until.js';
 import { Raw, words } from './raw.js';
@@ -233,7 +233,14 @@ t.test("EVAL: runs Laravel's broadcast script and rejects other scripts", async 
 });
 
 t.test('PUBLISH: returns an error instead of 0 if history may not have stored the message', (t) => {
-  const result = { success: 0, fail: 1, unconfirmed: ['n'], problem: 'timed out waiting for all replicas' };
+  const result = {
+    kind: 'unknown',
+    reason: 'timeout',
+    success: 0,
+    fail: 1,
+    unconfirmed: ['n'],
+    problem: 'timed out waiting for all replicas',
+  };
   const publish = (_channel: string, _data: Uint8Array, _binary: boolean, done: (result: PublishResult) => void) => {
     done(result);
     return null;

@@ -90,7 +90,12 @@ t.test('gRPC codec: protobufjs decodes any encoded PublishReply', async (t) => {
       retryAfter: fc.option(fc.nat(100), { nil: undefined }),
     }),
   );
-  const counts = fc.record({ success: fc.maxSafeInteger().map(Math.abs), fail: fc.nat(), unconfirmed: fc.array(text) });
+  const counts = fc.record({
+    kind: fc.constant('accepted'),
+    success: fc.maxSafeInteger().map(Math.abs),
+    fail: fc.nat(),
+    unconfirmed: fc.array(text),
+  });
   fc.assert(
     fc.property(uint64, error, counts, (id, problem, result) => {
       const request = readPublish(PublishStream.requestSerialize({ id: String(id) }) as Buffer);
@@ -134,7 +139,7 @@ t.test('gRPC codec: keys, positions, gaps and recovery results match protobufjs'
   const request = (fields: object) => readPublish(PublishStream.requestSerialize(fields) as Buffer);
   t.equal(request({ channel: 'c', key: 'ü1', id: '7' }).idempotencyKey, 'ü1');
   t.match(request({ channel: 'c', key: '' }), { idempotencyKey: undefined, data: { length: 0 } });
-  const result = { success: 1, fail: 0, unconfirmed: [], position };
+  const result = { kind: 'accepted', success: 1, fail: 0, unconfirmed: [], position };
   const { id } = request({ id: '9' });
   t.match(readReply(encodeReply(id, null, result)), { position: '1k2f9x-3:57', id: '9' });
   const message = { channel: 'c', data: Buffer.from('x'), binary: false, position };

@@ -53,7 +53,7 @@ function subscribedStream(session: ClientHttp2Session): ClientHttp2Stream {
 
 t.test('gRPC Publish: returns the delivery counts and the unconfirmed nodes', async (t) => {
   const { client, mesh } = await grpcLive(t);
-  mesh.result = { success: 3, fail: 1, unconfirmed: ['node-2'] };
+  mesh.result = { kind: 'accepted', success: 3, fail: 1, unconfirmed: ['node-2'] };
   const reply = await unary(client, 'publish', { channel: 'c', data: Buffer.from([0, 255]), binary: true });
   t.match(reply, { success: '3', fail: '1', unconfirmed: ['node-2'] });
   t.match(mesh.published[0], { channel: 'c', binary: true });
@@ -187,7 +187,7 @@ t.test('gRPC PublishStream: ends the stream if a message exceeds the size limit'
 
 t.test('gRPC PublishStream: delivers all replies in order to a slow reader', async (t) => {
   const { client, mesh } = await grpcLive(t);
-  mesh.result = { success: 2, fail: 0, unconfirmed: [] };
+  mesh.result = { kind: 'accepted', success: 2, fail: 0, unconfirmed: [] };
   const call = stream(client);
   const total = 10_000;
   let next = 0;

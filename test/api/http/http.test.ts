@@ -10,7 +10,7 @@ const CLIENT = '6442450944000000001';
 
 t.test('HTTP publish: returns the exact envelope that CONNMIX clients expect', async (t) => {
   const { mesh, answer } = await live(t);
-  mesh.result = { success: 3, fail: 0, unconfirmed: [] };
+  mesh.result = { kind: 'accepted', success: 3, fail: 0, unconfirmed: [] };
   t.strictSame(await answer('/v1/mesh/publish', '{"c":"user:1001","d":"Hello,World!"}'), [
     200,
     '{"E":null,"r":{"s":3,"f":0}}',
@@ -22,7 +22,7 @@ t.test('HTTP publish: returns the exact envelope that CONNMIX clients expect', a
 
 t.test('HTTP publish: decodes base64 data and lists unconfirmed nodes', async (t) => {
   const { mesh, answer } = await live(t);
-  mesh.result = { success: 1, fail: 1, unconfirmed: ['node-2'] };
+  mesh.result = { kind: 'accepted', success: 1, fail: 1, unconfirmed: ['node-2'] };
   const body = { c: 'c', d: Buffer.from([0, 255, 128]).toString('base64'), t: 'binary' };
   t.strictSame(await answer('/v1/mesh/publish', body), [200, '{"E":null,"r":{"s":1,"f":1,"u":["node-2"]}}']);
   t.strictSame([...mesh.published[0].data], [0, 255, 128]);
@@ -41,7 +41,7 @@ t.test('HTTP publish: does not wait for delivery counts with "a":false', async (
 
 t.test('HTTP broadcast: sums the counts and lists each unconfirmed node once', async (t) => {
   const { mesh, answer } = await live(t);
-  mesh.result = { success: 2, fail: 1, unconfirmed: ['node-3'] };
+  mesh.result = { kind: 'accepted', success: 2, fail: 1, unconfirmed: ['node-3'] };
   const [status, body] = await answer('/v1/mesh/broadcast', { c: ['a', 'b', 'a'], d: 'x' });
   t.equal(status, 200);
   t.equal(body, '{"E":null,"r":{"s":4,"f":2,"u":["node-3"]}}');
@@ -214,7 +214,7 @@ t.test('HTTP publish: returns 503 if the node is not ready and 429 if it is over
   const loaded = await post('/v1/mesh/publish', { c: 'c', d: 'x' });
   t.equal(loaded.status, 429);
   t.equal(loaded.headers.get('retry-after'), '1');
-  t.equal(await loaded.text(), '{"E":{"c":104,"m":"the queue to node-2 is full","retryAfter":1}}');
+  t.equal(await loaded.text(), '{"E":{"c":104,"m":"the queue to node-2 is full","retryAfter":1,"executed":false}}');
   mesh.reasons = ['joining'];
   t.equal((await post('/v1/mesh/publish', { c: 'c', d: 'x' })).status, 503);
 });
@@ -316,7 +316,7 @@ t.test('HTTP API: names the setting if the port is already in use', async (t) =>
 
 t.test('mesh.broadcast: fails if a channel could not store the message, and rejects an invalid key', async (t) => {
   const { mesh, answer } = await live(t);
-  mesh.result = { success: 0, fail: 0, unconfirmed: [], problem: 'no leader' };
+  mesh.result = { kind: 'unknown', reason: 'timeout', success: 0, fail: 0, unconfirmed: [], problem: 'no leader' };
   const [, failed] = await answer('/v1/mesh/broadcast', { c: ['a', 'b'], d: 'x' });
   t.match(JSON.parse(failed).E, { c: 104, m: 'broadcast failed on 2 of 2 channels: no leader' });
   const [, rejected] = await answer('/v1/mesh/broadcast', { c: ['a'], d: 'x', k: 5 });

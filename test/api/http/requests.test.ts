@@ -32,12 +32,12 @@ t.test('HTTP server: runs and answers pipelined requests one at a time, in order
   const held: (() => void)[] = [];
   mesh.held = held;
   const called = mesh.awaitPublishes(1);
-  mesh.result = { success: 1, fail: 0, unconfirmed: [] };
+  mesh.result = { kind: 'accepted', success: 1, fail: 0, unconfirmed: [] };
   client.write(publish('1') + publish('2') + request('GET /v1/version') + publish('3'));
   await called;
   t.equal(mesh.published.length, 1, 'the second request waits for the first response');
   for (let i = 1; i <= 3; i++) {
-    mesh.result = { success: i + 1, fail: 0, unconfirmed: [] };
+    mesh.result = { kind: 'accepted', success: i + 1, fail: 0, unconfirmed: [] };
     const next = i < 3 ? mesh.awaitPublishes(i + 1) : null;
     held[i - 1]();
     t.equal((await client.answer()).body, `{"E":null,"r":{"s":${i},"f":0}}`);

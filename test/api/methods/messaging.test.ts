@@ -75,7 +75,13 @@ t.test('Validation: an error names the field, and nothing is published', async (
 
 t.test('publish: returns a receipt, and waits unless it may skip that', async (t) => {
   const { call, mesh } = inProcess();
-  mesh.result = { success: 3, fail: 1, unconfirmed: ['node-2'], position: { epoch: 'a-1', offset: 58 }, known: true };
+  mesh.result = {
+    kind: 'duplicate',
+    success: 3,
+    fail: 1,
+    unconfirmed: ['node-2'],
+    position: { epoch: 'a-1', offset: 58 },
+  };
   const { json } = await call('publish', { channel: 'a', data: 'x' });
   t.equal(json, '{"delivered":3,"failed":1,"unconfirmed":["node-2"],"position":"a-1:58","duplicate":true}');
   t.match(await call('publish', { channel: 'a', data: 'x', wait: false }), {
@@ -93,7 +99,10 @@ t.test('broadcast and batch: a channel that fails does not affect the others', a
   const publish = mesh.publish.bind(mesh);
   mesh.publish = (channel, ...rest) =>
     channel === 'b' ? { reason: 'not_ready', text: 'waiting' } : publish(channel, ...rest);
-  const failure = { channel: 'b', error: { code: 'not_ready', message: 'waiting', retry: true, retryAfterSeconds: 1 } };
+  const failure = {
+    channel: 'b',
+    error: { code: 'not_ready', message: 'waiting', retry: true, retryAfterSeconds: 1, executed: false },
+  };
   const success = (channel) => ({
     channel,
     delivered: 0,

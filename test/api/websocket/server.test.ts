@@ -9,7 +9,7 @@ import { RawHttp, request } from '../live-raw.js';
 
 t.test('WebSocket API: echoes a numeric or string request ID given as i or id', async (t) => {
   const { mesh, socket } = await live(t);
-  mesh.result = { success: 9, fail: 0, unconfirmed: [] };
+  mesh.result = { kind: 'accepted', success: 9, fail: 0, unconfirmed: [] };
   const client = await socket();
   const call = { m: 'mesh.publish', p: { c: 'c', d: 'x' } };
   t.equal(await client.request({ ...call, i: 12345 }), '{"E":null,"r":{"s":9,"f":0},"i":12345}');

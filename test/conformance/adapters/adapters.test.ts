@@ -1,7 +1,7 @@
 /** Behavior that every protocol must have. Clients connect to one real node, and messages are published on another. */
 import t, { type Test } from 'tap';
 import { Mesh } from '../../../src/core/mesh/mesh.js';
-import type { PublishResult } from '../../../src/core/message.js';
+import type { PublishResult } from '../../../src/core/message/outcome.js';
 import type { RunningNode } from '../../../src/node/running-node.js';
 import { Arrivals } from '../../arrivals.js';
 import { startMesh, startNode } from '../../node/cluster.js';

@@ -32,17 +32,17 @@ export const SCRIPT = `
   function on_handshake(_, headers, server) return access.handshake(headers, server) end
   function on_message(msg)
     local conn, request = mix.connection(), mix.json_decode(msg.data)
-    local result, err
+    local result, err, code, outcome
     if request.method then
-      result, err = mix.api.call(request.method, request.params)
+      result, err, code, outcome = mix.api.call(request.method, request.params)
     else
       err = access.refusal(conn, "subscribe", request.channel) or conn:subscribe(request.channel, request.options)
     end
-    conn:send(mix.json_encode({ id = request.id, result = result, error = err }))
+    conn:send(mix.json_encode({ id = request.id, result = result, error = err, code = code, outcome = outcome }))
   end`;
 
 function refuse(reason: unknown): never {
-  throw new Refused(reason instanceof Error ? reason.message : JSON.stringify(reason));
+  throw new Refused(reason instanceof Error ? reason.message : JSON.stringify(reason), { cause: reason });
 }
 
 /** Sends one JSON request on a new connection, and resolves with its response. */
@@ -53,7 +53,7 @@ async function exchange(t: Test, opening: Promise<Client>, request: object, rece
   client.send({ ...request, id: 'request' });
   for (;;) {
     const response = JSON.parse(await client.text());
-    if (response.id === 'request') return response.error ? refuse(response.error) : response;
+    if (response.id === 'request') return response.error ? refuse(response) : response;
   }
 }
 

@@ -1,5 +1,6 @@
 import t from 'tap';
-import type { PublishOptions, PublishResult } from '../../../src/core/message.js';
+import type { PublishResult } from '../../../src/core/message/outcome.js';
+import type { PublishOptions } from '../../../src/core/message.js';
 import type { Swarm } from '../../../src/sim/scenario/swarm.js';
 import { SeededRandom } from '../../../src/sim/world/random.js';
 import { bytes, HistoryStage } from '../../sim/history-stage.js';
@@ -29,13 +30,18 @@ for (const [title, channel, options] of [
 ] as const) {
   t.test(`Idempotency: a key is deduplicated on every node with ${title}`, async (t) => {
     const { got, publish } = setUp(channel, { nodes: 5 });
-    t.strictSame(publish(1, 'first', { ...options, key: 'k' }), { success: 1, fail: 0, unconfirmed: [] });
+    t.strictSame(publish(1, 'first', { ...options, key: 'k' }), {
+      kind: 'accepted',
+      success: 1,
+      fail: 0,
+      unconfirmed: [],
+    });
     for (let node = 0; node < 5; node++)
       t.strictSame(publish(node, 'again', { ...options, key: 'k' }), {
         success: 0,
         fail: 0,
         unconfirmed: [],
-        known: true,
+        kind: 'duplicate',
       });
     publish(2, 'other', { ...options, key: 'other' });
     t.strictSame(got, ['first', 'other']);
@@ -46,7 +52,13 @@ t.test('Idempotency: a duplicate gets the original position after the history ha
   const { stage, got, publish } = setUp('h1');
   const { position } = publish(1, 'first', { key: 'k' });
   stage.publishTexts(2, 'h1', ...Array.from({ length: 250 }, () => 'filler')).run(10_000);
-  t.strictSame(publish(3, 'again', { key: 'k' }), { success: 0, fail: 0, unconfirmed: [], known: true, position });
+  t.strictSame(publish(3, 'again', { key: 'k' }), {
+    success: 0,
+    fail: 0,
+    unconfirmed: [],
+    kind: 'duplicate',
+    position,
+  });
   t.notOk(got.includes('again'));
 });
 
@@ -64,8 +76,8 @@ t.test('Idempotency: the oldest keys are evicted and counted at the memory limit
   const { stage, publish } = setUp('plain', { nodes: 1, tuning: { idempotencyBytes: 3000 } });
   for (let i = 10; i < 40; i++) publish(0, 'text', { key: `k${i}` });
   t.equal(stage.node(0).counters.get('idempotency_keys_total evicted'), 19);
-  t.equal(publish(0, 'text', { key: 'k39' }).known, true);
-  t.equal(publish(0, 'text', { key: 'k10' }).known, undefined);
+  t.equal(publish(0, 'text', { key: 'k39' }).kind, 'duplicate');
+  t.equal(publish(0, 'text', { key: 'k10' }).kind, 'accepted');
 });
 
 t.test('Idempotency: a publish without a key sends no request', async (t) => {
@@ -113,7 +125,7 @@ t.test('Idempotency: keys survive the replacement of every node', async (t) => {
       cluster.start(cluster.addSite(), [stage.site(nodes + i - 1)]);
       stage.until('the new node is ready', () => stage.node(nodes + i).mesh.phase === 'ready').left(i);
     }
-    t.equal(publish(nodes, 'again', { key: 'k' }).known, true, `${nodes} nodes`);
+    t.equal(publish(nodes, 'again', { key: 'k' }).kind, 'duplicate', `${nodes} nodes`);
   }
 });
 
@@ -121,10 +133,10 @@ t.test('Idempotency: an unreachable replica does not fail a publish, and no majo
   const { stage, got, publish } = setUp('plain', { nodes: 3, tuning: { profile: 'wan' } });
   stage.partition([2], [0, 1]);
   t.equal(publish(1, 'first', { key: 'k' }).success, 1);
-  t.equal(publish(0, 'again', { key: 'k' }).known, true);
+  t.equal(publish(0, 'again', { key: 'k' }).kind, 'duplicate');
   t.match(publish(2, 'isolated', { key: 'other' }).problem, /could not be reserved on .* retry with the same key/);
   stage.heal().run(1000);
-  t.equal(publish(2, 'again', { key: 'k' }).known, true);
+  t.equal(publish(2, 'again', { key: 'k' }).kind, 'duplicate');
   t.equal(publish(2, 'retried', { key: 'other' }).success, 1);
   t.strictSame(got, ['first', 'retried']);
 });
@@ -133,7 +145,7 @@ t.test('Idempotency: upgraded nodes deduplicate without sending requests to olde
   const { stage, got, publish } = setUp('plain', { nodes: 6, olderNodes: ['n3', 'n4', 'n5', 'n6'] });
   t.strictSame(stage.node(0).mesh.membersLacking('idempotency').sort(), ['n3', 'n4', 'n5', 'n6']);
   publish(0, 'first', { key: 'k' });
-  t.equal(publish(1, 'again', { key: 'k' }).known, true);
+  t.equal(publish(1, 'again', { key: 'k' }).kind, 'duplicate');
   t.strictSame(got, ['first']);
 });
 
@@ -157,7 +169,7 @@ t.test('Idempotency: a key counts whether or not either publish bypasses the his
   const { got, publish } = setUp('h1');
   for (const skipHistory of [true, false]) {
     publish(1, 'first', { key: `${skipHistory}`, skipHistory });
-    t.equal(publish(2, 'again', { key: `${skipHistory}`, skipHistory: !skipHistory }).known, true);
+    t.equal(publish(2, 'again', { key: `${skipHistory}`, skipHistory: !skipHistory }).kind, 'duplicate');
   }
   t.strictSame(got, ['first', 'first']);
 });
@@ -171,7 +183,7 @@ for (const crashed of ['leader', 'publisher'])
     purge(stage, other);
     stage.sim.cluster.crash(stage.site(crashed === 'leader' ? leader : publisher), false);
     stage.run(20_000);
-    t.has(publish(other, 'again', { key: 'k' }), { known: true, position });
+    t.has(publish(other, 'again', { key: 'k' }), { kind: 'duplicate', position });
   });
 
 /** Restarts the leader, and repeats a purged publish before the keys have been copied to it. */
@@ -192,6 +204,6 @@ function repeatOnNewLeader(looksUp: boolean): PublishResult {
 }
 
 t.test('Idempotency: a new leader looks keys up on the replicas until they have been copied to it', async (t) => {
-  t.equal(repeatOnNewLeader(true).known, true);
-  t.equal(repeatOnNewLeader(false).known, undefined, 'without the lookup, the message is published twice');
+  t.equal(repeatOnNewLeader(true).kind, 'duplicate');
+  t.equal(repeatOnNewLeader(false).kind, 'accepted', 'without the lookup, the message is published twice');
 });

@@ -1,7 +1,8 @@
 /** Tests history and presence through the Mesh interface, on replicas and on other nodes. */
 import t from 'tap';
 import { HistoryPolicies } from '../../../src/core/history/log/policy.js';
-import type { HistoryOutcome, PresenceOutcome, PublishResult, SubscribeOutcome } from '../../../src/core/message.js';
+import type { PublishResult } from '../../../src/core/message/outcome.js';
+import type { HistoryOutcome, PresenceOutcome, SubscribeOutcome } from '../../../src/core/message.js';
 import type { PresenceChangeEntry } from '../../../src/core/presence/entry-codec.js';
 import type { World } from '../../../src/sim/world/sim-node.js';
 import { bytes, HistoryStage, textOf } from '../../sim/history-stage.js';
@@ -315,9 +316,9 @@ t.test('Mesh history: stores a repeated idempotency key once and reports the dup
     });
   const first = publish(0, 'k');
   t.match(first, { position: { offset: 1 }, unconfirmed: [] });
-  t.notOk(first.known);
-  t.match(publish(1, 'k'), { position: first.position, known: true });
-  t.match(publish(0, 'k'), { position: first.position, known: true });
+  t.equal(first.kind, 'accepted');
+  t.match(publish(1, 'k'), { position: first.position, kind: 'duplicate' });
+  t.match(publish(0, 'k'), { position: first.position, kind: 'duplicate' });
   t.match(publish(1, 'other'), { position: { offset: 2 } });
   t.match(publish(1), { position: { offset: 3 } });
   t.match(publish(1), { position: { offset: 4 } });

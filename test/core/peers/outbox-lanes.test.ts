@@ -1,7 +1,7 @@
 /** Tests when an outbox writes to its link. Acknowledgements and counts are tested in outbox.test.ts. */
 import t from 'tap';
 import type { ControlFrame, DataFrame, Frame } from '../../../src/core/frames/index.js';
-import type { PublishResult } from '../../../src/core/message.js';
+import type { PublishResult } from '../../../src/core/message/outcome.js';
 import { Outbox } from '../../../src/core/peers/outbox.js';
 import { PublishTracker } from '../../../src/core/peers/publish-tracker.js';
 
@@ -203,7 +203,7 @@ t.test("Outbox: counts a timed-out publish as failed for the peer's last known n
   publish();
   outbox.flush(1, 200);
   t.ok(outbox.expire(1100, 1000), 'a later publish is still pending');
-  t.strictSame(results, [{ success: 0, fail: 5, unconfirmed: ['peer'] }]);
+  t.strictSame(results, [{ kind: 'accepted', success: 0, fail: 5, unconfirmed: ['peer'] }]);
   outbox.delivered(1, [1, 2, 1]);
   t.equal(row.lastCount, 3);
   t.notOk(outbox.expire(2100, 1000));

@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { DataFrame, Frame } from '../../../src/core/frames/index.js';
-import type { PublishResult } from '../../../src/core/message.js';
+import type { PublishResult } from '../../../src/core/message/outcome.js';
 import { Inbox } from '../../../src/core/peers/inbox.js';
 import { Outbox } from '../../../src/core/peers/outbox.js';
 import { PublishTracker } from '../../../src/core/peers/publish-tracker.js';
@@ -102,9 +102,9 @@ t.test('Outbox: reports a timed-out publish as unconfirmed and ignores its late 
   outbox.expire(9, 10);
   t.strictSame(results, []);
   outbox.expire(10, 10);
-  t.strictSame(results, [{ success: 0, fail: 1, unconfirmed: ['peer'] }]);
+  t.strictSame(results, [{ kind: 'accepted', success: 0, fail: 1, unconfirmed: ['peer'] }]);
   t.ok(outbox.delivered(1, [2, 4, 0]));
-  t.strictSame(results[1], { success: 4, fail: 0, unconfirmed: [] });
+  t.strictSame(results[1], { kind: 'accepted', success: 4, fail: 0, unconfirmed: [] });
   t.equal(results.length, 2);
 });
 

@@ -1,5 +1,6 @@
 import t from 'tap';
-import type { PublishResult, TraceStep } from '../../../src/core/message.js';
+import type { PublishResult } from '../../../src/core/message/outcome.js';
+import type { TraceStep } from '../../../src/core/message.js';
 import { TracingPublishTracker } from '../../../src/core/peers/publish-tracker.js';
 
 t.test('TracingPublishTracker: records each step with the time since the publish began', async (t) => {
@@ -21,7 +22,7 @@ t.test('TracingPublishTracker: records each step with the time since the publish
   trace.settle(1, 0, 'n1');
   t.strictSame(results, []);
   trace.unconfirm('n3', 0);
-  t.strictSame(results, [{ success: 5, fail: 2, unconfirmed: ['n3'] }]);
+  t.strictSame(results, [{ kind: 'accepted', success: 5, fail: 2, unconfirmed: ['n3'] }]);
   t.strictSame(
     steps.map(({ ms, what, node, success, fail }) => [ms, what, node, success, fail].join(' ')),
     [

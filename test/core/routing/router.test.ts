@@ -1,7 +1,8 @@
 /** Tests the recipients and results of a publish. */
 
 import t from 'tap';
-import type { Message, PublishResult, TraceStep } from '../../../src/core/message.js';
+import type { PublishResult } from '../../../src/core/message/outcome.js';
+import type { Message, TraceStep } from '../../../src/core/message.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
 import type { PeerTable } from '../../../src/core/peers/peer-table.js';
 import type { PublishTracker } from '../../../src/core/peers/publish-tracker.js';
@@ -87,7 +88,7 @@ t.test('Router: an owner sends to interested and unsynced peers and adds its loc
   t.strictSame(publish(), ['n1 c']);
   t.strictSame(results, []);
   waiting[0].settle(5, 0, 'n1');
-  t.strictSame(results, [{ success: 7, fail: 1, unconfirmed: [] }]);
+  t.strictSame(results, [{ kind: 'accepted', success: 7, fail: 1, unconfirmed: [] }]);
   inView[1].synced = '';
   inView[0].synced = '';
   t.strictSame(publish(), ['n1 c', 'n2 c'], 'each peer gets one copy');
@@ -107,7 +108,7 @@ t.test(
     inView[0].session = {};
     state.takes = false;
     t.strictSame(publish(), []);
-    t.strictSame(results, Array(3).fill({ success: 2, fail: 5, unconfirmed: ['n1'] }));
+    t.strictSame(results, Array(3).fill({ kind: 'accepted', success: 2, fail: 5, unconfirmed: ['n1'] }));
     t.equal(counted.get('drops_totalpeer_queue_full'), 1);
   },
 );
@@ -154,7 +155,7 @@ t.test('Router: a non-owner uses lookups and reports overload, and a single node
   t.strictSame(publish(), ['overloaded'], 'an owner queues behind waiting publishes');
   channels.get('c').publisher = null;
   inView.length = 0;
-  t.strictSame([publish(), results.at(-1)], [[], { success: 2, fail: 1, unconfirmed: [] }]);
+  t.strictSame([publish(), results.at(-1)], [[], { kind: 'accepted', success: 2, fail: 1, unconfirmed: [] }]);
 });
 
 t.test('Router: reports an abandoned publish as dropped to every routable peer', async (t) => {

@@ -1,7 +1,8 @@
 /** The node operations that the server API needs. index.ts implements them. */
 
 import type { Mesh } from '../../../core/mesh/mesh.js';
-import type { PublishOptions, PublishResult } from '../../../core/message.js';
+import type { PublishResult } from '../../../core/message/outcome.js';
+import type { PublishOptions } from '../../../core/message.js';
 import type { PublishRefusal } from '../../../core/publish-refusal.js';
 import type { Admission } from '../../../flow-control/admission.js';
 import type { HeapBudget } from '../../../flow-control/heap-budget.js';

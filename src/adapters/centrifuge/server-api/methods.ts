@@ -4,7 +4,7 @@ import type { ClientScope } from '../../../access/client-scope.js';
 import { PUBLISHERS, READERS } from '../../../api/auth/authenticator.js';
 import { validateChannelName } from '../../../core/channel-name.js';
 import { isAMap } from '../../../core/map.js';
-import type { PublishResult } from '../../../core/message.js';
+import { type PublishResult, refusedResult } from '../../../core/message/outcome.js';
 import { validatePattern } from '../../../core/pattern.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import { parseJsonInput } from '../../../wire/json-input.js';
@@ -123,9 +123,17 @@ function publishTo(mesh: ServerDeps, channel: string, payload: Payload, request:
   const problem = validateChannelName(channel);
   if (problem !== null) return done(badRequest(problem), {});
   if (!mesh.allows(channel, 'publish')) return done(badRequest(isAMap(channel, 'use map_publish')), {});
-  const counted = ({ position, problem }: PublishResult): void => {
-    if (problem !== undefined) done({ ...ERRORS.internal, message: problem }, {});
-    else done(null, position === undefined ? {} : { ...position });
+  const counted = (result: PublishResult): void => {
+    switch (result.kind) {
+      case 'accepted':
+      case 'duplicate':
+        return done(null, { ...result.position });
+      case 'refused':
+      case 'unknown':
+        return done({ ...ERRORS.internal, message: result.problem }, {});
+      default:
+        result satisfies never;
+    }
   };
   const options = {
     key: request.idempotency_key || undefined,
@@ -133,7 +141,7 @@ function publishTo(mesh: ServerDeps, channel: string, payload: Payload, request:
     skipHistory: request.skip_history,
   };
   const refused = mesh.publish(channel, payload.data, payload.binary, counted, options);
-  if (refused !== null) done({ ...ERRORS.internal, message: refused.text }, {});
+  if (refused !== null) counted(refusedResult(refused));
 }
 
 /**

@@ -2,7 +2,7 @@
 import { isUtf8 } from 'node:buffer';
 import { PUBLISHERS, READERS } from '../../../api/auth/authenticator.js';
 import { validateChannelName } from '../../../core/channel-name.js';
-import type { PublishResult } from '../../../core/message.js';
+import type { PublishResult } from '../../../core/message/outcome.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import { bytesOf, nameOf } from '../channel-escaping.js';
 import { Glob } from '../glob.js';
@@ -34,8 +34,18 @@ function publishOne(
   const name = nameOf(channel);
   // A message that history may not have stored is an error. Replying 0 would wrongly mean that there are no
   // subscribers.
-  const counted = ({ success, problem }: PublishResult): void =>
-    done(problem === undefined ? null : `ERR ${problem}`, success);
+  const counted = (result: PublishResult): void => {
+    switch (result.kind) {
+      case 'accepted':
+      case 'duplicate':
+        return done(null, result.success);
+      case 'refused':
+      case 'unknown':
+        return done(`ERR ${result.problem}`, 0);
+      default:
+        result satisfies never;
+    }
+  };
   const refused =
     validateChannelName(name) ?? client.context.mesh.publish(name, Buffer.from(data), !isUtf8(data), counted)?.text;
   if (refused !== undefined) done(`ERR ${refused}`, 0);

@@ -9,7 +9,8 @@ import { recordDrop } from '../../drop-reasons.js';
 import { MAPS } from '../../features.js';
 import type { Append, Appended } from '../../frames/history.js';
 import type { HistoryRule } from '../../mesh-options.js';
-import { bytesOf, type Message, type PublishResult } from '../../message.js';
+import type { PublishResult, WriteFailure } from '../../message/outcome.js';
+import { bytesOf, type Message } from '../../message.js';
 import type { Peer, Session } from '../../peers/peer.js';
 import { overloaded, type PublishRefusal } from '../../publish-refusal.js';
 import { Fifo } from '../../util/fifo.js';
@@ -37,6 +38,10 @@ interface SupersededAttempt {
   /** Null if the attempt went to this node. */
   readonly peer: Peer | null;
   readonly session: Session | null;
+}
+
+function timedOut(kind: WriteFailure['kind'], leaderId: string, problem: string): WriteFailure {
+  return { kind, success: 0, fail: 1, unconfirmed: [leaderId], reason: 'timeout', problem };
 }
 
 export class Producer {
@@ -199,35 +204,38 @@ export class Producer {
       this.blocked.add(queue);
       return;
     }
+    // A former leader may have stored an earlier attempt, for example on the other side of a partition.
+    const kind = attempts === 1 ? 'refused' : 'unknown';
     if (outcome === 'full') {
       recordDrop(this.context, 'channel_full', { channel: queue.channel });
       const problem = `the message was not published because ${queue.channel} is full of messages that a consumer has not acknowledged (whenFull: refuse); retry later`;
-      return this.finish(item, { success, fail: 1, unconfirmed, problem, isFull: true });
+      return this.finish(item, { kind, success, fail: 1, unconfirmed, reason: 'channel_full', problem });
     }
     // The key belongs to a publish that bypassed the history.
     if (epoch === '' && attempts === 1 && item.key !== '' && !queue.rule.map)
-      return this.finish(item, { success, fail, unconfirmed, known: true });
+      return this.finish(item, { kind: 'duplicate', success, fail, unconfirmed });
     if (epoch === '') {
       const problem = queue.rule.map
         ? `the result of a write to ${queue.channel} is unknown because the leader's response was lost; the write may have been applied, so read the key or retry with the same idempotency key`
         : `the position of a message on ${queue.channel} is unknown: it was retried after newer messages had replaced it in the history; it may have been delivered`;
-      return this.fallBack(item, { success, fail: 1, unconfirmed: [from?.nodeId ?? this.context.selfId], problem });
+      return this.fallBack(item, timedOut('unknown', from?.nodeId ?? this.context.selfId, problem));
     }
     const position = { epoch, offset };
-    if (outcome === 'accepted') return this.finish(item, { success, fail, unconfirmed, position });
+    if (outcome === 'accepted') return this.finish(item, { kind: 'accepted', success, fail, unconfirmed, position });
     if (outcome === 'conflict') {
       const problem = `the message was not published because ${queue.channel} is at position ${formatPosition(position)}, which differs from ifPosition`;
-      return this.finish(item, { success, fail, unconfirmed, problem, isConflict: true });
+      return this.finish(item, { kind, success, fail, unconfirmed, reason: 'conflict', problem });
     }
     if (outcome !== 'known') {
       const problem = `the write did not change ${queue.channel} (${outcome})`;
-      return this.finish(item, { success, fail, unconfirmed, position, problem, unstored: outcome });
+      const map = { verdict: outcome, position };
+      return this.finish(item, { kind, success, fail, unconfirmed, reason: 'conflict', problem, map });
     }
-    if (attempts === 1) return this.finish(item, { success, fail, unconfirmed, position, known: true });
+    if (attempts === 1) return this.finish(item, { kind: 'duplicate', success, fail, unconfirmed, position });
     // An earlier attempt succeeded. If its delivery counts are lost, report a failure so that callers who see only
     // `success` and `fail` know that some deliveries are unconfirmed (rule 13).
     const leaderId = from?.nodeId ?? this.context.selfId;
-    this.fallBack(item, { success, fail: Math.max(1, fail), unconfirmed: [leaderId], position });
+    this.fallBack(item, { kind: 'accepted', success, fail: Math.max(1, fail), unconfirmed: [leaderId], position });
   }
 
   /** Finishes the publish with `result` once no earlier attempt can provide the delivery counts. */
@@ -240,7 +248,8 @@ export class Producer {
     const attempt = this.superseded.get(id);
     if (attempt?.peer !== from) return;
     const { outcome, epoch, offset, success, fail, unconfirmed } = result;
-    if (outcome === 'accepted') this.abandon(attempt.item, { success, fail, unconfirmed, position: { epoch, offset } });
+    if (outcome === 'accepted')
+      this.abandon(attempt.item, { kind: 'accepted', success, fail, unconfirmed, position: { epoch, offset } });
     this.forget(id, attempt.item);
   }
 
@@ -312,12 +321,12 @@ export class Producer {
     const leaderId = this.leaderIdOf(item.queue) ?? this.context.selfId;
     this.context.meter.count('history_publishes_failed_total');
     const cause = this.history.groupFor(channel).refusal(channel)?.text ?? `leader: ${leaderId}`;
-    this.abandon(item, {
-      success: 0,
-      fail: 1,
-      unconfirmed: [leaderId],
-      problem: `publish to ${channel} timed out waiting for all replicas (${cause}); the message may still be delivered, and retrying with the same idempotency key is safe`,
-    });
+    const wasSent = item.attempts > 0;
+    const effect = wasSent
+      ? 'the message may still be delivered, and retrying with the same idempotency key is safe'
+      : 'the message was not sent, so retrying is safe';
+    const problem = `publish to ${channel} timed out waiting for all replicas (${cause}); ${effect}`;
+    this.abandon(item, timedOut(wasSent ? 'unknown' : 'refused', leaderId, problem));
   }
 
   /** A publish that waits for a frozen replica gets the time for the change of leaders that follows. */

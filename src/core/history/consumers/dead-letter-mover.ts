@@ -1,7 +1,7 @@
 /** Moves the messages of a worker pool that have no attempts left to the dead-letter channel. */
 
 import { copyView } from '../../message/views.js';
-import type { Message, PublishResult } from '../../message.js';
+import type { Message } from '../../message.js';
 import { hash128 } from '../../peers/hash128.js';
 import type { Entry } from '../log/entry-log.js';
 import { formatPosition } from '../log/position.js';
@@ -21,7 +21,7 @@ export type PublishDurable = (
   channel: string,
   message: Omit<Message, 'channel'>,
   key: string,
-  done: (result: Pick<PublishResult, 'problem' | 'isFull'>) => void,
+  done: (result: { readonly problem?: string; readonly isFull?: boolean }) => void,
 ) => void;
 
 export class DeadLetterMover {

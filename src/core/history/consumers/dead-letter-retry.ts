@@ -3,6 +3,7 @@
  * skip them. The original messages cannot be leased again instead, because dead letters often outlive them.
  */
 
+import { fieldOf } from '../../message/codec.js';
 import { backendView, copyView } from '../../message/views.js';
 import { type HistoryOutcome, type Message, type Position, READ_ERRORS } from '../../message.js';
 import type { HistoryQuery } from '../client/query.js';
@@ -19,9 +20,8 @@ const PAGE_MESSAGES = 100;
 
 export type RetryOutcome = { readonly ok: true; readonly retried: number; readonly remaining: number } | Failure;
 
-/** A leader refuses such a message if it would push out a waiting one. The search spares other messages the parsing. */
-export const isRetriedDeadLetter = (headers: string): boolean =>
-  headers.includes('"retryOf"') && backendView({ headers }).retryOf !== undefined;
+/** A leader refuses such a message if it would push out a waiting one. */
+export const isRetriedDeadLetter = (headers: string): boolean => fieldOf(headers, 'retryOf') !== undefined;
 
 export interface RetryHost {
   readonly policies: ClusterRules;

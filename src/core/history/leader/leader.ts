@@ -10,7 +10,8 @@ import type { Append, StoredEntry } from '../../frames/history.js';
 import { isInternalChannel } from '../../internal-names.js';
 import { decodeCondition } from '../../message/condition-headers.js';
 import { isMapWrite, withoutSnapshotData } from '../../message/map-headers.js';
-import { bytesOf, type PublishResult } from '../../message.js';
+import type { DeliveryCounts } from '../../message/outcome.js';
+import { bytesOf } from '../../message.js';
 import type { Peer } from '../../peers/peer.js';
 import { endsAt } from '../log/condition.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
@@ -40,7 +41,7 @@ export const APPEND_REFUSED: AppendResult = {
   unconfirmed: [],
 };
 
-const NOT_ROUTED: PublishResult = { success: 0, fail: 0, unconfirmed: [] };
+const NOT_ROUTED: DeliveryCounts = { success: 0, fail: 0, unconfirmed: [] };
 const IGNORE_RESULT: AppendCallback = () => {};
 
 /** The approximate memory overhead of an uncommitted entry. */
@@ -310,7 +311,7 @@ export class Leader {
     const { epoch } = position;
     if (entry.key !== '' && !isInternalChannel(stream.name) && !this.owner.ruleFor(stream.name)?.map)
       this.owner.host.leaderKeys.committed(stream.name, entry.key, position);
-    const respond = ({ success, fail, unconfirmed }: PublishResult): void =>
+    const respond = ({ success, fail, unconfirmed }: DeliveryCounts): void =>
       pending.respondToPublisher({ outcome: 'accepted', epoch, offset, success, fail, unconfirmed });
     if (pending.isShared) pending.respondToDuplicates({ ...APPEND_REFUSED, outcome: 'known', epoch, offset });
     const message = { channel: stream.name, data: entry.data, binary: entry.binary, position, headers: entry.headers };

@@ -1,7 +1,7 @@
 import t from 'tap';
 import type { Append } from '../../../../src/core/frames/history.js';
 import { Producer } from '../../../../src/core/history/client/producer.js';
-import type { PublishResult } from '../../../../src/core/message.js';
+import type { PublishResult } from '../../../../src/core/message/outcome.js';
 import type { Peer } from '../../../../src/core/peers/peer.js';
 import { testClock } from '../../test-clock.js';
 import { stub, testContext } from '../fixtures.js';
@@ -88,7 +88,7 @@ t.test("Producer: resends a channel's publishes in order after a refusal", async
     { success: 0, fail: 1, unconfirmed: ['there'], position: { epoch: 'a-1', offset: 1 } },
     { success: 2, fail: 1, unconfirmed: [], position: { offset: 2 } },
   ]);
-  t.notOk(results[0].known, 'a retry is not reported as a duplicate');
+  t.equal(results[0].kind, 'accepted', 'a retry is not reported as a duplicate');
 });
 
 /** Sends a publish to one leader and resends it to another. */
@@ -114,7 +114,10 @@ t.test("Producer: reports the former leader's delivery counts, whichever respons
     if (isRetryFirst) respondSecond('known');
     respondFirst('accepted');
     if (!isRetryFirst) respondSecond('known');
-    t.strictSame([results, producer.waiting], [[{ success: 2, fail: 1, unconfirmed: [], position: POSITION }], 0]);
+    t.strictSame(
+      [results, producer.waiting],
+      [[{ kind: 'accepted', success: 2, fail: 1, unconfirmed: [], position: POSITION }], 0],
+    );
   }
 });
 
@@ -127,7 +130,11 @@ t.test('Producer: reports unconfirmed deliveries once the former leader cannot p
     if (cause === 'refusal') respondFirst('refused');
     if (cause === 'lost session') former.session = {};
     run(cause === 'timeout' ? 525 : 25);
-    t.strictSame([results, counted], [[{ success: 0, fail: 1, unconfirmed: ['next'], position: POSITION }], []], cause);
+    t.strictSame(
+      [results, counted],
+      [[{ kind: 'accepted', success: 0, fail: 1, unconfirmed: ['next'], position: POSITION }], []],
+      cause,
+    );
   }
 });
 
@@ -165,7 +172,7 @@ t.test('Producer: reports a duplicate on the first attempt and samples the laten
   const { sent, timed, results, publish, respond, run } = setup();
   publish();
   respond(sent[0], 'known');
-  t.match(results, [{ known: true, unconfirmed: [], position: { offset: 1 } }]);
+  t.match(results, [{ kind: 'duplicate', unconfirmed: [], position: { offset: 1 } }]);
   for (let i = 2; i <= 32; i++) {
     publish();
     run(10);

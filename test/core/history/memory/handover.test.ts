@@ -1,6 +1,6 @@
 /** Transfers of many streams in the simulator. The tests count frames, so they do not depend on the machine's speed. */
 import t, { type Test } from 'tap';
-import type { PublishResult } from '../../../../src/core/message.js';
+import type { PublishResult } from '../../../../src/core/message/outcome.js';
 import type { Swarm } from '../../../../src/sim/scenario/swarm.js';
 import { bytes, HistoryStage } from '../../../sim/history-stage.js';
 
