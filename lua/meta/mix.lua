@@ -74,6 +74,8 @@ local redis = {}
 ---@field position? string Set if the channel has history.
 ---@field map? "state"|"set"|"remove" Set by `on_publish` on a map.
 ---@field key? string The key that a change to a map sets or removes.
+---@field sender? { user: string, client: string } Set by `mix.mesh.history` if a client published the message.
+---@field tags? table<string, string> Set by `mix.mesh.history` if the message has Centrifugo tags.
 
 ---@class lumesh.History
 ---@field messages lumesh.Message[]
@@ -266,6 +268,7 @@ function conn:clear_buffer() end
 ---@return string? err
 ---@return string? position
 ---@return string? code
+---@return string? outcome
 function mix.mesh.publish(channel, data, type, options) end
 
 ---Publishes like `mix.mesh.publish`, but does not wait for the result.
@@ -301,6 +304,7 @@ function mix.mesh.history(channel, options) end
 ---@return lumesh.MapWriteResult? result
 ---@return string? err
 ---@return string? code
+---@return string? outcome
 function mix.map.set(channel, key, data, type, options) end
 
 ---Removes a key from a map. Yields.
@@ -310,6 +314,7 @@ function mix.map.set(channel, key, data, type, options) end
 ---@return lumesh.MapWriteResult? result
 ---@return string? err
 ---@return string? code
+---@return string? outcome
 function mix.map.remove(channel, key, options) end
 
 ---Changes a key atomically. `fn` returns the new value, false to remove the key, or nil to change nothing. It runs again
@@ -320,6 +325,7 @@ function mix.map.remove(channel, key, options) end
 ---@return lumesh.MapWriteResult? result
 ---@return string? err
 ---@return string? code
+---@return string? outcome
 function mix.map.update(channel, key, fn) end
 
 ---Removes all keys from a map. Yields.
@@ -328,6 +334,7 @@ function mix.map.update(channel, key, fn) end
 ---@return lumesh.MapWriteResult? result
 ---@return string? err
 ---@return string? code
+---@return string? outcome
 function mix.map.clear(channel, options) end
 
 ---Reads a whole map, or one of its keys. Yields.
@@ -361,6 +368,7 @@ function mix.queue.push(topic, v) end
 ---@return table? result
 ---@return string? err
 ---@return string? code
+---@return string? outcome
 function mix.api.call(method, params) end
 
 ---Returns all bytes in the buffer, regardless of the read position.

@@ -40,6 +40,31 @@ export const CALL_SCENARIOS: Scenarios = {
     t.equal(proxy.count('publish'), 6);
   },
 
+  async 'reports a call as not executed only if that holds for every attempt'(t, { client, channel, urls }) {
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: [`http://127.0.0.1:${await claimPort()}`, proxy.url], ...LOGIN });
+    const error = { code: 'forbidden', message: 'refused', retry: false, executed: false };
+    const refusal = { status: 403, body: JSON.stringify({ error }) };
+    const listOf = (error) => ({ status: 200, body: JSON.stringify({ results: [{ channel, error }] }) });
+    const publish = async (...faults) => {
+      proxy.faults.push(...faults);
+      const failure = await client.run('publish', { channel, data: 'x' }).catch((thrown) => thrown);
+      return [failure.code, failure.executed ?? null];
+    };
+    const broadcast = async (...faults) => {
+      proxy.faults.push(...faults);
+      return (await client.run('broadcast', { channels: [channel], data: 'x' })).results[0].error.executed ?? null;
+    };
+    t.strictSame(await publish(refusal), ['forbidden', false]);
+    await client.run('connect', { url: proxy.url, ...LOGIN });
+    t.strictSame(await publish('reset', refusal), ['forbidden', null]);
+    const temporary = { ...error, retry: true };
+    t.equal(await broadcast(listOf(temporary), listOf(error)), false);
+    t.equal(await broadcast('reset', listOf(error)), null);
+    t.equal(await broadcast(listOf({ ...temporary, executed: undefined }), listOf(error)), null);
+    t.equal(await broadcast(listOf(temporary), 'reset', refusal), null);
+  },
+
   async 'iterates over a history and over the pages of a list'(t, { client, channel, api, id }) {
     const values = Array.from({ length: 103 }, (_, n) => ({ n }));
     t.strictSame(await client.run('messages', { channel }), []);

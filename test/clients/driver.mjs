@@ -4,7 +4,7 @@ import { createInterface } from 'node:readline';
 import * as library from '../../clients/typescript/dist/index.js';
 
 const send = (message) => console.log(JSON.stringify(message));
-const describe = ({ code, field, retry, message }) => ({ code, field, retry, message });
+const describe = ({ code, field, retry, executed, message }) => ({ code, field, retry, executed, message });
 const payloadOf = (data) => (data?.bytes ? Uint8Array.from(data.bytes) : data);
 
 let lumesh;

@@ -35,7 +35,8 @@ def send(**message):
 
 
 def describe(error):
-    return {"message": str(error), **{name: getattr(error, name, None) for name in ("code", "field", "retry")}}
+    names = ("code", "field", "retry", "executed")
+    return {"message": str(error), **{name: getattr(error, name, None) for name in names}}
 
 
 def begin(job):

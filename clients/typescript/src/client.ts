@@ -169,11 +169,17 @@ export class Lumesh {
     const results: Result[] = [];
     let pending = items.map((item, index) => ({ item, index }));
     if (pending.length === 0) return { results };
+    /** The items that any attempt may have published. */
+    const uncertain = new Set<number>();
     try {
       await this.transport.retry(options, async (send) => {
         const sent = pending.map(({ item }) => item);
-        const response = (await request(send, sent)) as { results: Result[] };
+        const response = (await request(send, sent).catch((error) => {
+          if (error?.executed !== false) for (const { index } of pending) uncertain.add(index);
+          throw error;
+        })) as { results: Result[] };
         pending.forEach(({ index }, i) => (results[index] = response.results[i]!));
+        for (const { index } of pending) if (errorOf(results[index]!)?.executed !== false) uncertain.add(index);
         pending = pending.filter(({ index }) => errorOf(results[index]!)?.retry);
         const errors = pending.map(({ index }) => errorOf(results[index]!)!);
         const [slowest] = errors.sort((a, b) => (b.retryAfterSeconds ?? 0) - (a.retryAfterSeconds ?? 0));
@@ -183,6 +189,7 @@ export class Lumesh {
       // After the first response, every item has its own result or error, which the caller needs.
       if (!(error instanceof LumeshError) || results.length === 0) throw error;
     }
+    for (const index of uncertain) delete errorOf(results[index]!)?.executed;
     return { results };
   }
 }

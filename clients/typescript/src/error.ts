@@ -6,6 +6,7 @@ export interface ErrorDetails {
   readonly retry: boolean;
   readonly field?: string | undefined;
   readonly retryAfterSeconds?: number | undefined;
+  readonly executed?: boolean | undefined;
 }
 
 const BRAND = Symbol.for('lumesh-client.LumeshError');
@@ -22,6 +23,8 @@ export class LumeshError extends Error {
   /** The parameter that caused the error. */
   readonly field: string | undefined;
   readonly retryAfterSeconds: number | undefined;
+  /** False if no attempt of the call had any effect. If it is undefined, the call may have been executed. */
+  executed: false | undefined;
 
   /** Makes `instanceof` work in a program that loads both the ES module and the CommonJS build. */
   static {
@@ -39,5 +42,6 @@ export class LumeshError extends Error {
     this.retry = details.retry;
     this.field = details.field;
     this.retryAfterSeconds = details.retryAfterSeconds;
+    this.executed = details.executed === false ? false : undefined;
   }
 }

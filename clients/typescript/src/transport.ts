@@ -110,6 +110,8 @@ export class Transport {
       try {
         return await attempt((method, body) => send(this.endpoints[node]!, `/v2/${method}`, body, limits));
       } catch (error) {
+        // A refusal says nothing about the earlier attempts.
+        if (error instanceof LumeshError && lastError && lastError.executed !== false) error.executed = undefined;
         if (!(error instanceof LumeshError && (error.retry || error.code === 'invalid_response'))) throw error;
         lastError = error;
         // Concurrent calls that fail on the same node move on by one node, not by one each.
@@ -142,7 +144,7 @@ export class Transport {
     if (release !== null) return release;
     signal?.throwIfAborted();
     const message = 'the call timed out while too many requests were in flight; use batch or raise maxInFlight';
-    throw lastError ?? new LumeshError({ code: 'timeout', message, retry: true });
+    throw lastError ?? new LumeshError({ code: 'timeout', message, retry: true, executed: false });
   }
 }
 
@@ -172,7 +174,9 @@ async function send(
     const [code, message] = isTimeout
       ? ['timeout', `${url} did not respond within ${seconds.toFixed(1)} seconds`]
       : ['unreachable', `the request to ${url} failed: ${describe(cause)}`];
-    throw new LumeshError({ code, message, retry: true }, { cause });
+    const error = new LumeshError({ code, message, retry: true }, { cause });
+    if (wasNeverSent(error)) error.executed = false;
+    throw error;
   } finally {
     clearTimeout(timer);
     signal?.removeEventListener('abort', exchange.abort);

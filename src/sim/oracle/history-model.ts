@@ -89,6 +89,8 @@ export class HistoryModel {
   failed = 0;
   /** The message ID for each channel and position. */
   private readonly at = new Map<string, number>();
+  /** Whether each message was refused or has appeared at a position. */
+  private readonly fates = new Map<number, 'refused' | 'stored'>();
   private readonly epochs = new Map<string, Moment>();
   /** Indexed by message ID. */
   private readonly publishedAt: Moment[] = [];
@@ -127,6 +129,7 @@ export class HistoryModel {
     this.note(node, () => `result of h#${id}: ${JSON.stringify(result)}`, channel);
     if (!isSuccess(result)) {
       this.failed++;
+      if (result.kind === 'refused' && once) this.settleFate(id, channel, 'refused');
       return;
     }
     if (result.position === undefined)
@@ -148,10 +151,17 @@ export class HistoryModel {
   place(id: number, channel: string, position: Position): void {
     const key = nameOf(channel, position);
     const known = this.at.get(key);
+    this.settleFate(id, channel, 'stored');
     this.seeEpoch(channel, position);
     if (known === undefined) this.at.set(key, id);
     else if (known !== id)
       this.oracle.reportViolation('unique positions', `${key} is both h#${known} and h#${id}`, channel);
+  }
+
+  private settleFate(id: number, channel: string, fate: 'refused' | 'stored'): void {
+    if ((this.fates.get(id) ?? fate) !== fate)
+      this.oracle.reportViolation('a refused message is not stored', `h#${id} was refused but was stored`, channel);
+    this.fates.set(id, fate);
   }
 
   /** Returns the time at which the message at this position was published, if the position is known. */

@@ -6,7 +6,8 @@ class LumeshError(Exception):
 
     `code` is one of the API's error codes, or one that the client adds: `unreachable`, `timeout`, `invalid_response`,
     `not_recovered`, `lease_lost`, `job_timeout` or `invalid_signature`. `retry` is true if repeating the call can help,
-    and `field` names the parameter that caused the error, as the API spells it.
+    and `field` names the parameter that caused the error, as the API spells it. `executed` is False if no attempt
+    of the call had any effect, and None if the call may have been executed.
     """
 
     def __init__(
@@ -16,6 +17,7 @@ class LumeshError(Exception):
         retry: bool = False,
         field: str | None = None,
         retry_after_seconds: float | None = None,
+        executed: bool | None = None,
     ) -> None:
         super().__init__(code, message)
         self.code = code
@@ -23,6 +25,7 @@ class LumeshError(Exception):
         self.retry = retry
         self.field = field
         self.retry_after_seconds = retry_after_seconds
+        self.executed = executed
 
     def __str__(self) -> str:
         return f"{self.message} ({self.code})"

@@ -60,6 +60,8 @@ class ListCall(Call[ListResultT]):
         self._original = params
         self._pending = list(range(len(getattr(params, field))))
         self._merged: ListResultT | None = None
+        self._uncertain: set[int] = set()
+        """The items that any attempt may have published."""
 
     def accept(self, result: ListResultT) -> ListResultT:
         if len(result.results) != len(self._pending):
@@ -68,19 +70,32 @@ class ListCall(Call[ListResultT]):
         results: list[Any] = merged.results
         for index, one in zip(self._pending, list[Any](result.results), strict=True):
             results[index] = one
+            if (failure := _error_of(one)) and failure.executed is not False:
+                self._uncertain.add(index)
         self._pending = [index for index in self._pending if (error := _error_of(results[index])) and error.retry]
         if not self._pending:
-            return merged
+            return self._finish(merged)
         items = getattr(self._original, self._field)
         self.params = dataclasses.replace(self._original, **{self._field: [items[index] for index in self._pending]})
         errors = (results[index].error for index in self._pending)
         raise to_exception(max(errors, key=lambda error: error.retry_after_seconds or 0))
 
+    def failed(self, error: LumeshError) -> None:
+        if error.executed is not False:
+            self._uncertain.update(self._pending)
+
     def give_up(self, error: LumeshError) -> ListResultT:
         # After the first response, every item has its own result or error, which the caller needs.
         if self._merged is None:
             raise error
-        return self._merged
+        return self._finish(self._merged)
+
+    def _finish(self, merged: ListResultT) -> ListResultT:
+        results: list[Any] = merged.results
+        for index in self._uncertain:
+            if error := _error_of(results[index]):
+                results[index] = dataclasses.replace(results[index], error=dataclasses.replace(error, executed=None))
+        return merged
 
 
 def _error_of(result: object) -> api.ApiError | None:

@@ -13,7 +13,7 @@ URL_HINT = "check that url is the API port of lumesh 0.6 or later"
 
 
 def to_exception(error: api.ApiError) -> LumeshError:
-    return LumeshError(error.code, error.message, error.retry, error.field, error.retry_after_seconds)
+    return LumeshError(error.code, error.message, error.retry, error.field, error.retry_after_seconds, error.executed)
 
 
 def parse_response(url: str, response: Response, kind: type[ResultT]) -> ResultT:

@@ -64,6 +64,9 @@ class Call(Generic[ResultT]):
         """Returns the call's result, or raises an error if part of the call must be repeated."""
         return result
 
+    def failed(self, error: LumeshError) -> None:
+        """Called with the error of each attempt, whose `executed` then describes only that attempt."""
+
     def give_up(self, error: LumeshError) -> ResultT:
         """Ends the call after its last attempt has failed."""
         raise error
@@ -141,7 +144,7 @@ class Attempts(Generic[ResultT]):
 
     def _give_up_waiting(self) -> ResultT:
         message = "the call timed out while too many requests were in flight; use batch or raise max_in_flight"
-        return self._call.give_up(self._last_error or LumeshError("timeout", message, retry=True))
+        return self._call.give_up(self._last_error or LumeshError("timeout", message, retry=True, executed=False))
 
     def _encode(self) -> None:
         self._params = self._call.params
@@ -157,8 +160,17 @@ class Attempts(Generic[ResultT]):
     def _result(self, request: Request, response: Response) -> ResultT:
         return self._call.accept(parse_response(request.url, response, result_type(self._params)))
 
+    def _track_effect(self, error: LumeshError) -> None:
+        """Makes `executed` describe all attempts so far."""
+        if isinstance(error, NotSentError):
+            error.executed = False
+        self._call.failed(error)
+        if self._last_error is not None and self._last_error.executed is not False:
+            error.executed = None
+
     def _delay_after(self, error: LumeshError) -> float | None:
         """Moves on to the next node, and returns the delay before the next attempt, or None if there is none."""
+        self._track_effect(error)
         if not error.retry and error.code != "invalid_response":
             return None
         nodes = len(self._cluster.endpoints)

@@ -19,6 +19,8 @@ class ApiError:
     """True if repeating the call can help."""
     retry_after_seconds: float | None = None
     """How long to wait before the retry."""
+    executed: bool | None = None
+    """False if the call certainly had no effect. Otherwise it is absent."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -11,6 +11,8 @@ export interface ApiError {
   retry: boolean;
   /** How long to wait before the retry. */
   retryAfterSeconds?: number | undefined;
+  /** False if the call certainly had no effect. Otherwise it is absent. */
+  executed?: boolean | undefined;
 }
 
 export interface PublishResult {

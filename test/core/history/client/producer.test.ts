@@ -201,3 +201,26 @@ t.test('Producer: uses a response that arrived while the event loop was blocked 
   stall(60_000, () => respond(sent[0], 'accepted'));
   t.match(results, [{ success: 2, position: { offset: 1 } }]);
 });
+
+t.test('Producer: a timeout is a refusal only if the publish was never sent', async (t) => {
+  const { peer, results, publish, run } = setup();
+  publish();
+  peer.session = null;
+  publish();
+  run(1025);
+  t.strictSame(
+    results.map(({ kind }) => kind),
+    ['unknown', 'refused'],
+  );
+});
+
+t.test("Producer: a leader's rejection is a refusal only if no earlier attempt was sent", async (t) => {
+  for (const outcome of ['conflict', 'full', 'too_many_keys']) {
+    const first = setup();
+    first.publish();
+    first.respond(first.sent[0], outcome);
+    const second = setupLeaderChange();
+    second.respondSecond(outcome);
+    t.strictSame([first.results[0].kind, second.results[0].kind], ['refused', 'unknown']);
+  }
+});
