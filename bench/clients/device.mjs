@@ -164,8 +164,9 @@ class SseDevice extends Device {
     const headers = { 'last-event-id': this.#lastEventId };
     const request = get({ host: '127.0.0.1', port: this.node.port, path, headers, agent: false }, (response) => {
       responded();
-      this.isReady = response.statusCode === 200;
-      if (response.statusCode === 200) this.attempts = 0;
+      const isAccepted = response.statusCode === 200 && !response.headers['retry-after'];
+      this.isReady = isAccepted;
+      if (isAccepted) this.attempts = 0;
       else this.fleet.failed(`status ${response.statusCode}`);
       let rest = '';
       response.on('data', (chunk) => {

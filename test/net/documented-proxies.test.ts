@@ -5,15 +5,17 @@ import { Centrifuge } from 'centrifuge';
 import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
 import { packagePath } from '../../src/runtime/package-path.js';
+import { browserPath, startBrowser } from '../console/browser.js';
 import { temporaryDirectory } from '../directories.js';
 import { missing } from '../missing.js';
-import { Client, startNode } from '../node/cluster.js';
+import { Client, post, startNode } from '../node/cluster.js';
 import { claimPorts } from '../ports.js';
 import { nginxConfig, startFront } from '../proxies.js';
 import { until } from '../until.js';
 
 /** Both nodes use the same ports, as they would on separate hosts. */
 const NODES = ['127.0.0.1', '127.0.0.2'];
+const MAX_CONNECTIONS = 8;
 const CERTIFICATE = packagePath('test/gateway/certificates/one');
 const HOLD = `
   function on_message(msg)
@@ -122,4 +124,76 @@ t.test('Documented proxies: preserve the client address and fail over when a nod
   await first.close();
   for (const front of running)
     for (let k = 0; k < 4; k++) t.match(await whoAmI(front), /^127\.0\.0\.9:/, 'the remaining node accepts the client');
+});
+
+/** Starts two nodes behind all installed proxies. */
+async function startBehindProxies(t: Test) {
+  const entry = join(t.testdir({ 'entry.lua': `${HOLD}\nfunction on_sse() return true end` }), 'entry.lua');
+  const [port, ...ports] = await claimPorts(1 + TOOLS.length);
+  const nodes = [];
+  for (const [i, bind] of NODES.entries()) {
+    const cluster = { seeds: nodes.map(({ addresses }) => addresses.peers) };
+    const servers = [{ port, bind, entry, centrifuge: true, maxConnections: MAX_CONNECTIONS }];
+    nodes.push(await startNode(`node-${i + 1}`, { cluster, servers, history: [{ channels: ['a'], size: 10 }] }));
+  }
+  t.teardown(() => Promise.all(nodes.map((node) => node.close())));
+  const proxies = TOOLS.map((tool, i) => ({ ...tool, front: ports[i] })).filter(
+    (tool) => !missing(...tool.versionCommand),
+  );
+  await Promise.all(proxies.map((proxy) => run(t, proxy, proxy.front, [0, port])));
+  /** Fills both nodes, and resolves with a function that makes room again. */
+  const fill = async () => {
+    const clients = [];
+    const add = (address) =>
+      Client.open(`${address}:${port}`).then(
+        (client) => clients.push(client) > 0,
+        () => false,
+      );
+    for (const address of NODES) for (let i = 0; i < MAX_CONNECTIONS; i++) await until(() => add(address));
+    return () => clients.map((client) => client.close());
+  };
+  return { nodes, proxies, fill };
+}
+
+t.test('Documented proxies: pass on the refusals of full nodes, and the clients retry', async (t) => {
+  const { nodes, proxies, fill } = await startBehindProxies(t);
+  let makeRoom = await fill();
+  for (const { name, front } of proxies) {
+    const request = async (path, init) => {
+      const response = await fetch(`http://127.0.0.1:${front}${path}`, init);
+      return `${response.status} ${await response.text()}`;
+    };
+    const headers = { accept: 'text/event-stream' };
+    for (const path of ['/sse?channel=a', '/connection/uni_sse', '/connection/sse?cf_connect={}'])
+      t.match(await request(path, { headers }), /^200 retry: \d+\n: This server is full.*\n$/, `${name}: ${path}`);
+    for (const path of ['/connection/http_stream', '/connection/uni_http_stream'])
+      t.match(await request(path, { method: 'POST', body: '{}' }), /^503 This server is full/, `${name}: ${path}`);
+    const endpoint = `http://127.0.0.1:${front}/connection/http_stream`;
+    const client = new Centrifuge([{ transport: 'http_stream', endpoint }], { maxReconnectDelay: 500 });
+    client.on('error', () => {}).connect();
+    await new Promise((resolve) => client.once('error', resolve));
+    makeRoom();
+    await t.resolves(client.ready(30_000), `${name}: centrifuge-js retries`);
+    client.disconnect();
+    makeRoom = await fill();
+  }
+  await t.test('Chromium', { skip: browserPath === null && 'Chromium is not installed' }, async (t) => {
+    const browser = await startBrowser();
+    t.teardown(() => browser.close());
+    const page = await browser.newPage();
+    await page.goto(`http://${nodes[0].addresses.clients[0]}/healthz`);
+    const urls = proxies.map(({ front }) => `http://127.0.0.1:${front}/sse?channel=a&lastEventId=-1`);
+    await page.evaluate(`
+      sources = ${JSON.stringify(urls)}.map((url) => new EventSource(url));
+      next = (name) => Promise.all(sources.map((source) => new Promise((resolve) => source.addEventListener(name, resolve))));
+      messages = next('message').then((events) => events.map(({ data }) => data));
+      next('error').then(() => true)`);
+    await post(nodes[0], '/v2/publish', { channel: 'a', data: 'hello' });
+    makeRoom();
+    t.strictSame(
+      await page.evaluate('messages'),
+      urls.map(() => 'hello'),
+    );
+  });
+  makeRoom();
 });

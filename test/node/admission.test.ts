@@ -129,7 +129,7 @@ function openClients() {
     });
   const stream = (path: string, init = {}) =>
     fetch(`http://${web}${path}`, init).then(
-      ({ status, body }) => body!.cancel().then(() => status),
+      ({ status, headers, body }) => body!.cancel().then(() => `${status} ${headers.get('retry-after')}`),
       () => 'closed',
     );
   const socket = connect(Number(portOf(tcp)), '127.0.0.1').on('error', () => {});
@@ -146,9 +146,9 @@ function openClients() {
 }
 
 t.test('Admission: waiting handshakes succeed when the queue opens', async (t) => {
-  t.strictSame(await whileFull(logins.queue, 'opens', openClients), ['open', 'open', 200, 200, 'open']);
+  t.strictSame(await whileFull(logins.queue, 'opens', openClients), ['open', 'open', '200 null', '200 null', 'open']);
 });
 
 t.test('Admission: handshakes are refused in the way that makes their clients retry', async (t) => {
-  t.strictSame(await whileFull(logins.queue, 'refuses', openClients), ['503 1', '503 1', 'closed', 'closed', 'closed']);
+  t.strictSame(await whileFull(logins.queue, 'refuses', openClients), ['503 1', '503 1', '200 1', '503 1', 'closed']);
 });

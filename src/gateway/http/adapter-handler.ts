@@ -1,7 +1,4 @@
-/**
- * Serves an adapter's HTTP streams and command requests on its WebSocket port. If the listener is full or draining, the
- * connection is closed without a response so that the client retries.
- */
+/** Serves an adapter's HTTP streams and command requests on its WebSocket port. */
 
 import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import { REQUESTS_FULL, SMALL_REQUEST_BYTES } from '../../flow-control/heap-budget.js';
@@ -14,6 +11,7 @@ import { readBody, whenAdmitted } from './body.js';
 import { serveExchange } from './exchange-handler.js';
 import type { ExchangeHost } from './http-exchange.js';
 import { corsHeaders, type HeaderList, preflightHeaders, RETRY_AFTER, STREAM_HEADERS } from './response-headers.js';
+import { FULL_OR_DRAINING, retryByEmptyStream, retryByStatus } from './retry-later.js';
 import { remover, type StreamConnection } from './stream-connection.js';
 
 /** An HTTP request handler. */
@@ -78,13 +76,16 @@ export class HttpStreamHandler implements ExchangeHost {
     const head = this.validate(res, req, ['get', 'post']);
     if (head === null) return;
     const remoteAddress = this.addressOf(res, req);
-    if (this.isUnavailable(remoteAddress)) return void res.close();
+    const retryLater = req.getHeader('accept').includes('text/event-stream')
+      ? retryByEmptyStream(this.shared.responder, res, head, this.options.random)
+      : retryByStatus(this.shared.responder, res, head);
+    if (this.isUnavailable(remoteAddress)) return readBody(res, req, 0, () => retryLater(FULL_OR_DRAINING));
     const request = requestOf(req, remoteAddress);
     const begin = (body: Buffer | null): void => {
       const id = this.options.newClientId();
       const stream = new HttpStreamConnection(id, remoteAddress, app, res, this.shared, remover(this.connections, id));
       this.connections.set(id, stream);
-      stream.whenAdmitted([request, body], () =>
+      stream.whenAdmitted([request, body], retryLater, () =>
         this.shared.script.handshake(stream, request, (decision) => this.decide(stream, decision, res, head, body)),
       );
     };
@@ -92,7 +93,7 @@ export class HttpStreamHandler implements ExchangeHost {
     // The listener can fill up or start draining while the body arrives.
     else
       this.read(res, req, head, remoteAddress, null, (body) =>
-        this.isUnavailable(remoteAddress) ? res.close() : begin(body),
+        this.isUnavailable(remoteAddress) ? retryLater(FULL_OR_DRAINING) : begin(body),
       );
   }
 
@@ -105,6 +106,7 @@ export class HttpStreamHandler implements ExchangeHost {
   ) {
     if (!stream.isPending) return;
     if (!decision.accept) {
+      if (decision.status === 503) return stream.cut(decision.body.trim());
       stream.cleanUp();
       return this.shared.responder.refuse(res, decision.status, decision.body, head);
     }
@@ -145,8 +147,10 @@ export class HttpStreamHandler implements ExchangeHost {
   ): void {
     const { shared } = this;
     const maxBytes = route?.maxBodyBytes ?? shared.maxPayload;
+    const refuse = (cause: string): void =>
+      retryByStatus(shared.responder, res, head)(`Cannot accept the request: ${cause}.`);
     const read = (body: Buffer | null): void => {
-      if (body !== null) return whenAdmitted(shared, res, body, done);
+      if (body !== null) return whenAdmitted(shared, res, body, done, refuse);
       const setting = route?.maxBodyBytes === undefined ? 'maxPayloadBytes' : route.maxBodySource;
       const error = `the request body exceeds ${maxBytes} bytes${setting === undefined ? '' : ` (${setting})`}`;
       shared.refused(address, { status: 413, body: error, drop: 'too_large' });

@@ -58,17 +58,18 @@ export function readBody(
 
 /**
  * Passes a complete body to `handle`, in a later tick if the node is overloaded. Does not call it if the client
- * disconnects first.
+ * disconnects first. Calls `refuse` instead if the node runs out of memory for input.
  */
 export function whenAdmitted(
   { inputThrottle, unfinished }: { readonly inputThrottle: InputThrottle; readonly unfinished: InboundBudget },
   res: HttpResponse,
   body: Buffer,
   handle: (body: Buffer) => void,
+  refuse: (cause: string) => void,
 ): void {
   if (inputThrottle.admits(body.length)) return handle(body);
   let waiting: Buffer | null = body;
-  const sender: InboundSource = { rejectPartial: () => res.close() };
+  const sender: InboundSource = { rejectPartial: (cause) => take() !== null && refuse(cause) };
   const take = (): Buffer | null => {
     const taken = waiting;
     waiting = null;

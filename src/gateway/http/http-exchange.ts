@@ -43,6 +43,7 @@ export class HttpExchange implements Exchange, InboundSource {
   /** The body, until it is passed to the adapter. */
   private body: Buffer = NO_BODY;
   private reservation: Reservation | null = null;
+  private route!: ExchangeRoute;
   private held: HeldRequest | null = null;
 
   constructor(
@@ -72,6 +73,7 @@ export class HttpExchange implements Exchange, InboundSource {
     const { shared } = this.host;
     let bytes = REQUEST_BYTES + this.query.length + body.length;
     for (const [name, value] of this.headers) bytes += HEADER_BYTES + name.length + value.length;
+    this.route = route;
     this.body = body;
     this.res.onAborted(() => {
       this.isOver = true;
@@ -120,8 +122,8 @@ export class HttpExchange implements Exchange, InboundSource {
     this.reservation = null;
   }
 
-  rejectPartial(): void {
-    this.res.close();
+  rejectPartial(cause: string): void {
+    this.route.overloaded(this, cause);
   }
 
   respond(reply: Reply, substitute?: Reply): void {

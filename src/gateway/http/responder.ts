@@ -42,7 +42,7 @@ const RESPONSES_PER_TICK = 500;
 const MAX_UNPACED_BYTES = 16_384;
 const CLOSE = ['connection', 'close'] as const;
 const JSON_TYPE = ['content-type', 'application/json'] as const;
-const TEXT_TYPE = ['content-type', 'text/plain; charset=utf-8'] as const;
+const TEXT_TYPE = 'text/plain; charset=utf-8';
 
 export class Responder {
   private responsesInTick = 0;
@@ -69,11 +69,11 @@ export class Responder {
   }
 
   /**
-   * Sends a plain-text error and closes the connection. `body` is null for a HEAD request. `headers` should include the
+   * Sends a refusal and closes the connection. `body` is null for a HEAD request. `headers` should include the
    * CORS headers, without which a web page sees only a network error.
    */
-  refuse(res: HttpResponse, status: number, body: string | null, headers: HeaderList = []): void {
-    this.send(res, { status, headers: [...headers, TEXT_TYPE], body, close: true });
+  refuse(res: HttpResponse, status: number, body: string | null, headers: HeaderList = [], type = TEXT_TYPE): void {
+    this.send(res, { status, headers: [...headers, ['content-type', type]], body, close: true });
   }
 
   /**

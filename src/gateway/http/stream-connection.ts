@@ -9,6 +9,7 @@ import { ClientConnection } from '../client-connection.js';
 import { type CloseReason, SLOW_CONSUMER } from '../close-reasons.js';
 import type { WebSocketHandler } from '../handlers.js';
 import type { ListenerContext } from '../listener-context.js';
+import type { RetryLater } from './retry-later.js';
 import { StreamingResponse } from './streaming-response.js';
 
 export abstract class StreamConnection extends ClientConnection<WebSocketHandler> implements FramedConnection {
@@ -16,6 +17,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   protected readonly response: StreamingResponse;
   /** `asked`: waiting for the handler's decision. `joining`: accepted, but the response has not started. */
   protected phase: 'asked' | 'joining' | 'open' | 'over' = 'asked';
+  private retryLater: RetryLater | null = null;
 
   constructor(
     id: string,
@@ -78,11 +80,12 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   }
 
   /** Calls the listener's handler unless the node is overloaded or the client leaves first. */
-  whenAdmitted(request: unknown, callHandler: () => void): void {
+  whenAdmitted(request: unknown, retryLater: RetryLater, callHandler: () => void): void {
+    this.retryLater = retryLater;
     this.shared.admit(request, {
       isCancelled: () => !this.isPending,
       start: () => this.shared.callHandler(() => this.isPending && callHandler()),
-      refuse: () => this.cut(),
+      refuse: () => this.cut('This server is overloaded.'),
     });
   }
 
@@ -104,11 +107,11 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     return false;
   }
 
-  /** Aborts a stream whose authorization or subscriptions did not complete within the idle timeout. */
+  /** Refuses a stream whose authorization or subscriptions did not complete within the idle timeout. */
   expire(): void {
     if (this.phase === 'open') return;
     this.shared.recordClientDrop('handshake_timeout', this);
-    this.cut();
+    this.cut('The handshake timed out.');
   }
   /** Does nothing, because a stream has no input. */
   pause(): void {}
@@ -132,10 +135,11 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     this.cleanUp();
   }
 
-  /** Aborts the connection. Clients retry after a network error, but not after an HTTP error status. */
-  cut(): void {
+  /** Ends the stream so that the client retries. A response that has started is aborted. */
+  cut(reason = 'The stream was closed before it started.'): void {
     if (this.phase === 'over') return;
-    this.response.abort();
+    if (this.phase === 'open' || this.retryLater === null) this.response.abort();
+    else this.retryLater(reason);
     this.cleanUp();
   }
 

@@ -1,14 +1,12 @@
-/**
- * Serves `GET /sse` on a WebSocket listener, authorized by the script's `on_sse`. Temporary failures (draining,
- * connection limit, subscribe timeout) close the connection without a response, because browsers retry after a network
- * error but not after an HTTP error status.
- */
+/** Serves `GET /sse` on a WebSocket listener, authorized by the script's `on_sse`. */
 import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import { isAMap } from '../../core/map.js';
 import type { SubscribeOutcome } from '../../core/message.js';
+import { SUBSCRIBE_ERRORS } from '../../core/subscription-kind.js';
 import { endpointText } from '../../net/address.js';
 import type { HandshakeOutcome, WebSocketHandler } from '../handlers.js';
 import { corsHeaders, type HeaderList, preflightHeaders, STREAM_HEADERS } from '../http/response-headers.js';
+import { FULL_OR_DRAINING, retryByEmptyStream } from '../http/retry-later.js';
 import { remover } from '../http/stream-connection.js';
 import type { ListenerContext, ServerOptions } from '../listener-context.js';
 import { type HttpRejection, headerSizeRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
@@ -53,7 +51,8 @@ export class SseHandler {
     }
     const eventRequest = readEventRequest(query, lastEventId, config.maxSubscriptions);
     if (typeof eventRequest === 'string') return this.shared.responder.refuse(res, 400, `${eventRequest}\n`, cors);
-    if (this.isUnavailable(remoteAddress)) return void res.close();
+    const retryLater = retryByEmptyStream(this.shared.responder, res, cors, this.options.random);
+    if (this.isUnavailable(remoteAddress)) return retryLater(FULL_OR_DRAINING);
     const request = requestOf(req, remoteAddress);
     const id = newClientId();
     const stream = new SseConnection(
@@ -69,7 +68,9 @@ export class SseHandler {
     );
     this.connections.set(id, stream);
     const decide = (decision: HandshakeOutcome): void => this.decide(stream, decision, cors, res);
-    stream.whenAdmitted(request, () => this.shared.script.events?.(stream, request, eventRequest.channels, decide));
+    stream.whenAdmitted(request, retryLater, () =>
+      this.shared.script.events?.(stream, request, eventRequest.channels, decide),
+    );
   }
 
   private decide(stream: SseConnection, decision: HandshakeOutcome, cors: HeaderList, res: HttpResponse): void {
@@ -94,7 +95,7 @@ export class SseHandler {
           const text = isAMap(channel, 'server-sent events do not support maps, so subscribe over WebSocket');
           return this.shared.responder.refuse(res, 400, `${text}\n`, cors);
         }
-        if (!outcome.ok) return stream.cut();
+        if (!outcome.ok) return stream.cut(`Cannot subscribe: ${SUBSCRIBE_ERRORS[outcome.reason]}.`);
         this.joined(stream, channel, outcome);
         if (--waiting === 0) stream.begin(RETRY_MS + Math.floor(this.options.random.fraction() * RETRY_MS));
       };

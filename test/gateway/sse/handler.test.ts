@@ -146,25 +146,24 @@ t.test('SSE: sends missed messages, a ready event and live messages, with a posi
 });
 
 t.test(
-  'SSE: rejects unauthorized clients with a status, and aborts the connection on temporary failures',
+  'SSE: rejects unauthorized clients with a status, and sends only a reconnect delay on temporary failures',
   async (t) => {
     const { port, script, subscribes, counts, gateway } = await listening(t, {
       maxConnections: 1,
       origins: ['https://a.test'],
     });
     const status = (query: string, headers = {}) =>
-      fetch(`http://127.0.0.1:${port}/sse?${query}`, { headers }).then(
-        ({ status }) => status,
-        () => 'broken off',
+      fetch(`http://127.0.0.1:${port}/sse?${query}`, { headers }).then((response) =>
+        response.ok ? response.text() : response.status,
       );
     t.equal(await status('channel=secret'), 403);
     t.equal(await status('channel=a', { origin: 'https://b.test' }), 403);
     const failing = status('channel=a');
     const [[stream, , done]] = await subscribes.first(1);
-    t.equal(await status('channel=a'), 'broken off', 'the server is full');
+    t.match(await status('channel=a'), /^retry: \d{4}\n: This server is full.*\n$/);
     t.equal(counts.get('drops_total:connection_limit'), 1);
     done({ ok: false, reason: 'timeout' });
-    t.equal(await failing, 'broken off');
+    t.match(await failing, /^retry: \d{4}\n: Cannot subscribe: .*\n$/);
     t.equal((await script.closes.first(1))[0].connection, stream);
     t.equal(gateway.count(), 0);
     const allowed = Reader.open(port, 'channel=a', { origin: 'https://a.test' });
