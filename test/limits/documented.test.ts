@@ -326,7 +326,7 @@ t.test('Limits: Connections', async (t) => {
   // The second part is sent after all clients have had a response to the first.
   for (const [name, address, accepted, first, second] of [
     ['WebSocket', addresses.lua, /^HTTP\/1.1 101/, '', upgrade()],
-    ['SSE', addresses.lua, /^HTTP\/1.1 200/, '', 'GET /sse?channel=c HTTP/1.1\r\nHost: x\r\n\r\n'],
+    ['SSE', addresses.lua, /^HTTP\/1.1 200(?!.*retry-after)/s, '', 'GET /sse?channel=c HTTP/1.1\r\nHost: x\r\n\r\n'],
     ['TCP', addresses.tcp, /^ok/, '', 'subscribe c\n'],
     ['Centrifugo', addresses.centrifugo, /^HTTP\/1.1 101/, '', upgrade(PATHS.centrifugo)],
     ['Centrifugo streams with late bodies', addresses.centrifugo, /^HTTP\/1.1 200/, stream, command],
