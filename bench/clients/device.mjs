@@ -10,7 +10,7 @@ import { RawClient } from './websocket.mjs';
 export const SECRET = 'only-for-benchmarks-0123456789abcdef';
 export const PUSHER_KEY = 'bench';
 export const MAPS = 20;
-const TIMEOUT_MS = 5000;
+export const TIMEOUT_MS = 5000;
 const [MIN_DELAY_MS, MAX_DELAY_MS] = [500, 20_000];
 /** Each group of this many devices has one presence room. */
 const ROOM_GROUP = 200;
@@ -19,7 +19,7 @@ const backoff = (step) =>
   Math.min(MAX_DELAY_MS, MIN_DELAY_MS + Math.random() * Math.min(MAX_DELAY_MS, MIN_DELAY_MS * 2 ** step));
 const sign = (text, encoding) => createHmac('sha256', SECRET).update(text).digest(encoding);
 
-function tokenOf(user) {
+export function tokenOf(user) {
   const iat = Math.floor(Date.now() / 1000);
   const parts = [
     { alg: 'HS256', typ: 'JWT' },

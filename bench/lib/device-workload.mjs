@@ -3,19 +3,19 @@ import { MAPS, protocolOf } from '../clients/device.mjs';
 import { DeviceFleet } from './device-fleet.mjs';
 import { quick } from './measure.mjs';
 
-function positiveInteger(name, fallback) {
+export function positiveInteger(name, fallback) {
   const value = Number(process.env[name] ?? fallback);
   if (Number.isInteger(value) && value > 0) return value;
   throw new Error(`${name} must be a positive integer, not ${process.env[name]}`);
 }
 
 export const DEVICES = positiveInteger('BENCH_DEVICES', quick ? 200 : 20_000);
-const RATE = positiveInteger('BENCH_RATE', quick ? 20 : 200);
+export const RATE = positiveInteger('BENCH_RATE', quick ? 20 : 200);
 /** A recovery that takes longer is reported with this duration. */
 const MAX_RECOVERY_SECONDS = 120;
 const DELIVERY_SECONDS = 15;
 const TEXT = 'x'.repeat(100);
-const DEFAULT_VARIANT = { protocols: ['centrifuge'], presenceEvery: 10 };
+const DEFAULT_VARIANT = { devices: DEVICES, protocols: ['centrifuge'], presenceEvery: 10 };
 
 /** Calls `send` at a fixed rate, however slow the responses are. The returned function stops and awaits the open calls. */
 export function atRate(perSecond, send) {
@@ -45,8 +45,8 @@ export class DeviceWorkload {
   static async run(start, options, measure) {
     const variant = { ...DEFAULT_VARIANT, ...options };
     const workload = new DeviceWorkload(await start(variant), variant);
-    await workload.fleet.connect(DEVICES);
-    console.log(`  ${Math.round(process.uptime())} s: ${DEVICES} devices are connected`);
+    await workload.fleet.connect(variant.devices);
+    console.log(`  ${Math.round(process.uptime())} s: ${variant.devices} devices are connected`);
     const result = await measure(workload);
     await Promise.all(workload.cluster.servers.map((server) => server.stop('SIGKILL')));
     workload.fleet.close();
@@ -56,16 +56,19 @@ export class DeviceWorkload {
   constructor(cluster, variant) {
     this.cluster = cluster;
     this.variant = variant;
-    this.fleet = new DeviceFleet(DEVICES, cluster.addresses, { ...variant, hasConsumers: cluster.hasConsumers });
+    this.fleet = new DeviceFleet(variant.devices, cluster.addresses, {
+      ...variant,
+      hasConsumers: cluster.hasConsumers,
+    });
   }
 
   #nextMessage() {
     const id = this.published++;
-    return { channel: `user:${userOf(id)}`, data: { id, text: TEXT } };
+    return { channel: `user:${userOf(id, this.variant)}`, data: { id, text: TEXT } };
   }
 
   #confirm({ data: { id } }) {
-    if (protocolOf(this.variant.protocols, userOf(id)) !== 'pusher') this.#expected.push(id);
+    if (protocolOf(this.variant.protocols, userOf(id, this.variant)) !== 'pusher') this.#expected.push(id);
   }
 
   #fail = (error) => {
@@ -121,9 +124,9 @@ export class DeviceWorkload {
     const { out } = fleet;
     const missing = () => this.#expected.filter((id) => !fleet.received.has(id)).length;
     await fleet.until(() => missing() === 0, DELIVERY_SECONDS);
-    return { out, timeouts: fleet.timeouts / DEVICES, failed: this.failed, undelivered: missing() };
+    return { out, timeouts: fleet.timeouts / this.variant.devices, failed: this.failed, undelivered: missing() };
   }
 }
 
 /** The prime spreads consecutive messages over all inboxes. */
-const userOf = (id) => (id * 7919) % DEVICES;
+const userOf = (id, { devices }) => (id * 7919) % devices;

@@ -23,6 +23,7 @@ import { handover } from './handover.mjs';
 import { httpPublish } from './http-publish.mjs';
 import { inboxCosts } from './inbox-costs.mjs';
 import { INBOXES } from './inboxes.mjs';
+import { isolation } from './isolation.mjs';
 import { maps } from './maps.mjs';
 import { stalledReplays } from './replay.mjs';
 import { RESTARTS } from './restarts.mjs';
@@ -44,6 +45,7 @@ export const SCENARIOS = {
   ...INBOXES,
   erasure,
   ...DEVICE_SCENARIOS,
+  isolation,
   'inbox-costs': inboxCosts,
   ...DURABLE,
   consumers,
@@ -60,6 +62,7 @@ export const SCENARIOS = {
 export const PUBLISHED = Object.fromEntries(
   [
     'devices-kill',
+    'isolation',
     'fanout-remote',
     'channels',
     'latency',

@@ -13,7 +13,12 @@ import { startRedis } from './redis.mjs';
 import { selectedMain } from './release.mjs';
 
 export const NODES = [0, 1, 2];
+export const GATEWAY_ID = 'gateway';
 const INBOX = { size: 1000, ttlSeconds: 604_800 };
+const BUSY_CHANNELS = [
+  { channels: ['hall:*'], presence: true },
+  { channels: ['catalog'], map: {} },
+];
 /** The time limits of lumesh-client for one attempt and for a call. */
 const [ATTEMPT_MS, CALL_MS] = [10_000, 30_000];
 const agent = new Agent({ keepAlive: true, timeout: 2 * ATTEMPT_MS });
@@ -26,11 +31,12 @@ function post(port, path, body) {
     .catch((error) => ({ error }));
 }
 
-function historyRules({ hasMaps, hasForwarding }) {
+function historyRules({ hasMaps, hasForwarding, hasBusyChannels }) {
   const forward = hasForwarding ? [{ to: 'push:jobs', unacknowledgedSeconds: 2 }] : undefined;
   return [
     { channels: ['user:*'], durable: true, ...INBOX, forward },
     { channels: ['room:*'], presence: true },
+    ...(hasBusyChannels ? BUSY_CHANNELS : []),
     ...(hasMaps ? [{ channels: ['board:*'], map: {} }] : []),
     ...(hasForwarding ? [{ channels: ['push:jobs'], durable: true, size: 100_000 }] : []),
   ];
@@ -50,7 +56,7 @@ export async function startLumeshCluster(variant) {
       { port: ports[node], bind: '127.0.0.1', centrifuge: true },
       ...(variant.protocols.includes('pusher') ? [{ port: pusherPorts[node], bind: '127.0.0.1', ...pusher }] : []),
     ],
-    clients: { token: { hmacSecret: SECRET }, subscribe: ['user:{user}', 'room:*', 'board:*'] },
+    clients: { token: { hmacSecret: SECRET }, subscribe: ['user:{user}', 'room:*', 'hall:*', 'board:*'] },
     storage: { directory: join(folder, String(node)), bootstrap: NODES.length },
     history: historyRules(variant),
     logging: { level: process.env.BENCH_LOG ? 'info' : 'warn' },
@@ -59,7 +65,7 @@ export async function startLumeshCluster(variant) {
   const startNode = async (node) => {
     const file = join(folder, `${node}.yaml`);
     writeFileSync(file, JSON.stringify(configOf(node)));
-    servers[node] = await launch({ main }, ['--config', file]);
+    servers[node] = await launch({ main, env: variant.envByNode?.[node] }, ['--config', file]);
     await ready(apis[node], NODES.length);
   };
   await Promise.all(NODES.map(startNode));
@@ -72,6 +78,23 @@ export async function startLumeshCluster(variant) {
     apis,
     client,
     startNode,
+    /** Adds a node without a disk, and resolves with its process. */
+    async startGateway() {
+      const [[peer, port, grpcPort, redisPort, client]] = await freePorts(1, 5);
+      const { storage: _, cluster, ...shared } = configOf(0);
+      const file = join(folder, 'gateway.yaml');
+      const config = {
+        ...shared,
+        node: { id: GATEWAY_ID, role: 'gateway' },
+        cluster: { ...cluster, port: peer },
+        api: { port, grpcPort, redisPort },
+        servers: [{ ...shared.servers[0], port: client }],
+      };
+      writeFileSync(file, JSON.stringify(config));
+      const server = await launch({ main }, ['--config', file]);
+      await ready(port, NODES.length + 1);
+      return server;
+    },
     hasConsumers: true,
     addresses: NODES.map((node) => ({ port: ports[node], pusherPort: pusherPorts[node] })),
     publish: ({ channel, data }) => client.publish(channel, data),
@@ -81,7 +104,10 @@ export async function startLumeshCluster(variant) {
       const { results = [] } = await post(apis[node], '/v2/batch', { publishes });
       return results.map(({ error }) => !error);
     },
-    deaths: async () => (await client.call('events.list', {})).events.filter(({ event }) => event === 'dead').length,
+    async deaths(ignoredNode) {
+      const { events } = await client.call('events.list', { limit: 1000 });
+      return events.filter(({ event, fields }) => event === 'dead' && fields.member !== ignoredNode).length;
+    },
   };
 }
 
@@ -92,6 +118,7 @@ export async function startCentrifugoCluster() {
   const namespaces = [
     { name: 'user', history_size: INBOX.size, history_ttl: `${INBOX.ttlSeconds}s`, force_recovery: true },
     { name: 'room', presence: true, join_leave: true, force_push_join_leave: true },
+    { name: 'hall', presence: true },
   ];
   const configOf = (node) => ({
     http_server: { address: '127.0.0.1', port: ports[node] },
@@ -99,7 +126,13 @@ export async function startCentrifugoCluster() {
     http_api: { insecure: true },
     engine: { type: 'redis', redis: { address: `redis://127.0.0.1:${redis.address().port}` } },
     client: { token: { hmac_secret_key: SECRET } },
-    channel: { namespaces: namespaces.map((one) => ({ ...one, allow_subscribe_for_client: true })) },
+    channel: {
+      namespaces: namespaces.map((one) => ({
+        ...one,
+        allow_subscribe_for_client: true,
+        allow_presence_for_subscriber: true,
+      })),
+    },
     usage_stats: { disabled: true },
     log: { level: 'warn' },
   });

@@ -67,12 +67,15 @@ export async function startLumesh(count = 1, settings = {}, server = {}, spares 
 }
 
 /** Starts one process with `settings` and further command-line `flags`, without waiting for it. `main` selects another build. */
-export function launch({ main = selectedMain(), ...settings }, flags = []) {
+export function launch({ main = selectedMain(), env, ...settings }, flags = []) {
   const sets = Object.entries(settings)
     .filter(([, value]) => value !== '')
     .flatMap(([key, value]) => ['--set', `${key}=${value}`]);
   const nodeArgs = process.env.BENCH_NODE_ARGS?.match(/\S+/g) ?? [];
-  return startProgram(process.execPath, [...nodeArgs, main, 'start', ...flags, ...sets], null, { cwd: FOLDER });
+  return startProgram(process.execPath, [...nodeArgs, main, 'start', ...flags, ...sets], null, {
+    cwd: FOLDER,
+    env: { ...process.env, ...env },
+  });
 }
 
 /** Waits until a node is ready and knows at least `members` members. */
