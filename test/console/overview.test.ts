@@ -1,6 +1,7 @@
-/** Tests the traffic that a node records for the console's charts. Set SCREENSHOTS to a directory to save the page. */
+/** Tests the charts and the health banner of the Overview page. Set SCREENSHOTS to a directory to save the page. */
 import t from 'tap';
 import { startNodeWithClock } from '../manual-clock.js';
+import { startNode } from '../node/cluster.js';
 import { browserPath, startBrowser } from './browser.js';
 
 t.test(
@@ -31,5 +32,25 @@ t.test(
     await page.goto(url);
     t.match(await page.locator('.tile', { hasText: 'Publishes/s' }).innerText(), /15 min ago\s+max 50\s/);
     if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/charts.png` });
+  },
+);
+
+t.test(
+  'Console: a gateway is healthy, is labeled, and reports its samples',
+  { skip: browserPath === null && 'no Chromium' },
+  async (t) => {
+    const first = await startNode('node-1');
+    const gateway = await startNode('node-2', {
+      node: { role: 'gateway' },
+      cluster: { seeds: [first.addresses.peers] },
+    });
+    const browser = await startBrowser();
+    t.teardown(() => Promise.all([browser.close(), first.close(), gateway.close()]));
+    const url = `http://${first.addresses.api}`;
+    const page = await browser.newPage();
+    await page.goto(url);
+    await page.getByText('2 nodes, all healthy.').waitFor();
+    t.match(await page.locator('#overview .who').allInnerTexts(), [/node-1\s*this node$/, /node-2\s*gateway$/]);
+    t.match(await (await fetch(`${url}/v2/nodes.samples`)).json(), { nodes: [{ node: 'node-1' }, { node: 'node-2' }] });
   },
 );
