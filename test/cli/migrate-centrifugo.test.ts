@@ -202,7 +202,7 @@ t.test('Migrate: converts map namespaces of all modes, and reports what it narro
   t.ok(settings.storage.directory);
   for (const dropped of [
     /1\.map\.stream_ttl.*whatever their age/,
-    /1\.map\.max_page_size.*one reply/,
+    /1\.map\.max_page_size.*speed of each client/,
     /2\.map\.publish_proxy_enabled.*clients cannot write/,
     /2\.map\.allow_remove_for_subscriber.*map proxy/,
     /2\.map\.remove_client_on_unsubscribe.*keys that expire/,
