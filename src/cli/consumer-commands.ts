@@ -12,13 +12,14 @@ interface ConsumerOptions extends ApiCommandOptions {
 }
 
 export async function list(
-  options: ListOptions & ConsumerOptions,
+  options: ListOptions & ConsumerOptions & { readonly prefix?: string },
   channel: string | undefined,
   print: Print,
 ): Promise<void> {
   const unconfirmed = new Set<string>();
   const notes: string[] = [];
-  await printPages<ConsumerPage>(options, '/v1/consumers', { channel, user: options.userId }, print, (page) => {
+  const filter = { channel, prefix: options.prefix, user: options.userId };
+  await printPages<ConsumerPage>(options, '/v1/consumers', filter, print, (page) => {
     for (const node of page.unconfirmed) unconfirmed.add(node);
     for (const { channel, consumer, blockedBy } of page.consumers)
       if (blockedBy)

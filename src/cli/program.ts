@@ -338,6 +338,7 @@ function consumers(root: Command): void {
       .option('--user-id <id>', "the user of a client's consumer");
   withPaging(client('list', 'list consumers with their position, lag and pending messages'))
     .argument('[channel]', 'show only this channel')
+    .option('--prefix <text>', 'show only the channels that begin with this text')
     .option('--user-id <id>', 'show only the consumers of this user')
     .action(async (channel, options) => (await load()).list(options, channel, print));
   client('retry', "give a worker pool's dead letters back to its workers")

@@ -42,6 +42,7 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
     return this.userId;
   }
   set user(user: string) {
+    this.shared.users.delete(this.userId, this);
     this.userId = user;
     if (this.isOpen) this.reportConnect();
   }
@@ -110,13 +111,15 @@ export abstract class ClientConnection<Script extends ServerScript> extends Sess
     this.shared.observer.refused(this, refusal);
   }
 
-  /** Reports the open connection to running traces. */
+  /** Reports the open connection to the index of users and to running traces. */
   reportConnect(): void {
+    if (this.userId !== '' && this.isOpen) this.shared.users.add(this.userId, this);
     this.shared.observer.tracer?.connected(this);
   }
 
-  /** Reports the closed connection to running traces. `error` is null for a clean close. */
+  /** Reports the closed connection to the index of users and to running traces. `error` is null for a clean close. */
   protected reportDisconnect(error: string | null, server = this.closeReason): void {
+    this.shared.users.delete(this.userId, this);
     this.shared.observer.tracer?.disconnected(this, { server, error });
   }
 

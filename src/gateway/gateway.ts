@@ -4,6 +4,7 @@ import type { ServerConfig } from '../config/schema.js';
 import { type ClientObserver, NO_OBSERVER } from '../core/client-observer.js';
 import type { Connection } from '../core/connection.js';
 import type { Clock, LocalDelivery, Log, Meter, OutputThrottle, Random, Subscriber } from '../core/ports.js';
+import { MultiMap } from '../core/util/multi-map.js';
 import type { Admission } from '../flow-control/admission.js';
 import type { DrainExtension } from '../flow-control/drain-pacer.js';
 import { createHeapBudgets, type HeapBudget } from '../flow-control/heap-budget.js';
@@ -129,6 +130,7 @@ export class Gateway {
       requests: createHeapBudgets().requests,
       ...options,
       observer,
+      users: new MultiMap(),
       share,
       batcher: turn,
       readThrottle: intake,
@@ -181,6 +183,13 @@ export class Gateway {
 
   *connections(): Iterable<Connection & Closable & BufferedConnection> {
     for (const { connections } of this.groups()) yield* connections.values();
+  }
+
+  /** Returns a user's connections. Anonymous clients are not indexed, so an empty user ID returns all connections. */
+  connectionsOf(user: string): Iterable<Connection> {
+    return user === ''
+      ? this.connections()
+      : this.shared.users.get(user).flatMap(({ id }) => this.connection(id) ?? []);
   }
 
   /** Returns the number of open connections. */

@@ -6,6 +6,7 @@ import type { Refusal } from '../core/client-refusal.js';
 import { clientFields, recordDrop } from '../core/drop-reasons.js';
 import type { Message } from '../core/message.js';
 import type { Clock, Log, Meter, Random, Subscriber } from '../core/ports.js';
+import type { MultiMap } from '../core/util/multi-map.js';
 import { TokenBucket } from '../core/util/token-bucket.js';
 import type { Admission } from '../flow-control/admission.js';
 import { WAIT_MS, type Waiter } from '../flow-control/admission-queue.js';
@@ -50,6 +51,8 @@ export interface ServerOptions<Script> {
   readonly log: Log;
   readonly meter: Meter;
   readonly observer: ClientObserver;
+  /** The connections of all listeners by user ID, without the anonymous ones. */
+  readonly users: MultiMap<ClientIdentity>;
   readonly batcher: WriteBatcher;
   readonly readThrottle: ReadThrottle;
   readonly inputThrottle: InputThrottle;
@@ -92,6 +95,7 @@ export class ListenerContext<Script extends ServerScript> {
   readonly readThrottle: ReadThrottle;
   readonly inputThrottle: InputThrottle;
   readonly responder: Responder;
+  readonly users: MultiMap<ClientIdentity>;
   readonly outboundBudget: OutboundBudget;
   readonly outputPacer: OutputPacer;
   readonly unfinished: InboundBudget;
@@ -127,6 +131,7 @@ export class ListenerContext<Script extends ServerScript> {
       log,
       meter,
       observer,
+      users,
       batcher: turn,
       readThrottle: intake,
       inputThrottle,
@@ -149,6 +154,7 @@ export class ListenerContext<Script extends ServerScript> {
     this.meter = meter;
     this.log = log;
     this.observer = observer;
+    this.users = users;
     this.refusals = new TokenBucket(REFUSALS_PER_SECOND, REFUSAL_LOG_BURST, clock.now());
     this.batcher = turn;
     this.readThrottle = intake;

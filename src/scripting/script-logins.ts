@@ -3,12 +3,13 @@
  * connections, both to the script's own protocol and to an adapter's.
  */
 import { idOf } from '../access/claims.js';
-import type { ListName, RecordKey, Target } from '../access/revocation-target.js';
+import { type ListName, type RecordKey, type Target, targetOf } from '../access/revocation-target.js';
 import { Revocations, type TokenFacts } from '../access/revocations.js';
 import type { VerifiedToken } from '../access/token-verifier.js';
 import { UserConnections } from '../access/user-connections.js';
 import { MAX_CLOCK_SKEW_SECONDS } from '../config/clients-schema.js';
 import { recordDrop } from '../core/drop-reasons.js';
+import { MultiMap } from '../core/util/multi-map.js';
 import { Rejected } from '../jwt/verification-key.js';
 import type { ConnectionState } from './connection-state.js';
 import type { ScriptConnection, ScriptHost } from './host.js';
@@ -42,8 +43,16 @@ function factsOf({ user, sid, claims: { iat, exp, jti } }: VerifiedToken): Token
   return { user, sid, jti: idOf(jti), issuedAt, expiresAt };
 }
 
+const idsOf = ({ tokenUser, countedUser, sid, jti }: Login): string[] =>
+  [tokenUser, countedUser, sid ?? '', jti ?? ''].filter((id) => id !== '');
+
 export class ScriptLogins {
   private readonly logins = new Map<ConnectionState, Login>();
+  /**
+   * The connections by each ID through which they can be revoked. The gateway's index of users is not enough, because it has
+   * neither sessions nor unfinished handshakes.
+   */
+  private readonly byId = new MultiMap<ConnectionState>();
   private readonly revocations: Revocations;
   private readonly users: UserConnections;
 
@@ -67,7 +76,7 @@ export class ScriptLogins {
     const login = isRevocable && connection !== null ? this.loginOf(connection) : undefined;
     // The issuer's clock may be ahead, but the token cannot be newer than its first use.
     if (login !== undefined && (user !== '' || login.tokenUser === ''))
-      Object.assign(login, { tokenUser: user, sid, jti, since: Math.min(issuedAt, Date.now()) });
+      this.update(connection!, login, { tokenUser: user, sid, jti, since: Math.min(issuedAt, Date.now()) });
     return null;
   }
 
@@ -83,7 +92,7 @@ export class ScriptLogins {
       return text;
     }
     this.users.remove(login.countedUser);
-    login.countedUser = user;
+    this.update(connection, login, { countedUser: user });
     if (login.tokenUser === '') login.since = Date.now();
     return null;
   }
@@ -100,6 +109,7 @@ export class ScriptLogins {
     const login = this.logins.get(state);
     if (login === undefined) return;
     this.logins.delete(state);
+    for (const id of idsOf(login)) this.byId.delete(id, state);
     this.users.remove(login.countedUser);
   }
 
@@ -113,7 +123,13 @@ export class ScriptLogins {
       return key === undefined ? null : { list: 'sessions', key };
     };
     const closed: RecordKey[] = [];
-    for (const [state, { tokenUser, countedUser, sid, jti, since }] of this.logins) {
+    const sessions = [...changed.sessions].map((key) => targetOf({ list: 'sessions', key }));
+    const ids = [...changed.users, ...sessions.map(({ user, sid, jti }) => user || (sid ?? jti!))];
+    for (const state of new Set(ids.flatMap((id) => this.byId.get(id)))) {
+      // The script can close other connections when one of them closes.
+      const login = this.logins.get(state);
+      if (login === undefined) continue;
+      const { tokenUser, countedUser, sid, jti, since } = login;
       const session = changed.sessions.size === 0 ? null : bySession({ user: tokenUser, sid, jti });
       const record = session ?? byUser(tokenUser, since) ?? byUser(countedUser, since);
       if (record === null || state.connection.isClosing) continue;
@@ -121,6 +137,12 @@ export class ScriptLogins {
       closed.push(record);
     }
     return closed;
+  }
+
+  private update(connection: ScriptConnection, login: Login, changes: Partial<Login>): void {
+    const state = connection.scriptState as ConnectionState;
+    for (const id of idsOf(login)) this.byId.delete(id, state);
+    for (const id of idsOf(Object.assign(login, changes))) this.byId.add(id, state);
   }
 
   /** Returns undefined if the connection has closed, because nothing would release its entry. */

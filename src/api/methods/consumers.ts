@@ -272,10 +272,13 @@ export const CONSUMER_METHODS = {
   'consumers.list': method({
     summary: 'Lists consumers with their lag.',
     roles: READERS,
-    channels: ({ channel }) => (channel === '' ? null : [channel]),
+    channels: ({ channel, prefix }) => (channel !== '' ? [channel] : prefix !== '' ? [`${prefix}*`] : null),
     kind: 'read',
     params: z.strictObject({
       channel: channelFilter('Matches the consumers of this channel.'),
+      prefix: channelFilter(
+        'Matches the consumers of the channels that begin with this text, such as `user:1001:`. Without `channel` or `prefix`, a search for a user reads every stored channel.',
+      ),
       user: shortText
         .check(validatedBy(validateConsumerUser))
         .optional()

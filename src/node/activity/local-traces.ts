@@ -81,7 +81,7 @@ export class LocalTraces {
       if (connection?.isOpen && trace.matchesClient(connection))
         tracer.found(trace, connection, mesh.channelsOf(connection));
     };
-    if (user !== '') forEachBatched(clients.connections(), visit, () => {});
+    if (user !== '') forEachBatched(clients.connectionsOf(user), visit, () => {});
     else if (client !== '') visit(clients.connection(client));
     else {
       const { subscribers } = mesh.explain(channel);

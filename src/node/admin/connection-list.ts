@@ -14,8 +14,8 @@ import { hostOf } from '../settings/advertise.js';
 import { TopK } from './top-k.js';
 
 export interface Clients {
-  /** Returns all connections of this node. */
-  connections(): Iterable<Connection>;
+  /** Returns a user's connections on this node, or all connections if `user` is empty. */
+  connectionsOf(user: string): Iterable<Connection>;
   connection(clientId: string): Connection | undefined;
 }
 
@@ -109,7 +109,7 @@ function listOf(responses: ReadonlyMap<string, ConnectionPage | null>, limit: nu
   };
 }
 
-/** Visits each local connection that matches the filter. A filter by ID or channel avoids a full scan. */
+/** Visits each local connection that matches the filter. A filter by ID, user or channel avoids a full scan. */
 function find(
   mesh: Mesh,
   clients: Clients,
@@ -118,22 +118,18 @@ function find(
   done: () => void,
 ): void {
   const pattern = address === '' ? null : patternOf(patternName(address));
+  const subscribers = channel === '' ? null : mesh.subscribersTo(channel);
   const visit = (candidate: Connection | undefined): void => {
-    if (candidate === undefined || !candidate.isOpen) return;
+    if (candidate === undefined || !candidate.isOpen || subscribers?.has(candidate) === false) return;
     if ((user === '' || candidate.user === user) && (pattern?.matches(hostOf(candidate.remoteAddress)) ?? true))
       onMatch(candidate);
   };
   if (id !== '') {
-    const candidate = clients.connection(id);
-    if (candidate !== undefined && (channel === '' || mesh.subscribersTo(channel).has(candidate))) visit(candidate);
+    visit(clients.connection(id));
     return done();
   }
-  if (channel === '') return forEachBatched(clients.connections(), visit, done);
-  forEachBatched(
-    [...mesh.subscribersTo(channel)],
-    (candidate: Subscriber) => visit(clients.connection(candidate.id)),
-    done,
-  );
+  if (user !== '' || subscribers === null) return forEachBatched(clients.connectionsOf(user), visit, done);
+  forEachBatched([...subscribers], (candidate: Subscriber) => visit(clients.connection(candidate.id)), done);
 }
 
 function reportOf(mesh: Mesh, connection: Connection): ConnectionReport {

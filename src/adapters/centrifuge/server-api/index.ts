@@ -39,7 +39,7 @@ export function createServerApi({
       applyCommand<Connection>(order, connection, subscribing, done);
     };
     const one = order.client === '' ? undefined : gateway.connection(order.client);
-    const candidates = order.client === '' ? gateway.connections() : one === undefined ? [] : [one];
+    const candidates = order.client === '' ? gateway.connectionsOf(order.user) : one === undefined ? [] : [one];
     forEachBatched(candidates, apply, () => done(null));
   });
   const calls = new MethodDispatcher({

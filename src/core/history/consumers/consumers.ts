@@ -16,7 +16,7 @@ import { ConsumerLeader, type LeaderDeps } from './consumer-leader.js';
 import { DeadLetterRetry, type RetryCall, type RetryHost } from './dead-letter-retry.js';
 import type { ConsumerInfo } from './figures.js';
 import { Forwarding } from './forwarding/forwarding.js';
-import { type ConsumerList, type ListQuery, listLed, mergePages, type NodePage } from './listing.js';
+import { type ConsumerList, fromPrefix, type ListQuery, listLed, mergePages, type NodePage } from './listing.js';
 import { Monitor } from './monitor.js';
 import { OUTCOME_CODEC } from './outcome-codec.js';
 import {
@@ -152,7 +152,7 @@ export class Consumers {
       done(isDurable || query.after !== '' || list.consumers.length > 0 ? list : this.client.unsuitable(channel));
     };
     if (nodeIds.length === 0) merge(new Map());
-    else this.listed.sendToAll(query, merge, nodeIds);
+    else this.listed.sendToAll(fromPrefix(query), merge, nodeIds);
   }
 
   /** Returns the backend consumers that this node reports in its metrics. */

@@ -8,6 +8,11 @@ import { attachmentName, consumersIn } from './record.js';
 export interface ListQuery {
   /** A channel name, or an empty string for all channels. */
   readonly channel: string;
+  /**
+   * Selects the channels that begin with this text. Releases before 0.8.0 ignore it, so the caller's node also applies it to
+   * the cursor and to the merged page.
+   */
+  readonly prefix?: string;
   /** Selects the consumers of one user, or those of backends if it is empty. */
   readonly user?: string;
   readonly type?: ConsumerInfo['kind'];
@@ -56,6 +61,12 @@ export function compareCursors(a: string, b: string): number {
 
 const byCursor = (a: ConsumerId, b: ConsumerId): number => compareCursors(cursorOf(a), cursorOf(b));
 
+/** Moves the cursor past the channels that precede the prefix. */
+export function fromPrefix(query: ListQuery): ListQuery {
+  const { prefix = '', after } = query;
+  return compareCursors(after, prefix) < 0 ? { ...query, after: prefix } : query;
+}
+
 /** Lists up to `limit` consumers of the channels that this node leads. `withBackends` saves a scan if it is known. */
 export function listLed(
   channels: LedChannels,
@@ -63,13 +74,13 @@ export function listLed(
   withBackends: () => readonly string[] | null,
   done: (page: NodePage) => void,
 ): void {
-  const { channel: only, type, after, limit } = query;
+  const { channel: only, prefix = '', type, after, limit } = query;
   const user = query.user ?? (type === 'pull' ? '' : undefined);
   const isWanted = (id: ConsumerId): boolean =>
     id.user === (user ?? id.user) && compareCursors(cursorOf(id), after) > 0;
   const rows: Figures[] = [];
   const add = (channel: string): void => {
-    const view = channels.leads(channel) ? channels.peek(channel) : null;
+    const view = channel.startsWith(prefix) && channels.leads(channel) ? channels.peek(channel) : null;
     const ids = view === null ? [] : consumersIn(channel, view.attachments).filter(isWanted).sort(byCursor);
     for (const id of ids) {
       if (rows.length > limit) return;
@@ -84,7 +95,7 @@ export function listLed(
   const continueAfter = (last: string, pages: number): void =>
     channels.list(last, (page, isLast) => {
       for (const stored of page) if (rows.length <= limit && channels.mayHaveAttachments(stored)) add(stored.channel);
-      if (isLast) finish(null);
+      if (isLast || !page.at(-1)!.channel.startsWith(prefix)) finish(null);
       else if (pages === 1 || rows.length > limit) finish(`${page.at(-1)!.channel} ~`);
       else continueAfter(page.at(-1)!.channel, pages - 1);
     });
@@ -115,12 +126,16 @@ function addAges(channels: LedChannels, rows: readonly Figures[], done: (consume
 /** The merged page ends where the first node stopped, because that node may have more consumers after it. */
 export function mergePages(
   byNode: ReadonlyMap<string, NodePage | null>,
-  { user, type, limit }: ListQuery,
+  { prefix = '', user, type, limit }: ListQuery,
 ): ConsumerList {
   const pages = [...byNode.values()].filter((page) => page !== null);
-  const [upTo = null] = pages.flatMap((page) => page.upTo ?? []).sort(compareCursors);
+  const [upTo = null] = pages
+    .flatMap((page) => page.upTo ?? [])
+    .filter((cursor) => cursor.startsWith(prefix))
+    .sort(compareCursors);
   const complete = pages
     .flatMap((page) => page.consumers)
+    .filter((one) => one.channel.startsWith(prefix))
     .filter((one) => one.user === (user ?? one.user) && one.kind === (type ?? one.kind))
     .filter((one) => upTo === null || compareCursors(cursorOf(one), upTo) <= 0)
     .sort(byCursor);

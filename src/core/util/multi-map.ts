@@ -1,0 +1,21 @@
+/** An index with several items for each key. It allocates a set only for a key with a second item, because most keys have one. */
+export class MultiMap<Item extends object> {
+  private readonly items = new Map<string, Item | Set<Item>>();
+
+  /** Returns a copy, so the caller may change the index while it iterates. */
+  get(key: string): Item[] {
+    const known = this.items.get(key);
+    return known === undefined ? [] : known instanceof Set ? [...known] : [known];
+  }
+
+  add(key: string, item: Item): void {
+    const known = this.items.get(key);
+    if (known instanceof Set) known.add(item);
+    else if (known !== item) this.items.set(key, known === undefined ? item : new Set([known, item]));
+  }
+
+  delete(key: string, item: Item): void {
+    const known = this.items.get(key);
+    if (known === item || (known instanceof Set && known.delete(item) && known.size === 0)) this.items.delete(key);
+  }
+}
