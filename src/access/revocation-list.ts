@@ -60,6 +60,10 @@ export class RevocationList {
     return this.records.get(user);
   }
 
+  keys(): Iterable<string> {
+    return this.records.keys();
+  }
+
   all(): Revocation[] {
     return [...this.records.values()];
   }

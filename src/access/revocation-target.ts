@@ -5,7 +5,8 @@
 import { parseJsonOrNull } from '../core/util/json.js';
 import type { Revocation } from './revocation-list.js';
 
-export type ListName = 'users' | 'sessions';
+export const LIST_NAMES = ['users', 'sessions'] as const;
+export type ListName = (typeof LIST_NAMES)[number];
 
 /** At most one of `sid` and `jti` is set. With one of them, an empty `user` matches any user. */
 export interface Target {
@@ -24,6 +25,9 @@ export function keyOf({ user, sid, jti }: Target): RecordKey {
   if (sid === undefined && jti === undefined) return { list: 'users', key: user };
   return { list: 'sessions', key: JSON.stringify([user, sid === undefined ? 'jti' : 'sid', sid ?? jti]) };
 }
+
+/** Returns the text with which the keys of a user's sessions begin. */
+export const sessionKeyPrefix = (user: string): string => `[${JSON.stringify(user)},`;
 
 export function targetOf({ list, key }: RecordKey): Target {
   if (list === 'users') return { user: key };

@@ -49,6 +49,7 @@ const token = z.strictObject({
 });
 
 export const MAX_REVOCATION_SECONDS = 315_360_000;
+export const MAX_REVOCATIONS = 10_000_000;
 
 const revocations = z.strictObject({
   ttlSeconds: integer(
@@ -58,13 +59,10 @@ const revocations = z.strictObject({
     MAX_REVOCATION_SECONDS,
     's',
   ),
-  maxUsers: integer(
-    'Maximum number of revoked users, sessions and tokens, including undone revocations that have not expired. Every node stores all of them. At the limit, a further revocation fails.',
-    100000,
-    1,
-    1000000,
-    'users',
-  ),
+  maxUsers: z.number().int().min(1).max(MAX_REVOCATIONS).optional().meta({
+    doc: 'Maximum number of revoked users, sessions and tokens, including undone revocations that have not expired. Every node stores all of them. At the limit, a further revocation fails. Unset: one for every 2 KiB of the smallest heap in the cluster, and at least 100,000 if they fit.',
+    unit: 'users',
+  }),
   onDisk: z.boolean().optional().meta({
     doc: 'For nodes without a data directory: whether other nodes have one. If true, a starting node accepts no clients until it has received the saved revocations. Unset: true if this node has seeds and durable channels or streams, and `cluster.bootstrap` is not `always`.',
   }),

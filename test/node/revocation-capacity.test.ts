@@ -1,14 +1,15 @@
 import t from 'tap';
-import { RevocationFile } from '../../src/storage/files/revocation-file.js';
+import { revocationLimit } from '../../src/node/revocations/capacity.js';
 import { until } from '../until.js';
 import { quietLog, startNode } from './cluster.js';
-import { callTokens } from './tokens.js';
+import { callTokens, saveRevocations } from './tokens.js';
 
 t.test('Revocations: a node whose heap has no room warns, and refuses new ones', async (t) => {
   const settings = { servers: [], storage: { directory: t.testdir(), bootstrap: 1 } };
   await (await startNode('node-1', settings)).close();
   const times = { revokedAt: Date.now(), expiresAt: Date.now() + 1e6, undoneUpTo: 0, keepUntil: Date.now() + 1e6 };
-  await new RevocationFile(settings.storage.directory).write(
+  await saveRevocations(
+    settings.storage.directory,
     Array.from({ length: 511 }, (_, i) => ({ user: `${i}`, ...times })),
   );
   const logged = [];
@@ -20,4 +21,21 @@ t.test('Revocations: a node whose heap has no room warns, and refuses new ones',
   t.match(await callTokens(node, 'revoke', { user: 'ann' }), { user: 'ann' });
   t.match(await callTokens(node, 'revoke', { user: 'bob' }), { c: 104, m: /512 users .* more memory/ });
   await until(() => logged.some(({ fields }) => fields?.capacity === 512));
+});
+
+t.test('Revocations: the limit follows the member with the least memory', async (t) => {
+  const limit = (b, maxUsers?) =>
+    revocationLimit(
+      maxUsers,
+      new Map([
+        ['a', 4e6],
+        ['b', b],
+      ]),
+    );
+  t.strictSame(limit(8e6), { records: 2e6, remedy: 'give a more memory' });
+  t.strictSame(limit(1e6), { records: 5e5, remedy: 'give b more memory' });
+  t.equal(limit(150_000).records, 100_000);
+  t.equal(limit(1e6, 3e6).records, 1e6);
+  t.match(limit(null), { records: 100_000, remedy: /upgrade b/ });
+  t.match(limit(null, 500_000), { records: 500_000, remedy: /raise clients.revocations.maxUsers/ });
 });

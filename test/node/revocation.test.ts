@@ -1,7 +1,7 @@
 /** Token revocation and `clients.maxConnectionsPerUser`, on every kind of listener. */
 
 import { once } from 'node:events';
-import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { Centrifuge, UnauthorizedError } from 'centrifuge';
@@ -12,7 +12,7 @@ import { RevocationFile } from '../../src/storage/files/revocation-file.js';
 import { temporaryDirectory } from '../directories.js';
 import { until } from '../until.js';
 import { Client, startMesh, startNode } from './cluster.js';
-import { accepts, callTokens, openWith, TOKEN_SECRET, tokenOf, unixSeconds } from './tokens.js';
+import { accepts, callTokens, openWith, saveRevocations, TOKEN_SECRET, tokenOf, unixSeconds } from './tokens.js';
 
 const OWN_CHECKS = `
   function on_handshake(id, headers, server)
@@ -171,18 +171,22 @@ t.test('Revocation: a long list is loaded from disk and reaches a new node befor
   const file = new RevocationFile(directory);
   const times = { revokedAt: Date.now(), expiresAt: Date.now() + 1e6, undoneUpTo: 0, keepUntil: Date.now() + 1e6 };
   // The IDs are long enough that each bucket needs two pages.
-  await file.write(Array.from({ length: 8000 }, (_, i) => ({ user: `${i}`.padEnd(1000, '.'), ...times })));
+  await saveRevocations(
+    directory,
+    Array.from({ length: 8000 }, (_, i) => ({ user: `${i}`.padEnd(1000, '.'), ...times })),
+  );
   const stored = await startNode('stored', settings);
   t.teardown(() => stored.close());
 
-  mkdirSync(`${file.path}.new`);
+  rmSync(file.path);
+  mkdirSync(file.path);
   t.hasStrict(
     await callTokens(stored, 'revoke', { user: 'ann' }),
     { unconfirmed: ['stored'] },
     'a failed write is reported',
   );
   t.notOk(await accepts(stored, 'ann'));
-  rmdirSync(`${file.path}.new`);
+  rmdirSync(file.path);
   t.strictSame((await callTokens(stored, 'revoke', { user: 'ann' })).unconfirmed, []);
   t.match(await callTokens(stored, 'revoke', { user: 'bob' }), { c: 104, m: /clients.revocations.maxUsers/ });
 

@@ -1,5 +1,8 @@
 /** Helpers for the tests of client tokens and their revocation. */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { SignJWT } from 'jose';
+import { snapshotText } from '../../src/storage/files/revocation-format.js';
 import { Client } from './cluster.js';
 
 export const TOKEN_SECRET = 'a secret for the tests of client tokens';
@@ -41,3 +44,7 @@ export async function callTokens(
   const { E, r } = (await response.json()) as Record<string, Record<string, unknown>>;
   return E ?? r;
 }
+
+/** Writes the revocation file of a stopped node. */
+export const saveRevocations = (directory: string, users, sessions = []): Promise<void> =>
+  writeFile(join(directory, 'revocations.json'), snapshotText({ users, sessions }));

@@ -2,6 +2,7 @@
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { downgradeStorage } from '../../src/cli/storage-downgrade.js';
 import { accepts, callTokens, TOKEN_SECRET, unixSeconds } from '../node/tokens.js';
 import { Cluster } from '../processes/cluster.js';
 import { MAIN } from '../program.js';
@@ -45,9 +46,44 @@ t.test(
     t.teardown(() => Promise.all([current.stop(), older.stop()]));
     await callTokens(current.nodes[0], 'revoke', { user: 'ann', ...PHONE });
     const [node] = older.nodes;
-    await node.end('SIGTERM');
+    await Promise.all([node.end('SIGTERM'), current.nodes[0].end('SIGTERM')]);
     copyFileSync(join(mine, 'revocations.json'), join(theirs, 'revocations.json'));
     await node.start([]);
     t.strictSame([await accepts(node, 'ann', PHONE), await accepts(node, 'bob', PHONE)], [false, true]);
+  },
+);
+
+t.test(
+  'Rollback: 0.7.0 gets every revocation after a stop or a crash',
+  { skip: baselineMissing, timeout: 300_000 },
+  async (t) => {
+    const [older, directory] = [buildBaseline('0.7.0'), join(root, 'rollback')];
+    const settings = [secret, `storage.directory=${directory}`, 'storage.bootstrap=1'];
+    const cluster = await Cluster.start(1, settings, { direct: true, program: older });
+    t.teardown(() => cluster.stop());
+    const [node] = cluster.nodes;
+    const steps = [
+      ['ann', 'SIGTERM', MAIN],
+      ['bob', 'SIGTERM', older],
+      ['cid', 'SIGTERM', MAIN],
+      ['dora', 'SIGKILL', older],
+    ] as const;
+    for (const [user, signal, program] of steps) {
+      await callTokens(node, 'revoke', { user, ...PHONE });
+      await node.end(signal);
+      node.program = program;
+      if (signal === 'SIGKILL') {
+        await t.rejects(node.start([]), 'it does not start with a part of the list');
+        await downgradeStorage(
+          directory,
+          () => {},
+          () => {},
+          '2',
+        );
+      }
+      await node.start([]);
+    }
+    for (const [user] of steps)
+      t.strictSame([await accepts(node, user, PHONE), await accepts(node, user)], [false, true], user);
   },
 );

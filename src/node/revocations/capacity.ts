@@ -1,7 +1,37 @@
-/** Limits the revocations to a number that fits into this node's heap. A stored revocation is never dropped. */
+/** Limits the revocations to a number that fits into the heap of every member. A stored revocation is never dropped. */
+import { MAX_REVOCATIONS } from '../../config/clients-schema.js';
 import { heapBytes } from '../settings/mesh-settings.js';
 
-/** A record takes about 230 bytes, and saving or loading the list makes several temporary copies of it. */
+/** A record takes about 230 bytes, and loading a snapshot makes several temporary copies of it. */
 const HEAP_BYTES_PER_RECORD = 1024;
+/** The default limit of releases before 0.8.0, which rewrite the whole list for each change. */
+const FORMER_DEFAULT = 100_000;
+
+export interface RevocationLimit {
+  readonly records: number;
+  /** Tells the operator how to raise the limit. */
+  readonly remedy: string;
+}
 
 export const revocationCapacity = (): number => Math.floor(heapBytes() / HEAP_BYTES_PER_RECORD);
+
+/** `capacities` is by node ID, with null for a node whose release does not report one. */
+export function revocationLimit(
+  maxUsers: number | undefined,
+  capacities: ReadonlyMap<string, number | null>,
+): RevocationLimit {
+  const limitOf = ([nodeId, capacity]: [string, number | null]): RevocationLimit => {
+    if (capacity === null)
+      return { records: maxUsers ?? FORMER_DEFAULT, remedy: `upgrade ${nodeId}, or set clients.revocations.maxUsers` };
+    // The revocations have no share of the heap, so the default leaves a margin.
+    const records = Math.min(capacity, maxUsers ?? Math.max(FORMER_DEFAULT, Math.floor(capacity / 2)));
+    return { records, remedy: `give ${nodeId} more memory` };
+  };
+  const configured =
+    maxUsers === undefined
+      ? { records: MAX_REVOCATIONS, remedy: 'shorten clients.revocations.ttlSeconds' }
+      : { records: maxUsers, remedy: 'raise clients.revocations.maxUsers' };
+  return [...capacities]
+    .map(limitOf)
+    .reduce((lowest, one) => (one.records < lowest.records ? one : lowest), configured);
+}

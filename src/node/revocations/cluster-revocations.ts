@@ -1,9 +1,10 @@
 /** Keeps both revocation lists equal on all nodes, and covers for the nodes of release 0.5, which know only the list of users. */
 import type { Revocation } from '../../access/revocation-list.js';
-import { type ListName, widened } from '../../access/revocation-target.js';
+import { LIST_NAMES, type ListName, widened } from '../../access/revocation-target.js';
 import { REVOCATIONS, SESSION_REVOCATIONS } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { Log } from '../../core/ports.js';
+import { type RevocationLimit, revocationCapacity, revocationLimit } from './capacity.js';
 import type { LocalRevocations } from './local-revocations.js';
 import { RevocationReplication } from './replication.js';
 
@@ -11,6 +12,8 @@ export class ClusterRevocations {
   readonly replication: Readonly<Record<ListName, RevocationReplication>>;
   /** The digest of the session list when its records were last widened. */
   private widenedDigest = '0';
+  /** The capacities that the peers have reported, by instance ID, so that a restart with more memory lifts the limit. */
+  private capacities = new Map<number, number | null | undefined>();
 
   constructor(
     private readonly mesh: Mesh,
@@ -19,9 +22,27 @@ export class ClusterRevocations {
   ) {
     this.replication = {
       // An older node that starts compares its list before it admits clients.
-      users: new RevocationReplication(mesh, local, 'users', () => this.widenForOlderNodes()),
-      sessions: new RevocationReplication(mesh, local, 'sessions'),
+      users: new RevocationReplication(mesh, local, 'users', this.noteCapacities, () => this.widenForOlderNodes()),
+      sessions: new RevocationReplication(mesh, local, 'sessions', this.noteCapacities),
     };
+  }
+
+  private readonly noteCapacities = (reported: ReadonlyMap<string, number | null>): void => {
+    this.capacities = new Map(
+      this.mesh
+        .members()
+        .map(({ nodeId, boot }) => [boot, reported.has(nodeId) ? reported.get(nodeId) : this.capacities.get(boot)]),
+    );
+  };
+
+  /** Every member stores all revocations, so the one with the least room sets the limit. */
+  limit(maxUsers: number | undefined): RevocationLimit {
+    const known = new Map<string, number | null>([[this.mesh.nodeId, revocationCapacity()]]);
+    for (const { nodeId, boot } of this.mesh.members()) {
+      const capacity = this.capacities.get(boot);
+      if (capacity !== undefined) known.set(nodeId, capacity);
+    }
+    return revocationLimit(maxUsers, known);
   }
 
   /** Returns the members that apply the revocations of users but not those of sessions. */
@@ -47,7 +68,7 @@ export class ClusterRevocations {
   /** Runs once per second. */
   repair(): void {
     this.widenForOlderNodes();
-    for (const name of ['users', 'sessions'] as const) {
+    for (const name of LIST_NAMES) {
       for (const record of this.local.revocations.takeExtensions(name)) void this.replication[name].distribute(record);
       this.replication[name].repair();
     }

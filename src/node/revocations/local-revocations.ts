@@ -7,7 +7,7 @@ import type { Log } from '../../core/ports.js';
 import type { ScriptLogins } from '../../scripting/script-logins.js';
 import type { RevocationFile } from '../../storage/files/revocation-file.js';
 
-/** Each batch inspects all connections and rewrites the file, so batches are followed by a pause. */
+/** Each batch syncs the file, so batches are followed by a pause. */
 const MIN_PAUSE_MS = 20;
 /** The pause is at least this many times the time for which the batch blocked the event loop. */
 const PAUSE_FACTOR = 10;
@@ -25,7 +25,6 @@ const noKeys = (): Record<ListName, Set<string>> => ({ users: new Set(), session
 export class LocalRevocations {
   /** The keys of the records that changed since the last batch began. */
   private changed = noKeys();
-  private isUnsaved = false;
   private hasFailed = false;
   /** The batch that has not begun yet. */
   private next: Promise<AppliedBatch> | null = null;
@@ -38,17 +37,13 @@ export class LocalRevocations {
     readonly revocations: Revocations,
     private readonly logins: readonly Pick<ScriptLogins, 'closeRevoked'>[],
     /** Undefined if the node has no data directory. */
-    private readonly file: Pick<RevocationFile, 'path' | 'write'> | undefined,
+    private readonly file: Pick<RevocationFile, 'path' | 'save' | 'compactIfDue' | 'close'> | undefined,
     private readonly log: Log,
   ) {}
 
   /** Tokens are refused from this call on. The promise resolves when the connections are closed and the list is saved. */
   apply(list: ListName, records: readonly Revocation[]): Promise<AppliedBatch> {
-    for (const record of records) {
-      if (!this.revocations.merge(list, record)) continue;
-      this.changed[list].add(record.user);
-      this.isUnsaved = true;
-    }
+    for (const record of records) if (this.revocations.merge(list, record)) this.changed[list].add(record.user);
     this.next ??= this.latest
       .then(() => delay(Math.max(0, this.pausedUntil - performance.now())))
       .then(() => this.runBatch());
@@ -56,16 +51,35 @@ export class LocalRevocations {
     return this.next;
   }
 
-  /** Removes expired records, and retries a write that failed. */
+  /** Removes expired records, retries a write that failed, and compacts the file. */
   maintain(): void {
-    for (const list of Object.values(this.revocations.lists)) if (list.removeExpired()) this.isUnsaved = true;
-    if (this.isUnsaved) void this.apply('users', []);
+    for (const list of Object.values(this.revocations.lists)) list.removeExpired();
+    if (this.hasFailed) void this.apply('users', []);
+    else
+      this.file
+        ?.compactIfDue()
+        .catch((error: Error) => this.warn('cannot compact the file of token revocations', error.message));
   }
 
   /** Waits for the pending batches. Later ones do not write, because the directory's lock is about to be released. */
   async close(): Promise<void> {
     await this.latest;
     this.isClosed = true;
+    // A batch may have begun in the meantime.
+    await this.latest;
+    const reason = await this.file?.close().then(
+      (isConverted) => (isConverted ? undefined : 'the list is too long for those releases'),
+      (error: Error) => error.message,
+    );
+    if (reason !== undefined)
+      this.warn(
+        'releases before 0.8.0 cannot read the saved token revocations, which matters only for a rollback',
+        reason,
+      );
+  }
+
+  private warn(message: string, reason: string): void {
+    this.log.warn(message, { path: this.file?.path, reason });
   }
 
   private async runBatch(): Promise<AppliedBatch> {
@@ -77,20 +91,20 @@ export class LocalRevocations {
       changed.users.size + changed.sessions.size === 0
         ? []
         : this.logins.flatMap((logins) => logins.closeRevoked(changed));
-    const saving = this.save();
+    const saving = this.save(changed);
     const now = performance.now();
     this.pausedUntil = now + Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, (now - start) * PAUSE_FACTOR));
     return { closed, isSaved: await saving };
   }
 
-  private async save(): Promise<boolean> {
-    const { isUnsaved } = this;
-    this.isUnsaved = false;
+  private async save(changed: Record<ListName, Set<string>>): Promise<boolean> {
+    const isUnsaved = this.hasFailed || changed.users.size + changed.sessions.size > 0;
     if (this.file === undefined || !isUnsaved) return true;
     if (this.isClosed) return false;
+    const recordsOf = (list: ListName): Revocation[] =>
+      [...changed[list]].flatMap((key) => this.revocations.lists[list].get(key) ?? []);
     try {
-      const { users, sessions } = this.revocations.lists;
-      await this.file.write(users.all(), sessions.all());
+      await this.file.save({ users: recordsOf('users'), sessions: recordsOf('sessions') });
       this.hasFailed = false;
     } catch (error) {
       if (!this.hasFailed)
@@ -99,7 +113,6 @@ export class LocalRevocations {
           reason: (error as Error).message,
         });
       this.hasFailed = true;
-      this.isUnsaved = true;
     }
     return !this.hasFailed;
   }

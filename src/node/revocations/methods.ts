@@ -6,6 +6,7 @@ import {
   keyOf,
   type ListName,
   type RecordKey,
+  sessionKeyPrefix,
   type Target,
   targetOf,
   widened,
@@ -17,7 +18,8 @@ import { recordDrop } from '../../core/drop-reasons.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { Log, Meter } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';
-import { revocationCapacity } from './capacity.js';
+import { forEachBatched } from '../../runtime/for-each-batched.js';
+import { TopK } from '../admin/top-k.js';
 import type { ClusterRevocations } from './cluster-revocations.js';
 import type { Distribution } from './replication.js';
 
@@ -27,6 +29,12 @@ interface MethodDeps {
   readonly revoked: Revocations;
   readonly log: Log;
   readonly meter: Meter;
+}
+
+interface Listed {
+  readonly list: ListName;
+  readonly record: Revocation;
+  readonly position: string;
 }
 
 /** A cursor has at most this many characters of the user ID of a session, to leave room for the hash. */
@@ -120,11 +128,9 @@ export class RevocationMethods {
         'invalid_argument',
         `the release of ${older.join(', ')} can revoke only all tokens of a user; also give the "user", or upgrade these nodes`,
       );
-    const { maxUsers } = config.clients.revocations;
-    if (revoked.size < Math.min(maxUsers, revocationCapacity()) || revoked.lists[list].get(key) !== undefined)
-      return null;
+    const { records, remedy } = this.cluster.limit(config.clients.revocations.maxUsers);
+    if (revoked.size < records || revoked.lists[list].get(key) !== undefined) return null;
     recordDrop(this.deps, 'revocation_limit', { user });
-    const remedy = revoked.size < maxUsers ? 'give this node more memory' : 'raise clients.revocations.maxUsers';
     const text = `cannot revoke the tokens: ${revoked.size} users and sessions have a revocation; ${remedy}`;
     return new MeshError('overloaded', text);
   }
@@ -160,13 +166,20 @@ export class RevocationMethods {
   readonly list: Admin['tokens.revocations'] = ({ user, cursor, limit }, done, fail) => {
     if (!this.isCaughtUp()) return fail(notReady());
     const { lists } = this.deps.revoked;
-    const active = (['users', 'sessions'] as const)
-      .flatMap((list) => lists[list].all().map((record) => ({ list, key: record.user, record })))
-      .filter((one) => lists[one.list].active(one.key) !== undefined && (user === '' || targetOf(one).user === user))
-      .map((one) => ({ ...one, position: positionOf(one) }))
-      .filter(({ position }) => position > cursor)
-      .sort((a, b) => (a.position < b.position ? -1 : 1));
-    const revocations = active.slice(0, limit).map(({ list, record }) => describe(list, record));
-    done({ revocations, nextCursor: active.length > limit ? active[limit - 1].position : null });
+    const page = new TopK<Listed>(limit, (a, b) => (a.position < b.position ? -1 : 1));
+    const offer = (list: ListName, key: string): void => {
+      const record = lists[list].active(key);
+      const position = positionOf({ list, key });
+      if (record !== undefined && position > cursor) page.offer({ list, record, position });
+    };
+    const finish = (): void => {
+      const items = page.items();
+      const revocations = items.map(({ list, record }) => describe(list, record));
+      done({ revocations, nextCursor: page.truncated ? items[limit - 1].position : null });
+    };
+    const prefix = user === '' ? '' : sessionKeyPrefix(user);
+    const addSessions = (): void =>
+      forEachBatched(lists.sessions.keys(), (key) => key.startsWith(prefix) && offer('sessions', key), finish);
+    forEachBatched(user === '' ? lists.users.keys() : [user], (key) => offer('users', key), addSessions);
   };
 }

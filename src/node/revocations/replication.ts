@@ -15,6 +15,7 @@ import {
   type Responses,
   silentNodes,
 } from '../../core/peers/request.js';
+import { revocationCapacity } from './capacity.js';
 import type { AppliedBatch, LocalRevocations } from './local-revocations.js';
 
 /** Half of the smallest `cluster.maxFrameBytes`. */
@@ -32,6 +33,7 @@ const REQUESTS = {
       isSaved: z.boolean(),
       tokensExpireAt: revocationRecord.shape.expiresAt.optional(),
       tokensIssuedAt: revocationRecord.shape.revokedAt.optional(),
+      capacity: z.int().nonnegative().optional(),
     }),
   },
   get: { request: z.string(), response: z.array(revocationRecord) },
@@ -71,6 +73,8 @@ export class RevocationReplication {
     private readonly mesh: Pick<Mesh, 'nodeId' | 'members' | 'membersLacking' | 'defineRequest'>,
     private readonly local: LocalRevocations,
     private readonly name: ListName,
+    /** Receives the number of records for which each responding member has room, or null if its release does not report that. */
+    private readonly onCapacities: (capacities: Map<string, number | null>) => void,
     /** Runs before a peer compares its list with this one. */
     beforeCompare = (): void => {},
   ) {
@@ -88,6 +92,7 @@ export class RevocationReplication {
           isSaved,
           tokensExpireAt,
           tokensIssuedAt,
+          capacity: revocationCapacity(),
         };
       }),
       get: this.define('get', (user) => [list.get(user)].filter((record) => record !== undefined)),
@@ -113,6 +118,7 @@ export class RevocationReplication {
   /** Applies a record on every member, including this node. */
   async distribute(record: Revocation): Promise<Distribution> {
     const { responses, ...missing } = await this.sendToAll('store', record);
+    this.onCapacities(new Map(responses.map(([nodeId, { capacity }]) => [nodeId, capacity ?? null])));
     const unsaved = responses.filter(([, { isSaved }]) => !isSaved).map(([nodeId]) => nodeId);
     const closed = responses.reduce((sum, [, response]) => sum + response.closed, 0);
     const tokensExpireAt = Math.max(0, ...responses.map(([, response]) => response.tokensExpireAt ?? 0));

@@ -22,6 +22,7 @@ import { RevocationMethods } from './methods.js';
 
 const REPAIR_INTERVAL_MS = 1000;
 const MAINTENANCE_INTERVAL_MS = 10_000;
+const WARNING_SHARE = 0.8;
 const RETRY_MS = 250;
 const WAIT_LOG_INTERVAL_MS = 30_000;
 
@@ -42,12 +43,10 @@ export async function startRevocations(
 ): Promise<RevocationService> {
   const { config, mesh, revoked, scripts, log } = deps;
   const { directory } = config.storage;
-  const file = directory === '' ? undefined : new RevocationFile(resolve(folder, directory));
-  const saved = await file?.read().catch((error: Error) => {
+  const file = directory === '' ? undefined : new RevocationFile(resolve(folder, directory), revoked.lists);
+  await file?.load().catch((error: Error) => {
     throw new StartError(`cannot read the token revocations in ${file.path}: ${error.message}`, { cause: error });
   });
-  for (const list of ['users', 'sessions'] as const)
-    for (const record of saved?.[list] ?? []) revoked.merge(list, record);
   const logins = scripts.map(({ access }) => access.logins);
   const local = new LocalRevocations(revoked, logins, file, log);
   const cluster = new ClusterRevocations(mesh, local, log);
@@ -123,16 +122,17 @@ export class RevocationService {
       );
   }
 
-  /** A node with a larger heap can accept more revocations than this node has room for. */
   private warnAboutSize(): void {
     const [revocations, capacity] = [this.deps.revoked.size, revocationCapacity()];
+    const limit = this.cluster.limit(this.deps.config.clients.revocations.maxUsers);
     const wasLarge = this.isLarge;
-    this.isLarge = revocations > capacity / 2;
+    this.isLarge = revocations > WARNING_SHARE * limit.records;
     if (this.isLarge && !wasLarge)
-      this.deps.log.warn(
-        'token revocations take more than half of the room that this node has for them; give it more memory',
-        { revocations, capacity },
-      );
+      this.deps.log.warn(`the token revocations are approaching their limit; ${limit.remedy}`, {
+        revocations,
+        limit: limit.records,
+        capacity,
+      });
   }
 
   /** Runs once per second. */

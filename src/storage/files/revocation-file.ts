@@ -1,88 +1,221 @@
 /**
- * The token revocations in a data directory. They have their own file, which is replaced atomically and which older
- * releases ignore. See docs/internals/storage-format.md.
+ * The token revocations in a data directory. Changes are appended to one file, which is rewritten in the background when most of
+ * it is outdated. See docs/internals/revocations.md.
  */
-import { readFile } from 'node:fs/promises';
+import { constants as buffers } from 'node:buffer';
+import { constants, type FileHandle, open, rm, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { crc32 } from 'node:zlib';
-import * as z from 'zod';
-import { combine, type Revocation, revocationRecord } from '../../access/revocation-list.js';
-import { isSessionKey, type ListName, targetOf, widened } from '../../access/revocation-target.js';
-import { parseJsonOrNull } from '../../core/util/json.js';
-import { renameSynced, unlessMissing, writeSynced } from './files.js';
+import { type Revocation, RevocationList } from '../../access/revocation-list.js';
+import { LIST_NAMES, type ListName } from '../../access/revocation-target.js';
+import { StorageError } from './errors.js';
+import { renameSynced, sync, unlessMissing, writeSynced } from './files.js';
+import {
+  changeLines,
+  isChangeLine,
+  parseChangeLine,
+  parseSnapshot,
+  type RecordsByList,
+  snapshotText,
+} from './revocation-format.js';
 
 const NAME = 'revocations.json';
-
-const records = z.array(revocationRecord);
-/**
- * Release 0.5 reads only `revocations`, in which a revoked session therefore appears as a revocation of its whole user. `exact`
- * has the sessions, and the real records of their users.
- */
-const contents = z.object({
-  format: z.literal(1),
-  crc32: z.number(),
-  revocations: records,
-  exact: z.object({ crc32: z.number(), users: records, sessions: records }).optional(),
-});
-
-const usersOf = (sessions: readonly Revocation[]): Set<string> =>
-  new Set(sessions.map(({ user: key }) => targetOf({ list: 'sessions', key }).user));
-
-/** Fixes the order of the fields, so that the checksum depends only on their values. */
-const serialize = (records: readonly Revocation[]): string =>
-  JSON.stringify(
-    records.map(({ user, revokedAt, expiresAt, undoneUpTo, keepUntil }) => ({
-      user,
-      revokedAt,
-      expiresAt,
-      undoneUpTo,
-      keepUntil,
-    })),
-  );
+const NO_RECORDS: RecordsByList = { users: [], sessions: [] };
+/** The file is compacted when its outdated records exceed both this number and the current records. */
+const MIN_OUTDATED = 1000;
+/** Expired records contain user IDs, so even a few of them are removed after this time. */
+const MAX_OUTDATED_MS = 86_400_000;
+/** The most that releases before 0.8.0 allow. */
+const MAX_SNAPSHOT_RECORDS = 1_000_000;
 
 export class RevocationFile {
   readonly path: string;
+  /** The number of records in the file, including outdated ones. */
+  private stored = 0;
+  /** False if the file is missing or may end in an incomplete line. */
+  private canAppend = false;
+  /** True if anything follows the snapshot. */
+  private hasChanges = false;
+  private compactedAt = performance.now();
+  private compaction: Promise<void> | null = null;
+  /** The changes that were appended since the running compaction began. */
+  private overlapping: RecordsByList[] = [];
+  private lastWrite: Promise<unknown> = Promise.resolve();
 
   /** The caller must hold the directory's lock. */
-  constructor(directory: string) {
+  constructor(
+    directory: string,
+    private readonly lists: Readonly<Record<ListName, RevocationList>> = {
+      users: new RevocationList(),
+      sessions: new RevocationList(),
+    },
+  ) {
     this.path = join(directory, NAME);
   }
 
-  /** Rejects if the file is damaged, because continuing without it would accept revoked tokens. */
-  async read(): Promise<Record<ListName, Revocation[]>> {
-    const text = await unlessMissing(readFile(this.path, 'utf8'));
-    if (text === null) return { users: [], sessions: [] };
-    const parsed = contents.safeParse(parseJsonOrNull(text)).data;
-    if (parsed === undefined || !isIntact(parsed))
-      throw new Error(
-        'it is damaged or has a newer format; restore it from a backup, or delete it to get the revocations from the other nodes',
-      );
-    const { users = [], sessions = [] } = parsed.exact ?? {};
-    const replaced = usersOf(sessions);
-    return { users: [...parsed.revocations.filter(({ user }) => !replaced.has(user)), ...users], sessions };
+  private get size(): number {
+    return this.lists.users.size + this.lists.sessions.size;
   }
 
-  /** Resolves once the records are on disk. Calls must not overlap. */
-  async write(users: readonly Revocation[], sessions: readonly Revocation[] = []): Promise<void> {
-    const all = new Map(users.map((record) => [record.user, record]));
-    for (const record of sessions.flatMap((session) => widened(session) ?? []))
-      all.set(record.user, combine(all.get(record.user) ?? record, record));
-    const list = serialize([...all.values()]);
-    const exact = sessions.length === 0 ? '' : `,"exact":${serializeExact(users, sessions)}`;
-    await writeSynced(`${this.path}.new`, `{"format":1,"crc32":${crc32(list)},"revocations":${list}${exact}}\n`);
-    await renameSynced(`${this.path}.new`, this.path);
+  /** Merges the file into the lists. Rejects if it is damaged, because continuing without it would accept revoked tokens. */
+  async load(): Promise<void> {
+    const file = await unlessMissing(open(this.path));
+    if (file === null) return;
+    let snapshot: string | null = '';
+    let isTorn = false;
+    for await (const line of linesOf(file)) {
+      // A crash or a backup can cut off the last line, and a power loss can leave zeros in it. It was never confirmed.
+      if (isTorn) throw damaged();
+      isTorn = !line.endsWith('\n') || line.includes('\0');
+      this.hasChanges ||= isChangeLine(line) || (isTorn && /^[0-9a-f\0]/.test(line));
+      if (!this.hasChanges) {
+        snapshot += line;
+        continue;
+      }
+      if (snapshot !== null) this.merge(parseSnapshot(snapshot));
+      snapshot = null;
+      this.merge(parseChangeLine(line) ?? (isTorn || line.trim() === '' ? NO_RECORDS : null));
+    }
+    if (snapshot !== null) this.merge(parseSnapshot(snapshot));
+    this.canAppend = !isTorn;
+  }
+
+  private merge(records: RecordsByList | null): void {
+    if (records === null) throw damaged();
+    for (const name of LIST_NAMES) for (const record of records[name]) this.lists[name].merge(record);
+    this.stored += countOf(records);
+  }
+
+  /** Saves records that have changed in the lists. After a failure, the next call saves the whole lists. Calls must not overlap. */
+  async save(changed: RecordsByList): Promise<void> {
+    if (await this.exclusively(() => this.append(changed))) return;
+    await this.compact();
+  }
+
+  /** Returns false if only a compaction can save the records. */
+  private async append(changed: RecordsByList): Promise<boolean> {
+    if (this.compaction !== null) this.overlapping.push(changed);
+    if (!this.canAppend) return false;
+    this.canAppend = false;
+    this.hasChanges = true;
+    const file = await unlessMissing(open(this.path, constants.O_WRONLY | constants.O_APPEND));
+    if (file === null) return false;
+    try {
+      // Each line is synced, so that only the last one can be incomplete.
+      for (const line of linesFor(changed)) await file.writeFile(line).then(() => file.datasync());
+    } finally {
+      await file.close();
+    }
+    this.stored += countOf(changed);
+    this.canAppend = true;
+    return true;
+  }
+
+  async compactIfDue(): Promise<void> {
+    const outdated = this.stored - this.size;
+    const isOld = performance.now() - this.compactedAt > MAX_OUTDATED_MS;
+    if (outdated > (isOld ? 0 : Math.max(MIN_OUTDATED, this.size))) await this.compact();
+  }
+
+  private compact(): Promise<void> {
+    this.compaction ??= this.rewrite().catch(async (error) => {
+      await this.removeDraft();
+      this.compaction = null;
+      this.overlapping = [];
+      throw error;
+    });
+    return this.compaction;
+  }
+
+  /** Appends continue while the new file is written, and wait only while it takes the place of the old one. */
+  private async rewrite(): Promise<void> {
+    const records = this.allRecords();
+    const draft = `${this.path}.new`;
+    await writeFile(draft, snapshotText(NO_RECORDS));
+    await writeFile(draft, linesFor(records), { flag: 'a' });
+    await sync(draft);
+    await this.exclusively(async () => {
+      const { overlapping } = this;
+      await writeSynced(draft, overlapping.flatMap((changed) => [...linesFor(changed)]).join(''), 'a');
+      // If the rename cannot be synced, an append to either file could be lost.
+      this.canAppend = false;
+      this.hasChanges = true;
+      await renameSynced(draft, this.path);
+      this.canAppend = true;
+      this.stored = overlapping.reduce((sum, changed) => sum + countOf(changed), countOf(records));
+      this.compactedAt = performance.now();
+      this.compaction = null;
+      this.overlapping = [];
+    });
+  }
+
+  /**
+   * Rewrites the file as one snapshot, which earlier releases can read. Returns false, and leaves the file as it is, if it is
+   * too large for them. Nothing may be saved afterwards.
+   */
+  async close(): Promise<boolean> {
+    await Promise.allSettled([this.compaction]);
+    if (!this.hasChanges && this.stored === this.size) return true;
+    if (this.size > MAX_SNAPSHOT_RECORDS) return !this.hasChanges;
+    const draft = `${this.path}.new`;
+    try {
+      await writeFile(draft, snapshotText(this.allRecords()));
+      if ((await stat(draft)).size > buffers.MAX_STRING_LENGTH) return false;
+      await sync(draft);
+      await renameSynced(draft, this.path);
+      return true;
+    } finally {
+      await this.removeDraft();
+    }
+  }
+
+  private allRecords(): Record<ListName, Revocation[]> {
+    return { users: this.lists.users.all(), sessions: this.lists.sessions.all() };
+  }
+
+  /** An unfinished file must not keep a full disk full. */
+  private async removeDraft(): Promise<void> {
+    await Promise.allSettled([rm(`${this.path}.new`, { force: true })]);
+  }
+
+  private exclusively<T>(write: () => Promise<T>): Promise<T> {
+    const result = this.lastWrite.then(write);
+    this.lastWrite = Promise.allSettled([result]);
+    return result;
   }
 }
 
-function serializeExact(users: readonly Revocation[], sessions: readonly Revocation[]): string {
-  const replaced = usersOf(sessions);
-  const texts = [serialize(users.filter(({ user }) => replaced.has(user))), serialize(sessions)];
-  return `{"crc32":${crc32(texts.join(''))},"users":${texts[0]},"sessions":${texts[1]}}`;
+/** Converts the file of a stopped node for releases before 0.8.0. Rejects with a StorageError if that is impossible. */
+export async function downgradeRevocations(directory: string): Promise<void> {
+  const file = new RevocationFile(directory);
+  await file.load().catch((error: Error) => {
+    throw new StorageError(`cannot read ${NAME}: ${error.message}`);
+  });
+  if (!(await file.close()))
+    throw new StorageError(`${NAME} has more revocations than earlier releases can load; wait until some have expired`);
 }
 
-function isIntact({ crc32: checksum, revocations, exact }: z.output<typeof contents>): boolean {
-  if (checksum !== crc32(serialize(revocations))) return false;
-  if (exact === undefined) return true;
-  const isUnchanged = exact.crc32 === crc32(serialize(exact.users) + serialize(exact.sessions));
-  return isUnchanged && exact.sessions.every(({ user }) => isSessionKey(user));
+const countOf = ({ users, sessions }: RecordsByList): number => users.length + sessions.length;
+
+const damaged = (): Error =>
+  new Error(
+    'it is damaged or has a newer format; restore it from a backup, or delete it to get the revocations from the other nodes',
+  );
+
+function* linesFor(records: RecordsByList): Generator<string> {
+  for (const name of LIST_NAMES) yield* changeLines(name, records[name]);
+}
+
+/** Yields the lines with their line breaks, which `readline` would remove, and closes the file. */
+async function* linesOf(file: FileHandle): AsyncGenerator<string> {
+  const pieces: Buffer[] = [];
+  const take = (): string => Buffer.concat(pieces.splice(0)).toString();
+  for await (let chunk of file.createReadStream() as AsyncIterable<Buffer>) {
+    for (let end = chunk.indexOf('\n'); end >= 0; end = chunk.indexOf('\n')) {
+      pieces.push(chunk.subarray(0, end + 1));
+      chunk = chunk.subarray(end + 1);
+      yield take();
+    }
+    if (chunk.length > 0) pieces.push(chunk);
+  }
+  if (pieces.length > 0) yield take();
 }

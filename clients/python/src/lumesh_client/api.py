@@ -989,6 +989,8 @@ class ConsumersListParams(Params[ConsumersListResult]):
     _is_repeatable = True
     channel: str | None = None
     """Matches the consumers of this channel."""
+    prefix: str | None = None
+    """Matches the consumers of the channels that begin with this text, such as `user:1001:`. Without `channel` or `prefix`, a search for a user reads every stored channel."""
     user: str | None = None
     """Matches the consumers of this user. An empty string matches those of backends."""
     type: Literal["subscription", "pull"] | None = None

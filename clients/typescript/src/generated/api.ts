@@ -760,6 +760,8 @@ export interface ConsumersListResult {
 export interface ConsumersListParams {
   /** Matches the consumers of this channel. */
   channel?: string | undefined;
+  /** Matches the consumers of the channels that begin with this text, such as `user:1001:`. Without `channel` or `prefix`, a search for a user reads every stored channel. */
+  prefix?: string | undefined;
   /** Matches the consumers of this user. An empty string matches those of backends. */
   user?: string | undefined;
   /** Matches the consumers of this type. */
