@@ -289,6 +289,15 @@ function monitoring(root: Command): void {
     .action(async (options) =>
       (await loadListCommands()).connections({ ...options, userId: options.userId ?? options.of }, print),
     );
+  client('rebalance', 'even out the client connections of the nodes, by making some clients reconnect')
+    .argument(
+      '[nodes...]',
+      'IDs or patterns of the nodes behind the load balancer (default: all with client listeners)',
+    )
+    .option('--tolerance <percent>', 'allowed distance from the mean (default: 15)', atLeastOne)
+    .option('--rate <n>', 'connections that each node closes per second (default: 250)', atLeastOne)
+    .addOption(new Option('--stop', 'stop the running rebalance').conflicts(['tolerance', 'rate']))
+    .action(async (nodes, options) => (await import('./rebalance.js')).rebalance(options, nodes, print));
   client('revoke', "close a user's connections and refuse the tokens that the user has now")
     .argument('[user-id]', 'user ID; optional with --sid or --jti')
     .option('--sid <id>', 'revoke only the session with this sid claim')

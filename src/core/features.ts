@@ -35,6 +35,7 @@ export const PUSHER = 'pusher';
 export const SHARED_CONSUMERS = 'shared-consumers';
 export const SHARED_RULES = 'shared-rules';
 export const PUSHER_CONNECTIONS = 'pusher-connections';
+export const REBALANCE = 'rebalance';
 export const REVOCATIONS = 'revocations';
 export const SESSION_REVOCATIONS = 'session-revocations';
 export const STORAGE_ADMIN = 'storage-admin';
@@ -76,6 +77,7 @@ export const FEATURES: readonly string[] = [
   SHARED_CONSUMERS, // The request that opens a consumer's subscription can carry `shared`, and a leader announces new consumers.
   SHARED_RULES, // `HistoryRules` carries the rules themselves, and every member applies the rules of all members.
   PUSHER_CONNECTIONS, // The request that counts the connections of a Pusher app.
+  REBALANCE, // The request that counts a node's clients and closes some of them.
   REVOCATIONS, // The requests that distribute and compare token revocations.
   SESSION_REVOCATIONS, // The same requests for revoked sessions and tokens, and the question whether a node has the lists.
   STORAGE_ADMIN, // The requests that list stored channels and read a backup.

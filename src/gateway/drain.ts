@@ -7,6 +7,14 @@ export interface Closable {
   end(closeReason: CloseReason): void;
 }
 
+/** Limits a drain to some of the connections. */
+export interface Quota {
+  /** The number of connections to close. Lower it to end the drain early. */
+  count: number;
+  /** The drain increments this for each connection that it closes. */
+  closed: number;
+}
+
 const STEP_MS = 20;
 
 /** Closes the connections with code 1012 in random order, spread over `seconds` and any extension. */
@@ -16,15 +24,16 @@ export function closeGradually(
   clock: Clock,
   random: Random,
   extension?: DrainExtension,
+  quota: Quota = { count: connections.length, closed: 0 },
 ): Promise<void> {
   const order = shuffled(connections, random);
-  const pacer = new DrainPacer(clock, order.length, seconds, extension);
-  let closed = 0;
+  quota.count = Math.min(quota.count, order.length);
+  const pacer = new DrainPacer(clock, quota.count, seconds, extension);
   return new Promise((resolve) => {
     const step = () => {
-      const due = pacer.due();
-      while (closed < due) order[closed++].end(RESTART);
-      if (closed === order.length) resolve();
+      const due = Math.min(pacer.due(), quota.count);
+      while (quota.closed < due) order[quota.closed++].end(RESTART);
+      if (quota.closed >= quota.count) resolve();
       else clock.after(STEP_MS, step);
     };
     step();

@@ -11,7 +11,7 @@ import { createHeapBudgets, type HeapBudget } from '../flow-control/heap-budget.
 import { InboundBudget } from '../flow-control/inbound-budget.js';
 import { type BufferedConnection, OutboundBudget } from '../flow-control/outbound-budget.js';
 import { TrustedProxies } from '../net/trusted-proxies.js';
-import { type Closable, closeGradually } from './drain.js';
+import { type Closable, closeGradually, type Quota } from './drain.js';
 import { Fanout } from './fanout.js';
 import type { Subscribe, TcpHandler, WebSocketHandler } from './handlers.js';
 import { InputThrottle } from './input-throttle.js';
@@ -246,6 +246,12 @@ export class Gateway {
       clock,
       () => this.close(),
     );
+  }
+
+  /** Closes randomly chosen connections as `drain` does, but continues to accept new ones. */
+  closeSome(quota: Quota, seconds: number, extension: DrainExtension): Promise<void> {
+    const { clock, random } = this.shared;
+    return closeGradually([...this.connections()], seconds, clock, random, extension, quota);
   }
 
   /** Closes all listeners and connections immediately. */

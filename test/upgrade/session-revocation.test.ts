@@ -74,6 +74,7 @@ t.test(
       node.program = program;
       if (signal === 'SIGKILL') {
         await t.rejects(node.start([]), 'it does not start with a part of the list');
+        await node.end('SIGKILL');
         await downgradeStorage(
           directory,
           () => {},

@@ -17,6 +17,7 @@ import { NODE_METHODS } from './nodes.js';
 import { PUBLISH_METHODS } from './publishing.js';
 import { QUEUE_EVENTS, QUEUE_METHODS, QUEUE_READER_METHODS } from './queues.js';
 import { READ_METHODS } from './reading.js';
+import { REBALANCE_METHODS } from './rebalance.js';
 import { REFUSAL_METHODS } from './refusals.js';
 import { SCRIPT_METHODS } from './scripts.js';
 import { STORAGE_METHODS } from './storage.js';
@@ -33,6 +34,7 @@ const SESSION = { ...SUBSCRIPTION_METHODS, ...QUEUE_READER_METHODS };
 /** The methods that the node implements. node/admin/reports.ts collects their handlers. */
 const ADMIN = {
   ...CONNECTION_METHODS,
+  ...REBALANCE_METHODS,
   ...TOKEN_METHODS,
   ...CONSUMER_METHODS,
   ...QUEUE_METHODS,

@@ -16,6 +16,7 @@ const SECTIONS: readonly (readonly [title: string, names: RegExp, introduction?:
     /^connections\./,
     'A client ID is a decimal number that is unique in the cluster. It is always a string, because it is too large for a double-precision float. Scripts get it from `conn:client_id()`.',
   ],
+  ['Rebalancing', /^rebalance\./],
   ['Tokens', /^tokens\./],
   [
     'Named consumers',

@@ -1,5 +1,6 @@
 /** The Overview page: a summary of the cluster's health and traffic. */
 import { call, listAll } from './api.js';
+import { balanceNote } from './balance.js';
 import { chart } from './chart.js';
 import { listPools } from './consumers.js';
 import { card, draw, element, table } from './dom.js';
@@ -12,19 +13,21 @@ import { refusalTable } from './refusals.js';
 import { topology } from './topology.js';
 
 export async function overview(root) {
-  const [links, traffic, events, storage, { refusals }, pools] = await Promise.all([
+  const [links, traffic, events, storage, { refusals }, pools, balance] = await Promise.all([
     listAll('links.list', 'links'),
     call('channels.traffic', { limit: 8 }).then(({ channels }) => channels),
     call('events.list', { limit: 500 }).then(({ events }) => events),
     listAll('storage.status', 'nodes'),
     call('refusals.list', { limit: 5 }),
     listPools(),
+    balanceNote(),
   ]);
   const refused = refusals.filter(({ at }) => Date.parse(at) >= Date.now() - RECENT_MS);
   draw(
     root,
     element('h1', {}, 'Overview'),
     currentProblems(links, storage, pools),
+    balance,
     pastProblems(events),
     element(
       'div',

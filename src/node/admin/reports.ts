@@ -2,7 +2,7 @@
 
 import { type Former, type QueueReport, type ScriptReport, withCurrentNames } from '../../api/former-names.js';
 import { consumerHandlers } from '../../api/handlers/consumers.js';
-import type { Admin } from '../../api/methods/table.js';
+import type { Admin, ResultOf } from '../../api/methods/table.js';
 import type { Queue } from '../../api/queue/queue.js';
 import type { Config } from '../../config/schema.js';
 import { scriptSlots } from '../../config/script-slots.js';
@@ -13,6 +13,7 @@ import type { Script } from '../../scripting/script.js';
 import type { LocalTraces } from '../activity/local-traces.js';
 import type { NodeObserver } from '../activity/observer.js';
 import type { SampleRecorder } from '../monitoring/samples.js';
+import { type RebalanceDeps, rebalanceMethods } from '../rebalance/methods.js';
 import type { RevocationService } from '../revocations/service.js';
 import { listChannels } from './channel-list.js';
 import { reportChannel } from './channel-report.js';
@@ -44,6 +45,8 @@ export type ChannelReport = Former<'channels.get'>;
 export type ConnectionList = Former<'connections.list'>;
 export type ConnectionsClosed = Former<'connections.close'>;
 export type ConsumerPage = Former<'consumers.list'>;
+export type Rebalance = ResultOf<'rebalance.start'>;
+export type RebalanceStatus = ResultOf<'rebalance.status'>;
 export type RefusalList = Former<'refusals.list'>;
 export type RevocationPage = Former<'tokens.revocations'>;
 export type StartedTrace = Former<'traces.start'>;
@@ -52,9 +55,11 @@ export type TokensRestored = Former<'tokens.restore'>;
 export type TokensRevoked = Former<'tokens.revoke'>;
 export type TraceResult = Former<'traces.read'>;
 
-export interface ReportDeps extends StorageDeps {
+export interface ReportDeps extends StorageDeps, Pick<RebalanceDeps, 'clock' | 'log'> {
+  readonly metrics: StorageDeps['metrics'] & RebalanceDeps['metrics'];
+  readonly mesh: RebalanceDeps['mesh'];
   readonly config: Config;
-  readonly gateway: Clients;
+  readonly gateway: Clients & RebalanceDeps['gateway'];
   readonly events: EventLog;
   readonly samples: SampleRecorder;
   readonly observer: NodeObserver;
@@ -76,6 +81,7 @@ export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfRepo
     'channels.traffic': listTraffic(mesh),
     'connections.list': listConnections(mesh, gateway),
     'connections.close': closeConnections(mesh, gateway),
+    ...rebalanceMethods(deps),
     'tokens.revoke': deps.revocations.methods.revoke,
     'tokens.restore': deps.revocations.methods.restore,
     'tokens.revocations': deps.revocations.methods.list,

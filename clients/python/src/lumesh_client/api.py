@@ -675,6 +675,100 @@ class ConnectionsCloseParams(Params[ConnectionsCloseResult]):
 
 
 @dataclass(frozen=True, kw_only=True)
+class RebalanceStartResult:
+    node: str
+    """The node that runs the rebalance. The rebalance ends if that node stops."""
+    started_at: str
+    """The start of the rebalance."""
+    state: Literal["running", "balanced", "stopped"]
+    """`stopped` means that the rebalance ended before the load was even."""
+    reason: str
+    """Why the rebalance has stopped. It is empty in the other states."""
+    closed: int
+    """Number of connections that have been closed."""
+    connections: dict[str, int]
+    """The latest number of connections of each node that takes part."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RebalanceStartParams(Params[RebalanceStartResult]):
+    """Starts to close client connections on the nodes that have more than the mean, so that they reconnect to others."""
+
+    _method = "rebalance.start"
+    _is_repeatable = False
+    nodes: list[str] | None = None
+    """The nodes behind the load balancer. `*` matches any characters. The default is all nodes with client listeners. If some of them are gateways, it omits the other nodes that have no clients."""
+    tolerance_percent: int | None = None
+    """The rebalance ends when every node is this close to the mean."""
+    per_second: int | None = None
+    """The average number of connections that each node closes per second."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RebalanceStatusRebalance:
+    node: str
+    """The node that runs the rebalance. The rebalance ends if that node stops."""
+    started_at: str
+    """The start of the rebalance."""
+    state: Literal["running", "balanced", "stopped"]
+    """`stopped` means that the rebalance ended before the load was even."""
+    reason: str
+    """Why the rebalance has stopped. It is empty in the other states."""
+    closed: int
+    """Number of connections that have been closed."""
+    connections: dict[str, int]
+    """The latest number of connections of each node that takes part."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RebalanceStatusResult:
+    rebalance: RebalanceStatusRebalance | None
+    """The running or latest rebalance, or null if no running node has had one."""
+    unconfirmed: list[str]
+    """Nodes that did not respond in time, or whose release lacks this method."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RebalanceStatusParams(Params[RebalanceStatusResult]):
+    """Reports the progress of a rebalance, whichever node runs it."""
+
+    _method = "rebalance.status"
+    _is_repeatable = True
+
+
+@dataclass(frozen=True, kw_only=True)
+class RebalanceStopRebalance:
+    node: str
+    """The node that runs the rebalance. The rebalance ends if that node stops."""
+    started_at: str
+    """The start of the rebalance."""
+    state: Literal["running", "balanced", "stopped"]
+    """`stopped` means that the rebalance ended before the load was even."""
+    reason: str
+    """Why the rebalance has stopped. It is empty in the other states."""
+    closed: int
+    """Number of connections that have been closed."""
+    connections: dict[str, int]
+    """The latest number of connections of each node that takes part."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RebalanceStopResult:
+    rebalance: RebalanceStopRebalance | None
+    """The running or latest rebalance, or null if no running node has had one."""
+    unconfirmed: list[str]
+    """Nodes that did not respond in time, or whose release lacks this method."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class RebalanceStopParams(Params[RebalanceStopResult]):
+    """Stops the running rebalance, if there is one."""
+
+    _method = "rebalance.stop"
+    _is_repeatable = True
+
+
+@dataclass(frozen=True, kw_only=True)
 class TokensRevokeResult:
     user: str
     """The user ID. It is empty if a session or token was revoked without one."""

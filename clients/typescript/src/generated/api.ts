@@ -504,6 +504,78 @@ export interface ConnectionsCloseParams {
   reason?: string | undefined;
 }
 
+export interface RebalanceStartResult {
+  /** The node that runs the rebalance. The rebalance ends if that node stops. */
+  node: string;
+  /** The start of the rebalance. */
+  startedAt: string;
+  /** `stopped` means that the rebalance ended before the load was even. */
+  state: "running" | "balanced" | "stopped";
+  /** Why the rebalance has stopped. It is empty in the other states. */
+  reason: string;
+  /** Number of connections that have been closed. */
+  closed: number;
+  /** The latest number of connections of each node that takes part. */
+  connections: Record<string, number>;
+}
+
+export interface RebalanceStartParams {
+  /** The nodes behind the load balancer. `*` matches any characters. The default is all nodes with client listeners. If some of them are gateways, it omits the other nodes that have no clients. */
+  nodes?: Array<string> | undefined;
+  /** The rebalance ends when every node is this close to the mean. */
+  tolerancePercent?: number | undefined;
+  /** The average number of connections that each node closes per second. */
+  perSecond?: number | undefined;
+}
+
+export interface RebalanceStatusRebalance {
+  /** The node that runs the rebalance. The rebalance ends if that node stops. */
+  node: string;
+  /** The start of the rebalance. */
+  startedAt: string;
+  /** `stopped` means that the rebalance ended before the load was even. */
+  state: "running" | "balanced" | "stopped";
+  /** Why the rebalance has stopped. It is empty in the other states. */
+  reason: string;
+  /** Number of connections that have been closed. */
+  closed: number;
+  /** The latest number of connections of each node that takes part. */
+  connections: Record<string, number>;
+}
+
+export interface RebalanceStatusResult {
+  /** The running or latest rebalance, or null if no running node has had one. */
+  rebalance: RebalanceStatusRebalance | null;
+  /** Nodes that did not respond in time, or whose release lacks this method. */
+  unconfirmed: Array<string>;
+}
+
+export type RebalanceStatusParams = Record<string, never>;
+
+export interface RebalanceStopRebalance {
+  /** The node that runs the rebalance. The rebalance ends if that node stops. */
+  node: string;
+  /** The start of the rebalance. */
+  startedAt: string;
+  /** `stopped` means that the rebalance ended before the load was even. */
+  state: "running" | "balanced" | "stopped";
+  /** Why the rebalance has stopped. It is empty in the other states. */
+  reason: string;
+  /** Number of connections that have been closed. */
+  closed: number;
+  /** The latest number of connections of each node that takes part. */
+  connections: Record<string, number>;
+}
+
+export interface RebalanceStopResult {
+  /** The running or latest rebalance, or null if no running node has had one. */
+  rebalance: RebalanceStopRebalance | null;
+  /** Nodes that did not respond in time, or whose release lacks this method. */
+  unconfirmed: Array<string>;
+}
+
+export type RebalanceStopParams = Record<string, never>;
+
 export interface TokensRevokeResult {
   /** The user ID. It is empty if a session or token was revoked without one. */
   user: string;
@@ -1627,6 +1699,12 @@ export interface Methods {
   "connections.list": { params: ConnectionsListParams; result: ConnectionsListResult };
   /** Closes every connection in the cluster that matches all of the given filters. */
   "connections.close": { params: ConnectionsCloseParams; result: ConnectionsCloseResult };
+  /** Starts to close client connections on the nodes that have more than the mean, so that they reconnect to others. */
+  "rebalance.start": { params: RebalanceStartParams; result: RebalanceStartResult };
+  /** Reports the progress of a rebalance, whichever node runs it. */
+  "rebalance.status": { params: RebalanceStatusParams; result: RebalanceStatusResult };
+  /** Stops the running rebalance, if there is one. */
+  "rebalance.stop": { params: RebalanceStopParams; result: RebalanceStopResult };
   /** Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim. With `sid` or `jti`, it does so for one session or token. */
   "tokens.revoke": { params: TokensRevokeParams; result: TokensRevokeResult };
   /** Undoes the revocation that was made with the same `user`, `sid` and `jti`, so that its tokens are accepted again. */

@@ -13,6 +13,8 @@ export const REPEATABLE_METHODS: ReadonlySet<string> = new Set([
   "connections.setContext",
   "connections.setContextValue",
   "connections.list",
+  "rebalance.status",
+  "rebalance.stop",
   "tokens.revoke",
   "tokens.restore",
   "tokens.revocations",
