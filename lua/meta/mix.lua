@@ -62,6 +62,7 @@ local redis = {}
 ---@class lumesh.PublishOptions
 ---@field idempotency_key? string Idempotency key of 1 to 255 bytes.
 ---@field key? string Another name for `idempotency_key`.
+---@field erases? string[] Positions of earlier messages of the channel to erase.
 ---@field if_position? string Publishes only if this is the last position of the channel.
 ---@field wait? boolean If false, `mix.mesh.publish` returns zero counts at once.
 ---@field exclude? string The client ID of a connection that does not receive the message.

@@ -1,7 +1,9 @@
 /** Publishes a message with its options. Every transport of the API and the library use this one implementation. */
+
 import { validateChannelName } from '../core/channel-name.js';
 import { validateKey } from '../core/history/client/query.js';
 import { validateCondition } from '../core/history/log/condition.js';
+import { validateErases } from '../core/history/log/erasure.js';
 import { formatPosition, parsePosition } from '../core/history/log/position.js';
 import { validateExclude } from '../core/message/exclusion.js';
 import {
@@ -29,6 +31,7 @@ export interface PublisherOptions {
   readonly idempotencyKey?: string;
   readonly exclude?: string;
   readonly ifPosition?: string;
+  readonly erases?: readonly string[];
   readonly wait?: boolean;
 }
 
@@ -42,15 +45,16 @@ export function publish(
   options: PublisherOptions,
   done: Published,
 ): MeshError | null {
-  const { idempotencyKey, exclude, ifPosition, wait } = options;
+  const { idempotencyKey, exclude, ifPosition, erases, wait } = options;
   const problem =
     validateChannelName(channel) ??
     validateKey(idempotencyKey) ??
     validateExclude(exclude) ??
-    validateCondition(ifPosition);
+    validateCondition(ifPosition) ??
+    validateErases(erases);
   if (problem !== null) return notExecuted(new MeshError('invalid_argument', problem));
-  // A publish must not report success before a durable message is stored or a condition is checked.
-  const mustWait = wait !== false || ifPosition !== undefined || target.isDurable(channel);
+  // A publish must not report success before a durable message is stored or its positions are checked.
+  const mustWait = wait !== false || (ifPosition ?? erases) !== undefined || target.isDurable(channel);
   const counted = mustWait ? (result: PublishResult): void => report(result, done) : null;
   const refusal = target.publish(channel, data, binary, counted, coreOptions(options));
   if (refusal !== null) return refusalError(refusal);
@@ -58,9 +62,14 @@ export function publish(
   return null;
 }
 
-function coreOptions({ idempotencyKey: key, exclude, ifPosition }: PublisherOptions): PublishOptions | undefined {
-  if (key === undefined && exclude === undefined && ifPosition === undefined) return undefined;
-  return { key, exclude, ifPosition: ifPosition === undefined ? undefined : parsePosition(ifPosition)! };
+function coreOptions({
+  idempotencyKey: key,
+  exclude,
+  ifPosition,
+  erases,
+}: PublisherOptions): PublishOptions | undefined {
+  if ((key ?? exclude ?? ifPosition ?? erases) === undefined) return undefined;
+  return { key, exclude, erases, ifPosition: ifPosition === undefined ? undefined : parsePosition(ifPosition)! };
 }
 
 /** Passes a result to `done`. An unknown outcome is an error, because the publisher must not assume that it succeeded. */

@@ -113,6 +113,7 @@ function program(): Command {
     .option('--gateways', 'give some nodes the gateway role, and mix in nodes that do not support it')
     .option('--zones', 'assign random zones, and mix in nodes that do not support them')
     .addOption(new Option('--consumers', 'add named consumers to every run of --durable').implies({ durable: true }))
+    .addOption(new Option('--erasure', 'add erasing publishes to every run of --durable').implies({ durable: true }))
     .addOption(new Option('--forwarding', 'add forwarding rules to every run of --durable').implies({ durable: true }))
     .addOption(new Option('--streams', 'add Durable Streams to every run of --durable').implies({ durable: true }))
     .addOption(

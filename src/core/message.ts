@@ -15,6 +15,8 @@ export interface Message {
   readonly headers?: string;
   /** The client ID of a connection that must not receive the message. It is set on delivery (exclusion.ts). */
   readonly exclude?: string;
+  /** Marks the tombstone of an erased message, which only advances the positions of readers. */
+  readonly isErased?: true;
   /** The time since the message was stored. Set only by a history query with `withAges`. */
   readonly ageMs?: number;
   /** The key that the message changes. Set only on maps. */
@@ -159,6 +161,8 @@ export interface PublishOptions {
   readonly key?: string;
   /** Publishes only if this is the last position of the channel, which must have history. */
   readonly ifPosition?: Position;
+  /** The positions of earlier messages of the channel to erase, as `validateErases` accepts them. */
+  readonly erases?: readonly string[];
   readonly metadata?: WriterMetadata;
   /** Delivers to current subscribers without storing the message in the channel's history. */
   readonly skipHistory?: boolean;

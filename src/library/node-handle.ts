@@ -100,7 +100,7 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
 }
 
 /** JavaScript callers may pass null for an omitted option. */
-function publishOptions({ key, idempotencyKey, exclude, ifPosition, wait }: PublishOptions): PublisherOptions {
+function publishOptions({ key, idempotencyKey, exclude, ifPosition, erases, wait }: PublishOptions): PublisherOptions {
   if (key != null && idempotencyKey != null && key !== idempotencyKey)
     throw new MeshError('invalid_argument', 'the options key and idempotencyKey must not differ');
   if (wait != null && typeof wait !== 'boolean') throw new MeshError('invalid_argument', 'wait must be true or false');
@@ -108,6 +108,7 @@ function publishOptions({ key, idempotencyKey, exclude, ifPosition, wait }: Publ
     idempotencyKey: idempotencyKey ?? key ?? undefined,
     exclude: exclude ?? undefined,
     ifPosition: ifPosition ?? undefined,
+    erases: erases ?? undefined,
     wait,
   };
 }

@@ -128,6 +128,8 @@ export interface PublishOptions {
   readonly exclude?: string;
   /** Publishes only if this is the channel's last position, or `'0'` if it never had a message. Otherwise rejects with `conflict`. */
   readonly ifPosition?: string;
+  /** The positions of up to 100 earlier messages of the channel to erase. The publish then always waits. */
+  readonly erases?: readonly string[];
 }
 
 /** The delivery counts of a publish. */

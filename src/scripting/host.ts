@@ -81,7 +81,9 @@ export interface ScriptHost
     data: Uint8Array,
     binary: boolean,
     done: ((result: PublishResult) => void) | null,
-    options?: Pick<PublishOptions, 'key' | 'exclude' | 'ifPosition' | 'metadata'> & { readonly traceparent?: string },
+    options?: Pick<PublishOptions, 'key' | 'exclude' | 'ifPosition' | 'erases' | 'metadata'> & {
+      readonly traceparent?: string;
+    },
   ): PublishRefusal | null;
   /** Sends to a client on any node. `done` receives null on success, or an error message. */
   send(clientId: string, data: Uint8Array, binary: boolean, done: (error: string | null) => void): void;

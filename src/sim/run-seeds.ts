@@ -25,6 +25,7 @@ export interface SimOptions {
   readonly durable?: boolean;
   readonly consumers?: boolean;
   readonly forwarding?: boolean;
+  readonly erasure?: boolean;
   readonly streams?: boolean;
   readonly maps?: boolean;
   readonly without?: string;
@@ -116,6 +117,7 @@ export function flagsOf(options: Omit<SimOptions, 'seeds'>): string {
     durable ? ' --durable' : '',
     options.consumers ? ' --consumers' : '',
     options.forwarding ? ' --forwarding' : '',
+    options.erasure ? ' --erasure' : '',
     options.streams ? ' --streams' : '',
     options.maps ? ' --maps' : '',
     nodes === undefined ? '' : ` --nodes ${nodes}`,

@@ -97,6 +97,21 @@ export const RULES = {
   'durable-dead-letter-epoch': { rule: 'consumers 5', without: 'the idempotency key of a dead letter has no epoch' },
   'durable-request-once': { rule: 'consumers 6', without: 'a release takes effect again when its node repeats it' },
   'durable-when-full': { rule: 'whenFull', without: 'a full channel admits publishes despite `whenFull: refuse`' },
+  'durable-erase-committed': {
+    rule: 'E1',
+    without: 'a replica erases a message before the erasing publish is committed',
+  },
+  'durable-erase-after-crash': {
+    rule: 'E2',
+    without: 'equal replicas do not finish an erasure that a crash has interrupted',
+  },
+  'durable-erase-in-holes': { rule: 'E3', without: 'a replica forgets an erasure whose target it has yet to receive' },
+  'durable-erase-read-complete': { rule: 'E4', without: 'a leader serves old messages while it lacks later ones' },
+  'durable-erase-keep-targets': { rule: 'E5', without: 'an erased message no longer erases its own targets' },
+  'durable-erase-before-confirm': {
+    rule: 'E6',
+    without: 'a publish is confirmed before the replicas have synced its tombstones',
+  },
   'map-purge-committed': { rule: 'M1', without: 'a map is purged up to a snapshot that is not committed' },
   'map-answer-committed': { rule: 'M2', without: 'reads and suppressions show uncommitted changes' },
   'map-snapshot-in-time': {
@@ -117,6 +132,9 @@ export function isRule(name: string): name is SafetyRule {
 
 /** The rules of durable history, which only `lumesh sim --durable` exercises. */
 export type DurableRule = Extract<SafetyRule, `durable-${string}`>;
+
+/** The rules that only `lumesh sim --erasure` exercises. */
+export type ErasureRule = Extract<SafetyRule, `durable-erase-${string}`>;
 
 /** The rules of maps, which only `lumesh sim --maps` exercises. */
 export type MapSafetyRule = Extract<SafetyRule, `map-${string}`>;

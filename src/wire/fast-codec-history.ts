@@ -27,6 +27,7 @@ const OUTCOMES = [
   'key_changed',
   'client_maps_full',
   'client_limit',
+  'unknown_position',
 ] as const;
 const EMPTY: Uint8Array = new Uint8Array(0);
 

@@ -65,6 +65,13 @@ export const CALL_SCENARIOS: Scenarios = {
     t.equal(await broadcast(listOf(temporary), 'reset', refusal), null);
   },
 
+  async 'erases an earlier message'(t, context) {
+    const { client, channel } = context;
+    const { position } = await client.run('publish', { channel, data: 'a' });
+    await client.run('publish', { channel, data: 'b', erases: [position] });
+    t.strictSame(await storedIn(context, channel), ['b']);
+  },
+
   async 'iterates over a history and over the pages of a list'(t, { client, channel, api, id }) {
     const values = Array.from({ length: 103 }, (_, n) => ({ n }));
     t.strictSame(await client.run('messages', { channel }), []);

@@ -58,6 +58,14 @@ t.test('Forwarding: no invariant is violated under faults', async (t) => {
   }
 });
 
+t.test('Forwarding: a message that is erased before it is due is not copied', async (t) => {
+  const { stage, publish, call, copies } = setUp({ forward: [UNREAD] });
+  const { epoch, offset } = publish('user:ann').position;
+  call((mesh, done) => mesh.publish('user:ann', new Uint8Array(1), true, done, { erases: [`${epoch}:${offset}`] }));
+  stage.run(30_000);
+  t.strictSame(copies(), ['user:ann@2']);
+});
+
 t.test('Forwarding: only a purge or a listed device that had the message prevents the copy', async (t) => {
   const { stage, publish, open, call, copies, backlog, drops } = setUp({
     forward: [{ ...UNREAD, consumers: ['phone'] }],

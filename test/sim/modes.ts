@@ -7,5 +7,6 @@ export const MODES = [
   { flags: ['--durable'], seeds: 5000 },
   { flags: ['--durable', '--maps'], seeds: 2000 },
   { flags: ['--forwarding'], seeds: 2000 },
+  { flags: ['--erasure'], seeds: 1000 },
   { flags: [], seeds: 5000 },
 ];

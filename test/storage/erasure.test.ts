@@ -11,7 +11,7 @@ import { contentsOf, Model } from './model.js';
 import { entry, holdsText, maintain, open, write } from './stores.js';
 
 const LARGE = { smallStoreBytes: 0, eraseSeconds: 0, eraseExpiredSeconds: 86_400, maxVerifiedBytes: 2 ** 30 };
-const CHANNELS = ['expired', 'purged', 'truncated', 'deleted', 'detached'];
+const CHANNELS = ['expired', 'purged', 'truncated', 'deleted', 'erased', 'detached'];
 const textOf = (channel: string): string => `private text in ${channel}`;
 
 /** Removes one text from each channel. The expired one is far from the others. */
@@ -29,6 +29,12 @@ async function storeWithRemovals(t: Test, settings: object) {
     );
   for (const channel of CHANNELS.slice(1, 4))
     await model.append(store, [entry(1), { ...entry(2, textOf(channel)), key: textOf(channel) }], 0, channel);
+  await model.append(
+    store,
+    [entry(1), { ...entry(2, textOf('erased')), headers: textOf('erased') }, entry(3)],
+    0,
+    'erased',
+  );
   const attach = (value: Buffer | null) => model.change(store, 'detached', [{ kind: 'attach', name: 'a', value }]);
   await write(store, { changes: [attach(Buffer.from(textOf('detached')))] });
   const changes = [
@@ -36,6 +42,7 @@ async function storeWithRemovals(t: Test, settings: object) {
     { ...model.change(store, 'purged', [], { firstOffset: 3 }), isPurge: true },
     model.change(store, 'truncated', [{ kind: 'truncate', after: 1 }]),
     model.change(store, 'deleted', [], null),
+    model.change(store, 'erased', [{ kind: 'erase', offsets: [2] }]),
     { ...attach(null), isDetach: true },
   ];
   await write(store, { changes });

@@ -1,4 +1,5 @@
 /** A model of a store's channels, which builds changes for the store and tracks what it must then hold. */
+
 import type {
   ChannelChange,
   ChannelSummary,
@@ -9,6 +10,7 @@ import type {
   Store,
   StoredChannel,
 } from '../../src/core/history/durable/model/store.js';
+import { tombstoneOf } from '../../src/core/message/erasure.js';
 import type { SeededRandom } from '../../src/sim/world/random.js';
 
 export interface ChannelContents {
@@ -152,6 +154,8 @@ export class Model {
         operations.push({ kind: 'add', from, entries: entries(1 + below(Math.min(8, to - from + 1))) });
       }
       for (let count = below(3); count > 0; count--) {
+        if (below(4) === 0)
+          operations.push({ kind: 'erase', offsets: [lastOffset - below(3), firstOffset + below(9)] });
         if (below(8) === 0) {
           lastOffset = below(8) === 0 ? 0 : Math.max(0, lastOffset - below(12));
           operations.push({ kind: 'truncate', after: lastOffset });
@@ -196,6 +200,9 @@ function apply({ entries, attachments }: Channel, operation: LogOperation, lastO
     for (const offset of entries.keys()) if (offset > operation.after) entries.delete(offset);
     return Math.min(lastOffset, operation.after);
   }
+  if (operation.kind === 'erase')
+    for (const offset of operation.offsets)
+      if (entries.has(offset)) entries.set(offset, tombstoneOf(entries.get(offset)!));
   if (operation.kind === 'attach') {
     if (operation.value === null) attachments.delete(operation.name);
     else attachments.set(operation.name, operation.value);

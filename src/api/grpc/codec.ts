@@ -2,7 +2,9 @@
  * Hand-written protobuf codecs for the high-volume PublishStream and Subscribe messages. Field numbers follow
  * proto/lumesh.proto, and tests compare the output with protobufjs. Unary calls use protobufjs.
  */
+
 import { isUtf8 } from 'node:buffer';
+import { MAX_ERASES } from '../../core/history/log/erasure.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { DeadLetter } from '../../core/message/metadata.js';
 import type { WriteSuccess } from '../../core/message/outcome.js';
@@ -39,6 +41,7 @@ export interface PublishRequest {
   /** The client ID of the connection to exclude, if any. */
   readonly exclude: string | undefined;
   readonly ifPosition: string | undefined;
+  readonly erases?: readonly string[];
   readonly wait: boolean;
 }
 
@@ -62,6 +65,7 @@ const TRACEPARENT = 0x32;
 const EXCLUDE = 0x3a;
 const IF_POSITION = 0x42;
 const WAIT = 0x48;
+const ERASES = 0x52;
 const DUPLICATE = 0x38;
 const POSITION = 0x2a;
 const BEGAN = 0x32;
@@ -88,6 +92,7 @@ export function decodePublish(reader: ByteReader): PublishRequest {
   let exclude: string | undefined;
   let ifPosition: string | undefined;
   let wait = true;
+  let erases: string[] | undefined;
   while (reader.at < reader.end) {
     const tag = reader.varint();
     if (tag === CHANNEL) channel = textOf(reader, channels);
@@ -99,9 +104,12 @@ export function decodePublish(reader: ByteReader): PublishRequest {
     else if (tag === EXCLUDE) exclude = reader.text() || undefined;
     else if (tag === IF_POSITION) ifPosition = reader.text() || undefined;
     else if (tag === WAIT) wait = reader.varint() !== 0;
+    // One position beyond the limit is enough for the request to be refused.
+    else if (tag === ERASES && (erases?.length ?? 0) <= MAX_ERASES) erases = [...(erases ?? []), reader.text()];
     else reader.skip(tag);
   }
-  return { channel, data, binary, id, idempotencyKey: key, traceparent, exclude, ifPosition, wait };
+  const request = { channel, data, binary, id, idempotencyKey: key, traceparent, exclude, ifPosition, wait };
+  return erases === undefined ? request : { ...request, erases };
 }
 
 function idOf(reader: ByteReader): RequestId {

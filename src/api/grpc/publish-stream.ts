@@ -30,7 +30,7 @@ export interface PublishStreamDeps {
   readonly backplane: Backplane;
   readonly scheduler: FairScheduler;
   /** Applies the role, channel and rate limits to the next request. Returns an error, or null if it is allowed. */
-  refusal(scope: ChannelScope): MeshError | null;
+  refusal(scope: ChannelScope, request?: Pick<PublishRequest, 'erases'>): MeshError | null;
   /** Reports an unexpected exception, and returns the error for the caller. */
   bug(error: unknown): MeshError;
   /** Counts an error. */
@@ -138,7 +138,7 @@ export class PublishStream implements Schedulable, InboundSource {
     const refused =
       request === null
         ? (this.deps.refusal(NO_CHANNELS) ?? invalid('the message is not a valid PublishRequest'))
-        : (this.deps.refusal([request.channel]) ??
+        : (this.deps.refusal([request.channel], request) ??
           validatePayload(request) ??
           publish(this.backplaneOf(request), request, request, done));
     if (refused !== null) done(refused, NO_COUNTS);

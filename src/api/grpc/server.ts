@@ -28,6 +28,7 @@ import type { Dispatcher } from '../dispatcher.js';
 import { tooLarge } from '../http/exchange.js';
 import { invalid } from '../json.js';
 import type { Fields } from '../methods/declaration.js';
+import { rolesToPublish } from '../methods/publishing.js';
 import { METHODS } from '../methods/table.js';
 import { type Published, publish, tracedBackplane } from '../publisher.js';
 import type { TlsContext } from '../tls-context.js';
@@ -78,6 +79,7 @@ interface UnaryPublish {
   readonly traceparent: string;
   readonly exclude: string;
   readonly if_position: string;
+  readonly erases: readonly string[];
   readonly wait?: boolean;
 }
 
@@ -326,11 +328,12 @@ export class GrpcApi {
     const { request } = call;
     const { roles } = METHODS.publish;
     if (request instanceof MeshError) return this.refuse(callback, this.refusal(call, roles, NO_CHANNELS) ?? request);
-    const { key, exclude, if_position, wait } = request;
+    const { key, exclude, if_position, erases, wait } = request;
     const options = {
       idempotencyKey: key || undefined,
       exclude: exclude || undefined,
       ifPosition: if_position || undefined,
+      erases: erases.length > 0 ? erases : undefined,
       wait,
     };
     const published: Published = (error, { success, fail, unconfirmed, position, kind }) => {
@@ -347,7 +350,7 @@ export class GrpcApi {
     const traceparent = (): unknown => request.traceparent || call.metadata.get('traceparent')[0];
     const { backplane, guard } = this.deps;
     const refuse = (error: MeshError): void => this.refuse(callback, error);
-    const denied = this.refusal(call, roles, [request.channel]) ?? validatePayload(request);
+    const denied = this.refusal(call, rolesToPublish(options), [request.channel]) ?? validatePayload(request);
     if (denied !== null) return refuse(denied);
     const start = (): void => {
       try {
@@ -396,7 +399,7 @@ export class GrpcApi {
     const publishes = new PublishStream(call, messages, {
       backplane,
       scheduler,
-      refusal: (scope) => guard.refusal('grpc', caller, address, METHODS.publish.roles, scope, rate),
+      refusal: (scope, request = {}) => guard.refusal('grpc', caller, address, rolesToPublish(request), scope, rate),
       bug: (error) => guard.bug(error),
       failed: (error) => guard.failed(error),
     });

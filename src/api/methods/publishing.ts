@@ -1,11 +1,13 @@
 /** The methods that publish to channels. */
+
 import * as z from 'zod';
 import { validateChannelName } from '../../core/channel-name.js';
 import { validateKey } from '../../core/history/client/query.js';
 import { validateCondition } from '../../core/history/log/condition.js';
+import { MAX_ERASES, validateErases } from '../../core/history/log/erasure.js';
 import { validateExclude } from '../../core/message/exclusion.js';
 import { itemTexts, memberText } from '../../core/util/raw-json.js';
-import { PUBLISHERS } from '../auth/authenticator.js';
+import { PUBLISHERS, type Role } from '../auth/authenticator.js';
 import { isObject } from '../json.js';
 import { count, EXAMPLE_POSITION, type Fields, flag, type Infer, method, number, text, texts } from './declaration.js';
 import { apiError } from './error.js';
@@ -32,7 +34,7 @@ const options = {
   wait: option
     .default(true)
     .describe(
-      'If false, the call returns zero counts as soon as the node accepts the message. A durable or conditional publish always waits.',
+      'If false, the call returns zero counts as soon as the node accepts the message. A durable, conditional or erasing publish always waits.',
     ),
 };
 
@@ -47,6 +49,14 @@ const publication = z
         pattern: '^(0|[0-9a-z]{1,16}-[0-9a-z]{1,16}:[0-9]{1,15})$',
         description:
           '[Publishes only if](../history.md#conditional-publishes) this is the last position of the channel. `"0"` means that it never had a message.',
+      }).optional(),
+      erases: checked<string[]>(validateErases, {
+        type: 'array',
+        items: { type: 'string', pattern: '^[0-9a-z]{1,16}-[0-9a-z]{1,16}:[0-9]{1,15}$' },
+        minItems: 1,
+        maxItems: MAX_ERASES,
+        description:
+          'Positions of earlier messages of the channel to [erase](../history.md#deleting-or-editing-a-message). It requires the `write` role.',
       }).optional(),
     },
     expected('an object'),
@@ -112,6 +122,12 @@ const step = z
   })
   .meta({ title: 'RouteStep' });
 
+const ERASERS: readonly Role[] = ['write'];
+
+/** Returns the roles of which the caller of a publish needs one. Erasing takes the role that may purge. */
+export const rolesToPublish = ({ erases }: { readonly erases?: readonly string[] }): readonly Role[] =>
+  erases === undefined ? PUBLISHERS : ERASERS;
+
 const common = { roles: PUBLISHERS, kind: 'write', effect: 'publish' } as const;
 const delivered = { delivered: 3, failed: 0, unconfirmed: [], position: null, duplicate: false };
 const RETRY = 'Retry with the same `idempotencyKey`.';
@@ -123,6 +139,7 @@ export const PUBLISH_METHODS = {
     details: '[Guarantees](../guarantees.md) explains what the counts mean and when a message can be lost.',
     channels: ({ channel }) => [channel],
     params: publication,
+    extraRoles: ({ erases }) => (erases ? ERASERS : null),
     keepSource: withDataAsText,
     parseQuickly: parseTextPublication,
     result: receipt,
@@ -159,6 +176,7 @@ export const PUBLISH_METHODS = {
     summary: 'Publishes several messages, and returns a result or an error for each.',
     details:
       'Messages to the same channel keep their order. A batch is not atomic: one publish can fail while the others succeed. If a parameter is invalid, nothing is published.',
+    extraRoles: ({ publishes }) => (publishes.some(({ erases }) => erases) ? ERASERS : null),
     channels: ({ publishes }) => publishes.map(({ channel }) => channel),
     params: z.strictObject({
       publishes: z

@@ -31,7 +31,7 @@ function payloadOf({ d, t }: Fields): Payload | string {
 
 /** Reads the parameters that `mesh.publish` and `mesh.broadcast` share. `target` is the table's name for `c`. */
 function publishParams(request: JsonRequest, target: 'channel' | 'channels'): Fields | string {
-  const { c, a, k, idempotencyKey, ifPosition } = request.params;
+  const { c, a, k, idempotencyKey, ifPosition, erases } = request.params;
   const payload = payloadOf(request.params);
   if (typeof payload === 'string') return payload;
   if (a != null && typeof a !== 'boolean') return 'the field "a" must be true (wait for the counts) or false';
@@ -39,13 +39,15 @@ function publishParams(request: JsonRequest, target: 'channel' | 'channels'): Fi
   if (c === undefined && target === 'channel') return NO_CHANNEL;
   if (ifPosition != null && target === 'channels')
     return 'ifPosition is a position in one channel, so a broadcast cannot have it';
+  if (erases != null && target === 'channels')
+    return 'erases lists positions in one channel, so a broadcast cannot have it';
   const key = k ?? idempotencyKey;
   const invalidKey = validateKey(key, k == null ? 'idempotencyKey' : 'k');
   if (invalidKey !== null) return invalidKey;
   const { data, base64 } = payload;
   const exclude = clientIdOf(request, 'exclude');
   if (target === 'channels') return { channels: c, data, base64, idempotencyKey: key, exclude, wait: a };
-  return { channel: c, data, base64, idempotencyKey: key, exclude, ifPosition, wait: a };
+  return { channel: c, data, base64, idempotencyKey: key, exclude, ifPosition, erases, wait: a };
 }
 
 export function countsJson({ delivered, failed, unconfirmed, position }: Omit<Receipt, 'duplicate'>): string {
@@ -130,7 +132,7 @@ function connectionCall(): Version1Method {
   };
 }
 
-const PLAIN_FIELDS: readonly string[] = ['channel', 'data', 'idempotencyKey', 'exclude', 'ifPosition'];
+const PLAIN_FIELDS: readonly string[] = ['channel', 'data', 'idempotencyKey', 'exclude', 'ifPosition', 'erases'];
 
 /** `POST /v1/publish` has no WebSocket method, and its response has no envelope. */
 export const PLAIN_PUBLISH = translate('publish', {
@@ -140,11 +142,13 @@ export const PLAIN_PUBLISH = translate('publish', {
     for (const name in request.params)
       if (!PLAIN_FIELDS.includes(name))
         return `unknown field ${excerpt(name)}; the fields are ${PLAIN_FIELDS.join(', ')}`;
-    const { channel, data, idempotencyKey, ifPosition } = withDataAsText(request.params, request.source);
+    const { channel, data, idempotencyKey, ifPosition, erases } = withDataAsText(request.params, request.source);
     if (channel === undefined) return 'channel is missing; expected a string';
     if (data === undefined) return 'data is missing; expected a string or any other JSON value';
     const exclude = clientIdOf(request, 'exclude');
-    return validateKey(idempotencyKey, 'idempotencyKey') ?? { channel, data, idempotencyKey, exclude, ifPosition };
+    return (
+      validateKey(idempotencyKey, 'idempotencyKey') ?? { channel, data, idempotencyKey, exclude, ifPosition, erases }
+    );
   },
   result: ({ delivered, failed, unconfirmed, position }) =>
     JSON.stringify({ delivered, failed, unconfirmed, position }),

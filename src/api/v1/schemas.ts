@@ -64,6 +64,12 @@ const ifPosition: Schema = {
     'Publish only if this is the last position of the channel, or "0" if it never had a message. Otherwise the status is 409.',
 };
 
+const erases: Schema = {
+  type: ['array', 'null'],
+  items: { type: 'string' },
+  description: 'Positions of earlier messages of the channel to erase. It requires the write role.',
+};
+
 export const PUBLISH_REQUEST: Schema = {
   ...object(
     {
@@ -72,6 +78,7 @@ export const PUBLISH_REQUEST: Schema = {
       idempotencyKey: key,
       exclude,
       ifPosition,
+      erases,
     },
     ['channel', 'data'],
   ),
@@ -167,7 +174,7 @@ const publishOptions = { ...payload, a: wait, k: key, idempotencyKey: key, exclu
 const MESSAGING_METHODS: Readonly<Record<string, MethodDescription>> = {
   'mesh.publish': {
     summary: 'Publish to a channel, in the CONNMIX request format.',
-    body: object({ c: CHANNEL, ...publishOptions, ifPosition }, ['c', 'd']),
+    body: object({ c: CHANNEL, ...publishOptions, ifPosition, erases }, ['c', 'd']),
     example: { c: 'user:1001', d: 'Hello,World!' },
     result: counts,
   },

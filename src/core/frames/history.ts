@@ -96,9 +96,10 @@ export interface Appended {
    * - `refused`: the sender should retry.
    * - `conflict`: the channel ends at `epoch` and `offset`, which is not where the publish's condition requires.
    * - `full`: the entry would push out a message that a consumer has not acknowledged.
+   * - `unknown_position`: the publish would erase `epoch` and `offset`, where the channel has had no message.
    * - A `MapVerdict`: the write did not change the map, which ends at `epoch` and `offset`.
    */
-  readonly outcome: 'accepted' | 'known' | 'refused' | 'conflict' | 'full' | MapVerdict;
+  readonly outcome: 'accepted' | 'known' | 'refused' | 'conflict' | 'full' | 'unknown_position' | MapVerdict;
   readonly epoch: string;
   readonly offset: number;
   readonly success: number;

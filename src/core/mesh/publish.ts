@@ -1,16 +1,19 @@
 /** Validates a publish that enters the cluster at this node, deduplicates it, and passes it to history or the router. */
+
 import { IDEMPOTENCY } from '../features.js';
 import { formatPosition } from '../history/log/position.js';
 import { isAMap } from '../map.js';
 import type { HistoryRule } from '../mesh-options.js';
 import { encodeMetadata } from '../message/codec.js';
 import { encodeCondition } from '../message/condition-headers.js';
+import { encodeErasure } from '../message/erasure.js';
 import type { Metadata } from '../message/metadata.js';
 import type { PublishResult } from '../message/outcome.js';
 import type { Message, PublishOptions } from '../message.js';
 import { notReady, type PublishRefusal } from '../publish-refusal.js';
 import type { MeshComponents } from './components.js';
 import { conditionRefusal } from './condition-refusal.js';
+import { erasureRefusal } from './erasure-refusal.js';
 import { exclusionRefusal } from './exclusion-refusal.js';
 
 type Done = ((result: PublishResult) => void) | null;
@@ -60,7 +63,7 @@ function send(
   { history, router, peers }: MeshComponents,
   message: Message,
   policy: HistoryRule | null,
-  { key, skipHistory, steps, allNodes, ifPosition }: PublishOptions,
+  { key, skipHistory, steps, allNodes, ifPosition, erases }: PublishOptions,
   done: Done,
 ): PublishRefusal | null {
   if (policy?.map)
@@ -69,6 +72,8 @@ function send(
   // A durable channel that refuses publishes also refuses those that bypass its history.
   const refusal = skipHistory && history?.groupFor(message.channel).refusal(message.channel);
   if (refusal) return refusal;
+  const cannotErase = erases && erasureRefusal(message.channel, rule !== null, peers);
+  if (cannotErase) return cannotErase;
   // The rule has been removed since the condition was accepted.
   if (!rule && ifPosition) return conditionRefusal(message.channel, false, peers);
   if (!rule) return router.publish(message, done, steps, allNodes);
@@ -76,5 +81,5 @@ function send(
   const sent = ifPosition
     ? { ...message, headers: encodeCondition(formatPosition(ifPosition), message.headers) }
     : message;
-  return history!.publish(sent, rule, key, done);
+  return history!.publish(erases ? { ...sent, headers: encodeErasure(erases, sent.headers) } : sent, rule, key, done);
 }

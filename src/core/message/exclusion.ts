@@ -7,6 +7,7 @@
 import { bootOfClientId } from '../client-id.js';
 import type { Message } from '../message.js';
 import type { Subscriber } from '../ports.js';
+import { isTombstone } from './erasure.js';
 
 const PREFIX = '{"exclude":"';
 
@@ -17,15 +18,15 @@ export function validateExclude(value: unknown, name = 'exclude'): string | null
   return `${name} must be the client ID of a connection, as a decimal string`;
 }
 
-/** Returns the message with `exclude` set and the publisher's original headers. */
+/** Returns the message with `exclude` set and the publisher's original headers. A tombstone excludes everyone. */
 export function decodeExclusion(message: Message): Message {
   const { headers } = message;
-  if (!headers?.startsWith(PREFIX)) return message;
+  if (!headers?.startsWith(PREFIX)) return isTombstone(message) ? { ...message, isErased: true } : message;
   const end = headers.indexOf('"', PREFIX.length);
   const rest = headers.slice(end + 2);
   return { ...message, exclude: headers.slice(PREFIX.length, end), headers: rest && `{${rest}` };
 }
 
-export function isExcluded({ id }: Subscriber, { exclude }: Message): boolean {
-  return exclude !== undefined && exclude === id;
+export function isExcluded({ id }: Subscriber, { exclude, isErased }: Message): boolean {
+  return isErased === true || (exclude !== undefined && exclude === id);
 }

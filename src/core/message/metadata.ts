@@ -29,6 +29,10 @@ export interface DeadLetter extends Source {
 export interface Metadata {
   /** The client ID of a connection that must not receive the message. */
   readonly exclude?: string;
+  /** Marks the tombstone of an erased message. */
+  readonly erased?: true;
+  /** The earlier messages that this one erases, as distances from its offset, because a reset can renumber a log. */
+  readonly erases?: readonly number[];
   /** The client that published the message. */
   readonly sender?: Sender;
   /** Stored only together with `sender`. */
@@ -51,9 +55,11 @@ export interface FieldPolicy {
   readonly keptBy: readonly CopyKind[];
 }
 
-/** Fields are encoded in this order, and `exclude` must be the first (exclusion.ts). */
+/** Fields are encoded in this order, and `exclude` and `erased` must come first (exclusion.ts, erasure.ts). */
 export const FIELDS = {
   exclude: { audience: [], keptBy: ['deadLetter', 'retry'] },
+  erased: { audience: [], keptBy: [] },
+  erases: { audience: [], keptBy: [] },
   sender: { audience: ['clients', 'backends'], keptBy: ['forward', 'deadLetter', 'retry'] },
   senderInfo: { audience: ['clients'], keptBy: ['deadLetter', 'retry'] },
   tags: { audience: ['clients'], keptBy: ['forward', 'deadLetter', 'retry'] },

@@ -364,6 +364,7 @@ export class SubscriptionRegistry {
   }
 
   private deliverTo(localSubscribers: LocalSubscribers, message: Message): Delivered {
+    if (message.isErased) return NOBODY;
     if (localSubscribers.held === null) return this.sockets.deliver(localSubscribers, message);
     // Hold the message first, because a subscriber's callback may publish the next one.
     const held = localSubscribers.held.deliver(message);

@@ -4,6 +4,7 @@ import { scopeClientKey } from '../../access/client-keys.js';
 import { NOT_UTF8 as NOT_UTF8_CHANNEL, validateChannelName } from '../../core/channel-name.js';
 import { type HistoryQuery, parseHistoryQuery, validateKey } from '../../core/history/client/query.js';
 import { validateCondition } from '../../core/history/log/condition.js';
+import { validateErases } from '../../core/history/log/erasure.js';
 import { formatPosition, parsePosition } from '../../core/history/log/position.js';
 import { validateExclude } from '../../core/message/exclusion.js';
 import { isSuccess, NO_COUNTS, type PublishResult, refusedResult } from '../../core/message/outcome.js';
@@ -25,11 +26,11 @@ interface SendArguments {
 
 type PublishArguments = SendArguments & NonNullable<Parameters<ScriptHost['publish']>[4]> & { readonly wait?: boolean };
 
-const PUBLISH_OPTIONS = ['idempotency_key', 'key', 'if_position', 'exclude', 'traceparent', 'as_client'];
+const PUBLISH_OPTIONS = ['idempotency_key', 'key', 'if_position', 'erases', 'exclude', 'traceparent', 'as_client'];
 
-/** A publish must not report success before a durable message is stored or a condition is checked. */
-const mustWait = (host: ScriptHost, { to, ifPosition }: PublishArguments): boolean =>
-  ifPosition !== undefined || host.isDurable?.(to) === true;
+/** A publish must not report success before a durable message is stored or its positions are checked. */
+const mustWait = (host: ScriptHost, { to, ifPosition, erases }: PublishArguments): boolean =>
+  (ifPosition ?? erases) !== undefined || host.isDurable?.(to) === true;
 
 export function mesh(host: ScriptHost): ModuleFactory {
   return ({ stack, wait, connection }) => ({
@@ -154,7 +155,9 @@ function readPublish(
   if (key !== (shortKey ?? key)) return 'the options key and idempotency_key must not differ';
   const exclude = options.text('exclude');
   const condition = options.text('if_position');
-  const problem = validateKey(key) ?? validateExclude(exclude) ?? validateCondition(condition);
+  const erases = options.texts('erases');
+  const problem =
+    validateKey(key) ?? validateExclude(exclude) ?? validateCondition(condition) ?? validateErases(erases);
   if (problem !== null) return problem;
   const ifPosition = condition === undefined ? undefined : parsePosition(condition)!;
   const sender = options.flag('as_client') ? current : undefined;
@@ -162,10 +165,14 @@ function readPublish(
   const metadata = sender && { sender: { user: sender.user, client: sender.id } };
   return {
     ...args,
-    key: sender && key ? scopeClientKey(key, sender.user, [args.payload]) : key,
+    key:
+      sender && key
+        ? scopeClientKey(key, sender.user, erases ? [args.payload, Buffer.from(erases.join())] : [args.payload])
+        : key,
     exclude,
     metadata,
     ifPosition,
+    erases,
     wait: options.flag('wait'),
     traceparent: options.text('traceparent'),
   };

@@ -1,6 +1,6 @@
 /** A simulated cluster whose sites have disks, and the operations that faults and scripted tests are made of. */
 
-import { DURABLE_AWAY, DURABLE_INCREMENTAL, SHARED_RULES } from '../../core/features.js';
+import { DURABLE_AWAY, DURABLE_INCREMENTAL, ERASE, SHARED_RULES } from '../../core/features.js';
 import { isAway, type Roster } from '../../core/history/durable/model/roster.js';
 import type { StorageStatus } from '../../core/history/durable/model/status.js';
 import type { Lane } from '../../core/ports.js';
@@ -60,7 +60,7 @@ export class DurableCluster extends Cluster {
     for (let i = 0; i < scenario.gateways; i++) this.place(this.addSite());
     this.gateways = this.sites.splice(-scenario.gateways);
     if (this.hasOlderNodes)
-      for (const site of this.sites.slice(0, scenario.nodes)) site.lacks = [DURABLE_INCREMENTAL, SHARED_RULES];
+      for (const site of this.sites.slice(0, scenario.nodes)) site.lacks = [DURABLE_INCREMENTAL, SHARED_RULES, ERASE];
   }
 
   /** The running processes that have a disk. */

@@ -10,8 +10,9 @@ import type { Term } from '../../core/history/durable/term.js';
 import type { History } from '../../core/history/history.js';
 import { HistoryPolicies } from '../../core/history/log/policy.js';
 import type { MeshComponents } from '../../core/mesh/components.js';
-import type { DurableRule } from '../safety-rules.js';
+import type { DurableRule, ErasureRule } from '../safety-rules.js';
 import { override } from '../world/override.js';
+import { ERASURE_OVERRIDES } from './erasure-overrides.js';
 
 /** Applies `change` to each term before it is activated. */
 export function inEachTerm(storage: StorageNode, change: (term: Term) => void): void {
@@ -26,6 +27,7 @@ export function inEachTerm(storage: StorageNode, change: (term: Term) => void): 
 export function disableDurableRule(rule: DurableRule, node: MeshComponents): void {
   const storage = node.history?.durable.storage;
   if (rule in NODE_OVERRIDES) NODE_OVERRIDES[rule as NodeRule](node.needHistory());
+  else if (storage && rule in ERASURE_OVERRIDES) inEachTerm(storage, ERASURE_OVERRIDES[rule as ErasureRule]);
   else if (storage) STORAGE_OVERRIDES[rule as StorageRule](storage, node);
 }
 
@@ -45,7 +47,7 @@ const NODE_OVERRIDES = {
 } satisfies Partial<Record<DurableRule, (history: History) => void>>;
 
 type NodeRule = keyof typeof NODE_OVERRIDES;
-type StorageRule = Exclude<DurableRule, NodeRule>;
+type StorageRule = Exclude<DurableRule, NodeRule | ErasureRule>;
 
 /** The private members that the overrides use. */
 interface ConsumerInternals {

@@ -174,6 +174,7 @@ export interface DurableScenario {
   readonly hasPresence?: boolean;
   /** The tabs of one device ask for notices of each other's acknowledgements. */
   readonly hasAcks?: boolean;
+  readonly hasErasure?: boolean;
   readonly maps?: MapShape;
 }
 
@@ -185,6 +186,7 @@ export interface DurableChoice {
   readonly presence?: boolean;
   readonly streams?: boolean;
   readonly forwarding?: boolean;
+  readonly erasure?: boolean;
   readonly maps?: boolean;
 }
 
@@ -225,6 +227,7 @@ export function drawDurableScenario(seed: number, choice: DurableChoice = {}): D
     hasPresence: choice.presence,
     hasAcks: choice.profile === undefined && !drawn.startsOlder,
     ...(choice.maps && { maps: mapsFor(drawn) }),
+    ...(choice.erasure && { hasErasure: true }),
     // With room for one channel, the nodes must find the others with a scan.
     ...(choice.forwarding && {
       hasForwarding: true,

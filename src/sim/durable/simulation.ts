@@ -24,6 +24,7 @@ import { checkDisks, placementBlocker, rosterBlocker } from './convergence.js';
 import { DEAD_LETTER_RULE, DEAD_LETTERS } from './dead-letters.js';
 import { DurableCluster, type DurableSite } from './durable-cluster.js';
 import { durableMaps } from './durable-maps.js';
+import { ERASURE_RULES, ErasureWorkload, isErasureChannel } from './erasure-workload.js';
 import { ForwardWorkload, forwardRulesOf, isForwardChannel } from './forward-workload.js';
 import { LogModel, type Publication } from './log-model.js';
 import { DurableNemesis } from './nemesis.js';
@@ -66,6 +67,7 @@ export class DurableSimulation {
   private readonly consumers: ConsumerWorkload;
   private readonly forwarding: ForwardWorkload | null;
   private readonly rooms: Rooms | null;
+  private readonly erasure: ErasureWorkload | null;
   private readonly nemesis: DurableNemesis;
   private readonly random: SeededRandom;
   /** The number of failed purges at the previous poll, or 0 if the cluster was not calm then. */
@@ -101,6 +103,8 @@ export class DurableSimulation {
     this.forwarding = scenario.hasForwarding ? new ForwardWorkload(this) : null;
     if (this.forwarding) this.nemesis.backups.models.push(this.forwarding);
     this.rooms = scenario.hasPresence ? new Rooms(this) : null;
+    this.erasure = scenario.hasErasure ? new ErasureWorkload(this) : null;
+    if (this.erasure) this.nemesis.backups.models.push(this.erasure);
     this.connect();
   }
 
@@ -126,6 +130,7 @@ export class DurableSimulation {
         ...mapRulesOf(maps),
         ...(this.scenario.hasConsumers ? [DEAD_LETTER_RULE] : []),
         ...forwardRulesOf(this.scenario),
+        ...(this.scenario.hasErasure ? ERASURE_RULES : []),
       ],
       hooks: false,
       events: {
@@ -172,7 +177,8 @@ export class DurableSimulation {
         this.forwarding?.onSynced(batch);
         for (const { channel, data } of addedEntries(batch))
           if (channel === DEAD_LETTERS) this.consumers.deadLetters.onSynced(data);
-          else if (!this.maps?.has(channel) && !isForwardChannel(channel)) this.workload.onSynced(site.nodeId, data);
+          else if (!this.maps?.has(channel) && !isForwardChannel(channel) && !isErasureChannel(channel))
+            this.workload.onSynced(site.nodeId, data);
       };
     }
     if (!trace.recording) return;
@@ -188,6 +194,7 @@ export class DurableSimulation {
     for (const model of this.models) model.observe(batch);
     this.consumers.observe(site, batch);
     this.forwarding?.observe(site);
+    this.erasure?.observe(site, batch);
     this.nemesis.onWrite(site, batch);
   }
 
@@ -223,6 +230,7 @@ export class DurableSimulation {
     this.maps?.begin();
     this.forwarding?.begin();
     this.rooms?.begin();
+    this.erasure?.begin();
     this.nemesis.begin();
     while (!this.nemesis.isDone && this.runFor(POLL_MS)) this.closeFailedPurges();
     // After a disaster, the clients keep trying for longer than the cluster waits for the lost nodes.
@@ -270,6 +278,7 @@ export class DurableSimulation {
     this.maps?.stop();
     this.consumers.clients.isDraining = true;
     this.forwarding?.stop();
+    this.erasure?.stop();
     for (const { site } of cluster.nodes) if (site.lacks !== undefined) cluster.crash(site, false);
     for (const site of cluster.sites) if (site.node !== null && this.random.chance(0.5)) cluster.boot(site);
     let operatorAt = this.time.now + this.scenario.coldStartMs + OPERATOR_MS;
@@ -293,6 +302,7 @@ export class DurableSimulation {
     if (!this.waitFor(() => workload.convergenceBlocker() ?? this.consumers.convergenceBlocker())) return;
     if (!this.waitFor(() => this.forwarding?.convergenceBlocker() ?? null)) return;
     if (!this.waitFor(() => this.rooms?.convergenceBlocker() ?? null)) return;
+    if (!this.waitFor(() => this.erasure?.convergenceBlocker() ?? null)) return;
     if (!this.streams.finish() || this.maps?.finish() === false) return;
     for (const { node } of cluster.gateways) if (node !== null && !this.checkGateway(node)) return;
     for (const node of cluster.nodes) this.checkResets(node);

@@ -8,6 +8,7 @@ import type {
   OffsetRange,
   StoreBatch,
 } from '../../core/history/durable/model/store.js';
+import { tombstoneOf } from '../../core/message/erasure.js';
 import { InvariantError } from '../../errors.js';
 
 export interface SimLog {
@@ -56,6 +57,8 @@ export function applyChange(log: SimLog | undefined, change: ChannelChange, save
           throw new InvariantError(`${channel}@${operation.from + i} was added twice`);
         entries.set(operation.from + i, entry);
       }
+    } else if (operation.kind === 'erase') {
+      for (const offset of operation.offsets) entries.set(offset, tombstoneOf(entries.get(offset)!));
     } else if (operation.kind === 'setAside') {
       for (const [offset, entry] of log?.entries ?? [])
         if (offset >= operation.from && offset <= operation.to && entry.time > operation.since)

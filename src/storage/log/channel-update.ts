@@ -1,5 +1,7 @@
 /** Turns the changes of one channel into records of a batch. */
+
 import type { EntryRecord, Head, OffsetRange } from '../../core/history/durable/model/store.js';
+import { withTombstones } from '../../core/message/erasure.js';
 import { type AttachmentChanges, type AttachmentLayout, AttachmentUpdate } from '../records/attachments.js';
 import { type Chunk, chunkEnd, writeChunk } from '../records/chunk.js';
 import { type HeadRecord, type LogState, retainedBytes, retainedEntries, writeHead } from '../records/head-record.js';
@@ -41,13 +43,13 @@ export class ChannelUpdate implements LogState {
     this.chunkBytes = 0;
   }
 
-  /** Deletes the entries of a stored chunk that are outside `kept`, with their keys. */
-  cut(chunk: Chunk, kept: OffsetRange): void {
+  /** Deletes the entries of a stored chunk that are outside `kept`, with their keys, and leaves tombstones for the `erased` ones. */
+  cut(chunk: Chunk, kept: OffsetRange, erased?: ReadonlySet<number>): void {
     const { record, from, length } = chunk;
     const [key, value] = record;
     const start = Math.max(0, kept.from - from);
     const end = Math.min(length, kept.to - from + 1);
-    if (start === 0 && end === length) return;
+    if (start === 0 && end === length && erased === undefined) return;
     const entries = start < end || chunk.hasKeys() ? chunk.decode() : [];
     for (let i = 0; i < entries.length; i++) {
       if (entries[i].key === '' || (i >= start && i < end)) continue;
@@ -55,7 +57,8 @@ export class ChannelUpdate implements LogState {
     }
     this.batch.remove(key, footprintOf(value));
     this.countChunk(-length, -value.length);
-    if (start < end) this.putChunk(from, entries, start, end);
+    if (start < end)
+      this.putChunk(from, erased ? withTombstones(entries, from, (offset) => erased.has(offset)) : entries, start, end);
   }
 
   add(from: number, entries: readonly EntryRecord[]): void {

@@ -128,6 +128,18 @@ export class LogReader {
     }
   }
 
+  /** Returns the chunk with this offset, if there is one. On a quiet channel, each entry is the last of its chunk. */
+  async chunkAt(logId: number, offset: number): Promise<Chunk | undefined> {
+    const key = chunkKey(logId, offset);
+    const value = getRecord(this.database, key);
+    if (value !== undefined) return new Chunk([key, value]);
+    const [record] = await this.queue.run(() =>
+      readPage(this.database, chunksFrom(logId, offset), { ...PAGE, records: 1 }),
+    );
+    const chunk = record && new Chunk(record);
+    return chunk?.from <= offset ? chunk : undefined;
+  }
+
   /** Yields pages of chunks, from the first that ends in or after a range to the first that reaches its end. */
   async *chunks(logId: number, { from, to }: OffsetRange): AsyncIterable<Chunk[]> {
     // A sweep often needs only one or two chunks, so the pages start small.

@@ -1,5 +1,7 @@
 /** Applies the core's changes to a batch. Appending, trimming and dropping a log read no entries. */
+
 import type { ChannelChange, LogOperation, OffsetRange } from '../../core/history/durable/model/store.js';
+import { withTombstones } from '../../core/message/erasure.js';
 import type { Chunk } from '../records/chunk.js';
 import { type HeadRecord, retainedEntries } from '../records/head-record.js';
 import type { RecordBatch } from '../records/record-batch.js';
@@ -11,11 +13,15 @@ import type { SetAsideFile } from './set-aside.js';
 
 type Operation<Kind> = Extract<LogOperation, { kind: Kind }>;
 
+const ALL_OFFSETS: OffsetRange = { from: 0, to: Number.MAX_SAFE_INTEGER };
+
 /** The net effect of a channel's operations. */
 interface Plan {
   /** The stored entries after this offset are removed before any are added. */
   keepUpTo: number;
   adds: Operation<'add'>[];
+  /** The offsets whose stored entries become tombstones. */
+  erased?: Set<number>;
   setAside: Operation<'setAside'>[] | null;
   attachments: Map<string, Uint8Array | null> | null;
 }
@@ -46,7 +52,8 @@ export class LogWriter {
       const plan = planOf(change.operations);
       if (plan.keepUpTo !== Number.POSITIVE_INFINITY || change.head === null)
         this.deps.reader.noteTruncation(handle.channel, change.head === null ? 0 : plan.keepUpTo);
-      if (plan.setAside === null && keptRange(change, plan) === null) this.update(batch, change, plan, []);
+      if (plan.setAside === null && !plan.erased?.size && keptRange(change, plan) === null)
+        this.update(batch, change, plan, []);
       else {
         slow ??= [];
         slow.push(copyOf(change));
@@ -69,7 +76,13 @@ export class LogWriter {
       const plan = planOf(change.operations);
       if (record !== null) for (const range of plan.setAside ?? []) await this.setAside(channel, record, range);
       const kept = keptRange(change, plan);
-      this.update(batch, change, plan, kept === null ? [] : await this.chunksOutside(record!.logId, kept));
+      const chunks = kept === null ? new Map<number, Chunk>() : await this.chunksOutside(record!.logId, kept);
+      if (record !== null && !dropsLog(change, plan))
+        for (const chunk of await this.chunksWith(record.logId, plan.erased ?? [])) {
+          chunks.set(chunk.from, chunk);
+          this.unwritten.noteErased(chunk);
+        }
+      this.update(batch, change, plan, [...chunks.values()]);
       this.deps.onProgress();
     }
     this.deps.setAside.report();
@@ -80,7 +93,7 @@ export class LogWriter {
     const { logId, record } = handle;
     const update = new ChannelUpdate(batch, handle);
     if (dropsLog(change, plan)) update.dropLog();
-    for (const chunk of chunksToCut) update.cut(chunk, keptRange(change, plan)!);
+    for (const chunk of chunksToCut) update.cut(chunk, keptRange(change, plan) ?? ALL_OFFSETS, plan.erased);
     if (chunksToCut.length > 0) this.cutLogs.push(logId);
     if (change.head !== null) {
       for (const { from, entries } of plan.adds) update.add(from, entries);
@@ -91,8 +104,8 @@ export class LogWriter {
     if (handle.logId !== logId) handle.version = this.deps.versions.of(handle.logId);
   }
 
-  /** Reads the chunks that may have entries outside a range. */
-  private async chunksOutside(logId: number, { from, to }: OffsetRange): Promise<Chunk[]> {
+  /** Reads the chunks that may have entries outside a range, by their first offset. */
+  private async chunksOutside(logId: number, { from, to }: OffsetRange): Promise<Map<number, Chunk>> {
     const chunks = new Map<number, Chunk>();
     const ranges = [
       { from: 0, to: from - 1 },
@@ -103,7 +116,18 @@ export class LogWriter {
         for (const chunk of page) chunks.set(chunk.from, chunk);
         this.deps.onProgress();
       }
-    return [...chunks.values()];
+    return chunks;
+  }
+
+  private async chunksWith(logId: number, offsets: Iterable<number>): Promise<Chunk[]> {
+    const chunks: Chunk[] = [];
+    for (const offset of [...offsets].sort((a, b) => b - a)) {
+      if (offset >= (chunks.at(-1)?.from ?? Number.POSITIVE_INFINITY)) continue;
+      const chunk = await this.deps.reader.chunkAt(logId, offset);
+      if (chunk !== undefined) chunks.push(chunk);
+      this.deps.onProgress();
+    }
+    return chunks;
   }
 
   private async setAside(channel: string, record: HeadRecord, range: Operation<'setAside'>): Promise<void> {
@@ -128,6 +152,14 @@ function planOf(operations: readonly LogOperation[]): Plan {
       plan.adds = plan.adds
         .filter(({ from }) => from <= after)
         .map((add) => ({ ...add, entries: add.entries.slice(0, after - add.from + 1) }));
+    } else if (operation.kind === 'erase') {
+      const stored = new Set(operation.offsets);
+      plan.adds = plan.adds.map((add) => ({
+        ...add,
+        entries: withTombstones(add.entries, add.from, (offset) => stored.delete(offset)),
+      }));
+      plan.erased ??= new Set();
+      for (const offset of stored) plan.erased.add(offset);
     } else if (operation.kind === 'setAside') plan.setAside = [...(plan.setAside ?? []), operation];
     else plan.attachments = (plan.attachments ?? new Map()).set(operation.name, operation.value);
   }

@@ -8,12 +8,13 @@ import { parseJsonOrNull } from '../../core/util/json.js';
 import { orIfFailed } from '../files/errors.js';
 import { removeTree } from '../files/files.js';
 import { NAMES } from '../files/layout.js';
+import type { Chunk } from '../records/chunk.js';
 import { type HeadRecord, retainedEntries } from '../records/head-record.js';
-import { attachmentSpans, type KeySpan, logSpan } from '../records/keys.js';
+import { attachmentSpans, type KeySpan, logIdOf, logSpan } from '../records/keys.js';
 import type { ChannelHandle } from './channel-handle.js';
 
 const NEVER = Number.POSITIVE_INFINITY;
-/** Beyond this many channels, their names are not kept, and the whole store is compacted instead. */
+/** Beyond this many channels and chunks, they are not kept, and the whole store is compacted instead. */
 const MAX_CHANNELS = 16_384;
 /** Beyond this many channels that have expired whole, the next purge compacts the whole store. */
 const MAX_EXPIRED_CHANNELS = 65_536;
@@ -36,6 +37,8 @@ export class Removals {
   /** The channels with explicit removals from their logs, by log ID, and from their attachments. */
   logs = new Map<number, string>();
   private attachments = new Set<string>();
+  /** The keys of the chunks in which entries were erased, in hexadecimal. */
+  private chunks = new Set<string>();
   /** False if those lists lack some of the explicit removals. */
   isComplete = true;
   /** The logs that retention has dropped, by channel, because no head leads a purge to them. Null if they are unknown. */
@@ -47,9 +50,20 @@ export class Removals {
     return this.explicitSince === NEVER && this.expiredSince === NEVER && this.purged.length === 0;
   }
 
+  private get size(): number {
+    return this.logs.size + this.attachments.size + this.chunks.size;
+  }
+
   get spans(): KeySpan[] {
     const spans = [...[...this.logs.keys()].map(logSpan), ...[...this.attachments].flatMap(attachmentSpans)];
+    for (const key of [...this.chunks].map((hex) => Buffer.from(hex, 'hex')))
+      if (!this.logs.has(logIdOf(key))) spans.push({ from: key, to: key });
     return spans.sort((a, b) => a.from.compare(b.from));
+  }
+
+  /** Must precede the call of `note` for the same change. */
+  noteErased({ record: [key] }: Chunk): void {
+    this.chunks.add(key.toString('hex'));
   }
 
   /** Records a change after it was applied to the handle. `before` is the channel's previous record. */
@@ -70,8 +84,7 @@ export class Removals {
     const isTrimmed = isCut || head.firstOffset !== (before?.head.firstOffset ?? 1);
     if (this.expiredSince === NEVER && ((isTrimmed && !isExplicit) || (losesAttachment && !isDetach)))
       this.expiredSince = performance.now();
-    if (this.explicitSince === NEVER && this.logs.size + this.attachments.size > 0)
-      this.explicitSince = performance.now();
+    if (this.explicitSince === NEVER && this.size > 0) this.explicitSince = performance.now();
   }
 
   /** Makes the expired logs of a purged channel explicit removals. */
@@ -92,9 +105,11 @@ export class Removals {
     this.explicitSince = Math.min(this.explicitSince, other.explicitSince);
     for (const [logId, channel] of other.logs) this.logs.set(logId, channel);
     for (const channel of other.attachments) this.attachments.add(channel);
-    this.isComplete &&= other.isComplete && this.logs.size + this.attachments.size <= MAX_CHANNELS;
+    for (const key of other.chunks) this.chunks.add(key);
+    this.isComplete &&= other.isComplete && this.size <= MAX_CHANNELS;
     if (this.isComplete) return;
     this.logs.clear();
+    this.chunks.clear();
     this.attachments.clear();
   }
 
@@ -112,10 +127,12 @@ export class Removals {
   async save(directory: string, batch: number): Promise<void> {
     if (!this.isComplete) return;
     const expiredSince = this.expiredSince === NEVER ? null : Date.now() - (performance.now() - this.expiredSince);
+    // The next start may be of a release that knows only whole logs.
+    const erasedFrom = [...this.chunks].map((hex) => [logIdOf(Buffer.from(hex, 'hex')), ''] as const);
     const saved: Saved = {
       batch,
       expiredSince,
-      logs: [...this.logs],
+      logs: [...erasedFrom, ...this.logs],
       attachments: [...this.attachments],
       expiredLogs: this.expiredLogs === null ? undefined : [...this.expiredLogs],
     };
@@ -133,7 +150,7 @@ export class Removals {
     removals.logs = new Map(saved.logs);
     if (saved.expiredSince) removals.expiredLogs = Array.isArray(saved.expiredLogs) ? new Map(saved.expiredLogs) : null;
     removals.attachments = new Set(saved.attachments);
-    if (removals.logs.size + removals.attachments.size > 0) removals.explicitSince = -NEVER;
+    if (removals.size > 0) removals.explicitSince = -NEVER;
     if (saved.expiredSince) removals.expiredSince = performance.now() - Math.max(0, Date.now() - saved.expiredSince);
     return removals;
   }

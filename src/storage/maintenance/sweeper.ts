@@ -187,11 +187,15 @@ export class Sweeper {
 
   private cut(batch: RecordBatch, before: ChannelHandle, chunks: readonly Chunk[]): void {
     const handle = this.open(before.channel);
-    // If the core has truncated the log meanwhile, the chunks are out of date, and the next sweep reads them again.
-    if (handle.head === null || handle.logId !== before.logId || handle.version !== before.version) return;
+    if (handle.head === null || handle.logId !== before.logId) return;
+    // If the core has truncated the log or erased entries meanwhile, the chunks are out of date.
+    const current =
+      handle.version === before.version
+        ? chunks
+        : chunks.flatMap(({ record: [key] }) => chunkOrNone(key, this.database.getSync(key)));
     const update = new ChannelUpdate(batch, handle);
     const kept = { from: handle.head.firstOffset, to: Number.MAX_SAFE_INTEGER };
-    for (const chunk of chunks) update.cut(chunk, kept);
+    for (const chunk of current) update.cut(chunk, kept);
     update.finish(handle.head);
   }
 

@@ -22,8 +22,9 @@ export interface HeadRecord extends LogState {
 const IS_TRIMMED = 1;
 const HAS_ATTACHMENTS = 2;
 const IS_SPLIT = 4;
-/** Releases before 0.8.0 ignore this flag and the fields that it announces. */
+/** Releases before 0.8.0 ignore these two flags and the fields that they announce. */
 const HAS_MARKS = 8;
+const HAS_ERASURES = 16;
 const LAYOUT_FLAGS = { none: 0, shared: HAS_ATTACHMENTS, split: HAS_ATTACHMENTS | IS_SPLIT } as const;
 
 export function retainedEntries({ firstOffset, lastOffset, holes }: Head): number {
@@ -39,7 +40,12 @@ export function retainedBytes({ head, storedEntries, chunkBytes }: HeadRecord): 
 
 export function writeHead(writer: ByteWriter, record: HeadRecord): ByteWriter {
   const { head } = record;
-  writer.number((record.isTrimmed ? IS_TRIMMED : 0) | LAYOUT_FLAGS[record.attachments] | (head.marks ? HAS_MARKS : 0));
+  writer.number(
+    (record.isTrimmed ? IS_TRIMMED : 0) |
+      LAYOUT_FLAGS[record.attachments] |
+      (head.marks ? HAS_MARKS : 0) |
+      (head.erasures ? HAS_ERASURES : 0),
+  );
   writer.number(record.logId).number(record.storedEntries).number(record.chunkBytes);
   writer.number(head.term).number(head.epochHistory.length);
   for (const { epoch, from, unverified } of head.epochHistory)
@@ -50,8 +56,12 @@ export function writeHead(writer: ByteWriter, record: HeadRecord): ByteWriter {
   writer.number(head.publishers.length);
   for (const { by, seq, offset } of head.publishers) writer.number(by).number(seq).number(offset);
   writer.number(head.revision);
-  if (head.marks === undefined) return writer;
-  return writer.number(head.marks.purgedBefore).number(head.marks.detachedRevision).number(head.marks.lastErasure);
+  const { marks, erasures } = head;
+  if (marks) writer.number(marks.purgedBefore).number(marks.detachedRevision).number(marks.lastErasure);
+  if (!erasures) return writer;
+  writer.number(erasures.length);
+  for (const { by, target } of erasures) writer.number(by).number(target);
+  return writer;
 }
 
 const readEpoch = (reader: ByteReader) => ({
@@ -61,6 +71,7 @@ const readEpoch = (reader: ByteReader) => ({
 });
 const readHole = (reader: ByteReader) => ({ from: reader.number(), to: reader.number() });
 const readPublisher = (reader: ByteReader) => ({ by: reader.number(), seq: reader.number(), offset: reader.number() });
+const readErasure = (reader: ByteReader) => ({ by: reader.number(), target: reader.number() });
 const readMarks = (reader: ByteReader) => ({
   purgedBefore: reader.number(),
   detachedRevision: reader.number(),
@@ -94,5 +105,6 @@ export function decodeHead(value: Buffer): HeadRecord {
     },
   };
   if (flags & HAS_MARKS) record.head = { ...record.head, marks: readMarks(reader) };
+  if (flags & HAS_ERASURES) record.head = { ...record.head, erasures: reader.list(readErasure) };
   return record;
 }

@@ -59,6 +59,10 @@ const FEATURES: Readonly<Record<string, (driver: Driver, fixture: Fixture) => Pr
     await publish();
     return (await failure(publish())) instanceof Refused && (await stored(channel)) === 2;
   },
+  async 'Erase a message'({ call }, { channel, position }) {
+    await call('publish', { channel, data: NEW, erases: [position] });
+    return (await node.history(channel)).messages[0].text() === NEW;
+  },
   async Broadcast({ call }, { channel }) {
     await call('broadcast', { channels: ['log:0', channel], data: NEW });
     return (await stored(channel)) === 2;

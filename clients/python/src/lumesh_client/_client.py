@@ -96,6 +96,7 @@ class Lumesh(_Client):
         *,
         idempotency_key: str | Omitted | None = OMITTED,
         if_position: str | None = None,
+        erases: Sequence[str] | None = None,
         exclude: str | None = None,
         wait: bool | None = None,
         timeout_seconds: float | None = None,
@@ -105,7 +106,13 @@ class Lumesh(_Client):
         The message gets a random idempotency key, so that a retry is not delivered twice. `None` sends no key.
         """
         message = Message(
-            channel, data, idempotency_key=idempotency_key, if_position=if_position, exclude=exclude, wait=wait
+            channel,
+            data,
+            idempotency_key=idempotency_key,
+            if_position=if_position,
+            erases=erases,
+            exclude=exclude,
+            wait=wait,
         )
         return self.call(publish_params(message), timeout_seconds=timeout_seconds)
 
@@ -226,6 +233,7 @@ class AsyncLumesh(_Client):
         *,
         idempotency_key: str | Omitted | None = OMITTED,
         if_position: str | None = None,
+        erases: Sequence[str] | None = None,
         exclude: str | None = None,
         wait: bool | None = None,
         timeout_seconds: float | None = None,
@@ -235,7 +243,13 @@ class AsyncLumesh(_Client):
         The message gets a random idempotency key, so that a retry is not delivered twice. `None` sends no key.
         """
         message = Message(
-            channel, data, idempotency_key=idempotency_key, if_position=if_position, exclude=exclude, wait=wait
+            channel,
+            data,
+            idempotency_key=idempotency_key,
+            if_position=if_position,
+            erases=erases,
+            exclude=exclude,
+            wait=wait,
         )
         return await self.call(publish_params(message), timeout_seconds=timeout_seconds)
 

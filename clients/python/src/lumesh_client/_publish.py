@@ -25,6 +25,7 @@ class Message:
     _: KW_ONLY
     idempotency_key: str | Omitted | None = OMITTED
     if_position: str | None = None
+    erases: Sequence[str] | None = None
     exclude: str | None = None
     wait: bool | None = None
 
@@ -44,6 +45,7 @@ def publish_params(message: Message) -> api.PublishParams:
     return api.PublishParams(
         channel=message.channel,
         if_position=message.if_position,
+        erases=None if message.erases is None else list(message.erases),
         exclude=message.exclude,
         wait=message.wait,
         **content(message.data, message.idempotency_key),

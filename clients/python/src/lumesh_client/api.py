@@ -54,9 +54,11 @@ class PublishParams(Params[PublishResult]):
     exclude: str | None = None
     """The client ID of a connection that does not receive the message."""
     wait: bool | None = None
-    """If false, the call returns zero counts as soon as the node accepts the message. A durable or conditional publish always waits."""
+    """If false, the call returns zero counts as soon as the node accepts the message. A durable, conditional or erasing publish always waits."""
     if_position: str | None = None
     """Publishes only if this is the last position of the channel. `\"0\"` means that it never had a message."""
+    erases: list[str] | None = None
+    """Positions of earlier messages of the channel to erase. It requires the `write` role."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -105,7 +107,7 @@ class BroadcastParams(Params[BroadcastResult]):
     exclude: str | None = None
     """The client ID of a connection that does not receive the message."""
     wait: bool | None = None
-    """If false, the call returns zero counts as soon as the node accepts the message. A durable or conditional publish always waits."""
+    """If false, the call returns zero counts as soon as the node accepts the message. A durable, conditional or erasing publish always waits."""
 
 
 @dataclass(frozen=True, kw_only=True)

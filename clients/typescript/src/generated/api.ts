@@ -39,10 +39,12 @@ export interface PublishParams {
   idempotencyKey?: string | undefined;
   /** The client ID of a connection that does not receive the message. */
   exclude?: string | undefined;
-  /** If false, the call returns zero counts as soon as the node accepts the message. A durable or conditional publish always waits. */
+  /** If false, the call returns zero counts as soon as the node accepts the message. A durable, conditional or erasing publish always waits. */
   wait?: boolean | undefined;
   /** Publishes only if this is the last position of the channel. `"0"` means that it never had a message. */
   ifPosition?: string | undefined;
+  /** Positions of earlier messages of the channel to erase. It requires the `write` role. */
+  erases?: Array<string> | undefined;
 }
 
 export interface PublishSuccess {
@@ -82,7 +84,7 @@ export interface BroadcastParams {
   idempotencyKey?: string | undefined;
   /** The client ID of a connection that does not receive the message. */
   exclude?: string | undefined;
-  /** If false, the call returns zero counts as soon as the node accepts the message. A durable or conditional publish always waits. */
+  /** If false, the call returns zero counts as soon as the node accepts the message. A durable, conditional or erasing publish always waits. */
   wait?: boolean | undefined;
 }
 

@@ -6,9 +6,10 @@
 
 import type { CoreContext } from '../../context.js';
 import { recordDrop } from '../../drop-reasons.js';
-import { MAPS } from '../../features.js';
+import { ERASE, MAPS } from '../../features.js';
 import type { Append, Appended } from '../../frames/history.js';
 import type { HistoryRule } from '../../mesh-options.js';
+import { isErasureRequest } from '../../message/erasure.js';
 import type { PublishResult, WriteFailure } from '../../message/outcome.js';
 import { bytesOf, type Message } from '../../message.js';
 import type { Peer, Session } from '../../peers/peer.js';
@@ -16,6 +17,7 @@ import { overloaded, type PublishRefusal } from '../../publish-refusal.js';
 import { Fifo } from '../../util/fifo.js';
 import { timeoutAfterIo } from '../../util/timeout.js';
 import { STALLED_REQUEST_MS } from '../leader/group.js';
+import { APPEND_REFUSED } from '../leader/leader.js';
 import type { AppendResult } from '../log/leader-state.js';
 import { formatPosition } from '../log/position.js';
 import type { ClientParts } from './parts.js';
@@ -173,6 +175,8 @@ export class Producer {
     const durable = group.isDurable;
     const frame: Append = { kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers, durable };
     if (peer === null) group.append(null, frame, (result) => this.onResult(null, id, result));
+    // An older leader would confirm the publish without erasing anything.
+    else if (isErasureRequest(headers) && !peer.supports(ERASE)) this.onResult(peer, id, APPEND_REFUSED);
     else peer.outbox.sendUnsequenced(frame);
   }
 
@@ -222,6 +226,10 @@ export class Producer {
     }
     const position = { epoch, offset };
     if (outcome === 'accepted') return this.finish(item, { kind: 'accepted', success, fail, unconfirmed, position });
+    if (outcome === 'unknown_position') {
+      const problem = `the message was not published because erases has ${formatPosition(position)}, which is not a position of ${queue.channel}; it belongs to another channel, or the history has been reset or has expired completely`;
+      return this.finish(item, { kind, success, fail, unconfirmed, reason: 'invalid_argument', problem });
+    }
     if (outcome === 'conflict') {
       const problem = `the message was not published because ${queue.channel} is at position ${formatPosition(position)}, which differs from ifPosition`;
       return this.finish(item, { kind, success, fail, unconfirmed, reason: 'conflict', problem });

@@ -6,7 +6,8 @@ import { positionAt, positionIn } from '../log/position.js';
 /** Returns the messages of a reply that a query may return. */
 export function visibleMessages(channel: string, reply: ReadReply, withAges = false): Message[] {
   const messages = messagesOf(channel, reply);
-  return withAges ? messages.map((message, i) => ({ ...message, ageMs: reply.entries[i].ageMs })) : messages;
+  const all = withAges ? messages.map((message, i) => ({ ...message, ageMs: reply.entries[i].ageMs })) : messages;
+  return all.filter(({ isErased }) => !isErased);
 }
 
 /** Returns the position after which the next page starts. */

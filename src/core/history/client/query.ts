@@ -131,10 +131,13 @@ export class PagedRead {
       if (skipsExpired && (outcome === 'too_old' || precedesEpochs)) return this.read(fromOldest(request));
       if (resolved !== null && resolved.epoch !== request.epoch) return this.read({ ...request, ...resolved });
       if (outcome !== 'ok') return this.done(notRecovered(response, outcome));
-      this.add(visibleMessages(request.channel, response, withAges));
+      const visible = visibleMessages(request.channel, response, withAges);
+      this.add(visible);
+      // The pages grow across erased messages, so that a small limit does not cost a round trip for each.
+      const limit = Math.max(this.nextPageLimit, 2 * (response.entries.length - visible.length));
       const reached = endOfPage(response);
       if (response.entries.length > 0 && reached.offset < lastOffset && (this.newest || !this.isFull))
-        return this.read({ ...this.request, what: 'after', ...reached, limit: this.nextPageLimit });
+        return this.read({ ...this.request, what: 'after', ...reached, limit });
       this.end(positionAt(epochHistory, lastOffset));
     });
   }

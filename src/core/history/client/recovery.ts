@@ -484,10 +484,10 @@ export class RecoveryCoordinator {
 
 /**
  * Returns the replay without the messages that exclude the subscriber. A request for the newest messages is a history
- * read, so nothing is omitted from it.
+ * read, so it omits only erased messages.
  */
 function replayOf({ subscriber, since, replay }: Recovery): readonly Message[] {
-  return since.offset < 0 ? replay : replay.filter((message) => !isExcluded(subscriber, message));
+  return replay.filter((message) => !(since.offset < 0 ? message.isErased : isExcluded(subscriber, message)));
 }
 
 function takesPages(subscriber: ReplaySubscriber, { hold, since, consumer }: SubscribeOptions): boolean {

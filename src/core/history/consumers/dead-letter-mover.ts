@@ -1,5 +1,6 @@
 /** Moves the messages of a worker pool that have no attempts left to the dead-letter channel. */
 
+import { isTombstone } from '../../message/erasure.js';
 import { copyView } from '../../message/views.js';
 import type { Message } from '../../message.js';
 import { hash128 } from '../../peers/hash128.js';
@@ -75,6 +76,12 @@ export class DeadLetterMover {
     const { channel, id } = this;
     const record = this.recordSince(resetAt);
     if (record?.pending.find(offset)?.attempts !== attempts) return done();
+    if (isTombstone({ headers })) {
+      record.pending.remove(offset, offset);
+      forgetFinishedErrors(record);
+      channel.save(id, record);
+      return done();
+    }
     const target = deadLetterChannelOf(id.channel, record);
     const position = formatPosition(channel.positionAt(offset));
     const deadLetter = {

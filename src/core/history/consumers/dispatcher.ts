@@ -4,6 +4,7 @@
  */
 
 import { encodeMetadata } from '../../message/codec.js';
+import { isTombstone } from '../../message/erasure.js';
 import { backendView } from '../../message/views.js';
 import type { Cancel } from '../../ports.js';
 import type { Entry } from '../log/entry-log.js';
@@ -205,8 +206,8 @@ export class Dispatcher {
     const maxAttempts = this.maxAttemptsOf(record);
     const leaseEnd = now + request.leaseMs;
     const messages: PulledMessage[] = [];
-    /** The offsets of the dead letters that other pools retry. */
-    const otherPools: number[] = [];
+    /** The offsets of erased messages, and of the dead letters that other pools retry. */
+    const omitted: number[] = [];
     let isLast = false;
     let isUnconfirmed: true | undefined;
     for (; offer.next < offer.entries.length && messages.length < request.max && !isLast; offer.next++) {
@@ -217,9 +218,9 @@ export class Dispatcher {
       const isUntried = run === undefined || isSkipped(run);
       if (isUntried && offer.room <= 0) continue;
       const metadata = backendView({ headers });
-      if (isUntried && (metadata.retryOf?.consumer ?? this.id.name) !== this.id.name) {
+      if (isTombstone({ headers }) || (isUntried && (metadata.retryOf?.consumer ?? this.id.name) !== this.id.name)) {
         if (isNew) record.offset = offset;
-        otherPools.push(offset);
+        omitted.push(offset);
         continue;
       }
       const attempts = run === undefined ? 1 : run.attempts + (run.isUnconfirmed ? 0 : 1);
@@ -235,7 +236,7 @@ export class Dispatcher {
     }
     if (record.offset > before)
       pending.append({ from: before + 1, to: record.offset, attempts: 1, leaseEnd, lease, isUnconfirmed });
-    for (const offset of otherPools) pending.remove(offset, offset);
+    for (const offset of omitted) pending.remove(offset, offset);
     return { messages, gap: record.gapAt !== undefined, isUnconfirmed };
   }
 

@@ -1,6 +1,6 @@
 /**
  * Reads more messages than the waiting pulls need, and keeps the rest for the next ones. A read from the store costs
- * much more than a typical batch, and committed entries do not change while their channel keeps its leader state.
+ * much more than a typical batch, and committed entries change only if they are erased or their channel has a new leader state.
  */
 
 import type { Entry } from '../log/entry-log.js';
@@ -13,7 +13,10 @@ const MAX_ENTRIES = 4000;
 const MAX_PAGES = 16;
 
 export class ReadAhead {
-  private readonly pages = new Map<string, { readonly channel: ConsumerChannel; readonly entries: readonly Entry[] }>();
+  private readonly pages = new Map<
+    string,
+    { readonly channel: ConsumerChannel; readonly version: number; readonly entries: readonly Entry[] }
+  >();
 
   /** Reads consecutive retained entries for a consumer. `done` may be called at once, and receives null on failure. */
   read(
@@ -26,7 +29,7 @@ export class ReadAhead {
     const { log } = channel;
     const key = `${log.name} ${name}`;
     const kept = this.pages.get(key);
-    const start = kept?.channel === channel ? from - kept.entries[0].offset : -1;
+    const start = kept?.channel === channel && kept.version === log.erasureVersion ? from - kept.entries[0].offset : -1;
     const count = to - from + 1;
     if (kept !== undefined && start >= 0 && start + count <= kept.entries.length && from >= log.firstOffset)
       return done(kept.entries.slice(start, start + count));
@@ -34,7 +37,7 @@ export class ReadAhead {
     const last = Math.min(log.committed, Math.max(to, from + Math.min(MAX_ENTRIES, FACTOR * count) - 1));
     log.read(from, last, (entries) => {
       if (entries === null) return done(null);
-      if (entries.length > count) this.pages.set(key, { channel, entries });
+      if (entries.length > count) this.pages.set(key, { channel, version: log.erasureVersion, entries });
       if (this.pages.size > MAX_PAGES) this.pages.delete(this.pages.keys().next().value!);
       done(entries);
     });

@@ -5,6 +5,7 @@
 
 import type { CoreContext } from '../../context.js';
 import type { DurableBatch, LogSegment } from '../../frames/durable.js';
+import { isErasureRequest, targetsOf } from '../../message/erasure.js';
 import type { Peer } from '../../peers/peer.js';
 import type { GroupOwner } from '../leader/group.js';
 import { APPEND_REFUSED, type AppendRequest, Leader } from '../leader/leader.js';
@@ -18,6 +19,7 @@ import { Expiry } from './expiry.js';
 import type { TermDefinition } from './model/placement.js';
 import { DelayedWrites } from './replication/delayed-writes.js';
 import { DuplicateFinder } from './replication/duplicate-finder.js';
+import { stateOf } from './replication/durable-leader-state.js';
 import { DurableReplicator } from './replication/durable-replicator.js';
 import { LeaderCheck } from './replication/leader-check.js';
 import { ReplicaReader } from './replication/replica-reader.js';
@@ -28,6 +30,9 @@ import { DurableLeadership } from './takeover/durable-leadership.js';
 
 /** The other outcomes of a publish describe the current state of its channel. */
 const UNCONDITIONAL: readonly string[] = ['accepted', 'known', 'refused', 'full'];
+
+/** A head lists its unfinished erasures, so further ones wait beyond this number. */
+const MAX_UNFINISHED_ERASURES = 4096;
 
 /** The sender of a request or a response does not wait for a sync. */
 const isChange = ({ action }: LogSegment): boolean => action !== 'findKey' && action !== 'read' && action !== 'page';
@@ -67,6 +72,10 @@ export class Term extends TermScope {
       replicator: this.replicator,
       mustLookUp: (replica: ChannelReplica, publish) => duplicates.mustLookUp(replica, publish),
       admits: ({ name, lastOffset, maxEntries }, headers) => lastOffset < maxEntries || owner.admits(name, headers),
+      admitsErasure: (replica: ChannelReplica) => {
+        const { sources, erasedDuringCopy } = stateOf(replica)!;
+        return Math.max(replica.erasures.pending.length, sources ? erasedDuringCopy : 0) < MAX_UNFINISHED_ERASURES;
+      },
       rulesDiffer: ({ name }) => !this.isVerified(name),
     };
     this.leader = new Leader(context, owner, protocol);
@@ -84,6 +93,8 @@ export class Term extends TermScope {
       append: (replica: ChannelReplica, entry) => {
         this.expiry.makeRoom(replica);
         const offset = replica.append(entry);
+        const state = stateOf(replica)!;
+        if (state.sources !== null) state.erasedDuringCopy += targetsOf(entry.headers, offset).length;
         this.owner.logObserver.appended(replica.name);
         return offset;
       },
@@ -98,7 +109,7 @@ export class Term extends TermScope {
   private logReader(): LogReader {
     return {
       read: (replica: ChannelReplica, { from, limit, maxBytes }, done) =>
-        this.reader.read(replica, { from, to: from + limit - 1 }, maxBytes, (page) => {
+        this.reader.readVisible(replica, { from, to: from + limit - 1 }, maxBytes, (page) => {
           if (page === null) return done('unavailable');
           const now = this.context.clock.now();
           this.expiry.trimPage(replica, from, page);
@@ -112,12 +123,23 @@ export class Term extends TermScope {
     // A condition travels in the headers.
     if (request.headers === '') return this.leader.append(peer, request, respond);
     this.leader.append(peer, request, (result) => {
+      if (isErasureRequest(request.headers) && (result.outcome === 'accepted' || result.outcome === 'known'))
+        return this.whenErased(request.channel, (isErased) => respond(isErased ? result : APPEND_REFUSED));
       if (UNCONDITIONAL.includes(result.outcome)) return respond(result);
       // Rule D11: the position may be the latest one of a later term.
       this.leaderCheck.confirm(this.cache.get(request.channel), (isLeader) =>
         respond(isLeader ? result : APPEND_REFUSED),
       );
     });
+  }
+
+  /** Rule E6: reports true once all replicas have synced the tombstones of the committed erasures. */
+  whenErased(channel: string, done: (isErased: boolean) => void): void {
+    const replica = this.hasEnded ? null : this.cache.get(channel);
+    const state = replica && this.leadership.leaderStateOf(replica);
+    if (replica === null || !state?.ready) done(false);
+    else if (state.isIdle()) done(true);
+    else this.replicator.afterSync(replica, state, done);
   }
 
   /** Rule D11: a read reflects every publish and purge that was acknowledged before it arrived. */

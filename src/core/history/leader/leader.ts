@@ -6,15 +6,18 @@
 
 import { invariant } from '../../../errors.js';
 import type { CoreContext } from '../../context.js';
+import { ERASE } from '../../features.js';
 import type { Append, StoredEntry } from '../../frames/history.js';
 import { isInternalChannel } from '../../internal-names.js';
 import { decodeCondition } from '../../message/condition-headers.js';
+import { decodeErasure, withTargets } from '../../message/erasure.js';
 import { isMapWrite, withoutSnapshotData } from '../../message/map-headers.js';
 import type { DeliveryCounts } from '../../message/outcome.js';
 import { bytesOf } from '../../message.js';
 import type { Peer } from '../../peers/peer.js';
 import { endsAt } from '../log/condition.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
+import { hadMessageAt } from '../log/erasure.js';
 import {
   type AppendCallback,
   type AppendResult,
@@ -125,14 +128,17 @@ export class Leader {
     const isSame = seq <= last;
     if (!isSame && after > last) return respond(APPEND_REFUSED);
     if (this.isFull(leaderState)) return respond(APPEND_REFUSED);
-    const condition = decodeCondition(request.headers);
+    const erasure = decodeErasure(request.headers);
+    if (erasure !== null && !this.mayErase(stream)) return respond(APPEND_REFUSED);
+    const condition = decodeCondition((erasure ?? request).headers);
     const map = isMapWrite(request.headers) ? this.ledLog(stream, leaderState) : null;
-    if ((condition ?? map) !== null && !leaderState.ready) return this.appendLater(stream, peer, request, respond);
+    if ((condition ?? erasure ?? map) !== null && !leaderState.ready)
+      return this.appendLater(stream, peer, request, respond);
     if (map !== null && !this.loadMap(map, peer, request, respond)) return;
     if (!isSame && known === undefined) this.pruneDeparted(stream, leaderState.lastSeqs);
     if (!isSame) leaderState.lastSeqs.set(by, seq);
     const { binary, data } = request;
-    const { headers } = condition ?? request;
+    const { headers } = condition ?? erasure ?? request;
     const entry =
       key === ''
         ? { key, by, seq, binary, data, ageMs: 0, headers }
@@ -152,6 +158,7 @@ export class Leader {
         return this.reportUnstored(stream, leaderState, 'conflict', respond);
       if (this.protocol.admits?.(stream, headers) === false) return respond({ ...APPEND_REFUSED, outcome: 'full' });
       this.streams.applyRule(stream, request);
+      if (erasure !== null) return this.addErasing(this.ledLog(stream, leaderState), entry, erasure.positions, respond);
       return this.add(stream, leaderState, entry, respond);
     }
     const pending = leaderState.uncommitted.at(offset - leaderState.committed - 1);
@@ -160,6 +167,23 @@ export class Leader {
     // inherited log is fully replicated.
     else if (!leaderState.ready) this.appendLater(stream, peer, request, respond);
     else respond({ ...APPEND_REFUSED, outcome: 'known', ...positionAt(stream.epochHistory, offset) });
+  }
+
+  private mayErase(stream: AnyStream): boolean {
+    return this.owner.host.peers.lacking(ERASE).length === 0 && this.protocol.admitsErasure?.(stream) !== false;
+  }
+
+  private addErasing(
+    { stream, state }: LedLog,
+    entry: StoredEntry,
+    positions: readonly string[],
+    respond: AppendCallback,
+  ): void {
+    const targets = positions.flatMap((text) => parsePosition(text) ?? []);
+    const unknown = targets.find((target) => !hadMessageAt(stream, target));
+    if (unknown !== undefined) return respond({ ...APPEND_REFUSED, outcome: 'unknown_position', ...unknown });
+    const offsets = targets.map(({ offset }) => offset);
+    this.add(stream, state, { ...entry, headers: withTargets(entry.headers, stream.lastOffset + 1, offsets) }, respond);
   }
 
   /** A write to a map needs no lookup, because its publisher has reserved the key. */

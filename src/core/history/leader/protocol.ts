@@ -56,6 +56,8 @@ export interface ReplicationProtocol {
   mustLookUp?(stream: AnyStream, publish: DedupKey): boolean;
   /** Returns false if the channel is full and must not lose its oldest message. */
   admits?(stream: AnyStream, headers: string): boolean;
+  /** Returns false if too many of the stream's erasures are unfinished to accept another. */
+  admitsErasure?(stream: AnyStream): boolean;
   /** Returns true if publishes to the stream may bypass its leader, because the members' history settings differ. */
   rulesDiffer(stream: AnyStream): boolean;
 }

@@ -162,10 +162,8 @@ export class ReadHandler {
       // Entries were removed while the page was being read. The reply must not skip them silently.
       if (page.first > from && what === 'after') return reply(withoutEntries('too_old', stream, leaderState.committed));
       if (page.first > from && page.entries.length === 0) return reply(READ_REFUSED);
-      const [entries] = chunks(
-        toWireEntries(page.entries.map(withoutSnapshotData), this.context.clock.now()),
-        maxBytes,
-      );
+      const visible = stream.log.withoutErased?.(page.entries, leaderState.committed) ?? page.entries;
+      const [entries] = chunks(toWireEntries(visible.map(withoutSnapshotData), this.context.clock.now()), maxBytes);
       const { epochHistory } = stream;
       reply({ outcome: 'ok', epochHistory, lastOffset: leaderState.committed, firstOffset: page.first, entries });
     };

@@ -4,6 +4,7 @@
  */
 
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import { targetsOf, withTombstones } from '../../message/erasure.js';
 import { type BlockCursor, blockAt } from './block-cursor.js';
 
 /**
@@ -68,6 +69,9 @@ export class EntryLog {
   /** Indexes that are built on first use: entry addresses (see `INDEX_INTERVAL`) and offsets by deduplication key. */
   private offsetIndex: number[] | null = null;
   private dedupIndex: Map<string, number> | null = null;
+  /** No entry after this offset erases others. `erasedBy` is built on first use, and maps a target to its first eraser. */
+  private lastErasure = 0;
+  private erasedBy: Map<number, number> | null = null;
 
   constructor(private readonly cursor: BlockCursor) {}
 
@@ -117,6 +121,25 @@ export class EntryLog {
     this.tail = cursor.address;
     this.length++;
     this.dedupIndex?.set(nameOf({ key, by, seq }), offset);
+    if (headers !== '') this.noteTargets(headers, offset);
+  }
+
+  private noteTargets(headers: string, offset: number): void {
+    for (const target of targetsOf(headers, offset)) {
+      this.lastErasure = offset;
+      if (target >= this.firstOffset && !this.erasedBy?.has(target)) this.erasedBy?.set(target, offset);
+    }
+  }
+
+  /** An erased entry stays in memory until it is trimmed, which happens before the entry that erased it is. */
+  withoutErased(entries: readonly Entry[], committed: number): readonly Entry[] {
+    if (entries.length === 0 || entries[0].offset >= this.lastErasure) return entries;
+    if (this.erasedBy === null) {
+      this.erasedBy = new Map();
+      for (const { headers, offset } of this.entriesWithoutData()) this.noteTargets(headers, offset);
+    }
+    const { erasedBy } = this;
+    return withTombstones(entries, entries[0].offset, (offset) => (erasedBy.get(offset) ?? Infinity) <= committed);
   }
 
   /** Returns at most `limit` entries starting at `offset`. Reading stops once their payloads exceed `maxBytes`. */
@@ -171,6 +194,7 @@ export class EntryLog {
       if (this.dedupIndex.get(name) === this.firstOffset) this.dedupIndex.delete(name);
     }
     if (this.firstOffset % INDEX_INTERVAL === 0) this.offsetIndex?.shift();
+    this.erasedBy?.delete(this.firstOffset);
     this.firstOffset++;
     this.oldestAt = null;
     this.length--;
@@ -205,6 +229,7 @@ export class EntryLog {
   /** Frees the indexes, which are rebuilt on demand. */
   dropIndexes(): void {
     this.dedupIndex = null;
+    this.erasedBy = null;
     this.offsetIndex = null;
   }
 
@@ -215,6 +240,7 @@ export class EntryLog {
     }
     this.length = 0;
     this.compressed = 0;
+    this.lastErasure = 0;
     this.dropIndexes();
   }
 
@@ -274,6 +300,7 @@ export class EntryLog {
     cursor.writeNumber(this.author);
     cursor.writeNumber((this.oldestAt! - this.baseTime) / STEP_MS);
     cursor.writeNumber(this.compressed);
+    cursor.writeNumber(this.lastErasure);
     this.length = 0;
     this.dropIndexes();
   }
@@ -288,6 +315,7 @@ export class EntryLog {
     this.author = cursor.readNumber();
     this.oldestAt = this.baseTime + cursor.readNumber() * STEP_MS;
     this.compressed = cursor.readNumber();
+    this.lastErasure = cursor.readNumber();
   }
 
   /** Frees the bytes stored after the entries, from the given address up to the cursor. */

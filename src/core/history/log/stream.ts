@@ -1,7 +1,7 @@
 /** This node's state for one history channel: its log and pending work. Each replication group holds its own streams. */
 import type { ReplicaStateEntry } from '../../frames/history.js';
 import type { Peer } from '../../peers/peer.js';
-import type { DedupKey, EntryLog } from './entry-log.js';
+import type { DedupKey, Entry, EntryLog } from './entry-log.js';
 import type { LeaderState } from './leader-state.js';
 import type { EpochHistory, LogRange } from './position.js';
 
@@ -34,6 +34,8 @@ export interface LogIndex {
   find(dedupKey: DedupKey): number | undefined;
   /** Returns the highest sequence number of each process that published without an idempotency key. */
   lastSeqByPublisher(): Map<number, number>;
+  /** Hides the entries that those up to `committed` have erased. A log that stores tombstones does not need it. */
+  withoutErased?(entries: readonly Entry[], committed: number): readonly Entry[];
 }
 
 /** A stream of either replication group. */

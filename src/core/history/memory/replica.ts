@@ -17,7 +17,8 @@ import type { Peer, Session } from '../../peers/peer.js';
 import type { LoadedEntries } from '../leader/page-loader.js';
 import { containsPosition } from '../log/position.js';
 import { laterNotifyOffset, type Stream } from '../log/stream.js';
-import { chunks, toWireEntries } from '../log/wire-entries.js';
+import { chunks } from '../log/wire-entries.js';
+import { copiedEntries } from './copied-entries.js';
 import type { MemoryGroup } from './memory-group.js';
 import type { StreamStore } from './stream-store.js';
 
@@ -163,7 +164,7 @@ export class Replica {
   private sendLog(peer: Peer, stream: Stream, copy: LoadedEntries): void {
     const { name: channel, epochHistory, lastOffset, maxEntries: size, ttlMs, notifyOffset, purgedOffset } = stream;
     let { first } = copy;
-    for (const entries of chunks(toWireEntries(copy.entries, this.context.clock.now()))) {
+    for (const entries of chunks(copiedEntries(peer, stream, copy.entries, this.context.clock.now()))) {
       const frame: FetchLogResponse = {
         kind: 'fetchLogResponse',
         channel,

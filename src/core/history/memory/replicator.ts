@@ -17,6 +17,7 @@ import { isSessionCurrent } from '../log/leader-state.js';
 import { isPrefix } from '../log/position.js';
 import type { Stream } from '../log/stream.js';
 import { CHUNK_BYTES, chunks, entryBytes, toWireEntries } from '../log/wire-entries.js';
+import { copiedEntries } from './copied-entries.js';
 import type { MemoryGroup } from './memory-group.js';
 import { TRANSFER_COST } from './transfer-pacer.js';
 
@@ -260,7 +261,7 @@ export class Replicator {
       // A leader's log is replaced only together with its leader state, so the sync is no longer needed.
       if (copy === null) return this.context.clock.defer(() => this.pump(replica.peer.nodeId));
       const { first } = copy;
-      const parts = chunks(toWireEntries(copy.entries, this.context.clock.now()));
+      const parts = chunks(copiedEntries(replica.peer, stream, copy.entries, this.context.clock.now()));
       replica.isLoading = false;
       // The replica's entries cannot be kept if those that follow them have expired meanwhile.
       this.send(stream, leaderState, replica, stream.epochHistory, first === base + 1 ? base : 0, first, parts);

@@ -2,6 +2,7 @@
 
 import { recordDrop } from '../../../drop-reasons.js';
 import type { ForwardRule } from '../../../mesh-options.js';
+import { isTombstone } from '../../../message/erasure.js';
 import { backendView, copyView } from '../../../message/views.js';
 import { hash128 } from '../../../peers/hash128.js';
 import type { LedChannel } from '../../durable/service/led-channel.js';
@@ -105,6 +106,7 @@ export class Copier {
  */
 function headersOfCopy(log: LedChannel, entry: Entry): string | undefined {
   const { source, deadLetter, retryOf } = backendView(entry);
+  if (isTombstone(entry)) return undefined;
   if (retryOf !== undefined || (source !== undefined && deadLetter === undefined)) return undefined;
   const position = formatPosition(log.positionAt(entry.offset));
   return copyView(entry, 'forward', { source: { channel: log.name, position } });

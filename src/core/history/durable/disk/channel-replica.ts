@@ -6,6 +6,7 @@
 import { invariant } from '../../../../errors.js';
 import type { Attachment, DeletionMarks } from '../../../frames/durable.js';
 import type { StoredEntry } from '../../../frames/history.js';
+import { targetsOf } from '../../../message/erasure.js';
 import type { Clock } from '../../../ports.js';
 import type { DedupKey } from '../../log/entry-log.js';
 import { type LogIndex, type RemovalCause, type RetentionRule, Stream } from '../../log/stream.js';
@@ -22,6 +23,7 @@ import type {
   StoredChannel,
 } from '../model/store.js';
 import type { ChangeTracker } from './change-tracker.js';
+import { Erasures, type PageFilter } from './erasures.js';
 import type { ChangedChannel, Journal } from './journal.js';
 import type { RetentionClock } from './retention-clock.js';
 
@@ -46,6 +48,7 @@ class PendingChange {
   keys: Map<string, number> | null = null;
   isPurge = false;
   isDetach = false;
+  erased: number[] | null = null;
 }
 
 export const dedupName = ({ key, by, seq }: DedupKey): string => (key === '' ? `${by} ${seq}` : `k${key}`);
@@ -112,6 +115,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
   lastTime = 0;
   revision = 0;
   marks = NO_MARKS;
+  readonly erasures: Erasures;
   attachments = NO_ATTACHMENTS;
   private ownAttachments: Map<string, Uint8Array> | null = null;
   /** The number of trailing entries that this node appended as leader but did not deliver. */
@@ -133,6 +137,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
     const { head, attachments } = log.stored;
     this.touchedAt = deps.clock.now() - (head === null ? 0 : deps.retention.ageOf(head.touchedAt));
     this.savedTouchedAt = this.touchedAt;
+    this.erasures = new Erasures(head?.erasures);
     if (head === null) return;
     this.term = head.term;
     this.epochHistory = head.epochHistory;
@@ -178,7 +183,9 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
       publishers: log.publishers.map(({ by, seq, offset }) => ({ by, seq, offset })),
       revision,
     };
-    return this.marks === NO_MARKS ? head : { ...head, marks: this.marks };
+    if (this.marks === NO_MARKS) return head;
+    const { pending } = this.erasures;
+    return { ...head, marks: this.marks, ...(pending.length > 0 && { erasures: pending }) };
   }
 
   /**
@@ -204,7 +211,33 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
     else deps.clock.defer(() => finish([]));
   }
 
+  /** Returns the filter for a read that begins now. `committed` may be ahead of this replica's own knowledge. */
+  beginRead(committed = this.committed): PageFilter {
+    const { open, inFlight } = this.log;
+    const unsynced = inFlight?.erased?.filter((offset) => offset <= (open?.truncatedAfter ?? offset)) ?? [];
+    return this.erasures.beginRead(committed, unsynced.concat(open?.erased ?? []));
+  }
+
   // ── changes ──
+
+  /** Records that all replicas have synced the entries up to `offset`, and applies their erasures. */
+  commit(offset: number): void {
+    this.committed = Math.max(this.committed, offset);
+    this.applyErasures();
+  }
+
+  private applyErasures(): void {
+    const { log, erasures } = this;
+    if (erasures.pending.length === 0) return;
+    const due = erasures.takeDue(this.committed, (offset) => rangeAt(log.holes, offset) !== undefined);
+    if (due.length === 0) return;
+    const change = this.save();
+    const offsets = due.filter((offset) => log.holds(offset));
+    // The other targets have expired, but they may still be in the store's files.
+    change.isPurge ||= offsets.length < due.length;
+    change.erased = offsets.concat(change.erased ?? []);
+    change.operations.push({ kind: 'erase', offsets });
+  }
 
   /** Adds the head to the next batch. */
   save(): PendingChange {
@@ -254,6 +287,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
       for (let offset = range.from; offset <= range.to; offset++)
         this.firstTime = Math.min(this.firstTime, this.add(offset, entries[offset - from]));
     log.holes = without(log.holes, filled);
+    this.applyErasures();
   }
 
   private add(offset: number, { key, by, seq, binary, data, headers, ageMs }: StoredEntry): number {
@@ -264,10 +298,17 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
       (last.entries as EntryRecord[]).push(record);
     else change.operations.push({ kind: 'add', from: offset, entries: [record] });
     change.lowest = Math.min(change.lowest, offset);
+    if (headers !== '') this.noteTargets(offset, targetsOf(headers, offset));
     if (key === '') return record.time;
     change.keys ??= new Map();
     change.keys.set(key, offset);
     return record.time;
+  }
+
+  private noteTargets(offset: number, targets: readonly number[]): void {
+    if (targets.length === 0) return;
+    this.erasures.add(offset, targets);
+    this.setMarks({ ...this.marks, lastErasure: offset });
   }
 
   private notePublisher({ key, by, seq }: StoredEntry, offset: number, time: number): void {
@@ -300,7 +341,10 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
     if (cause === 'request') this.setMarks({ ...this.marks, purgedBefore: Math.max(first, log.firstOffset) });
     if (first <= log.firstOffset) return;
     log.firstOffset = first;
+    // An erasure that expires in a hole never arrives, so all removed entries count as its targets.
+    if (within(log.holes, 1, Math.min(first - 1, this.marks.lastErasure)).length > 0) this.save().isPurge = true;
     log.holes = within(log.holes, first, this.lastOffset);
+    this.applyErasures();
     this.save();
   }
 
@@ -311,7 +355,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
     const change = this.save();
     change.isPurge ||= isNew('purgedBefore');
     change.isDetach ||= isNew('detachedRevision');
-    this.marks = marksOf(marks);
+    this.marks = marksOf({ ...marks, lastErasure: Math.max(marks.lastErasure, this.marks.lastErasure) });
   }
 
   /** Rule D5: adopts a leader's log in one batch, so that the new term never comes with the old suffix. */
@@ -323,7 +367,10 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
     log.holes = holesAfter(log, kept, firstOffset, from);
     this.truncate(kept);
     // The marks of a log that is replaced whole may belong to an earlier channel with this name.
-    if (kept === 0) this.marks = NO_MARKS;
+    this.marks =
+      kept === 0 ? NO_MARKS : marksOf({ ...this.marks, lastErasure: Math.min(kept, this.marks.lastErasure) });
+    // An erasure that this replica has missed may have expired together with its targets.
+    if (this.term !== 0 && segment.lastErasure > kept && firstOffset > kept + 1) this.save().isPurge = true;
     this.setMarks(segment);
     log.firstOffset = firstOffset;
     log.located = null;
@@ -342,6 +389,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
     this.term = term;
     this.epochHistory = segment.epochHistory;
     this.committed = segment.committed;
+    this.applyErasures();
     this.setRule(segment);
     this.touchedAt = this.deps.clock.now() - segment.idleMs;
     this.undelivered = 0;
@@ -389,6 +437,8 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
     const change = this.save();
     change.operations.push({ kind: 'truncate', after });
     change.lowest = Math.min(change.lowest, after + 1);
+    this.erasures.truncate(after);
+    change.erased &&= change.erased.filter((offset) => offset <= after);
     change.truncatedAfter = Math.min(change.truncatedAfter, after);
     for (const [key, offset] of change.keys ?? []) if (offset > after) change.keys!.delete(key);
   }

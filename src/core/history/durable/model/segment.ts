@@ -68,6 +68,8 @@ interface ReadEntries extends Step<'readEntries'> {
   readonly from: number;
   readonly to: number;
   readonly maxBytes: number;
+  /** If it is set, the page must reflect the erasures of all entries up to this offset, or be empty (rule E4). */
+  readonly committed?: number;
 }
 
 interface ReadAttachments extends Step<'readAttachments'> {

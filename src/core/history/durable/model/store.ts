@@ -55,6 +55,12 @@ export interface NodeRecord {
   readonly changes?: ChangeList;
 }
 
+/** The entry at the offset `by` erases the one at `target`. */
+export interface Erasure {
+  readonly by: number;
+  readonly target: number;
+}
+
 /** The metadata of one channel's replica. All times are on the node's retention clock, in whole milliseconds. */
 export interface Head {
   /** The number of the roster under which the replica was last written (rule D4). */
@@ -79,6 +85,8 @@ export interface Head {
   readonly revision: number;
   /** Absent unless a deletion was ever requested. */
   readonly marks?: DeletionMarks;
+  /** The erasures that are not known to be committed, or whose target is in a hole. Absent if there are none. */
+  readonly erasures?: readonly Erasure[];
 }
 
 /** One message. */
@@ -122,6 +130,8 @@ export type LogOperation =
   | { readonly kind: 'truncate'; readonly after: number }
   /** Saves the synced entries in this range that are newer than `since` for the operator, before the batch is written. */
   | { readonly kind: 'setAside'; readonly from: number; readonly to: number; readonly since: number }
+  /** Replaces the retained entries at these offsets with their tombstones, and erases the old records soon. */
+  | { readonly kind: 'erase'; readonly offsets: readonly number[] }
   /** Sets an attachment, or removes it if the value is null. */
   | { readonly kind: 'attach'; readonly name: string; readonly value: Uint8Array | null };
 

@@ -30,6 +30,8 @@ export class DurableLeaderState extends LeaderState {
   confirmation: 'none' | 'requested' | 'sent' = 'none';
   /** The inherited offsets that each node holds, while any replica lacks some (backfill.ts). */
   sources: ReadonlyMap<string, Ranges> | null = null;
+  /** The number of targets that were erased while `sources` was set. A replica with holes may have to keep all of them. */
+  erasedDuringCopy = 0;
   /** True while publishes wait for duplicate-finder.ts or expiry.ts is searching for expired entries. */
   isLookingUp = false;
   isExpiring = false;

@@ -37,7 +37,7 @@ export class DurableReplicator implements ChannelReplicator {
     if (state.needsEpoch) this.startEpoch(replica, state);
     if (!state.ready) return;
     // These changes share the batch of the one that is being made. Recent entries stay for retries and backfills.
-    replica.committed = state.committed;
+    replica.commit(state.committed);
     replica.remove(state.committed - Math.max(replica.maxEntries, this.term.context.tuning.historyRecent));
   }
   removed(replica: ChannelReplica, state: DurableLeaderState): void {
@@ -118,11 +118,20 @@ export class DurableReplicator implements ChannelReplicator {
       const { committed, isDisplacing } = state;
       // A leader that is not ready announces its epoch when it commits.
       if (startsEpoch && state.ready) this.term.owner.epochBegan(replica, true);
+      this.commitErasures(replica, state, lastOffset);
       this.term.leader.commit(replica);
       if (isDisplacing && !state.isConfirming) this.term.leader.unpark(replica);
       if (state.committed > committed) state.onCommit?.();
       if (callbacks !== null && this.unconfirmed.delete(callbacks)) for (const done of callbacks) done(true);
     });
+  }
+
+  /** Replicas learn of a commit only with the next change, and an erasure must not wait for one. */
+  private commitErasures(replica: ChannelReplica, state: DurableLeaderState, synced: number): void {
+    if (Math.min(replica.marks.lastErasure, synced) <= replica.committed) return;
+    replica.commit(synced);
+    replica.save();
+    this.appended(replica, state);
   }
 
   /** Returns the segment for each replica, and marks the changes as sent. */

@@ -2,8 +2,9 @@
 
 import type { Attachment } from '../../../frames/durable.js';
 import type { StoredEntry } from '../../../frames/history.js';
+import { isTombstone } from '../../../message/erasure.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
-import { type Ranges, rangeAt } from '../model/ranges.js';
+import { type Ranges, rangeAt, within } from '../model/ranges.js';
 import type { Request, Response } from '../model/segment.js';
 import type { OffsetRange } from '../model/store.js';
 import { stateOf } from './durable-leader-state.js';
@@ -27,6 +28,52 @@ export class ReplicaReader {
   read(replica: ChannelReplica, range: OffsetRange, maxBytes: number, done: (page: Page) => void): void {
     if (replica.log.holds(range.from) || range.from < replica.firstOffset) this.readOwn(replica, range, maxBytes, done);
     else this.readFrom(replica, stateOf(replica)?.sources ?? new Map(), range, maxBytes, done);
+  }
+
+  /** Like `read`, for a page that clients will see. It has a tombstone for every committed erasure. */
+  readVisible(replica: ChannelReplica, range: OffsetRange, maxBytes: number, done: (page: Page) => void): void {
+    const filter = replica.beginRead();
+    const finish = (page: Page): void => {
+      const visible = filter(page ?? [], range.from);
+      done(page && visible);
+    };
+    const committed = this.lastMissingEraser(replica, range.from);
+    // Another node's copy of the entries that follow a hole may lack this node's tombstones.
+    const hole = replica.marks.lastErasure > range.from ? rangeAt(replica.log.holes, range.from) : undefined;
+    const wanted = { from: range.from, to: Math.min(range.to, hole?.to ?? range.to) };
+    if (committed === undefined) this.read(replica, wanted, maxBytes, finish);
+    else this.readRemote(replica, { ...wanted, to: Math.min(wanted.to, committed), maxBytes, committed }, finish);
+  }
+
+  /** Rule E4: returns the last offset after `from` at which this node may lack an entry that erases others. */
+  lastMissingEraser({ log, marks }: ChannelReplica, from: number): number | undefined {
+    return from < log.firstOffset ? undefined : within(log.holes, from + 1, marks.lastErasure).at(-1)?.to;
+  }
+
+  /** Reads from a node that has all entries up to `committed`. It may lack later erasures, which this node has applied. */
+  private readRemote(
+    replica: ChannelReplica,
+    wanted: OffsetRange & { readonly maxBytes: number; readonly committed: number },
+    done: (page: Page) => void,
+  ): void {
+    const { from, maxBytes, committed } = wanted;
+    const { links, context, isIncremental } = this.term;
+    const sources = stateOf(replica)?.sources;
+    const nodeId = [...links.keys()].find((one) => (rangeAt(sources?.get(one) ?? [], from)?.to ?? 0) >= committed);
+    if (nodeId === undefined || !isIncremental) return context.clock.defer(() => done(null));
+    const readUpTo = (to: number, own: readonly StoredEntry[]): void =>
+      this.request(nodeId, replica, { action: 'readEntries', ...this.nextRequest(replica), ...wanted, to }, (page) =>
+        done(
+          page?.entries.length
+            ? page.entries.map((entry, i) => (own[i] && isTombstone(own[i]) ? own[i] : entry))
+            : null,
+        ),
+      );
+    if (!replica.log.holds(from)) readUpTo(wanted.to, []);
+    else
+      this.readOwn(replica, wanted, maxBytes, (own) =>
+        own?.length ? readUpTo(from + own.length - 1, own) : done(own),
+      );
   }
 
   /** Reads one page from one of `sources`, preferring this node. */

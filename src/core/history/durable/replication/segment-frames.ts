@@ -36,7 +36,7 @@ export function segmentOf(frame: LogSegment): Segment | null {
     case 'read':
       return from === 0
         ? { action: 'readAttachments', channel, requestId }
-        : { action: 'readEntries', channel, requestId, from, to, maxBytes: frame.size };
+        : { action: 'readEntries', channel, requestId, from, to, maxBytes: frame.size, committed: frame.committed };
     default:
       // The fields of the other segments have the same names as those of the frame, so an append needs no copy.
       return frame as LogSegment & { readonly action: typeof action };

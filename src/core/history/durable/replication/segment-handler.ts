@@ -6,6 +6,7 @@ import type { StoredEntry } from '../../../frames/history.js';
 import { CHUNK_BYTES } from '../../log/wire-entries.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
 import { mayBePurge } from '../model/deletions.js';
+import { within } from '../model/ranges.js';
 import type { Append, Change, Page, Replace, Request } from '../model/segment.js';
 import { attachmentsOf } from './replica-reader.js';
 import type { TermLink } from './term-link.js';
@@ -74,7 +75,7 @@ export class SegmentHandler {
     replica.setRule(segment);
     if (this.infersDeletions) this.inferDeletions(replica, segment);
     replica.setMarks(segment);
-    replica.committed = Math.max(replica.committed, segment.committed);
+    replica.commit(segment.committed);
     for (const entry of segment.entries) replica.append(entry);
     replica.remove(segment.firstOffset - 1);
     if (segment.attachments.length === 0) return true;
@@ -125,8 +126,10 @@ export class SegmentHandler {
     const replica = term.cache.get(channel);
     if (request.action === 'findKey') return respond({ from: replica.log.findKey(request.key) });
     if (request.action === 'readAttachments') return respond({ attachments: attachmentsOf(replica) });
-    const { from, to, maxBytes } = request;
-    replica.read(from, to, maxBytes, (entries) => respond({ from, entries: term.toWire(entries) }));
+    const { from, to, maxBytes, committed = 0 } = request;
+    if (within(replica.log.holes, from, committed).length > 0) return respond({ from });
+    const filter = replica.beginRead(committed);
+    replica.read(from, to, maxBytes, (entries) => respond({ from, entries: term.toWire(filter(entries, from)) }));
   }
 
   /** Only the requesting leader can change the replica in this term, and it waits for the response first. */

@@ -67,6 +67,11 @@ export class LedChannel {
     return Math.max(this.firstOffset - 1, this.committed - this.size);
   }
 
+  /** Changes when entries are erased, which outdates the pages that were read before. */
+  get erasureVersion(): number {
+    return this.replica.erasures.version;
+  }
+
   positionAt(offset: number): Position {
     return positionAt(this.replica.epochHistory, offset);
   }

@@ -58,7 +58,7 @@ export class TakeoverPlanner {
       const isEqual = isSameLog(report, own) && report.holes.length === 0 && report.undelivered === 0;
       if (!replicas.includes(nodeId) && (!isLeaving || (!isEqual && report.writtenTerm >= own.writtenTerm)))
         return false;
-      if (replicas.includes(nodeId) && !isEqual) return false;
+      if (replicas.includes(nodeId) && (!isEqual || this.hasUnfinishedErasure(report))) return false;
       if (isEqual) diskIds.push(diskId);
     }
     if (!replicas.every((nodeId) => reports.has(nodeId))) return false;
@@ -69,6 +69,11 @@ export class TakeoverPlanner {
       own.epochHistory.at(-1)!.unverified !== placement.isVerified(channel) &&
       this.resetCauseOf(channel, { ...own, term }) === null
     );
+  }
+
+  /** Rule E2: equal replicas need a takeover too if they do not know that an erasure is committed. */
+  hasUnfinishedErasure({ lastErasure, committed }: ReplicaSummary): boolean {
+    return lastErasure > committed;
   }
 
   plan(channel: string, reports: Reports): TakeoverPlan {
@@ -162,11 +167,13 @@ export class TakeoverPlanner {
     const setAside = [...rivals];
     const sources = new Map<string, Ranges>();
     let { firstOffset, committed, purgedBefore } = newest;
+    let lastErasure = 0;
     let undelivered = 0;
     for (const [nodeId, report] of reports) {
       const shared = sharedOffset(report, newest);
       sources.set(nodeId, within(heldBy(report), 1, shared));
       committed = Math.max(committed, Math.min(report.committed, shared));
+      lastErasure = Math.max(lastErasure, Math.min(report.lastErasure, shared));
       if (lastEpochOf(report) !== lastEpochOf(newest)) continue;
       firstOffset = Math.max(firstOffset, firstOffsetAt(report, lastOffset));
       purgedBefore = Math.max(purgedBefore, report.purgedBefore);
@@ -184,7 +191,7 @@ export class TakeoverPlanner {
     }
     const idleMs = Math.min(...[...reports.values()].map((report) => report.idleMs));
     undelivered = Math.min(undelivered, lastOffset - firstOffset + 1);
-    const log = { ...newest, firstOffset, committed, undelivered, idleMs, purgedBefore };
+    const log = { ...newest, firstOffset, committed, undelivered, idleMs, purgedBefore, lastErasure };
     return { holder, log, sources, setAside, reset, lostUpTo };
   }
 }

@@ -1,0 +1,22 @@
+/** Validates the positions that a publish erases. */
+import type { Position } from '../../message.js';
+import { epochIndex, parsePosition, positionAt, precedesEpochs } from './position.js';
+import type { AnyStream } from './stream.js';
+
+export const MAX_ERASES = 100;
+
+/** Returns an error message unless the value is a list of positions of messages, or is omitted. */
+export function validateErases(value: unknown): string | null {
+  if (value === undefined || value === null) return null;
+  if (!Array.isArray(value) || value.length === 0 || value.length > MAX_ERASES)
+    return `erases must be a list of 1 to ${MAX_ERASES} positions`;
+  const at = value.findIndex((item) => typeof item !== 'string' || !parsePosition(item)?.epoch);
+  return at < 0 ? null : `item ${at + 1} of erases must be the position of a message, such as "1k2f9x-3:57"`;
+}
+
+/** Returns true if the log has or had a message at this position. It forgets an epoch only after its messages are gone. */
+export function hadMessageAt({ epochHistory, lastOffset }: AnyStream, { epoch, offset }: Position): boolean {
+  if (offset < 1 || offset > lastOffset) return false;
+  if (epochIndex(epochHistory, epoch) < 0) return precedesEpochs(epochHistory, offset);
+  return positionAt(epochHistory, offset).epoch === epoch;
+}

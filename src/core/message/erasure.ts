@@ -1,0 +1,55 @@
+/** The headers of a message that erases earlier ones, and of their tombstones. See docs/internals/erasure.md. */
+import { decodeMetadata, encodeMetadata, fieldOf } from './codec.js';
+
+interface Content {
+  readonly binary: boolean;
+  readonly data: Uint8Array;
+  readonly headers: string;
+}
+
+/** The positions travel to the leader in front of the headers and of a condition. */
+const REQUEST_PREFIX = 'erases ';
+const TOMBSTONE_PREFIX = '{"erased":';
+const NO_DATA = new Uint8Array(0);
+const NO_OFFSETS: readonly number[] = [];
+
+export const encodeErasure = (positions: readonly string[], headers = ''): string =>
+  `${REQUEST_PREFIX}${positions.join(',')} ${headers}`;
+
+export const isErasureRequest = (headers: string | undefined): boolean => headers?.startsWith(REQUEST_PREFIX) ?? false;
+
+/** Returns null if the publish erases nothing. */
+export function decodeErasure(headers: string): { readonly positions: string[]; readonly headers: string } | null {
+  if (!isErasureRequest(headers)) return null;
+  const end = headers.indexOf(' ', REQUEST_PREFIX.length);
+  return { positions: headers.slice(REQUEST_PREFIX.length, end).split(','), headers: headers.slice(end + 1) };
+}
+
+/** Returns the headers of the entry at `offset`, which erases the entries at the offsets in `targets`. */
+export function withTargets(headers: string, offset: number, targets: readonly number[]): string {
+  return encodeMetadata({ ...decodeMetadata(headers), erases: [...new Set(targets)].map((target) => offset - target) });
+}
+
+/** Returns the offsets that the entry at `offset` erases. */
+export function targetsOf(headers: string, offset: number): readonly number[] {
+  const distances = fieldOf(headers, 'erases');
+  return Array.isArray(distances) ? distances.map((distance) => offset - distance) : NO_OFFSETS;
+}
+
+export const isTombstone = ({ headers }: { readonly headers?: string }): boolean =>
+  headers?.startsWith(TOMBSTONE_PREFIX) ?? false;
+
+/** Rule E5: a tombstone keeps the entry's deduplication key, and its own targets for the replicas that have missed it. */
+export function tombstoneOf<Entry extends Content>(entry: Entry): Entry {
+  const headers = encodeMetadata({ erased: true, erases: fieldOf(entry.headers, 'erases') });
+  return { ...entry, binary: false, data: NO_DATA, headers };
+}
+
+/** Replaces the erased ones among consecutive entries, of which the first has the offset `from`. */
+export function withTombstones<Entry extends Content>(
+  entries: readonly Entry[],
+  from: number,
+  isErased: (offset: number) => boolean,
+): Entry[] {
+  return entries.map((entry, i) => (isErased(from + i) ? tombstoneOf(entry) : entry));
+}

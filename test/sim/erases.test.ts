@@ -1,0 +1,70 @@
+/** Erasing publishes in scripted scenarios. `lumesh sim --erasure` runs seeds. */
+import t from 'tap';
+import { formatPosition } from '../../src/core/history/log/position.js';
+import { withDeadLetters } from './consumer-stage.js';
+import { watchDeletions } from './deletion-watch.js';
+import { bytes, HistoryStage, textOf } from './history-stage.js';
+
+function clientOf(call, channel: string) {
+  return {
+    publish: (text: string, erases?: string[]): string =>
+      formatPosition(call((mesh, done) => mesh.publish(channel, bytes(text), false, done, { erases })).position),
+    read: (): string[] => call((mesh, done) => mesh.history(channel, {}, done)).messages.map(textOf),
+  };
+}
+
+function onDisk() {
+  const stage = withDeadLetters();
+  const [leader] = stage.replicas;
+  const call = (act) => stage.result(leader, (done) => act(leader.node!.mesh, done));
+  return { stage, leader, dead: clientOf(call, stage.deadId.channel), ...clientOf(call, stage.id.channel) };
+}
+
+t.test('Erases: a pool skips an erased job that it has read ahead, or that waits for another attempt', async (t) => {
+  const { stage, leader, publish } = onDisk();
+  const jobs = ['a', 'b', 'c'].map((text) => publish(text));
+  t.strictSame(stage.pull(leader, { max: 1, leaseMs: 1000 }), ['1:1']);
+  publish('cancel', jobs.slice(0, 2));
+  t.strictSame(stage.pull(leader, { max: 1 }), ['3:1']);
+  t.strictSame(stage.run(2000).pull(leader), ['4:1']);
+  stage.ack(leader, 3, 4);
+  t.match(stage.list(leader), [{ pending: 0 }]);
+});
+
+t.test('Erases: a job that is erased during its last attempt does not become a dead letter', async (t) => {
+  const { stage, leader, publish, dead } = onDisk();
+  const [first] = ['a', 'b'].map((text) => publish(text));
+  for (const offset of [1, 2]) t.strictSame(stage.pull(leader, { leaseMs: 1000, maxAttempts: 1 }), [`${offset}:1`]);
+  publish('cancel', [first]);
+  stage.run(5000);
+  t.strictSame(dead.read(), ['b']);
+});
+
+t.test('Erases: the stores erase an expired target soon, also on a node that was down', async (t) => {
+  const { stage, publish, read } = onDisk();
+  const told = watchDeletions(stage.replicas);
+  const absent = stage.replicas[2];
+  const expired = publish('a');
+  stage.sim.time.skip(stage.model.channel.ttlMs / 2);
+  stage.run();
+  publish('b');
+  stage.sim.time.skip(stage.model.channel.ttlMs / 2);
+  stage.run().crash(absent).run();
+  t.strictSame([read(), told.size], [['b'], 0]);
+  publish('delete', [expired]);
+  stage.boot(absent).settle();
+  t.equal(told.size, 3);
+});
+
+t.test('Erases: a message in memory stays erased when its log is compressed, and on the last replica', async (t) => {
+  const stage = new HistoryStage({ nodes: 3 }).ready();
+  const rooms = ['h1', 'h2', 'h3', 'h4'].map((channel) => clientOf((act) => stage.call(0, act), channel));
+  for (const { publish } of rooms) publish('delete', [publish('edit', [publish('secret'.repeat(100))])]);
+  for (const index of [1, 2]) {
+    stage.run(15_000);
+    for (const { read } of rooms) t.strictSame(read(), ['delete']);
+    stage.sim.cluster.crash(stage.site(index), false);
+  }
+  stage.run(15_000);
+  for (const { read } of rooms) t.strictSame(read(), ['delete']);
+});

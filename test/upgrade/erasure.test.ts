@@ -1,0 +1,40 @@
+/** Erased messages across a rolling rollback to release 0.7.0 and the next upgrade. */
+import t from 'tap';
+import { ErasureCluster, PASSWORD, roomsOf } from '../processes/erasure-cluster.js';
+import { MAIN } from '../program.js';
+import { baselineMissing, buildBaseline } from './baseline.js';
+
+t.test('Upgrade: a rollback to 0.7.0 does not bring erased messages back', { skip: baselineMissing }, async (t) => {
+  const older = buildBaseline('0.7.0');
+  const cluster = new ErasureCluster(t);
+  const nodes = await cluster.add(3);
+  const rooms = [...roomsOf('disk'), ...roomsOf('memory')];
+  const rollBack = async (i: number): Promise<void> => {
+    await nodes[i].end('SIGTERM');
+    nodes[i].program = older;
+    await cluster.start([nodes[i]]);
+    await cluster.settled();
+  };
+  await cluster.start();
+  await cluster.settled();
+  const kept = await cluster.post(rooms, 'kept');
+  await cluster.post(rooms, 'deleted', await cluster.post(rooms, PASSWORD));
+
+  await rollBack(2);
+  t.strictSame(await cluster.contents(rooms), ['kept,deleted']);
+  t.match((await cluster.attempt('publish', { channel: rooms[0], data: 'x', erases: [kept[0]] })).error, {
+    code: 'not_ready',
+    message: /0\.8\.0 on all nodes, including node-3/,
+  });
+  await rollBack(1);
+  await rollBack(0);
+  await cluster.post(rooms, 'later');
+  t.strictSame(await cluster.contents(rooms), ['kept,,deleted,later'], 'the older release shows an empty message');
+  await cluster.heldOnlyBy(PASSWORD, []);
+
+  await cluster.kill();
+  for (const node of nodes) node.program = MAIN;
+  await cluster.start();
+  await cluster.post(roomsOf('disk'), 'again', kept);
+  t.strictSame(await cluster.contents(roomsOf('disk')), ['deleted,later,again']);
+});
