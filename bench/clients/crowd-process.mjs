@@ -3,7 +3,7 @@ import { Agent, get } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Member } from './member.mjs';
 
-const CONCURRENT_JOINS = 100;
+const JOINS_PER_SECOND = 200;
 /** A shorter reply cannot list all members. */
 const MIN_BYTES_PER_MEMBER = 50;
 const RETRY_MS = 1000;
@@ -14,12 +14,10 @@ const times = (length, action) => Promise.all(Array.from({ length }, action));
 const ACTIONS = {
   /** Resolves with the number of failures, as `list` does. */
   async join({ ports, count, subscribe }) {
-    let next = 0;
-    await times(CONCURRENT_JOINS, async () => {
-      while (next < count) {
-        const [member, i] = [new Member(), next++];
-        if (await member.join(ports[i % ports.length], `member-${i}`, subscribe)) members.push(member);
-      }
+    await times(count, async (_, i) => {
+      await sleep((1000 * i) / JOINS_PER_SECOND);
+      const member = new Member();
+      if (await member.join(ports[i % ports.length], `member-${i}`, subscribe)) members.push(member);
     });
     return count - members.length;
   },

@@ -105,23 +105,27 @@ async function room({ cluster, observe, bystanders }) {
   const ports = cluster.addresses.map(({ port }) => port);
   const subscribe =
     MEMBERS > MAX_MEMBERS_FOR_EVENTS ? { channel: 'hall:1' } : { channel: 'room:busy', join_leave: true };
-  const visit = async () => {
-    const failures = await withCrowd(
-      async (ask) => (await ask('join', { ports, count: MEMBERS, subscribe })) + (await ask('list', subscribe)),
-    );
-    // The members leave during this time.
-    await sleep(PHASE_MS / 5);
-    return failures;
+  const cpuSeconds = () => cpuOf(cluster.servers) / 1e6;
+  const joinAndList = async (ask) => {
+    const failedJoins = await ask('join', { ports, count: MEMBERS, subscribe });
+    const before = cpuSeconds();
+    return { errors: failedJoins + (await ask('list', subscribe)), listCpu: cpuSeconds() - before };
   };
+  // The members leave during the sleep.
+  const visit = async () => sleep(PHASE_MS / 5, await withCrowd(joinAndList));
   const observed = await observe(visit);
   // The cost of the other traffic cannot be subtracted, because a busy node batches more of it.
   await bystanders.stop();
   await untilIdle(cluster.servers);
-  const before = cpuOf(cluster.servers);
-  const errors = observed.result + (await visit());
-  const cpu = (cpuOf(cluster.servers) - before) / 1e6;
+  const before = cpuSeconds();
+  const { errors, listCpu } = await visit();
+  const figures = {
+    'room cpu': cpuSeconds() - before,
+    'list cpu': listCpu,
+    'room errors': observed.result.errors + errors,
+  };
   bystanders.start();
-  return { ...observed, figures: { 'room cpu': cpu, 'room errors': errors } };
+  return { ...observed, figures };
 }
 
 async function map({ cluster, observe }) {
@@ -207,7 +211,7 @@ const effectsOf = (name) => ({
 export const isolation = {
   title: 'One busy or slow part',
   description:
-    'Three nodes serve 2,000 devices with durable inboxes, 200 publishes per second and 20 logins per second, without retries. Four disturbances follow in turn. First, 2,000 members join one room, all request its member list at once, and leave. Then 800 connections to one node keep reading a map of 10,000 keys. Next, a gateway without clients joins and freezes. Finally, every sync of one node takes 700 ms, and the measurement begins 30 seconds later. Each figure is that of the publishes or of the logins, whichever is worse. The allowed latency is three times the undisturbed p99, and at least 250 ms.',
+    'Three nodes serve 2,000 devices with durable inboxes, 200 publishes per second and 20 logins per second, without retries. Four disturbances follow in turn. First, 2,000 members join one room within 10 seconds, all request its member list at once, and leave. Then 800 connections to one node keep reading a map of 10,000 keys. Next, a gateway without clients joins and freezes. Finally, every sync of one node takes 700 ms, and the measurement begins 30 seconds later. Each figure is that of the publishes or of the logins, whichever is worse. The allowed latency is three times the undisturbed p99, and at least 250 ms.',
   caveat:
     'Centrifugo runs only the room, and keeps the inboxes in the memory of one Redis server. The room has no join and leave events on either system.',
   systems: [
@@ -217,6 +221,7 @@ export const isolation = {
   metrics: {
     p99: lower('Undisturbed: p99 ms'),
     'room cpu': lower('Busy room: CPU seconds, repeated without other traffic', aim(1, CENTRIFUGO.name)),
+    'list cpu': lower('Busy room: CPU seconds for the member lists alone', aim(1, CENTRIFUGO.name)),
     'room errors': lower('Busy room: failed calls of its members', aim(0)),
     ...effectsOf('room'),
     'map reads': higher('Busy map: reads per second'),

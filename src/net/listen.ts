@@ -61,7 +61,8 @@ export async function openServer(
   options: ListenOptions = {},
 ): Promise<number> {
   try {
-    server.listen({ ...options, host: bind, port });
+    // With the default of 511, one backend's burst of connections makes those of others wait for a SYN retransmission.
+    server.listen({ backlog: 4096, ...options, host: bind, port });
     await once(server, 'listening');
   } catch (error) {
     throw await portError(bind, port, (error as NodeJS.ErrnoException).code);

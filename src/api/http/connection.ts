@@ -15,6 +15,7 @@ import type { FairScheduler, Schedulable } from '../../flow-control/fair-schedul
 import { CHUNK_OVERHEAD_BYTES, type InboundSource } from '../../flow-control/inbound-budget.js';
 import type { BufferedConnection, SharedBudget } from '../../flow-control/outbound-budget.js';
 import { type Endpoint, endpointText } from '../../net/address.js';
+import { sharedBody } from './body-cache.js';
 import { type Reply, Request } from './request.js';
 
 export interface ConnectionLimits {
@@ -359,15 +360,12 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
     const keepAlive =
       response.shouldKeepAlive && !close && !this.deps.draining() && (this.received || this.canDiscardBody(request));
     this.unflushed++;
-    this.unflushedBytes += reply.body.length;
-    const size = Buffer.byteLength(reply.body);
+    const body = sharedBody(reply.body);
+    this.unflushedBytes += body.length;
+    const size = Buffer.byteLength(body);
     response.writeHead(reply.status, headerList(reply, size, keepAlive));
     // ASCII text is written faster as Latin-1.
-    response.end(
-      request.method === 'HEAD' ? '' : reply.body,
-      size === reply.body.length ? 'latin1' : 'utf8',
-      this.onFlushed,
-    );
+    response.end(request.method === 'HEAD' ? '' : body, size === body.length ? 'latin1' : 'utf8', this.onFlushed);
     if (!keepAlive) this.closeGracefully();
     else if (this.received) this.nextRequest();
   }

@@ -4,9 +4,10 @@
  */
 import type { Message } from '../../../core/message.js';
 import { channelOfPresenceStream } from '../../../core/presence-stream-name.js';
+import { convertOnce } from '../../../core/util/shared-value.js';
 import { DISCONNECTS, type DisconnectCode } from '../codes.js';
 import { presencePush } from '../presence.js';
-import type { Command, Fields } from './frames.js';
+import { type Command, type Fields, sharedMethodOf } from './frames.js';
 import { readJson, writeJson } from './json.js';
 import { jsonOf, Payload } from './payload.js';
 import { readProtobuf, writeProtobuf } from './protobuf.js';
@@ -102,7 +103,11 @@ export class JsonFormat extends ProtocolCodec {
   }
 
   write(fields: Fields): Uint8Array {
-    return this.framed(writeJson(fields));
+    const method = sharedMethodOf(fields);
+    if (method === undefined) return this.framed(writeJson(fields));
+    const encode = (result: Fields): Buffer => Buffer.from(`"${method}":${writeJson(result)}}${this.after}`);
+    const rest = convertOnce(fields[method] as Fields, encode, this);
+    return Buffer.concat([Buffer.from(`${this.before}{"id":${fields.id},`), rest]);
   }
   private framed(text: string): Uint8Array {
     return Buffer.from(this.before + text + this.after);

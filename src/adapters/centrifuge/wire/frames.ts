@@ -196,4 +196,8 @@ export interface Fields {
   readonly [name: string]: Value;
 }
 
+/** Returns the method of a reply if many clients may get the same result. */
+export const sharedMethodOf = ({ presence, history }: Fields): Method | undefined =>
+  presence !== undefined ? 'presence' : history !== undefined ? 'history' : undefined;
+
 export const PONG: Command = { id: 0, method: null, request: {} as Requests[Method] };

@@ -19,6 +19,7 @@ import {
   type Requests,
   SHAPES,
   type Shape,
+  sharedMethodOf,
   type Value,
 } from './frames.js';
 import { Payload } from './payload.js';
@@ -106,14 +107,13 @@ export function readEmulationRequest(body: Uint8Array): EmulationRequest | null 
 
 /** Encodes a length-prefixed reply. */
 export function writeProtobuf(fields: Fields): Uint8Array {
-  const method = SHARED_RESULTS.find((name) => fields[name] !== undefined);
+  const method = sharedMethodOf(fields);
   if (method === undefined) return withLength([serializeReply(fields)]);
   // Concatenated messages decode as one, so only the ID is encoded for each receiver.
   const result = convertOnce(fields[method], (value) => serializeReply({ [method]: value }), writeProtobuf);
   return withLength([serializeReply({ id: fields.id }), result]);
 }
 
-const SHARED_RESULTS = ['presence', 'history'] as const;
 const serializeReply = (fields: Fields): Buffer => replyCodec().serialize(plain(fields) as object);
 
 /** Encodes a publication for an EncodedList. */

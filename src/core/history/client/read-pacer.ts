@@ -73,11 +73,12 @@ export class ReadPacer {
     }
   }
 
+  /** The pause leaves about half of the time to other work, which often needs many short iterations. */
   private scheduleSlice(): void {
     this.isScheduled = this.deliveries.size > 0;
     if (!this.isScheduled) return;
     const pausedAt = this.clock.now();
-    this.clock.after(0, () => {
+    this.clock.after(SLICE_MS, () => {
       const shareMs = (this.clock.now() - pausedAt) * MIN_TIME_SHARE;
       this.runSlice(Math.min(MAX_SLICE_MS, Math.max(SLICE_MS, shareMs)));
     });

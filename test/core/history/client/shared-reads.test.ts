@@ -3,7 +3,7 @@ import { ReadPacer } from '../../../../src/core/history/client/read-pacer.js';
 import { SharedReads } from '../../../../src/core/history/client/shared-reads.js';
 import { convertOnce, share } from '../../../../src/core/util/shared-value.js';
 
-/** `turn` runs one iteration of the event loop. A timer of 0 ms fires in the next one. */
+/** `turn` runs one iteration of the event loop. */
 function setup() {
   const timers = new Set();
   const deferred = [];
@@ -17,7 +17,7 @@ function setup() {
       return () => timers.delete(timer);
     },
   };
-  const turn = (ms = 1) => {
+  const turn = (ms = 2) => {
     clock.time += ms;
     for (const timer of [...timers]) if (timer.at <= clock.time && timers.delete(timer)) timer.fn();
     for (const fn of deferred.splice(0)) fn();
