@@ -208,3 +208,26 @@ t.test('Forwarding oracle: a restore excuses only the copies that were made duri
     [1, 3],
   );
 });
+
+t.test('Forwarding: a message that always fails does not circle through dead-letter channels', async (t) => {
+  for (const [targets, deadLetters] of [
+    [['a'], [1]],
+    [
+      ['a', 'b'],
+      [2, 2],
+    ],
+  ]) {
+    const { stage, sites, publish } = setUp(
+      { channels: targets },
+      { target: { forward: targets.map((to) => ({ to })) } },
+    );
+    publish('user:ann');
+    for (let round = 0; round < 5; round++)
+      for (const channel of targets)
+        stage.run(1500).pull(sites[0], { maxAttempts: 1, leaseMs: 100 }, { ...POOL, channel });
+    t.match(
+      stage.list(sites[0]),
+      deadLetters.map((count) => ({ lag: 0, deadLetters: count })),
+    );
+  }
+});

@@ -44,6 +44,8 @@ export interface Metadata {
   readonly deadLetter?: DeadLetter;
   /** The failure of a dead letter that was published again. Only that consumer's workers receive the message. */
   readonly retryOf?: DeadLetter;
+  /** Marks the copy of a dead letter. If that copy becomes a dead letter too, it is not forwarded again. */
+  readonly copiesDeadLetter?: true;
 }
 
 export type Audience = 'clients' | 'backends';
@@ -66,6 +68,7 @@ export const FIELDS = {
   source: { audience: ['backends'], keptBy: ['deadLetter', 'retry'] },
   deadLetter: { audience: ['backends'], keptBy: ['forward'] },
   retryOf: { audience: ['backends'], keptBy: [] },
+  copiesDeadLetter: { audience: [], keptBy: ['deadLetter', 'retry'] },
 } as const satisfies Record<keyof Metadata, FieldPolicy>;
 
 export const FIELD_NAMES = Object.keys(FIELDS) as readonly (keyof Metadata)[];

@@ -2,8 +2,9 @@
 
 import { recordDrop } from '../../../drop-reasons.js';
 import type { ForwardRule } from '../../../mesh-options.js';
+import { decodeMetadata } from '../../../message/codec.js';
 import { isTombstone } from '../../../message/erasure.js';
-import { backendView, copyView } from '../../../message/views.js';
+import { copyView } from '../../../message/views.js';
 import { hash128 } from '../../../peers/hash128.js';
 import type { LedChannel } from '../../durable/service/led-channel.js';
 import type { LedChannels } from '../../durable/service/led-channels.js';
@@ -74,7 +75,7 @@ export class Copier {
     };
     for (let i = 0; i < finished; i++) {
       const { offset, at, data, binary } = entries[i];
-      const headers = unacknowledged(offset - 1, offset) > 0 ? headersOfCopy(log, entries[i]) : undefined;
+      const headers = unacknowledged(offset - 1, offset) > 0 ? headersOfCopy(log, entries[i], rule.to) : undefined;
       if (headers === undefined) continue;
       if (at > dueUpTo || !this.targets.hasRoom || this.targets.isPaused(rule.to, now)) {
         finished = i;
@@ -102,12 +103,14 @@ export class Copier {
 
 /**
  * Returns undefined for a message that is not forwarded. A retried dead letter was forwarded the first time, and a copy
- * could go round in a circle while the members have different rules.
+ * could go round in a circle while the members have different rules. A dead letter could circle too, so it never returns
+ * to the channel in which it failed, and it is forwarded only after its first failure.
  */
-function headersOfCopy(log: LedChannel, entry: Entry): string | undefined {
-  const { source, deadLetter, retryOf } = backendView(entry);
+function headersOfCopy(log: LedChannel, entry: Entry, to: string): string | undefined {
+  const { source, deadLetter, retryOf, copiesDeadLetter } = decodeMetadata(entry.headers);
   if (isTombstone(entry)) return undefined;
   if (retryOf !== undefined || (source !== undefined && deadLetter === undefined)) return undefined;
+  if (copiesDeadLetter || deadLetter?.channel === to) return undefined;
   const position = formatPosition(log.positionAt(entry.offset));
-  return copyView(entry, 'forward', { source: { channel: log.name, position } });
+  return copyView(entry, 'forward', { source: { channel: log.name, position }, copiesDeadLetter: deadLetter && true });
 }
