@@ -5,7 +5,7 @@ import type { MapReadOutcome, MapWrite, MapWriteOutcome } from '../../src/core/m
 import type { Tuning } from '../../src/core/mesh-options.js';
 import type { SubscribeOutcome } from '../../src/core/message.js';
 import { rosterBlocker } from '../../src/sim/durable/convergence.js';
-import type { DurableSite } from '../../src/sim/durable/durable-cluster.js';
+import { type DurableSite, statusOf } from '../../src/sim/durable/durable-cluster.js';
 import { quietScenario } from '../../src/sim/durable/scenario.js';
 import { addedEntries } from '../../src/sim/world/sim-log.js';
 import type { SimMesh } from '../../src/sim/world/sim-mesh.js';
@@ -25,7 +25,10 @@ class DurableMapStage extends DurableStage {
   }
 
   setDurable(isDurable: boolean, sites = this.cluster.sites): this {
-    const history = [{ ...mapRule({ changes: 1 }, isDurable), channels: [MAP] }];
+    return this.setRules([{ ...mapRule({ changes: 1 }, isDurable), channels: [MAP] }], sites);
+  }
+
+  setRules(history, sites = this.cluster.sites): this {
     for (const site of sites) {
       site.history = history;
       // The oracle for ordinary channels must not see the map's entries.
@@ -199,6 +202,22 @@ t.test(
     t.strictSame([stage.run(60_000).storedEntries(), stage.sim.violations], [[0, 0, 0], []]);
   },
 );
+
+t.test('Durable maps: the limits of a broader rule apply to a map only after a publish', async (t) => {
+  const stage = new DurableMapStage({ abandonedMapMs: 600_000 });
+  const broad = [{ channels: ['*'], size: 1, ttlMs: 60_000, presence: false, durable: true }];
+  const [leader] = stage.replicas;
+  const warnings = () => statusOf(leader.node!).warnings.filter(({ reason }) => reason === 'abandoned_maps');
+  for (const key of 'abc') stage.write(leader, setOf(key, '1'));
+  stage.run(70_000).setRules(broad).run(5000);
+  t.match(warnings(), [{ text: /the stored map orders .* will be deleted in/ }]);
+  stage.restartAll().run(5000);
+  t.equal(warnings().length, 1);
+  t.strictSame([stage.setDurable(true).content(leader), warnings()], [{ a: '1', b: '1', c: '1' }, []]);
+  stage.setRules(broad).run(5000);
+  stage.resultOf(stage.start(leader, (mesh, done) => mesh.publish(MAP, new Uint8Array(4), true, done)));
+  t.strictSame([stage.restartAll().run(30_000).storedEntries(), warnings()], [[1, 1, 1], []]);
+});
 
 t.test('Durable maps: a replaced leader serves neither reads nor suppressions from its old state', async (t) => {
   const stage = new DurableMapStage();

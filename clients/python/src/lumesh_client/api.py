@@ -1894,7 +1894,7 @@ class NodeStorageStorageMissingItem:
 @dataclass(frozen=True, kw_only=True)
 class NodeStorageStorageWarningsItem:
     reason: str
-    """One of rules_differ, clock_differs, downtime, slow_disk, slow_replica, node_away, few_replicas and diverged."""
+    """One of rules_differ, clock_differs, downtime, slow_disk, slow_replica, node_away, few_replicas, abandoned_maps and diverged."""
     nodes: list[str]
     """The nodes that the warning refers to."""
     text: str

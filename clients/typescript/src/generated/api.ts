@@ -1505,7 +1505,7 @@ export interface NodeStorageStorageMissingItem {
 }
 
 export interface NodeStorageStorageWarningsItem {
-  /** One of rules_differ, clock_differs, downtime, slow_disk, slow_replica, node_away, few_replicas and diverged. */
+  /** One of rules_differ, clock_differs, downtime, slow_disk, slow_replica, node_away, few_replicas, abandoned_maps and diverged. */
   reason: string;
   /** The nodes that the warning refers to. */
   nodes: Array<string>;

@@ -6,9 +6,9 @@
 
 import { DURABLE_DISPLACE } from '../../features.js';
 import { isInternalChannel } from '../../internal-names.js';
-import { ABANDONED_SIZE, hasMapLimits } from '../log/abandoned-map.js';
+import { ABANDONED_SIZE } from '../log/abandoned-map.js';
 import { MAX_TTL_MS, UNLIMITED_RULE } from '../log/policy.js';
-import type { RetentionRule } from '../log/stream.js';
+import { AbandonedMaps } from './abandoned-maps.js';
 import type { ChannelReplica } from './disk/channel-replica.js';
 import type { Change } from './model/segment.js';
 import type { ChannelSummary, Head } from './model/store.js';
@@ -39,6 +39,7 @@ type Retained = Pick<Head, 'firstOffset' | 'lastOffset' | 'firstTime' | 'lastTim
 export class Expiry {
   /** The deletions that not all replicas have synced. */
   readonly unconfirmedDrops = new Set<Change>();
+  readonly maps: AbandonedMaps;
   private readonly startedAt: number;
   /** True if every node that may take over a channel can undo a displacement. */
   private readonly mayDisplace: boolean;
@@ -47,7 +48,6 @@ export class Expiry {
   private dueAt = Number.POSITIVE_INFINITY;
   private restUntil = Number.NEGATIVE_INFINITY;
   private isScanning = false;
-  private hasWarnedOfMaps = false;
   private readonly trims = new TrimSchedule();
   /** The number of empty channels that remained after the unused ones were last removed. */
   private usedEmptyChannels = 0;
@@ -61,6 +61,7 @@ export class Expiry {
     private readonly reader: ReplicaReader,
   ) {
     const { host } = term.owner;
+    this.maps = new AbandonedMaps(term);
     this.startedAt = term.context.clock.now();
     this.mayDisplace =
       term.isIncremental &&
@@ -113,7 +114,9 @@ export class Expiry {
   evicting(replica: ChannelReplica): void {
     const { tuning } = this.term.context;
     if (replica.leaderState === null) return;
-    if (this.hasLostRule(replica.name, { size: replica.maxEntries, ttlMs: replica.ttlMs })) this.rescan();
+    const limits = { size: replica.maxEntries, ttlMs: replica.ttlMs };
+    if (this.maps.hasLostRule(replica.name, limits)) this.rescan();
+    this.maps.note(replica.name, replica, limits);
     this.schedule(replica.name, replica, replica.maxEntries, replica.ttlMs, replica.idleMs);
     const isOutdated = replica.touchedAt - replica.savedTouchedAt > tuning.historyMetaTtlMs / 4;
     const isRead = isInternalChannel(replica.name) && replica.touchedAt > replica.savedTouchedAt;
@@ -142,8 +145,9 @@ export class Expiry {
   private isDue({ channel, head }: ChannelSummary): boolean {
     const { term } = this;
     if (term.replicasOf(channel)[0] !== term.context.selfId || term.cache.find(channel)?.leaderState) return false;
-    if (this.hasLostRule(channel, head)) return true;
+    if (this.maps.hasLostRule(channel, head)) return true;
     const { size, ttlMs } = term.ruleFor(channel, head);
+    this.maps.note(channel, head, { size, ttlMs });
     const idleMs = term.retention.ageOf(head.touchedAt);
     if (this.timeUntilDue(head, size, ttlMs, idleMs) <= 0 || size !== head.size || ttlMs !== head.ttlMs) return true;
     this.schedule(channel, head, size, ttlMs, idleMs);
@@ -199,7 +203,7 @@ export class Expiry {
     const state = this.leadership.leaderStateOf(replica);
     if (state === null || !state.ready || state.isExpiring) return done();
     this.applyRule(replica, state);
-    this.limitAbandonedMap(replica, state);
+    if (this.maps.visit(replica)) this.replicator.appended(replica, state);
     this.trimExcess(replica, state);
     if (this.dueIn(replica) > 0) return done();
     state.isExpiring = true;
@@ -220,6 +224,7 @@ export class Expiry {
    */
   makeRoom(replica: ChannelReplica): void {
     const state = stateOf(replica)!;
+    this.maps.beforeAppend(replica);
     const displaced = replica.lastOffset + 1 - replica.maxEntries;
     if (displaced < replica.firstOffset || !this.isQuiet(replica)) return;
     this.remove(replica, state.committed - replica.maxEntries);
@@ -261,28 +266,6 @@ export class Expiry {
     if (!state.needsEpoch || head === null || (head.size === replica.maxEntries && head.ttlMs === replica.ttlMs))
       return;
     this.replicator.appended(replica, state);
-  }
-
-  private hasLostRule(channel: string, limits: RetentionRule): boolean {
-    return hasMapLimits(channel, limits) && !this.term.owner.policies.of(channel)?.durable;
-  }
-
-  private limitAbandonedMap(replica: ChannelReplica, state: DurableLeaderState): void {
-    const { name: channel, maxEntries: size, ttlMs, lastTime } = replica;
-    if (!this.hasLostRule(channel, { size, ttlMs })) return;
-    const { retention, context } = this.term;
-    const graceMs = context.tuning.abandonedMapMs;
-    // This age includes an outage that has yet to be confirmed, which would otherwise use up the grace period.
-    const ageMs = replica.lastOffset === 0 ? 0 : Math.max(0, Math.ceil(retention.now() - lastTime));
-    replica.setRule({ size: ABANDONED_SIZE, ttlMs: ageMs + graceMs });
-    replica.save();
-    this.replicator.appended(replica, state);
-    if (this.hasWarnedOfMaps) return;
-    this.hasWarnedOfMaps = true;
-    context.log.warn('stored maps no longer have a durable rule and will be deleted; restore the rule to keep them', {
-      firstChannel: channel,
-      afterSeconds: graceMs / 1000,
-    });
   }
 
   /** Removes all committed entries if the newest one has expired. It needs no read, so it runs before every request. */

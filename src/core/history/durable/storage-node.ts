@@ -191,6 +191,7 @@ export class StorageNode {
         this.idleVoters(),
         'durable channels have fewer replicas than before, because NODES no longer stores any; start or repair that node, or add another',
       ),
+      ...(this.agent.term?.expiry.maps.warnings() ?? []),
       ...warning(
         'diverged',
         this.diverged > 0 ? self : [],

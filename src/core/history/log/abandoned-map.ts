@@ -1,6 +1,6 @@
 /**
- * A stored map is abandoned if no member has a durable rule for it. An ordinary channel then expires under its last TTL, but
- * a map has none. Its leader therefore gives it a TTL that ends after a grace period, in which the rule can be restored.
+ * A stored map is abandoned if no member has a durable map rule for it. The limits of another rule would remove its keys,
+ * so its leader instead gives it a TTL that ends after a grace period, in which the rule can be restored.
  */
 import { isInternalChannel } from '../../internal-names.js';
 import { UNLIMITED_RULE } from './policy.js';
@@ -12,3 +12,7 @@ export const hasMapLimits = (channel: string, { size, ttlMs }: RetentionRule): b
 
 /** A size that no rule can have marks the stored map. It expires whole, because a part of its log is useless. */
 export const ABANDONED_SIZE = 2 ** 32 - 1;
+
+/** Returns true if the limits are those of a map, whether or not it is abandoned. */
+export const isStoredMap = (channel: string, limits: RetentionRule): boolean =>
+  limits.size === ABANDONED_SIZE || hasMapLimits(channel, limits);

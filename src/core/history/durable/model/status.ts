@@ -40,6 +40,7 @@ export interface StorageWarning {
    * - `slow_replica`: the node in `nodes` syncs or responds much more slowly than the others.
    * - `node_away`: `nodes` are absent, and their replicas are not replaced yet.
    * - `few_replicas`: fewer than three nodes store replicas, because `nodes` no longer do.
+   * - `abandoned_maps`: this node leads stored maps that will be deleted because they have lost their rule.
    * - `diverged`: this node has saved messages in set-aside/ since it started, because the cluster continued without them.
    */
   readonly reason:
@@ -50,6 +51,7 @@ export interface StorageWarning {
     | 'slow_replica'
     | 'node_away'
     | 'few_replicas'
+    | 'abandoned_maps'
     | 'diverged';
   readonly nodes: readonly string[];
   readonly text: string;

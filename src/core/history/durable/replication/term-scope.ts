@@ -4,6 +4,7 @@ import type { CoreContext } from '../../../context.js';
 import type { StoredEntry } from '../../../frames/history.js';
 import type { GroupOwner } from '../../leader/group.js';
 import type { Leader } from '../../leader/leader.js';
+import { isStoredMap } from '../../log/abandoned-map.js';
 import type { RetentionRule } from '../../log/stream.js';
 import type { Journal } from '../disk/journal.js';
 import type { ReplicaCache } from '../disk/replica-cache.js';
@@ -83,10 +84,10 @@ export abstract class TermScope extends Placement {
     return others;
   }
 
-  /** Returns the limits of a channel. If no member has a durable rule for it, it keeps the limits that it has. */
+  /** Returns the limits of a channel. If no member has a durable rule for its kind, it keeps the limits that it has. */
   ruleFor(channel: string, stored: RetentionRule): RetentionRule {
     const rule = this.owner.policies.of(channel);
-    return rule?.durable ? rule : stored;
+    return rule?.durable && (rule.map || !isStoredMap(channel, stored)) ? rule : stored;
   }
 
   /** Converts stored times to ages, because nodes do not share a clock. */
