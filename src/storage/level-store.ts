@@ -2,6 +2,7 @@
 import type {
   ChannelSummary,
   EntryRecord,
+  ListOptions,
   NodeRecord,
   OffsetRange,
   Store,
@@ -178,8 +179,8 @@ export class LevelStore implements Store {
     if (!this.committer.isStopped) this.deliver(this.reader.read(stored.channel, range, maxBytes), done);
   }
 
-  list(after: string, limit: number, done: (page: ChannelSummary[]) => void): void {
-    if (!this.committer.isStopped) this.deliver(this.reader.list(after, limit), done);
+  list(after: string, limit: number, done: (page: ChannelSummary[]) => void, options?: ListOptions): void {
+    if (!this.committer.isStopped) this.deliver(this.reader.list(after, limit, options), done);
   }
 
   write({ node, changes }: StoreBatch, synced: () => void): void {

@@ -1,5 +1,6 @@
 /** A model of a store's channels, which builds changes for the store and tracks what it must then hold. */
 
+import { deepStrictEqual } from 'node:assert';
 import type {
   ChannelChange,
   ChannelSummary,
@@ -43,7 +44,7 @@ const NEW_HEAD: Head = {
 };
 
 export const list = (store: Store, after: string, limit: number): Promise<ChannelSummary[]> =>
-  new Promise((resolve) => store.list(after, limit, resolve));
+  new Promise((resolve) => store.list(after, limit, resolve, { attachments: true }));
 
 export const read = (
   store: Store,
@@ -58,8 +59,9 @@ const byName = <T>(map: ReadonlyMap<string, T>): [string, T][] =>
 /** Reads everything that a store holds through its port. */
 export async function contentsOf(store: Store): Promise<ChannelContents[]> {
   const contents: ChannelContents[] = [];
-  for (const { channel, head } of await list(store, '', 1_000_000)) {
+  for (const { channel, head, attachments } of await list(store, '', 1_000_000)) {
     const stored = store.open(channel);
+    if (attachments !== undefined) deepStrictEqual(byName(attachments), byName(stored.attachments));
     const entries: ChannelContents['entries'] = [];
     let from = head.firstOffset;
     for (const hole of [...head.holes, { from: head.lastOffset + 1, to: 0 }]) {

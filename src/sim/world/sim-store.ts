@@ -5,6 +5,7 @@
 import type {
   ChannelSummary,
   EntryRecord,
+  ListOptions,
   NodeRecord,
   OffsetRange,
   Store,
@@ -257,13 +258,14 @@ export class SimStore implements Store {
     this.disk.deliver(this, entriesIn(log, range, maxBytes), done);
   }
 
-  list(after: string, limit: number, done: (page: ChannelSummary[]) => void): void {
+  list(after: string, limit: number, done: (page: ChannelSummary[]) => void, options?: ListOptions): void {
     const { logs } = this.disk;
     const names = [...logs.keys()].filter((name) => compareNames(name, after) > 0).sort(compareNames);
     const summaryOf = (channel: string) => ({
       channel,
       head: logs.get(channel)!.head,
       bytes: bytesOfLog(logs.get(channel)),
+      ...(options?.attachments && { attachments: new Map(logs.get(channel)!.attachments) }),
     });
     this.disk.deliver(this, names.slice(0, limit).map(summaryOf), done);
   }

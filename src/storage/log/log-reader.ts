@@ -1,7 +1,14 @@
 /** Reads entries and heads. An entry that a head lists and no chunk holds is damage, never a shorter result. */
-import type { ChannelSummary, EntryRecord, Head, OffsetRange } from '../../core/history/durable/model/store.js';
+import type {
+  ChannelSummary,
+  EntryRecord,
+  Head,
+  ListOptions,
+  OffsetRange,
+} from '../../core/history/durable/model/store.js';
 import type { Database } from '../files/database.js';
 import { StoreDamage } from '../files/errors.js';
+import { readSharedAttachments } from '../records/attachments.js';
 import { Chunk } from '../records/chunk.js';
 import { decodeHead, type HeadRecord, retainedBytes } from '../records/head-record.js';
 import { channelOf, chunkKey, chunksFrom, headKey, lastOffsetOf, rangeOf } from '../records/keys.js';
@@ -94,7 +101,7 @@ export class LogReader {
   }
 
   /** Implements `Store.list`. */
-  list(after: string, limit: number): Promise<ChannelSummary[]> {
+  list(after: string, limit: number, options?: ListOptions): Promise<ChannelSummary[]> {
     return this.queue.run(async () => {
       const summaries: ChannelSummary[] = [];
       const limits = { ...PAGE, records: Math.min(limit, PAGE.records) };
@@ -105,7 +112,9 @@ export class LogReader {
         }
         if (summaries.length >= limit) break;
       }
-      return summaries;
+      if (!options?.attachments || summaries.length === 0) return summaries;
+      const shared = await readSharedAttachments(this.database, after, summaries.at(-1)!.channel);
+      return summaries.map(({ channel, head, bytes }) => ({ channel, head, bytes, attachments: shared.get(channel) }));
     });
   }
 

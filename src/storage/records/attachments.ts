@@ -5,9 +5,9 @@
 import type { Database } from '../files/database.js';
 import { StoreDamage } from '../files/errors.js';
 import { ByteReader } from './bytes.js';
-import { attachmentKey, attachmentNamesKey, attachmentsKey } from './keys.js';
+import { attachmentKey, attachmentNamesKey, attachmentsKey, channelOf } from './keys.js';
 import { newValue, type RecordBatch } from './record-batch.js';
-import { type Footprint, footprintOf, getRecord } from './records.js';
+import { type Footprint, footprintOf, getRecord, readPage } from './records.js';
 
 export type AttachmentLayout = 'none' | 'shared' | 'split';
 /** New values by name. Null removes an attachment. */
@@ -27,6 +27,16 @@ export function readAttachments(
   const read = (name: string): Uint8Array =>
     new ByteReader(required(database, attachmentKey(channel, name), channel)).bytes();
   return new Map(names.map((name) => [name, read(name)]));
+}
+
+/** Reads the shared records of the channels after one name and up to another, as far as they fit in one page. */
+export async function readSharedAttachments(
+  database: Database,
+  after: string,
+  upTo: string,
+): Promise<Map<string, Map<string, Uint8Array>>> {
+  const page = await readPage(database, { gt: attachmentsKey(after), lt: attachmentsKey(`${upTo}\0`) });
+  return new Map(page.map(([key, value]) => [channelOf(key), decodeShared(value)]));
 }
 
 const decodeShared = (value: Buffer): Map<string, Uint8Array> =>

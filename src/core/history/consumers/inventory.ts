@@ -3,9 +3,11 @@
  * counts each user's consumers, tells the monitor about those of backends, and finds the cursors of forwarding rules.
  */
 
+import type { ChannelSummary } from '../durable/model/store.js';
+import type { ScanProgress } from '../durable/replication/store-scan.js';
 import type { LedChannels } from '../durable/service/led-channels.js';
 import type { LogObserver } from '../leader/group.js';
-import { compareCursors } from './listing.js';
+import { hasCursors } from './forwarding/cursors.js';
 import type { Monitor } from './monitor.js';
 import { type ConsumerId, isSharedHolder } from './protocol.js';
 import { attachmentName, type ConsumerRecord, consumersIn, decodeRecord } from './record.js';
@@ -18,8 +20,8 @@ export const sharedUsedAtPrecision = (idleMs: number): number => Math.min(86_400
 
 export class Inventory {
   private counts = new UserCounts();
-  /** The counts of the running scan, and the last channel that they include. */
-  private scan: { readonly counts: UserCounts; upTo: string } | null = null;
+  /** The counts of the running scan, and the channels that they include. */
+  private scan: { readonly counts: UserCounts; readonly progress: Pick<ScanProgress, 'covers'> } | null = null;
   private scanAt = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -40,7 +42,7 @@ export class Inventory {
   changed(id: ConsumerId, by: 1 | -1): void {
     if (id.user === '') return by > 0 ? this.monitor.watch(id, true) : this.monitor.forget(id);
     this.counts.add(id.user, by);
-    if (this.scan !== null && compareCursors(id.channel, this.scan.upTo) <= 0) this.scan.counts.add(id.user, by);
+    if (this.scan?.progress.covers(id.channel)) this.scan.counts.add(id.user, by);
   }
 
   /** Returns the time until the consumer expires. */
@@ -56,38 +58,38 @@ export class Inventory {
     const { clock, tuning } = channels.context;
     const { isTransferring } = channels;
     if (this.scan !== null || clock.now() < this.scanAt || (isTransferring && monitor.hasScanned)) return;
-    const scan = { counts: new UserCounts(), upTo: '' };
-    this.scan = scan;
+    const counts = new UserCounts();
     // A consumer that is created after this moment cannot expire earlier.
     if (!isTransferring) this.scanAt = clock.now() + tuning.consumerIdleMs;
-    channels.scan({
-      prefix: '',
+    const progress = channels.scan({
+      readsAttachments: true,
       visit: (page) => {
         const stored = page.filter((one) => channels.mayHaveAttachments(one));
-        const idle = stored.flatMap(({ channel }) => this.visit(channel, scan.counts));
-        scan.upTo = page.at(-1)?.channel ?? scan.upTo;
+        const idle = stored.flatMap((one) => this.visit(one, counts));
         if (!isTransferring) for (const id of idle) this.expire(id);
       },
       end: () => {
-        this.counts = scan.counts;
+        this.counts = counts;
         this.scan = null;
         monitor.hasScanned = true;
         monitor.isComplete = !isTransferring;
       },
     });
+    this.scan = { counts, progress };
   }
 
   /** Returns the channel's idle consumers. */
-  private visit(channel: string, counts: UserCounts): ConsumerId[] {
+  private visit(stored: ChannelSummary, counts: UserCounts): ConsumerId[] {
     const { clock, tuning } = this.channels.context;
-    const { attachments = new Map() } = this.channels.peek(channel) ?? {};
-    this.forwarding.attachmentsChanged(channel, attachments);
+    const { channel } = stored;
+    const attachments = this.channels.attachmentsOf(stored);
+    if (hasCursors(attachments)) this.forwarding.attachmentsChanged(channel, attachments);
     const ids = consumersIn(channel, attachments);
     const isLed = this.channels.leads(channel);
     for (const id of ids) this.monitor.watch(id, isLed);
     if (!isLed) return [];
     return ids.filter((id) => {
-      const expiresIn = this.expiresIn(decodeRecord(attachments.get(attachmentName(id))));
+      const expiresIn = this.expiresIn(decodeRecord(attachments.get(attachmentName(id))!));
       if (id.user !== '') counts.add(id.user, 1);
       this.scanAt = Math.min(this.scanAt, clock.now() + Math.max(tuning.consumerIdleMs / 20, expiresIn));
       return expiresIn <= 0;

@@ -23,8 +23,6 @@ import { TrimSchedule } from './trim-schedule.js';
 const REPLICAS_PER_STEP = 4000;
 /** The maximum number of channels that one step loads to trim them. */
 const TRIMS_PER_STEP = 1000;
-const SCAN_PAGE = 250;
-const SCAN_PAUSE_MS = 10;
 /** The size of the pages in which the first unexpired entry is searched. */
 const PROBE_BYTES = 4096;
 /** A replica whose displacing append is lost must receive the whole channel again, so larger channels are trimmed later. */
@@ -90,7 +88,7 @@ export class Expiry {
     if (now < this.dueAt && !removesUnused) return;
     this.isScanning = true;
     this.dueAt = Number.POSITIVE_INFINITY;
-    this.scan('', () => {
+    this.scan(() => {
       const end = term.context.clock.now();
       this.isScanning = false;
       this.restUntil = end + 2 * (end - now);
@@ -123,22 +121,20 @@ export class Expiry {
     if (isRead || (isOutdated && replica.log.first === undefined)) replica.save();
   }
 
-  private scan(after: string, done: () => void): void {
+  private scan(done: () => void): void {
     const { term } = this;
-    term.deps.store.list(after, SCAN_PAGE, (page) => {
-      if (term.hasEnded) return;
-      let remaining = 1;
-      const visited = (): void => {
-        if (--remaining > 0 || term.hasEnded) return;
-        if (page.length < SCAN_PAGE) return term.journal.afterSync(done);
-        term.journal.afterSync(() => term.scans.pause(SCAN_PAUSE_MS, () => this.scan(page.at(-1)!.channel, done)));
-      };
-      for (const stored of page) {
-        if (!this.isDue(stored)) continue;
-        remaining++;
-        this.visit(term.cache.get(stored.channel), visited);
-      }
-      visited();
+    let visiting = 0;
+    term.scan.join({
+      isUrgent: true,
+      visit: (page) => {
+        for (const stored of page) {
+          if (!this.isDue(stored)) continue;
+          visiting++;
+          this.visit(term.cache.get(stored.channel), () => visiting--);
+        }
+      },
+      isBusy: () => visiting > 0,
+      end: () => term.journal.afterSync(done),
     });
   }
 

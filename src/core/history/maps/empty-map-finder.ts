@@ -22,7 +22,6 @@ export class EmptyMapFinder {
       return;
     this.hasScanned = true;
     channels.scan({
-      prefix: '',
       visit: (page) => {
         for (const { channel, head } of page)
           if (head.firstOffset <= head.lastOffset && channels.ruleOf(channel)?.map && channels.leads(channel))

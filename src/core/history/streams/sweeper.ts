@@ -52,8 +52,7 @@ export class Sweeper {
     const totals = { streams: 0, bytes: 0 };
     const byOwner = new Map<string, number>();
     this.nextScanAt = Number.POSITIVE_INFINITY;
-    this.channels.scan({
-      prefix: RESUMABLE_PREFIX,
+    this.channels.scanPrefix(RESUMABLE_PREFIX, {
       visit: (page) => {
         for (const { channel, head, bytes } of page) {
           const isEmpty = head.firstOffset > head.lastOffset;

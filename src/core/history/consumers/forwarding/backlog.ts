@@ -4,7 +4,7 @@
  */
 
 import type { LedChannels } from '../../durable/service/led-channels.js';
-import { type Cursor, cursorsIn } from './cursors.js';
+import { type Cursor, cursorsIn, hasCursors } from './cursors.js';
 
 const LOADS_PER_STEP = 250;
 const STEP_MS = 5;
@@ -116,11 +116,12 @@ export class Backlog {
     const unlisted = new Map<string, Waiting>();
     this.scanAt = Number.POSITIVE_INFINITY;
     channels.scanSynced({
-      prefix: '',
+      readsAttachments: true,
       isBusy: () => this.owner.isBusy(),
       visit: (page) => {
         for (const stored of page) {
           if (open.names.has(stored.channel) || !channels.mayHaveAttachments(stored)) continue;
+          if (!hasCursors(channels.attachmentsOf(stored))) continue;
           const waiting = this.load(stored.channel);
           if (!open.names.has(stored.channel)) addTo(unlisted, waiting);
         }

@@ -56,7 +56,7 @@ export class Forwarding implements LogObserver, RecordObserver {
     if (log && hasCursors(log.attachments)) this.forwarder()!.purged(log, upTo);
   }
 
-  /** The scan of consumers also calls this for each stored channel, which finds the cursors after a start. */
+  /** The scan of consumers also calls this for each stored channel with cursors, which finds them after a start. */
   attachmentsChanged(name: string, attachments: ReadonlyMap<string, Uint8Array>): void {
     const isOpen = hasCursors(attachments);
     this.open.set(name, isOpen);

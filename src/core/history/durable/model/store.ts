@@ -107,6 +107,12 @@ export interface ChannelSummary {
   readonly head: Head;
   /** The approximate size of the stored entries. */
   readonly bytes: number;
+  /** Present if they were requested and the store could read them together with the page. */
+  readonly attachments?: ReadonlyMap<string, Uint8Array>;
+}
+
+export interface ListOptions {
+  readonly attachments?: boolean;
 }
 
 /**
@@ -192,7 +198,7 @@ export interface Store {
    */
   read(stored: StoredChannel, range: OffsetRange, maxBytes: number, done: (entries: EntryRecord[]) => void): void;
   /** Lists up to `limit` channels whose names follow `after` in UTF-8 byte order. A shorter page is the last one. */
-  list(after: string, limit: number, done: (page: ChannelSummary[]) => void): void;
+  list(after: string, limit: number, done: (page: ChannelSummary[]) => void, options?: ListOptions): void;
   /**
    * Writes the batch atomically and calls `synced` asynchronously once it is on disk. The core has one batch in flight at
    * a time. If the write fails, `synced` is never called and the process must exit, because a sync cannot be retried.

@@ -13,6 +13,7 @@ import { Placement, type TermDefinition } from '../model/placement.js';
 import type { Change } from '../model/segment.js';
 import type { EntryRecord, Store } from '../model/store.js';
 import { ScanPacer } from './scan-pacer.js';
+import { StoreScan } from './store-scan.js';
 import { TermLink } from './term-link.js';
 
 export interface TermDeps {
@@ -51,7 +52,8 @@ export abstract class TermScope extends Placement {
   readonly links = new Map<string, TermLink>();
   abstract readonly leader: Leader;
   private readonly others = new WeakMap<readonly string[], readonly string[]>();
-  readonly scans: ScanPacer;
+  readonly pacer: ScanPacer;
+  readonly scan: StoreScan;
 
   constructor(
     definition: TermDefinition,
@@ -60,7 +62,10 @@ export abstract class TermScope extends Placement {
     readonly deps: TermDeps,
   ) {
     super(definition);
-    this.scans = new ScanPacer(context.clock);
+    const { clock } = context;
+    const { store, journal } = deps;
+    this.pacer = new ScanPacer(clock);
+    this.scan = new StoreScan({ clock, store, journal, pacer: this.pacer, hasEnded: () => this.hasEnded });
     this.cache = deps.cache;
     this.journal = deps.journal;
     this.retention = deps.retention;

@@ -4,13 +4,11 @@ import type { CoreContext } from '../../../context.js';
 import type { HistoryRule } from '../../../mesh-options.js';
 import type { ChannelSummary, Head } from '../model/store.js';
 import { type DurableLeaderState, stateOf } from '../replication/durable-leader-state.js';
+import { SCAN_PAGE, type ScanProgress, type ScanVisitor } from '../replication/store-scan.js';
 import type { Term } from '../term.js';
 import { LedChannel } from './led-channel.js';
 
-const SCAN_PAGE = 250;
-/** A scan pauses after each page, for this multiple of the time that the page took, and at least for the minimum. */
-const PAUSE_FACTOR = 4;
-const MIN_PAUSE_MS = 5;
+const NO_ATTACHMENTS: ChannelView['attachments'] = new Map();
 
 /** The newest state of a channel on this node, which need not lead it. */
 export interface ChannelView {
@@ -18,17 +16,6 @@ export interface ChannelView {
   readonly attachments: ReadonlyMap<string, Uint8Array>;
   readonly idleMs: number;
   readonly lastAppendAgeMs: number;
-}
-
-export interface ScanVisitor {
-  /** The scan covers the channels whose names begin with this. */
-  readonly prefix: string;
-  /** Receives the stored channels in the order of their names. */
-  visit(page: readonly ChannelSummary[]): void;
-  /** The scan pauses while this returns true. */
-  isBusy?(): boolean;
-  /** Not called if the term ends first. */
-  end(): void;
 }
 
 export class LedChannels {
@@ -131,6 +118,13 @@ export class LedChannels {
     return (this.term.cache.find(channel) ?? head).revision > 0;
   }
 
+  /** Returns the attachments of a scanned channel. They can lack a change that was made while its page was read. */
+  attachmentsOf({ channel, attachments }: ChannelSummary): ChannelView['attachments'] {
+    return (
+      this.term.cache.find(channel)?.attachments ?? attachments ?? this.peek(channel)?.attachments ?? NO_ATTACHMENTS
+    );
+  }
+
   /** Reads a channel without adding it to the cache. Returns null if this node has no replica. */
   peek(name: string): ChannelView | null {
     const { cache, deps, retention } = this.term;
@@ -161,7 +155,7 @@ export class LedChannels {
 
   /** Reports a client's subscribe, to which the term's first scans yield. */
   countLogin(): void {
-    this.term.scans.logins++;
+    this.term.pacer.logins++;
   }
 
   /** Like `scan`, but also covers the channels whose creation is not on disk yet. */
@@ -169,24 +163,13 @@ export class LedChannels {
     this.term.journal.afterSync(() => this.scan(visitor));
   }
 
-  /** Visits the stored channels in the background. Each page waits until the changes of the previous one are on disk. */
-  scan(visitor: ScanVisitor): void {
-    const { term } = this;
-    const { clock } = this.context;
-    const continueAfter = (after: string, limit: number): void =>
-      term.deps.store.list(after, limit, (stored) => {
-        if (term.hasEnded) return;
-        const startedAt = clock.now();
-        const page = stored.filter(({ channel }) => channel.startsWith(visitor.prefix));
-        visitor.visit(page);
-        if (page.length < limit) return visitor.end();
-        const pauseMs = Math.max(MIN_PAUSE_MS, PAUSE_FACTOR * (clock.now() - startedAt));
-        const next = (): unknown =>
-          term.hasEnded ||
-          (visitor.isBusy?.() ? clock.after(pauseMs, next) : continueAfter(page.at(-1)!.channel, SCAN_PAGE));
-        term.journal.afterSync(() => term.scans.pause(pauseMs, next));
-      });
-    // The first page is small, because most stores have no channel with the prefix.
-    continueAfter(visitor.prefix, visitor.prefix === '' ? SCAN_PAGE : 1);
+  /** Visits all stored channels in the background. All visitors of a node share one scan. */
+  scan(visitor: ScanVisitor): Pick<ScanProgress, 'covers'> {
+    return this.term.scan.join(visitor);
+  }
+
+  /** Visits the stored channels whose names begin with a prefix. */
+  scanPrefix(prefix: string, visitor: ScanVisitor): void {
+    this.term.scan.narrowedTo(prefix).join(visitor);
   }
 }
