@@ -33,6 +33,7 @@ import type { ReadReply, ReadRequest } from './leader/read-handler.js';
 import { ClusterRules } from './log/cluster-rules.js';
 import type { AppendCallback } from './log/leader-state.js';
 import type { HistoryPolicies } from './log/policy.js';
+import { runOf } from './log/runs.js';
 import type { AnyStream } from './log/stream.js';
 import { Maps } from './maps/maps.js';
 import type { MapHost } from './maps/ports.js';
@@ -205,6 +206,15 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
   admits(channel: string, headers: string): boolean {
     const mayDisplace = this.policies.of(channel)?.whenFull !== 'refuse' && !isRetriedDeadLetter(headers);
     return mayDisplace || this.service.admits(channel);
+  }
+
+  /** An idempotency key of a durable channel is valid only in the run (log/runs.ts) that stored its message. */
+  keyValidity(channel: string, epoch: string): 'valid' | 'outdated' | 'unknown' {
+    if (!this.policies.of(channel)?.durable) return 'valid';
+    const { placement } = this.durable.cluster;
+    if (placement === null) return 'unknown';
+    const { run } = placement.definition;
+    return !run || run === runOf(epoch) ? 'valid' : 'outdated';
   }
 
   retryRequests(): void {

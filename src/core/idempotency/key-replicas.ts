@@ -9,7 +9,14 @@ import { ofFeature, PeerRequest } from '../peers/request.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { Cancel, Ports } from '../ports.js';
 import { timeoutAfterIo } from '../util/timeout.js';
-import { type Claimant, type ClaimResult, KeyStore, type StoredKey, type UsedKey } from './key-store.js';
+import {
+  type Claimant,
+  type ClaimResult,
+  KeyStore,
+  type KeyValidity,
+  type StoredKey,
+  type UsedKey,
+} from './key-store.js';
 
 /** One attempt to reserve keys of one channel. */
 export interface Claim extends Claimant {
@@ -59,9 +66,10 @@ export class KeyReplicas {
     rpc: PeerRpc,
     private readonly ports: Pick<Ports, 'clock' | 'log' | 'meter'>,
     private readonly tuning: Tuning,
+    private readonly validity: KeyValidity,
   ) {
     const isAlive = (process: number): boolean => peers.view.members.some((member) => member.boot === process);
-    const store = new KeyStore(ports.clock, tuning, isAlive, (count) => this.evicted(count));
+    const store = new KeyStore(ports.clock, tuning, isAlive, (count) => this.evicted(count), validity);
     this.store = store;
     this.reserveRequest = new PeerRequest(rpc, ofFeature(IDEMPOTENCY, 'reserve'), (claim, respond) => {
       const { channel, keys, isLookup, ...claimant } = claim;
@@ -121,7 +129,7 @@ export class KeyReplicas {
     for (const nodeId of replicas) {
       this.reserveRequest.send(nodeId, claim, (verdicts) => {
         pending--;
-        if (verdicts !== null) responses.push(verdicts);
+        if (verdicts !== null) responses.push(verdicts.map((verdict) => this.verified(claim, verdict)));
         decide();
       });
     }
@@ -131,6 +139,13 @@ export class KeyReplicas {
       waitForAll = false;
       decide();
     });
+  }
+
+  /** A replica may not know yet that its key is outdated. A reservation waits until this node can tell. */
+  private verified({ channel, isLookup }: Claim, result: ClaimResult): ClaimResult {
+    const validity = typeof result === 'object' ? this.validity(channel, result.position) : 'valid';
+    if (validity === 'outdated') return 'granted';
+    return validity === 'unknown' && !isLookup ? 'busy' : result;
   }
 
   release(replicas: readonly string[], claim: Claim): void {

@@ -16,6 +16,12 @@ export interface StoredKey extends UsedKey {
   replicas: readonly number[];
 }
 
+/**
+ * Tells whether a key still proves that its message was stored. A node without a disk keeps its keys while all nodes with
+ * disks are stopped, and these may return from a backup that lacks the message. Only their logs can then recognize a retry.
+ */
+export type KeyValidity = (channel: string, position: Position | null) => 'valid' | 'outdated' | 'unknown';
+
 /** Identifies one attempt of one process to reserve keys. */
 export interface Claimant {
   readonly boot: number;
@@ -62,6 +68,7 @@ export class KeyStore {
     private readonly isAlive: (boot: number) => boolean,
     /** Called with the number of keys that were removed before their window ended. */
     private readonly evicted: (count: number) => void,
+    private readonly validity: KeyValidity = () => 'valid',
   ) {}
 
   get size(): number {
@@ -74,7 +81,11 @@ export class KeyStore {
 
   find(channel: string, key: string): StoredKey | undefined {
     const used = this.used.get(idOf(channel, key));
-    return used !== undefined && used.expiresAt > this.clock.now() ? used : undefined;
+    return used !== undefined && this.isInEffect(used) ? used : undefined;
+  }
+
+  private isInEffect({ channel, position, expiresAt }: StoredKey): boolean {
+    return expiresAt > this.clock.now() && this.validity(channel, position) !== 'outdated';
   }
 
   reserve(channel: string, key: string, claimant: Claimant): ClaimResult {
@@ -104,7 +115,7 @@ export class KeyStore {
     this.reserved.delete(id);
     if (ttlMs <= 0) return;
     const before = this.used.get(id);
-    if (before !== undefined && before.expiresAt > now) return;
+    if (before !== undefined && this.isInEffect(before)) return;
     if (before !== undefined) this.remove(id, before);
     const stored = { channel, key, position, expiresAt: now + ttlMs, replicas };
     this.used.set(id, stored);

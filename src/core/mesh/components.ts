@@ -139,7 +139,14 @@ export class MeshComponents implements HistoryHost {
     this.lookups = new Lookups(this.channels, this.peers, this.owners, this.router, ports, tuning);
     this.traffic = new ChannelStats(clock);
     this.rpc = new PeerRpc(this.peers, ports, tuning);
-    this.keyReplicas = new KeyReplicas(mesh.boot, this.peers, this.rpc, ports, tuning);
+    this.keyReplicas = new KeyReplicas(
+      mesh.boot,
+      this.peers,
+      this.rpc,
+      ports,
+      tuning,
+      (channel, position) => (position && this.history?.keyValidity(channel, position.epoch)) ?? 'valid',
+    );
     this.leaderKeys = new LeaderKeys(this.keyReplicas, this.peers, this.rpc, ports, this.supports(LEADER_KEYS));
     this.deduplicator = new Deduplicator(mesh.boot, this.keyReplicas, ports, tuning);
     this.canaries = new Canaries(this.peers, clock, tuning.canaryEveryMs);
