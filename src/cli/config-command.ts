@@ -109,8 +109,8 @@ function appliesToRule([group, index, name]: readonly string[], { history }: Loa
 /** A script option is secret if it is read from a file, or if its name suggests a secret. */
 function isSecretOption(path: readonly string[], config: unknown): boolean {
   if (path.at(-1) !== 'value') return false;
-  const { name, valueFile } = valueAt(path.slice(0, -1), config) as Config['servers'][number]['options'][number];
-  return Boolean(valueFile) || isSecretName(name);
+  const option = valueAt(path.slice(0, -1), config) as Config['servers'][number]['options'][number] | undefined;
+  return option !== undefined && (Boolean(option.valueFile) || isSecretName(option.name));
 }
 
 function valueAt(path: readonly string[], config: unknown): unknown {

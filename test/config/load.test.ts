@@ -258,7 +258,9 @@ t.test('schema: every secret has a File companion and an environment variable', 
     );
     const variable = `LUMESH_${path.replaceAll('.', '_').toUpperCase()}`;
     const section = path.includes('.apps.') ? PUSHER_APP : NEEDS[path.split('.')[0]];
-    const needs = path === 'cluster.previousSecret' ? { LUMESH_CLUSTER_SECRET: 'new' } : section;
+    const needs = path.endsWith('.previousSecret')
+      ? { ...section, [variable.replace('PREVIOUS', '')]: 'new' }
+      : section;
     const header = {
       ...(section === PUSHER_APP && { LUMESH_SERVERS_0_APPS_0_SECRET: 's' }),
       ...(section === NEEDS.consumers && { LUMESH_CONSUMERS_WEBHOOKS_0_SECRET: 's' }),

@@ -52,7 +52,7 @@ t.test('ConfigError: does not show any secret setting that is given as a list or
 
 t.test('config print: hides secret options and URLs that contain credentials', async (t) => {
   const yaml = `
-presence: { webhooks: [{ url: "http://hook:hunter2@host/" }, { url: "http://host/?token=hunter2" }] }
+presence: { webhooks: [{ url: "http://hook:hunter2@host/" }, { url: "http://host/?token=hunter2", proxy: "http://a:hunter2@host" }] }
 occupancy:
   channels: [a]
   webhooks: [{ url: "http://host/\${HOOK_PATH}" }, { url: "\${HOOK}" }, { url: "http://host/?x=\${APP_SECRET}" }]
