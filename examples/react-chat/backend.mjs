@@ -1,11 +1,12 @@
-/** The chat's backend. It serves the page, signs users in and out, issues their tokens and publishes their messages. */
+/** The chat's backend. It serves the page, signs users in and out, and passes their requests to chat.mjs. */
 import { randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { buildSync } from 'esbuild';
-import { Lumesh, signToken } from 'lumesh-client';
+import { Lumesh } from 'lumesh-client';
+import { Chat, checkName, Refusal } from './chat.mjs';
 import { forwardUpgrades } from './load-balancer.mjs';
 
 const { PORT = 3000, TOKEN_SECONDS = 300, LUMESH_API_PORT = 6789, LUMESH_SERVERS_0_PORT = 6790 } = process.env;
@@ -17,39 +18,49 @@ const portsFrom = (first) => [0, 10, 20].map((step) => Number(first) + step);
 const pathOf = (name) => fileURLToPath(new URL(name, import.meta.url));
 
 const page = readFileSync(pathOf('index.html'));
-const [script] = buildSync({ entryPoints: [pathOf('src/app.tsx')], bundle: true, write: false }).outputFiles;
+const [script] = buildSync({
+  entryPoints: [pathOf('src/app.tsx')],
+  bundle: true,
+  minify: true,
+  write: false,
+}).outputFiles;
 
 /** The user ID of each session cookie. */
 const sessions = new Map();
 
 /** If a node fails, the client repeats the call on the next one. */
 const lumesh = new Lumesh({ url: portsFrom(LUMESH_API_PORT).map((port) => `http://127.0.0.1:${port}`) });
+const chat = new Chat(lumesh, { secret: SECRET, ttlSeconds: Number(TOKEN_SECONDS) });
 
 const publicRoutes = {
   'GET /': () => ({ headers: { 'content-type': 'text/html' }, body: page }),
   'GET /app.js': () => ({ headers: { 'content-type': 'text/javascript' }, body: script.text }),
   // For the example only. A real backend checks a password here.
-  'POST /sign-in'({ form }) {
+  async 'POST /sign-in'({ form }) {
+    const user = checkName(form.get('user'));
+    await chat.joinLobby(user);
     const session = randomUUID();
-    sessions.set(session, form.get('user'));
+    sessions.set(session, user);
     return { status: 303, headers: { location: '/', 'set-cookie': `session=${session}; HttpOnly; SameSite=Strict` } };
   },
 };
 
+const roomOf = (form) => checkName(form.get('room'));
+const memberOf = (form) => checkName(form.get('member'));
+
+/** The user comes from the session. */
 const userRoutes = {
-  async 'GET /token'({ user }) {
-    return { body: await signToken({ secret: SECRET, user, ttlSeconds: Number(TOKEN_SECONDS) }) };
-  },
-  async 'POST /messages'({ user, form }) {
-    // The sender comes from the session.
-    await lumesh.publish('chat:lobby', { user, text: form.get('text') });
-    return { status: 204 };
-  },
+  'GET /token': async ({ user }) => ({ body: JSON.stringify(await chat.tokenFor(user)) }),
+  'POST /messages': ({ user, form }) => chat.send(user, roomOf(form), form.get('text')),
+  'POST /revise': ({ user, form }) =>
+    chat.revise(user, roomOf(form), Number(form.get('offset')), form.get('text') ?? ''),
+  'POST /rooms': ({ user, form }) => chat.createRoom(user, roomOf(form)),
+  'POST /add-member': ({ user, form }) => chat.setMember(user, roomOf(form), memberOf(form), true),
+  'POST /remove-member': ({ user, form }) => chat.setMember(user, roomOf(form), memberOf(form), false),
   async 'POST /sign-out'({ user, session }) {
     // The session ends first, or the browser could get a new token after the revocation.
     sessions.delete(session);
     await lumesh.call('tokens.revoke', { user });
-    return { status: 204 };
   },
 };
 
@@ -66,12 +77,9 @@ async function handle(request) {
 }
 
 const server = createServer(async (request, response) => {
-  const {
-    status = 200,
-    headers,
-    body,
-  } = await handle(request).catch((error) => ({ status: 502, body: error.message }));
-  response.writeHead(status, { 'cache-control': 'no-store', ...headers }).end(body);
+  const failed = (error) => ({ status: error instanceof Refusal ? error.status : 502, body: error.message });
+  const { status = 200, headers, body } = (await handle(request).catch(failed)) ?? { status: 204 };
+  response.writeHead(status, { 'cache-control': 'no-store', 'content-type': 'text/plain', ...headers }).end(body);
 });
 forwardUpgrades(server, portsFrom(LUMESH_SERVERS_0_PORT));
 server.listen(Number(PORT), '127.0.0.1', () => console.log(`Open http://127.0.0.1:${PORT}/`));

@@ -1,7 +1,9 @@
 /** Type-checks the React example, and uses it in a browser on the three nodes of `lumesh demo`. */
+
 import { spawn, spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
+import { Lumesh } from 'lumesh-client';
 import type { Page } from 'playwright-core';
 import t from 'tap';
 import { childrenOf, Running } from '../cli/running.js';
@@ -9,9 +11,21 @@ import { browserPath, startBrowser } from '../console/browser.js';
 import { Client } from '../node/cluster.js';
 import { claimPorts } from '../ports.js';
 import { LONG_TIMEOUTS, MAIN, NODE } from '../program.js';
+import { holdsText } from '../storage/stores.js';
+import { ThrottledLink } from '../throttled-link.js';
 import { until } from '../until.js';
 
 const cwd = fileURLToPath(new URL('../../', import.meta.url));
+
+/** A running node can replace a file during the search, which then proves nothing. */
+function mayHoldText(directory: string, text: string): boolean {
+  try {
+    return holdsText(directory, text);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return true;
+    throw error;
+  }
+}
 
 t.test('React example: has no type errors', async (t) => {
   const args = ['node_modules/typescript-7/bin/tsc', '-p', 'examples/react-chat'];
@@ -27,6 +41,7 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
     PORT: String(web),
     // A token must still be valid when it reaches a node on a busy machine.
     TOKEN_SECONDS: '6',
+    LUMESH_STORAGE_ERASESECONDS: '1',
     LUMESH_API_REDISPORT: String(redis),
     LUMESH_API_GRPCPORT: String(grpc),
     LUMESH_CLUSTER_PORT: String(peers),
@@ -50,10 +65,14 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
   );
 
   const url = `http://127.0.0.1:${web}`;
-  const signIn = async (user: string): Promise<Page> => {
+  const receivedBytes = new Map<Page, number>();
+  const signIn = async (user: string, origin = url): Promise<Page> => {
     const page = await (await browser.newContext()).newPage();
     page.on('pageerror', (error) => t.fail(`the page threw ${error.message}`));
-    await page.goto(url);
+    const count = ({ payload }) => receivedBytes.set(page, (receivedBytes.get(page) ?? 0) + Buffer.byteLength(payload));
+    page.on('websocket', (socket) => socket.on('framereceived', count));
+    page.setDefaultTimeout(120_000);
+    await page.goto(origin);
     await page.getByLabel('Name').fill(user);
     await page.getByRole('button').click();
     return page;
@@ -64,7 +83,15 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
     await page.getByRole('listitem').getByText(text).waitFor();
   };
   const sees = (page: Page, text: string): Promise<void> => page.getByText(text, { exact: true }).waitFor();
-  const messagesOf = (page: Page): Promise<string[]> => page.getByRole('listitem').allTextContents();
+  const messagesOf = (page: Page): Promise<string[]> => page.locator('li span').allTextContents();
+  const click = (page: Page, name: string): Promise<void> => page.getByRole('button', { name }).last().click();
+  const answer = (page: Page, button: string, text: string): Promise<void> =>
+    click(
+      page.once('dialog', (dialog) => dialog.accept(text)),
+      button,
+    );
+  const hasBadges = (page: Page, unread: number, rooms: number): Promise<void> =>
+    until(async () => (await page.locator(`mark:text-is("${unread}")`).count()) === rooms);
 
   const ann = await signIn('ann');
   await sees(ann, 'Online: ann');
@@ -84,6 +111,34 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
     t.equal(connections, 0);
   });
 
+  const lumesh = new Lumesh({ url: `http://127.0.0.1:${api + 10}` });
+  const messageOf = (n: number) => ({ user: 'dan', text: `${n} ${'word '.repeat(200)}` });
+  await lumesh.map.set('rooms:cat', 'lobby', 'removed');
+  for (let i = 10; i < 60; i++) {
+    await lumesh.map.set('rooms:cat', `team-${i}`, 'member');
+    await lumesh.batch(Array.from({ length: 200 }, (_, n) => ({ channel: `chat:team-${i}`, data: messageOf(n + 1) })));
+  }
+  const link = await ThrottledLink.open(t, url, 400, 100);
+  const phone = await signIn('cat', `http://${link.address}`);
+  const laptop = await signIn('cat');
+
+  await t.test('opens 50 rooms with 200 unread messages each at 400 kbit/s, and scrolls back', async (t) => {
+    await hasBadges(phone, 200, 50);
+    await click(phone, 'team-10');
+    for (const page of [phone, laptop]) await hasBadges(page, 200, 49);
+    t.equal((await messagesOf(phone)).length, 20);
+    const bytes = receivedBytes.get(phone)!;
+    t.ok(bytes > 20_000 && bytes < 100_000, `the page received ${bytes} bytes from lumesh`);
+    await click(phone, 'Show earlier');
+    await until(async () => (await messagesOf(phone)).length === 40);
+  });
+
+  const PASSWORD = 'correct-horse-battery-staple';
+  const [, root] = /stored in (\S+) until/.exec(demo.output)!;
+  const countCopies = (): number => readdirSync(root).filter((node) => mayHoldText(`${root}/${node}`, PASSWORD)).length;
+  await send(phone, PASSWORD);
+  t.equal(countCopies(), 3);
+
   await t.test('recovers the messages that it missed while its node was down', async (t) => {
     // Bob cannot reconnect until the messages have been published.
     await bob.context().setOffline(true);
@@ -102,8 +157,50 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
     t.match(frames.join(), /"recovered":true/);
   });
 
+  await t.test('keeps its badges and pages after the crash', async (t) => {
+    await lumesh.publish('chat:team-11', messageOf(201));
+    for (const page of [phone, laptop]) await Promise.all([hasBadges(page, 201, 1), hasBadges(page, 200, 48)]);
+    await click(phone, 'Show earlier');
+    await until(async () => (await messagesOf(phone)).length > 41);
+    const { messages } = await lumesh.history('chat:team-10', { limit: 61 });
+    t.strictSame(
+      await messagesOf(phone),
+      messages.map((message) => `${message.json().user}: ${message.json().text}`),
+    );
+  });
+
+  await t.test('edits and deletes a message, which leaves the disk of the node that was down', async (t) => {
+    await click(laptop, 'team-10');
+    await answer(laptop, 'Edit', `not ${PASSWORD}`);
+    await sees(phone, `cat: not ${PASSWORD} (edited)`);
+    await click(phone, 'Delete');
+    await sees(laptop, 'cat: (deleted)');
+    t.ok(countCopies() > 0);
+    demo.child.stdin!.write('1\n');
+    await until(() => countCopies() === 0);
+    const forged = await bob.request.post(`${url}/revise`, { form: { room: 'lobby', offset: 1, text: 'forged' } });
+    t.equal(forged.status(), 403);
+  });
+
+  await t.test('lets only the owner of a room add and remove members', async (t) => {
+    await answer(laptop, 'New room', 'plans');
+    await laptop.getByRole('heading', { name: 'plans' }).waitFor();
+    await answer(laptop, 'Add member', 'bob');
+    await click(bob, 'plans');
+    await sees(laptop, 'Online: bob, cat');
+    const post = async (path: string, fields: object) =>
+      (await bob.request.post(url + path, { form: { room: 'plans', ...fields } })).status();
+    t.equal(await post('/remove-member', { member: 'cat' }), 403);
+    await answer(laptop, 'Remove member', 'bob');
+    await bob.getByRole('button', { name: 'plans' }).waitFor({ state: 'detached' });
+    await sees(laptop, 'Online: cat');
+    t.equal(await post('/messages', { text: 'still here' }), 403);
+    await click(bob, 'lobby');
+    await sees(ann, 'Online: ann, bob');
+  });
+
   await t.test('lets no client publish, and signs a user out', async (t) => {
-    const token = await (await bob.request.get(`${url}/token`)).text();
+    const { token } = await (await bob.request.get(`${url}/token`)).json();
     const own = await Client.open(`127.0.0.1:${clients + 10}`, `/?token=${token}`);
     t.match(await own.request({ op: 'publish', channel: 'chat:lobby', data: { user: 'ann' } }), { code: 'forbidden' });
     await bob.getByRole('button', { name: 'Sign out' }).click();

@@ -1,27 +1,35 @@
-/** A chat room. The browser receives messages from lumesh and sends its own to the backend. */
+/** A team chat. The browser receives messages from lumesh and sends its own to the backend. */
 import { Centrifuge, UnauthorizedError } from 'centrifuge';
-import { type FormEvent, StrictMode, useEffect, useState } from 'react';
+import { StrictMode, useEffect, useState } from 'react';
 import { createRoot } from 'react-dom/client';
-import { useChannel } from './use-channel';
+import { Conversation, post } from './conversation';
+import { onNotice, useRoom } from './use-room';
 
-interface ChatMessage {
+interface Session {
   readonly user: string;
-  readonly text: string;
+  /** The rooms in the token's claim. */
+  readonly rooms: readonly string[];
 }
 
 /** The client calls this function to connect, before its token expires, and after its token is revoked. */
-async function getToken(): Promise<string> {
+async function getToken(onSession: (session: Session) => void): Promise<string> {
   const response = await fetch('/token');
   // UnauthorizedError stops the client. After any other error, it tries again.
   if (response.status === 401) throw new UnauthorizedError('signed out');
   if (!response.ok) throw new Error(`cannot get a token: status ${response.status}`);
-  return response.text();
+  const { token, ...session } = await response.json();
+  onSession(session);
+  return token;
 }
 
-const client = new Centrifuge(`${location.origin.replace('http', 'ws')}/connection/websocket`, { getToken });
+const ENDPOINT = `${location.origin.replace('http', 'ws')}/connection/websocket`;
 
 function App() {
+  const [session, setSession] = useState<Session | null>(null);
   const [isSignedOut, setSignedOut] = useState(false);
+  const [client] = useState(() =>
+    new Centrifuge(ENDPOINT, { getToken: () => getToken(setSession) }).on('message', onNotice),
+  );
   useEffect(() => {
     const onDisconnected = () => setSignedOut(true);
     client.on('disconnected', onDisconnected);
@@ -30,8 +38,8 @@ function App() {
       client.off('disconnected', onDisconnected);
       client.disconnect();
     };
-  }, []);
-  return isSignedOut ? <SignIn /> : <Room />;
+  }, [client]);
+  return isSignedOut ? <SignIn /> : session && <Rooms client={client} {...session} />;
 }
 
 function SignIn() {
@@ -43,40 +51,46 @@ function SignIn() {
   );
 }
 
-function Room() {
-  const { state, messages, users } = useChannel<ChatMessage>(client, 'chat:lobby');
-  const [text, setText] = useState('');
-  const [hasFailed, setFailed] = useState(false);
+function Rooms({ client, user, rooms }: Session & { client: Centrifuge }) {
+  const [openRoom, setOpenRoom] = useState('lobby');
 
-  async function send(event: FormEvent) {
-    event.preventDefault();
-    const response = await fetch('/messages', { method: 'POST', body: new URLSearchParams({ text }) }).catch(
-      () => null,
-    );
-    setFailed(!response?.ok);
-    if (response?.ok) setText((current) => (current === text ? '' : current));
+  async function createRoom() {
+    const room = prompt('Name of the room');
+    if (room && (await post('/rooms', { room }))) setOpenRoom(room);
   }
 
   return (
-    <main>
-      <h1>Lobby</h1>
-      <output>{state === 'subscribed' ? `Online: ${users.join(', ')}` : 'Connecting…'}</output>
-      <ul>
-        {messages.map(({ offset, data }) => (
-          <li key={offset}>
-            <b>{data.user}:</b> {data.text}
-          </li>
-        ))}
-      </ul>
-      <form onSubmit={send}>
-        <input aria-label="Message" value={text} onChange={(event) => setText(event.target.value)} required />{' '}
-        <button type="submit">Send</button>{' '}
-        <button type="button" onClick={() => fetch('/sign-out', { method: 'POST' })}>
-          Sign out
-        </button>
-      </form>
-      {hasFailed && <p role="alert">The message was not sent. Try again.</p>}
-    </main>
+    <div className="rooms">
+      <button type="button" onClick={() => post('/sign-out')}>
+        Sign out
+      </button>
+      <button type="button" onClick={createRoom}>
+        New room
+      </button>
+      {rooms.map((room) => (
+        <Room key={room} client={client} user={user} room={room} isOpen={room === openRoom} onOpen={setOpenRoom} />
+      ))}
+    </div>
+  );
+}
+
+interface RoomProps {
+  readonly client: Centrifuge;
+  readonly user: string;
+  readonly room: string;
+  readonly isOpen: boolean;
+  onOpen(room: string): void;
+}
+
+function Room({ client, user, room, isOpen, onOpen }: RoomProps) {
+  const { subscription, unread } = useRoom(client, `chat:${room}`);
+  return (
+    <>
+      <button type="button" aria-current={isOpen} onClick={() => onOpen(room)}>
+        {room} {unread > 0 && <mark>{unread}</mark>}
+      </button>
+      {isOpen && subscription && <Conversation client={client} subscription={subscription} room={room} user={user} />}
+    </>
   );
 }
 
