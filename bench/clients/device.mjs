@@ -128,7 +128,9 @@ class CentrifugeDevice extends Device {
     let left = requests.length;
     const subscribe = (request, step) =>
       this.#call({ subscribe: request }, ({ error, subscribe: result }) => {
-        if (error) return this.after(backoff(step), () => subscribe(request, step + 1));
+        if (error)
+          return this.after(backoff(step), () => subscribe(Object.assign(request, { cursor: undefined }), step + 1));
+        if (result.cursor) return subscribe({ ...request, cursor: result.cursor }, step);
         this.isReady = --left === 0;
         if (request !== inbox) return;
         this.#position = { epoch: result.epoch, offset: result.offset ?? 0 };

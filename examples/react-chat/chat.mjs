@@ -1,4 +1,4 @@
-/** The chat's rules: who belongs to a room, and who may change a message. lumesh stores all of its data. */
+/** The chat's rules for room membership and for changing messages. lumesh stores all of its data. */
 import { signToken } from 'lumesh-client';
 
 /** An error that the user has caused, with its HTTP status. */

@@ -6,7 +6,7 @@ import { Centrifuge } from 'centrifuge';
 import t from 'tap';
 import { connect, connectBinary, next, SECRET, shipped, sign, subscribe } from '../../adapters/centrifuge/servers.js';
 import { temporaryDirectory } from '../../directories.js';
-import { startNode } from '../../node/cluster.js';
+import { Client, startNode } from '../../node/cluster.js';
 import { ThrottledLink } from '../../throttled-link.js';
 import { until } from '../../until.js';
 import { SERVERS, sse, webSocket } from './protocols.js';
@@ -164,4 +164,14 @@ t.test('centrifuge-js: the missed changes of a map arrive in pages', async (t) =
     range(MESSAGES).map((n) => `k${n}`),
   );
   checkLink(t, link);
+});
+
+t.test('WebSocket: a replay continues if pipelined requests keep the node from reading pongs', async (t) => {
+  const client = await Client.open(node.addresses.clients[0]);
+  t.teardown(() => client.close());
+  client.send({ op: 'subscribe', channel: 'inbox', since: '0', positions: true });
+  for (const _ of range(200)) client.send({ op: 'ping' });
+  const operations: string[] = [];
+  for (const _ of range(MESSAGES + 201)) operations.push(JSON.parse(await client.text()).op);
+  t.strictSame(operations, [...Array(MESSAGES).fill('message'), 'subscribe', ...Array(200).fill('pong')]);
 });

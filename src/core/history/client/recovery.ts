@@ -154,7 +154,7 @@ export class RecoveryCoordinator {
    */
   registerInterest(recovery: Recovery): void {
     recovery.target.join((outcome) => this.acknowledged(recovery, outcome));
-    if (!recovery.finished) this.startTimeout(recovery);
+    if (!recovery.finished && !recovery.isWaiting) this.startTimeout(recovery);
   }
 
   private startTimeout(recovery: Recovery): void {

@@ -382,6 +382,17 @@ t.test('RecoveryCoordinator: reads messages for eight channels at most, and chec
   t.equal(countReads({ hasRoom: () => false }), 0, 'no messages are read for a full send buffer');
 });
 
+t.test('RecoveryCoordinator: the wait for a slot does not count toward the read timeout', async (t) => {
+  const { subscriptions, subscriber, subscribe, results, reads, run } = setup();
+  subscriptions.registry.joinPaused = (_subscriber, _name, _options, done) => done({ ok: true, degraded: false });
+  subscriber.hasRoom = () => false;
+  subscribe({ epoch: '', offset: -5 });
+  run(10_000);
+  subscriber.hasRoom = () => true;
+  run(100);
+  t.strictSame([results(), reads.length], [[], 1]);
+});
+
 t.test('RecoveryCoordinator: reads and keeps nothing while the subscriber stalls, and misses nothing', async (t) => {
   const { subscriber, receiver, reads, subscribe, acknowledge, respond, live, results, run } = setup();
   const streamed: number[] = [];
