@@ -142,9 +142,10 @@ async function map({ cluster, observe }) {
   return { ...observed, figures: { 'map reads': observed.result } };
 }
 
-function gateway({ cluster, observe }) {
+async function gateway({ cluster, observe }) {
+  // Starting a process takes CPU time from the nodes, which it would not do on its own machine.
+  const server = await cluster.startGateway();
   return observe(async () => {
-    const server = await cluster.startGateway();
     await sleep(PHASE_MS / 5);
     process.kill(server.pid, 'SIGSTOP');
     await sleep(1.5 * PHASE_MS);
@@ -211,7 +212,7 @@ const effectsOf = (name) => ({
 export const isolation = {
   title: 'One busy or slow part',
   description:
-    'Three nodes serve 2,000 devices with durable inboxes, 200 publishes per second and 20 logins per second, without retries. Four disturbances follow in turn. First, 2,000 members join one room within 10 seconds, all request its member list at once, and leave. Then 800 connections to one node keep reading a map of 10,000 keys. Next, a gateway without clients joins and freezes. Finally, every sync of one node takes 700 ms, and the measurement begins 30 seconds later. Each figure is that of the publishes or of the logins, whichever is worse. The allowed latency is three times the undisturbed p99, and at least 250 ms.',
+    'Three nodes serve 2,000 devices with durable inboxes, 200 publishes per second and 20 logins per second, without retries. Four disturbances follow in turn. First, 2,000 members join one room within 10 seconds, all request its member list at once, and leave. Then 800 connections to one node keep reading a map of 10,000 keys. Next, a gateway without clients freezes. Finally, every sync of one node takes 700 ms, and the measurement begins 30 seconds later. Each figure is that of the publishes or of the logins, whichever is worse. The allowed latency is three times the undisturbed p99, and at least 250 ms.',
   caveat:
     'Centrifugo runs only the room, and keeps the inboxes in the memory of one Redis server. The room has no join and leave events on either system.',
   systems: [

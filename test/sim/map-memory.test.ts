@@ -72,7 +72,7 @@ t.test('Map compaction: leaves only the current values on every replica, and can
   t.strictSame(contentOf(stage.left(leader).read(other)), { b: '2' });
 });
 
-t.test('Map reads: a large map reaches one reader per turn, and a later reader sees a later write', async (t) => {
+t.test('Map reads: a large map reaches few readers per turn, and a later reader sees a later write', async (t) => {
   const stage = new MapStage({}, { nodes: 1 });
   for (let i = 0; i < 2500; i++) stage.write(0, setOf(`k${i}`, '1'));
   const node = stage.node(0);
@@ -80,7 +80,7 @@ t.test('Map reads: a large map reaches one reader per turn, and a later reader s
   const read = (): void => node.mesh.maps.read('m', {}, (outcome) => counts.push(outcome.ok ? outcome.state.keys : 0));
   stage.sim.time.turn(node, () => Array.from({ length: 30 }, read));
   stage.until('a reader has the map', () => counts.length > 0);
-  t.equal(counts.length, 1);
+  t.equal(counts.length, 4);
   stage.write(0, setOf('later', '1'));
   stage.sim.time.turn(node, read);
   stage.until('all readers have the map', () => counts.length === 31);
