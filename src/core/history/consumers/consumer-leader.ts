@@ -7,7 +7,7 @@ import type { LedChannel } from '../durable/service/led-channel.js';
 import type { LedChannels } from '../durable/service/led-channels.js';
 import type { Handler } from '../durable/service/log-service.js';
 import type { RemovalCause } from '../log/stream.js';
-import type { AckNotices } from './ack-notices.js';
+import type { AckNotices, Advance } from './ack-notices.js';
 import { advance, isAcknowledged, settle, unknownPosition, wrongKind } from './acknowledgements.js';
 import { Admission } from './admission.js';
 import { ConsumerChannel } from './consumer-channel.js';
@@ -162,7 +162,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     // A client that has further messages or acknowledges often may be waiting for the response before it continues.
     const isQuiet = record.offset === channel.log.lastOffset && channel.now - record.usedAt >= QUIET_MS;
     this.saveUsed(channel, id, record, request.op === 'advance' && isQuiet);
-    if (request.op === 'advance') this.notifyWatchers(channel, record);
+    if (request.op === 'advance') this.notifyWatchers(channel, id, record);
     // The next publish must not push out the messages that a reset has made unacknowledged.
     if (request.op === 'reset') channel.sendHeld();
     return outcome;
@@ -306,16 +306,29 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     else this.saveUsed(channel, id, record);
     if (request.watcher !== undefined && this.deps.notices.watch(record, request.watcher)) channel.save(id, record);
     // This subscriber may be returning from a leader that stored its acknowledgement and failed before the notices.
-    if (record.watchers?.some((boot) => boot !== request.watcher)) this.notifyWatchers(channel, record);
+    if (record.watchers?.some((boot) => boot !== request.watcher)) this.notifyWatchers(channel, id, record);
     const offset = Math.max(record.offset, channel.log.beforeOldest);
     const gap = offset > record.offset || record.gapAt !== undefined;
     return { ok: true, since: channel.positionAt(offset), gap, holder };
   }
 
-  private notifyWatchers(channel: ConsumerChannel, { watchers, holder, offset }: ConsumerRecord): void {
+  private notifyWatchers(channel: ConsumerChannel, id: ConsumerId, { watchers, holder, offset }: ConsumerRecord): void {
     if (watchers === undefined || holder === undefined || offset === 0) return;
     const position = channel.positionAt(offset);
-    channel.confirm(OK, (outcome) => outcome && this.deps.notices.send(watchers, holder, position));
+    const edit = this.editorOf(id, holder);
+    channel.confirm(OK, (outcome) => outcome && this.deps.notices.send(watchers, holder, { id, position, edit }));
+  }
+
+  /** The change is skipped if the channel has left the cache, so that it neither loads nor creates a channel. */
+  private editorOf(id: ConsumerId, holder: string): Advance['edit'] {
+    return (change) => {
+      const log = this.channels.find(id.channel);
+      const channel = log === null ? undefined : this.served.get(log)?.channel;
+      const record = channel?.find(id);
+      if (channel === undefined || record?.holder !== holder) return;
+      change(record);
+      channel.saveLater(id, record);
+    };
   }
 
   private setHolder(

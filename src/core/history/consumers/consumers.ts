@@ -68,7 +68,7 @@ export class Consumers {
         for (const nodeId of service.replicasOf(id.channel).slice(1)) created.send(nodeId, id, () => {});
       },
       monitor: this.monitor,
-      notices: new AckNotices(context, host, (holder, position) => this.subscriptions.advanced(holder, position)),
+      notices: new AckNotices(context, host, (...notice) => this.subscriptions.advanced(...notice)),
       forwarding: this.forwarding,
       publish: history.publishDurable,
       endSubscription: (holder, why) => this.endSubscription(holder, why),

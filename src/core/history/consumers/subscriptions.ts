@@ -7,9 +7,11 @@ import type { CoreContext } from '../../context.js';
 import { ACK_NOTICES, SHARED_CONSUMERS } from '../../features.js';
 import type { ConsumerEnd, ConsumerOptions, Position, SubscribeOutcome } from '../../message.js';
 import type { Cancel } from '../../ports.js';
+import { MultiMap } from '../../util/multi-map.js';
 import type { ClientParts } from '../client/parts.js';
 import type { ReplayTarget } from '../client/replay-target.js';
 import type { LogRange } from '../log/position.js';
+import { consumerHashOf } from './ack-notices.js';
 import { Acknowledger } from './acknowledger.js';
 import type { ConsumerClient } from './consumer-client.js';
 import {
@@ -50,6 +52,8 @@ export interface ConsumerSubscription {
 
 export class ConsumerSubscriptions {
   private readonly byHolder = new Map<string, Set<ConsumerSubscription>>();
+  /** The subscriptions that have asked for notices and have not started yet, by `consumerHashOf`. */
+  private readonly opening = new MultiMap<ConsumerSubscription>();
   private lastId = 0;
 
   constructor(
@@ -101,6 +105,11 @@ export class ConsumerSubscriptions {
     const { id, holder, consumer } = subscription;
     const { start, shared } = consumer;
     const watcher = consumer.onAdvance && this.context.boot;
+    if (watcher !== undefined) {
+      const key = String(consumerHashOf(id));
+      this.opening.add(key, subscription);
+      target.onEnd(() => this.opening.delete(key, subscription));
+    }
     this.hold(subscription, holder);
     const opened = (outcome: Outcome<'open'>): void => {
       if (!outcome.ok) return done(refused(outcome));
@@ -204,9 +213,13 @@ export class ConsumerSubscriptions {
     if (!outcome.ok && outcome.ended !== undefined) this.end(holder, outcome.ended);
   }
 
-  /** Tells this holder's subscriptions on this node that the consumer's position has advanced. */
-  advanced(holder: string, position: Position): void {
-    for (const subscription of [...(this.byHolder.get(holder) ?? [])]) this.reportAdvance(subscription, position);
+  /** Tells this holder's subscriptions on this node that the consumer's position has advanced. Returns false if none needs it. */
+  advanced(holder: string, position: Position, consumerHash?: number): boolean {
+    const subscriptions = [...(this.byHolder.get(holder) ?? [])];
+    for (const subscription of subscriptions) this.reportAdvance(subscription, position);
+    return (
+      subscriptions.some(({ consumer }) => consumer.onAdvance) || this.opening.get(String(consumerHash)).length > 0
+    );
   }
 
   private reportAdvance(subscription: ConsumerSubscription, position: Position): void {
