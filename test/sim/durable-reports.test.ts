@@ -16,8 +16,8 @@ function publish(stage, names) {
   stage.sim.waitFor(() => (positions.filter(Boolean).length === names.length ? null : 'a publish has not succeeded'));
 }
 
-function manyChannels(nodes) {
-  const stage = new DurableStage({ nodes, tuning, restartGraceMs: 60_000 });
+function manyChannels(nodes, overrides = {}) {
+  const stage = new DurableStage({ nodes, tuning, restartGraceMs: 60_000, ...overrides });
   const { sites } = stage.cluster;
   for (const site of sites) site.history = [{ channels: ['*'], size: 10, ttlMs: 3_600_000, durable: true }];
   stage.crash(...sites);
@@ -92,6 +92,33 @@ for (const nodes of [3, 5])
     }
     t.strictSame(stage.sim.violations, []);
   });
+
+for (const workers of [1, 2])
+  t.test(
+    `Restart: a machine with ${workers} workers and a renamed zone moves and compares no idle channel`,
+    async (t) => {
+      const zones = Array.from({ length: 3 * workers }, (_, i) => `host-${i % 3}`);
+      const stage = manyChannels(zones.length, { zones });
+      const { sites } = stage.cluster;
+      const holders = () => sites.map(({ disk }) => [...disk.logs.keys()].sort());
+      const before = holders();
+      for (const machine of [0, 1]) {
+        const own = sites.filter(({ index }) => index % 3 === machine);
+        for (const site of own) {
+          stop(stage, site);
+          zones[site.index] = `rebooted-${machine}`;
+        }
+        publish(stage, [NAMES[machine]]);
+        // The workers of the second machine return together.
+        for (const site of own.slice(1)) stage.boot(site);
+        if (machine === 0) stage.settle();
+      t.strictSame(holders(), before);
+        t.equal(comparedAtStart(stage, own[0]), 1);
+        t.strictSame(copiesOf(stage, [NAMES[machine]]), [[2, 2, 2]]);
+      }
+      t.strictSame(stage.sim.violations, []);
+    },
+  );
 
 const agentOf = ({ node }) => node.mesh.components.history.durable.storage.agent;
 

@@ -3,7 +3,7 @@
  * replicas differ only by unconfirmed changes, which their leader knows. The list starts with those when the term ends.
  */
 
-import { type ChangeList, layoutOf, listedBytesOf } from '../model/change-list.js';
+import { type ChangeList, completeLayoutOf, layoutOf, listedBytesOf } from '../model/change-list.js';
 import type { Placement } from '../model/placement.js';
 import { diskIdsOf, storingMembers } from '../model/roster.js';
 import type { DiskIdentity } from './disk-identity.js';
@@ -42,12 +42,14 @@ export class ChangeTracker {
     if (this.bytes > this.maxBytes) this.discard();
   }
 
-  /** Makes the term the new base, unless it merely continues without a member, which may return. */
+  /** Makes the term the new base, unless it merely continues without some members, which may return. */
   termSettled({ roster, definition, isIncremental }: Placement): void {
     const diskIds = [...diskIdsOf(storingMembers(roster))];
     const before = this.base?.diskIds ?? [];
     const lacksMember = diskIds.length < before.length && diskIds.every((diskId) => before.includes(diskId));
     if (lacksMember && definition.participants.every(({ hasSettled }) => hasSettled)) return;
+    // The workers of a machine return one after another, and the last one still has a list for the current base.
+    if (lacksMember && completeLayoutOf(roster) === this.base?.layout) return;
     this.discard();
     const rosterId = this.identity.record.ancestry?.activated?.id;
     if (isIncremental && rosterId !== undefined) this.base = { rosterId, layout: layoutOf(roster), diskIds };

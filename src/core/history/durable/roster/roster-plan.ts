@@ -166,9 +166,11 @@ export class RosterPlanner {
         const [hasName, hasDisk] = [nodeId === member.nodeId, diskId === realDiskId(member)];
         return (!hasName && !hasDisk) || (hasName && hasDisk && role === 'leaving');
       });
-    const away = (openRosters(log).at(-1)?.members ?? [])
+    const previous = openRosters(log).at(-1)?.members ?? [];
+    const away = previous
       .filter((member) => established.has(realDiskId(member)) && !forgotten.has(realDiskId(member)))
-      .filter((member) => isAbsent(member) && mayBeAway(member, states));
+      .filter((member) => isAbsent(member) && mayBeAway(member, states))
+      .map((member) => ({ ...member, zone: currentNameOf(member.zone, previous, members) }));
     const all = [...members, ...away.map(asAway)].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
     // In a cluster that has no more members than replicas, every member holds every channel anyway.
     return away.length > 0 && all.length > this.replicas && this.hasEnoughReplicas(all) ? all : members;
@@ -221,6 +223,16 @@ export class RosterPlanner {
     if (expected.length === 0) return null;
     return obstacleOf('cold_start', nodeIdsOf(expected), String(states[0].coldStartMs / 1000));
   }
+}
+
+/**
+ * Returns the zone's new name if all of its present members have the same one. A reboot renames the default zone, and the
+ * placement would change if the workers that have not returned yet kept the old name.
+ */
+function currentNameOf(zone: string, previous: readonly RosterMember[], present: readonly RosterMember[]): string {
+  const diskIds = new Set(previous.filter((member) => member.zone === zone).map(realDiskId));
+  const names = new Set(present.filter(({ diskId }) => diskIds.has(diskId)).map((member) => member.zone));
+  return names.size === 1 ? [...names][0] : zone;
 }
 
 /** Returns what a roster records about the rules, so that a later leader knows whether publishes bypassed a log. */
