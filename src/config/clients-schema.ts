@@ -35,7 +35,7 @@ const token = z.strictObject({
   jwksUrlFile: liveFile('A file that contains `jwksUrl`, for a URL that includes credentials.'),
   issuer: claim('Required value of the `iss` claim. Empty: any.'),
   audience: claim('Required value of the `aud` claim. Empty: any.'),
-  requiredClaims: z.array(requiredClaim).optional(),
+  requiredClaims: z.array(requiredClaim).default([]),
   userClaim: claim(
     'Claim that contains the user ID, such as `uid` or `account.id`. Connection tokens without it are refused. Empty: `sub`, and a token without it is anonymous.',
   ),

@@ -112,7 +112,7 @@ for (const workers of [1, 2])
         // The workers of the second machine return together.
         for (const site of own.slice(1)) stage.boot(site);
         if (machine === 0) stage.settle();
-      t.strictSame(holders(), before);
+        t.strictSame(holders(), before);
         t.equal(comparedAtStart(stage, own[0]), 1);
         t.strictSame(copiesOf(stage, [NAMES[machine]]), [[2, 2, 2]]);
       }

@@ -62,7 +62,7 @@ export const REBALANCE_METHODS = {
   }),
   'rebalance.status': method({
     summary: 'Reports the progress of a rebalance, whichever node runs it.',
-    roles: ['read', 'write'],
+    roles: ['read'],
     kind: 'read',
     params: noParams,
     result: status,
