@@ -70,7 +70,7 @@ export class EntryLog {
   private offsetIndex: number[] | null = null;
   private dedupIndex: Map<string, number> | null = null;
   /** No entry after this offset erases others. `erasedBy` is built on first use, and maps a target to its first eraser. */
-  private lastErasure = 0;
+  lastErasure = 0;
   private erasedBy: Map<number, number> | null = null;
 
   constructor(private readonly cursor: BlockCursor) {}

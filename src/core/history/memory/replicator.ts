@@ -8,6 +8,7 @@
  */
 
 import type { CoreContext } from '../../context.js';
+import { ERASE } from '../../features.js';
 import type { DropReplicaAck, Epoch, ReplicateAck, StoredEntry } from '../../frames/history.js';
 import type { Peer, Session } from '../../peers/peer.js';
 import { Fifo } from '../../util/fifo.js';
@@ -232,7 +233,9 @@ export class Replicator {
       report !== undefined &&
       isPrefix(report, stream) &&
       report.lastOffset + 1 >= stream.firstOffset &&
-      report.lastOffset > 0;
+      report.lastOffset > 0 &&
+      // An older release does not apply the erasures that it has missed.
+      (report.lastOffset >= stream.log.lastErasure || peer.supports(ERASE));
     const base = fits ? Math.min(report.lastOffset, stream.lastOffset) : 0;
     stream.replicaReports?.delete(peer);
     if (stream.replicaReports?.size === 0) stream.replicaReports = null;

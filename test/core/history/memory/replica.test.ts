@@ -17,7 +17,15 @@ function setup() {
   const nodes = new Map(
     ['a', 'b'].map((nodeId) => {
       const send = (frame: Frame): void => void sent.push({ to: nodeId, frame });
-      return [nodeId, { nodeId, session: {} as object | null, outbox: { sendUnsequenced: send, sendControl: send } }];
+      return [
+        nodeId,
+        {
+          nodeId,
+          session: {} as object | null,
+          supports: () => true,
+          outbox: { sendUnsequenced: send, sendControl: send },
+        },
+      ];
     }),
   );
   const peerOf = (nodeId: string): Peer | undefined => nodes.get(nodeId) as unknown as Peer | undefined;
