@@ -11,7 +11,7 @@ export interface Subject {
   readonly claims?: Claims;
 }
 
-/** Takes the place of a claim that a connection has not kept. */
+/** Replaces a claim that a connection has not kept. */
 const DISCARDED = Symbol('discarded claim');
 /** A connection keeps this many characters of claims that no rule uses, so that most new rules can apply to it. */
 const SPARE_LENGTH = 256;

@@ -15,7 +15,7 @@ const hashOf = (field: keyof Target, id: string): number => crc32(`${field} ${id
 export class TokenLifetimes {
   /** IDs share these slots, which is harmless for tokens that expire before a revocation would. */
   private slots: Float64Array | null = null;
-  /** The tokens that would extend a revocation have entries of their own, so that they do not extend those of others. */
+  /** The tokens that would extend a revocation have separate entries, so that they do not extend those of others. */
   private readonly longLived = new Map<number, number>();
   private nextSweep = 0;
 

@@ -126,7 +126,7 @@ export class RevocationFile {
     return this.compaction;
   }
 
-  /** Appends continue while the new file is written, and wait only while it takes the place of the old one. */
+  /** Appends continue while the new file is written, and wait only while it replaces the old one. */
   private async rewrite(): Promise<void> {
     const records = this.allRecords();
     const draft = `${this.path}.new`;
