@@ -91,7 +91,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'map-answer-committed': 2005,
   'map-snapshot-in-time': 66683,
   'map-clear-incomplete': 4745,
-  'map-judge-retry': 365064,
+  'map-judge-retry': 158,
   'map-expire-after-takeover': 288354,
   'sync-after-registers': 6,
   settled: 210,
