@@ -1,6 +1,8 @@
 /** Every protocol that can recover streams a long replay from disk, and waits for a client that stops reading. */
+
 import t from 'tap';
 import type { Position } from '../../../src/core/message.js';
+import { ReplayWindow } from '../../../src/core/replay-window.js';
 import { Session } from '../../../src/flow-control/session.js';
 import type { RunningNode } from '../../../src/node/running-node.js';
 import { scripted } from '../../adapters/centrifuge/servers.js';
@@ -62,6 +64,16 @@ Session.prototype.hasRoom = function (maxBytes) {
   polls.full = result ? 0 : polls.full + 1;
   polls.maxBufferedBytes = Math.max(polls.maxBufferedBytes, this.bufferedBytes);
   return result;
+};
+
+// A stalled client answers no pings. Its window times out at once here, after which the send buffer paces the replay.
+const { requestReceipt } = ReplayWindow.prototype;
+t.teardown(() => {
+  ReplayWindow.prototype.requestReceipt = requestReceipt;
+});
+ReplayWindow.prototype.requestReceipt = function () {
+  requestReceipt.call(this);
+  if (!this.isOpen) this.suspend();
 };
 
 const recover = { recover: true, epoch, offset: 0 };
