@@ -262,6 +262,16 @@ export class Outbox {
     return false;
   }
 
+  /** True while the peer has not acknowledged a publish that has timed out. */
+  get isOverdue(): boolean {
+    return this.nextToExpire > this.firstSeq;
+  }
+
+  /** Returns true if a publish that `expire` saw at or before `time` is still unacknowledged. */
+  hasWaitedSince(time: number): boolean {
+    return this.expiryChecks.some(({ at, lastSeq }) => at <= time && lastSeq >= this.firstSeq);
+  }
+
   private expireUpTo(seq: number): void {
     this.nextToExpire = Math.max(this.nextToExpire, this.firstSeq);
     for (; this.nextToExpire <= seq; this.nextToExpire++) {

@@ -5,6 +5,7 @@
 
 import { recordDrop } from '../drop-reasons.js';
 import type { Publish } from '../frames/index.js';
+import type { Membership } from '../membership/membership.js';
 import type { Tuning } from '../mesh-options.js';
 import type { PublishResult } from '../message/outcome.js';
 import type { Message, TraceStep } from '../message.js';
@@ -24,12 +25,17 @@ import { planAsOwner, planFlood, planFromLookup, type RoutePlan, recipients } fr
 
 /** The number of timeout checks per `publishTimeoutMs`. */
 const EXPIRY_STEPS = 20;
+/** A peer is probed at once if its counts take this long. */
+const STALLED_MS = 300;
+/** The timeout for the counts of a suspected peer. It is not 0, so that a false suspicion leaves the counts exact. */
+const SUSPECT_TIMEOUT_MS = 50;
 /** One in this many publishes is timed for the histogram. */
 const TIMED = 16;
 
 /** The parts of the node that are constructed after the router. */
 export interface RouterHost {
   readonly lookups: Lookups;
+  readonly membership: Pick<Membership, 'stateOf' | 'probeNow'>;
   /** Delivers a routed message to the local subscribers. */
   deliver(channel: ChannelState | undefined, message: Message): Delivered;
 }
@@ -166,11 +172,12 @@ export class Router implements Forwarding {
   private forward(peer: Peer, row: Counted | null, message: Message, pending: PublishTracker | null): void {
     const open = peer.session !== null;
     if (open || peer.resumable) {
-      // Without a session, the message is queued for a resume, but the publisher does not wait for its counts (rules 13
-      // and 16).
-      const taken = peer.outbox.publish(message, open ? pending : null, row);
+      // The message is also queued for a peer that is disconnected or silent, but the publisher does not wait for its
+      // counts (rules 13 and 16).
+      const isAwaited = open && !(peer.outbox.isOverdue && this.isSuspected(peer));
+      const taken = peer.outbox.publish(message, isAwaited ? pending : null, row);
       if (!taken) recordDrop(this.ports, 'peer_queue_full', { peer: peer.nodeId });
-      if (taken && open) return;
+      if (taken && isAwaited) return;
     } else peer.outbox.refuse(message.channel);
     pending?.expect(peer.nodeId);
     pending?.unconfirm(peer.nodeId, row?.lastCount ?? 1);
@@ -211,8 +218,17 @@ export class Router implements Forwarding {
     this.watching = false;
     this.flushPublishCount();
     const now = this.ports.clock.now();
-    for (const peer of this.peers.all()) if (peer.outbox.expire(now, this.limits.publishTimeoutMs)) this.watch();
+    for (const peer of this.peers.all()) {
+      if (!peer.outbox.expire(now, this.isSuspected(peer) ? SUSPECT_TIMEOUT_MS : this.limits.publishTimeoutMs))
+        continue;
+      this.watch();
+      if (peer.outbox.hasWaitedSince(now - STALLED_MS)) this.node.membership.probeNow(peer.nodeId);
+    }
   };
+
+  private isSuspected({ nodeId }: Peer): boolean {
+    return this.node.membership.stateOf(nodeId) === 'suspect';
+  }
 
   private flushPublishCount(): void {
     if (this.published > 0) this.ports.meter.count('publishes_total', this.published);

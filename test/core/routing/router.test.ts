@@ -40,7 +40,7 @@ function routing(count = 3, limits: object = {}) {
     };
     const expire = (): boolean => waiting.length > 0;
     const refuse = (channel: string): void => void refused.push(`${nodeId} ${channel}`);
-    const outbox = { publish, expire, refuse };
+    const outbox = { publish, expire, refuse, hasWaitedSince: () => false };
     return { nodeId, session: {}, resumable: true, isRoutable: true, synced: 'd', announced: 'd', outbox } as Node;
   });
   const peers = {
@@ -59,6 +59,7 @@ function routing(count = 3, limits: object = {}) {
     { owns: () => state.owns, ownsAll: () => state.owns },
     {
       deliver: () => ({ success: 2, fail: 1 }),
+      membership: { stateOf: () => 'alive', probeNow: () => false },
       lookups: {
         publish: ({ name }) => (lookupCalls.push(name) > 3 ? { reason: 'overloaded', text: 'full' } : null),
       } as Pick<Lookups, 'publish'> as Lookups,

@@ -1,0 +1,39 @@
+/** The delivery counts of publishes beside a frozen node, with the default timings. */
+import t from 'tap';
+import { DEFAULTS } from '../../src/core/mesh-options.js';
+import { Stage } from './stage.js';
+
+const start = () => new Stage({ nodes: 4, tuning: DEFAULTS }).ready();
+
+function timedPublish(stage) {
+  const { now } = stage;
+  const { success, unconfirmed } = stage.published(0, 'c0');
+  return { success, unconfirmed, ms: stage.now - now };
+}
+
+t.test('Counts: publishes do not wait for a suspected node that has missed a change of the view', async (t) => {
+  const stage = start();
+  stage.sim.cluster.stall(stage.site(3), 4000);
+  stage.sim.cluster.start(stage.sim.cluster.addSite(), [stage.site(0)]);
+  t.ok(timedPublish(stage.run(100)).ms < 1600, 'the first publish waits only for the probe that it causes');
+  t.strictSame(timedPublish(stage), { success: 0, unconfirmed: ['n4'], ms: 0 });
+  t.strictSame(stage.end(), []);
+});
+
+t.test('Counts: a node that resumes receives the unconfirmed messages, and is counted again', async (t) => {
+  const stage = start();
+  stage.subscribed(3, 'c0');
+  const received = stage.frames('publish');
+  stage.sim.cluster.stall(stage.site(3), 3000);
+  for (let i = 0; i < 3; i++) t.strictSame(timedPublish(stage).unconfirmed, ['n4']);
+  t.match(timedPublish(stage.run(2000)), { success: 1, unconfirmed: [] });
+  t.strictSame([received.length, stage.end()], [4, []]);
+});
+
+t.test('Counts: they stay exact while a responsive node is suspected', async (t) => {
+  const stage = start();
+  stage.subscribed(3, 'c0');
+  const suspicion = { ...stage.node(3).mesh.self(), state: 'suspect', accuser: 'n2' };
+  stage.sim.time.turn(stage.node(0), () => stage.node(0).mesh.components.membership.merge([suspicion]));
+  t.match(timedPublish(stage), { success: 1, unconfirmed: [] });
+});
