@@ -18,6 +18,7 @@ import { DEVICE_SCENARIOS } from './devices.mjs';
 import { DURABLE } from './durable.mjs';
 import { DURABLE_PUBLISHES } from './durable-publishes.mjs';
 import { erasure } from './erasure.mjs';
+import { failover } from './failover.mjs';
 import { FORWARDING } from './forwarding.mjs';
 import { handover } from './handover.mjs';
 import { httpPublish } from './http-publish.mjs';
@@ -52,6 +53,7 @@ export const SCENARIOS = {
   ...FORWARDING,
   ...STORED,
   ...RESTARTS,
+  failover,
   'stalled-replays': stalledReplays,
   streams,
   'scale-nodes': scaleNodes,

@@ -18,6 +18,7 @@ export const DURABLE_DISPLACE = 'durable-displace';
 export const DURABLE_INCREMENTAL = 'durable-incremental';
 export const DURABLE_LATENCY = 'durable-latency';
 export const ERASE = 'erase';
+export const EARLY_SUBSCRIBE = 'early-subscribe';
 export const EXCLUDE = 'exclude';
 export const FORWARD = 'forward';
 export const GATEWAY_ROLE = 'gateway-role';
@@ -61,6 +62,7 @@ export const FEATURES: readonly string[] = [
   DURABLE_INCREMENTAL, // Durable channels are taken over on demand and copied in pages, and members may lack a data directory.
   DURABLE_LATENCY, // The request with which the nodes with disks compare their sync and response times.
   ERASE, // An entry can erase earlier ones, and the outcome of an `Append` can be `unknown_position`.
+  EARLY_SUBSCRIBE, // The requests that let a node confirm a durable subscribe without a silent member.
   EXCLUDE, // The headers of a message can name a connection that must not receive it.
   FORWARD, // The leader of a durable channel applies the `forward` entries of its history rule.
   GATEWAY_ROLE, // Member records carry `node.role`, and gateways own no part of the ring. Older nodes ignore the field.

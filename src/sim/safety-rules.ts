@@ -94,6 +94,17 @@ export const RULES = {
     rule: 'D14',
     without: 'a node that was cut off does not check its subscribed channels for missed messages',
   },
+  'durable-confirm-refusal': { rule: 'D17', without: 'one refused connection suffices to leave a member out' },
+  'durable-omit-left-out': {
+    rule: 'D18',
+    without: 'a subscribe is confirmed without an owner that takes part in the term',
+  },
+  'durable-verify-interest': { rule: 'D19', without: 'a node that was left out trusts its directory when it returns' },
+  'durable-ask-participants': {
+    rule: 'D20',
+    without: 'a leader uses the leases and lookups of an owner that is left out',
+  },
+  'durable-unstored-gap': { rule: 'D21', without: 'no gap is reported for publishes that skip the history' },
   'durable-dead-letter-epoch': { rule: 'consumers 5', without: 'the idempotency key of a dead letter has no epoch' },
   'durable-request-once': { rule: 'consumers 6', without: 'a release takes effect again when its node repeats it' },
   'durable-when-full': { rule: 'whenFull', without: 'a full channel admits publishes despite `whenFull: refuse`' },

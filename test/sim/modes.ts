@@ -6,6 +6,7 @@ export const MODES = [
   { flags: ['--maps'], seeds: 2000 },
   { flags: ['--durable'], seeds: 5000 },
   { flags: ['--durable', '--maps'], seeds: 2000 },
+  { flags: ['--durable', '--profile', 'slow'], seeds: 1000 },
   { flags: ['--forwarding'], seeds: 2000 },
   { flags: ['--erasure'], seeds: 1000 },
   { flags: [], seeds: 5000 },

@@ -38,6 +38,10 @@ export interface HistoryHost {
   readonly logConsumer: LogConsumer;
   /** Returns false only for a simulated node that behaves like an older release. */
   supports(feature: string): boolean;
+  /** Called when this node accepts a roster although it may not have taken part in the previous term. */
+  termMissed(acceptedTerm: number): void;
+  /** Called when this node learns that a term is active, before it commits anything in that term. */
+  termBegan(): void;
   /** Called when the history rules have changed. `before` has the previous ones. */
   rulesChanged(before: HistoryPolicies): void;
   /** Tells the channel's local subscribers that they have permanently missed messages. */

@@ -40,6 +40,8 @@ export interface MembershipDeps {
   changed(returned: ReadonlySet<string>): void;
   /** Called when a node that was never in this table is reported dead. */
   heardOfEnd(record: MemberRecord): void;
+  /** Called when a suspect's port is closed and other members cannot reach it either, before it is declared dead. */
+  seemsStopped?(nodeId: string): void;
   /** Returns true if this node has passed its join gate. */
   isReady(): boolean;
   /**
@@ -235,7 +237,9 @@ export class Membership {
     if (end !== 'refused') return this.prober.probeSoon(nodeId);
     this.suspect(nodeId);
     this.suspects.refused(nodeId);
-    this.prober.probeIndirectly(nodeId);
+    this.prober.probeIndirectly(nodeId, () => {
+      if (this.suspects.isRefused(nodeId)) this.deps.seemsStopped?.(nodeId);
+    });
   }
 
   /**

@@ -28,10 +28,13 @@ interface Probe {
   reached: boolean;
   expectedNacks: number;
   nacks: number;
+  /** Called when every member that was asked has sent a nack. */
+  onAllNacks?: () => void;
 }
 
 /** An indirect probe that this node performs for another member. */
 interface IndirectProbe {
+  readonly target: string;
   readonly requester: string;
   readonly requesterSeq: number;
   readonly cancelNack: Cancel;
@@ -112,10 +115,16 @@ export class Prober {
     if (this.current?.target === nodeId && !this.current.reached) this.ping(nodeId, this.current.seq);
   }
 
-  /** Ends the member's grace period after a failed dial or a broken link. */
+  /** Handles a failed dial or a broken link. It ends the member's grace period and the probes for other members. */
   linkLost(nodeId: string): void {
     this.newcomers.delete(nodeId);
     this.endExtraProbe(nodeId);
+    for (const [seq, { target, requester, requesterSeq, cancelNack }] of this.indirectProbes) {
+      if (target !== nodeId) continue;
+      cancelNack();
+      this.indirectProbes.delete(seq);
+      this.deps.send(requester, { kind: 'pingNack', seq: requesterSeq });
+    }
   }
 
   /** Schedules the member to be probed next, out of turn. */
@@ -128,9 +137,10 @@ export class Prober {
     if (this.deps.random.fraction() * this.deps.others().length < EXPECTED_WITNESSES) this.urgent.add(nodeId);
   }
 
-  /** Starts an indirect probe immediately. Only a successful result has an effect. */
-  probeIndirectly(nodeId: string): void {
+  /** Starts an indirect probe immediately. Calls `onAllNacks` if all the members that it asks report a failure. */
+  probeIndirectly(nodeId: string, onAllNacks?: () => void): void {
     const probe = this.begin(nodeId);
+    probe.onAllNacks = onAllNacks;
     this.indirect(probe);
     this.deps.clock.after(this.timings.probeIntervalMs, () => this.probes.delete(probe.seq));
   }
@@ -283,7 +293,7 @@ export class Prober {
       this.indirectProbes.delete(seq);
       nack();
     });
-    this.indirectProbes.set(seq, { requester, requesterSeq, cancelNack });
+    this.indirectProbes.set(seq, { target, requester, requesterSeq, cancelNack });
   }
 
   private acked(seq: number): void {
@@ -309,6 +319,6 @@ export class Prober {
 
   private nacked(seq: number): void {
     const probe = this.probes.get(seq);
-    if (probe !== undefined) probe.nacks += 1;
+    if (probe !== undefined && ++probe.nacks === probe.expectedNacks) probe.onAllNacks?.();
   }
 }

@@ -112,6 +112,11 @@ export class SuspicionTimers {
     this.arm(nodeId, open, this.msLeft(open.suspicion));
   }
 
+  /** Returns true if the suspect has refused a connection, and no member has reached it since. */
+  isRefused(nodeId: string): boolean {
+    return this.timers.get(nodeId)?.suspicion.isRefused ?? false;
+  }
+
   close(nodeId: string): void {
     this.timers.get(nodeId)?.cancel();
     this.timers.delete(nodeId);

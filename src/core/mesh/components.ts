@@ -45,6 +45,7 @@ import { Router } from '../routing/router.js';
 import { SubscriptionRegistry } from '../routing/subscription-registry.js';
 import { recordsOf } from '../subscriptions/records.js';
 import { Subscriptions } from '../subscriptions/subscriptions.js';
+import { EarlySubscribes } from './early-subscribes.js';
 import { FlushScheduler } from './flush-scheduler.js';
 import { FrameDispatcher } from './frame-dispatcher.js';
 import type { Mesh } from './mesh.js';
@@ -77,6 +78,7 @@ export class MeshComponents implements HistoryHost {
   readonly lookups: Lookups;
   readonly traffic: ChannelStats;
   readonly rpc: PeerRpc;
+  readonly earlySubscribes: EarlySubscribes;
   readonly keyReplicas: KeyReplicas;
   readonly leaderKeys: LeaderKeys;
   readonly deduplicator: Deduplicator;
@@ -136,17 +138,13 @@ export class MeshComponents implements HistoryHost {
     this.subscriptions = new Subscriptions(this, this.subscribers);
     this.directory = this.createDirectory();
     this.router = new Router(this.channels, this.peers, this.owners, this, ports, tuning);
-    this.lookups = new Lookups(this.channels, this.peers, this.owners, this.router, ports, tuning);
+    this.lookups = new Lookups(this.channels, this.peers, this.owners, this.router, ports, tuning, (owner, channel) =>
+      this.earlySubscribes.mayAsk(owner, channel),
+    );
     this.traffic = new ChannelStats(clock);
     this.rpc = new PeerRpc(this.peers, ports, tuning);
-    this.keyReplicas = new KeyReplicas(
-      mesh.boot,
-      this.peers,
-      this.rpc,
-      ports,
-      tuning,
-      (channel, position) => (position && this.history?.keyValidity(channel, position.epoch)) ?? 'valid',
-    );
+    this.keyReplicas = this.createKeyReplicas();
+    this.earlySubscribes = new EarlySubscribes(this, clock, (peer, why) => mesh.raiseGap(null, peer, why));
     this.leaderKeys = new LeaderKeys(this.keyReplicas, this.peers, this.rpc, ports, this.supports(LEADER_KEYS));
     this.deduplicator = new Deduplicator(mesh.boot, this.keyReplicas, ports, tuning);
     this.canaries = new Canaries(this.peers, clock, tuning.canaryEveryMs);
@@ -182,6 +180,7 @@ export class MeshComponents implements HistoryHost {
         this.views.follow(returned);
         this.history?.durable.suspicionsChanged();
       },
+      seemsStopped: (member) => this.history?.durable.silent.seemsStopped(member),
       heardOfEnd: (record) => this.lostInstances.ended(record),
       isReady: () => this.gate.open,
       replaced: (by) => this.lifecycle.replaced(by),
@@ -203,7 +202,10 @@ export class MeshComponents implements HistoryHost {
         hasLeft: () => this.lifecycle.leaving?.saidGoodbye ?? false,
         relayOf: (link) => this.relays.relayOf(link),
         adopt: (record) => this.peerLifecycle.adopt(record),
-        began: (peer) => this.peerLifecycle.sessionBegan(peer),
+        began: (peer) => {
+          this.earlySubscribes.verifier.verify(peer);
+          this.peerLifecycle.sessionBegan(peer);
+        },
         lost: (peer, end) => this.peerLifecycle.sessionLost(peer, end),
         control: (peer, frames) => this.dispatcher.control(peer, frames),
         data: (peer, frames) => this.dispatcher.data(peer, frames),
@@ -278,7 +280,7 @@ export class MeshComponents implements HistoryHost {
           this.interests.unwant(channel, this.history?.receivers.counts.neededMs(channel.name));
           this.history?.receivers.remove(channel.name);
         },
-        acknowledged: (channel) => this.isAcknowledged(channel),
+        acknowledged: (channel) => this.isAcknowledged(channel) || this.earlySubscribes.confirms(channel),
         reserved: (subscriber) => recordsOf(subscriber)?.reserved ?? 0,
         joined: ({ name }, subscriber, identity) => {
           if (this.presenceEnabled) this.presence!.joined(name, subscriber, identity);
@@ -296,6 +298,18 @@ export class MeshComponents implements HistoryHost {
       ports.clock,
       ports,
       tuning,
+    );
+  }
+
+  private createKeyReplicas(): KeyReplicas {
+    const { mesh, ports, tuning } = this;
+    return new KeyReplicas(
+      mesh.boot,
+      this.peers,
+      this.rpc,
+      ports,
+      tuning,
+      (channel, position) => (position && this.history?.keyValidity(channel, position.epoch)) ?? 'valid',
     );
   }
 
@@ -322,6 +336,14 @@ export class MeshComponents implements HistoryHost {
 
   raiseGap(channel: string, why: string): void {
     this.mesh.raiseGap(channel, null, why);
+  }
+
+  termMissed(acceptedTerm: number): void {
+    this.earlySubscribes.verifier.verifyAll(acceptedTerm);
+  }
+
+  termBegan(): void {
+    this.earlySubscribes.termBegan();
   }
 
   deliveryFailed(channel: string): void {

@@ -84,6 +84,7 @@ export class NodeLifecycle {
     } = this.parts;
     this.parts.deduplicator.stop();
     this.parts.keyReplicas.stop();
+    this.parts.earlySubscribes.stop();
     subscriptions.stop();
     history?.stop();
     for (const part of [seeds, dialer, membership, router, canaries, lookups, traffic]) part.stop();

@@ -60,7 +60,7 @@ export function publish(
 }
 
 function send(
-  { history, router, peers }: MeshComponents,
+  { history, router, peers, earlySubscribes }: MeshComponents,
   message: Message,
   policy: HistoryRule | null,
   { key, skipHistory, steps, allNodes, ifPosition, erases }: PublishOptions,
@@ -76,6 +76,7 @@ function send(
   if (cannotErase) return cannotErase;
   // The rule has been removed since the condition was accepted.
   if (!rule && ifPosition) return conditionRefusal(message.channel, false, peers);
+  if (skipHistory && policy?.durable) earlySubscribes.unstored.published(message.channel);
   if (!rule) return router.publish(message, done, steps, allNodes);
   router.entered();
   const sent = ifPosition

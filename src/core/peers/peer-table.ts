@@ -137,6 +137,10 @@ export class PeerTable {
     peer.acked = digest;
     this.invalidate();
   }
+  setUnverified(peer: Writable<Peer>, isUnverified: boolean): void {
+    peer.isUnverified = isUnverified;
+    this.invalidate();
+  }
   /** Requires every member to acknowledge the current view again. */
   forgetAcks(): void {
     for (const peer of this.inView) writable(peer).acked = '';
@@ -174,10 +178,10 @@ export class PeerTable {
   }
 
   /**
-   * Returns the members without a sync barrier for this view. The directory may lack some of their interest (rule 6).
+   * Returns the members without a valid sync barrier for this view. The directory may lack some of their interest (rule 6).
    */
   unsynced(): readonly Peer[] {
-    this.cachedUnsynced ??= this.inView.filter((peer) => peer.synced !== this.view.digest);
+    this.cachedUnsynced ??= this.inView.filter((peer) => peer.synced !== this.view.digest || peer.isUnverified);
     return this.cachedUnsynced;
   }
 

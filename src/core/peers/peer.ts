@@ -54,6 +54,8 @@ export class Peer {
   readonly synced: string = '';
   /** The last digest of this node's view that the peer acknowledged in this session, or an empty string. */
   readonly acked: string = '';
+  /** True while the peer may have confirmed subscribes whose registrations this node lacks (rule D19). */
+  readonly isUnverified: boolean = false;
 
   readonly inbox = new Inbox();
   readonly due: PendingFlush = { awake: false, counts: false, goodbye: false };

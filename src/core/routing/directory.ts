@@ -59,7 +59,7 @@ export class Directory {
     this.removeRow(peer, channel);
     // A peer that has not synced this view may only be moving its interest to other owners, so it must stay in the
     // leases.
-    if (peer.synced === this.peers.digest) this.leases.removed(channel, peer.nodeId);
+    if (peer.synced === this.peers.digest && !peer.isUnverified) this.leases.removed(channel, peer.nodeId);
   }
 
   private add(peer: Peer, channel: ChannelState, number: number): void {

@@ -14,7 +14,7 @@ import type { ChannelTable } from './channel-table.js';
 /** The minimum interval between sweeps, because thousands of grants can expire per second. */
 const SWEEP_MS = 50;
 /** The owner multiplies the lease duration by this factor to allow for clock drift. */
-const CLOCK_DRIFT = 1.1;
+export const CLOCK_DRIFT = 1.1;
 
 export class LeaseGrants {
   /** All grants in order of expiry, including superseded ones. */

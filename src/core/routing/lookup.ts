@@ -72,6 +72,8 @@ export class Lookups {
     private readonly forwarding: Forwarding,
     private readonly ports: Pick<Ports, 'clock' | 'meter'>,
     private readonly limits: LookupLimits,
+    /** Returns false for an owner whose directory may be incomplete for the channel. */
+    private readonly mayAsk: (owner: Peer, channel: string) => boolean = () => true,
   ) {}
 
   get size(): number {
@@ -193,7 +195,7 @@ export class Lookups {
     }
     for (const ownerId of this.owners.toAsk(channel)) {
       const owner = this.peers.find(ownerId);
-      if (!owner?.session || state.queriedOwners.has(ownerId)) continue;
+      if (!owner?.session || state.queriedOwners.has(ownerId) || !this.mayAsk(owner, channel.name)) continue;
       state.queriedOwners.add(ownerId);
       const id = ++this.lastRequestId;
       const { session } = owner;
@@ -298,6 +300,13 @@ export class Lookups {
   viewChanged(): void {
     this.dropLeases();
     for (const channel of [...this.inProgress]) this.restart(channel);
+  }
+
+  /** Drops the leases of the selected channels, and repeats their pending lookups. */
+  invalidate(isSelected: (channel: string) => boolean): void {
+    for (const channel of this.held) if (isSelected(channel.name)) this.drop(channel);
+    for (const [id, { channel }] of this.requests) if (isSelected(channel.name)) this.requests.delete(id);
+    for (const channel of [...this.inProgress]) if (isSelected(channel.name)) this.restart(channel);
   }
 
   dropLeases(): void {

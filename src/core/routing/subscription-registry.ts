@@ -71,6 +71,10 @@ export class SubscriptionRegistry {
     return this.waits.size;
   }
 
+  get oldestWait(): PendingSubscribe | undefined {
+    return this.waits.values().next().value;
+  }
+
   subscribe(subscriber: Subscriber, name: string, options: SubscribeOptions, done: Done): void {
     this.join(subscriber, name, options, false, done);
   }

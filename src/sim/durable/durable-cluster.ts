@@ -192,6 +192,15 @@ export class DurableCluster extends Cluster {
     super.hold(from, to, lanes);
   }
 
+  /** Resets the link between two sites and rejects their dials to each other, as a firewall does. */
+  rejectLink(a: Site, b: Site): void {
+    this.note('network', `rejects connections between ${a.nodeId} and ${b.nodeId}`);
+    this.hasBlockedRoutes = true;
+    this.world.network.reject(this.place(a), this.place(b));
+    this.world.network.reject(this.place(b), this.place(a));
+    this.reset(a, b);
+  }
+
   /** Reconnects one site of a partition's side, while `except` stays cut off from the other side. */
   rejoin(site: Site, except: Site): void {
     this.partition = null;

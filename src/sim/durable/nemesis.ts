@@ -2,17 +2,20 @@
 
 import type { StoreBatch } from '../../core/history/durable/model/store.js';
 import { SeededRandom } from '../world/random.js';
+import type { SimNode } from '../world/sim-node.js';
 import type { DiskSnapshot } from '../world/sim-store.js';
 import { Backups } from './backups.js';
 import { rosterBlocker } from './convergence.js';
 import { type DurableCluster, type DurableSite, statusOf } from './durable-cluster.js';
 import { FaultTimers } from './fault-timers.js';
 import { ForeignNode } from './foreign-node.js';
+import { Freeze } from './freeze.js';
 import { IdleTime } from './idle-time.js';
 import { Mistakes } from './mistakes.js';
 import { Rollout } from './rollout.js';
 import { replicasIn } from './roster-model.js';
 import type { DurableScenario, FaultKind, FaultWindow } from './scenario.js';
+import { SlowFaults } from './slow-faults.js';
 import type { DurableWorkload, Report } from './workload.js';
 
 /** The longest time that a disk fault waits for the cluster to be able to tolerate it. */
@@ -24,6 +27,7 @@ const STALE_WAIT_MS = 30_000;
 type Procedure = Extract<
   FaultKind,
   | ('staleDisk' | 'stragglers' | 'longPartition' | 'lateResponses' | 'foreignNode')
+  | ('slowMember' | 'freeze' | 'rejectLink')
   | ('rollingRestart' | 'rollingReplacement' | 'backup' | 'restore')
 >;
 
@@ -58,6 +62,8 @@ export class DurableNemesis {
   private readonly idleTime: IdleTime;
   private readonly foreignNode: ForeignNode;
   private readonly rollout: Rollout;
+  private readonly slowFaults: SlowFaults;
+  private readonly freeze: Freeze;
   readonly backups: Backups;
   readonly mistakes: Mistakes;
 
@@ -72,6 +78,8 @@ export class DurableNemesis {
     this.timers = new FaultTimers(cluster);
     this.idleTime = new IdleTime(scenario, cluster, workload, this.random);
     this.rollout = new Rollout(cluster, workload, this.timers, this.random, report);
+    this.slowFaults = new SlowFaults(cluster, this.timers, report);
+    this.freeze = new Freeze(cluster, this.timers, report);
     this.foreignNode = new ForeignNode(cluster, this.timers, this.random);
     this.backups = new Backups(cluster, this.timers, this.random, scenario.channels[0]?.name ?? '');
   }
@@ -82,7 +90,7 @@ export class DurableNemesis {
     for (const site of cluster.sites.slice(0, scenario.nodes)) this.timers.startAfter(site, random.between(0, 100));
     if (scenario.profile === 'mistakes')
       this.timers.later(random.between(0, 2000), () => this.mistakes.toggleGateway());
-    if (scenario.profile === 'gateways')
+    if (scenario.profile === 'gateways' || scenario.profile === 'slow')
       for (const site of cluster.gateways)
         this.timers.later(random.between(0, 100), () => cluster.start(site, cluster.sites));
     if (random.chance(0.1) && scenario.profile !== 'gateways') return this.planNext();
@@ -101,6 +109,7 @@ export class DurableNemesis {
   private repair(): void {
     this.networkFaults++;
     this.cluster.heal();
+    this.slowFaults.repair();
     for (const { disk } of this.cluster.sites) {
       disk.extraSyncMs = 0;
       disk.resume();
@@ -187,6 +196,9 @@ export class DurableNemesis {
     foreignNode: (then) => this.foreignNode.visit(then),
     rollingRestart: (then) => this.rollout.run('restart', then),
     rollingReplacement: (then) => this.rollout.run('replace', then),
+    slowMember: (then, site) => this.slowFaults.slowMember(site, then),
+    rejectLink: (then) => this.whenRepaired(() => this.slowFaults.rejectLink(then), then),
+    freeze: (then) => this.whenRepaired(() => this.freeze.run(then), then),
     backup: (then) => this.backups.take(then),
     restore: (then) => this.backups.restore(then),
   };
@@ -271,6 +283,21 @@ export class DurableNemesis {
     disaster: () => this.disaster(),
     forget: () => this.forgetLostNodes(),
   };
+
+  /** Ends the other faults, and calls `act` once all nodes are ready and have the same view. */
+  private whenRepaired(act: () => void, otherwise: () => void): void {
+    const { cluster, timers } = this;
+    const isConnected = ({ mesh }: SimNode): boolean =>
+      mesh.phase === 'ready' &&
+      mesh.digest() === cluster.nodes[0].mesh.digest() &&
+      mesh.members().every(({ state, settled, relayedBy }) => state === 'alive' && settled && relayedBy === null);
+    const isCalm = (): boolean =>
+      rosterBlocker(cluster) === null &&
+      cluster.nodes.every(isConnected) &&
+      cluster.storingNodes.every((node) => statusOf(node).warnings.length === 0);
+    this.repair();
+    timers.whenSettled(() => timers.when(isCalm, STALE_WAIT_MS, () => (isCalm() ? act() : otherwise())));
+  }
 
   private leave(site: DurableSite): void {
     // A process that is still joining has no graceful leave to perform, so it just exits.

@@ -26,7 +26,7 @@ export function inEachTerm(storage: StorageNode, change: (term: Term) => void): 
 /** Disables the rule on a node with or without a disk. */
 export function disableDurableRule(rule: DurableRule, node: MeshComponents): void {
   const storage = node.history?.durable.storage;
-  if (rule in NODE_OVERRIDES) NODE_OVERRIDES[rule as NodeRule](node.needHistory());
+  if (rule in NODE_OVERRIDES) NODE_OVERRIDES[rule as NodeRule](node.needHistory(), node);
   else if (storage && rule in ERASURE_OVERRIDES) inEachTerm(storage, ERASURE_OVERRIDES[rule as ErasureRule]);
   else if (storage) STORAGE_OVERRIDES[rule as StorageRule](storage, node);
 }
@@ -43,8 +43,23 @@ const NODE_OVERRIDES = {
       stamp: () => begin(id).stamp(),
       end: () => {},
     })),
+  'durable-confirm-refusal': ({ durable }, { membership }) =>
+    override(membership, 'linkLost', (linkLost) => (nodeId, end) => {
+      linkLost(nodeId, end);
+      if (end === 'refused') durable.silent.seemsStopped(nodeId);
+    }),
+  'durable-omit-left-out': (_, { earlySubscribes, membership }) => {
+    Object.defineProperty(earlySubscribes, 'hasSilentMembers', { value: true });
+    earlySubscribes.mayOmit = ({ nodeId }) => membership.stateOf(nodeId) === 'suspect';
+  },
+  'durable-verify-interest': (_, node) => override(node, 'termMissed', () => () => {}),
+  'durable-ask-participants': (_, { earlySubscribes, lookups }) => {
+    earlySubscribes.mayAsk = () => true;
+    lookups.invalidate = () => {};
+  },
+  'durable-unstored-gap': (_, { earlySubscribes }) => override(earlySubscribes.unstored, 'check', () => () => {}),
   'durable-when-full': (history) => override(history, 'admits', () => () => true),
-} satisfies Partial<Record<DurableRule, (history: History) => void>>;
+} satisfies Partial<Record<DurableRule, (history: History, node: MeshComponents) => void>>;
 
 type NodeRule = keyof typeof NODE_OVERRIDES;
 type StorageRule = Exclude<DurableRule, NodeRule | ErasureRule>;

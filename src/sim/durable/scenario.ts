@@ -5,6 +5,7 @@
 
 import type { Tuning } from '../../core/mesh-options.js';
 import { drawMaps, type MapShape } from '../maps/shape.js';
+import { drawRoles, type RoleShape } from '../scenario/roles.js';
 import type { LatencyShape } from '../world/network.js';
 import { SeededRandom } from '../world/random.js';
 import type { TurnShape } from '../world/sim-node.js';
@@ -47,8 +48,12 @@ const FAULT_PROFILES = [
 const OPERATION_PROFILES = ['idle', 'replacements', 'gateways', 'restores', 'foreign', 'repeats'] as const;
 const OPERATION_SHARE = 0.25;
 
-/** In `returns`, nodes stop gracefully or are cut off, while most channels are idle. It runs only if it is selected. */
-export const DURABLE_PROFILES = [...FAULT_PROFILES, ...OPERATION_PROFILES, 'returns'] as const;
+/**
+ * Two profiles run only if they are selected:
+ * - `returns`: nodes stop gracefully or are cut off, while most channels are idle.
+ * - `slow`: slow and frozen members, gateways, and firewalls that reject one link.
+ */
+export const DURABLE_PROFILES = [...FAULT_PROFILES, ...OPERATION_PROFILES, 'returns', 'slow'] as const;
 export type DurableProfile = (typeof DURABLE_PROFILES)[number];
 
 const PROCESS_FAULTS = ['crash', 'powerLoss', 'stragglers', 'pause', 'restart'] as const;
@@ -67,6 +72,7 @@ export type FaultKind =
   | (typeof COVERED_FAULTS)[number]
   | ('disaster' | 'forget' | 'forgottenReturns')
   | ('idle' | 'outage' | 'trialStart' | 'foreignNode' | 'longPartition' | 'lateResponses')
+  | ('slowMember' | 'freeze' | 'rejectLink')
   | ('rollingRestart' | 'rollingReplacement' | 'backup' | 'restore');
 
 /** The faults of each profile. A kind that is listed twice is drawn twice as often. */
@@ -87,6 +93,7 @@ const FAULTS_OF: Readonly<Record<Exclude<DurableProfile, 'mixed'>, readonly Faul
   restores: ['restore', 'crash', 'powerLoss', 'join', 'partition', 'pause'],
   repeats: ['reset', 'reset', 'slowDisk', 'pause', 'crash'],
   returns: ['leave', 'reset', 'partition', 'crash', 'staleDisk', 'slowDisk', 'join', 'wrongRules', 'shutdown'],
+  slow: ['slowMember', 'slowMember', 'freeze', 'rejectLink', 'crash', 'leave', 'gateway', 'pause', 'partition'],
   foreign: ['foreignNode', 'foreignNode', 'crash', 'powerLoss', 'restart'],
 };
 
@@ -98,6 +105,7 @@ const SCRIPT_OF: Partial<Record<DurableProfile, { before: FaultKind[]; drawn: nu
   restores: { before: ['backup'], drawn: 2, after: ['restore', 'pause', 'pause'] },
   repeats: { before: ['lateResponses', 'reset', 'lateResponses', 'lateResponses'], drawn: 4, after: [] },
   returns: { before: ['reset'], drawn: 3, after: [] },
+  slow: { before: [], drawn: 4, after: ['freeze'] },
   foreign: { before: ['foreignNode'], drawn: 3, after: [] },
 };
 
@@ -149,6 +157,7 @@ export interface DurableScenario {
   readonly spare: number;
   /** The number of sites without a disk. */
   readonly gateways: number;
+  readonly roles?: RoleShape;
   /** If true, the first process on each of the first sites runs the protocol of release 0.4.0. */
   readonly startsOlder?: boolean;
   /** The zone of each site, by its index. */
@@ -208,6 +217,9 @@ const FAST_TUNING = {
   leaveStepMs: 1500,
   slowDiskWaitMs: 1000,
 } as const satisfies Partial<Tuning>;
+
+/** With the `local` timings, a frozen node is declared dead almost as soon as it is left out. */
+const SLOW_TUNING = { profile: 'lan', subscribeTimeoutMs: 6000, slowReplicaSeconds: 3 } as const;
 
 export function drawDurableScenario(seed: number, choice: DurableChoice = {}): DurableScenario {
   const random = new SeededRandom(seed, 'durable variant');
@@ -305,6 +317,8 @@ function adaptToProfile(random: SeededRandom, scenario: DurableScenario): Durabl
       const limited = { ...scenario.tuning, durableListBytes: random.pick([40, 1000, 1000, 1000]) };
       return { ...scenario, tuning: limited, channels: [...channels, ...more], faults };
     }
+    case 'slow':
+      return { ...scenario, roles: drawRoles(scenario.seed), tuning: { ...tuning, ...SLOW_TUNING } };
     case 'foreign':
       return { ...scenario, channels: channels.slice(0, 2), hasConsumers: true };
     default:
@@ -313,6 +327,7 @@ function adaptToProfile(random: SeededRandom, scenario: DurableScenario): Durabl
 }
 
 function usualNodes(profile: DurableProfile, drawn: number): number {
+  if (profile === 'slow') return Math.min(5, Math.max(3, drawn));
   if (profile === 'transfers') return 2 + (drawn % 2);
   if (profile === 'replacements' || profile === 'gateways' || profile === 'repeats' || profile === 'returns')
     return Math.min(4, Math.max(3, drawn));

@@ -26,6 +26,7 @@ import { DurableCluster, type DurableSite } from './durable-cluster.js';
 import { durableMaps } from './durable-maps.js';
 import { ERASURE_RULES, ErasureWorkload, isErasureChannel } from './erasure-workload.js';
 import { ForwardWorkload, forwardRulesOf, isForwardChannel } from './forward-workload.js';
+import { FREEZE_RULE } from './freeze.js';
 import { LogModel, type Publication } from './log-model.js';
 import { DurableNemesis } from './nemesis.js';
 import { RevertedDisk } from './reverted-disk.js';
@@ -123,6 +124,7 @@ export class DurableSimulation {
       turns,
       without,
       zones: { names: zones, olderShare: 0 },
+      roles: this.scenario.roles,
       network: new Network(time, new SeededRandom(seed, 'network'), latency, LANE_BATCHES),
       names: new NameService(time, new SeededRandom(seed, 'names'), false),
       history: [
@@ -131,6 +133,7 @@ export class DurableSimulation {
         ...(this.scenario.hasConsumers ? [DEAD_LETTER_RULE] : []),
         ...forwardRulesOf(this.scenario),
         ...(this.scenario.hasErasure ? ERASURE_RULES : []),
+        ...(this.scenario.profile === 'slow' ? [FREEZE_RULE] : []),
       ],
       hooks: false,
       events: {

@@ -40,6 +40,8 @@ export class Network implements Connector, Routes {
   private readonly blockedLanes = new Set<number>();
   /** The routes on which dials are blocked. Links that the other side opened still work. */
   private readonly walls = new Set<number>();
+  /** The routes on which a firewall rejects dials, so that the port seems closed. */
+  private readonly rejecting = new Set<number>();
   /** The extra latency of slow lanes, in milliseconds. */
   private readonly slowLanes = new Map<number, number>();
   /** The latency factor of each route. */
@@ -129,7 +131,12 @@ export class Network implements Connector, Routes {
     this.walls.delete(routeKey(from, to));
   }
 
+  reject(from: SimAddress, to: SimAddress): void {
+    this.rejecting.add(routeKey(from, to));
+  }
+
   releaseAll(): void {
+    this.rejecting.clear();
     this.unreachable.clear();
     this.walls.clear();
     this.slowLanes.clear();
@@ -178,7 +185,7 @@ export class Network implements Connector, Routes {
       if (!isOpen || !LANES.every((lane) => this.passes(from, to, lane) && this.passes(to, from, lane))) {
         if (this.time.now + DIAL_RETRY_MS >= deadline) return;
         this.time.at(this.time.now + DIAL_RETRY_MS, null, () => this.attempt(link, deadline));
-      } else if (to.endpoint === null) this.endDial(link, 'refused');
+      } else if (to.endpoint === null || this.rejecting.has(routeKey(from, to))) this.endDial(link, 'refused');
       else this.accept(link, to.endpoint);
     });
   }

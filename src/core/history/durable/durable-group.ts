@@ -34,7 +34,7 @@ export class DurableGroup implements ReplicationGroup {
   private readonly gatewayUpdate: PeerRequest<{ readonly from: string; readonly update: RosterUpdate }, null>;
   private readonly gatewayJoined: PeerRequest<null, null>;
   private readonly handover: Handover;
-  private readonly silent: SilentNodes;
+  readonly silent: SilentNodes;
   private readonly subscribed: PeerRequest<string, boolean>;
 
   constructor(

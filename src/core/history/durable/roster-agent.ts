@@ -40,7 +40,8 @@ export class RosterAgent implements RosterParticipant {
   private version = 0;
   /** The number of the last accepted roster that is on disk. */
   private syncedTerm = 0;
-  private wasActive = false;
+  /** The number of the last term that was activated with this process, or 0. */
+  private activatedTerm = 0;
   private hasSettled = false;
   private isDiscarding = false;
   /** The value of `ClusterRules.durableKey` when this node last described itself. */
@@ -158,7 +159,7 @@ export class RosterAgent implements RosterParticipant {
       forgetting: [...this.forgetting],
       overdue: this.absences.overdue,
       uptimeMs: clock.now() - this.startedAt,
-      wasActive: this.wasActive,
+      wasActive: this.activatedTerm > 0,
       run: this.cluster.lastPlacement?.definition.run,
       hasSettled: this.hasSettled,
       role: membership.self().role === 'full' ? 'member' : phase === 'joining' ? 'joining' : 'leaving',
@@ -205,6 +206,7 @@ export class RosterAgent implements RosterParticipant {
     this.term = this.deps.createTerm({ log, participants, ruleSets, isIncremental, run }, proposal.changes?.channels);
     this.cluster.obstacle = null;
     this.cluster.missing = missingDisks(log, participants);
+    if (this.term.number !== this.activatedTerm + 1) this.owner.host.termMissed(this.term.number);
     this.forgetting.clear();
     this.absences.rosterAccepted(this.term.roster);
     this.owner.policies.setRosterSets(this.term.durableRuleSets);
@@ -245,7 +247,7 @@ export class RosterAgent implements RosterParticipant {
   activate(term: Term): void {
     const { identity } = this.disk;
     const { ancestry } = identity.record;
-    this.wasActive = true;
+    this.activatedTerm = term.number;
     if (ancestry !== null) identity.save({ ancestry: { ...ancestry, activated: ancestry.known.at(-1)! } });
     this.readiness.termActivated(term.definition.log);
     term.activate();

@@ -128,6 +128,10 @@ export class Placement {
     return this.openRings.some((ring) => ring.replicas(channel)[0] === nodeId);
   }
 
+  hasParticipant(nodeId: string): boolean {
+    return this.definition.participants.some((disk) => disk.nodeId === nodeId);
+  }
+
   participant(nodeId: string): Participant {
     return this.definition.participants.find((disk) => disk.nodeId === nodeId)!;
   }

@@ -53,6 +53,7 @@ export class ClusterState {
     this.lastPlacement = placement;
     this.obstacle = null;
     this.owner.policies.setRosterSets(placement.durableRuleSets);
+    this.owner.host.termBegan();
     this.owner.retryRequests();
     if (placement.number > (before?.number ?? 0) + 1) this.wasCutOff();
     if (before !== null) this.checkLeftOut(before, placement);

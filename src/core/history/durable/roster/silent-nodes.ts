@@ -35,11 +35,18 @@ export class SilentNodes {
     if (this.nodeIds.size < size) this.changed();
   }
 
+  /** Rule D17: a suspect whose process has evidently exited gets no time to refute the suspicion. */
+  seemsStopped(nodeId: string): void {
+    this.update();
+    if (this.timers.has(nodeId)) this.add(nodeId);
+  }
+
   stop(): void {
     for (const nodeId of this.timers.keys()) this.clear(nodeId);
   }
 
   private add(nodeId: string): void {
+    if (this.nodeIds.has(nodeId)) return;
     this.nodeIds.add(nodeId);
     this.changed();
   }
