@@ -39,6 +39,7 @@ t.test('Frozen node: a durable subscribe is confirmed before the node resumes, a
       t.ok(ms < 2800, `the subscribe took ${ms} ms`);
       stage.publish(site);
       stage.run(2000).settle().publish(frozen);
+      stage.run(50);
       t.equal(received.length, 2, 'a message arrives although the resumed node lacks the registration');
       stage.cluster.heal();
       stage.run(1000);
@@ -101,4 +102,13 @@ t.test('Rejected link: only the relayed session starts a term', async (t) => {
     t.equal(termOf(stage.run(60_000) && sites[0]), term + 1);
     t.not(stage.publish(sites[index]), null);
   }
+});
+
+t.test('Rejected link: durable channels continue through a relay that has no disk', async (t) => {
+  const stage = new DurableStage({ nodes: 2 });
+  const { sites, gateways } = stage.cluster;
+  stage.cluster.start(gateways[0], sites);
+  stage.run(1000).cluster.rejectLink(sites[0], sites[1]);
+  t.equal(stage.run().publish(sites[0]), 0);
+  t.equal(sites[0].node.mesh.members()[0].relayedBy, gateways[0].nodeId);
 });

@@ -4,6 +4,7 @@
  * storing them.
  */
 import { utf8Length } from '../channel-name.js';
+import { DURABLE } from '../features.js';
 import type { Frame, Relay, RelayEnd } from '../frames/index.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Clock, Lane, LinkEvents, LinkId, Links } from '../ports.js';
@@ -167,12 +168,15 @@ export class RelayedLinks implements Links {
 
 /**
  * A relay decodes and re-encodes every frame, so it can only carry features that it supports itself. This function reduces the
- * features in a relayed handshake to those that the relay has negotiated with both ends.
+ * features in a relayed handshake to those that the relay has negotiated with both ends. `durable` is an exception:
+ * it says that a node has a disk, and a relay needs none to carry its frames.
  */
 function limitFeatures(relay: Relay, from: Peer, to: Peer): Relay {
+  const isCarried = (feature: string): boolean =>
+    feature === DURABLE || (from.supports(feature) && to.supports(feature));
   const frames = relay.frames.map((frame) => {
     if (frame.kind !== 'hello' && frame.kind !== 'accept') return frame;
-    return { ...frame, features: frame.features.filter((feature) => from.supports(feature) && to.supports(feature)) };
+    return { ...frame, features: frame.features.filter(isCarried) };
   });
   return { ...relay, frames };
 }
