@@ -34,7 +34,7 @@ t.test('Rate limit: applies across transports and returns 429 with Retry-After',
   t.equal(refused.status, 429);
   t.equal(refused.headers.get('retry-after'), '1');
   t.strictSame(JSON.parse(await refused.text()), {
-    E: { c: 104, m: 'more than 2 calls per second (api.requestsPerSecond)', retryAfter: 0.5 },
+    E: { c: 104, m: 'more than 2 calls per second (api.requestsPerSecond)', retryAfter: 0.5, executed: false },
   });
   const client = await socket();
   t.match(JSON.parse(await client.request({ m: 'version' })), { E: { c: 104 } });

@@ -132,7 +132,7 @@ t.test('Gaps: scripts and backends are notified without a channel when a partiti
   await until(() => nodes.every(({ mesh }) => mesh.members().length === 0));
   t.strictSame(
     await publish(nodes[0], 'missed'),
-    { success: 0, fail: 0, unconfirmed: [] },
+    { kind: 'accepted', success: 0, fail: 0, unconfirmed: [] },
     'the result is complete because the peer was declared dead',
   );
   for (const proxy of proxies) proxy.heal();

@@ -175,7 +175,7 @@ const CONNECTION: readonly Row[] = [
   ['return mix.map.get("c")', /^nil, "c is not a map/],
   ['return mix.queue.push("t", { id = 1 })', /^[1-9]$/],
   ['return mix.queue.push("full", 1)', 'nil, "queue full"'],
-  ['return mix.api.call("publish")', 'nil, "this node is still starting", "not_ready"'],
+  ['return mix.api.call("publish")', 'nil, "this node is still starting", "not_ready", "refused"'],
   ['return mix.redis.connection("none")', /^nil, "/],
   [
     'local id = mix.timer.after(60, print) return math.type(id), mix.timer.cancel(id), mix.timer.cancel(id)',

@@ -32,7 +32,7 @@ function encodeInfo({ user, client }: Sender, { connection, channel }: SenderInf
   return `{"user":${JSON.stringify(user)},"client":${JSON.stringify(client)}${info}}`;
 }
 
-/** Returns only the named fields, so a field of a later release reaches nobody. Malformed headers have no fields. */
+/** Returns only the named fields, so the fields of a later release are dropped. Malformed headers have no fields. */
 export function decodeMetadata(headers: string | undefined, names = FIELD_NAMES): Metadata {
   const stored = headers && (parseJsonOrNull(headers) as Stored | null);
   if (!stored) return {};

@@ -6,7 +6,7 @@ export interface Sender {
   readonly client: string;
 }
 
-/** What a Centrifugo client's tokens or the script say about it. Each value is one line of JSON. */
+/** The connection info and channel info of a Centrifugo client. Each value is one line of JSON. */
 export interface SenderInfo {
   readonly connection?: string;
   readonly channel?: string;

@@ -1,5 +1,5 @@
 /** `mix.api.call`: the methods of the backend API. ../lua/api.lua converts the parameters and the result. */
-import { MeshError } from '../../errors.js';
+import { MeshError, notExecuted } from '../../errors.js';
 import type { ScriptHost } from '../host.js';
 import type { ModuleFactory } from './module.js';
 
@@ -22,7 +22,8 @@ export function api(host: Pick<ScriptHost, 'api'>): ModuleFactory {
                     stack.pushTextOrNil(L, error.executed === false ? 'refused' : 'unknown'),
               );
             const target = host.api?.();
-            if (target === undefined) return respond(new MeshError('not_ready', 'this node is still starting'), '');
+            if (target === undefined)
+              return respond(notExecuted(new MeshError('not_ready', 'this node is still starting')), '');
             // A method can run code in this VM, as `connections.setContext` does, so the callback must suspend first.
             setImmediate(() => isClosed || target.call(method, params, respond, () => isClosed));
           });

@@ -156,7 +156,7 @@ t.test('The default protocol honors or refuses the fields of other interfaces', 
   const set = { op: 'set', channel: 'map.fields', key: 'k' };
   await exchange({ op: 'subscribe', channel: set.channel, map: true });
   const first = await send({ ...set, only: 'new', idempotencyKey: 'a' });
-  t.strictSame(await send({ ...set, only: 'new', idempotencyKey: 'a' }), { ...first, success: true });
+  t.strictSame(await send({ ...set, only: 'new', idempotencyKey: 'a' }), { ...first, success: true, duplicate: true });
   t.match(await send({ ...set, only: 'new' }), { code: 'conflict', error: /key_exists/ });
   t.equal((await send({ ...set, ifUnchangedSince: first.position })).success, true);
   t.equal((await send({ ...set, op: 'remove', ifUnchangedSince: first.position })).code, 'conflict');
