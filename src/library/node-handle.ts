@@ -232,7 +232,7 @@ function presence({ mesh }: RunningNode, channel: string, options: { limit?: num
   return new Promise((resolve, reject) => {
     const problem = validateChannelName(channel) ?? validateLimit(options.limit);
     if (problem !== null) return reject(new MeshError('invalid_argument', problem));
-    mesh.presence(channel, options, (outcome) => {
+    mesh.presence(channel, { limit: options.limit }, (outcome) => {
       if (outcome.ok) resolve(toPresenceResult(outcome));
       else reject(presenceError(channel, outcome.reason));
     });

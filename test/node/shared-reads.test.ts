@@ -93,3 +93,20 @@ t.test('Shared reads: paced replays continue with the live messages, without a g
   await Promise.all(subscribes);
   t.strictSame([...new Set(received.map(String))], [String(Array.from({ length: 40 }, (_, i) => 80 + i))]);
 });
+
+t.test('Shared reads: clients that join a large room together each receive their own join once', async (t) => {
+  const joins = members.map(() => []);
+  const ids = [];
+  for (const [i, member] of members.entries()) {
+    member.disconnect();
+    member.removeSubscription(member.getSubscription('room'));
+    member.once('connected', ({ client }) => ids.push([i, client]));
+    member
+      .newSubscription('room', { joinLeave: true })
+      .on('join', ({ info }) => joins[i].push(info.client))
+      .subscribe();
+    member.connect();
+  }
+  await until(() => ids.length === members.length && ids.every(([i, id]) => joins[i].includes(id)), 'all have joined');
+  for (const clients of joins) t.strictSame(clients, [...new Set(clients)]);
+});

@@ -6,6 +6,7 @@
 import { clientFields, recordDrop } from '../../core/drop-reasons.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import type { Clock, Log, Meter, ReplayPacing } from '../../core/ports.js';
+import { convertOnce } from '../../core/util/shared-value.js';
 import {
   type HeapBudgets,
   heapBytesOf,
@@ -311,7 +312,11 @@ export class Client implements Expirable, TimerEntry {
   write(fields: Fields, missed = false): void {
     const { socket, format } = this;
     if (!socket.isOpen) return;
-    if (missed) socket.writeMissed(format.write(fields), format.binary);
+    if (missed)
+      socket.writeMissed(
+        convertOnce(fields, () => format.write(fields), format),
+        format.binary,
+      );
     else socket.write(format.write(fields), format.binary);
   }
 

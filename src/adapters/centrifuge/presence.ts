@@ -6,7 +6,7 @@
 import { validateChannelName } from '../../core/channel-name.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import type { Message, PresenceOutcome } from '../../core/message.js';
-import { type PresenceChangeEntry, type PresenceMember, presenceEvent } from '../../core/presence/entry-codec.js';
+import { type PresenceEvent, type PresenceMember, presenceEvent } from '../../core/presence/entry-codec.js';
 import { parseBigIntJson, stringifyBigIntJson } from '../../core/util/bigint-json.js';
 import { convertOnce } from '../../core/util/shared-value.js';
 import { parseJsonObject } from '../../wire/json-input.js';
@@ -55,9 +55,11 @@ function infosOf(text: string): Fields {
 /** Returns a join or leave push, or null if the protocol has no push for the event. */
 export function presencePush(message: Message): Fields | null {
   const event = presenceEvent(message);
-  if (event === null || event.event === 'update') return null;
-  const { channel, event: name }: { channel: string; event: PresenceChangeEntry['event'] } = event;
-  return { push: { channel, [name]: { info: clientInfo(event) } } };
+  return event === null || event.event === 'update' ? null : convertOnce(event, pushOf);
+}
+
+function pushOf(event: PresenceEvent): Fields {
+  return { push: { channel: event.channel, [event.event]: { info: clientInfo(event) } } };
 }
 
 type Done = (error: ErrorCode | null, result: Fields) => void;

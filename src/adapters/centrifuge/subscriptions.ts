@@ -126,7 +126,7 @@ export class Subscriptions {
       });
     };
     if (!delivery.joinLeave || !mesh.hasPresence(channel)) return begin(NOTHING);
-    mesh.presence(channel, { limit: 0 }, (outcome) => {
+    mesh.presence(channel, { limit: 0, isForJoin: true }, (outcome) => {
       const hasLeft = client.isClosing || client.subscriptions.get(channel) !== subscription;
       if (!hasLeft)
         return begin(() => this.subscribeJoinLeave(client, subscription, outcome.ok ? outcome.position : undefined));

@@ -39,7 +39,7 @@ import type { PresenceChangeEntry } from '../presence/entry-codec.js';
 import { validateIdentity } from '../presence/local-presence.js';
 import type { PresenceSink } from '../presence/notifier.js';
 import type { OccupancySink } from '../presence/occupancy.js';
-import type { GracePolicy, PresenceCounts } from '../presence/presence.js';
+import type { GracePolicy, PresenceCounts, PresenceQuery } from '../presence/presence.js';
 import type { PublishRefusal } from '../publish-refusal.js';
 import type { ChannelTraffic } from '../routing/channel-stats.js';
 import { explain } from '../routing/explain.js';
@@ -365,10 +365,11 @@ export class Mesh implements LinkEvents {
     this.parts.presence?.set(subscriber, who, channel);
   }
   /** Lists up to `limit` members (default 10,000). A limit of 0 returns only the counts. Calls `done` once. */
-  presence(channel: string, { limit }: { readonly limit?: number }, done: (outcome: PresenceOutcome) => void): void {
+  presence(channel: string, query: PresenceQuery, done: (outcome: PresenceOutcome) => void): void {
     const reason = this.noPresence(channel);
-    if (reason === null) this.parts.presence!.list(channel, limit, done);
-    else done({ ok: false, reason });
+    if (reason !== null) done({ ok: false, reason });
+    else if (query.isForJoin) this.parts.presence!.countForJoin(channel, done);
+    else this.parts.presence!.list(channel, query.limit, done);
   }
   /** Lists the members and then reports each change until the returned function is called. */
   followPresence(

@@ -6,6 +6,7 @@
 import type { Message } from '../message.js';
 import { channelOfPresenceStream } from '../presence-stream-name.js';
 import { parseJsonOrNull } from '../util/json.js';
+import { convertOnce, share } from '../util/shared-value.js';
 
 /** A client that is present on a channel. */
 export interface PresenceMember {
@@ -92,7 +93,13 @@ export function infoOf(info: string, parse: (text: string) => unknown = JSON.par
 }
 
 /** Decodes a message from a presence stream. Returns null if it is not a change. */
-export function presenceEvent({ channel: name, data, position }: Message): PresenceEvent | null {
+export function presenceEvent(message: Message): PresenceEvent | null {
+  // Every watcher decodes the message, and so does every subscriber that was joining when it arrived.
+  share(message);
+  return convertOnce(message, decodeEvent);
+}
+
+function decodeEvent({ channel: name, data, position }: Message): PresenceEvent | null {
   const channel = channelOfPresenceStream(name);
   const entry = channel === null ? null : readEntry(data);
   if (channel === null || entry === null || !('event' in entry)) return null;

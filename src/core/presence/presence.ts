@@ -47,6 +47,17 @@ export interface PresenceCounts {
   readonly notifying: number;
 }
 
+export interface PresenceQuery {
+  readonly limit?: number;
+  /** Set by a subscribe that needs only the position, and joins when it has the result. */
+  readonly isForJoin?: boolean;
+}
+
+/** The joins of a room with this many members are grouped, for a time that grows with the room. */
+const LARGE_ROOM = 100;
+const JOIN_PAUSE_MS_PER_MEMBER = 0.25;
+const MAX_JOIN_PAUSE_MS = 200;
+
 export interface PresenceDeps {
   readonly boot: number;
   readonly occupancy: OccupancyOptions;
@@ -256,12 +267,26 @@ export class Presence {
 
   list(channel: string, limit = Number.POSITIVE_INFINITY, done: (outcome: PresenceOutcome) => void): void {
     const max = Math.min(limit, this.tuning.presenceListed);
-    // Subscribes wait for the counts, which cost little.
+    // The counts cost too little to wait for other reads.
     if (max === 0) return this.readList(channel, 0, done);
     const query: SharedQuery<PresenceOutcome> = {
       key: `presence ${max} ${channel}`,
       start: (ended) => this.readList(channel, max, ended),
       weigh: (outcome) => (outcome.ok ? weightOfMembers(outcome.members) : 0),
+    };
+    this.deps.reads.read(query, done);
+  }
+
+  /** Clients that join together share one replay, and each member receives their events in one write. */
+  countForJoin(channel: string, done: (outcome: PresenceOutcome) => void): void {
+    const query: SharedQuery<PresenceOutcome> = {
+      key: `join ${channel}`,
+      start: (ended) => this.readList(channel, 0, ended),
+      weigh: () => 0,
+      pauseMs: (outcome) =>
+        outcome.ok && outcome.clients >= LARGE_ROOM
+          ? Math.min(MAX_JOIN_PAUSE_MS, outcome.clients * JOIN_PAUSE_MS_PER_MEMBER)
+          : 0,
     };
     this.deps.reads.read(query, done);
   }

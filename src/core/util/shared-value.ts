@@ -8,8 +8,10 @@ const conversions = new WeakMap<object, Map<unknown, unknown>>();
 /** A format can depend on a request's parameters, so their number needs a limit. */
 const MAX_FORMATS = 8;
 
+export const isShared = (value: object): boolean => conversions.has(value);
+
 export function share(value: object): void {
-  if (!conversions.has(value)) conversions.set(value, new Map());
+  if (!isShared(value)) conversions.set(value, new Map());
 }
 
 /**

@@ -8,10 +8,13 @@ import { encodeMetadata } from '../../../core/message/codec.js';
 import type { WriterMetadata } from '../../../core/message/metadata.js';
 import { clientView } from '../../../core/message/views.js';
 import type { Message, RecoveryResult, Since } from '../../../core/message.js';
+import { convertOnce } from '../../../core/util/shared-value.js';
 import { type Fields, MAP_TYPE } from './frames.js';
 import { Payload } from './payload.js';
 
-export function publicationOf({ data, binary, position, headers, change }: Message): Fields {
+export const publicationOf = (message: Message): Fields => convertOnce(message, toPublication);
+
+function toPublication({ data, binary, position, headers, change }: Message): Fields {
   // A removal has the headers of the removed value, whose writer may not be the client that removed it.
   if (change?.isRemoval)
     return { key: change.key, removed: true, offset: position?.offset, tags: fieldsOf(headers).tags };

@@ -10,6 +10,7 @@ import type { Position } from '../../message.js';
 import type { Peer, Session } from '../../peers/peer.js';
 import type { Cancel } from '../../ports.js';
 import { backoffTicks } from '../../util/backoff.js';
+import { share } from '../../util/shared-value.js';
 import { timeoutAfterIo } from '../../util/timeout.js';
 import { STALLED_REQUEST_MS } from '../leader/group.js';
 import type { ReadReply, ReadRequest } from '../leader/read-handler.js';
@@ -182,8 +183,9 @@ export class Reader {
     if (!this.pendingReads.delete(pending)) return;
     const { callers } = pending;
     const calls = [...callers].map((caller) => () => callers.has(caller) && caller.done(response));
-    if (calls.length === 1) calls[0]();
-    else this.pacer.deliver(weightOfEntries(response?.entries ?? []), calls);
+    if (calls.length === 1) return void calls[0]();
+    if (response !== null) share(response);
+    this.pacer.deliver(weightOfEntries(response?.entries ?? []), calls);
   }
 
   /**

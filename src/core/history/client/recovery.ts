@@ -18,13 +18,14 @@ import {
   type SubscribeSuccess,
 } from '../../message.js';
 import type { Cancel, ReplaySubscriber } from '../../ports.js';
-import { exceedsSize, messagesOf, type ReadReply } from '../leader/read-handler.js';
+import { exceedsSize, type ReadReply } from '../leader/read-handler.js';
 import { type EpochHistory, isEndOf, type LogRange, positionAt, positionIn } from '../log/position.js';
 import { chargeWindow, countSendable, sendPage } from './page-sender.js';
 import type { ClientParts } from './parts.js';
 import { RecoveryLimiter } from './recovery-limiter.js';
 import { MIN_PAGE_BYTES, ReplayBudget } from './replay-budget.js';
 import type { ReplayTarget } from './replay-target.js';
+import { sharedMessagesOf } from './shared-page.js';
 
 type Done = (outcome: SubscribeOutcome) => void;
 
@@ -332,7 +333,7 @@ export class RecoveryCoordinator {
   private onPage(recovery: Recovery, after: Since, response: ReadReply): void {
     const { name, subscriber, replay } = recovery;
     const { epochHistory, lastOffset } = response;
-    for (const message of messagesOf(name, response)) {
+    for (const message of sharedMessagesOf(name, response)) {
       replay.push(message);
       recovery.bytes += bytesOf(message);
     }

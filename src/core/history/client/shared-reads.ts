@@ -14,6 +14,8 @@ export interface SharedQuery<Result> {
   /** Calls `done` once. `isAbandoned` returns true if all callers have cancelled. */
   start(done: (result: Result) => void, isAbandoned: () => boolean): void;
   weigh(result: Result): number;
+  /** Returns the pause before the next read, if it does not follow from the weight. */
+  pauseMs?(result: Result): number;
 }
 
 /** The callers of one read. */
@@ -97,8 +99,10 @@ export class SharedReads {
     const weight = query.weigh(result);
     const release = this.hold(query);
     const finished = (): void => {
-      if (weight < SMALL_WEIGHT || !this.lines.get(query.key)?.next) release();
-      else this.clock.after(Math.min(MAX_PAUSE_MS, weight * PAUSE_MS_PER_WEIGHT), release);
+      const isCrowded = weight >= SMALL_WEIGHT && this.lines.get(query.key)?.next;
+      const ms = query.pauseMs?.(result) ?? (isCrowded ? Math.min(MAX_PAUSE_MS, weight * PAUSE_MS_PER_WEIGHT) : 0);
+      if (ms === 0) release();
+      else this.clock.after(ms, release);
     };
     const calls = callers.map((done) => () => done(result));
     this.pacer.deliver(weight, calls, finished);

@@ -58,6 +58,18 @@ t.test('SharedReads: later callers share the next read, which follows a large on
   t.strictSame(results, [{ weight: 2000 }, { weight: 1 }, { weight: 1 }]);
 });
 
+t.test('SharedReads: a query can set a pause, which also groups the callers that arrive later', async (t) => {
+  const { turn, requests, read } = setup();
+  read(1, { pauseMs: () => 100 });
+  turn();
+  requests[0].respond({ weight: 0 });
+  read(1);
+  turn(99);
+  t.equal(requests.length, 1);
+  turn();
+  t.equal(requests.length, 2);
+});
+
 t.test('SharedReads: an unanswered read delays the next for 250 ms, unless the query overlaps', async (t) => {
   const { turn, requests, read } = setup();
   for (let i = 0; i < 2; i++) {
