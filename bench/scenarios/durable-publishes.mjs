@@ -14,27 +14,30 @@ const TURN_MS = quick ? 100 : 500;
 const WORKLOADS = {
   many: { window: WINDOW, channels: BUSY_CHANNELS, warmUpTurns: 24, turns: 12 },
   single: { window: WINDOW, channels: 1, warmUpTurns: 2, turns: 4 },
-  one: { window: 1, channels: BUSY_CHANNELS, warmUpTurns: 12, turns: 8 },
+  one: { window: 1, channels: BUSY_CHANNELS, warmUpTurns: 12, turns: 8, countsOwnTurnsOnly: true },
 };
 
 /**
  * Lets the systems publish in turns, so that a change in the machine's speed affects all of them alike. The CPU time of a
- * system includes the other systems' turns, because it may defer work such as compaction.
+ * system includes the other systems' turns, because it may defer work such as compaction. At a low rate, most of that
+ * time is the cost of being idle, which would grow with the number of systems.
  */
-async function takeTurns(systems, { window, channels }, turns) {
-  const tallies = systems.map(({ servers }) => ({ cpu: cpuOf(servers), ms: 0, times: [] }));
+async function takeTurns(systems, { window, channels, countsOwnTurnsOnly }, turns) {
+  const tallies = systems.map(({ servers }) => ({ cpu: cpuOf(servers), ownCpu: 0, ms: 0, times: [] }));
   for (let turn = 0; turn < (quick ? 1 : turns); turn++) {
-    for (const [i, { writer }] of systems.entries()) {
+    for (const [i, { writer, servers }] of systems.entries()) {
+      const cpuBefore = cpuOf(servers);
       const began = performance.now();
       const hasTime = () => performance.now() < began + TURN_MS;
       const times = await publishWhile(writer, window, hasTime, smallPayload, channels);
       tallies[i].ms += performance.now() - began;
+      tallies[i].ownCpu += cpuOf(servers) - cpuBefore;
       tallies[i].times = tallies[i].times.concat(times);
     }
   }
-  return tallies.map(({ cpu, ms, times }, i) => ({
+  return tallies.map(({ cpu, ownCpu, ms, times }, i) => ({
     Rate: (times.length * 1000) / ms,
-    Cpu: (cpuOf(systems[i].servers) - cpu) / times.length,
+    Cpu: (countsOwnTurnsOnly ? ownCpu : cpuOf(systems[i].servers) - cpu) / times.length,
     P99: percentile(times, 0.99),
   }));
 }
@@ -72,7 +75,7 @@ export const DURABLE_PUBLISHES = {
     description:
       'One connection publishes 128-byte messages to 12 channels in turn and waits for the acknowledgments. Each channel retains 1,000 messages. Three nodes sync every message to disk, and all use the same device. All systems run at the same time and publish in turns of half a second, so that changes in the speed of the machine affect them alike. Each system warms up for 12, 1 and 6 seconds before the three workloads, and is measured for 6, 2 and 4 seconds.',
     caveat:
-      'NATS runs JetStream with three replicas and `sync_interval: always`. "NATS" has one stream for all subjects, and the publisher connects to its leader. "NATS, 12 streams" has one stream per channel, so it forwards most publishes to another node, as lumesh does. JetStream acknowledges when two replicas have the message, and lumesh when all three have it. The bare cluster has three leaders and waits for all three syncs, but it writes each batch as one LevelDB record that cannot be read by channel. Work that a system defers, such as deleting trimmed messages, counts toward its CPU time, but can fall into the turn of another system. The long warm-ups favor the Node.js programs, which reach their full speed only after JIT compilation.',
+      'NATS runs JetStream with three replicas and `sync_interval: always`. "NATS" has one stream for all subjects, and the publisher connects to its leader. "NATS, 12 streams" has one stream per channel, so it forwards most publishes to another node, as lumesh does. JetStream acknowledges when two replicas have the message, and lumesh when all three have it. The bare cluster has three leaders and waits for all three syncs, but it writes each batch as one LevelDB record that cannot be read by channel. Work that a system defers, such as deleting trimmed messages, counts toward its CPU time, but can fall into the turn of another system. With 1 in flight, CPU time counts only during the turns of the system itself, which excludes idle heartbeats and also some deferred work. The long warm-ups favor the Node.js programs, which reach their full speed only after JIT compilation.',
     systems: [CURRENT, ONE_STREAM, MANY_STREAMS, BARE],
     metrics: {
       manyRate: higher('Publishes per second, 256 in flight', {
