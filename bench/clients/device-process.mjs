@@ -6,6 +6,9 @@ Error.stackTraceLimit = 0;
 
 const devices = new Map();
 const readyByPort = new Map();
+/** The time at which each device that was ready lost its connection, and the total duration of the outages that have ended. */
+const offlineSince = new Map();
+let endedOutagesMs = 0;
 const fleet = {
   ...JSON.parse(process.argv[2]),
   timeouts: 0,
@@ -16,6 +19,13 @@ const fleet = {
   readyOn({ port }) {
     if (!readyByPort.has(port)) readyByPort.set(port, new Set());
     return readyByPort.get(port);
+  },
+  wentOffline(device) {
+    offlineSince.set(device, performance.now());
+  },
+  cameOnline(device) {
+    if (offlineSince.has(device)) endedOutagesMs += performance.now() - offlineSince.get(device);
+    offlineSince.delete(device);
   },
   failed(text) {
     this.lastError = text.split('\r')[0];
@@ -32,5 +42,8 @@ process.on('message', ({ nodes, users }) => {
   fleet.nodes = nodes;
   for (const user of users) connect(user);
   const out = nodes.reduce((left, node) => left - fleet.readyOn(node).size, devices.size);
-  process.send({ out, timeouts: fleet.timeouts, received: fleet.received.splice(0), lastError: fleet.lastError });
+  const now = performance.now();
+  const offlineMs = [...offlineSince.values()].reduce((sum, since) => sum + now - since, endedOutagesMs);
+  const { timeouts, received, lastError } = fleet;
+  process.send({ out, offlineMs, timeouts, received: received.splice(0), lastError });
 });

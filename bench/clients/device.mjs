@@ -44,8 +44,11 @@ class Device {
   }
 
   set isReady(isReady) {
-    if (isReady) this.fleet.readyOn(this.node).add(this);
-    else if (this.node) this.fleet.readyOn(this.node).delete(this);
+    const { fleet, node } = this;
+    if (isReady) {
+      fleet.readyOn(node).add(this);
+      fleet.cameOnline(this);
+    } else if (node && fleet.readyOn(node).delete(this)) fleet.wentOffline(this);
   }
 
   /** Chooses a node as a load balancer would. */

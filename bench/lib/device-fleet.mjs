@@ -12,6 +12,8 @@ const STUCK_MS = 60_000;
 export class DeviceFleet {
   /** The number of devices that are not ready. */
   out = 0;
+  /** The total time for which devices were not ready, after they had been. */
+  offlineMs = 0;
   timeouts = 0;
   lastError = '';
   /** The IDs of all delivered messages. */
@@ -38,7 +40,8 @@ export class DeviceFleet {
         return (await once(child, 'message'))[0];
       }),
     );
-    for (const key of ['out', 'timeouts']) this[key] = statuses.reduce((sum, status) => sum + status[key], 0);
+    for (const key of ['out', 'offlineMs', 'timeouts'])
+      this[key] = statuses.reduce((sum, status) => sum + status[key], 0);
     for (const { received } of statuses) for (const id of received) this.received.add(id);
     this.lastError = statuses[0].lastError;
     if (this.out === 0 || performance.now() - this.#reportedAt < REPORT_MS) return;

@@ -32,7 +32,7 @@ async function restart(workload) {
       await workload.startNode(node);
     }
   });
-  return { seconds, ...(await workload.failures()) };
+  return { offline: workload.fleet.offlineMs / 1000 / DEVICES, seconds, ...(await workload.failures()) };
 }
 
 /** Resolves with the confirmed messages per second while each node has two batches in flight. */
@@ -131,6 +131,11 @@ const RECOVERY = {
   failed: lower('Failed backend calls', aim(0)),
   undelivered: lower('Confirmed messages that were not delivered', aim(0)),
 };
+const RESTART = {
+  offline: lower('Mean seconds that a device is offline'),
+  ...RECOVERY,
+  seconds: lower('Seconds until all devices have left a node and are back', aim(30)),
+};
 const OVERLOAD = {
   capacity: higher('Capacity, in messages/s'),
   'useful 2': higher('Share of the capacity that is confirmed at twice the load', aim(0.7)),
@@ -158,7 +163,14 @@ const killWith = (what, variant) => scenario(`A killed node with ${what}`, kill,
 
 export const DEVICE_SCENARIOS = {
   'devices-kill': { ...killWith('20,000 devices'), rounds: 3 },
-  'devices-restart': scenario('A rolling restart with 20,000 devices', restart, RECOVERY),
+  'devices-restart': {
+    ...scenario('A rolling restart with 20,000 devices', restart, RESTART),
+    description:
+      'The workload is that of [a killed node](#a-killed-node-with-20000-devices). Each node in turn is stopped with SIGTERM, and started again when its devices are ready on the others. A device is offline from the loss of its connection until all its subscriptions are confirmed, which includes a backoff of at least 0.5 seconds. The mean covers the whole restart, in which a device reconnects 1.6 times on average.',
+    caveat:
+      'lumesh closes the connections of a node gradually, and Centrifugo closes them all at once. Redis is not restarted.',
+    rounds: 3,
+  },
   'devices-overload': scenario('Overload with 20,000 devices', overload, OVERLOAD),
   'devices-soak': scenario('30 minutes of kills and reloads with 20,000 devices', soak, SOAK, { hasForwarding: true }),
   'devices-maps': killWith('a map on every device', { hasMaps: true }),

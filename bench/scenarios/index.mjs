@@ -26,6 +26,7 @@ import { inboxCosts } from './inbox-costs.mjs';
 import { INBOXES } from './inboxes.mjs';
 import { isolation } from './isolation.mjs';
 import { maps } from './maps.mjs';
+import { publishPauses } from './publish-pauses.mjs';
 import { stalledReplays } from './replay.mjs';
 import { RESTARTS } from './restarts.mjs';
 import { scaleConnections } from './scale-connections.mjs';
@@ -46,6 +47,7 @@ export const SCENARIOS = {
   ...INBOXES,
   erasure,
   ...DEVICE_SCENARIOS,
+  'publish-pauses': publishPauses,
   isolation,
   'inbox-costs': inboxCosts,
   ...DURABLE,
@@ -64,6 +66,8 @@ export const SCENARIOS = {
 export const PUBLISHED = Object.fromEntries(
   [
     'devices-kill',
+    'devices-restart',
+    'publish-pauses',
     'isolation',
     'fanout-remote',
     'channels',

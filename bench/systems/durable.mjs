@@ -47,18 +47,25 @@ export async function openLumeshWriter(port) {
   return writer;
 }
 
-/** Divides the subjects among `streams` streams. The writer connects to the leader of the first one. */
+/** Divides the subjects among `streams` streams. By default, the writer connects to the leader of the first one. */
 export async function startJetStream(size, streams) {
   const nats = await startNats(NODES, { jetStream: true });
-  const admin = await openRequester(nats.ports[0]);
+  const leaders = () => ensureStreams(nats.ports[0], streams, size);
+  const [firstLeader] = await leaders();
+  return {
+    ...nats,
+    leaders,
+    writer: (node = firstLeader) => openJetStreamWriter(nats.ports[node], streams),
+  };
+}
+
+/** Creates the streams unless they exist, and returns the number of each one's current leader. */
+async function ensureStreams(port, streams, size) {
+  const admin = await openRequester(port);
   const leaders = [];
   for (let stream = 0; stream < streams; stream++) leaders.push(await createStream(admin, `orders${stream}`, size));
   admin.close();
-  const port = nats.ports[leaders[0]];
-  return {
-    ...nats,
-    writer: () => openJetStreamWriter(port, streams),
-  };
+  return leaders;
 }
 
 /** Returns the number of the stream's leader. It retries, because requests fail until the nodes have held an election. */
