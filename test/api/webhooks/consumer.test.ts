@@ -1,4 +1,4 @@
-/** Tests webhook consumers between a simulated cluster and a real HTTP server. Time stands still during a request. */
+/** Tests webhook consumers between a simulated cluster and a real HTTP server. The clock is paused during a request. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
