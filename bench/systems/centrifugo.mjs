@@ -1,14 +1,10 @@
-/**
- * Starts Centrifugo or lumesh's Centrifuge adapter. Centrifugo's publishers use gRPC batches, its fastest
- * API.
- */
+/** Starts Centrifugo. Its publishers use gRPC batches, its fastest API. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { centrifugeAddress, subscribeCentrifuge } from '../clients/centrifuge.mjs';
 import { openBatches } from '../clients/centrifugo-api.mjs';
 import { accepts, freePort, startProgram, temporaryFolder } from '../lib/process.mjs';
 import { CENTRIFUGO_SERVER, programVersion } from '../lib/programs.mjs';
-import { startLumesh } from './lumesh.mjs';
 import { redisVersion, startRedis } from './redis.mjs';
 
 /** Returns null unless both Centrifugo and redis-server are installed. */
@@ -62,15 +58,3 @@ const configOf = (port, grpc, redis, channels) => ({
   usage_stats: { disabled: true },
   log: { level: 'warn' },
 });
-
-/** Starts `count` lumesh nodes with a Centrifuge listener. */
-export async function startCentrifugeAdapter(count = 1) {
-  const lumesh = await startLumesh(count, {}, { protocol: 'centrifuge' });
-  return {
-    ...lumesh,
-    address: (node) => centrifugeAddress(lumesh.address(node).port),
-    subscribe,
-    subscribeAll: subscribeCentrifuge,
-    publisher: (node) => lumesh.publisher(node, { json: true }),
-  };
-}

@@ -1,13 +1,12 @@
 /** The systems under test. `start(nodes)` starts one, and `version()` returns null if it is not installed. */
 import { packageVersion } from '../lib/programs.mjs';
 import { startBare, startBareCluster, startWs } from './bare.mjs';
-import { centrifugoVersion, startCentrifugeAdapter, startCentrifugo } from './centrifugo.mjs';
+import { centrifugoVersion, startCentrifugo } from './centrifugo.mjs';
 import { startLumesh } from './lumesh.mjs';
 import { natsVersion, startNats } from './nats.mjs';
 import { startSocketio } from './socketio.mjs';
 
 export const LUMESH = { name: 'lumesh', start: (nodes) => startLumesh(nodes) };
-export const CENTRIFUGE_ADAPTER = { name: 'lumesh', start: startCentrifugeAdapter };
 
 export const NATS = { name: 'NATS', start: startNats, version: natsVersion };
 export const CENTRIFUGO = { name: 'Centrifugo', start: startCentrifugo, version: centrifugoVersion };
