@@ -31,7 +31,7 @@ async function subscribeBesideFrozen(system, { pid }) {
   const client = await RawClient.open(system.address(HEALTHY));
   process.kill(pid, 'SIGSTOP');
   const began = performance.now();
-  await system.subscribe(client, 'orders.0');
+  await system.subscribe(client, 'orders.new');
   const ms = performance.now() - began;
   await sleep(1000);
   process.kill(pid, 'SIGCONT');

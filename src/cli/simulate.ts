@@ -19,6 +19,8 @@ export function simulate(options: SimulateOptions, print: (text: string) => void
     throw new CommandError(EXIT.usage, `the rule "${options.without}" applies only to durable history; add --durable`);
   if (isMapRule(options.without) && !options.maps)
     throw new CommandError(EXIT.usage, `the rule "${options.without}" applies only to maps; add --maps`);
+  if (options.gateways && options.durable)
+    throw new CommandError(EXIT.usage, '--gateways does not apply to durable runs; use --durable --profile slow');
   const runSeeds = options.durable ? runDurableSim : runSim;
   const outcome = options.rules ? runRules(RULE_TRIES, print) : runSeeds(options, print);
   if (outcome === 'unknown-rule')

@@ -49,3 +49,9 @@ t.test('Storage settings: are refused without a directory, unless they have thei
   );
   t.strictSame(problemsOf({ storage: loadConfig({}).config.storage }), []);
 });
+
+t.test('Storage settings: a gateway cannot have a directory', async (t) => {
+  const node = { role: 'gateway' };
+  t.strictSame(problemsOf({ node }), []);
+  t.match(problemsOf({ node, storage: { directory: 'data' } }), [/^node.role: cannot be "gateway"/]);
+});

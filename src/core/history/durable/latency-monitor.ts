@@ -9,7 +9,16 @@ import { DURABLE_LATENCY } from '../../features.js';
 import { ofFeature, PeerRequest } from '../../peers/request.js';
 import type { PeerRpc } from '../../peers/rpc.js';
 import type { LocalDisk } from './disk/local-disk.js';
-import { describeLag, isMuchSlower, type Lag, type Latency, maxSlowNodes, median, totalOf } from './model/latency.js';
+import {
+  describeLag,
+  isMuchSlower,
+  type Lag,
+  type Latency,
+  maxSlowNodes,
+  median,
+  secondHighest,
+  totalOf,
+} from './model/latency.js';
 import type { ClusterState } from './roster/cluster-state.js';
 
 interface LatencyReport extends Latency {
@@ -23,7 +32,7 @@ interface LatencyReport extends Latency {
   readonly isConcerned: boolean;
 }
 
-/** Each figure is the median of this many seconds. Reports and concerns expire after the same time. */
+/** Each figure covers this many seconds. Reports and concerns expire after the same time. */
 const WINDOW = 5;
 /** A warning needs this share of `slowReplicaMs`, for this many seconds. */
 const WARNING_SHARE = 0.4;
@@ -118,7 +127,8 @@ export class LatencyMonitor {
   private send(nodeId: string, fields: Omit<LatencyReport, 'from' | 'roundTripMs'>): void {
     const { clock, selfId } = this.context;
     const sentAt = clock.now();
-    const roundTripMs = median(this.roundTrips.get(nodeId) ?? []);
+    // A throttled process responds quickly whenever it happens to run, so the median would understate its delay.
+    const roundTripMs = secondHighest(this.roundTrips.get(nodeId) ?? []);
     this.request.send(nodeId, { ...fields, from: selfId, roundTripMs }, (response, failure) => {
       if (response !== null || failure?.reason === 'timeout')
         this.roundTrips.set(nodeId, withSample(this.roundTrips.get(nodeId) ?? [], clock.now() - sentAt));

@@ -30,6 +30,11 @@ export function median(values: readonly number[]): number {
   return [...values].sort((a, b) => a - b)[(values.length - 1) >> 1] ?? 0;
 }
 
+/** Returns 0 for fewer than two values. */
+export function secondHighest(values: readonly number[]): number {
+  return [...values].sort((a, b) => b - a)[1] ?? 0;
+}
+
 /**
  * Returns how many nodes may be left out for being slow. They must be a minority. They must also be fewer than the replicas
  * of a channel, because one busy channel slows all its replicas, and moving it would only slow other nodes.
