@@ -148,7 +148,7 @@ export class FrameDispatcher {
     }
     if (!peer.outbox.takesData && frames.some(({ kind }) => RESPONSE_KINDS.has(kind)))
       peer.outbox.answered(this.deps.now());
-    this.to.flusher.countSoon(peer);
+    if (peer.inbox.hasCounts) this.to.flusher.countSoon(peer);
   }
 
   private dataFrame(peer: Peer, frame: DataFrame): void {

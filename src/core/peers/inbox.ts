@@ -61,9 +61,13 @@ export class Inbox {
     counts.push(1, success, fail);
   }
 
+  get hasCounts(): boolean {
+    return this.counts.length > 0;
+  }
+
   /** Removes the unsent counts and returns them as a frame, or returns null if there are none. */
   takeCounts(): PublishAck | null {
-    if (this.counts.length === 0) return null;
+    if (!this.hasCounts) return null;
     const frame = { kind: 'publishAck', seq: this.countsFrom, counts: this.counts } as const;
     this.counts = [];
     return frame;

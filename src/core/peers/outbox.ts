@@ -6,8 +6,9 @@
 import type { ControlFrame, DataFrame, Dropped, Frame, NumberedFrame } from '../frames/index.js';
 import type { Tuning } from '../mesh-options.js';
 import { bytesOf, type Message, type Position } from '../message.js';
-import type { LinkId, Links } from '../ports.js';
+import type { Clock, LinkId, Links } from '../ports.js';
 import type { PublishTracker } from './publish-tracker.js';
+import { SharedWrites } from './shared-writes.js';
 
 /** A route entry in the directory or in a lease, which stores the peer's last known subscriber count. */
 export interface Counted {
@@ -79,6 +80,7 @@ export class Outbox {
   private unreported = 0;
   /** The channels of those publishes. Empty if there are more than MAX_NAMED_DROPS publishes. */
   private unreportedChannels: string[] = [];
+  private readonly sharedWrites = new SharedWrites(() => this.wake());
 
   constructor(
     readonly nodeId: string,
@@ -109,6 +111,11 @@ export class Outbox {
   sendUnsequenced(frame: DataFrame): void {
     this.unsequenced.push(frame);
     this.wake();
+  }
+  /** Like `sendUnsequenced`, but the frame may wait briefly for another one. Later data frames do not overtake it. */
+  sendWithNext(frame: DataFrame, clock: Clock): void {
+    this.unsequenced.push(frame);
+    this.sharedWrites.request(clock);
   }
 
   /** Queues a publish. Returns false if the queue is full, in which case the drop is reported to the peer later. */
@@ -164,6 +171,7 @@ export class Outbox {
     while (this.dataFull === null && (this.unsequenced.length > 0 || this.nextToSend <= this.lastSeq)) {
       const batch = restrict(this.unsequenced);
       this.unsequenced = [];
+      this.sharedWrites.written(now);
       const last = Math.min(this.lastSeq, this.nextToSend + BATCH_FRAMES - 1);
       let remainingBytes = BATCH_BYTES;
       while (this.nextToSend <= last && remainingBytes > 0) {

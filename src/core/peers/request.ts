@@ -17,6 +17,8 @@ export interface RequestType<Request, Response> {
   /** Both codecs default to JSON. */
   readonly request?: Codec<Request>;
   readonly response?: Codec<Response>;
+  /** Returns true if the request and its response may each wait briefly to share a write with other frames. */
+  mayWait?(request: Request): boolean;
 }
 
 /** A handler must respond once, synchronously or later. */
@@ -71,7 +73,7 @@ export class PeerRequest<Request, Response> {
     rpc.handle(type.op, (body, reply) => {
       const request = this.requestCodec.decode(body);
       if (request === undefined) throw new MalformedRequest('its body is malformed');
-      handler(request, (response) => reply(true, this.responseCodec.encode(response)));
+      handler(request, (response) => reply(true, this.responseCodec.encode(response), type.mayWait?.(request)));
     });
   }
 
@@ -84,7 +86,8 @@ export class PeerRequest<Request, Response> {
     const failure = this.unsupportedBy(nodeId);
     if (failure !== undefined) return done(null, failure);
     const body = this.requestCodec.encode(request);
-    this.rpc.requestTo(nodeId, this.type.op, body, (outcome) => done(...this.resultOf(nodeId, outcome)));
+    const receive = (outcome: RpcOutcome): void => done(...this.resultOf(nodeId, outcome));
+    this.rpc.requestTo(nodeId, this.type.op, body, receive, this.type.mayWait?.(request));
   }
 
   /**

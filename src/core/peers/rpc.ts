@@ -12,7 +12,9 @@ import type { PeerTable } from './peer-table.js';
 /** A handler throws this error for a request that it does not understand, such as one from a later release. */
 export class MalformedRequest extends Error {}
 
-export type RpcHandler = (body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void) => void;
+/** With `mayWait`, a request or response may wait briefly to share a write with other frames. */
+type Reply = (ok: boolean, body: Uint8Array, mayWait?: boolean) => void;
+export type RpcHandler = (body: Uint8Array, reply: Reply) => void;
 
 /** A request that is waiting for its response. */
 interface PendingRequest {
@@ -46,7 +48,7 @@ export class PeerRpc {
   }
 
   /** Sends a request. `done` is called exactly once, and never synchronously. */
-  request(peer: Peer, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
+  request(peer: Peer, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void, mayWait = false): void {
     const usage = this.usageByPeer.get(peer) ?? { count: 0, bytes: 0 };
     if (peer.session === null) return this.refuse(done, 'unreachable', `not connected to ${peer.nodeId}`);
     if (usage.count >= this.limits.maxPendingRequests || usage.bytes >= this.limits.queueBytes)
@@ -65,16 +67,21 @@ export class PeerRpc {
       deadline: this.ports.clock.now() + this.limits.requestTimeoutMs,
       done,
     });
-    peer.outbox.sendUnsequenced({ kind: 'rpcRequest', id, op, body });
+    this.send(peer, { kind: 'rpcRequest', id, op, body }, mayWait);
     if (!this.timerRunning) this.startTimer(this.limits.requestTimeoutMs);
   }
 
   /** Like `request`, but takes a node ID, which may be this node's. */
-  requestTo(nodeId: string, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
+  requestTo(nodeId: string, op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void, mayWait = false): void {
     if (nodeId === this.peers.selfId) return this.requestSelf(op, body, done);
     const peer = this.peers.find(nodeId);
     if (peer === undefined) this.refuse(done, 'no_such_node', `no node ${nodeId} in this cluster`);
-    else this.request(peer, op, body, done);
+    else this.request(peer, op, body, done, mayWait);
+  }
+
+  private send({ outbox }: Peer, frame: RpcRequest | RpcResponse, mayWait: boolean): void {
+    if (mayWait) outbox.sendWithNext(frame, this.ports.clock);
+    else outbox.sendUnsequenced(frame);
   }
 
   private requestSelf(op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {
@@ -92,8 +99,8 @@ export class PeerRpc {
 
   onRequest(peer: Peer, { id, op, body }: RpcRequest): void {
     const { session } = peer;
-    this.dispatch(op, body, (ok, response) => {
-      if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'rpcResponse', id, ok, body: response });
+    this.dispatch(op, body, (ok, response, mayWait = false) => {
+      if (peer.session === session) this.send(peer, { kind: 'rpcResponse', id, ok, body: response }, mayWait);
     });
   }
 
@@ -101,14 +108,14 @@ export class PeerRpc {
    * Runs a handler. An exception fails only its request, because the caller may repeat the request on every node. A
    * violated invariant is not contained here, because it puts the node's state in doubt.
    */
-  private dispatch(op: string, body: Uint8Array, reply: (ok: boolean, body: Uint8Array) => void): void {
+  private dispatch(op: string, body: Uint8Array, reply: Reply): void {
     const handler = this.handlers.get(op);
     if (handler === undefined) return reply(false, encoder.encode(`unknown request "${op}"`));
     let replied = false;
-    const replyOnce = (ok: boolean, response: Uint8Array): void => {
+    const replyOnce: Reply = (ok, response, mayWait) => {
       if (replied) return;
       replied = true;
-      reply(ok, response);
+      reply(ok, response, mayWait);
     };
     try {
       handler(body, replyOnce);

@@ -73,7 +73,8 @@ export class Consumers {
       publish: history.publishDurable,
       endSubscription: (holder, why) => this.endSubscription(holder, why),
     };
-    const type = { ...ofFeature(CONSUMERS, 'request'), response: OUTCOME_CODEC };
+    const mayWait = (request: Request): boolean => request.op === 'advance' && request.isQuiet === true;
+    const type = { ...ofFeature(CONSUMERS, 'request'), response: OUTCOME_CODEC, mayWait };
     this.registration = service.register<Request, Outcome, ConsumerLeader>(
       type,
       (channels) => new ConsumerLeader(channels, deps),

@@ -52,8 +52,8 @@ export interface Requests {
     readonly watcher?: number;
   };
   readonly keepAlive: { readonly holder: string };
-  /** Acknowledges all messages up to a position. With `holder`, the epoch may be empty. */
-  readonly advance: { readonly position: Position; readonly holder?: string };
+  /** Acknowledges all messages up to a position. With `holder`, the epoch may be empty. `isQuiet` allows a delay. */
+  readonly advance: { readonly position: Position; readonly holder?: string; readonly isQuiet?: boolean };
   /** `lease` is the ID for the leases. Those of the same pull's earlier attempts end and do not count. */
   readonly pull: PullOptions & { readonly lease?: number };
   readonly ack: { readonly ranges: readonly PositionRange[] };

@@ -33,6 +33,8 @@ const SUBSCRIBE_REASONS = {
 const DROPS_MESSAGES =
   'consumers cannot be used with slowConsumerPolicy: drop, because an acknowledgement would cover dropped messages';
 const NOTHING = (): void => {};
+/** A client that acknowledges more often than this may be waiting for each response. */
+const QUIET_MS = 1000;
 const DAY_MS = 86_400_000;
 
 type Done = (outcome: SubscribeOutcome) => void;
@@ -48,6 +50,8 @@ export interface ConsumerSubscription {
   cancelKeepAlive: Cancel;
   /** The last offset that `onAdvance` has received. */
   advancedTo?: number;
+  /** The time at which the last acknowledgement was sent to the leader. */
+  acknowledgedAt: number;
 }
 
 export class ConsumerSubscriptions {
@@ -70,6 +74,7 @@ export class ConsumerSubscriptions {
       acknowledger: new Acknowledger((position, done) => this.advance(subscription, position, done)),
       consumer,
       cancelKeepAlive: NOTHING,
+      acknowledgedAt: Number.NEGATIVE_INFINITY,
     };
     return subscription;
   }
@@ -199,11 +204,14 @@ export class ConsumerSubscriptions {
   }
 
   private advance(
-    { id, holder }: ConsumerSubscription,
+    subscription: ConsumerSubscription,
     position: Position,
     done: (outcome: Outcome<'advance'>) => void,
   ): void {
-    this.leader.send<'advance'>({ op: 'advance', id, holder, position }, (outcome) => {
+    const { id, holder, acknowledgedAt } = subscription;
+    subscription.acknowledgedAt = this.context.clock.now();
+    const isQuiet = subscription.acknowledgedAt - acknowledgedAt >= QUIET_MS;
+    this.leader.send<'advance'>({ op: 'advance', id, holder, position, isQuiet }, (outcome) => {
       this.endIfOutdated(holder, outcome);
       done(outcome);
     });
