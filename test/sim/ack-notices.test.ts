@@ -1,4 +1,4 @@
-/** The nodes that are told when the position of a shared consumer advances. */
+/** The nodes that are notified when the position of a shared consumer advances. */
 import t from 'tap';
 import { AckNotices } from '../../src/core/history/consumers/ack-notices.js';
 import { ConsumerSubscriptions } from '../../src/core/history/consumers/subscriptions.js';

@@ -1,6 +1,6 @@
 import type { DurableSite } from '../../src/sim/durable/durable-cluster.js';
 
-/** Returns a set that collects the IDs of the nodes whose stores are told of a requested deletion. */
+/** Returns a set that collects the IDs of the nodes whose stores are notified of a requested deletion. */
 export function watchDeletions(sites: readonly DurableSite[]): Set<string> {
   const told = new Set<string>();
   for (const { disk, nodeId } of sites) {

@@ -54,7 +54,7 @@ const NO_CHANNELS: ReadonlySet<string> = new Set();
 export class Mesh implements LinkEvents {
   /** Observes the publishes that enter the cluster at this node. It is set only while a trace is running. */
   onPublish: ((channel: string, bytes: number) => void) | null = null;
-  /** Called after the history rules in force have changed. */
+  /** Called after the history rules in effect have changed. */
   onRulesChanged: (() => void) | null = null;
   readonly nodeId: string;
   /** The instance ID: a random number from 1 to 2^31-1. */

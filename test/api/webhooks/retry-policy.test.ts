@@ -28,7 +28,7 @@ t.test('Webhook retries: good jobs pass more bad ones than maxPending', async (t
   atMost(t, delayOf(await hook.flow(30, 1)), 3000, 'delay');
 });
 
-t.test('Webhook retries: the retries of jobs that hang leave room for good ones', async (t) => {
+t.test('Webhook retries: the retries of jobs that hang leave room permanently ones', async (t) => {
   const hook = new WebhookStage();
   hook.publish(24, 'hang');
   await hook.run(60);

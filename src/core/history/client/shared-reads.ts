@@ -1,6 +1,6 @@
 /**
  * Merges identical queries for history, presence and maps, so that their callers share one request, one result and its
- * encodings. A caller never joins a read that has already begun, so its result is as recent as that of a read of its own.
+ * encodings. A caller never joins a read that has already begun, so its result is as recent as that of a separate read.
  */
 import type { Cancel, Clock } from '../../ports.js';
 import { share } from '../../util/shared-value.js';
