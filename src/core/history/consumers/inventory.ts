@@ -3,9 +3,7 @@
  * counts each user's consumers, tells the monitor about those of backends, and finds the cursors of forwarding rules.
  */
 
-import type { ChannelSummary } from '../durable/model/store.js';
-import type { ScanProgress } from '../durable/replication/store-scan.js';
-import type { LedChannels } from '../durable/service/led-channels.js';
+import type { ChannelSummary, LedChannels, ScanProgress } from '../durable/service/led-channels.js';
 import type { LogObserver } from '../leader/group.js';
 import { hasCursors } from './forwarding/cursors.js';
 import type { Monitor } from './monitor.js';

@@ -8,6 +8,8 @@ import { SCAN_PAGE, type ScanProgress, type ScanVisitor } from '../replication/s
 import type { Term } from '../term.js';
 import { LedChannel } from './led-channel.js';
 
+export type { ChannelSummary, ScanProgress };
+
 const NO_ATTACHMENTS: ChannelView['attachments'] = new Map();
 
 /** The newest state of a channel on this node, which need not lead it. */
