@@ -80,6 +80,9 @@ function postWithNode(url: URL, headers: HeaderValues, isDirect: boolean): Post 
         incoming.on('data', (chunk) => (text += chunk)).on('end', () => resolve({ status, retryAfter, text }));
       });
     });
+    // Deno resends a request whose reused connection has closed, which would hide an attempt that may have been executed.
+    if ('Deno' in globalThis)
+      request.once('socket', () => request.once('socket', () => request.destroy(new Error('socket hang up'))));
     request.end(body);
     return { response, abort: () => request.destroy(new Error('the request was aborted')) };
   };
