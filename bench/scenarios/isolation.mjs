@@ -128,13 +128,16 @@ async function room({ cluster, observe, bystanders }) {
   return { ...observed, figures };
 }
 
-async function map({ cluster, observe }) {
+async function fillMap(cluster) {
   let next = 0;
   const fill = async () => {
     while (next < MAP_KEYS)
       await cluster.client.call('map.set', { channel: 'catalog', key: `key-${next}`, data: { price: next++ } });
   };
-  await Promise.all(Array.from({ length: 16 }, fill));
+  await Promise.all(Array.from({ length: 64 }, fill));
+}
+
+async function map({ cluster, observe }) {
   const url = `http://127.0.0.1:${cluster.apis[0]}/v2/map.get?channel=catalog`;
   const observed = await observe(() =>
     withCrowd((ask) => ask('read', { url, connections: MAP_READERS, ms: PHASE_MS })),
@@ -176,6 +179,7 @@ function selectedDisturbances() {
 
 async function measure(workload, names, slowDisk) {
   const { cluster } = workload;
+  if (names.includes('map')) await fillMap(cluster);
   const bystanders = new Bystanders(workload);
   bystanders.start();
   await sleep(1.5 * PHASE_MS);
