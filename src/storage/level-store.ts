@@ -26,6 +26,7 @@ import type { Removals } from './log/removals.js';
 import { SetAsideFile } from './log/set-aside.js';
 import { FileMonitor } from './maintenance/file-monitor.js';
 import { Maintenance, type MaintenanceOptions } from './maintenance/maintenance.js';
+import { findMissedErasures, repairsOf } from './maintenance/missed-erasures.js';
 import { type BackupSource, type BackupSummary, encodePage, writeBackup } from './offline/backup.js';
 import { BackupFileReader } from './offline/backup-files.js';
 import type { ProgressReport } from './offline/progress.js';
@@ -202,6 +203,25 @@ export class LevelStore implements Store {
       this.options.meter.observe('storage_sync_seconds', (performance.now() - startedAt) / 1000);
       synced();
     });
+  }
+
+  /** Applies the erasures that an older release has stored. Call it before any `write`. If it rejects, the store is closed. */
+  async finishMissedErasures(): Promise<void> {
+    const { committer } = this;
+    try {
+      for (const [channel, missed] of await findMissedErasures(this.database))
+        for (const change of repairsOf(this.open(channel), missed))
+          await committer.commit((batch) => this.writer.apply(batch, [change]), this.noteWritten);
+      // The next batch stores the flag, so an interrupted search is repeated.
+      await committer.between(() => {
+        committer.totals = { ...committer.totals, tracksErasures: 1 };
+      });
+    } catch (error) {
+      this.failRead(error);
+    }
+    if (this.failure === null) return;
+    await this.close();
+    throw this.failure;
   }
 
   /** Makes every later `write` wait forever. To the other nodes, this looks like a slow disk. */

@@ -8,7 +8,14 @@ import { checkRoom, createDirectory, namesIn, removeTree, renameSynced, sizeOfFi
 import { holdsStore, NAMES, readFormat, removeLeftovers, writeMarker, writePendingFormat } from './files/layout.js';
 import { linkOrCopy, supportsHardLinks } from './files/links.js';
 import { lockDirectory } from './files/lock.js';
-import { markSynced, markVerified, readSuspicion, readUncheckedStarts, writeUncheckedStarts } from './files/marks.js';
+import {
+  markErasures,
+  markSynced,
+  markVerified,
+  readSuspicion,
+  readUncheckedStarts,
+  writeUncheckedStarts,
+} from './files/marks.js';
 import { LevelStore, type OpenedDatabase, type StoreOptions } from './level-store.js';
 import { Removals } from './log/removals.js';
 import { moveDamagedStore } from './offline/damaged.js';
@@ -50,6 +57,13 @@ export async function openStore(options: OpenOptions): Promise<LevelStore> {
     const store = new LevelStore(opened, unlock, options);
     // If the disk has failed, the first write reports it.
     await orIfFailed(store.measure(), undefined);
+    if (opened.totals.tracksErasures) return store;
+    if (!opened.isVerified)
+      options.log.info(
+        'an older release has used this store, so the node reads it once to finish any missed erasures',
+        { directory },
+      );
+    await store.finishMissedErasures();
     return store;
   } catch (error) {
     return throwStorageError(`cannot open ${directory} (storage.directory)`, directory, error);
@@ -90,6 +104,8 @@ async function prepare(options: OpenOptions): Promise<OpenedDatabase> {
     const wasBypassed = names.includes(NAMES.bypassed);
     const { batch, unsweptLogs, removedBytes } = contents.totals;
     const removals = unsweptLogs + removedBytes > 0 ? await Removals.load(directory, batch) : new Removals();
+    // The first upgrade of a large store must not wait for a search of all its messages.
+    if (!(await markErasures(directory)) && !contents.isVerified) contents.totals.tracksErasures = 1;
     return { ...contents, database, removals, node: readNode(database), wasDamaged, wasBypassed, hasHardLinks };
   } catch (error) {
     await database.close();
@@ -144,7 +160,7 @@ async function recoverInPlace({
  * store replaces a damaged one, the directory of damaged stores records that fact.
  */
 async function create(directory: string): Promise<Contents> {
-  const totals = emptyTotals();
+  const totals = { ...emptyTotals(), tracksErasures: 1 };
   const [pending, path] = [NAMES.pendingDatabase, NAMES.database].map((name) => join(directory, name));
   await writePendingFormat(directory);
   for (const leftover of [pending, path, join(directory, NAMES.format2Database)]) await removeTree(leftover);

@@ -20,7 +20,7 @@ import { callApi, historiesOf, publishSamples, withRelease } from './release-nod
 import { entry, fingerprint, type LogLine, NODE_RECORD, open, reopen, write } from './stores.js';
 
 const FIXTURE = new URL('../fixtures/storage-format-1-0.4.0/data', import.meta.url);
-const USUAL_NAMES = ['db', 'lumesh.format', 'lumesh.lock', 'lumesh.marker'];
+const USUAL_NAMES = ['db', 'lumesh.erasures', 'lumesh.format', 'lumesh.lock', 'lumesh.marker'];
 
 const downgrade = (directory: string) => downgradeStore(directory, () => undefined);
 

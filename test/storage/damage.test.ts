@@ -322,7 +322,13 @@ for (const [name, interrupt] of Object.entries(INTERRUPTIONS)) {
     interrupt((file) => join(directory, file));
     t.equal((await verifyStore(directory)).damage, null);
     t.strictSame(await reopen(directory), INTACT);
-    t.strictSame(readdirSync(directory).sort(), ['db', 'lumesh.format', 'lumesh.lock', 'lumesh.marker']);
+    t.strictSame(readdirSync(directory).sort(), [
+      'db',
+      'lumesh.erasures',
+      'lumesh.format',
+      'lumesh.lock',
+      'lumesh.marker',
+    ]);
   });
 }
 

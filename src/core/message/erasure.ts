@@ -10,6 +10,8 @@ interface Content {
 /** The positions travel to the leader in front of the headers and of a condition. */
 const REQUEST_PREFIX = 'erases ';
 const TOMBSTONE_PREFIX = '{"erased":';
+/** The headers of every eraser and tombstone contain this text. */
+export const ERASURE_TEXT = '"erase';
 const NO_DATA = new Uint8Array(0);
 const NO_OFFSETS: readonly number[] = [];
 

@@ -25,6 +25,7 @@ export const NAMES = {
   format1Database: 'db.v1',
   uncheckedStarts: 'lumesh.unchecked',
   removals: 'lumesh.removals',
+  erasures: 'lumesh.erasures',
   suspect: 'lumesh.suspect',
   bypassed: 'lumesh.bypassed',
   owner: 'lumesh.owner',

@@ -66,6 +66,14 @@ export async function isMarkedSynced(database: string): Promise<boolean> {
   return (await orIfFailed(readFile(join(database, SYNCED), 'utf8'), null)) === (await identityOf(database));
 }
 
+/** Records that a release with erasures has opened the directory. Returns true if one had opened it before. */
+export async function markErasures(directory: string): Promise<boolean> {
+  if ((await namesIn(directory)).includes(NAMES.erasures)) return true;
+  await writeSynced(join(directory, NAMES.erasures), '');
+  await sync(directory);
+  return false;
+}
+
 /** Records that the node has run without this directory. */
 export async function markBypassed(directory: string): Promise<void> {
   await writeSynced(join(directory, NAMES.bypassed), '');

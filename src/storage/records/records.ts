@@ -22,7 +22,7 @@ export interface PageLimits {
 export type Snapshot = ReturnType<Database['snapshot']>;
 type ScanRange = KeyRange & { readonly snapshot?: Snapshot };
 
-const CHECKSUM_BYTES = 4;
+export const CHECKSUM_BYTES = 4;
 /** The CRC-32 of any bytes that are followed by their own CRC-32. */
 const RESIDUE = 0x2144df1c;
 /** A page of up to this size is left to the garbage collector. */

@@ -3,7 +3,7 @@
 import { StoreDamage } from '../files/errors.js';
 import { ByteReader, type ByteWriter } from './bytes.js';
 import { isKind } from './keys.js';
-import { footprintOf, type StoredRecord } from './records.js';
+import { CHECKSUM_BYTES, footprintOf, type StoredRecord } from './records.js';
 
 export const emptyTotals = () => ({
   /** The number of batches written since the store was created. */
@@ -24,6 +24,8 @@ export const emptyTotals = () => ({
   unsweptLogs: 0,
   /** The size of the removed records that no compaction has erased yet. */
   removedBytes: 0,
+  /** 1 if every stored erasure is applied or listed in a head. A release before 0.8.0 drops this field when it writes. */
+  tracksErasures: 0,
 });
 
 export type Totals = ReturnType<typeof emptyTotals>;
@@ -37,9 +39,9 @@ export function writeTotals(writer: ByteWriter, totals: Totals): ByteWriter {
 }
 
 export function decodeTotals(value: Buffer): Totals {
-  const reader = new ByteReader(value);
+  const reader = new ByteReader(value.subarray(0, -CHECKSUM_BYTES));
   const totals = emptyTotals();
-  for (const field of FIELDS) totals[field] = reader.number();
+  for (const field of FIELDS) if (!reader.isAtEnd) totals[field] = reader.number();
   return totals;
 }
 

@@ -59,7 +59,9 @@ export class ReplicaReader {
     const { from, maxBytes, committed } = wanted;
     const { links, context, isIncremental } = this.term;
     const sources = stateOf(replica)?.sources;
-    const nodeId = [...links.keys()].find((one) => (rangeAt(sources?.get(one) ?? [], from)?.to ?? 0) >= committed);
+    const nodeId = [...links.keys()].find(
+      (one) => this.term.appliesErasures(one) && (rangeAt(sources?.get(one) ?? [], from)?.to ?? 0) >= committed,
+    );
     if (nodeId === undefined || !isIncremental) return context.clock.defer(() => done(null));
     const readUpTo = (to: number, own: readonly StoredEntry[]): void =>
       this.request(nodeId, replica, { action: 'readEntries', ...this.nextRequest(replica), ...wanted, to }, (page) =>

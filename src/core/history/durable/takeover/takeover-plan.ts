@@ -58,7 +58,7 @@ export class TakeoverPlanner {
       const isEqual = isSameLog(report, own) && report.holes.length === 0 && report.undelivered === 0;
       if (!replicas.includes(nodeId) && (!isLeaving || (!isEqual && report.writtenTerm >= own.writtenTerm)))
         return false;
-      if (replicas.includes(nodeId) && (!isEqual || this.hasUnfinishedErasure(report))) return false;
+      if (replicas.includes(nodeId) && (!isEqual || this.hasUnfinishedErasure(report, own))) return false;
       if (isEqual) diskIds.push(diskId);
     }
     if (!replicas.every((nodeId) => reports.has(nodeId))) return false;
@@ -72,8 +72,9 @@ export class TakeoverPlanner {
   }
 
   /** Rule E2: equal replicas need a takeover too if they do not know that an erasure is committed. */
-  hasUnfinishedErasure({ lastErasure, committed }: ReplicaSummary): boolean {
-    return lastErasure > committed;
+  hasUnfinishedErasure({ lastErasure, committed }: ReplicaSummary, own: ReplicaSummary): boolean {
+    // An older release reports no marks.
+    return (lastErasure || own.lastErasure) > committed;
   }
 
   plan(channel: string, reports: Reports): TakeoverPlan {
