@@ -3,7 +3,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Member } from '../clients/member.mjs';
-import { atRate, DeviceWorkload, positiveInteger, RATE } from '../lib/device-workload.mjs';
+import { atRate, DeviceWorkload, positiveInteger } from '../lib/device-workload.mjs';
 import { format, higher, lower, percentile, quick } from '../lib/measure.mjs';
 import { cpuOf, untilIdle } from '../lib/process.mjs';
 import { createSlowDisk } from '../lib/slow-disk.mjs';
@@ -11,6 +11,8 @@ import { GATEWAY_ID, NODES, startCentrifugoCluster, startLumeshCluster } from '.
 import { CENTRIFUGO } from '../systems/index.mjs';
 
 const DEVICES = positiveInteger('BENCH_DEVICES', quick ? 200 : 2000);
+/** This is lower than in the other device scenarios, so that two cores have spare time before a disturbance begins. */
+const RATE = positiveInteger('BENCH_RATE', quick ? 20 : 50);
 const MEMBERS = positiveInteger('BENCH_ROOM_MEMBERS', quick ? 200 : 2000);
 /** lumesh sends no join and leave events in a larger room, so its members request none from either system. */
 const MAX_MEMBERS_FOR_EVENTS = 1000;
@@ -216,7 +218,7 @@ const effectsOf = (name) => ({
 export const isolation = {
   title: 'One busy or slow part',
   description:
-    'Three nodes serve 2,000 devices with durable inboxes, 200 publishes per second and 20 logins per second, without retries. Four disturbances follow in turn. First, 2,000 members join one room within 10 seconds, all request its member list at once, and leave. Then 800 connections to one node keep reading a map of 10,000 keys. Next, a gateway without clients freezes. Finally, every sync of one node takes 700 ms, and the measurement begins 30 seconds later. Each figure is that of the publishes or of the logins, whichever is worse. The allowed latency is three times the undisturbed p99, and at least 250 ms.',
+    'Three nodes serve 2,000 devices with durable inboxes, 50 publishes per second and 20 logins per second, without retries. Four disturbances follow in turn. First, 2,000 members join one room within 10 seconds, all request its member list at once, and leave. Then 800 connections to one node keep reading a map of 10,000 keys. Next, a gateway without clients freezes. Finally, every sync of one node takes 700 ms, and the measurement begins 30 seconds later. Each figure is that of the publishes or of the logins, whichever is worse. The allowed latency is three times the undisturbed p99, and at least 250 ms.',
   caveat:
     'Centrifugo runs only the room, and keeps the inboxes in the memory of one Redis server. The room has no join and leave events on either system.',
   systems: [
