@@ -89,7 +89,7 @@ async function manyChannels(system) {
 /** Returns a channel that the fourth node leads once it has joined, so that it serves the channel during the copy. */
 async function channelOfFourthNode() {
   const { ringOf } = await import('../../dist/src/core/history/durable/model/roster.js');
-  const members = [1, 2, 3, 4].map((node) => ({ nodeId: `bench-${node}`, zone: '' }));
+  const members = [1, 2, 3, 4].map((node) => ({ nodeId: `bench-${node}`, diskId: `disk-${node}`, zone: '' }));
   const ring = ringOf({ members, replicas: 3 });
   const isMatch = (channel) => ring.replicas(`orders.${channel}`).join() === 'bench-4,bench-2,bench-3';
   return Array.from({ length: CHANNELS }, (_, channel) => channel).find(isMatch);
