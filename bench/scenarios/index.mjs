@@ -30,6 +30,7 @@ import { publishPauses } from './publish-pauses.mjs';
 import { stalledReplays } from './replay.mjs';
 import { RESTARTS } from './restarts.mjs';
 import { scaleConnections } from './scale-connections.mjs';
+import { scaleInboxes } from './scale-inboxes.mjs';
 import { scaleNodes } from './scale-nodes.mjs';
 import { STORED } from './stored.mjs';
 import { streams } from './streams.mjs';
@@ -58,6 +59,7 @@ export const SCENARIOS = {
   failover,
   'stalled-replays': stalledReplays,
   streams,
+  'scale-inboxes': scaleInboxes,
   'scale-nodes': scaleNodes,
   'scale-connections': scaleConnections,
 };

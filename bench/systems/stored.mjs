@@ -13,9 +13,13 @@ if (!(SCALE > 0)) throw new Error(`BENCH_SCALE must be a positive number, such a
 /** Applies BENCH_SCALE to a number of messages, channels, clients or seconds. */
 export const scaled = (count) => Math.ceil(count * SCALE);
 
-/** Resolves when the cluster has settled. One more node can be added with `startNode(nodes)`. */
+/**
+ * Starts `nodes` nodes with disks and then the gateways, and resolves when the cluster has settled. Without gateways, one
+ * more node can be added with `startNode(nodes)`.
+ */
 export async function startStored({
   nodes = 3,
+  gateways = 0,
   settings = {},
   server = {},
   size = 100_000_000,
@@ -26,11 +30,12 @@ export async function startStored({
   const settingsOf = (node) => ({
     history,
     'cluster.profile': '',
-    'storage.directory': directories[node],
-    'storage.bootstrap': nodes,
+    ...(gateways > 0 && node >= nodes
+      ? { 'node.role': 'gateway' }
+      : { 'storage.directory': directories[node], 'storage.bootstrap': nodes }),
     ...settings,
   });
-  const lumesh = await startLumesh(nodes, settingsOf, { maxBackpressureBytes: undefined, ...server }, 1);
+  const lumesh = await startLumesh(nodes + gateways, settingsOf, { maxBackpressureBytes: undefined, ...server }, 1);
   const get = (node, path) => fetch(`http://127.0.0.1:${lumesh.apis[node]}${path}`);
   const peaks = [];
   const sampler = setInterval(() => {
@@ -52,7 +57,8 @@ export async function startStored({
     /** Waits until `count` nodes have settled on one roster. Resolves with their storage status, by node number. */
     settled(count = nodes) {
       const check = async () => {
-        const { r: rows } = await (await get(0, '/v1/storage')).json();
+        const { r: members } = await (await get(0, '/v1/storage')).json();
+        const rows = members?.filter(({ state }) => state !== 'disabled');
         const isSettled = ({ state, storage }) =>
           state === 'settled' && storage.members.length === count && storage.missing.length === 0;
         if (rows?.length !== count || !rows.every(isSettled)) return null;
