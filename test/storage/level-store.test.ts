@@ -151,7 +151,7 @@ t.test(
     const { batch, lastLogId, ...totals } = await checkRecords(database, 0).finally(() => database.close());
     t.strictSame(
       Object.entries(totals).filter(([, value]) => value !== 0),
-      [],
+      [['tracksErasures', 1]],
     );
   },
 );

@@ -58,7 +58,8 @@ export function applyChange(log: SimLog | undefined, change: ChannelChange, save
         entries.set(operation.from + i, entry);
       }
     } else if (operation.kind === 'erase') {
-      for (const offset of operation.offsets) entries.set(offset, tombstoneOf(entries.get(offset)!));
+      for (const offset of operation.offsets)
+        if (entries.has(offset)) entries.set(offset, tombstoneOf(entries.get(offset)!));
     } else if (operation.kind === 'setAside') {
       for (const [offset, entry] of log?.entries ?? [])
         if (offset >= operation.from && offset <= operation.to && entry.time > operation.since)
