@@ -421,3 +421,21 @@ t.test('Exceptions: a merge ends an unseen epoch only if it began before the par
   t.strictSame([failures(true), failures(false)], [[], [RECOVERABLE]]);
   t.strictSame(runSeed(1603, { patterns: true, history: true, presence: true, zones: true }).violations, []);
 });
+
+t.test('Exceptions: a replica that a new node replaces causes a partition only if it still has its copy', async (t) => {
+  for (const hasHandedOver of [false, true]) {
+    const scene = new Scene();
+    const { cluster, views, oracle, history } = scene.sim;
+    const isOnVictim = (channel: string): boolean =>
+      cluster.nodes.some(({ mesh }) => mesh.replicasOf(channel).includes(scene.victim.nodeId));
+    const channels = history!.channels.filter(isOnVictim);
+    for (const channel of channels) scene.publishTexts(0, channel, 'one');
+    cluster.start(cluster.addSite(), [scene.site(0)]);
+    scene.until('a channel has moved in every view', () => !channels.every(isOnVictim));
+    const moved = channels.find((channel) => !isOnVictim(channel))!;
+    if (hasHandedOver) scene.run(5000);
+    cluster.accuse(scene.site(0), scene.site(VICTIM));
+    scene.run(1000);
+    t.equal(views.wasPartitioned(moved, 0, oracle.moment()), !hasHandedOver);
+  }
+});

@@ -18,7 +18,7 @@ interface Removal {
   readonly absence: Absence;
   /** The moment at which both nodes again had a sync barrier from each other. */
   syncedAt: Moment;
-  /** The streams of which `lost` was a replica, in the view of any node, before that moment. */
+  /** The streams that `lost` held, or of which it was a replica in the view of any node before that moment. */
   readonly streams: Set<string>;
 }
 
@@ -42,17 +42,21 @@ export class Splits {
   ) {}
 
   /** Records a removal. Call it before `viewChanged`, so that the view before the removal counts. */
-  removed(by: SimNode, lost: SimNode, absence: Absence, held: readonly string[] = []): void {
-    const removal = { by, lost, absence, syncedAt: NEVER, streams: new Set(held) };
+  removed(by: SimNode, lost: SimNode, absence: Absence): void {
+    const removal = { by, lost, absence, syncedAt: NEVER, streams: new Set(this.heldBy(lost)) };
     this.removals.push(removal);
     this.unsynced.add(removal);
     for (const [node, replicas] of this.replicas) if (node.alive) addStreams(removal, replicas);
   }
 
-  /** A leaving node is no longer on the ring, but it remains a replica of the streams that it has not handed over. */
+  /** A leaving node is no longer on the ring, so its removal matters only if it still has a copy. */
   removedWhileLeaving(by: SimNode, lost: SimNode, absence: Absence): void {
-    const held = this.streams.filter((stream) => lost.mesh.explainHistory(stream)?.copy);
-    if (held.length > 0) this.removed(by, lost, absence, held);
+    if (this.heldBy(lost).length > 0) this.removed(by, lost, absence);
+  }
+
+  /** A node remains a replica of a stream until it has handed over its copy, even if the ring has moved the stream. */
+  private heldBy(node: SimNode): string[] {
+    return this.streams.filter((stream) => node.mesh.explainHistory(stream)?.copy);
   }
 
   /**
