@@ -63,8 +63,9 @@ const LOG_LEVELS: ReadonlyMap<string, string> = new Map([
   ['none', 'error'],
 ]);
 
-/** Centrifugo also reads these strings as booleans. */
-const QUOTED_FALSE = /^(false|f|0)$/i;
+/** Centrifugo also reads quoted booleans. */
+const TRUE = /^(true|t|1)$/i;
+const FALSE = /^(false|f|0|)$/i;
 const FLAG = /[._](enabled|insecure|presence|join_leave|compression|auto_cache_recover|allow_\w+)$/;
 
 interface Namespace {
@@ -79,7 +80,7 @@ type Rule = { readonly channels: readonly string[] } & Readonly<Record<string, u
 class Converter implements Source {
   private readonly used = new Set<string>();
   private readonly reasons = new Map<string, string>();
-  private readonly unknown: string[] = [];
+  private readonly unknown = new Set<string>();
   private readonly warnings: string[] = [];
   private readonly options = new Map<string, unknown>();
   private readonly namespaces: Namespace[] = [];
@@ -96,6 +97,9 @@ class Converter implements Source {
   }
 
   convert(): Conversion {
+    for (const [path, value] of this.values)
+      if (FLAG.test(path) && !this.peek(path) && !FALSE.test(String(value ?? '')))
+        this.reject(path, 'expected true or false');
     const token = this.mapped(TOKEN_SETTINGS, 'client.token.');
     if (this.take('client.subscription_token.enabled')) {
       this.option('subscription_token_hmac_secret', this.take('client.subscription_token.hmac_secret_key'));
@@ -115,10 +119,10 @@ class Converter implements Source {
       const known = this.reasons.get(path);
       if (known === undefined && (this.used.has(path) || !this.peek(path) || ALWAYS_ON.test(path))) continue;
       const reason = known ?? reasonToOmit(path);
-      if (reason === undefined) this.unknown.push(path);
+      if (reason === undefined) this.unknown.add(path);
       dropped.set(path, reason ?? describeUnknown(path));
     }
-    return { settings, dropped, unknown: this.unknown, warnings: this.warnings };
+    return { settings, dropped, unknown: [...this.unknown], warnings: this.warnings };
   }
 
   private logging(): Record<string, unknown> {
@@ -246,7 +250,8 @@ class Converter implements Source {
   }
 
   private history(): Record<string, unknown> {
-    const isCache = (path: string): boolean => this.take(`${path}force_recovery_mode`) === 'cache';
+    const isCache = (path: string): boolean =>
+      this.oneOf(`${path}force_recovery_mode`, ['stream', 'cache']) === 'cache';
     const hasDelta = (path: string): boolean => this.list(`${path}allowed_delta_types`).includes('fossil');
     const isAutomatic = (path: string): unknown => this.take(`${path}auto_cache_recover`) && isCache(path);
     this.option('delta', this.patterns('allowed_delta_types', hasDelta).join(' '));
@@ -331,6 +336,12 @@ class Converter implements Source {
     this.reasons.set(path, reason);
   }
 
+  /** Drops a setting whose value is invalid, which makes the migration fail. */
+  reject(path: string, reason: string): void {
+    this.drop(path, reason);
+    this.unknown.add(path);
+  }
+
   warn(text: string): void {
     if (!this.warnings.includes(text)) this.warnings.push(text);
   }
@@ -351,9 +362,15 @@ class Converter implements Source {
     const parts = [...String(text).matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g)];
     if (parts.map(([part]) => part).join('') === text)
       return parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNIT_MS[unit], 0) / 1000;
-    this.drop(path, 'expected a duration such as "300s"');
-    this.unknown.push(path);
+    this.reject(path, 'expected a duration such as "300s"');
     return undefined;
+  }
+
+  oneOf(path: string, choices: readonly string[]): string | undefined {
+    const value = this.take(path);
+    const choice = choices.find((one) => one === value);
+    if (choice !== value) this.reject(path, `expected ${choices.join(' or ')}`);
+    return choice;
   }
 
   private list(path: string): string[] {
@@ -371,7 +388,7 @@ class Converter implements Source {
    */
   peek(path: string): unknown {
     const value = this.values.get(path);
-    if (FLAG.test(path) && QUOTED_FALSE.test(String(value))) return undefined;
+    if (FLAG.test(path)) return TRUE.test(String(value)) || undefined;
     return (Array.isArray(value) && value.length === 0) || value === '0s' ? undefined : value || undefined;
   }
 }

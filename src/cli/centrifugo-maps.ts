@@ -2,12 +2,14 @@
 import { MAX_MEMORY_SIZE } from '../config/history-schema.js';
 import { MIN_MAP_SIZE } from '../config/map-validation.js';
 
-/** The Centrifugo configuration. `take` and `seconds` mark a setting as converted, and `peek` does not. */
+/** The Centrifugo configuration. `take`, `seconds` and `oneOf` mark a setting as converted, and `peek` does not. */
 export interface Source {
   peek(path: string): unknown;
   take(path: string): unknown;
   seconds(path: string): number | undefined;
+  oneOf(path: string, choices: readonly string[]): string | undefined;
   drop(path: string, reason: string): void;
+  reject(path: string, reason: string): void;
   warn(text: string): void;
 }
 
@@ -17,7 +19,7 @@ const CLIENT_KEYS: Readonly<Record<string, string>> = { client_id: 'client', use
 export function convertMap(source: Source, path: string): { size: number; durable?: true; map: object } {
   source.take(`${path}subscription_type`);
   const at = `${path}map.`;
-  const isPersistent = source.take(`${at}mode`) === 'persistent';
+  const isPersistent = source.oneOf(`${at}mode`, ['ephemeral', 'recoverable', 'persistent']) === 'persistent';
   const isDurable = isPersistent && /^(redis|postgres)$/.test(String(source.peek('map_broker.type')));
   const keyTtlSeconds = isPersistent ? undefined : source.seconds(`${at}key_ttl`);
   const changes = Math.max(MIN_MAP_SIZE, Number(source.take(`${at}stream_size`) ?? 0));
@@ -26,7 +28,7 @@ export function convertMap(source: Source, path: string): { size: number; durabl
   const givenKey = source.take(`${at}client_key`);
   const clientKey = givenKey === undefined ? undefined : CLIENT_KEYS[String(givenKey)];
   const isKeyKnown = givenKey === undefined || clientKey !== undefined;
-  if (!isKeyKnown) source.drop(`${at}client_key`, 'expected client_id or user_id, so clients cannot write');
+  if (!isKeyKnown) source.reject(`${at}client_key`, 'expected client_id or user_id, so clients cannot write');
   const clients = isKeyKnown ? clientWrites(source, at) : [];
   const leaves = source.take(`${at}remove_client_on_unsubscribe`);
   const removeOnLeave = leaves && keyTtlSeconds && clientKey !== 'user';

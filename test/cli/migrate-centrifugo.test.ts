@@ -251,12 +251,16 @@ t.test('Migrate: converts the log level, and the permissions of an insecure conf
   }
 });
 
-t.test('Migrate: fails for a misspelled key, a misplaced key and an invalid duration', async (t) => {
+t.test('Migrate: fails for a misspelled key, a misplaced key and an invalid value', async (t) => {
   for (const [path, value] of Object.entries({
     'client.token.audiense': 'shop',
     'channel.allow_subscribe_for_client': true,
     token_hmac_secret_key: 'from version 5',
     'channel.without_namespace.history_ttl': '1 day',
+    'channel.without_namespace.allow_publish_for_client': 'no',
+    'channel.without_namespace.force_recovery_mode': 'cach',
   }))
     await t.rejects(convert(t, { client: { token }, [path]: value }), { code: 1, message: `not understood: ${path};` });
+  const channel = { without_namespace: { subscription_type: 'map', map: { mode: 'persistant', client_key: 'user' } } };
+  await t.rejects(convert(t, { client: { token }, channel }), { code: 1, message: /map\.mode, .*map\.client_key;/ });
 });
