@@ -5,6 +5,7 @@ import { once } from 'node:events';
 import { chmodSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Centrifuge } from 'centrifuge';
+import type { Page } from 'playwright-core';
 import t from 'tap';
 import { Agent, fetch } from 'undici';
 import { WebSocket } from 'ws';
@@ -144,6 +145,9 @@ t.test(
         t.teardown(() => browser.close());
         const page = await browser.newPage({ viewport: { width: 800, height: 560 } });
         await page.goto(url);
+        const emptyText = (page: Page) =>
+          page.evaluate("getComputedStyle(document.querySelector('#orders'), '::before').content");
+        await until(async () => (await emptyText(page)) === '"You have no orders yet."');
         for (const item of ['Teapot', '<b>Cups</b>', 'Kettle with a whistle, in stainless steel'])
           await placeOrder(page, item);
         await finishOrder(page, 'Teapot', 'Cancel');
@@ -160,6 +164,16 @@ t.test(
         t.strictSame(await notices(page), ['Shipped: <b>Cups</b>']);
         t.equal(await phone.evaluate('document.documentElement.scrollWidth'), 360);
         if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/orders.png` });
+
+        const refused = await browser.newPage();
+        await refused.route(/\/session/, (route) => route.fulfill({ status: 503, body: 'No session.' }));
+        await refused.goto(url);
+        await refused.getByText('No session.').waitFor();
+        t.equal(
+          await emptyText(refused),
+          'none',
+          'a page without a connection does not claim that there are no orders',
+        );
 
         const { user } = await (await page.request.post(`${url}/session`)).json();
         await api('/v2/consumers.delete', {

@@ -88,7 +88,9 @@ async function markAsRead() {
 }
 
 /** Subscribes, and shows failures in `output`. centrifuge-js retries after `error`, but not after `unsubscribed`. */
-function subscribe(subscription, output) {
+function subscribe(subscription, list, output) {
+  // Only a current list may say that it is empty.
+  subscription.on('state', ({ newState }) => list.classList.toggle('current', newState === 'subscribed'));
   const show = (cause, next) => (output.textContent = `This list is not up to date (${cause}). ${next}`);
   subscription.on('error', ({ error }) => show(error.message, 'Retrying…'));
   subscription.on('unsubscribed', ({ reason }) => show(reason, 'Reload the page to try again.'));
@@ -104,6 +106,6 @@ find('form').onsubmit = (event) => {
 };
 find('form button').disabled = false;
 
-subscribe(orders, find('#orders-error'));
-subscribe(inbox, find('#inbox-error'));
+subscribe(orders, find('#orders'), find('#orders-error'));
+subscribe(inbox, find('#inbox'), find('#inbox-error'));
 client.connect();
