@@ -84,7 +84,7 @@ t.test(
     await call('consumers.release', { ...pool, leases: [(await pull())[0].lease], error: '<b>no such mailbox</b>' });
     await page.fill('#consumers input[name=user]', '');
     await open('overview', 'The pool sender on mail has 1 dead letter;');
-    for (const user of ['cy', 'dee', 'eve', 'fay']) {
+    for (const user of ['cy', 'dee', 'eve', 'edce584961b548211cbc1fc7ad39d07a']) {
       const client = await openWith(node, await tokenOf(user));
       for (let i = 0; i < 8; i++)
         await client.request({ op: 'subscribe', channel: `user:${user}`, consumer: `tab-${i}` });
@@ -105,6 +105,10 @@ t.test(
     }
     await page.getByRole('button', { name: 'Show 24 more' }).click();
     await until(async () => (await column('subscription', 'User')).length === 34, 'all devices are listed');
+    const overflow = page
+      .locator('[data-type=subscription] .frame')
+      .evaluate((one) => one.scrollWidth - one.clientWidth);
+    t.equal(await overflow, 0, 'a long user ID hides no column');
     for (const name of ['Retry', 'Retry 1 job?']) await page.getByRole('button', { name }).click();
     await open('consumers', 'Retried 1 dead letter.');
     t.equal((await pull())[0].retryOf.error, '<b>no such mailbox</b>');

@@ -54,7 +54,7 @@ const SECTIONS = {
     about: 'Clients and backends that subscribe',
     columns: [
       ...NAME_COLUMNS,
-      column('User', 'user', ({ user }) => user || '–', null),
+      column('User', 'user', ({ user }) => element('span', { class: 'wrap' }, user || '–'), null),
       ...LAG_COLUMNS,
       ...LAST_COLUMNS,
     ],
