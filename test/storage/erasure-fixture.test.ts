@@ -4,29 +4,33 @@ import t from 'tap';
 import { temporaryDirectory } from '../directories.js';
 import { embeddedNode, failure } from '../library/embedded.js';
 import { until } from '../until.js';
-import { open } from './stores.js';
+import { type LogLine, open } from './stores.js';
 
-t.test('Stored erasures: a node skips the tombstone of the fixture, and finishes its last erasure', async (t) => {
-  const directory = temporaryDirectory(t);
-  cpSync(new URL('../fixtures/erasure/data', import.meta.url), directory, { recursive: true });
-  const store = await open(directory);
-  t.hasStrict(store.open('room').head, {
-    marks: { purgedBefore: 2, detachedRevision: 0, lastErasure: 5 },
-    erasures: [{ by: 5, target: 4 }],
+for (const fixture of ['data', 'data-0.8.0'])
+  t.test(`Stored erasures: a node skips the tombstone in ${fixture}, and finishes its last erasure`, async (t) => {
+    const directory = temporaryDirectory(t);
+    cpSync(new URL(`../fixtures/erasure/${fixture}`, import.meta.url), directory, { recursive: true });
+    // A search for missed erasures would rebuild the head's fields, and a store that counts as large logs that search.
+    const lines: LogLine[] = [];
+    const store = await open(directory, lines, { maxVerifiedBytes: 0 });
+    t.notMatch(JSON.stringify(lines), /missed erasures/);
+    t.hasStrict(store.open('room').head, {
+      marks: { purgedBefore: 2, detachedRevision: 0, lastErasure: 5 },
+      erasures: [{ by: 5, target: 4 }],
+    });
+    await store.close();
+    const node = await embeddedNode(t, {
+      node: { id: 'node-1' },
+      storage: { directory },
+      history: [{ channels: ['room'], durable: true, ttlSeconds: 0 }],
+    });
+    await until(async () => (await failure(node.history('room'))) === null);
+    t.hasStrict(await node.publish('room', 'original', { idempotencyKey: 'once' }), { duplicate: true });
+    t.strictSame(
+      (await node.history('room')).messages.map((message) => message.text()),
+      ['kept', 'deleted'],
+    );
   });
-  await store.close();
-  const node = await embeddedNode(t, {
-    node: { id: 'node-1' },
-    storage: { directory },
-    history: [{ channels: ['room'], durable: true, ttlSeconds: 0 }],
-  });
-  await until(async () => (await failure(node.history('room'))) === null);
-  t.hasStrict(await node.publish('room', 'original', { idempotencyKey: 'once' }), { duplicate: true });
-  t.strictSame(
-    (await node.history('room')).messages.map((message) => message.text()),
-    ['kept', 'deleted'],
-  );
-});
 
 t.test('Retention: only a durable rule can have no time limit', async (t) => {
   await t.rejects(embeddedNode(t, { history: [{ channels: ['room'], ttlSeconds: 0 }] }), /ttlSeconds.*durable: true/);
