@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
+import { gzipSync } from 'node:zlib';
 import { buildSync } from 'esbuild';
 import { Lumesh } from 'lumesh-client';
 import { Chat, checkName, Refusal } from './chat.mjs';
@@ -24,6 +25,11 @@ const [script] = buildSync({
   minify: true,
   write: false,
 }).outputFiles;
+/** On a slow link, the script takes longer to load than all of the chat's data, so it is compressed. */
+const scriptResponse = {
+  headers: { 'content-type': 'text/javascript', 'content-encoding': 'gzip' },
+  body: gzipSync(script.contents),
+};
 
 /** The user ID of each session cookie. */
 const sessions = new Map();
@@ -34,7 +40,7 @@ const chat = new Chat(lumesh, { secret: SECRET, ttlSeconds: Number(TOKEN_SECONDS
 
 const publicRoutes = {
   'GET /': () => ({ headers: { 'content-type': 'text/html' }, body: page }),
-  'GET /app.js': () => ({ headers: { 'content-type': 'text/javascript' }, body: script.text }),
+  'GET /app.js': () => scriptResponse,
   // For the example only. A real backend checks a password here.
   async 'POST /sign-in'({ form }) {
     const user = checkName(form.get('user'));
