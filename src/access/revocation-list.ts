@@ -27,6 +27,14 @@ export type Revocation = Readonly<z.output<typeof revocationRecord>>;
 /** Records are grouped by a hash of the user ID, so that two nodes exchange only the groups that differ. */
 export const BUCKETS = 256;
 
+/**
+ * All nodes remove expired records at the multiples of this interval. Otherwise, their lists would always differ, and each
+ * expiry would make them exchange a whole bucket.
+ */
+const REMOVAL_INTERVAL_MS = 10_000;
+/** The difference between the nodes' clocks that causes no such exchange. */
+const REMOVAL_MARGIN_MS = 1000;
+
 const hashOf = (text: string): bigint => createHash('sha256').update(text).digest().readBigUInt64BE();
 
 const recordHash = ({ user, revokedAt, expiresAt, undoneUpTo, keepUntil }: Revocation): bigint =>
@@ -47,6 +55,7 @@ export function combine(a: Revocation, b: Revocation): Revocation {
 export class RevocationList {
   private readonly records = new Map<string, Revocation>();
   private readonly buckets = Array.from({ length: BUCKETS }, () => ({ users: new Set<string>(), digest: 0n }));
+  private removedUpTo = 0;
 
   /** `now` returns the Unix time in milliseconds. */
   constructor(private readonly now: () => number = Date.now) {}
@@ -54,6 +63,15 @@ export class RevocationList {
   /** The number of records, including the undone ones. */
   get size(): number {
     return this.records.size;
+  }
+
+  /** True if a node with a slightly different clock may be on the other side of a removal. */
+  get isNearRemoval(): boolean {
+    return (this.now() + REMOVAL_MARGIN_MS) % REMOVAL_INTERVAL_MS < 2 * REMOVAL_MARGIN_MS;
+  }
+
+  private get lastRemovalTime(): number {
+    return Math.floor(this.now() / REMOVAL_INTERVAL_MS) * REMOVAL_INTERVAL_MS;
   }
 
   get(user: string): Revocation | undefined {
@@ -100,7 +118,7 @@ export class RevocationList {
 
   /** Returns true if the list changed. */
   merge(record: Revocation): boolean {
-    if (record.keepUntil <= this.now()) return false;
+    if (record.keepUntil <= this.lastRemovalTime) return false;
     const known = this.records.get(record.user);
     const merged = known === undefined ? record : combine(known, record);
     const difference = recordHash(merged) ^ (known === undefined ? 0n : recordHash(known));
@@ -111,17 +129,17 @@ export class RevocationList {
     return difference !== 0n;
   }
 
-  /** Returns true if a record was removed. */
-  removeExpired(): boolean {
-    const [now, before] = [this.now(), this.size];
+  /** Scans the list at most once per interval. */
+  removeExpired(): void {
+    if (this.removedUpTo === this.lastRemovalTime) return;
+    this.removedUpTo = this.lastRemovalTime;
     for (const record of this.records.values()) {
-      if (record.keepUntil > now) continue;
+      if (record.keepUntil > this.removedUpTo) continue;
       const bucket = this.buckets[bucketOf(record.user)];
       this.records.delete(record.user);
       bucket.users.delete(record.user);
       bucket.digest ^= recordHash(record);
     }
-    return this.size < before;
   }
 
   /** Returns a hash of one bucket or of the whole list. It is "0" if there are no records. */

@@ -21,7 +21,8 @@ t.test('RevocationList: covers earlier tokens until it expires, and then forgets
   t.notOk(list.covers('bob', 0));
   now = 6000;
   t.notOk(list.covers('ann', 0));
-  t.ok(list.removeExpired());
+  now = 10_000;
+  list.removeExpired();
   t.notOk(list.merge(record), 'an expired record is not accepted again');
   t.strictSame([list.size, list.digest()], [0, '0']);
 });
@@ -41,7 +42,7 @@ t.test('RevocationList: an undo wins over the revocations that it saw, but not o
 
   t.equal(revoke(a, 'ann', 10).expiresAt, now + 10, 'the undone revocation does not prolong a new one');
   t.equal(revoke(a, 'bob', 10).expiresAt, 101_001, 'a revocation in effect is not shortened');
-  now += 50;
+  now += 10_000;
   a.removeExpired();
   copy(b, a);
   t.notOk(a.covers('ann', 0), 'a node that missed the undo does not bring the first revocation back');
@@ -62,14 +63,14 @@ t.test('RevocationList: copies converge, and a revocation holds unless a later u
     node: fc.nat(2),
     other: fc.nat(2),
     user: fc.constantFrom('ann', 'bob'),
-    ttlMs: fc.integer({ min: 1, max: 60 }),
+    ttlMs: fc.integer({ min: 1, max: 60_000 }),
   });
   const property = fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
     let now = 1;
     const lists = [0, 1, 2].map(() => new RevocationList(() => now));
     const expected = new Map<string, Revocation>();
     for (const { action, node, other, user, ttlMs } of steps) {
-      now++;
+      now += 1000;
       const list = lists[node];
       list.removeExpired();
       const undo = list.undoOf(user);

@@ -76,7 +76,7 @@ t.test(
     const backup = new BackupFileReader(directory);
     t.teardown(() => backup.close());
     const parts = [(await backup.next()).data];
-    now += 10;
+    now += 10_000;
     lists.sessions.removeExpired();
     const compaction = file.compactIfDue();
     for (const sid of names('new', 10)) await revoke([sid]);

@@ -51,9 +51,8 @@ export class LocalRevocations {
     return this.next;
   }
 
-  /** Removes expired records, retries a write that failed, and compacts the file. */
+  /** Retries a write that failed, and compacts the file. */
   maintain(): void {
-    for (const list of Object.values(this.revocations.lists)) list.removeExpired();
     if (this.hasFailed) void this.apply('users', []);
     else
       this.file

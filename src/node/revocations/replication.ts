@@ -97,6 +97,7 @@ export class RevocationReplication {
       }),
       get: this.define('get', (user) => [list.get(user)].filter((record) => record !== undefined)),
       compare: this.define('compare', (digest) => {
+        list.removeExpired();
         beforeCompare();
         return digest === list.digest() ? [] : Array.from({ length: BUCKETS }, (_, bucket) => list.digest(bucket));
       }),
@@ -147,11 +148,12 @@ export class RevocationReplication {
     return remaining().map(({ nodeId }) => nodeId);
   }
 
-  /** Compares the list with every peer that has connected since the last call, and with one other peer in turn. */
+  /** Removes expired records. Compares the list with every peer that has connected since the last call, and with one other in turn. */
   repair(): void {
+    this.list.removeExpired();
     const peers = this.peers();
     this.fetched = new Set(peers.map(({ boot }) => boot).filter((boot) => this.fetched.has(boot)));
-    const turn = this.round++ % peers.length;
+    const turn = this.list.isNearRemoval ? null : this.round++ % peers.length;
     for (const [i, peer] of peers.entries()) if (i === turn || !this.fetched.has(peer.boot)) void this.fetchOnce(peer);
   }
 
@@ -178,11 +180,13 @@ export class RevocationReplication {
     if (this.mesh.membersLacking(this.feature).includes(nodeId)) return true;
     const digests = await this.send(nodeId, 'compare', list.digest());
     if (digests === null) return false;
+    // A bucket that changes during the fetch no longer matches its digest, although the peer has received the same change.
+    const differs = digests.map((digest, bucket) => digest !== '0' && digest !== list.digest(bucket));
     // Concurrent fetches begin at different buckets, so each skips those that the others have completed.
     const start = Math.floor(Math.random() * BUCKETS);
     for (let i = 0; i < digests.length; i++) {
       const bucket = (start + i) % digests.length;
-      let hasMore = digests[bucket] !== '0' && digests[bucket] !== list.digest(bucket);
+      let hasMore = differs[bucket] && digests[bucket] !== list.digest(bucket);
       for (let after = ''; hasMore; ) {
         const page = await this.send(nodeId, 'read', { bucket, after });
         if (page === null) return false;
