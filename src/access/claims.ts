@@ -43,7 +43,8 @@ export function trimClaims(claims: Claims, paths: readonly string[]): Claims {
   let spare = SPARE_LENGTH;
   const trimmed = (value: unknown, path: string): unknown => {
     if (paths.includes(path) || (typeof value !== 'string' && typeof value !== 'object')) return value;
-    if (isObject(value) && paths.some((one) => one.startsWith(`${path}.`))) return trimMembers(value, `${path}.`);
+    // Only an object can have the member that a rule names. Marking another value as discarded would ask for the token again.
+    if (paths.some((one) => one.startsWith(`${path}.`))) return isObject(value) ? trimMembers(value, `${path}.`) : null;
     const { length } = typeof value === 'string' ? value : stringifyBigIntJson(value);
     if (length > spare) return DISCARDED;
     spare -= length;

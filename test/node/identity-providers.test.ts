@@ -1,6 +1,6 @@
 /** Tokens in the forms that identity providers issue. */
 import t from 'tap';
-import { trimClaims } from '../../src/access/claims.js';
+import { isDiscarded, trimClaims } from '../../src/access/claims.js';
 import { TokenLifetimes } from '../../src/access/token-lifetimes.js';
 import { token as signToken } from '../../src/cli/token.js';
 import { Client, loadSettings, startMesh, startNode } from './cluster.js';
@@ -97,6 +97,7 @@ t.test('Claims: a connection keeps a large claim only if a rule names it', async
   t.strictSame(kept([]), { a: 'x' });
   t.strictSame(kept(['groups', 'b.c']), { groups, a: 'x', b: { c: 'y' } });
   t.strictSame(kept(['b.groups']), { a: 'x', b: { groups, c: 'y' } });
+  t.notOk(isDiscarded(trimClaims({ groups }, ['groups.id']), 'groups.id'), 'a new token would not have it either');
 });
 
 t.test('Claims: a client reconnects if a reloaded rule needs a claim that was not kept', async (t) => {
