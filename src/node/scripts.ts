@@ -10,7 +10,7 @@ import { packagePath } from '../runtime/package-path.js';
 import type { ScriptConnection, ScriptHost } from '../scripting/host.js';
 import { firstMessages } from '../scripting/map-state.js';
 import { createScript, type Script } from '../scripting/script.js';
-import { namedChannelsOf } from './clients/client-permissions.js';
+import { namedChannelsOf, reachesBackendOnly } from './clients/client-permissions.js';
 import type { ClientRouter } from './clients/client-router.js';
 import type { SubscriptionDispatch } from './clients/subscription-dispatch.js';
 import type { CleanupStack } from './lifecycle/cleanup-stack.js';
@@ -64,7 +64,7 @@ export function createScriptHost(
     channelsOf: (connection) => namedChannelsOf(mesh, connection),
     maps: mesh.maps,
     isDurable: mesh.isDurable.bind(mesh),
-    isBackendOnly: (channel) => mesh.backendOnlyChannels.has(channel),
+    isBackendOnly: (channel) => reachesBackendOnly(mesh, channel),
     positionOf: mesh.positionOf.bind(mesh),
     history: mesh.history.bind(mesh),
     acknowledge: mesh.acknowledge.bind(mesh),

@@ -39,7 +39,7 @@ export interface ScriptHost
   readonly meter: Meter;
   /** Returns true if the channel's history is stored on disk. A host without a cluster omits it. */
   isDurable?(channel: string): boolean;
-  /** Returns true for one of `Mesh.backendOnlyChannels`. */
+  /** Returns true for one of `Mesh.backendOnlyChannels`, and for a pattern that matches one. */
   readonly isBackendOnly?: (channel: string) => boolean;
   /** Acknowledges messages for a connection's named consumer. A host without a cluster omits it. */
   readonly acknowledge?: Mesh['acknowledge'];

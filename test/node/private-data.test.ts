@@ -1,7 +1,8 @@
 /** Tests that clients cannot read data that is meant for backends, or suppress the writes of others. */
 import t from 'tap';
+import { ConsumerSubscriptions } from '../../src/core/history/consumers/subscriptions.js';
 import { createHandle } from '../../src/library/node-handle.js';
-import { shipped } from '../adapters/centrifuge/servers.js';
+import { scripted, shipped } from '../adapters/centrifuge/servers.js';
 import { APP, listener } from '../adapters/pusher/harness.js';
 import { temporaryDirectory } from '../directories.js';
 import { failure } from '../library/embedded.js';
@@ -14,6 +15,13 @@ t.after(extendDeadlines());
 
 const webSocket = { port: 0, bind: '127.0.0.1' };
 const token = { hmacSecret: TOKEN_SECRET };
+const PATTERN_SCRIPT = `
+  local access = require "access"
+  function on_handshake(_, headers, server) return access.handshake(headers, server) end
+  function on_message(msg)
+    local conn, pattern = mix.connection(), mix.json_decode(msg.data).pattern
+    conn:send(mix.json_encode({ result = access.refusal(conn, "subscribe", pattern) or conn:psubscribe(pattern) or "ok" }))
+  end`;
 const gateway = await startNode('gateway', {
   clients: { token, subscribe: ['*'], publish: ['*'] },
   servers: [
@@ -21,6 +29,7 @@ const gateway = await startNode('gateway', {
     shipped(),
     listener(APP),
     { ...webSocket, options: [{ name: 'inherit_clients', value: false }] },
+    scripted(t, PATTERN_SCRIPT, { protocol: 'websocket' }),
   ],
 });
 
@@ -101,6 +110,27 @@ t.test('Forwarding targets: a client that subscribed before the rule existed is 
   t.match(earlyResponse, { success: true });
   t.equal((await early.closed).code, 1013);
 });
+
+t.test('Forwarding targets: access.refusal denies a pattern that matches one', async (t) => {
+  const client = await Client.open(gateway.addresses.clients[4], `/?token=${await tokenOf('eve')}`);
+  t.teardown(() => client.close());
+  for (const pattern of ['*', 'events-*', '*:dead'])
+    t.match(await client.request({ pattern }), { result: /forwarding rule/ });
+  t.strictSame(await client.request({ pattern: 'news-*' }), { result: 'ok' });
+});
+
+t.test(
+  'Forwarding targets: a client whose subscribe is in progress when the rule appears is disconnected',
+  async (t) => {
+    const opens = t.capture(ConsumerSubscriptions.prototype, 'open');
+    const client = await login(t, 'eve');
+    client.send({ op: 'subscribe', channel: 'events-later', consumer: 'phone' });
+    await until(() => opens.calls.length === 1);
+    const consumers = { webhooks: [{ ...settings.consumers.webhooks[0], deadLetterChannel: 'events-later' }] };
+    storage.reload(loadSettings('storage', { ...settings, consumers }));
+    t.equal((await client.closed).code, 1013);
+  },
+);
 
 t.test('Forwarding targets: stay denied after a reload that drops the rule and widens the channel rules', async (t) => {
   const clients = { ...settings.clients, subscribe: ['*'] };

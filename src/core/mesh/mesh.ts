@@ -210,6 +210,12 @@ export class Mesh implements LinkEvents {
   subscribersTo(channel: string): ReadonlySet<Subscriber> {
     return this.parts.subscribers.matching(channel);
   }
+  /** Returns the subscribers whose request for the channel is in progress. They may not have joined it yet. */
+  pendingSubscribersTo(channel: string): Subscriber[] {
+    return [...this.parts.subscriptions.openings].flatMap(({ name, subscriber }) =>
+      name === channel ? subscriber : [],
+    );
+  }
 
   /**
    * Calls `Subscriber.gap` on the affected subscribers. If history backfills the gap (`isFilled`), only pattern

@@ -5,7 +5,7 @@ import { BACKEND_ONLY } from '../../core/channel-kind.js';
 import { validateChannelName } from '../../core/channel-name.js';
 import type { Connection } from '../../core/connection.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { patternOf } from '../../core/pattern.js';
+import { Pattern, patternOf } from '../../core/pattern.js';
 import type { Subscriber } from '../../core/ports.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
 import type { Script } from '../../scripting/script.js';
@@ -27,7 +27,14 @@ function reauthorize(connection: Connection, channel: string, text: string): voi
   reconnect(connection);
 }
 
-/** Disconnects the clients of a channel when another member's rules make it a forwarding target. */
+/** A name with `*` is also tested as a pattern, because a script may pass a name that it has checked to `conn:psubscribe`. */
+export function reachesBackendOnly({ backendOnlyChannels: channels }: Mesh, name: string): boolean {
+  if (channels.size === 0 || !name.includes('*')) return channels.has(name);
+  const pattern = new Pattern(name);
+  return [...channels].some((channel) => pattern.matches(channel));
+}
+
+/** Disconnects the clients of a channel when changed rules reserve it for backends. */
 export function guardBackendOnlyChannels(
   mesh: Mesh,
   connectionOf: (id: string) => Connection | null | undefined,
@@ -37,7 +44,7 @@ export function guardBackendOnlyChannels(
     const added = [...mesh.backendOnlyChannels].filter((channel) => !known.has(channel));
     known = mesh.backendOnlyChannels;
     for (const channel of added)
-      for (const { id } of mesh.subscribersTo(channel)) {
+      for (const { id } of new Set([...mesh.subscribersTo(channel), ...mesh.pendingSubscribersTo(channel)])) {
         const connection = connectionOf(id);
         if (connection) reauthorize(connection, channel, BACKEND_ONLY);
       }
