@@ -126,9 +126,9 @@ const library: Connect = (_, node) => ({
       : node.subscribe(channel, (message) => receive(message.text()), options),
 });
 
-const centrifuge: Connect = (t, node) => {
+export function centrifuge(t: Test, node: LumeshNode, Library = Centrifuge): Driver {
   const url = `ws://${node.addresses.clients[0]}/connection/websocket`;
-  const client = new Centrifuge(url, { getToken: () => tokenOf('ann'), websocket: WebSocket, timeout: 60_000 });
+  const client = new Library(url, { getToken: () => tokenOf('ann'), websocket: WebSocket, timeout: 60_000 });
   t.teardown(() => client.disconnect());
   client.connect();
   const subscribe: Driver['subscribe'] = (channel, { since, consumer, map }, receive) => {
@@ -154,7 +154,7 @@ const centrifuge: Connect = (t, node) => {
       return send().catch(refuse);
     },
   };
-};
+}
 
 const webSocket: Connect = (t, node) => {
   const open = async (map?: unknown) => {

@@ -1,5 +1,6 @@
 /** Makes the same writes and reads through every interface of a real node, and compares the results and the visible fields. */
 import { once } from 'node:events';
+import { Centrifuge as ProtobufCentrifuge } from 'centrifuge/build/protobuf';
 import { Redis } from 'ioredis';
 import t from 'tap';
 import { Leader } from '../../../src/core/history/leader/leader.js';
@@ -13,7 +14,7 @@ import { extendDeadlines } from '../../long-timeouts.js';
 import { Client, post, startNode } from '../../node/cluster.js';
 import { TOKEN_SECRET, tokenOf } from '../../node/tokens.js';
 import { until } from '../../until.js';
-import { DRIVERS, Refused, SCRIPT } from './drivers.js';
+import { centrifuge as centrifugeDriver, DRIVERS, Refused, SCRIPT } from './drivers.js';
 
 t.after(extendDeadlines());
 
@@ -70,6 +71,8 @@ const PUBLISHERS = {
       .catch(refuse),
 };
 
+const READERS = { ...DRIVERS, Protobuf: (t) => centrifugeDriver(t, node, ProtobufCentrifuge) };
+
 /** Each function returns the code of an error, and its `executed` field if the protocol has one. */
 const ERROR_FIELDS = {
   HTTP: ({ code, executed }) => [code, executed],
@@ -99,7 +102,7 @@ const stored = async (channel) => (await node.history(channel)).messages.length;
 /** Calls the method through the named interfaces at once. Returns each result, or the fields of each error. */
 async function callAll(t, names, method, paramsOf, read = ({ duplicate }) => (duplicate ? 'duplicate' : 'accepted')) {
   const outcomes = names.map(async (name) => {
-    const call = PUBLISHERS[name]?.(t) ?? DRIVERS[name](t, node).call;
+    const call = PUBLISHERS[name]?.(t) ?? READERS[name](t, node).call;
     const outcome = await call(method, paramsOf(name)).then(
       (response) => read(response.result ?? response),
       (error) => (error instanceof Refused ? ERROR_FIELDS[name](error.cause) : Promise.reject(error)),
@@ -186,30 +189,45 @@ t.test('Visible fields: backends see why a job failed, and clients see only its 
   await postJson('/v2/consumers.pull', { ...pool, maxAttempts: 1 });
   await until(async () => (await stored('log-jobs:dead')) === 1 && (await stored('archive')) === 1);
 
-  const live = each(['WebSocket API', 'WebSocket', 'SSE'], '');
-  for (const name in live)
-    await DRIVERS[name](t, node).subscribe(channel, { since: job.position }, (text) => (live[name] += text));
+  /** Subscribes after the job's position, and collects the text that each protocol delivers. */
+  const follow = async () => {
+    const texts = each(['WebSocket API', 'WebSocket', 'SSE', 'centrifuge-js', 'Protobuf'], '');
+    for (const name in texts)
+      await READERS[name](t, node).subscribe(channel, { since: job.position }, (text) => (texts[name] += text));
+    return texts;
+  };
+  const live = await follow();
+  const redis = new Redis(`redis://${addresses.redis}`);
+  t.teardown(() => redis.disconnect());
+  await redis.psubscribe('log-j*');
+  const matched = once(redis, 'pmessage');
   await centrifuge.request({ id: 3, subscribe: { channel } });
   const pusher = await open(3, `/app/${APP.key}?protocol=7`);
   await pusher.text();
   await pusher.request({ event: 'pusher:subscribe', data: { channel: 'jobs' } });
   await postJson('/v2/consumers.retry', pool);
-  await until(() => Object.values(live).every((text) => text.includes('payload')));
-  t.strictSame(
-    Object.keys(live).filter((name) => /secret|workers/.test(live[name])),
-    ['WebSocket API'],
-  );
+  const expectRetry = async (texts) => {
+    await until(() => Object.values<string>(texts).every((text) => /payload|"offset":2/.test(text)));
+    const showing = (text: RegExp) => Object.keys(texts).filter((name) => text.test(texts[name]));
+    t.strictSame(showing(/secret|workers/), ['WebSocket API']);
+    t.strictSame(showing(/zoë/), ['WebSocket API', 'centrifuge-js', 'Protobuf']);
+  };
+  await expectRetry(live);
+  await expectRetry(await follow());
+  t.strictSame(await matched, ['log-j*', channel, '"payload"']);
   t.strictSame(JSON.parse(await centrifuge.text()).push.pub, { data: 'payload', info: sender, tags, offset: 2 });
   t.strictSame(JSON.parse(await pusher.text()), { event: 'message', channel: 'jobs', data: '"payload"' });
 
   const metadataOf = ({ messages, publications }) => {
     const { info, sender = info, tags, source, deadLetter, retryOf } = (messages ?? publications).at(-1);
-    return JSON.parse(JSON.stringify({ sender, tags, source, deadLetter, retryOf }, (_, value) => value ?? undefined));
+    // Protobuf decodes an absent field as null or as an empty buffer.
+    const omitAbsent = (_, value) => (value === null || value?.data?.length === 0 ? undefined : value);
+    return JSON.parse(JSON.stringify({ sender, tags, source, deadLetter, retryOf }, omitAbsent));
   };
   const read = (names, channel) => callAll(t, names, 'history', () => ({ channel }), metadataOf);
   const [backends, clients] = [
     [...NAMED, 'gRPC'],
-    ['WebSocket', 'centrifuge-js'],
+    ['WebSocket', 'centrifuge-js', 'Protobuf'],
   ];
   const source = { channel, position: job.position };
   const failed = { ...pool, ...source, attempts: 1, error: 'secret' };
