@@ -11,7 +11,7 @@ import { readBody, whenAdmitted } from './body.js';
 import { serveExchange } from './exchange-handler.js';
 import type { ExchangeHost } from './http-exchange.js';
 import { corsHeaders, type HeaderList, preflightHeaders, RETRY_AFTER, STREAM_HEADERS } from './response-headers.js';
-import { FULL_OR_DRAINING, retryByEmptyStream, retryByStatus } from './retry-later.js';
+import { FULL_OR_DRAINING, isEventSource, retryByEmptyStream, retryByStatus } from './retry-later.js';
 import { remover, type StreamConnection } from './stream-connection.js';
 
 /** An HTTP request handler. */
@@ -76,7 +76,7 @@ export class HttpStreamHandler implements ExchangeHost {
     const head = this.validate(res, req, ['get', 'post']);
     if (head === null) return;
     const remoteAddress = this.addressOf(res, req);
-    const retryLater = req.getHeader('accept').includes('text/event-stream')
+    const retryLater = isEventSource(req)
       ? retryByEmptyStream(this.shared.responder, res, head, this.options.random)
       : retryByStatus(this.shared.responder, res, head);
     if (this.isUnavailable(remoteAddress)) return readBody(res, req, 0, () => retryLater(FULL_OR_DRAINING));

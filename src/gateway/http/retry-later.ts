@@ -2,13 +2,12 @@
  * Refuses a stream for a temporary reason, with a response that its client retries. The socket must not simply be closed: a
  * proxy would respond with 502, which ends an EventSource, and nginx would stop using the node for all clients.
  */
-import type { HttpResponse } from 'uWebSockets.js';
+import type { HttpRequest, HttpResponse } from 'uWebSockets.js';
 import type { Random } from '../../core/ports.js';
 import { RETRY_AFTER_SECONDS } from '../../flow-control/admission.js';
 import type { Responder } from './responder.js';
 import { type HeaderList, RETRY_AFTER } from './response-headers.js';
 
-/** `reason` is one line of text that does not come from the client. */
 export type RetryLater = (reason: string) => void;
 
 export const FULL_OR_DRAINING = 'This server is full (maxConnections) or shutting down.';
@@ -16,6 +15,8 @@ export const FULL_OR_DRAINING = 'This server is full (maxConnections) or shuttin
 /** An EventSource has no backoff, so the delay is spread widely. */
 const JITTER_MS = 4000;
 const HEADERS: HeaderList = [...RETRY_AFTER, ['cache-control', 'no-store']];
+
+export const isEventSource = (req: HttpRequest): boolean => req.getHeader('accept').includes('text/event-stream');
 
 export function retryByStatus(responder: Responder, res: HttpResponse, cors: HeaderList): RetryLater {
   return (reason) => responder.refuse(res, 503, `${reason}\n`, [...cors, ...HEADERS]);
@@ -30,7 +31,8 @@ export function retryByEmptyStream(
 ): RetryLater {
   return (reason) => {
     const delayMs = RETRY_AFTER_SECONDS * 1000 + Math.floor(random.fraction() * JITTER_MS);
-    // A blank line would end an event, which makes some clients forget their last event ID.
-    responder.refuse(res, 200, `retry: ${delayMs}\n: ${reason}\n`, [...cors, ...HEADERS], 'text/event-stream');
+    // The reason can come from a script. A blank line would end an event, which makes some clients forget their last event ID.
+    const comment = reason.replace(/[\r\n]+/g, ' ').trim();
+    responder.refuse(res, 200, `retry: ${delayMs}\n: ${comment}\n`, [...cors, ...HEADERS], 'text/event-stream');
   };
 }

@@ -6,7 +6,7 @@ import { SUBSCRIBE_ERRORS } from '../../core/subscription-kind.js';
 import { endpointText } from '../../net/address.js';
 import type { HandshakeOutcome, WebSocketHandler } from '../handlers.js';
 import { corsHeaders, type HeaderList, preflightHeaders, STREAM_HEADERS } from '../http/response-headers.js';
-import { FULL_OR_DRAINING, retryByEmptyStream } from '../http/retry-later.js';
+import { FULL_OR_DRAINING, isEventSource, retryByEmptyStream } from '../http/retry-later.js';
 import { remover } from '../http/stream-connection.js';
 import type { ListenerContext, ServerOptions } from '../listener-context.js';
 import { type HttpRejection, headerSizeRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
@@ -67,19 +67,21 @@ export class SseHandler {
       remover(this.connections, id),
     );
     this.connections.set(id, stream);
-    const decide = (decision: HandshakeOutcome): void => this.decide(stream, decision, cors, res);
+    const stopsAfterError = isEventSource(req);
+    const decide = (decision: HandshakeOutcome): void => {
+      if (!stream.isPending) return;
+      if (decision.accept) return this.subscribe(stream, cors, res);
+      stream.cleanUp();
+      this.shared.refused(stream.remoteAddress, decision, stream);
+      if (decision.status === 503 && stopsAfterError) retryLater(decision.body);
+      else this.shared.responder.refuse(res, decision.status, decision.body, cors);
+    };
     stream.whenAdmitted(request, retryLater, () =>
       this.shared.script.events?.(stream, request, eventRequest.channels, decide),
     );
   }
 
-  private decide(stream: SseConnection, decision: HandshakeOutcome, cors: HeaderList, res: HttpResponse): void {
-    if (!stream.isPending) return;
-    if (!decision.accept) {
-      stream.cleanUp();
-      this.shared.refused(stream.remoteAddress, decision, stream);
-      return this.shared.responder.refuse(res, decision.status, decision.body, cors);
-    }
+  private subscribe(stream: SseConnection, cors: HeaderList, res: HttpResponse): void {
     const head = [...SSE_HEADERS, ...cors];
     stream.accepted(head);
     stream.reportConnect();

@@ -143,6 +143,9 @@ t.test('Proxies: every HTTP transport refuses a client without a connect decisio
     respond({ connect });
     t.equal((await fetch(`${base}/sse?channel=a&token=x`)).status, status, connect);
   }
+  respond({ connect: '{"error":{"code":1000,"message":"try\\n\\nlater","temporary":true}}' });
+  const retried = await fetch(`${base}/sse?channel=a&token=x`, { headers: { accept: 'text/event-stream' } });
+  t.match(`${retried.status} ${await retried.text()}`, /^200 retry: \d+\n: try later\n$/, 'an EventSource can retry');
 });
 
 t.test('Proxies: payloads arrive byte for byte', async (t) => {
