@@ -29,8 +29,11 @@ const SLICE_MS = 2;
 /** On a busy node, a slice grows to this share of the time since the previous one, so that the callers are not starved. */
 const MIN_TIME_SHARE = 1 / 4;
 const MAX_SLICE_MS = 20;
-/** Each delivery keeps its result in memory. Beyond this total weight, the oldest ones are completed at once. */
+/** Each delivery keeps its result in memory. Beyond this total weight, some are completed at once. */
 const MAX_HELD_WEIGHT = 50_000;
+
+/** Returns the work of completing a delivery for each unit of weight that this frees. */
+const costToFree = ({ weight, callers }: Delivery): number => (callers.length * (weight + CALLER_WEIGHT)) / weight;
 
 export class ReadPacer {
   private readonly deliveries = new Set<Delivery>();
@@ -47,15 +50,18 @@ export class ReadPacer {
       for (const caller of callers) caller();
       return;
     }
-    for (const oldest of this.deliveries) {
-      if (this.heldWeight + weight <= MAX_HELD_WEIGHT) break;
-      this.complete(oldest);
-    }
     this.deliveries.add({ weight, callers: callers.toReversed(), finished });
     this.heldWeight += weight;
-    if (this.isScheduled) return;
+    if (!this.isScheduled) this.clock.defer(() => this.runSlice(SLICE_MS));
     this.isScheduled = true;
-    this.clock.defer(() => this.runSlice(SLICE_MS));
+    if (this.heldWeight > MAX_HELD_WEIGHT) this.freeMemory();
+  }
+
+  /** Completes the deliveries with the fewest callers, so that a few large reads do not end the pacing of a crowd. */
+  private freeMemory(): void {
+    const held = [...this.deliveries].filter(({ weight }) => weight > 0).sort((a, b) => costToFree(a) - costToFree(b));
+    // The last one stays even if it exceeds the limit alone.
+    for (const delivery of held.slice(0, -1)) if (this.heldWeight > MAX_HELD_WEIGHT) this.complete(delivery);
   }
 
   private runSlice(ms: number): void {

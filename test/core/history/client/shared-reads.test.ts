@@ -105,6 +105,16 @@ t.test('SharedReads: the results that wait have a memory limit', async (t) => {
   t.equal(results.length, 6);
 });
 
+t.test('SharedReads: a crowd is still paced when large reads exceed the memory limit', async (t) => {
+  const { turn, requests, results, read } = setup();
+  read(2000);
+  for (let key = 0; key < 7; key++) read(1, { key: `${key}` });
+  turn();
+  for (const [i, weight] of [2000, ...Array(6).fill(10_000), 60_000].entries()) requests[i].respond({ weight });
+  t.equal(results.filter(({ weight }) => weight === 2000).length, 0);
+  t.equal(results.length, 3, 'reads with one caller are completed instead');
+});
+
 t.test('SharedReads: an exception, a cancellation and a stop lose no caller', async (t) => {
   const { turn, reads, requests, results, read } = setup();
   const [first] = read(1, {}, () => JSON.parse(''));
