@@ -74,6 +74,7 @@ const DURABLE_CHOICE_OF: Readonly<Record<DurableRule, DurableChoice>> = {
   'durable-unstored-gap': { profile: 'slow', nodes: 3 },
   'durable-when-full': { profile: 'power', nodes: 3, consumers: true },
   'durable-request-once': { profile: 'repeats', nodes: 3 },
+  'durable-interest-before-open': { profile: 'slow', nodes: 3, consumers: true },
 };
 
 /** The seed at which the search starts for each rule. It is known to fail quickly without the rule. */
@@ -147,6 +148,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-dead-letter-epoch': 22,
   'durable-when-full': 7,
   'durable-request-once': 62,
+  'durable-interest-before-open': 13,
 };
 
 /** The invariant that each rule protects. A seed proves the rule only if this invariant is the first to be violated. */
@@ -222,6 +224,7 @@ export const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   'durable-unstored-gap': 'losses are reported',
   'durable-when-full': 'convergence',
   'durable-request-once': 'a leased message has one worker',
+  'durable-interest-before-open': 'coverage',
 };
 
 export interface RuleProof {

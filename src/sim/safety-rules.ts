@@ -107,6 +107,10 @@ export const RULES = {
   'durable-unstored-gap': { rule: 'D21', without: 'no gap is reported for publishes that skip the history' },
   'durable-dead-letter-epoch': { rule: 'consumers 5', without: 'the idempotency key of a dead letter has no epoch' },
   'durable-request-once': { rule: 'consumers 6', without: 'a release takes effect again when its node repeats it' },
+  'durable-interest-before-open': {
+    rule: 'consumers 11',
+    without: 'a subscription learns the end of the log before its interest is registered',
+  },
   'durable-when-full': { rule: 'whenFull', without: 'a full channel admits publishes despite `whenFull: refuse`' },
   'durable-erase-committed': {
     rule: 'E1',

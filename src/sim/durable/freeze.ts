@@ -8,11 +8,14 @@ import { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { DurableCluster } from './durable-cluster.js';
 import type { FaultTimers } from './fault-timers.js';
+import { SubscribeRace } from './subscribe-race.js';
 import type { Report } from './workload.js';
 
 export const FREEZE_RULE: HistoryRule = { channels: ['freeze.*'], size: 100, ttlMs: 3_600_000, durable: true };
 
 const CHANNELS = 5;
+/** The number of subscribe races before each freeze, in a run with consumers. */
+const RACES = 10;
 const CANDIDATES = 100;
 /** At this interval, each channel is busy enough for a lease. */
 const PUBLISH_MS = 250;
@@ -24,6 +27,7 @@ interface Round {
   readonly frozen: SimNode;
   readonly nodes: readonly SimNode[];
   readonly channels: readonly string[];
+  readonly races: readonly SubscribeRace[];
   readonly skipShare: number;
   readonly confirmed: Set<string>;
   /** The publishes that reported complete counts without the subscriber. */
@@ -49,7 +53,7 @@ export class Freeze {
     this.random = new SeededRandom(cluster.world.seed, 'freezes');
   }
 
-  run(then: () => void): void {
+  run(hasConsumers: boolean, then: () => void): void {
     const { cluster, random } = this;
     if (cluster.nodes.length < 2) return then();
     const frozen = random.pick(random.chance(0.8) ? cluster.storingNodes : cluster.nodes);
@@ -57,6 +61,7 @@ export class Freeze {
       frozen,
       nodes: [...cluster.nodes],
       channels: this.newChannels(frozen),
+      races: Array.from({ length: hasConsumers ? RACES : 0 }, () => new SubscribeRace(cluster, random, this.newName())),
       skipShare: random.pick([0, 0.3]),
       confirmed: new Set(),
       missed: [],
@@ -66,10 +71,14 @@ export class Freeze {
     this.timers.later(WARM_UP_MS, () => this.freeze(round, then));
   }
 
+  private newName(): string {
+    return `freeze.${this.cluster.world.seed}.${++this.lastChannel}`;
+  }
+
   /** If possible, one channel has a next leader that is not an owner and would send its lookups to the frozen member. */
   private newChannels({ nodeId, mesh }: SimNode): string[] {
     const { peers, history } = mesh.components;
-    const names = Array.from({ length: CANDIDATES }, () => `freeze.${this.cluster.world.seed}.${++this.lastChannel}`);
+    const names = Array.from({ length: CANDIDATES }, () => this.newName());
     const lookedUp = names.find((name) => {
       const owners = peers.view.ring.owners(name);
       return owners[0] === nodeId && !owners.includes(history!.durable.replicasOf(name)[1]);
@@ -143,8 +152,11 @@ export class Freeze {
     }
   }
 
-  private check({ missed }: Round, hadDeath: boolean, hadGap: boolean): void {
+  private check({ missed, races, nodes }: Round, hadDeath: boolean, hadGap: boolean): void {
     if (hadDeath) return this.cluster.count('freezes that ended in a death');
+    for (const { channel, isLost } of races)
+      if (isLost && nodes.every(({ alive }) => alive))
+        this.report('coverage', `a device missed the only message of ${channel}`, channel);
     for (const { channel, skipHistory } of missed) {
       if (!skipHistory) this.report('coverage', `a publish to ${channel} skipped a confirmed subscriber`, channel);
       else if (hadGap) this.cluster.count('unstored messages reported as a gap');

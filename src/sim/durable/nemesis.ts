@@ -198,7 +198,7 @@ export class DurableNemesis {
     rollingReplacement: (then) => this.rollout.run('replace', then),
     slowMember: (then, site) => this.slowFaults.slowMember(site, then),
     rejectLink: (then) => this.whenRepaired(() => this.slowFaults.rejectLink(then), then),
-    freeze: (then) => this.whenRepaired(() => this.freeze.run(then), then),
+    freeze: (then) => this.whenRepaired(() => this.freeze.run(this.scenario.hasConsumers === true, then), then),
     backup: (then) => this.backups.take(then),
     restore: (then) => this.backups.restore(then),
   };

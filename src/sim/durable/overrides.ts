@@ -43,6 +43,8 @@ const NODE_OVERRIDES = {
       stamp: () => begin(id).stamp(),
       end: () => {},
     })),
+  'durable-interest-before-open': ({ consumers }) =>
+    override(consumers.subscriptions, 'registerInterest', () => (_target, done) => done({ ok: true, degraded: false })),
   'durable-confirm-refusal': ({ durable }, { membership }) =>
     override(membership, 'linkLost', (linkLost) => (nodeId, end) => {
       linkLost(nodeId, end);
