@@ -136,27 +136,18 @@ function operations.remove(_, request)
 end
 
 -- Responds to a history or presence request with the fields of its result.
-local function query_response(request, result, err, code)
-  if not result then return error_response(request.op .. ": " .. err, code) end
-  local json, encode_err = to_json(result)
-  if not json then
-    return error_response(request.op .. ': cannot encode the response; try a lower "limit": ' .. encode_err, "limit_exceeded")
-  end
+local function query_response(request, json, err, code)
+  if not json then return error_response(request.op .. ": " .. err, code) end
   return '{"op":"' .. request.op .. '","channel":' .. to_json(request.channel) .. "," .. json:sub(2)
 end
 
 function operations.history(_, request)
-  local options = { since = request.since, before = request.before, limit = request.limit, reverse = request.reverse }
-  local history, err, code = mix.mesh.history(request.channel, options)
-  -- The data is encoded as in on_publish.
-  for _, message in ipairs(history and history.messages or {}) do
-    if message.type == "binary" then message.data = mix.base64_encode(message.data) else message.type = nil end
-  end
-  return query_response(request, history, err, code)
+  local options = { since = request.since, before = request.before, limit = request.limit, reverse = request.reverse, json = true }
+  return query_response(request, mix.mesh.history(request.channel, options))
 end
 
 function operations.presence(_, request)
-  return query_response(request, mix.mesh.presence(request.channel, { limit = request.limit }))
+  return query_response(request, mix.mesh.presence(request.channel, { limit = request.limit, json = true }))
 end
 
 function operations.login(conn, request)

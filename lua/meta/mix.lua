@@ -291,6 +291,7 @@ function mix.mesh.send(client_id, data, type) end
 ---fields `messages`, `position`, `recovered` and `reason`. Each message has `data`, `type` and `position`. Yields.
 ---@param channel string
 ---@param options? { limit?: integer, since?: string, before?: string, reverse?: boolean }
+---@overload fun(channel: string, options: { json: true, limit?: integer, since?: string, before?: string, reverse?: boolean }): string?, string?, string?
 ---@return lumesh.History? history
 ---@return string? err
 ---@return string? code
@@ -350,6 +351,7 @@ function mix.map.get(channel, options) end
 ---the presence API. Yields.
 ---@param channel string
 ---@param options? { limit?: integer }
+---@overload fun(channel: string, options: { json: true, limit?: integer }): string?, string?, string?
 ---@return lumesh.Presence? presence
 ---@return string? err
 ---@return string? code

@@ -6,10 +6,13 @@ import { WebSocket } from 'ws';
 import { createHandle } from '../../src/library/node-handle.js';
 import { lumeshClient } from '../api/grpc/lumesh-client.js';
 import { until } from '../until.js';
-import { startNode } from './cluster.js';
+import { Client, startNode } from './cluster.js';
 
 const running = await startNode('node-1', {
-  servers: [{ port: 0, bind: '127.0.0.1', centrifuge: true }],
+  servers: [
+    { port: 0, bind: '127.0.0.1', centrifuge: true },
+    { port: 0, bind: '127.0.0.1' },
+  ],
   history: [
     { channels: ['room'], size: 100, presence: true },
     { channels: ['board'], map: {} },
@@ -21,7 +24,9 @@ const rpc = lumeshClient(grpc);
 const members = [Centrifuge, ProtobufCentrifuge, Centrifuge, ProtobufCentrifuge].map(
   (Client) => new Client(`ws://${clients[0]}/connection/websocket`, { websocket: WebSocket, timeout: 60_000 }),
 );
+const scripted = await Promise.all([1, 2].map(() => Client.open(clients[1])));
 t.teardown(() => {
+  for (const client of scripted) client.close();
   rpc.close();
   for (const member of members) member.disconnect();
   return node.close();
@@ -52,11 +57,13 @@ const [room, board] = [{ channel: 'room' }, { channel: 'board' }];
 const CALLS = {
   presence: [
     ...members.map((member) => () => member.presence('room')),
+    ...scripted.map((client) => () => client.request({ op: 'presence', ...room })),
     ...twice(http('/v2/presence', room), http('/v2/presence', { ...room, limit: 3 }), http('/api/presence', room)),
     ...twice(http('/v1/channels/room/presence'), unary('presence', room)),
   ],
   history: [
     ...members.map((member) => () => member.history('room', { limit: 50, reverse: true })),
+    ...scripted.map((client) => () => client.request({ op: 'history', ...room })),
     ...twice(http('/v2/history', room), http('/v2/history', { ...room, reverse: true }), unary('history', room)),
     ...twice(http('/v1/channels/room/history'), http('/api/history', { ...room, limit: 50, reverse: true })),
   ],
@@ -79,7 +86,7 @@ for (const [name, calls] of Object.entries(CALLS))
     await until(() => held.length === calls.length, 'all calls have arrived');
     delete shared.read;
     for (const read of held) shared.read(...read);
-    t.ok(shared.lines.size <= 3);
+    t.ok(shared.lines.size <= 4);
     t.strictSame(await together, alone);
   });
 

@@ -1,6 +1,7 @@
 /** Tests the Lua API for channels with history: positions, history reads and `on_publish`. */
 import t from 'tap';
 import type { Message } from '../../src/core/message.js';
+import { share } from '../../src/core/util/shared-value.js';
 import { loadScript, REQUEST, RUN_ENTRY } from './harness.js';
 
 const message = (text: string, offset: number): Message => ({
@@ -84,6 +85,24 @@ t.test('mix.mesh.history: returns the retained messages of a channel', async (t)
   t.match(read(''), /"messages":\[\]/, 'no messages are encoded as an empty array');
   t.match(read(', { limit = 0.5 }'), /limit must be a whole number/);
   t.match(read(', { since = "x" }'), /a position must be/);
+});
+
+t.test('mix.mesh.history: with json, returns text that is encoded once for all callers of a read', async (t) => {
+  const { run, host } = await loadScript(t, RUN_ENTRY);
+  const read = () =>
+    run('local json, err, code = mix.mesh.history("room.1", { json = true }) return json or code .. ": " .. err');
+  const messages = [message('x', 2), { ...message('y', 3), binary: true }];
+  host.historyOutcome = { ok: true, position: { epoch: 'a-1', offset: 3 }, recovered: true, reason: null, messages };
+  share(host.historyOutcome);
+  const first = read();
+  t.strictSame(JSON.parse(first).messages, [
+    { data: 'x', position: 'a-1:2' },
+    { data: 'eQ==', type: 'binary', position: 'a-1:3' },
+  ]);
+  messages.push({ ...message('', 4), data: Buffer.from([255]) });
+  t.equal(read(), first, 'the messages are not converted again');
+  host.historyOutcome = { ...host.historyOutcome };
+  t.match(read(), /^limit_exceeded: cannot encode the response/);
 });
 
 t.test('on_publish: formats messages for subscribers that requested positions', async (t) => {

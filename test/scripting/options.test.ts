@@ -9,7 +9,8 @@ const MISTYPED: Readonly<Record<string, string>> = {
     'conn:subscribe: unknown option "sinse"; did you mean "since"?',
   'return mix.mesh.publish("a", "x", "text", { id = "1" })':
     'mix.mesh.publish: unknown option "id"; known: idempotency_key, key',
-  'return mix.mesh.history("a", { "0" })': 'mix.mesh.history: unknown option "1"; known: limit, since, before, reverse',
+  'return mix.mesh.history("a", { "0" })':
+    'mix.mesh.history: unknown option "1"; known: limit, since, before, reverse, json',
   'return mix.mesh.presence("a", { limits = 0 })': 'mix.mesh.presence: unknown option "limits"; did you mean "limit"?',
   'return mix.websocket():set_presence({ usr = "ann" })':
     'conn:set_presence: unknown option "usr"; did you mean "user"?',

@@ -16,6 +16,7 @@ import type { Stack } from '../vm/stack.js';
 import { isBinary, isText, NOT_UTF8 } from './connection.js';
 import { pushFailureCode } from './failure-codes.js';
 import type { ModuleFactory } from './module.js';
+import { pushSharedJson } from './shared-json.js';
 import { Options, pushTable, type TableValue } from './tables.js';
 
 interface SendArguments {
@@ -76,7 +77,9 @@ export function mesh(host: ScriptHost): ModuleFactory {
                   stack.pushFailure(L, outcome.problem ?? HISTORY_ERRORS[outcome.reason]) +
                   pushFailureCode(stack, L, outcome.reason)
                 );
-              pushTable(stack, L, historyTable(outcome));
+              const push = (): void => pushTable(stack, L, historyTable(outcome, args.isJson));
+              if (args.isJson) return pushSharedJson(stack, L, outcome, push);
+              push();
               return 1;
             }),
           );
@@ -178,11 +181,12 @@ function readPublish(
   };
 }
 
-/** Reads the arguments (channel [, { limit, since, before, reverse }]). */
-function readHistory(stack: Stack, L: number): { channel: string; query: HistoryQuery } | string {
+/** Reads the arguments (channel [, { limit, since, before, reverse, json }]). */
+function readHistory(stack: Stack, L: number): { channel: string; query: HistoryQuery; isJson: boolean } | string {
   if (!isText(stack.checkBytes(L, 1))) return NOT_UTF8_CHANNEL;
   const channel = stack.checkText(L, 1);
-  const options = new Options(stack, L, 2, 'mix.mesh.history').only('limit', 'since', 'before', 'reverse');
+  const options = new Options(stack, L, 2, 'mix.mesh.history').only('limit', 'since', 'before', 'reverse', 'json');
+  const isJson = options.flag('json') === true;
   const query = parseHistoryQuery({
     since: options.text('since'),
     before: options.text('before'),
@@ -190,7 +194,7 @@ function readHistory(stack: Stack, L: number): { channel: string; query: History
     reverse: options.flag('reverse'),
   });
   const invalid = validateChannelName(channel);
-  return invalid !== null || typeof query === 'string' ? (invalid ?? (query as string)) : { channel, query };
+  return invalid !== null || typeof query === 'string' ? (invalid ?? (query as string)) : { channel, query, isJson };
 }
 
 const HISTORY_ERRORS: Readonly<Record<Extract<HistoryOutcome, { ok: false }>['reason'], string>> = {
@@ -204,23 +208,27 @@ const textTable = (entries: readonly (readonly [string, string])[]): TableValue 
   new Map(entries.map(([name, text]) => [Buffer.from(name).toString('latin1'), Buffer.from(text)]));
 
 /** Scripts pass this table on to their clients, so it has only fields that clients may see. */
-function messageTable(message: Message): TableValue {
+function messageTable(message: Message, isJson: boolean): TableValue {
   const { data, binary, position } = message;
   const { sender, tags } = clientView(message);
+  const bytes = Buffer.from(data.buffer, data.byteOffset, data.length);
   const table = new Map<string, TableValue>([
-    ['data', Buffer.from(data.buffer, data.byteOffset, data.length)],
-    ['type', binary ? 'binary' : 'text'],
+    ['data', isJson && binary ? bytes.toString('base64') : bytes],
     ['position', formatPosition(position!)],
   ]);
+  if (binary || !isJson) table.set('type', binary ? 'binary' : 'text');
   if (sender !== undefined) table.set('sender', textTable(Object.entries(sender)));
   return tags === undefined ? table : table.set('tags', textTable(Object.entries(tags)));
 }
 
-function historyTable({ position, recovered, reason, messages }: Extract<HistoryOutcome, { ok: true }>): TableValue {
+function historyTable(
+  { position, recovered, reason, messages }: Extract<HistoryOutcome, { ok: true }>,
+  isJson: boolean,
+): TableValue {
   const table = new Map<string, TableValue>([
     ['position', formatPosition(position)],
     ['recovered', recovered],
-    ['messages', messages.map(messageTable)],
+    ['messages', messages.map((message) => messageTable(message, isJson))],
   ]);
   return reason === null ? table : table.set('reason', reason);
 }

@@ -16,6 +16,7 @@ import { pushJson } from '../vm/values.js';
 import { pushFailureCode } from './failure-codes.js';
 import { JsonEncoder } from './json-encode.js';
 import type { HostFunction, ModuleFactory, ModuleHost } from './module.js';
+import { pushSharedJson } from './shared-json.js';
 import { Options } from './tables.js';
 
 export function presenceMethods(
@@ -60,11 +61,12 @@ function readInfo(stack: Stack, encoder: JsonEncoder, L: number): string | { rea
 export function presence(host: ScriptHost): ModuleFactory {
   return ({ stack, wait }) => ({
     functions: {
-      /** Takes the arguments (channel [, { limit }]). */
+      /** Takes the arguments (channel [, { limit, json }]). */
       'mix.mesh.presence'(L) {
         if (!isUtf8(stack.checkBytes(L, 1))) return stack.pushFailure(L, NOT_UTF8_CHANNEL);
         const channel = stack.checkText(L, 1);
-        const limit = new Options(stack, L, 2, 'mix.mesh.presence').only('limit').number('limit');
+        const options = new Options(stack, L, 2, 'mix.mesh.presence').only('limit', 'json');
+        const [limit, isJson] = [options.number('limit'), options.flag('json')];
         const invalid = validateChannelName(channel) ?? validateLimit(limit);
         if (invalid !== null) return stack.pushFailure(L, invalid);
         return wait(L, (resume) => {
@@ -74,7 +76,9 @@ export function presence(host: ScriptHost): ModuleFactory {
                 return (
                   stack.pushFailure(L, PRESENCE_ERRORS[outcome.reason]) + pushFailureCode(stack, L, outcome.reason)
                 );
-              pushJson(stack, L, tableOf(outcome));
+              const push = (): void => pushJson(stack, L, tableOf(outcome));
+              if (isJson) return pushSharedJson(stack, L, outcome, push);
+              push();
               return 1;
             }),
           );
