@@ -3,12 +3,14 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { Agent, request } from 'node:http';
 import { json } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { SignJWT } from 'jose';
 import { centrifugeAddress } from './centrifuge.mjs';
 import { RawClient } from './websocket.mjs';
 
 const SECRET = 'a-secret-for-benchmarks-0123456789abcdef';
 const REPLY_TIMEOUT_MS = 30_000;
+const MAX_RETRIES = 3;
 const agent = new Agent({ keepAlive: true, timeout: 20_000 });
 
 /** The options of `startStored` that the devices need. */
@@ -45,13 +47,17 @@ class Device {
     this.send({ rpc: { method: 'lumesh.ack', data: { channel: this.channel, offset: reply.push.pub.offset } } });
   }
 
-  async call(method, params) {
+  async call(method, params, retries = MAX_RETRIES) {
     const port = this.nodes[Math.floor(this.user / this.nodes.length) % this.nodes.length].api;
     const headers = { 'content-type': 'application/json' };
     const sent = request(`http://127.0.0.1:${port}/v2/${method}`, { method: 'POST', headers, agent });
     const [response] = await once(sent.end(JSON.stringify({ channel: this.channel, ...params })), 'response');
     const body = await json(response);
-    if (response.statusCode !== 200) throw new Error(`${method} failed: ${JSON.stringify(body)}`);
+    if (response.statusCode === 200) return;
+    if (!body.error?.retry || retries === 0) throw new Error(`${method} failed: ${JSON.stringify(body)}`);
+    console.log(`  ${method} is retried, which raises the costs of this round: ${body.error.message}`);
+    await sleep(1000 * (body.error.retryAfterSeconds ?? 1));
+    await this.call(method, params, retries - 1);
   }
 
   async reconnect() {

@@ -2,6 +2,7 @@
 import { closeDevices, createDevices, INBOX_CLUSTER } from '../clients/inbox-device.mjs';
 import { sleep } from '../lib/fanout.mjs';
 import { higher, lower, quick } from '../lib/measure.mjs';
+import { untilIdle } from '../lib/process.mjs';
 import { LUMESH } from '../systems/index.mjs';
 import { scaled, startStored } from '../systems/stored.mjs';
 
@@ -63,6 +64,9 @@ async function runRounds(starts, rounds) {
       clusters.push({ ...system, name, nodes, gateways, devices });
       console.log(`  ${Math.round(process.uptime())} s: started ${name}`);
     }
+    // Starting a cluster can stall the earlier ones, and new nodes continue to compile code for a while.
+    await untilIdle(clusters.flatMap(({ servers }) => servers));
+    for (const cluster of clusters) await cluster.settled();
     const results = [];
     while (results.length < WARM_UP_ROUNDS + rounds) results.push([await measure(clusters)]);
     return results.slice(WARM_UP_ROUNDS);
