@@ -57,6 +57,10 @@ export class Server {
   }
 }
 
+/** Returns the process IDs of a supervisor's workers. */
+export const workersOf = ({ pid }) =>
+  (readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').match(/\d+/g) ?? []).map(Number);
+
 export const writtenBytesOf = (pid) =>
   Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))[1]);
 

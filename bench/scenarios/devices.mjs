@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { atRate, DEVICES, DeviceWorkload } from '../lib/device-workload.mjs';
 import { higher, lower, quick } from '../lib/measure.mjs';
+import { workersOf } from '../lib/process.mjs';
 import { NODES, startCentrifugoCluster, startLumeshCluster } from '../systems/device-clusters.mjs';
 import { CENTRIFUGO } from '../systems/index.mjs';
 
@@ -11,6 +12,7 @@ const WARM_UP_MS = 2 * PHASE_MS;
 const SOAK_SECONDS = Number(process.env.BENCH_SOAK_SECONDS ?? (quick ? 1 : 1800));
 const SOAK_PAUSE_SECONDS = quick ? 2 : 60;
 const BATCH_SIZE = 100;
+const IDLE_INBOXES = 10 * DEVICES;
 const NORMAL_LATENCY_MS = 250;
 const SYSTEMS = [
   { name: 'lumesh', start: startLumeshCluster },
@@ -33,6 +35,40 @@ async function restart(workload) {
     }
   });
   return { offline: workload.fleet.offlineMs / 1000 / DEVICES, seconds, ...(await workload.failures()) };
+}
+
+async function createIdleInboxes(cluster) {
+  for (let first = 0; first < IDLE_INBOXES; first += BATCH_SIZE) {
+    const publishes = Array.from({ length: BATCH_SIZE }, (_, i) => ({ channel: `user:idle-${first + i}`, data: 0 }));
+    const { results } = await cluster.client.call('batch', { publishes });
+    const failed = results.find(({ error }) => error);
+    if (failed) throw new Error(`cannot create an idle inbox: ${failed.error.message}`);
+  }
+}
+
+async function restartMachines(workload) {
+  const { cluster } = workload;
+  await createIdleInboxes(cluster);
+  let [compared, ready] = [0, 0];
+  await workload.withTraffic(async () => {
+    for (const node of NODES) {
+      await workload.stopNode(node, 'SIGTERM');
+      const began = performance.now();
+      await workload.startNode(node);
+      ready = Math.max(ready, (performance.now() - began) / 1000);
+      const count = (await cluster.settled()).reduce((sum, { comparedChannels }) => sum + comparedChannels, 0);
+      console.log(
+        `  ${Math.round(process.uptime())} s: machine ${node + 1} is back, and ${count} channels were compared`,
+      );
+      compared = Math.max(compared, count);
+    }
+  });
+  const failures = await workload.failures();
+  // The workers of a killed supervisor would continue to run while they drain.
+  const workers = cluster.servers.flatMap(workersOf);
+  await Promise.all(cluster.servers.map((server) => server.stop('SIGKILL')));
+  for (const pid of workers) process.kill(pid, 'SIGKILL');
+  return { compared, ready, ...failures };
 }
 
 /** Resolves with the confirmed messages per second while each node has two batches in flight. */
@@ -136,6 +172,13 @@ const RESTART = {
   ...RECOVERY,
   seconds: lower('Seconds until all devices have left a node and are back', aim(30)),
 };
+const MACHINES = {
+  compared: lower('Most channels compared after a restart', aim(DEVICES)),
+  ready: lower('Longest time until a machine is ready, seconds'),
+  out: RECOVERY.out,
+  failed: RECOVERY.failed,
+  undelivered: RECOVERY.undelivered,
+};
 const OVERLOAD = {
   capacity: higher('Capacity, in messages/s'),
   'useful 2': higher('Share of the capacity that is confirmed at twice the load', aim(0.7)),
@@ -170,6 +213,11 @@ export const DEVICE_SCENARIOS = {
     caveat:
       'lumesh closes the connections of a node gradually, and Centrifugo closes them all at once. Redis is not restarted.',
     rounds: 3,
+  },
+  'devices-workers': {
+    ...scenario('A rolling restart of machines with workers', restartMachines, MACHINES, { workers: 2 }),
+    description:
+      'The workload of `devices-restart` runs on three machines with `--workers 2`, which also store ten idle inboxes for each device. Each machine in turn is stopped with SIGTERM, and returns with a new zone name, as after a reboot.',
   },
   'devices-overload': scenario('Overload with 20,000 devices', overload, OVERLOAD),
   'devices-soak': scenario('30 minutes of kills and reloads with 20,000 devices', soak, SOAK, { hasForwarding: true }),

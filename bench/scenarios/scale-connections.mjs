@@ -3,7 +3,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { lower, median, quick } from '../lib/measure.mjs';
-import { accepts, freePorts, Server } from '../lib/process.mjs';
+import { accepts, freePorts, Server, workersOf } from '../lib/process.mjs';
 import { waitFor } from '../lib/wait.mjs';
 import { LUMESH } from '../systems/index.mjs';
 import { launch, ready } from '../systems/lumesh.mjs';
@@ -18,9 +18,6 @@ const CHANNEL = 'all';
 
 const sum = (items, key) => items.reduce((total, item) => total + item[key], 0);
 const latest = (items, key) => Math.max(...items.map((item) => item[key]));
-const workersOf = ({ pid }) =>
-  readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').trim().split(' ').map(Number);
-
 /** Returns the resident memory of the supervisor and its workers, in bytes. */
 function memoryOf(supervisor) {
   const pages = workersOf(supervisor).map((pid) => Number(readFileSync(`/proc/${pid}/statm`, 'latin1').split(' ')[1]));

@@ -1,4 +1,5 @@
 /** Starts three nodes of lumesh or Centrifugo with the configuration of the offline inbox guide, behind one interface. */
+import { randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import { join } from 'node:path';
@@ -44,6 +45,7 @@ function historyRules({ hasMaps, hasForwarding, hasBusyChannels }) {
 
 export async function startLumeshCluster(variant) {
   const main = selectedMain();
+  const { workers = 1 } = variant;
   const { Lumesh } = await import('lumesh-client');
   const [peers, apis, grpcs, redis, ports, pusherPorts] = await freePorts(6, NODES.length);
   const folder = temporaryFolder();
@@ -65,19 +67,27 @@ export async function startLumeshCluster(variant) {
   const startNode = async (node) => {
     const file = join(folder, `${node}.yaml`);
     writeFileSync(file, JSON.stringify(configOf(node)));
-    servers[node] = await launch({ main, env: variant.envByNode?.[node] }, ['--config', file]);
-    await ready(apis[node], NODES.length);
+    // Each start renames the zone, as a reboot does.
+    const machine = workers > 1 ? ['--workers', `${workers}`, '--set', `node.zone=boot-${randomUUID()}`] : [];
+    servers[node] = await launch({ main, env: variant.envByNode?.[node] }, ['--config', file, ...machine]);
+    await ready(apis[node], NODES.length * workers);
   };
   await Promise.all(NODES.map(startNode));
   const client = new Lumesh({ url: apis.map((port) => `http://127.0.0.1:${port}`) });
-  await waitFor('the storage to settle', async () =>
-    (await client.call('storage.status', {})).nodes.every(({ state }) => state === 'settled'),
-  );
+  /** Resolves with the storage status of each node. */
+  const settled = () =>
+    waitFor('the storage to settle', async () => {
+      const { nodes } = await client.call('storage.status', {});
+      const isSettled = ({ state, storage }) => state === 'settled' && storage.members.length === nodes.length;
+      return nodes.every(isSettled) && nodes.map(({ storage }) => storage);
+    });
+  await settled();
   return {
     servers,
     apis,
     client,
     startNode,
+    settled,
     /** Adds a node without a disk, and resolves with its process. */
     async startGateway() {
       const [[peer, port, grpcPort, redisPort, client]] = await freePorts(1, 5);
