@@ -113,7 +113,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'gen-in-digest': 43,
   'join-gate': 3,
   'merge-members': 11,
-  'durable-erase-committed': 43,
+  'durable-erase-committed': 63,
   'durable-erase-after-crash': 41,
   'durable-erase-in-holes': 11,
   'durable-erase-read-complete': 3,
