@@ -10,6 +10,8 @@ import type { Cancel, Clock, ReplayPacing } from './ports.js';
 export const MIN_WINDOW_BYTES = 16_384;
 const MAX_WINDOW_BYTES = 4_194_304;
 const TARGET_MS = 1000;
+/** The window also covers a round trip up to this length, or it would barely grow on a link with a long delay. */
+const MAX_ROUND_TRIP_MS = 500;
 /** A link may pass a short burst faster than its sustained rate, so one measurement is trusted only this far. */
 const MAX_GROWTH = 4;
 /** After this time without a replay, the earlier bytes have arrived and the link may have changed. */
@@ -47,6 +49,8 @@ export class ReplayWindow implements ReplayPacing {
   /** The times of the first send that no requested receipt covers, and of the last send or receipt. */
   private uncoveredSince = 0;
   private activeAt = 0;
+  /** The shortest time that a receipt has taken. */
+  private roundTripMs = MAX_ROUND_TRIP_MS;
   private readonly receipts: Receipt[] = [];
   private waiting: (() => void)[] = [];
   private hasAnswered = false;
@@ -63,6 +67,7 @@ export class ReplayWindow implements ReplayPacing {
     if (this.receipts.length === 0 && this.clock.now() - this.activeAt > IDLE_MS) {
       this.requested = this.confirmed = this.sent;
       this.size = MIN_WINDOW_BYTES;
+      this.roundTripMs = MAX_ROUND_TRIP_MS;
     }
     return Math.max(0, this.size - (this.sent - this.confirmed));
   }
@@ -117,9 +122,11 @@ export class ReplayWindow implements ReplayPacing {
     if (receipt === undefined) return false;
     this.activeAt = this.clock.now();
     const elapsedMs = this.activeAt - receipt.sentAt;
-    const capacity = capacityOf(receipt.bytesInTransit, elapsedMs, TARGET_MS);
+    this.roundTripMs = Math.min(this.roundTripMs, elapsedMs);
+    const targetMs = TARGET_MS + this.roundTripMs;
+    const capacity = capacityOf(receipt.bytesInTransit, elapsedMs, targetMs);
     // A prompt receipt for a few bytes does not show that the link is slow.
-    const size = elapsedMs < TARGET_MS && !this.isSuspended ? Math.max(this.size, capacity) : capacity;
+    const size = elapsedMs < targetMs && !this.isSuspended ? Math.max(this.size, capacity) : capacity;
     this.size = Math.round(Math.min(MAX_WINDOW_BYTES, Math.max(MIN_WINDOW_BYTES, size)));
     this.confirmed = id;
     this.hasAnswered = true;

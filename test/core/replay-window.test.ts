@@ -23,7 +23,7 @@ function replay(count: number, kilobits: number, roundTripMs: number) {
 }
 
 for (const kilobits of [128, 400, 1600, 20_000])
-  for (const roundTripMs of [10, 150, 400])
+  for (const roundTripMs of [10, 150, 400, 700])
     t.test(`ReplayWindow: keeps a link busy with a short queue (${kilobits} kbit/s, ${roundTripMs} ms)`, async (t) => {
       const count = 2 * kilobits;
       const { link, pass } = replay(count, kilobits, roundTripMs);

@@ -195,11 +195,13 @@ export class WebSocketConnection
     return this.window;
   }
 
+  /** A ping at the end of the tick would follow the whole window, and the link would then be idle for a round trip. */
   requestReceipt(id: number): void {
-    this.shared.batcher.atEnd(() => {
-      if (this.isOpen) this.ws!.ping(String(id));
-      this.suspendWindowIfStopped();
-    });
+    const { batcher } = this.shared;
+    if (this.topics > 0 && batcher.place > 0) batcher.flush();
+    else this.flush();
+    if (this.isOpen) this.ws!.ping(String(id));
+    this.suspendWindowIfStopped();
   }
 
   /**

@@ -4,6 +4,7 @@
  */
 import { Centrifuge } from 'centrifuge';
 import t from 'tap';
+import { WebSocket } from 'ws';
 import { connect, connectBinary, next, SECRET, shipped, sign, subscribe } from '../../adapters/centrifuge/servers.js';
 import { temporaryDirectory } from '../../directories.js';
 import { Client, startNode } from '../../node/cluster.js';
@@ -68,6 +69,17 @@ t.test('WebSocket: a backlog does not fill a slow link', async (t) => {
   await until(() => got.length >= MESSAGES);
   t.strictSame(got, range(MESSAGES));
   checkLink(t, link);
+});
+
+t.test('WebSocket: the first ping of a replay does not wait behind the rest of the window', async (t) => {
+  const socket = new WebSocket(`ws://${node.addresses.clients[0]}/`, { autoPong: false });
+  t.teardown(() => socket.terminate());
+  let messages = 0;
+  const messagesAtPing: number[] = [];
+  socket.on('message', () => messages++).on('ping', () => messagesAtPing.push(messages));
+  socket.on('open', () => socket.send(JSON.stringify({ op: 'subscribe', channel: 'inbox', since: '0' })));
+  await until(() => messagesAtPing.length >= 2);
+  t.ok(messagesAtPing[0] < messagesAtPing[1], `the pings followed ${messagesAtPing.join(' and ')} messages`);
 });
 
 t.test('SSE: a backlog arrives over a slow link', async (t) => {
