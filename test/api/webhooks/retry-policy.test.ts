@@ -28,7 +28,7 @@ t.test('Webhook retries: good jobs pass more bad ones than maxPending', async (t
   atMost(t, delayOf(await hook.flow(30, 1)), 3000, 'delay');
 });
 
-t.test('Webhook retries: the retries of jobs that hang leave room permanently ones', async (t) => {
+t.test('Webhook retries: the retries of jobs that hang leave room for good ones', async (t) => {
   const hook = new WebhookStage();
   hook.publish(24, 'hang');
   await hook.run(60);
@@ -145,6 +145,31 @@ const PHASES = [
     await hook.run(5);
     atMost(t, delayOf(good), 5000, 'delay behind bad jobs');
   },
+  async (t, hook, random) => {
+    const share = random.pick([0.05, 0.2, 0.5]);
+    const good = [];
+    for (let i = 0; i < 50; i++) {
+      good.push(...(await hook.flow(0.2, 5)));
+      if (random.chance(share)) hook.publish(1, random.pick([...RESPONSES, 410, 'later']));
+    }
+    await hook.run(5);
+    atMost(t, delayOf(good), 5000, 'delay among bad jobs');
+  },
+  // A response that never ends is a failure, so the job must become a dead letter.
+  async (_t, hook) => {
+    hook.publish(1, 'hang');
+    for (let i = 0; i < 12 && hook.info?.lag !== 0; i++) await hook.flow(10, 1);
+  },
+  async (t, hook, random, nodes) => {
+    const before = hook.requests;
+    const perSecond = random.pick([5, 20]);
+    hook.limitRate(random.pick([429, 503]), perSecond, random.pick([1, 10]));
+    const jobs = hook.publish(10 * perSecond);
+    await hook.run(20);
+    hook.override = () => undefined;
+    atMost(t, hook.requests - before, 2 * jobs.length + 150 * nodes, 'requests under a rate limit');
+    await hook.flow(45, 1);
+  },
   async (t, hook, random, nodes) => {
     const seconds = random.integer(2, 90);
     const response = random.pick([...RESPONSES, 'refused', 'hang']);
@@ -158,7 +183,7 @@ const PHASES = [
 ];
 
 t.test(
-  'Webhook retries: with random bad jobs, outages and idle periods, only bad jobs become dead letters',
+  'Webhook retries: with random bad jobs, outages, rate limits and idle periods, only bad jobs become dead letters',
   async (t) => {
     const runs = Number(process.env.WEBHOOK_RUNS ?? 4);
     const first = Number(process.env.SEED ?? 1) * runs;
