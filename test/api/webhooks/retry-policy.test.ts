@@ -161,11 +161,13 @@ const PHASES = [
     for (let i = 0; i < 12 && hook.info?.lag !== 0; i++) await hook.flow(10, 1);
   },
   async (t, hook, random, nodes) => {
-    const before = hook.requests;
     const perSecond = random.pick([5, 20]);
     hook.limitRate(random.pick([429, 503]), perSecond, random.pick([1, 10]));
     const jobs = hook.publish(10 * perSecond);
-    await hook.run(20);
+    // A node recognizes the limit only when a refused job has succeeded, which takes more than a second.
+    await hook.run(2);
+    const before = hook.requests;
+    await hook.run(18);
     hook.override = () => undefined;
     atMost(t, hook.requests - before, 2 * jobs.length + 150 * nodes, 'requests under a rate limit');
     await hook.flow(45, 1);
