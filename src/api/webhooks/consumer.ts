@@ -18,6 +18,7 @@ import type { Clock, Log, Meter, Random } from '../../core/ports.js';
 import { encodePayload } from '../methods/payload.js';
 import { type DeliveryFailure, originOf, pause, WebhookEndpoint } from './endpoint.js';
 import { standardFormat, type WebhookFormat } from './format.js';
+import { Probes } from './probes.js';
 import { RetryPolicy } from './retry-policy.js';
 
 export interface WebhookConsumerDeps {
@@ -42,10 +43,6 @@ const MAX_BYTES = 4_194_304;
 /** At a stop, the requests get this long to finish, and their acknowledgements or releases then get as long again. */
 const STOP_MS = 3000;
 const WARN_EVERY_MS = 10_000;
-/** After this many failures in a row, every other pull is a probe, which asks for the newest untried message. */
-const PROBE_AFTER_FAILURES = 3;
-/** After a timeout, a share of `concurrency` is reserved for probes, for longer than the longest delay of a retry. */
-const RESERVE = { share: 0.25, ms: 900_000 };
 /** A probe cannot wait for a message, so it is repeated at this interval while nothing else may be sent. */
 const PROBE_POLL_MS = 250;
 
@@ -54,13 +51,10 @@ export class WebhookConsumer {
   private readonly format: WebhookFormat;
   private readonly endpoint: Pick<WebhookEndpoint, 'post' | 'close'>;
   private readonly policy: RetryPolicy;
+  private readonly probes: Probes;
   private readonly stopping = new AbortController();
   private readonly finished = new AbortController();
   private deliveries = 0;
-  /** The number of deliveries that are probes. */
-  private probes = 0;
-  private isProbeDue = false;
-  private reservesUntil = Number.NEGATIVE_INFINITY;
   private bytes = 0;
   private wake = (): void => {};
   private warnedAt = Number.NEGATIVE_INFINITY;
@@ -74,6 +68,7 @@ export class WebhookConsumer {
     this.format = standardFormat(deps.mesh.nodeId);
     this.endpoint = endpoint ?? new WebhookEndpoint(deps.clock, this.format, config.concurrency);
     this.policy = new RetryPolicy(deps.clock, random, config.graceSeconds * 1000);
+    this.probes = new Probes(deps.clock, config.concurrency);
     void this.run();
   }
 
@@ -109,18 +104,20 @@ export class WebhookConsumer {
   }
 
   private async pullNext(): Promise<void> {
-    const { concurrency } = this.config;
-    const isReserving = concurrency > 1 && this.deps.clock.now() < this.reservesUntil;
-    const reserved = isReserving ? Math.ceil(concurrency * RESERVE.share) : 0;
-    const room = this.policy.allowsRetries ? concurrency - this.deliveries - Math.max(0, reserved - this.probes) : 0;
-    if (this.isProbeDue || room <= 0) {
-      const { deliveries } = this;
-      this.isProbeDue = false;
-      const hasProbe = await this.pull(1, 'newestUntried');
-      if (!hasProbe && room <= 0 && deliveries === this.deliveries) await this.sleep(PROBE_POLL_MS);
-    } else if (!this.policy.isPaced) await this.pull(room);
+    const { probes, policy, deliveries } = this;
+    const free = this.config.concurrency - deliveries;
+    const room = policy.allowsRetries ? free - probes.reserved : 0;
+    if (probes.isDue || room <= 0) {
+      probes.isDue = false;
+      if (await this.pull(policy.isPaced ? 1 : Math.min(free, probes.wanted), 'newestUntried')) return;
+      probes.foundNoUntried();
+      if (room <= 0 && deliveries === this.deliveries) await this.sleep(PROBE_POLL_MS);
+      return;
+    }
+    if (!policy.isPaced) await this.pull(room);
     // At a slow pace, the oldest messages would be due again before the others had their turn.
     else if (!(await this.pull(1, 'longestDue')) && !this.stopping.signal.aborted) await this.pull(1);
+    probes.pulledOldest();
   }
 
   /** Starts the deliveries of the pulled messages. Returns false if there are none. */
@@ -151,20 +148,19 @@ export class WebhookConsumer {
 
   private async deliver(message: LeasedMessage, isProbe: boolean): Promise<void> {
     this.deliveries++;
-    if (isProbe) this.probes++;
+    if (isProbe) this.probes.inFlight++;
     this.bytes += message.data.length;
-    const request = await this.post(message);
-    if (!isProbe && this.policy.failuresInARow >= PROBE_AFTER_FAILURES) this.isProbeDue = true;
+    const request = await this.post(message, isProbe);
     // If this request fails, the lease ends and the message is delivered again.
     await new Promise((done) => this.deps.mesh.consumers.request<'ack' | 'release'>(request, done));
     this.deliveries--;
-    if (isProbe) this.probes--;
+    if (isProbe) this.probes.inFlight--;
     this.bytes -= message.data.length;
     this.wake();
   }
 
   /** Returns the request that ends the message's lease. */
-  private async post(message: LeasedMessage): Promise<Request<'ack' | 'release'>> {
+  private async post(message: LeasedMessage, isProbe: boolean): Promise<Request<'ack' | 'release'>> {
     const { channel, consumer } = this.config;
     const { attempts } = message;
     const position = formatPosition(message.position);
@@ -185,11 +181,12 @@ export class WebhookConsumer {
     this.deps.meter.count('webhook_requests_total', 1, failure === null ? 'delivered' : 'failed');
     if (failure === null) {
       this.policy.succeeded(attempt);
+      this.probes.ended(isProbe, null, 0);
       return { op: 'ack', ...lease };
     }
     if (this.stopping.signal.aborted) return { op: 'release', ...lease, ms: 0, isUnseen: true };
-    if (failure.isTimeout) this.reservesUntil = this.deps.clock.now() + RESERVE.ms;
     const { countsAttempt, delayMs } = this.policy.failed(attempt, failure);
+    this.probes.ended(isProbe, failure, this.policy.failuresInARow);
     this.warn(`webhook request failed; ${this.effectOf(countsAttempt)}`, failure.problem);
     return { op: 'release', ...lease, ms: delayMs, isUnseen: !countsAttempt, error: errorOf(failure) };
   }

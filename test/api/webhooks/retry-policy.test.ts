@@ -21,6 +21,16 @@ t.test('Webhook retries: a series of bad jobs delays no good ones, and ends as d
   }
 });
 
+t.test('Webhook retries: many good jobs per second pass retries that could occupy all connections', async (t) => {
+  const hook = new WebhookStage();
+  hook.publish(1000, 422);
+  // The first failures look like an outage, so the requests are slow until a probe has succeeded.
+  await hook.flow(2, 100);
+  const good = await hook.flow(2, 100);
+  await hook.run(0.1);
+  atMost(t, delayOf(good), 100, 'delay');
+});
+
 t.test('Webhook retries: good jobs pass more bad ones than maxPending', async (t) => {
   const hook = new WebhookStage({ tuning: { consumerMaxPending: 20 }, maxAttempts: 0 });
   hook.publish(500, 500);

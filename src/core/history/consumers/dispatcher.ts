@@ -13,7 +13,7 @@ import { maxAttemptsOf } from './dead-letter.js';
 import { DeadLetterMover, type PublishDurable } from './dead-letter-mover.js';
 import type { Losses } from './losses.js';
 import { isSkipped, type Pending } from './pending.js';
-import { longestDue, newestUntried, skipTo } from './picks.js';
+import { longestDue, newestUntried, type Offsets, skipTo } from './picks.js';
 import { isExhausted, reachedLimit, type Survey, surveyOf } from './pool.js';
 import type { ConsumerId, PoolLimit, PulledMessage, Request, Respond, Results } from './protocol.js';
 import type { ReadAhead } from './read-ahead.js';
@@ -142,10 +142,7 @@ export class Dispatcher {
     return this.limitOf(survey) === null ? this.channel.context.tuning.consumerMaxPending - survey.active : 0;
   }
 
-  private read(
-    { from, to }: { from: number; to: number },
-    use: (record: ConsumerRecord, entries: readonly Entry[]) => void,
-  ): void {
+  private read({ from, to }: Offsets, use: (record: ConsumerRecord, entries: readonly Entry[]) => void): void {
     this.isReading = true;
     this.deps.readAhead.read(this.channel, this.id.name, from, to, (entries) => {
       this.isReading = false;
@@ -170,19 +167,20 @@ export class Dispatcher {
   private pick(record: ConsumerRecord, { active, delayed }: Survey, pull: WaitingPull): void {
     const { channel } = this;
     const { consumerMaxPending, consumerMaxDelayed } = channel.context.tuning;
-    let offset: number | undefined;
-    if (pull.request.pick === 'longestDue') offset = longestDue(record, this.maxAttemptsOf(record), channel.now);
-    else if (active + delayed < consumerMaxPending + consumerMaxDelayed && !channel.isLarge)
-      offset = newestUntried(record, channel.log.committed);
-    if (offset === undefined) {
+    const room = Math.min(pull.request.max, consumerMaxPending + consumerMaxDelayed - active - delayed);
+    let offsets: Offsets | undefined;
+    if (pull.request.pick === 'longestDue') offsets = longestDue(record, this.maxAttemptsOf(record), channel.now);
+    else if (room > 0 && !channel.isLarge) offsets = newestUntried(record, channel.log.committed, room);
+    if (offsets === undefined) {
       this.respondEmpty(record, this.waiting.remove(pull));
       return this.run();
     }
-    this.read({ from: offset, to: offset }, (current, [entry]) => {
+    const count = offsets.to - offsets.from + 1;
+    this.read(offsets, (current, page) => {
       if (!this.waiting.picking.has(pull)) return;
-      if (entry !== undefined) skipTo(current, entry.offset);
-      if (entry === undefined || !this.serve(current, { entries: [entry], room: 1, next: 0 }, pull))
-        this.respondEmpty(current, this.waiting.remove(pull));
+      const entries = page.slice(0, count);
+      if (entries.length > 0) skipTo(current, entries[0].offset);
+      if (!this.serve(current, { entries, room, next: 0 }, pull)) this.respondEmpty(current, this.waiting.remove(pull));
     });
   }
 

@@ -28,7 +28,7 @@ export interface PullOptions {
   readonly waitMs: number;
   readonly leaseMs: number;
   readonly start?: 'oldest' | 'new';
-  /** Asks for one message other than the oldest, without waiting. A leader before 0.8.0 returns the oldest. */
+  /** Asks for messages other than the oldest, without waiting. A leader before 0.8.0 returns the oldest. */
   readonly pick?: 'newestUntried' | 'longestDue';
   /** These two are stored with the consumer, and stay in effect if a later pull omits them. */
   readonly maxAttempts?: number;
