@@ -52,6 +52,32 @@ for (const [part, text, slowDown] of FAULTS)
     }
   });
 
+t.test(
+  'Slow replica: subscribers on all nodes receive the messages that were in flight when it was left out',
+  async (t) => {
+    for (const index of [0, 1]) {
+      const stage = start();
+      const [slow, other] = [index, 2].map((i) => stage.replicas[i]);
+      const received = stage.cluster.sites.slice(0, 3).map((site) => {
+        const messages = [];
+        const subscriber = { id: 'client', onMessage: (message) => messages.push(message) };
+        stage.turn(site, () => site.node.mesh.subscribe(subscriber, stage.model.channel.name, () => {}));
+        return messages;
+      });
+      slowDisks([slow], 700);
+      // A later message would reveal the missing ones, so the traffic ends with the term.
+      const sent = [];
+      for (stage.run(470); membersOn(other).includes(slow.nodeId); stage.run(470)) sent.push(stage.send(other));
+      stage.run(3000);
+      t.ok(sent.every((publication) => stage.isAcknowledged(publication)));
+      t.strictSame(
+        received.map(({ length }) => length),
+        [sent.length, sent.length, sent.length],
+      );
+    }
+  },
+);
+
 t.test('Slow replica: one end of a single slow link is left out', async (t) => {
   const stage = start();
   const [leader, follower, other] = stage.replicas;

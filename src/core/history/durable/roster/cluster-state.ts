@@ -59,11 +59,16 @@ export class ClusterState {
     if (before !== null) this.checkLeftOut(before, placement);
   }
 
-  /** The others can notice that a leader has failed before this node loses its session with it. */
+  /**
+   * A leader can be left out although this node still has a session with it, or although it is this node. The remaining
+   * replicas then commit its last entries without delivering them.
+   */
   private checkLeftOut(before: Placement, placement: Placement): void {
     const remaining = nodeIdsOf(placement.definition.participants);
-    for (const { nodeId } of before.definition.participants)
-      if (!remaining.includes(nodeId) && this.owner.host.peers.find(nodeId)?.session) this.leaderLost(nodeId, before);
+    for (const { nodeId } of before.definition.participants) {
+      const isConnected = nodeId === this.context.selfId || this.owner.host.peers.find(nodeId)?.session;
+      if (isConnected && !remaining.includes(nodeId)) this.leaderLost(nodeId, before);
+    }
   }
 
   /** A leader that has crashed may have committed messages that it did not deliver. */
