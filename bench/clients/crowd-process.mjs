@@ -22,8 +22,8 @@ const ACTIONS = {
     return count - members.length;
   },
 
-  async list({ channel }) {
-    const sizes = await Promise.all(members.map((member) => member.call({ presence: { channel } })));
+  async list({ channel, timeoutMs }) {
+    const sizes = await Promise.all(members.map((member) => member.call({ presence: { channel } }, timeoutMs)));
     return sizes.filter((bytes) => bytes < members.length * MIN_BYTES_PER_MEMBER).length;
   },
 

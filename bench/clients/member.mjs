@@ -16,10 +16,10 @@ export class Member {
     return (await this.call({ connect: { token: tokenOf(user) } })) > 0 && (await this.call({ subscribe })) > 0;
   }
 
-  /** Resolves with the size of the reply, or with 0 after an error or the timeout of centrifuge-js. */
-  call(command) {
+  /** Resolves with the size of the reply, or with 0 after an error or a timeout, by default that of centrifuge-js. */
+  call(command, timeoutMs = TIMEOUT_MS) {
     return new Promise((resolve) => {
-      const timer = setTimeout(resolve, TIMEOUT_MS, 0);
+      const timer = setTimeout(resolve, timeoutMs, 0);
       this.#replied = (bytes) => {
         clearTimeout(timer);
         resolve(bytes);

@@ -19,6 +19,8 @@ const MAX_MEMBERS_FOR_EVENTS = 1000;
 const [MAP_KEYS, MAP_READERS] = quick ? [1000, 80] : [10_000, 800];
 const LOGINS_PER_SECOND = 20;
 const PHASE_MS = quick ? 1000 : 10_000;
+/** The members wait this long for their lists while the room's CPU time is measured, so that no system skips work. */
+const LIST_TIMEOUT_MS = 60_000;
 const SYNC_MS = 700;
 /** The cluster may take this long to stop waiting for a slow disk. */
 const DISK_GRACE_MS = 3 * PHASE_MS;
@@ -108,23 +110,24 @@ async function room({ cluster, observe, bystanders }) {
   const subscribe =
     MEMBERS > MAX_MEMBERS_FOR_EVENTS ? { channel: 'hall:1' } : { channel: 'room:busy', join_leave: true };
   const cpuSeconds = () => cpuOf(cluster.servers) / 1e6;
-  const joinAndList = async (ask) => {
+  const joinAndList = async (ask, timeoutMs) => {
     const failedJoins = await ask('join', { ports, count: MEMBERS, subscribe });
     const before = cpuSeconds();
-    return { errors: failedJoins + (await ask('list', subscribe)), listCpu: cpuSeconds() - before };
+    return { errors: failedJoins + (await ask('list', { ...subscribe, timeoutMs })), listCpu: cpuSeconds() - before };
   };
   // The members leave during the sleep.
-  const visit = async () => sleep(PHASE_MS / 5, await withCrowd(joinAndList));
+  const visit = async (timeoutMs) => sleep(PHASE_MS / 5, await withCrowd((ask) => joinAndList(ask, timeoutMs)));
   const observed = await observe(visit);
   // The cost of the other traffic cannot be subtracted, because a busy node batches more of it.
   await bystanders.stop();
   await untilIdle(cluster.servers);
   const before = cpuSeconds();
-  const { errors, listCpu } = await visit();
+  const { errors, listCpu } = await visit(LIST_TIMEOUT_MS);
   const figures = {
     'room cpu': cpuSeconds() - before,
     'list cpu': listCpu,
-    'room errors': observed.result.errors + errors,
+    'room errors': observed.result.errors,
+    'repeat errors': errors,
   };
   bystanders.start();
   return { ...observed, figures };
@@ -220,7 +223,7 @@ export const isolation = {
   description:
     'Three nodes serve 2,000 devices with durable inboxes, 50 publishes per second and 20 logins per second, without retries. Four disturbances follow in turn. First, 2,000 members join one room within 10 seconds, all request its member list at once, and leave. Then 800 connections to one node keep reading a map of 10,000 keys. Next, a gateway without clients freezes. Finally, every sync of one node takes 700 ms, and the measurement begins 30 seconds later. Each figure is that of the publishes or of the logins, whichever is worse. The allowed latency is three times the undisturbed p99, and at least 250 ms.',
   caveat:
-    'Centrifugo runs only the room, and keeps the inboxes in the memory of one Redis server. The room has no join and leave events on either system.',
+    'Centrifugo runs only the room, and keeps the inboxes in the memory of one Redis server. The room has no join and leave events on either system. Its members wait 5 seconds for the list, as centrifuge-js does. Its CPU time is measured in a repetition without other traffic, in which they wait up to 60 seconds. That time includes their logins.',
   systems: [
     { name: 'lumesh', start: startLumeshCluster },
     { ...CENTRIFUGO, start: startCentrifugoCluster },
@@ -230,6 +233,7 @@ export const isolation = {
     'room cpu': lower('Busy room: CPU seconds, repeated without other traffic', aim(1, CENTRIFUGO.name)),
     'list cpu': lower('Busy room: CPU seconds for the member lists alone', aim(1, CENTRIFUGO.name)),
     'room errors': lower('Busy room: failed calls of its members', aim(0)),
+    'repeat errors': lower('Busy room: failed calls of its members in the repetition', aim(0)),
     ...effectsOf('room'),
     'map reads': higher('Busy map: reads per second'),
     ...effectsOf('map'),
