@@ -26,8 +26,11 @@ export const SMALL_WEIGHT = 1000;
 /** A slice ends at either limit. Time alone is not enough, because the sockets are written after the slice. */
 const SLICE_WEIGHT = 10_000;
 const SLICE_MS = 2;
-/** On a busy node, a slice grows to this share of the time since the previous one, so that the callers are not starved. */
-const MIN_TIME_SHARE = 1 / 4;
+/**
+ * On a busy node, a slice grows to this share of the time since the previous one, so that the callers are not starved. That
+ * time includes the previous slice's socket writes, so a larger share would make the slices lengthen each other.
+ */
+const MIN_TIME_SHARE = 1 / 16;
 const MAX_SLICE_MS = 20;
 /** Each delivery keeps its result in memory. Beyond this total weight, some are completed at once. */
 const MAX_HELD_WEIGHT = 50_000;

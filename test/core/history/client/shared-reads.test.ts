@@ -93,7 +93,7 @@ t.test('SharedReads: a crowd delays no other read, and slow callers end a slice 
   t.strictSame(results, [{ weight: 1 }]);
   turn();
   t.strictSame([served, results.length], [2, 2]);
-  turn(40);
+  turn(160);
   t.equal(served, 12, 'a busy node gives the callers a share of its time');
 });
 
