@@ -19,7 +19,7 @@ const MAX_MEMBERS_FOR_EVENTS = 1000;
 const [MAP_KEYS, MAP_READERS] = quick ? [1000, 80] : [10_000, 800];
 const LOGINS_PER_SECOND = 20;
 const PHASE_MS = quick ? 1000 : 10_000;
-/** The members wait this long for their lists while the room's CPU time is measured, so that no system skips work. */
+/** The members wait this long for their lists while the room's CPU time is measured, so that a slow system can finish. */
 const LIST_TIMEOUT_MS = 60_000;
 const SYNC_MS = 700;
 /** The cluster may take this long to stop waiting for a slow disk. */
@@ -223,7 +223,7 @@ export const isolation = {
   description:
     'Three nodes serve 2,000 devices with durable inboxes, 50 publishes per second and 20 logins per second, without retries. Four disturbances follow in turn. First, 2,000 members join one room within 10 seconds, all request its member list at once, and leave. Then 800 connections to one node keep reading a map of 10,000 keys. Next, a gateway without clients freezes. Finally, every sync of one node takes 700 ms, and the measurement begins 30 seconds later. Each figure is that of the publishes or of the logins, whichever is worse. The allowed latency is three times the undisturbed p99, and at least 250 ms.',
   caveat:
-    'Centrifugo runs only the room, and keeps the inboxes in the memory of one Redis server. The room has no join and leave events on either system. Its members wait 5 seconds for the list, as centrifuge-js does. Its CPU time is measured in a repetition without other traffic, in which they wait up to 60 seconds. That time includes their logins.',
+    'Centrifugo runs only the room, and keeps the inboxes in the memory of one Redis server. The room has no join and leave events on either system. Its members wait 5 seconds for the list, as centrifuge-js does. Its CPU time is measured in a repetition without other traffic, in which they wait up to 60 seconds. That time includes their logins. Most of the list requests to Centrifugo fail even then, so its figure omits part of the work.',
   systems: [
     { name: 'lumesh', start: startLumeshCluster },
     { ...CENTRIFUGO, start: startCentrifugoCluster },
