@@ -316,6 +316,17 @@ for (const [waitMs, expected] of [
   });
 }
 
+t.test('Simulator: a leader may lack its log only if it has handed the log to a later leader', async (t) => {
+  const scene = new Scene({ replicas: 2 });
+  scene.sim.time.turn(scene.node(0), () => scene.sim.history!.publish(scene.node(0), 'h0'));
+  const leader = scene.run(500).sim.cluster.nodes.find(({ mesh }) => mesh.explainHistory('h0')?.leads)!;
+  const { streams } = leader.mesh.components.history!.memory;
+  streams.drop(streams.find('h0')!);
+  scene.sim.historyChecker!.check();
+  t.strictSame(scene.failures(), ['history is retained'], 'the copy of a follower is no exception');
+  t.strictSame(runSeed(1080, { patterns: true, history: true, presence: true, zones: true }).violations, []);
+});
+
 t.test('Simulator: a replica may lack its log only if the channel may have been evicted', async (t) => {
   const scene = new Scene({ replicas: 2 });
   scene.publishTexts(0, 'h0', 'one');

@@ -17,9 +17,10 @@ import type { ViewHistory } from './view-history.js';
 /** The amount by which a node may exceed its history limits until it next evicts. */
 const SLACK_BYTES = 20_000;
 
-/** A leader with committed messages, and the time at which the newest of them was published. */
+/** A leader with committed messages, its epoch, and the time at which the newest message was published. */
 interface Holder {
   readonly node: SimNode;
+  readonly epoch: string;
   readonly publishTime: number;
 }
 
@@ -73,14 +74,17 @@ export class HistoryChecker {
     const holderOf = (node: SimNode): Holder[] => {
       const { copy, position } = node.mesh.explainHistory(channel)!;
       const publishTime = this.load.model.publishTimeAt(channel, position!) ?? 0;
-      return position!.offset >= copy!.first ? [{ node, publishTime }] : [];
+      return position!.offset >= copy!.first ? [{ node, epoch: copy!.lineage.at(-1)!.epoch, publishTime }] : [];
     };
     this.holders.set(channel, leads.flatMap(holderOf));
     if (this.losses.wasEmptied(channel)) return;
-    for (const { node, publishTime } of before) {
+    for (const { node, epoch, publishTime } of before) {
       if (this.cluster.world.time.now - publishTime >= FASTEST_TIMER * this.load.shape.ttlMs) continue;
       const isLeader = node.alive && node.mesh.explainHistory(channel)?.keepers[0] === node.nodeId;
-      if (isLeader && (leads.includes(node) || leads.length === 0) && !holds(node))
+      // The channel can move away and back between two checks. The node then waits for the log of its successor.
+      const isAwaitingLog = (): boolean =>
+        this.cluster.nodes.some((other) => holds(other) && hasEpochAfter(other, channel, epoch));
+      if (isLeader && !holds(node) && (leads.length === 0 ? !isAwaitingLog() : leads.includes(node)))
         this.oracle.reportViolation('history is retained', `${node.name} lost all messages of ${channel}`, channel);
     }
   }
@@ -141,6 +145,12 @@ export class HistoryChecker {
       });
     }
   }
+}
+
+/** Returns true if the node's log continues the epoch under a later leader. */
+function hasEpochAfter({ mesh }: SimNode, channel: string, epoch: string): boolean {
+  const lineage = mesh.explainHistory(channel)?.copy?.lineage ?? [];
+  return lineage.slice(0, -1).some((earlier) => earlier.epoch === epoch);
 }
 
 /**
