@@ -1,4 +1,4 @@
-/** Tests that callers of every protocol get the same response from a shared read as from a read of their own. */
+/** Tests that callers of every protocol get the same response from a shared read as from a separate read. */
 import { Centrifuge } from 'centrifuge';
 import { Centrifuge as ProtobufCentrifuge } from 'centrifuge/build/protobuf';
 import t from 'tap';

@@ -5,14 +5,15 @@
 import { execFile } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import t from 'tap';
-import { NODE } from '../program.js';
 import { MODES } from './modes.js';
 
 const SEEDS_PER_BATCH = 500;
+/** A batch runs for minutes and shares the cores with others, so it collects garbage rarely and on its own thread. */
+const V8_FLAGS = ['--min-semi-space-size=32', '--initial-old-space-size=512', '--single-threaded-gc'];
 
 function testCommand(args: string[]) {
   t.test(`lumesh sim ${args.join(' ')}`, { buffered: true }, (t) => {
-    execFile(NODE, ['dist/main.js', 'sim', ...args], (error, stdout) => {
+    execFile(process.execPath, [...V8_FLAGS, 'dist/main.js', 'sim', ...args], (error, stdout) => {
       t.error(error, 'the command succeeds', { report: stdout.match(/^(VIOLATION|to reproduce).*/gm) ?? stdout });
       t.end();
     });
