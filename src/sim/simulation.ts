@@ -126,7 +126,6 @@ export class Simulation {
     }
     if (history !== null) {
       this.history = new HistoryLoad(history, losses, this.time, this.oracle, this.trace, stream('history'), nodes);
-      this.history.model.observeView = (node) => this.views.observe(node);
       this.historyChecker = new HistoryChecker(cluster, this.history, oracle, views, losses, tuning);
       views.splits.streams.push(...this.history.channels);
       this.workload.others.push(this.history);
@@ -200,7 +199,7 @@ export class Simulation {
       const node = host as SimNode;
       trace.mix(Math.floor(time.now * 1000) | 0);
       trace.mix(node.index);
-      this.views.observe(node);
+      this.views.endTurn(node);
       this.directoryChecker.checkScheduled(node);
     };
     this.network.watch = (to, from, lane, frames, sentAt) => {

@@ -96,6 +96,11 @@ const REGRESSIONS: readonly (readonly [title: string, seed: number, choice?: Swa
     ALL_FEATURES,
   ],
   ['Simulation: a partition includes the results of the turn that begins it', 8200073, { profile: 'history-split' }],
+  [
+    'Presence: a query omits the members of a node that is declared dead in the same turn',
+    626,
+    { history: true, presence: true, gateways: true },
+  ],
   ['History: a position that a node reports just after all replicas were lost may be rejected', 8300174, ALL_FEATURES],
   ['Simulation: the final checks wait for a node that has yet to restart', 8000005, { profile: 'history' }],
   ['History: a backfilled message is counted after its subscriber has left', 931885, ALL_FEATURES],

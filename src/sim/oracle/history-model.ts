@@ -99,8 +99,6 @@ export class HistoryModel {
   private readonly once = new Set<number>();
   /** For each message ID, the earlier pattern subscriptions that have not received the message. */
   private readonly missing: Set<Subscription>[] = [];
-  /** Records the node's view before a result or rejection, which may occur in the same turn as the view change that causes it. */
-  observeView: (node: SimNode) => void = () => {};
 
   constructor(
     private readonly oracle: DeliveryModel,
@@ -142,7 +140,6 @@ export class HistoryModel {
     if (result.kind === 'duplicate') return;
     const { position, success, unconfirmed } = result;
     const awaited = unconfirmed.length === 0 ? [...(this.awaited.get(nameOf(channel, position)) ?? [])] : [];
-    this.observeView(node);
     const when = { requestedAt, doneAt: this.oracle.moment(), time: this.now() };
     this.accepted.push({ id, channel, position, node, once, success, awaited, ...when });
   }
@@ -200,7 +197,7 @@ export class HistoryModel {
             `${client.name} failed to recover with held_too_much`,
             client.channel,
           );
-        if (reason === 'unknown_epoch') this.recordRejection(client, node, requested!);
+        if (reason === 'unknown_epoch') this.recordRejection(client, requested!);
       }
       return this.resetClient(client, position);
     }
@@ -240,8 +237,7 @@ export class HistoryModel {
       this.epochs.set(`${channel} ${position.epoch}`, this.oracle.moment());
   }
 
-  private recordRejection({ name, channel, since }: ReconnectingClient, node: SimNode, position: Position): void {
-    this.observeView(node);
+  private recordRejection({ name, channel, since }: ReconnectingClient, position: Position): void {
     const when = { since: since ?? 0, at: this.oracle.moment(), time: this.now() };
     this.rejectedPositions.push({ client: name, channel, position, ...when });
   }

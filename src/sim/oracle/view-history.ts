@@ -28,6 +28,8 @@ export class ViewHistory {
   readonly splits: Splits;
   private readonly viewsByNode = new Map<SimNode, NodeViews>();
   private readonly ended = new Map<SimNode, Moment>();
+  /** A removal counts from the start of its turn, because the results that it causes precede its observation. */
+  private turnBeganAt: Moment = 0;
 
   constructor(
     private readonly cluster: Cluster,
@@ -36,7 +38,12 @@ export class ViewHistory {
     this.splits = new Splits(oracle, (node) => this.ended.get(node) ?? NEVER);
   }
 
-  /** Records the node's view after its turn. */
+  endTurn(node: SimNode): void {
+    this.observe(node);
+    this.turnBeganAt = this.oracle.moment();
+  }
+
+  /** Records the node's current view. */
   observe(node: SimNode): void {
     this.splits.observeSyncs(node);
     const digest = node.mesh.digest();
@@ -56,7 +63,7 @@ export class ViewHistory {
     }
     for (const other of before) {
       if (viewsOf.view.has(other)) continue;
-      const absence = { from: moment, to: NEVER };
+      const absence = { from: this.turnBeganAt, to: NEVER };
       if (other.alive && other.mesh.phase !== 'leaving' && other.mesh.phase !== 'left')
         this.splits.removed(node, other, absence);
       else if (other.alive && other.mesh.components.membership.self().state !== 'left')
