@@ -107,7 +107,7 @@ export class Simulation {
     );
     this.cluster = new Cluster(this.world(without), stream('cluster'), swarm.slowestClock, swarm.fastestClock);
     this.views = new ViewHistory(this.cluster, this.oracle);
-    this.losses = new Losses(this.oracle);
+    this.losses = new Losses(this.cluster, this.oracle);
     this.deliveryChecker = new DeliveryChecker(this.oracle, this.views, swarm.lossless);
     this.workload = new Workload(load, this.time, this.oracle, stream, swarm.nodes);
     this.nemesis = new Nemesis(swarm, this.cluster, this.workload, this.time, stream('faults'));
@@ -192,7 +192,7 @@ export class Simulation {
     };
     this.cluster.onEnd = (node) => {
       this.views.end(node);
-      this.losses.ended(node, this.views.splits.streams, this.cluster.nodes);
+      this.losses.ended(node, this.views.splits.streams);
       this.workload.end(node);
     };
     time.afterTurn = (host) => {

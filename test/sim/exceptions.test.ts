@@ -327,6 +327,22 @@ t.test('Simulator: a leader may lack its log only if it has handed the log to a 
   t.strictSame(runSeed(1080, { patterns: true, history: true, presence: true, zones: true }).violations, []);
 });
 
+t.test('Simulator: a discarded copy is a loss only if all of the new replicas have exited', async (t) => {
+  for (const hasFollower of [true, false]) {
+    const scene = new Scene({ replicas: 2 });
+    const { cluster, losses, oracle } = scene.publishTexts(0, 'h0', 'one').sim;
+    const replicas = scene.node(0).mesh.replicasOf('h0');
+    const [leader, follower] = replicas.map((id) => cluster.nodes.find(({ nodeId }) => nodeId === id)!);
+    const { streams } = follower.mesh.components.history!.memory;
+    streams.drop(streams.find('h0')!);
+    for (const { site } of hasFollower ? [leader] : [leader, follower]) cluster.crash(site, false);
+    const crashedAt = oracle.moment();
+    losses.discarded(leader, 'h0');
+    t.equal(losses.was('lost', 'h0', crashedAt), !hasFollower);
+  }
+  t.strictSame(runSeed(1190, { maps: true }).violations, []);
+});
+
 t.test('Simulator: a replica may lack its log only if the channel may have been evicted', async (t) => {
   const scene = new Scene({ replicas: 2 });
   scene.publishTexts(0, 'h0', 'one');

@@ -1,28 +1,39 @@
 /** Records the events after which docs/guarantees.md and docs/history.md allow a stream to lack its earlier messages. */
+import type { Cluster } from '../world/cluster.js';
 import { override } from '../world/override.js';
 import type { SimNode } from '../world/sim-node.js';
 import { type DeliveryModel, type Moment, NEVER } from './delivery-model.js';
 
 /**
- * `lost` means that a process exited and left no replica. `evicted` means that a node emptied the stream to stay within
+ * `lost` means that all replicas have exited and no copy remains. `evicted` means that a node emptied the stream to stay within
  * `historyBytes`. `purged` means that a client requested the removal of its messages. `merged` means that a leader
  * chose one of two diverged logs.
  */
 export type LossKind = 'lost' | 'evicted' | 'purged' | 'merged';
 
+const hasCopy = ({ mesh }: SimNode, stream: string): boolean => Boolean(mesh.explainHistory(stream)?.copy);
+
 export class Losses {
   private readonly events: { readonly kind: LossKind; readonly stream: string; readonly at: Moment }[] = [];
   private readonly epochStarts = new Map<string, Moment>();
 
-  constructor(private readonly oracle: DeliveryModel) {}
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly oracle: DeliveryModel,
+  ) {}
 
-  /** Records the evictions, merges and epochs of a node that has just started. */
+  /** Records the evictions, merges, epochs and discarded copies of a node that has just started. */
   observe({ mesh }: SimNode): void {
     mesh.onEviction((stream) => this.record('evicted', stream));
     override(mesh.components.history?.memory.leadership, 'openEpoch', (open) => (stream, reset, lastOffset) => {
       if (reset === 'diverged') this.record('merged', stream.name);
       open(stream, reset, lastOffset);
       this.recordEpoch(stream.epochHistory.at(-1)!.epoch);
+    });
+    override(mesh.components.history?.memory.replica, 'onDropReplica', (drop) => (peer, frame) => {
+      drop(peer, frame);
+      const leader = this.cluster.ofBoot(peer.record.boot);
+      if (leader !== undefined) this.discarded(leader, frame.channel);
     });
   }
 
@@ -40,14 +51,25 @@ export class Losses {
   }
 
   /** Records the streams that a process may have held when it exited, and of which the remaining nodes have no copy. */
-  ended(node: SimNode, streams: readonly string[], remaining: readonly SimNode[]): void {
+  ended(node: SimNode, streams: readonly string[]): void {
     for (const stream of streams) {
-      const hasCopy = ({ mesh }: SimNode): boolean => Boolean(mesh.explainHistory(stream)?.copy);
-      if (remaining.some(hasCopy)) continue;
+      if (this.isHeld(stream)) continue;
       // A node that has left gracefully has already discarded its copies.
       const mayHaveHeld = node.mesh.phase === 'left' || node.mesh.replicasOf(stream).includes(node.nodeId);
-      if (mayHaveHeld || hasCopy(node)) this.record('lost', stream);
+      if (mayHaveHeld || hasCopy(node, stream)) this.record('lost', stream);
     }
+  }
+
+  /** A leader's request to discard a former replica's copy can arrive after the leader and all its replicas have exited. */
+  discarded(leader: SimNode, stream: string): void {
+    if (leader.alive || this.isHeld(stream)) return;
+    const replicas = leader.mesh.replicasOf(stream);
+    const followers = leader.mesh.members().filter(({ nodeId }) => replicas.includes(nodeId));
+    if (!followers.some(({ boot }) => this.cluster.ofBoot(boot)?.alive)) this.record('lost', stream);
+  }
+
+  private isHeld(stream: string): boolean {
+    return this.cluster.nodes.some((node) => hasCopy(node, stream));
   }
 
   /** Returns true if the stream had such an event in the interval, which is the whole run by default. */
