@@ -75,6 +75,20 @@ t.test('Consumers: a repeated reset or delete does not undo later acknowledgemen
   }
 });
 
+t.test('Consumers: a reset whose repetition waits in a buffer during a long pause takes effect once', async (t) => {
+  const stage = new ConsumerStage({ nodes: 4 });
+  const [leader, outsider] = sitesOf(stage);
+  stage.publish(leader);
+  stage.pull(leader);
+  stage.cluster.hold(leader, outsider, ['data']);
+  stage.start(outsider, { op: 'reset', to: 'oldest', id: stage.id });
+  stage.run(100).cluster.hold(outsider, leader, ['data']);
+  stage.run(REQUEST_TIMEOUT_MS + 200).sim.time.skip(600_000);
+  t.ok(stage.pull(leader).length === 1 && stage.ack(leader, 1));
+  stage.cluster.heal();
+  t.strictSame(stage.run(1000).pull(leader), []);
+});
+
 t.test('Consumers: a pull whose response is lost between nodes uses up no attempt', async (t) => {
   for (const [maxAttempts, leaseMs] of [
     [1, 100],

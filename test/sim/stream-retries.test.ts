@@ -3,6 +3,7 @@ import t from 'tap';
 import { resumableChannelOf } from '../../src/core/internal-names.js';
 import { DEFAULTS } from '../../src/core/mesh-options.js';
 import { replicasIn } from '../../src/sim/durable/roster-model.js';
+import { runDurableSeed } from '../../src/sim/durable/run-seeds.js';
 import { DurableStage } from './durable-stage.js';
 
 const NAME = 'answer';
@@ -70,4 +71,25 @@ t.test('Stream retries: a close reports the end of the data, or fails if the str
   t.match(retriedClose([]), { outcome: 'written', tail: { offset: 1 }, closed: true });
   for (const meanwhile of [[{ op: 'delete' }], [{ op: 'delete' }, CREATE]])
     t.match(retriedClose(meanwhile), { outcome: 'unavailable', problem: /was deleted/ });
+});
+
+t.test('Stream retries: a retry that waits in a buffer during a long pause is not stored again', async (t) => {
+  const stage = new DurableStage();
+  const { cluster, sim } = stage;
+  const [gateway] = cluster.gateways;
+  const leader = leaderOf(stage);
+  const append = (site) =>
+    stage.turn(site, () => site.node.mesh.streams.write(NAME, { ...CLOSE, close: false }, Uint8Array.of(1), () => {}));
+  cluster.start(gateway, cluster.sites);
+  write(stage.run(1000), leader, CREATE);
+  cluster.hold(leader, gateway, ['data']);
+  append(gateway);
+  stage.run(50).cluster.hold(gateway, leader, ['data']);
+  stage.run(DEFAULTS.requestTimeoutMs + 200);
+  sim.time.skip(600_000);
+  append(leader);
+  stage.run(50).cluster.heal();
+  stage.run(1000);
+  t.equal(leader.disk.logs.get(CHANNEL).entries.size, 3, 'the stream has its create and two appends');
+  t.strictSame(runDurableSeed(4342).violations, []);
 });

@@ -154,7 +154,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     if (record === undefined) return { ...failure('no_consumer', `${describe(id)} does not exist`), ended: 'deleted' };
     const earlier = earlierResult(record, stamp);
     if (earlier !== undefined) return earlier;
-    this.forgetResults(channel, record, request);
+    this.forgetResults(record, request);
     if (!hasRoomForResult(record, stamp)) return null;
     const outcome = this.change(channel, record, request);
     if (!outcome.ok) return outcome;
@@ -179,8 +179,9 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     return settle(channel, record, request);
   }
 
-  private forgetResults({ now, context }: ConsumerChannel, record: ConsumerRecord, { stamp }: Request): void {
-    forgetResults(record, now - RESULT_TIMEOUTS * context.tuning.subscribeTimeoutMs, stamp);
+  private forgetResults(record: ConsumerRecord, { stamp }: Request): void {
+    const keepMs = RESULT_TIMEOUTS * this.channels.context.tuning.subscribeTimeoutMs;
+    forgetResults(record, this.channels.retriesEndedBefore(keepMs), stamp);
   }
 
   private saveUsed(channel: ConsumerChannel, id: ConsumerId, record: ConsumerRecord, mayWait = false): void {
@@ -294,7 +295,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     const isUnchanged =
       joins && channel.now - record.usedAt < sharedUsedAtPrecision(channel.context.tuning.consumerIdleMs);
     if (!isUnchanged && earlierResult(record, stamp) === undefined) {
-      this.forgetResults(channel, record, request);
+      this.forgetResults(record, request);
       // Each subscribe adds a result, so the oldest ones go if a client subscribes again and again.
       record.results = record.results?.slice(1 - MAX_OPEN_RESULTS);
       keepResult(record, stamp, channel.now, OK);

@@ -67,6 +67,7 @@ export class LocalDisk {
   /** Runs about once per second. Returns true if messages have become older because an outage was confirmed. */
   tick(): boolean {
     const { retention, identity } = this;
+    retention.tick();
     const isConfirmed = retention.confirm();
     const saved = identity.record.clock ?? { time: 0, wallTime: 0 };
     const { time, wallTime } = retention.record();

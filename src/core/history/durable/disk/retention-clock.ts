@@ -33,6 +33,8 @@ const CONFIRMATION_DELAY_MS = 30 * MINUTE_MS;
 /** A longer outage is more likely to be a wrong clock, so it never counts. */
 const MAX_OUTAGE_MS = 90 * DAY_MS;
 const MAX_GAPS = 16;
+/** A longer interval between two calls of `tick` means that the process was paused. */
+const PAUSE_MS = 5000;
 /** A node saves its clock when the wall clock has moved against it by more than this. */
 export const STEP_MS = 1000;
 
@@ -82,8 +84,9 @@ export class RetentionClock {
   private gaps: readonly ClockGap[];
   /** The wall clock minus this clock before the restart, or null once the downtime has been dealt with. */
   private offsetBeforeStart: number | null;
-  /** The outage of all nodes that this process has counted, and the monotonic time at which it did so. */
-  private counted = { ms: 0, at: 0 };
+  /** The recent time that has passed in an outage of all nodes or a pause, and the monotonic time at which it ended. */
+  private skipped = { ms: 0, at: 0 };
+  private tickedAt: number;
 
   constructor(
     private readonly context: Pick<CoreContext, 'clock' | 'log'>,
@@ -93,6 +96,7 @@ export class RetentionClock {
     const now = context.clock.now();
     this.base = (record?.time ?? wall.wallTime()) - now;
     this.runningBase = record?.runningMs == null ? null : record.runningMs - now;
+    this.tickedAt = now;
     this.gaps = record?.gaps ?? [];
     this.offsetBeforeStart = record && record.wallTime - record.time;
   }
@@ -127,11 +131,26 @@ export class RetentionClock {
   }
 
   /**
-   * Returns the age at which a message is certainly `ms` old, even if an outage was measured with wrong clocks. It is
-   * `ms` once the node has been running for that long.
+   * Returns the age at which the retries of a request have certainly arrived, if its sender retries for less than `ms`.
+   * An outage can be measured with wrong clocks, and a retry can wait in a buffer during a pause, so neither counts. The
+   * result is `ms` once the node has been running for that long.
    */
   certainAge(ms: number): number {
-    return this.context.clock.now() - this.counted.at < ms ? ms + this.counted.ms : ms;
+    // After a pause, a request can be handled before the overdue timer.
+    this.tick();
+    return this.tickedAt - this.skipped.at < ms ? ms + this.skipped.ms : ms;
+  }
+
+  /** Detects pauses of the process. Call it about once per second. */
+  tick(): void {
+    const before = this.tickedAt;
+    this.tickedAt = this.context.clock.now();
+    if (this.tickedAt - before > PAUSE_MS) this.skip(this.tickedAt - before, before);
+  }
+
+  private skip(ms: number, beganAt: number): void {
+    const earlierMs = beganAt - this.skipped.at < MINUTE_MS ? this.skipped.ms : 0;
+    this.skipped = { ms: earlierMs + ms, at: this.context.clock.now() };
   }
 
   /** The length of the outages that will count once they are confirmed. */
@@ -194,7 +213,7 @@ export class RetentionClock {
     const outageMs = Math.min(downtimeMs - provenMs, agreement.outageMs);
     this.base += provenMs;
     this.countOutage(outageMs);
-    if (outageMs > 0) this.counted = { ms: outageMs, at: this.context.clock.now() };
+    if (outageMs > 0) this.skip(outageMs, this.context.clock.now());
     if (downtimeMs - provenMs - outageMs > TOLERANCE_MS)
       this.warn(
         `this node's clock shows a downtime of ${formatDuration(downtimeMs)}, which the other nodes do not confirm; durable messages age by ${formatDuration(provenMs + outageMs)} instead`,

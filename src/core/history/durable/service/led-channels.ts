@@ -35,6 +35,11 @@ export class LedChannels {
     return this.term.retention.runningMs ?? 0;
   }
 
+  /** Returns the running time before which no request can still be repeated, if its sender retries for less than `ms`. */
+  retriesEndedBefore(ms: number): number {
+    return this.runningTime - this.term.retention.certainAge(ms);
+  }
+
   get hasEnded(): boolean {
     return this.term.hasEnded;
   }
