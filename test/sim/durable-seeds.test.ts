@@ -47,6 +47,12 @@ t.test('Durable simulation: does not activate a roster that a slow disk has not 
   t.strictSame(runDurableSeed(20_000_097, { profile: 'mistakes' }).violations, []);
 });
 
+t.test('Durable simulation: rejects a link only after the resets of an earlier fault have arrived', async (t) => {
+  const { violations, coverage } = runDurableSeed(307, { profile: 'slow' });
+  t.strictSame(violations, []);
+  t.ok(coverage.has('rejected links'));
+});
+
 t.test('Durable simulation: does not count the drift of a clock before a crash as downtime', async (t) => {
   t.strictSame(runDurableSeed(20_001_535, { profile: 'stragglers' }).violations, []);
 });

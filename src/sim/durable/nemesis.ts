@@ -287,8 +287,10 @@ export class DurableNemesis {
   /** Ends the other faults, and calls `act` once all nodes are ready and have the same view. */
   private whenRepaired(act: () => void, otherwise: () => void): void {
     const { cluster, timers } = this;
-    const isConnected = ({ mesh }: SimNode): boolean =>
+    const isConnected = ({ mesh, endpoint }: SimNode): boolean =>
       mesh.phase === 'ready' &&
+      // A node does not know of a reset until it has arrived.
+      endpoint.simLinks.every(({ ending }) => ending === null) &&
       mesh.digest() === cluster.nodes[0].mesh.digest() &&
       mesh.members().every(({ state, settled, relayedBy }) => state === 'alive' && settled && relayedBy === null);
     const isCalm = (): boolean =>
