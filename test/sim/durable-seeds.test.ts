@@ -47,10 +47,18 @@ t.test('Durable simulation: does not activate a roster that a slow disk has not 
   t.strictSame(runDurableSeed(20_000_097, { profile: 'mistakes' }).violations, []);
 });
 
-t.test('Durable simulation: rejects a link only after the resets of an earlier fault have arrived', async (t) => {
-  const { violations, coverage } = runDurableSeed(307, { profile: 'slow' });
-  t.strictSame(violations, []);
-  t.ok(coverage.has('rejected links'));
+t.test('Durable simulation: does not attribute the terms of a reset or a slow disk to a rejected link', async (t) => {
+  for (const seed of [307, 309]) {
+    const { violations, coverage } = runDurableSeed(seed, { profile: 'slow' });
+    t.strictSame(violations, []);
+    t.ok(coverage.has('rejected links'));
+  }
+});
+
+t.test('Durable simulation: only a replica that was stopped during an erasure may lack its tombstone', async (t) => {
+  t.strictSame(runDurableSeed(562, { erasure: true }).violations, []);
+  const { violations } = runDurableSeed(562, { erasure: true }, 'durable-erase-before-confirm');
+  t.equal(violations[0]?.invariant, 'confirmed erasures are stored');
 });
 
 t.test('Durable simulation: does not count the drift of a clock before a crash as downtime', async (t) => {

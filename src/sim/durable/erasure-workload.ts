@@ -109,12 +109,18 @@ export class ErasureWorkload {
     mesh.publish(channel, data, true, done, { key: String(id), erases });
   }
 
-  /** The newest complete replicas must have the tombstone already, because an older release would not write it. */
+  /**
+   * The newest complete replicas must have the tombstone already, because an older release would not write it. A node that
+   * was stopped during the erasure applies it when it returns.
+   */
   private confirm({ id, channel }: Post): void {
     this.erased.add(id);
     this.clients.count('erasures confirmed');
-    const logs = this.stage.cluster.sites.flatMap(({ disk }) => disk.logs.get(channel) ?? []);
-    const term = Math.max(...logs.map(({ head }) => head.term));
+    const { sites, rosters } = this.stage.cluster;
+    const term = Math.max(...sites.map(({ disk }) => disk.logs.get(channel)?.head.term ?? 0));
+    // A new term does not write to replicas that are equal, so an absent node can still have the highest term.
+    const present = sites.filter(({ nodeId }) => !rosters.wasAbsentAfter(nodeId, term));
+    const logs = present.flatMap(({ disk }) => disk.logs.get(channel) ?? []);
     if (logs.some((log) => log.head.term === term && log.head.holes.length === 0 && visibleIn(log).includes(id)))
       this.report('confirmed erasures are stored', `a replica still has #${id}`, channel);
   }

@@ -76,6 +76,16 @@ export class RosterModel {
     return settled === null ? later : [settled, ...later];
   }
 
+  /** Returns true if a term after `term` has begun without the node. */
+  wasAbsentAfter(nodeId: string, term: number): boolean {
+    return this.written.some(
+      (roster) =>
+        roster.number > term &&
+        roster.number <= this.highestTerm &&
+        !storingMembers(roster).some((member) => member.nodeId === nodeId),
+    );
+  }
+
   /** Returns true if the disk is still in its site and has not been damaged or wiped. */
   exists({ nodeId, diskId }: Disk): boolean {
     const site = this.sites.find((one) => one.nodeId === nodeId)!;

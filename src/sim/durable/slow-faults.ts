@@ -7,9 +7,13 @@ import type { Report } from './workload.js';
 
 /** The relayed session starts a term at each end, and a proposal between the two can fail. */
 const MAX_RELAY_TERMS = 3;
+/** A member can still be left out for this long after its repair, because its last slow operations have yet to be judged. */
+const SLOW_AFTER_REPAIR_MS = 3000;
 
 export class SlowFaults {
   private readonly random: SeededRandom;
+  /** The time until which a slow member can cause terms. It is infinite until the member is repaired. */
+  private slowUntil = 0;
 
   constructor(
     private readonly cluster: DurableCluster,
@@ -26,6 +30,7 @@ export class SlowFaults {
     const part = random.pick(['disk', 'CPU', 'network', 'link', 'gateway'] as const);
     const others = cluster.sites.filter((other) => other !== site);
     cluster.note(site.nodeId, `has a slow ${part} (${ms} ms)`);
+    this.slowUntil = Number.POSITIVE_INFINITY;
     if (part === 'disk') site.disk.extraSyncMs = ms;
     else if (part === 'CPU') cluster.busy(site, ms);
     else if (part === 'gateway') cluster.busy(random.pick(cluster.gateways), ms);
@@ -39,6 +44,7 @@ export class SlowFaults {
 
   repair(): void {
     for (const { site, roundMs } of this.cluster.nodes) if (roundMs > 0) this.cluster.busy(site, 0);
+    this.slowUntil = Math.min(this.slowUntil, this.cluster.world.time.now + SLOW_AFTER_REPAIR_MS);
   }
 
   /** Rejects one link of a healthy cluster. Only the relayed session may cause terms, not each redial (rule D17). */
@@ -47,11 +53,12 @@ export class SlowFaults {
     const [a, b, third] = this.random.shuffle(cluster.storingNodes);
     if (third === undefined) return then();
     const { term } = statusOf(a);
+    const isOnlyFault = cluster.world.time.now >= this.slowUntil;
     cluster.rejectLink(a.site, b.site);
     cluster.count('rejected links');
     this.timers.later(this.random.between(2000, 6000), () => {
       const terms = statusOf(a).term - term;
-      if (terms > MAX_RELAY_TERMS)
+      if (isOnlyFault && terms > MAX_RELAY_TERMS)
         this.report('a rejected link does not repeat terms', `${a.name} went through ${terms} terms`, null);
       cluster.heal();
       then();
