@@ -97,6 +97,8 @@ async function countMembers(api) {
 export function subscribeAll(client, channels) {
   return new Promise((resolve, reject) => {
     let left = channels.length;
+    client.onClose = (_client, code) =>
+      reject(new Error(`a connection closed with code ${code} before it had subscribed`));
     client.onMessage = (_client, buffer, start, end) => {
       const answer = buffer.toString('utf8', start, end);
       if (JSON.parse(answer).success !== true) reject(new Error(answer));

@@ -132,7 +132,8 @@ export function requestOf(req: HttpRequest, remoteAddress: string): HandshakeReq
  * Works around a use-after-free in release 20.51 (uWebSockets pull request 1929). After an upgrade, `cork` reads the
  * freed response state and may close the new socket. Allocating a buffer of the same size reclaims that memory and
  * fills it with "response pending". Any earlier allocation, even for compiling a function, could take the memory first,
- * so `opened` runs afterwards.
+ * so `opened` runs afterwards. Only built-in functions may run until then, because V8 can compile code whenever a
+ * JavaScript function is called. That rules out `Buffer.allocUnsafeSlow`; a copy of an array is not zero-filled either.
  *
  * The order of the two buffers matters. If glibc's per-thread cache is full, only a zero-filled allocation gets the
  * memory, and it must do so before a large allocation writes pointers there. Otherwise the memory goes to the second
@@ -140,6 +141,7 @@ export function requestOf(req: HttpRequest, remoteAddress: string): HandshakeReq
  */
 const STATE_BYTES = 72;
 const RESPONSE_PENDING = 0x08;
+const PENDING_STATE = new Uint8Array(STATE_BYTES).fill(RESPONSE_PENDING);
 
 /**
  * An upgrade request that is waiting for the handler's decision. It copies the headers it needs, because the request
@@ -184,7 +186,7 @@ export class Handshake {
     res.cork(() => {
       res.upgrade(attached, this.key, protocol, this.extensions, this.context);
       reclaimed.push(new Uint8Array(STATE_BYTES).fill(RESPONSE_PENDING));
-      reclaimed.push(Buffer.allocUnsafeSlow(STATE_BYTES).fill(RESPONSE_PENDING));
+      reclaimed.push(new Uint8Array(PENDING_STATE));
     });
     reclaimed.length = 0;
     this.callbacks.opened();
