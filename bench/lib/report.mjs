@@ -22,7 +22,7 @@ const table = (header, rows) =>
   rows.length === 0
     ? 'None.'
     : [tableRow(header), `${'|---'.repeat(header.length)}|`, ...rows.map(tableRow)].join('\n');
-/** A loss against a count of 0 has no ratio and would always rank first, so it is listed only if it is not within an aim. */
+/** A loss against a count of 0 has no ratio and would always rank first, so it is omitted if it meets its aim. */
 const isLoss = ({ comparison, aim }) => comparison?.outcome === 'loss' && !(comparison.advantage === 0 && aim?.met);
 const isFirstOfScenario = (row, _, rows) => rows.find(({ name }) => name === row.name) === row;
 

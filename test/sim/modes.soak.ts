@@ -8,7 +8,7 @@ import t from 'tap';
 import { MODES } from './modes.js';
 
 const SEEDS_PER_BATCH = 500;
-/** A batch runs for minutes and shares the cores with others, so it collects garbage rarely and on its own thread. */
+/** A large heap makes garbage collection rare. It runs on the main thread, because other batches use the other cores. */
 const V8_FLAGS = ['--min-semi-space-size=32', '--initial-old-space-size=512', '--single-threaded-gc'];
 
 function testCommand(args: string[]) {

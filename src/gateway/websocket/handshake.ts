@@ -133,7 +133,7 @@ export function requestOf(req: HttpRequest, remoteAddress: string): HandshakeReq
  * freed response state and may close the new socket. Allocating a buffer of the same size reclaims that memory and
  * fills it with "response pending". Any earlier allocation, even for compiling a function, could take the memory first,
  * so `opened` runs afterwards. Only built-in functions may run until then, because V8 can compile code whenever a
- * JavaScript function is called. That rules out `Buffer.allocUnsafeSlow`; a copy of an array is not zero-filled either.
+ * JavaScript function is called. The second buffer must not be zero-filled, so it is a copy of `PENDING_STATE`.
  *
  * The order of the two buffers matters. If glibc's per-thread cache is full, only a zero-filled allocation gets the
  * memory, and it must do so before a large allocation writes pointers there. Otherwise the memory goes to the second

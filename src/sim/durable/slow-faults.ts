@@ -7,7 +7,7 @@ import type { Report } from './workload.js';
 
 /** The relayed session starts a term at each end, and a proposal between the two can fail. */
 const MAX_RELAY_TERMS = 3;
-/** A member can still be left out for this long after its repair, because its last slow operations have yet to be judged. */
+/** A member can still be left out for this long after its repair, because its latency is measured with a delay. */
 const SLOW_AFTER_REPAIR_MS = 3000;
 
 export class SlowFaults {
