@@ -37,3 +37,17 @@ t.test('Counts: they stay exact while a responsive node is suspected', async (t)
   stage.sim.time.turn(stage.node(0), () => stage.node(0).mesh.components.membership.merge([suspicion]));
   t.match(timedPublish(stage), { success: 1, unconfirmed: [] });
 });
+
+t.test('Counts: they stay exact while a busy node misses its probes', async (t) => {
+  const stage = new Stage({ nodes: 2, tuning: { ...DEFAULTS, profile: 'local' } }).ready();
+  stage.subscribed(1, 'c0');
+  const { membership } = stage.node(0).mesh.components;
+  t.match(timedPublish(stage), { success: 1, unconfirmed: [] });
+  stage.sim.cluster.stall(stage.site(1), 900);
+  const states = new Set();
+  const publication = stage.publish(0, 'c0');
+  stage.until('the publish is answered', () => states.add(membership.stateOf('n2')) && publication.result !== null);
+  t.ok(states.has('suspect'));
+  t.match(publication.result, { success: 1, fail: 0 });
+  t.strictSame(stage.end(), []);
+});

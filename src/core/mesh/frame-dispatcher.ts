@@ -69,6 +69,7 @@ export class FrameDispatcher {
   /** Handles a batch of control frames. If one of them ends the session, the rest are discarded. */
   control(peer: Peer, frames: readonly Frame[]): void {
     const { session } = peer;
+    peer.inbox.receivedAt = this.deps.now();
     for (const frame of frames) {
       if (peer.session !== session) return;
       this.controlFrame(peer, frame);
@@ -142,6 +143,7 @@ export class FrameDispatcher {
 
   data(peer: Peer, frames: readonly DataFrame[]): void {
     const { session } = peer;
+    peer.inbox.receivedAt = this.deps.now();
     for (const frame of frames) {
       if (peer.session !== session) return;
       this.dataFrame(peer, frame);

@@ -9,6 +9,8 @@ export class Inbox {
   epoch = 0;
   /** The last sequence number received. */
   last = 0;
+  /** The time at which the last frame of any kind arrived. */
+  receivedAt = Number.NEGATIVE_INFINITY;
   /**
    * The highest sequence number received in earlier sessions. Frames can still arrive on the old session after HELLO
    * has reported the last number, and the peer resends those frames in the new session.

@@ -27,8 +27,10 @@ import { planAsOwner, planFlood, planFromLookup, type RoutePlan, recipients } fr
 const EXPIRY_STEPS = 20;
 /** A peer is probed at once if its counts take this long. */
 const STALLED_MS = 300;
-/** The timeout for the counts of a suspected peer. It is not 0, so that a false suspicion leaves the counts exact. */
-const SUSPECT_TIMEOUT_MS = 50;
+/** A suspected peer is silent if it has sent nothing for this long. A busy peer can be suspected while it still sends. */
+const SILENT_MS = 1000;
+/** The timeout for the counts of a silent peer. It is not 0, because the peer may only have had nothing to send. */
+const SILENT_TIMEOUT_MS = 50;
 /** One in this many publishes is timed for the histogram. */
 const TIMED = 16;
 
@@ -174,7 +176,7 @@ export class Router implements Forwarding {
     if (open || peer.resumable) {
       // The message is also queued for a peer that is disconnected or silent, but the publisher does not wait for its
       // counts (rules 13 and 16).
-      const isAwaited = open && !(peer.outbox.isOverdue && this.isSuspected(peer));
+      const isAwaited = open && !(peer.outbox.isOverdue && this.isSilent(peer));
       const taken = peer.outbox.publish(message, isAwaited ? pending : null, row);
       if (!taken) recordDrop(this.ports, 'peer_queue_full', { peer: peer.nodeId });
       if (taken && isAwaited) return;
@@ -219,15 +221,14 @@ export class Router implements Forwarding {
     this.flushPublishCount();
     const now = this.ports.clock.now();
     for (const peer of this.peers.all()) {
-      if (!peer.outbox.expire(now, this.isSuspected(peer) ? SUSPECT_TIMEOUT_MS : this.limits.publishTimeoutMs))
-        continue;
+      if (!peer.outbox.expire(now, this.isSilent(peer) ? SILENT_TIMEOUT_MS : this.limits.publishTimeoutMs)) continue;
       this.watch();
       if (peer.outbox.hasWaitedSince(now - STALLED_MS)) this.node.membership.probeNow(peer.nodeId);
     }
   };
 
-  private isSuspected({ nodeId }: Peer): boolean {
-    return this.node.membership.stateOf(nodeId) === 'suspect';
+  private isSilent({ nodeId, inbox }: Peer): boolean {
+    return this.node.membership.stateOf(nodeId) === 'suspect' && this.ports.clock.now() - inbox.receivedAt >= SILENT_MS;
   }
 
   private flushPublishCount(): void {
