@@ -313,7 +313,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
 
   private notePublisher({ key, by, seq }: StoredEntry, offset: number, time: number): void {
     const { log } = this;
-    const keepMs = this.deps.retention.certainAge(PUBLISHER_MS);
+    const keepMs = this.deps.retention.measureRetryWindow(PUBLISHER_MS);
     if (time - this.markTime > keepMs) {
       const upTo = time - this.lastTime > keepMs ? this.lastOffset : this.markOffset;
       log.publishers = log.publishers.filter((publisher) => publisher.offset > upTo);

@@ -135,7 +135,7 @@ export class RetentionClock {
    * An outage can be measured with wrong clocks, and a retry can wait in a buffer during a pause, so neither counts. The
    * result is `ms` once the node has been running for that long.
    */
-  certainAge(ms: number): number {
+  measureRetryWindow(ms: number): number {
     // After a pause, a request can be handled before the overdue timer.
     this.tick();
     return this.tickedAt - this.skipped.at < ms ? ms + this.skipped.ms : ms;

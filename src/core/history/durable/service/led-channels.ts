@@ -37,7 +37,7 @@ export class LedChannels {
 
   /** Returns the running time before which no request can still be repeated, if its sender retries for less than `ms`. */
   retriesEndedBefore(ms: number): number {
-    return this.runningTime - this.term.retention.certainAge(ms);
+    return this.runningTime - this.term.retention.measureRetryWindow(ms);
   }
 
   get hasEnded(): boolean {

@@ -31,7 +31,7 @@ export function findEarlierAttempt(
     reader.read(replica, { from, to }, PAGE_BYTES, (page) => {
       if (page === null || page.length === 0) return done('unreadable');
       const at = page.findIndex((entry) => entry.by === by && entry.seq === id);
-      const isLast = isOldEnough || page[0].ageMs > retention.certainAge(SEARCH_MS);
+      const isLast = isOldEnough || page[0].ageMs > retention.measureRetryWindow(SEARCH_MS);
       if (at >= 0) done(from + at);
       else if (from + page.length <= to) search(first, from + page.length, to, isLast);
       else if (isLast) done('none');
