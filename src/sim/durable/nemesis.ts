@@ -294,6 +294,7 @@ export class DurableNemesis {
       mesh.digest() === cluster.nodes[0].mesh.digest() &&
       mesh.members().every(({ state, settled, relayedBy }) => state === 'alive' && settled && relayedBy === null);
     const isCalm = (): boolean =>
+      this.slowFaults.haveEnded &&
       rosterBlocker(cluster) === null &&
       cluster.nodes.every(isConnected) &&
       cluster.storingNodes.every((node) => statusOf(node).warnings.length === 0);

@@ -47,18 +47,22 @@ export class SlowFaults {
     this.slowUntil = Math.min(this.slowUntil, this.cluster.world.time.now + SLOW_AFTER_REPAIR_MS);
   }
 
+  /** False while a slow member, or one that has just been repaired, can still cause terms. */
+  get haveEnded(): boolean {
+    return this.cluster.world.time.now >= this.slowUntil;
+  }
+
   /** Rejects one link of a healthy cluster. Only the relayed session may cause terms, not each redial (rule D17). */
   rejectLink(then: () => void): void {
     const { cluster } = this;
     const [a, b, third] = this.random.shuffle(cluster.storingNodes);
     if (third === undefined) return then();
     const { term } = statusOf(a);
-    const isOnlyFault = cluster.world.time.now >= this.slowUntil;
     cluster.rejectLink(a.site, b.site);
     cluster.count('rejected links');
     this.timers.later(this.random.between(2000, 6000), () => {
       const terms = statusOf(a).term - term;
-      if (isOnlyFault && terms > MAX_RELAY_TERMS)
+      if (terms > MAX_RELAY_TERMS)
         this.report('a rejected link does not repeat terms', `${a.name} went through ${terms} terms`, null);
       cluster.heal();
       then();
