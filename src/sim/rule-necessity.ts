@@ -97,7 +97,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'map-answer-committed': 2005,
   'map-snapshot-in-time': 66683,
   'map-clear-incomplete': 4745,
-  'map-judge-retry': 372997,
+  'map-judge-retry': 23909,
   'map-expire-after-takeover': 288354,
   'sync-after-registers': 6,
   settled: 210,
