@@ -55,3 +55,7 @@ t.test('Trace: records a frame with a short payload, so that a seed with maps ca
     ['← b append data=(0 bytes)', '← b append data=#7'],
   );
 });
+
+t.test('History: a new leader does not start from the response to an earlier fetch', async (t) => {
+  t.strictSame(runSeed(262102, { maps: true }).violations, []);
+});

@@ -16,6 +16,7 @@ import { continued, isPrefix, type LogRange } from '../log/position.js';
 import { laterNotifyOffset, type Stream } from '../log/stream.js';
 import { BranchChoice, isUnusedBeside } from './branch-choice.js';
 import { DiscardedLogs } from './discarded-logs.js';
+import { FetchRequests, isLastFrame } from './fetch-requests.js';
 import type { MemoryGroup } from './memory-group.js';
 import type { StreamStore } from './stream-store.js';
 import { TRANSFER_COST } from './transfer-pacer.js';
@@ -73,6 +74,7 @@ export class Leadership {
   private readonly waiting = new Set<Stream>();
   private readonly waitingActive = new Set<Stream>();
   private readonly fetches = new Map<Stream, PendingFetch>();
+  private readonly requests = new FetchRequests();
   /** The streams that remain to be checked after a view or session change, in reverse. Null until the scan starts. */
   private unchecked: string[] | null = [];
   private uncheckedActive: Stream[] = [];
@@ -161,6 +163,7 @@ export class Leadership {
       first: 0,
       entries: [],
     });
+    this.requests.sent(session, stream.name);
     from.outbox.sendUnsequenced({ kind: 'fetchLog', channel: stream.name });
   }
 
@@ -204,19 +207,9 @@ export class Leadership {
   }
 
   /** Handles one frame of a fetched log, and takes over the stream after the last frame. */
-  onFetchLogResponse(
-    peer: Peer,
-    {
-      channel,
-      epochHistory,
-      lastOffset,
-      firstOffset: first,
-      entries,
-      notifyOffset,
-      purgedOffset,
-      ...rule
-    }: FetchLogResponse,
-  ): void {
+  onFetchLogResponse(peer: Peer, frame: FetchLogResponse): void {
+    if (peer.session === null || !this.requests.received(peer.session, frame)) return;
+    const { channel, epochHistory, firstOffset, entries, size, ttlMs, notifyOffset, purgedOffset } = frame;
     const stream = this.streams.find(channel);
     const pending = stream && this.fetches.get(stream);
     if (!stream || pending?.peer !== peer || pending.session !== peer.session || stream.leaderState !== null) return;
@@ -229,14 +222,14 @@ export class Leadership {
       this.waiting.add(stream);
       return this.start(stream);
     }
-    if (pending.entries.length === 0) pending.first = first;
+    if (pending.entries.length === 0) pending.first = firstOffset;
     for (const entry of entries) pending.entries.push(entry);
-    if (first - 1 + entries.length < lastOffset) return;
+    if (!isLastFrame(frame)) return;
     this.fetches.delete(stream);
     const isOtherBranch = pending.divergedOffset !== null && this.streams.maps.has(channel);
     const purgeUpTo = Math.max(isOtherBranch ? 0 : stream.purgedOffset, purgedOffset);
     this.streams.resetLog(stream, epochHistory, 0, pending.first);
-    this.streams.applyRule(stream, rule);
+    this.streams.applyRule(stream, { size, ttlMs });
     this.streams.store(stream, pending.entries);
     this.streams.remove(stream, purgeUpTo);
     // This node's shorter log may have a later notification offset.

@@ -483,3 +483,35 @@ t.test('Leadership: fetches the entries that the previous leader inherited and t
   fetchResponse(b, 9, 1, 9, epochHistory);
   t.strictSame([fetches, describe(), counted], [['b c'], 'leads 1 to 9: e-1@1 z-1@10', ['history_handovers_total']]);
 });
+
+/** Cancels a fetch of three entries by a view change. Another leader then adds two, and this node fetches again. */
+function refetching() {
+  const node = setup();
+  const { leadership, view, a, report } = node;
+  report(a, 3);
+  Object.assign(view, { digest: 'e', mine: false });
+  leadership.viewChanged();
+  Object.assign(view, { digest: 'f', mine: true });
+  return {
+    ...node,
+    fetchAgain: () => report(a, 5, [epoch('e-1'), epoch('e-2', 4)]),
+    respondAgain: () => node.fetchResponse(a, 5, 1, 5, [epoch('e-1'), epoch('e-2', 4)]),
+  };
+}
+
+for (const [what, before, after] of [
+  ['a shorter log', [], [3, 1, 3]],
+  ['the last frame of a log', [3, 1, 2], [3, 3, 1]],
+  ['an empty log', [], [0, 1, 0, []]],
+]) {
+  t.test(`Leadership: ignores ${what} in response to a cancelled fetch`, async (t) => {
+    const { a, fetches, fetchResponse, fetchAgain, respondAgain, describe } = refetching();
+    if (before.length > 0) fetchResponse(a, ...before);
+    fetchAgain();
+    t.strictSame(fetches, ['a c', 'a c']);
+    fetchResponse(a, ...after);
+    t.match(describe(), /^waits/);
+    respondAgain();
+    t.equal(describe(), 'leads 1 to 5: e-1@1 e-2@4 z-1@6');
+  });
+}
