@@ -276,6 +276,21 @@ t.test('Simulator: clusters that started separately are partitioned until they m
   );
 });
 
+t.test('Simulator: a separate cluster may lose its messages only if it exits before it merges', async (t) => {
+  for (const merges of [true, false]) {
+    const stage = new HistoryStage({ nodes: 1, tuning: { profile: 'local' } }).ready();
+    const { cluster, oracle, views } = stage.sim;
+    const second = cluster.addSite();
+    cluster.start(second, []);
+    const moment = stage.run(1000).sim.oracle.moment();
+    if (merges) cluster.start(cluster.addSite(), [stage.site(0), second]);
+    stage.run(5000).sim.cluster.crash(second, false);
+    t.equal(views.neverHealed('h', moment, moment), !merges);
+    t.notOk(views.neverHealed('h', oracle.moment(), oracle.moment()), 'later messages have no exception');
+  }
+  t.strictSame(runSeed(538324, { maps: true }).violations, []);
+});
+
 t.test('Simulator: a partition outlasts the processes of one side only if a node has joined them', async (t) => {
   const partitionedAt = (hasSuccessor: boolean): boolean[] => {
     const history = { ...HISTORY, channels: 1 };

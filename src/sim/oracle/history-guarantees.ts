@@ -89,7 +89,7 @@ export class HistoryGuarantees {
       if (client.since === null || client.subscription === null) continue;
       for (const { id, channel, requestedAt, doneAt, position } of this.model.accepted) {
         if (channel !== client.channel || requestedAt < client.since || client.got.has(id)) continue;
-        if (this.views.splits.neverHealed(channel, requestedAt, doneAt)) continue;
+        if (this.views.neverHealed(channel, requestedAt, doneAt)) continue;
         const text = `${client.name} was reported complete since moment ${client.since} but lacks h#${id}, accepted at ${position.epoch}:${position.offset}`;
         this.oracle.reportViolation('recovered clients have every message', text, channel);
       }

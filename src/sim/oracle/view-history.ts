@@ -133,6 +133,13 @@ export class ViewHistory {
     return this.splits.wasSplit(stream, from, to) || this.hadSeparateClusters(from, to);
   }
 
+  /** Returns true if the stream was partitioned during the interval, and a node of one side exited before that healed. */
+  neverHealed(stream: string, from: Moment, to: Moment): boolean {
+    const exitedUnmerged = (a: SimNode, b: SimNode): boolean =>
+      this.ended.has(a) && this.hadNotMerged(a, b, this.ended.get(a)!);
+    return this.splits.neverHealed(stream, from, to) || this.hadSeparateClusters(from, to, exitedUnmerged);
+  }
+
   /**
    * Returns true if the last ready process exited during the interval. No node could take over its data, even after a
    * graceful leave.
@@ -144,12 +151,16 @@ export class ViewHistory {
     return [...this.ended.values()].some((at) => at >= from && at <= to && !isLeft(at));
   }
 
-  /** Returns true if two clusters that started separately both ran, and had not merged, during the interval. */
-  private hadSeparateClusters(from: Moment, to: Moment): boolean {
+  /** Returns true if two clusters that started separately both ran during the interval, and had not merged. */
+  private hadSeparateClusters(
+    from: Moment,
+    to: Moment,
+    areUnmerged = (a: SimNode, b: SimNode): boolean => this.hadNotMerged(a, b, from),
+  ): boolean {
     const ran = (node: SimNode): boolean =>
       this.oracle.readyAt.get(node)! <= to && (this.ended.get(node) ?? NEVER) >= from;
     return [...this.viewsByNode].some(([node, { apart }]) =>
-      [...apart].some((other) => ran(node) && ran(other) && this.hadNotMerged(node, other, from)),
+      [...apart].some((other) => ran(node) && ran(other) && areUnmerged(node, other)),
     );
   }
 
