@@ -16,6 +16,7 @@ export const COMMITS = {
   '0.5.1': 'bd6251377da43abff7c47ac2a619c9ea42b44d38',
   '0.6.0': 'c3af9db32318a592ef17766f7f4c091e31a6edec',
   '0.7.0': '060a7550b004051a4e844e0855b52797954e6b6c',
+  '0.8.0': 'c24fada3a793cff765c7bfe9bd72fa7421cccc5c',
 };
 
 export type Release = keyof typeof COMMITS;
