@@ -6,6 +6,7 @@ import { constants } from 'node:os';
 import { exitSoon } from './cli/force-exit.js';
 import { limitIdleGc, stopYoungGenerationGrowth } from './cli/gc-tuning.js';
 import { listenForSignals } from './cli/signals.js';
+import { limitBufferPool } from './runtime/retained.js';
 
 // Debian 12 ships Node.js 18, which would fail later with a confusing error about a missing function.
 if (Number.parseInt(process.versions.node, 10) < 20) {
@@ -27,7 +28,10 @@ if (process.argv[2] === 'start') process.on('SIGHUP', () => undefined);
 
 // Set the flag early, because V8 11 (Node.js 20) crashes if it changes between two idle collections.
 if (isLongRunning) limitIdleGc();
-if (process.argv[2] === 'start') stopYoungGenerationGrowth();
+if (process.argv[2] === 'start') {
+  stopYoungGenerationGrowth();
+  limitBufferPool();
+}
 
 const { run } = await import('./cli/program.js');
 const code = await run(process.argv.slice(2));

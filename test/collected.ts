@@ -11,3 +11,11 @@ export async function isCollected(ref: WeakRef<object>): Promise<boolean> {
   }
   return ref.deref() === undefined;
 }
+
+/** Returns the bytes of the heap and of all ArrayBuffers that are still referenced. */
+export async function liveBytes(): Promise<number> {
+  // V8 frees the memory of a collected ArrayBuffer in the background, and finishes that before the next collection.
+  for (let i = 0; i < 2; i++) await isCollected(new WeakRef({}));
+  const { heapUsed, arrayBuffers } = process.memoryUsage();
+  return heapUsed + arrayBuffers;
+}

@@ -12,8 +12,8 @@ import type { Message } from '../core/message.js';
 import type { Subscriber } from '../core/ports.js';
 import { MeshError } from '../errors.js';
 import type { Backpressure } from './backpressure.js';
-import type { MapListener, MapState, Maps, MapValue, MapWriteResult } from './map-types.js';
-import { decodeText, encodePayload, invokeUserCallback, validateCallback } from './values.js';
+import type { MapListener, MapState, Maps, MapWriteResult } from './map-types.js';
+import { encodePayload, invokeUserCallback, payloadFields, validateCallback } from './values.js';
 
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 5000;
@@ -63,15 +63,9 @@ export function createMaps(mesh: Mesh, backpressure: Backpressure, maxBytes: num
   };
 }
 
-const toValue = ({ data, binary }: Pick<Message, 'data' | 'binary'>): MapValue => ({
-  data,
-  binary,
-  text: () => decodeText(data),
-});
-
 const stateOf = ({ position, entries }: MeshMapState): MapState => ({
   position: formatPosition(position),
-  entries: new Map(entries.map((entry) => [entry.key, toValue(entry)])),
+  entries: new Map(entries.map((entry) => [entry.key, payloadFields(entry)])),
 });
 
 /** A subscription to a map that subscribes again after each gap. */
@@ -110,7 +104,7 @@ class MapFollower implements Subscriber {
     // An ordinary message means that the channel is no longer a map.
     if (change === undefined) this.gap();
     if (change === undefined || this.phase !== 'current') return false;
-    const value = change.isRemoval ? null : toValue(message);
+    const value = change.isRemoval ? null : payloadFields(message);
     invokeUserCallback(() => this.listener.onChange({ key: change.key, value, position: formatPosition(position!) }));
     return true;
   }

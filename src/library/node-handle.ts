@@ -39,7 +39,7 @@ import type {
   SubscribeOptions,
   Subscription,
 } from './types.js';
-import { decodeText, encodePayload, invokeUserCallback, validateCallback } from './values.js';
+import { encodePayload, invokeUserCallback, payloadFields, validateCallback } from './values.js';
 
 /** Wraps a running node. `maxBytes` is the largest payload that it accepts. */
 export function createHandle(running: RunningNode, maxBytes: number): LumeshNode {
@@ -170,7 +170,7 @@ function subscribe(
 }
 
 function toMessage({ channel, data, binary, position, headers }: MeshMessage): Message {
-  const message = { channel, data, binary, text: () => decodeText(data), ...backendView({ headers }) };
+  const message = { channel, ...payloadFields({ data, binary }), ...backendView({ headers }) };
   if (position === undefined) return message;
   return { ...message, position: formatPosition(position) };
 }

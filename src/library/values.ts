@@ -1,10 +1,17 @@
 /** Converts the payloads of an application, and calls its callbacks. */
+import type { Message } from '../core/message.js';
 import { MeshError } from '../errors.js';
+import { retainedBytes } from '../runtime/retained.js';
+import type { MapValue } from './map-types.js';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
-export const decodeText = (data: Uint8Array): string => decoder.decode(data);
+/** Returns the payload fields of a message or a map entry, which the application may keep for any length of time. */
+export function payloadFields(message: Pick<Message, 'data' | 'binary'>): MapValue {
+  const data = retainedBytes(message.data);
+  return { data, binary: message.binary, text: () => decoder.decode(data) };
+}
 
 /** Encodes or copies a payload, so the caller can reuse its buffer. Throws a MeshError if the payload is invalid. */
 export function encodePayload(payload: unknown, maxBytes: number): { bytes: Uint8Array; binary: boolean } {

@@ -1,6 +1,7 @@
 /** The messages that give a script's client the whole map and its missed changes. They pass through `on_publish`. */
 import type { MapEntry, MapState } from '../core/map.js';
 import type { Message, SubscribeSuccess } from '../core/message.js';
+import { retainedBytes } from '../runtime/retained.js';
 
 /** Subscribers that share a read also share its message, so `on_publish` formats it once. */
 const messages = new WeakMap<MapState, Message>();
@@ -16,7 +17,7 @@ export function firstMessages(channel: string, { map, history }: SubscribeSucces
 function stateMessage(channel: string, state: MapState): Message {
   let message = messages.get(state);
   if (message === undefined) {
-    const data = Buffer.from(JSON.stringify(state.entries.map(entryOf)));
+    const data = retainedBytes(Buffer.from(JSON.stringify(state.entries.map(entryOf))));
     message = { channel, data, binary: false, position: state.position };
     messages.set(state, message);
     stateMessages.add(message);

@@ -2,6 +2,7 @@
 import type { Log, Meter } from '../core/ports.js';
 import { setBounded } from '../core/util/bounded-map.js';
 import { TokenBucket } from '../core/util/token-bucket.js';
+import { retainedText } from '../runtime/retained.js';
 
 /**
  * Maximum burst of logged errors. Errors beyond the rate limit are only counted, and the next log entry reports their
@@ -43,7 +44,7 @@ export class ScriptErrors {
   /** Records an error. `client` is the ID of the callback's connection, if it has one. */
   add(callback: string, error: string, client: string | undefined): void {
     this.host.meter.count('lua_errors_total', 1, callback);
-    this.remember(callback, error.slice(0, MAX_ERROR_LENGTH));
+    this.remember(callback, retainedText(error.slice(0, MAX_ERROR_LENGTH)));
     if (this.mayLog()) this.host.log.error('script error', { event: 'script_failed', callback, client, error });
   }
 

@@ -5,6 +5,7 @@
 import type { Socket } from 'node:net';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import { type SendLimit, Session } from '../../flow-control/session.js';
+import { retainedBytes } from '../../runtime/retained.js';
 import type { Protocol } from './resp/encoder.js';
 
 /** A sequence of pending pieces: those of the row `before`, followed by `piece`. */
@@ -143,7 +144,7 @@ export class OutputBuffer extends Session {
     if (row === 0) return;
     this.row = 0;
     const bytes = this.outputs.bytesOf(row);
-    socket.write(bytes);
+    socket.write(socket.writableLength > 0 ? retainedBytes(bytes) : bytes);
     if (socket.writableLength > 0) this.outputs.budget.recordWrite(bytes.length);
   }
 

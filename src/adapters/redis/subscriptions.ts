@@ -11,6 +11,7 @@ import type { Subscriber } from '../../core/ports.js';
 import { SUBSCRIBE_ERRORS } from '../../core/subscription-kind.js';
 import { FILTERS_FULL, type HeapBudgets, type Reservation } from '../../flow-control/heap-budget.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
+import { unpooledCopy } from '../../runtime/retained.js';
 import { bytesOf, nameOf } from './channel-escaping.js';
 import type { Mesh } from './deps.js';
 import { Glob } from './glob.js';
@@ -197,7 +198,14 @@ export class Subscriptions {
     const name = glob === null ? nameOf(bytes) : patternName(glob.coarse);
     const problem = glob === null ? validateChannelName(name) : null;
     if (problem !== null) return problem;
-    const subscription = new Subscription(this.mesh.newClientId(), kind, Buffer.from(bytes), name, glob, this.listener);
+    const subscription = new Subscription(
+      this.mesh.newClientId(),
+      kind,
+      unpooledCopy(bytes),
+      name,
+      glob,
+      this.listener,
+    );
     if (glob !== null) {
       subscription.reservation = this.limits.budgets.filters.reserve(glob.bytes);
       if (subscription.reservation === null) return FILTERS_FULL;

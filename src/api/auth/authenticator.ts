@@ -13,6 +13,7 @@ import type { AccessConfig } from '../../config/schema.js';
 import { Pattern } from '../../core/pattern.js';
 import { setBounded } from '../../core/util/bounded-map.js';
 import { MeshError, notExecuted } from '../../errors.js';
+import { retainedText } from '../../runtime/retained.js';
 import { textOfHead } from '../../wire/text-encoding.js';
 import { LoginThrottle } from './login-throttle.js';
 import { verifyScrypt } from './password.js';
@@ -222,7 +223,7 @@ export class Authenticator {
     const named = this.users.get(name);
     const user = named === undefined || named.host === null || named.host.test(address) ? named : undefined;
     const digest = this.digest(password);
-    const throttleKey = `${rateLimitKey(address)} ${counted.slice(0, MAX_NAME)}`;
+    const throttleKey = `${rateLimitKey(address)} ${counted.length > MAX_NAME ? retainedText(counted.slice(0, MAX_NAME)) : counted}`;
     const login = `${throttleKey} ${digest.toString('base64')}`;
     if (user !== undefined && this.cachedLogins.get(login) === user) return done(null, user);
     // A reload replaces the map, so a check that is still running cannot record an outdated result.

@@ -2,6 +2,7 @@
  * Writes the messages of a gRPC stream in batches: one write per event-loop iteration, with the next batch collecting
  * while a write is in flight. This is several times faster than writing each message separately.
  */
+import { retainedBytes } from '../../runtime/retained.js';
 
 /** The writable side of a call. */
 interface Sink {
@@ -44,7 +45,12 @@ export class Batch {
 /** Approximate maximum size of one write. It limits the memory held for a client that stops reading. */
 const WRITE_BYTES = 256 * 1024;
 
+/** The number of pool blocks that the queue may refer to. A queue that spans more is waiting for a slow reader. */
+const MAX_SHARED_BLOCKS = 32;
+
 export class FramedWriter {
+  private lastBlock: ArrayBufferLike | null = null;
+  private blocks = 0;
   private messages: Framed[] = [];
   private bytes = 0;
   /** True while a write is in flight or scheduled. */
@@ -71,11 +77,17 @@ export class FramedWriter {
   }
 
   add(message: Framed): void {
-    this.messages.push(message);
+    this.messages.push(Buffer.isBuffer(message) ? this.retain(message) : message);
     this.bytes += HEADER_BYTES + message.length;
     if (this.busy) return;
     this.busy = true;
     setImmediate(this.write);
+  }
+
+  private retain(message: Buffer): Buffer {
+    if (message.buffer !== this.lastBlock) this.blocks++;
+    this.lastBlock = message.buffer;
+    return this.blocks > MAX_SHARED_BLOCKS ? retainedBytes(message) : message;
   }
 
   /** Drops the queued messages. */
@@ -92,7 +104,11 @@ export class FramedWriter {
       for (bytes = 0; bytes < WRITE_BYTES; count++) bytes += HEADER_BYTES + messages[count].length;
       this.messages = messages.slice(count);
       messages = messages.slice(0, count);
-    } else this.messages = [];
+    } else {
+      this.messages = [];
+      this.lastBlock = null;
+      this.blocks = 0;
+    }
     this.bytes -= bytes;
     return new Batch(messages, bytes);
   }

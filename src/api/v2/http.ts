@@ -1,5 +1,6 @@
 /** Version 2 over HTTP: `POST /v2/METHOD` with a JSON object, and also GET with a query for methods that only read. */
 import { MeshError } from '../../errors.js';
+import { retainedText } from '../../runtime/retained.js';
 import { type HttpDeps, queryValue, serveGet, servePost } from '../http/handlers.js';
 import type { Routes } from '../http/routes.js';
 import type { Fields } from '../methods/declaration.js';
@@ -44,7 +45,7 @@ function parseQuery(method: Method, query: string): Fields | MeshError {
   for (const [name, text] of new URLSearchParams(query)) {
     if (params.has(name))
       return new ParameterError(name.slice(0, 100), 'the parameter appears twice in the query; give it once');
-    params.set(name, queryValue(method, name, text));
+    params.set(name, queryValue(method, name, retainedText(text)));
   }
   return Object.fromEntries(params);
 }

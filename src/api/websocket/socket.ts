@@ -10,6 +10,7 @@ import { Duplex } from 'node:stream';
 import { WebSocket, WebSocketServer } from 'ws';
 import type { FairScheduler, Schedulable } from '../../flow-control/fair-scheduler.js';
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
+import { retainedBytes } from '../../runtime/retained.js';
 import { closeReason } from '../../wire/text-encoding.js';
 
 export interface WebSocketLimits {
@@ -404,7 +405,7 @@ export class ServerWebSocket implements Schedulable, InboundSource {
 
   private write(bytes: Buffer): void {
     if (this.socketClosed || this.socket.writableEnded) return;
-    this.socket.write(bytes, this.onWritten);
+    this.socket.write(this.socket.writableLength > 0 ? retainedBytes(bytes) : bytes, this.onWritten);
     if (this.socket.writableLength > this.limits.maxBackpressureBytes) this.abort();
     else if (this.socket.writableLength > 0) this.events.buffered(bytes.length);
   }

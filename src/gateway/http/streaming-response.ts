@@ -1,5 +1,6 @@
 /** A long-lived HTTP response that is written in chunks, with backpressure. */
 import type { HttpResponse } from 'uWebSockets.js';
+import { retainedBytes } from '../../runtime/retained.js';
 import type { OutputPacer } from '../output-pacer.js';
 import type { WriteBatcher } from '../write-batcher.js';
 
@@ -51,7 +52,8 @@ export class StreamingResponse {
   /** Queues a chunk until the end of the tick, or until `begin` if the response has not started. */
   add(chunk: Buffer): void {
     this.queuedBytes += chunk.length;
-    if (this.queue.push(chunk) === 1) this.batcher.send(this);
+    const waitsUnshared = this.unflushedBytes > 0 && chunk.length < MIN_SHARED_BYTES;
+    if (this.queue.push(waitsUnshared ? retainedBytes(chunk) : chunk) === 1) this.batcher.send(this);
   }
 
   begin(head: readonly (readonly [string, string])[]): void {

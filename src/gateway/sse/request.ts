@@ -1,6 +1,7 @@
 /** Parses the channels and resume positions of an SSE request, such as `GET /sse?channel=a&channel=b`. */
 
 import { validateChannelName } from '../../core/channel-name.js';
+import { retainedText } from '../../runtime/retained.js';
 import { percentDecoded } from '../../wire/text-encoding.js';
 import { type ChannelPositions, OVERSIZED_ID, parseEventId } from './encoding.js';
 
@@ -24,7 +25,7 @@ export interface EventRequest {
 export function readEventRequest(query: string, lastEventId: string, maxChannels: number): EventRequest | string {
   if (!isEncoded(query)) return 'the query is not URL-encoded UTF-8';
   const params = new URLSearchParams(query);
-  const channels = [...new Set(params.getAll('channel'))];
+  const channels = [...new Set(params.getAll('channel'))].map(retainedText);
   if (channels.length === 0) return `the channel parameter is required, for example ${EVENTS_PATH}?channel=news`;
   if (channels.length > maxChannels)
     return `expected at most ${maxChannels} channels (maxSubscriptions), not ${channels.length}`;

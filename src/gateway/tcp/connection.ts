@@ -7,6 +7,7 @@
 import type { Socket } from 'node:net';
 import type { Connection, SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
+import { retainedBytes } from '../../runtime/retained.js';
 import { ClientConnection } from '../client-connection.js';
 import { CHANGE_NOT_ENCODED, type CloseReason, IDLE, SLOW_CONSUMER } from '../close-reasons.js';
 import type { TcpHandler } from '../handlers.js';
@@ -21,6 +22,8 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   /** True if the client closed its side first. This node then closes too, but is not the cause. */
   private endedByClient = false;
   private corked = false;
+  /** True if the socket still buffered output of an earlier tick when it was corked. */
+  private hasBacklog = false;
   private paused = false;
 
   constructor(
@@ -126,11 +129,12 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
     if (outcome !== 'sent') return outcome;
     if (!this.corked) {
       this.corked = true;
+      this.hasBacklog = socket.writableLength > 0;
       socket.cork();
       shared.batcher.atEnd(this.uncork);
     }
     this.bytesSinceActivity += data.length;
-    socket.write(data);
+    socket.write(this.hasBacklog ? retainedBytes(data) : data);
     shared.outboundBudget.recordWrite(data.length);
     return 'sent';
   }

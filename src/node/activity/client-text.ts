@@ -1,4 +1,5 @@
 /** Prepares text that a client may have chosen, such as a channel name or a close reason, for operators. */
+import { retainedText } from '../../runtime/retained.js';
 
 const MAX_LENGTH = 300;
 /** Matches a JSON Web Token, or the start of one. Its header is JSON, which in Base64 begins with "eyJ". */
@@ -7,8 +8,7 @@ const TOKEN = /eyJ[\w-]{12,}(?:\.[\w-]*){0,4}/g;
 /** Removes tokens from the text and shortens it. */
 export function safeText(text: string): string {
   const shortened = text.length > MAX_LENGTH ? `${text.slice(0, MAX_LENGTH)}…` : text;
-  // A slice would keep the whole original in memory, so the result is copied.
-  return Buffer.from(shortened.replace(TOKEN, '[token]')).toString();
+  return retainedText(shortened.replace(TOKEN, '[token]').toWellFormed());
 }
 
 /** Removes port 0, which means that the client's port is unknown. */

@@ -10,6 +10,7 @@ import type { EventName } from '../../core/events.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { LogFields } from '../../core/ports.js';
 import type { NodeLog } from '../../observability/log.js';
+import { retainedText } from '../../runtime/retained.js';
 import type { NodeEvent } from '../running-node.js';
 import { DropLogLimiter } from './drop-log-limiter.js';
 
@@ -107,7 +108,7 @@ const subjectOf = ({
 }: Readonly<Record<string, unknown>>): string => [member, client || peer || address, transport, limit, why].join(' ');
 
 const firstLine = (value: unknown): unknown =>
-  typeof value === 'string' ? value.split('\n', 1)[0].slice(0, MAX_FIELD_LENGTH) : value;
+  typeof value === 'string' ? retainedText(value.split('\n', 1)[0].slice(0, MAX_FIELD_LENGTH)) : value;
 
 /** Registers this node's request handler and returns a function that collects recent events from all nodes. */
 export function listEvents(mesh: Mesh, events: EventLog): Admin['events.list'] {

@@ -50,7 +50,6 @@ export class ChannelHandle implements StoredChannel {
   readonly head: Head | null;
   /** Empty until `loadAttachments` is called. */
   attachments = NO_ATTACHMENTS;
-  readonly key: Buffer;
   /** The head record after the last batch that used this handle. Both are null if the channel is not stored. */
   record: HeadRecord | null = null;
   footprint: Footprint | null = null;
@@ -61,9 +60,13 @@ export class ChannelHandle implements StoredChannel {
     readonly channel: string,
     readonly source: HeadSource,
   ) {
-    this.key = headKey(channel);
     this.load();
     this.head = this.record?.head ?? null;
+  }
+
+  /** The key is not stored, because each cached handle would then keep a block of the Buffer pool in memory. */
+  get key(): Buffer {
+    return headKey(this.channel);
   }
 
   get bytes(): number {

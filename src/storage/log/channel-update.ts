@@ -82,13 +82,14 @@ export class ChannelUpdate implements LogState {
   /** Writes the head, or deletes the channel if it is null, and updates the handle. */
   finish(head: Head | null): void {
     const { batch, handle } = this;
+    const { key } = handle;
     this.index?.finish();
     this.noteTrimmed(head !== null && this.storedEntries > retainedEntries(head));
     if (handle.record !== null) countHead(batch.totals, handle.record, -1);
     if (head === null) {
       if (this.attachments !== 'none') this.attachmentUpdate().removeAll();
-      handle.source.cache.delete(handle.key);
-      if (handle.footprint !== null) batch.remove(handle.key, handle.footprint);
+      handle.source.cache.delete(key);
+      if (handle.footprint !== null) batch.remove(key, handle.footprint);
       handle.record = null;
       handle.footprint = null;
       return;
@@ -96,8 +97,8 @@ export class ChannelUpdate implements LogState {
     const { logId, storedEntries, chunkBytes, isTrimmed, attachments } = this;
     handle.record = { logId, storedEntries, chunkBytes, isTrimmed, attachments, head };
     const value = writeHead(newValue(), handle.record);
-    handle.footprint = batch.put(handle.key, value, handle.footprint);
-    handle.source.cache.set(handle.key, value.view());
+    handle.footprint = batch.put(key, value, handle.footprint);
+    handle.source.cache.set(key, value.view());
     countHead(batch.totals, handle.record, 1);
   }
 

@@ -1,5 +1,6 @@
 /** The entries of a map in a subscribe result. Subscribes share states and unchanged entries, so each is encoded once per format. */
 import type { MapEntry, MapState } from '../../../core/map.js';
+import { retainedBytes } from '../../../runtime/retained.js';
 import type { TagsFilter } from '../tags-filter.js';
 import { EncodedList, type Fields } from './frames.js';
 import { jsonOf, Payload } from './payload.js';
@@ -20,7 +21,7 @@ function memoized<Key extends object, Result>(compute: (key: Key) => Result): (k
 
 const wholeList = memoized((state: MapState) => listOf(state.entries));
 const sharedJson = memoized(entryJson);
-const sharedProtobuf = memoized((entry: MapEntry) => writePublication(entryFields(entry)));
+const sharedProtobuf = memoized((entry: MapEntry) => retainedBytes(writePublication(entryFields(entry))));
 
 export function stateOf(state: MapState, filter: TagsFilter | null): EncodedList {
   return filter === null ? wholeList(state) : listOf(state.entries.filter(filter));

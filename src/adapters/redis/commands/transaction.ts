@@ -9,6 +9,7 @@ import {
   SMALL_REQUEST_BYTES,
 } from '../../../flow-control/heap-budget.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
+import { unpooledCopy } from '../../../runtime/retained.js';
 import { failure, Line, OK, type Reply } from '../resp/encoder.js';
 import { BATCH_SIZE } from '../subscriptions.js';
 import { type Command, type CommandClient, REPLIED, type Respond, type Transaction } from './types.js';
@@ -36,7 +37,7 @@ class Queue implements Transaction {
     const problem = this.problemOf(command) ?? (this.charge(heapBytesOf([request])) ? null : REQUESTS_FULL);
     if (problem === null) {
       // The words are copied, because each of them would otherwise retain the whole chunk that it was read from.
-      if (!this.isAborted) this.requests.push([command, request.map((word) => Buffer.from(word))]);
+      if (!this.isAborted) this.requests.push([command, request.map(unpooledCopy)]);
       return QUEUED;
     }
     this.abort();
