@@ -35,8 +35,8 @@ export interface QueueLimits extends WindowLimits {
 
 /** The queue calls either `start` or `refuse`, once. */
 export interface Waiter extends Source {
-  /** The memory that the request retains while it waits. */
-  readonly bytes: number;
+  /** The memory that the request retains while it waits, or null if another limit covers it. */
+  readonly bytes: number | null;
   /** The deadline, if it is longer than WAIT_MS. With Infinity, only a lack of memory refuses the waiter. */
   readonly maxWaitMs?: number;
   /** Returns true if the caller has disconnected. The waiter is then refused, which does not count as overload. */
@@ -128,7 +128,8 @@ export class AdmissionQueue {
     const { waitedMs, channelBytes, userBytes } = this.waiters.backlogOf(waiter);
     const isTooSlow = hasDeadline(waiter) && waitedMs >= (this.isOverloadedBy(waiter) ? overloadWaitMs : burstWaitMs);
     const reservedBytes = Math.max(channelBytes / CHANNEL_MEMORY_FACTOR, userBytes / USER_MEMORY_FACTOR);
-    if (isTooSlow || this.waiters.bytes + reservedBytes >= maxBytes) this.refuse(waiter);
+    const isFull = waiter.bytes !== null && this.waiters.bytes + reservedBytes >= maxBytes;
+    if (isTooSlow || isFull) this.refuse(waiter);
     else this.add(waiter);
   }
 

@@ -36,6 +36,8 @@ export interface AdmissionOptions {
 export interface BackendRequest {
   /** The decoded request, whose memory is counted while it waits. */
   readonly params: unknown;
+  /** True if the caller limits that memory itself. */
+  readonly hasOwnLimit?: boolean;
   /** The API user or Pusher app. A symbol stands for a caller that has no name. */
   readonly user: string | symbol | undefined;
   /** Replaces the default deadline. */
@@ -84,7 +86,7 @@ export class Admission {
     requests.wait({
       ...source,
       maxWaitMs: request.maxWaitMs,
-      bytes: heapBytesOf(request.params),
+      bytes: request.hasOwnLimit ? null : heapBytesOf(request.params),
       // Some backends disconnect without reading the response, and a burst must not lose their publishes.
       isCancelled: () => requests.isOverloadedBy(source) && request.isCancelled?.() === true,
       start: request.start,

@@ -38,7 +38,13 @@ export interface Backlog {
 /** The approximate memory of an item, apart from its request. */
 const ITEM_BYTES = 1024;
 
-export class FairQueue<Item extends Source & { readonly bytes: number }> {
+interface Sized {
+  readonly bytes: number | null;
+}
+
+const memoryOf = ({ bytes }: Sized): number => (bytes === null ? 0 : bytes + ITEM_BYTES);
+
+export class FairQueue<Item extends Source & Sized> {
   size = 0;
   bytes = 0;
   private readonly users = new Map<Source['user'], UserQueue<Item>>();
@@ -57,7 +63,7 @@ export class FairQueue<Item extends Source & { readonly bytes: number }> {
     user.channels.set(item.channel, channel);
     channel.items.set(item, this.now());
     this.size++;
-    for (const total of [this, user, channel]) total.bytes += item.bytes + ITEM_BYTES;
+    for (const total of [this, user, channel]) total.bytes += memoryOf(item);
   }
 
   delete(item: Item): void {
@@ -65,7 +71,7 @@ export class FairQueue<Item extends Source & { readonly bytes: number }> {
     const channel = user?.channels.get(item.channel);
     if (user === undefined || !channel?.items.delete(item)) return;
     this.size--;
-    for (const total of [this, user, channel]) total.bytes -= item.bytes + ITEM_BYTES;
+    for (const total of [this, user, channel]) total.bytes -= memoryOf(item);
     if (channel.items.size === 0) user.channels.delete(item.channel);
     if (user.channels.size === 0) this.users.delete(item.user);
   }
