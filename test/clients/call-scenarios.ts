@@ -158,6 +158,25 @@ export const CALL_SCENARIOS: Scenarios = {
     t.strictSame(await storedIn(context, channel), ['once']);
   },
 
+  async 'repeats only those messages without a key that the node did not execute'(t, context) {
+    const { client, channel, urls } = context;
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: proxy.url, ...LOGIN });
+    const unknown = { code: 'overloaded', message: 'later', retry: true };
+    const error = { ...unknown, executed: false };
+    proxy.faults.push({ status: 429, body: JSON.stringify({ error }) });
+    await client.run('publish', { channel, data: 'a', idempotencyKey: null });
+    const channels = [channel, `${channel}-other`];
+    const results = [
+      { channel, error },
+      { channel: channels[1], error: unknown },
+    ];
+    proxy.faults.push({ status: 200, body: JSON.stringify({ results }) });
+    await client.run('broadcast', { channels, data: 'b', idempotencyKey: null });
+    t.strictSame(proxy.calls.at(-1).params.channels, [channel]);
+    t.strictSame(await storedIn(context, channel), ['a', 'b']);
+  },
+
   async 'gives up at its time limit, and explains an unexpected response'(t, { client, channel, urls }) {
     const port = await claimPort();
     await client.run('connect', { url: `http://127.0.0.1:${port}`, timeoutSeconds: 0.3 });

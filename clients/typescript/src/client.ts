@@ -127,7 +127,7 @@ export class Lumesh {
     } while (cursor !== undefined);
   }
 
-  /** Deletes a channel's retained messages. It is not retried, because that could delete newer messages. */
+  /** Deletes a channel's retained messages. It is retried only if it certainly had no effect. */
   async purgeHistory(channel: string, options: CallOptions = {}): Promise<void> {
     await this.call('history.purge', { channel }, options);
   }
@@ -181,6 +181,7 @@ export class Lumesh {
         pending.forEach(({ index }, i) => (results[index] = response.results[i]!));
         for (const { index } of pending) if (errorOf(results[index]!)?.executed !== false) uncertain.add(index);
         pending = pending.filter(({ index }) => errorOf(results[index]!)?.retry);
+        if (!options.isRepeatable) pending = pending.filter(({ index }) => !uncertain.has(index));
         const errors = pending.map(({ index }) => errorOf(results[index]!)!);
         const [slowest] = errors.sort((a, b) => (b.retryAfterSeconds ?? 0) - (a.retryAfterSeconds ?? 0));
         if (slowest) throw new LumeshError(slowest);

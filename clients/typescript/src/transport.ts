@@ -123,7 +123,7 @@ export class Transport {
       const isOver = failures === options.maxAttempts || delaySeconds + MIN_ATTEMPT_SECONDS > secondsLeft();
       // After an invalid response, only another address can help.
       const canHelp = lastError.retry || failures < this.endpoints.length;
-      if (isOver || !canHelp || !(isRepeatable || wasNeverSent(lastError))) throw lastError;
+      if (isOver || !canHelp || !(isRepeatable || lastError.executed === false)) throw lastError;
       await sleep(delaySeconds, signal);
     }
   }

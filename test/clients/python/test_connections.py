@@ -99,3 +99,9 @@ def test_other_addresses_follow_the_environment(proxy, monkeypatch):
     monkeypatch.setenv("NO_PROXY", "2001:db8::1,https://node.invalid")
     assert proxy_for("http://[2001:db8::1]:6789") is None
     assert proxy_for("http://node.invalid") == os.environ["HTTP_PROXY"]
+
+
+@both_classes
+def test_infinite_timeouts_are_accepted(lumesh_node, kind):
+    lumesh = kind(lumesh_node.url, timeout_seconds=float("inf"), attempt_timeout_seconds=float("inf"))
+    assert result_of(lumesh.publish("unlimited", "x")).failed == 0

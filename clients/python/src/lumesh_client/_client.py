@@ -174,7 +174,7 @@ class Lumesh(_Client):
             yield from page.messages
 
     def purge_history(self, channel: str, *, timeout_seconds: float | None = None) -> None:
-        """Deletes a channel's retained messages. It is not retried, because that could delete newer messages."""
+        """Deletes a channel's retained messages. It is retried only if it certainly had no effect."""
         self.call(api.HistoryPurgeParams(channel=channel), timeout_seconds=timeout_seconds)
 
     def presence(
@@ -312,7 +312,7 @@ class AsyncLumesh(_Client):
                 yield message
 
     async def purge_history(self, channel: str, *, timeout_seconds: float | None = None) -> None:
-        """Deletes a channel's retained messages. It is not retried, because that could delete newer messages."""
+        """Deletes a channel's retained messages. It is retried only if it certainly had no effect."""
         await self.call(api.HistoryPurgeParams(channel=channel), timeout_seconds=timeout_seconds)
 
     async def presence(

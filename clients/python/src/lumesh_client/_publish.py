@@ -75,6 +75,8 @@ class ListCall(Call[ListResultT]):
             if (failure := _error_of(one)) and failure.executed is not False:
                 self._uncertain.add(index)
         self._pending = [index for index in self._pending if (error := _error_of(results[index])) and error.retry]
+        if not self.is_repeatable:
+            self._pending = [index for index in self._pending if index not in self._uncertain]
         if not self._pending:
             return self._finish(merged)
         items = getattr(self._original, self._field)

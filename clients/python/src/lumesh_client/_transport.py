@@ -3,7 +3,6 @@
 import asyncio
 import json
 import random
-import threading
 import time
 from dataclasses import dataclass
 from typing import Generic
@@ -20,6 +19,8 @@ FIRST_BACKOFF_SECONDS = 0.05
 MAX_BACKOFF_SECONDS = 2.0
 MIN_ATTEMPT_SECONDS = 0.25
 """An attempt with less time than this would only replace the last error with a timeout."""
+MAX_WAIT_SECONDS = 2_000_000.0
+"""Sockets and locks raise OverflowError for much longer timeouts."""
 RESPONSE_RESERVE_SECONDS = 2.0
 """A call stops waiting for a slot this long before its deadline, so that nodes get no requests that will time out."""
 
@@ -139,7 +140,7 @@ class Attempts(Generic[ResultT]):
         return max(self._deadline - time.monotonic(), 0.001)
 
     def _slot_seconds(self) -> float:
-        seconds = min(self._seconds_left(), threading.TIMEOUT_MAX)
+        seconds = min(self._seconds_left(), MAX_WAIT_SECONDS)
         return max(seconds - RESPONSE_RESERVE_SECONDS, seconds / 2)
 
     def _give_up_waiting(self) -> ResultT:
@@ -154,7 +155,7 @@ class Attempts(Generic[ResultT]):
         if self._params is not self._call.params:
             self._encode()
         self._node, self.sent_at = self._cluster.current, time.monotonic()
-        seconds = min(self._attempt_seconds, self._seconds_left())
+        seconds = min(self._attempt_seconds, self._seconds_left(), MAX_WAIT_SECONDS)
         return Request(self._cluster.endpoints[self._node], f"/v2/{self._params._method}", self._body, seconds)
 
     def _result(self, request: Request, response: Response) -> ResultT:
@@ -181,7 +182,7 @@ class Attempts(Generic[ResultT]):
         self._last_error = error
         delay = self._cluster.retry_delay(error, self._failures, self._seconds_left() - MIN_ATTEMPT_SECONDS)
         is_over = self._failures == self._max_attempts or delay + MIN_ATTEMPT_SECONDS > self._seconds_left()
-        is_safe = self._call.is_repeatable or isinstance(error, NotSentError)
+        is_safe = self._call.is_repeatable or error.executed is False
         # After an invalid response, only another address can help.
         can_help = error.retry or self._failures < nodes
         return delay if is_safe and can_help and not is_over else None
