@@ -35,7 +35,7 @@ t.test('gRPC Broadcast: returns a result or an error for each channel, and dedup
   const { results } = await call('Broadcast', request);
   t.match(results, [
     { channel: 'news', success: '1', position: /:1$/, duplicate: false, error: null },
-    { channel: 'board:1', error: { code: 101, retryAfterMs: '0' } },
+    { channel: 'board:1', error: { code: 101, name: 'invalid_argument', retryAfterMs: '0' } },
   ]);
   t.equal(await client.text(), 'Hello');
   t.match((await call('Broadcast', request)).results[0], { success: '0', duplicate: true });

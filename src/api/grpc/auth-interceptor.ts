@@ -57,6 +57,7 @@ export function loginInterceptor(guard: RequestGuard, callers: Callers, beforeHe
 export function statusOf(error: MeshError): StatusObject {
   const metadata = new grpc.Metadata();
   metadata.set('lumesh-code', String(error.code));
+  metadata.set('lumesh-error', error.kind);
   if (error.retryAfter !== undefined) metadata.set('retry-after', String(error.retryAfter));
   if (error.executed === false) metadata.set('lumesh-executed', 'false');
   return { code: grpc.status[ERRORS[error.kind].grpc], details: error.message, metadata };

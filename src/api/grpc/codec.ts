@@ -79,6 +79,7 @@ const RECOVERED = 0x10;
 const UNREAD = 0x20;
 const ACKNOWLEDGED = 0x2a;
 const EXECUTED = 0x20;
+const ERROR_NAME = 0x2a;
 const REASON = 0x1a;
 
 /** Decodes a PublishRequest or throws MalformedBatch. The payload shares memory with the reader. */
@@ -232,6 +233,7 @@ function encodeError(error: MeshError): Buffer {
   const parts = [number(SUCCESS, error.code), field(DATA, Buffer.from(error.message))];
   if (error.retryAfter !== undefined) parts.push(number(BINARY, Math.ceil(error.retryAfter * 1000)));
   if (error.executed === false) parts.push(Buffer.from([EXECUTED, 0]));
+  parts.push(field(ERROR_NAME, Buffer.from(error.kind)));
   return Buffer.concat(parts);
 }
 

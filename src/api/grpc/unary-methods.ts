@@ -59,7 +59,7 @@ function broadcastResult(result: ResultOf<'broadcast'>['results'][number]): obje
   if (!('error' in result)) return { ...result, success: result.delivered, fail: result.failed };
   const { code, message, retry, retryAfterSeconds = retry ? 1 : 0 } = result.error;
   const error = { code: ERRORS[code as ErrorName].code, message, retry_after_ms: Math.ceil(retryAfterSeconds * 1000) };
-  return { channel: result.channel, error: { ...error, executed: result.error.executed } };
+  return { channel: result.channel, error: { ...error, name: code, executed: result.error.executed } };
 }
 
 const PAGED = {

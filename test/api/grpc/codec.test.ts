@@ -107,7 +107,7 @@ t.test('gRPC codec: protobufjs decodes any encoded PublishReply', async (t) => {
       if (failed === null) t.equal(reply.error, null);
       else {
         const retryAfterMs = String((problem?.retryAfter ?? 0) * 1000);
-        t.strictSame(reply.error, { code: failed.code, message: failed.message, retryAfterMs });
+        t.strictSame(reply.error, { code: failed.code, name: failed.kind, message: failed.message, retryAfterMs });
       }
     }),
     { numRuns: 50 },

@@ -82,6 +82,8 @@ t.test('gRPC: errors carry the documented status and a lumesh-code trailer', asy
     'a channel must not contain white space or control characters: "a b"',
   ]);
   t.match(await refused('publish', { channel: 'a', data: Buffer.from([0xff]) }), ['INVALID_ARGUMENT', '101', /UTF-8/]);
+  const { metadata } = await unary(client, 'publish', { channel: 'a b' }).catch((e) => e);
+  t.strictSame(metadata.get('lumesh-error'), ['invalid_argument']);
   t.match(await refused('send', { clientId: 'x' }), ['INVALID_ARGUMENT', '101', /client/i]);
   const notUtf8 = { clientId: CLIENT, data: Buffer.from([0xff]) };
   t.match(await refused('send', notUtf8), ['INVALID_ARGUMENT', '101', /UTF-8/]);
