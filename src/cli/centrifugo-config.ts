@@ -98,9 +98,14 @@ class Converter implements Source {
 
   convert(): Conversion {
     for (const [path, value] of this.values)
-      if (FLAG.test(path) && !this.peek(path) && !FALSE.test(String(value ?? '')))
+      if (path.endsWith('.jwks_public_endpoint') && String(value).includes('{{'))
+        this.reject(path, 'lumesh does not replace placeholders; use the URL of one key set');
+      else if (ALWAYS_ON.test(path) && `${value ?? ''}` !== '' && FALSE.test(String(value)))
+        this.drop(path, 'this feature is always enabled in lumesh');
+      else if (FLAG.test(path) && !this.peek(path) && !FALSE.test(String(value ?? '')))
         this.reject(path, 'expected true or false');
     const token = this.mapped(TOKEN_SETTINGS, 'client.token.');
+    if (this.reasons.has('client.token.jwks_public_endpoint')) delete token.jwksUrl;
     if (this.take('client.subscription_token.enabled')) {
       this.option('subscription_token_hmac_secret', this.take('client.subscription_token.hmac_secret_key'));
       for (const claim of ['issuer', 'audience'])
@@ -265,6 +270,8 @@ class Converter implements Source {
       const channels = name === null ? ['*'] : [`${name}*`, `$${name}*`];
       if (this.isMap(namespace)) return [{ channels, ...convertMap(this, path), presence }];
       const size = this.take(`${path}history_size`) ?? 0;
+      if (size && !this.peek(`${path}force_recovery`))
+        this.warn('Clients recover missed publications on every channel with history, as with force_recovery.');
       const ttlSeconds = this.seconds(`${path}history_ttl`);
       const optional = { ...(ttlSeconds ? { ttlSeconds } : {}), ...(size && isDurable ? { durable: true } : {}) };
       return size || presence ? [{ channels, size, ...optional, presence }] : [];

@@ -264,3 +264,15 @@ t.test('Migrate: fails for a misspelled key, a misplaced key and an invalid valu
   const channel = { without_namespace: { subscription_type: 'map', map: { mode: 'persistant', client_key: 'user' } } };
   await t.rejects(convert(t, { client: { token }, channel }), { code: 1, message: /map\.mode, .*map\.client_key;/ });
 });
+
+t.test('Migrate: fails for a key URL with a placeholder', async (t) => {
+  const client = { token: { jwks_public_endpoint: 'https://login.example.com/{{realm}}/certs' } };
+  await t.rejects(convert(t, { client }), { message: /jwks_public_endpoint/ });
+});
+
+t.test('Migrate: reports a disabled feature that lumesh cannot disable', async (t) => {
+  const namespaces = [{ name: 'chat', history_size: 10, history_ttl: '60s', force_recovery: false }];
+  const { report } = await convert(t, { client: { token }, channel: { namespaces } });
+  t.match(report, /force_recovery.*always enabled/);
+  t.match(report, /Clients recover missed publications on every channel with history/);
+});
