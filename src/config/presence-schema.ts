@@ -21,7 +21,7 @@ export const webhook = z.strictObject({
 
 export const presence = z.strictObject({
   graceSeconds: z.number().min(0).max(3600).default(0).meta({
-    doc: 'How long a user stays present after disconnecting. A user who reconnects within this time causes no leave or join event.',
+    doc: 'How long a user stays present after disconnecting. If the user reconnects within this time, the new connection joins before the old one leaves, so the number of users does not change.',
     unit: 's',
   }),
   changesUpTo: integer(

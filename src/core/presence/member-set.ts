@@ -43,6 +43,10 @@ export class MemberSet implements Counts {
     return this.userCounts.size;
   }
 
+  clientsOf(user: string): number {
+    return this.userCounts.get(user) ?? 0;
+  }
+
   find(client: string): PresenceMember | undefined {
     return this.byProcess.get(bootOfClientId(client) ?? 0)?.members.get(client);
   }

@@ -252,7 +252,9 @@ export class PresenceReconciler {
     if (member === undefined || memberSet.away.has(client)) return true;
     const defaultMs = isOccupancyKey(channel) ? this.deps.occupancy.graceMs : this.limits.presenceGraceMs;
     const graceMs = this.deps.graceOf?.(channel) ?? defaultMs;
-    if (graceMs === 0 || member.user === '') return this.write(presenceLog, 'leave', member);
+    // Only a user's last connection needs the grace period. A late leave would suggest that a user who is online has left.
+    if (graceMs === 0 || member.user === '' || memberSet.clientsOf(member.user) > 1)
+      return this.write(presenceLog, 'leave', member);
     memberSet.markAway(member);
     this.deps.clock.after(graceMs, () => {
       const now = this.logOf(channel);

@@ -300,3 +300,13 @@ t.test('PresenceReconciler: suppresses events above the member limit and limits 
   update(1, large);
   t.match(list(), { members: { length: 3 }, more: true, clients: 4 });
 });
+
+t.test('PresenceReconciler: the grace period ends without an event if the new connection joined first', async (t) => {
+  const { update, run, list } = setup({ presenceGraceMs: 100 });
+  update(1, [a]);
+  update(2, [{ ...c, user: a.user }]);
+  update(1, [], { gone: [a], sum: 0 });
+  run(20);
+  t.match(list(), { clients: 1, users: 1 });
+  t.strictSame(run(200), []);
+});
