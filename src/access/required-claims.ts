@@ -24,8 +24,11 @@ export function unmetRequirement(claims: Claims, required: readonly RequiredClai
   for (const { name, value: accepted } of required) {
     const claim = claimAt(claims, name) ?? null;
     if (claim === null) return `the token has no ${name}`;
-    const items = typeof claim === 'string' && SPACE_SEPARATED.includes(name) ? claim.split(' ') : [claim].flat();
-    if (!items.some((item) => typeof item !== 'object' && accepted.includes(String(item))))
+    const partsOf = (text: string): string[] => (SPACE_SEPARATED.includes(name) ? text.trim().split(/ +/) : [text]);
+    const items = typeof claim === 'string' ? partsOf(claim) : [claim].flat();
+    const has = (value: string): boolean =>
+      items.some((item) => typeof item !== 'object' && item !== '' && String(item) === value);
+    if (!accepted.some((value) => has(value) || partsOf(value).every(has)))
       return `the token's ${name} does not have the expected value`;
   }
   return null;

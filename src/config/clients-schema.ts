@@ -19,7 +19,9 @@ export const requiredClaim = z.strictObject({
   name: z.string().min(1).meta({
     doc: 'A claim that every token must have. The list can also be written as a mapping, such as `{ token_use: access }`.',
   }),
-  value: z.array(z.string().min(1)).min(1).meta({ doc: 'The accepted values of the claim.' }),
+  value: z.array(z.string().min(1)).min(1).meta({
+    doc: 'The accepted values of the claim. For `scope` and `scp`, a value with spaces requires all of its scopes.',
+  }),
 });
 
 const token = z.strictObject({
