@@ -114,3 +114,20 @@ export const withFormerNames = <Name extends MethodName>(method: Name, result: R
 /** Converts a result that was assembled from the reports of nodes. */
 export const withCurrentNames = <Name extends MethodName>(method: Name, result: Former<Name>): ResultOf<Name> =>
   rename(result, invert(namesOf(method))) as ResultOf<Name>;
+
+/** Adds the current names to a result that has the former ones. If `list` is given, the result is the value of that field. */
+export function withBothNames(method: MethodName, result: unknown, list?: string): unknown {
+  const names = list === undefined ? namesOf(method) : lookUp(namesOf(method), list)[1];
+  return addNames(result, invert(names ?? {}));
+}
+
+function addNames(value: unknown, names: Names): unknown {
+  if (Array.isArray(value)) return value.map((item) => addNames(item, names));
+  if (!isObject(value)) return value;
+  const both: Record<string, unknown> = { ...value };
+  for (const [field, item] of Object.entries(value)) {
+    const [name, inner] = lookUp(names, field);
+    if (name !== null) both[name] = inner === null ? item : (name === field ? addNames : rename)(item, inner);
+  }
+  return both;
+}

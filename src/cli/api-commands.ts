@@ -3,11 +3,13 @@
 import { isUtf8 } from 'node:buffer';
 import type { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
+import { withBothNames } from '../api/former-names.js';
 import type { PresenceResult } from '../library/types.js';
 import type { ChannelReport, NodeReport } from '../node/admin/reports.js';
 import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { type ClientOptions, call } from './api-client.js';
 import { CommandError, EXIT } from './exit.js';
+import { jsonResult, messageFields, type PublishResponse, receiptFields } from './json-output.js';
 import { formatDuration, table } from './table.js';
 
 type Print = (text: string) => void;
@@ -17,22 +19,13 @@ export interface ApiCommandOptions extends ClientOptions {
   readonly json?: boolean;
 }
 
-interface PublishResponse {
-  readonly s: number;
-  readonly f: number;
-  readonly u?: readonly string[];
-  /** The epoch and offset, if the channel has history. */
-  readonly ep?: string;
-  readonly o?: number;
-}
-
 export async function publish(options: ApiCommandOptions, channel: string, text: string, print: Print): Promise<void> {
   const payload = await payloadOf(text);
   const result = await call<PublishResponse>(options, '/v1/mesh/publish', {
     c: channel,
     ...payload,
   });
-  if (options.json) return print(JSON.stringify(result));
+  if (options.json) return print(JSON.stringify(receiptFields(result)));
   const unconfirmed = result.u ? `, not confirmed by ${result.u.join(', ')}` : '';
   const stored = result.ep === undefined ? '' : `, stored at position ${result.ep}:${result.o}`;
   print(`delivered ${result.s}, failed ${result.f}${unconfirmed}${stored}`);
@@ -47,7 +40,10 @@ interface TraceResult {
 /** Publishes a trace message and prints one line for each routing step. */
 export async function trace(options: ApiCommandOptions, channel: string, print: Print): Promise<void> {
   const traced = await call<TraceResult>(options, '/v1/mesh/trace', { c: channel });
-  if (options.json) return print(JSON.stringify(traced));
+  if (options.json)
+    return print(
+      JSON.stringify({ ...receiptFields(traced), steps: withBothNames('routes.test', traced.way, 'steps') }),
+    );
   for (const { ms, what, node, success, fail } of traced.way) {
     const labels: Readonly<Record<string, string>> = {
       asked: 'asked which nodes have subscribers',
@@ -116,7 +112,7 @@ export async function history(options: HistoryOptions, name: string, print: Prin
     ...(before === undefined ? {} : { before }),
   });
   const result = await call<HistoryResponse>(options, `/v1/channels/${encodeURIComponent(name)}/history?${query}`);
-  if (options.json) return print(JSON.stringify(result));
+  if (options.json) return print(JSON.stringify({ ...result, messages: result.messages.map(messageFields) }));
   if (!result.recovered) {
     const failed = before === undefined ? `recover all messages since ${since}` : `read the messages before ${before}`;
     const text = `cannot ${failed} (${result.reason}); the current position is ${result.position}`;
@@ -127,7 +123,7 @@ export async function history(options: HistoryOptions, name: string, print: Prin
 
 export async function members(options: ApiCommandOptions, print: Print): Promise<void> {
   const all = await call<readonly NodeReport[]>(options, '/v1/nodes?gone=true');
-  if (options.json) return print(JSON.stringify(all));
+  if (options.json) return print(jsonResult('nodes.list', all, 'nodes'));
   // Older nodes omit fields that were added later, such as `gone`.
   const nodes = all.filter(({ gone }) => !gone);
   const head = [
@@ -170,7 +166,7 @@ export async function members(options: ApiCommandOptions, print: Print): Promise
 
 export async function channel(options: ApiCommandOptions, name: string, print: Print): Promise<void> {
   const report = await call<ChannelReport>(options, `/v1/channels/${encodeURIComponent(name)}`);
-  if (options.json) return print(JSON.stringify(report));
+  if (options.json) return print(jsonResult('channels.get', report));
   const nodes = new Set([...Object.keys(report.subscribers), ...report.owners, ...report.route.map((to) => to.nodeId)]);
   const rows = [...nodes]
     .sort()

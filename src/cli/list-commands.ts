@@ -12,9 +12,18 @@ import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { call } from './api-client.js';
 import type { ApiCommandOptions } from './api-commands.js';
 import { CommandError, EXIT } from './exit.js';
+import { jsonResult } from './json-output.js';
 import { formatBytes, formatDuration, table } from './table.js';
 
 type Print = (text: string) => void;
+
+const PAGED_METHODS = {
+  '/v1/channels': 'channels.list',
+  '/v1/connections': 'connections.list',
+  '/v1/consumers': 'consumers.list',
+  '/v1/storage/channels': 'storage.channels',
+  '/v1/tokens/revocations': 'tokens.revocations',
+} as const;
 
 export interface ListOptions extends ApiCommandOptions {
   readonly limit: number;
@@ -115,7 +124,7 @@ export async function printPages<
   Page extends { next: string | null; matching?: Readonly<Record<string, number | null>> },
 >(
   options: ListOptions,
-  path: string,
+  path: keyof typeof PAGED_METHODS,
   filter: Readonly<Record<string, string | undefined>>,
   print: Print,
   show: (page: Page) => string,
@@ -125,7 +134,7 @@ export async function printPages<
     const query = new URLSearchParams({ limit: `${options.limit}`, after });
     for (const [name, value] of Object.entries(filter)) if (value !== undefined) query.set(name, value);
     const page = await call<Page>(options, `${path}?${query}`);
-    const text = options.json ? JSON.stringify(page) : show(page);
+    const text = options.json ? jsonResult(PAGED_METHODS[path], page) : show(page);
     if (first || options.json) print(text);
     else if (text.includes('\n')) print(text.slice(text.indexOf('\n') + 1));
     const unresponsive = Object.keys(page.matching ?? {}).filter((node) => page.matching?.[node] === null);
@@ -150,7 +159,7 @@ export async function refusals(
     options,
     `/v1/refusals?${new URLSearchParams({ user, channel, limit: `${limit}` })}`,
   );
-  if (options.json) return print(JSON.stringify(list));
+  if (options.json) return print(jsonResult('refusals.list', list));
   const head = ['TIME (UTC)', 'NODE', 'REFUSED', 'REASON', 'USER', 'ADDRESS', 'CHANNEL', 'TIMES', 'EXPLANATION'];
   const rows = list.refusals
     .toReversed()
@@ -174,7 +183,7 @@ const formatTime = (iso: string): string => iso.replace('T', ' ').slice(0, -1);
 /** Prints recent events, newest last. */
 export async function events(options: ApiCommandOptions & { readonly limit: number }, print: Print): Promise<void> {
   const found = await call<readonly EventReport[]>(options, `/v1/events?limit=${options.limit}`);
-  if (options.json) return print(JSON.stringify(found));
+  if (options.json) return print(jsonResult('events.list', found, 'events'));
   const rows = [...found].reverse().map(({ at, event, text, times, nodes = [], fields = {} }) => {
     const { member, cure, ...others } = fields;
     const details = Object.entries(others)

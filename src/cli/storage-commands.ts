@@ -6,6 +6,7 @@ import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { call, timeoutSeconds } from './api-client.js';
 import type { ApiCommandOptions } from './api-commands.js';
 import { CommandError, EXIT } from './exit.js';
+import { jsonResult } from './json-output.js';
 import { formatBytes, table } from './table.js';
 
 type Print = (text: string) => void;
@@ -17,7 +18,7 @@ const fetchReports = (options: ApiCommandOptions) => call<readonly StorageReport
 
 export async function status(options: ApiCommandOptions, print: Print): Promise<void> {
   const reports = await fetchReports(options);
-  print(options.json ? JSON.stringify(reports) : formatReports(reports));
+  print(options.json ? jsonResult('storage.status', reports, 'nodes') : formatReports(reports));
 }
 
 export async function remove(options: ApiCommandOptions, node: string, print: Print): Promise<void> {
@@ -44,7 +45,7 @@ export async function forget(
     await delay(POLL_INTERVAL_MS);
     reports = await fetchReports(options);
   }
-  if (options.json) return print(JSON.stringify(reports));
+  if (options.json) return print(jsonResult('storage.status', reports, 'nodes'));
   const outcome = hasResumed(reports, node)
     ? 'has been forgotten'
     : 'will be forgotten once enough nodes with disks are running; repeat this command if the node that received it restarts first';

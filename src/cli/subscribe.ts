@@ -3,6 +3,7 @@ import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { apiUrl, authHeaders, parseEnvelope, timeoutSeconds, unreachable } from './api-client.js';
 import { type ApiCommandOptions, formatMessage } from './api-commands.js';
 import { CommandError, EXIT } from './exit.js';
+import { messageFields } from './json-output.js';
 import { runWebSocketSession } from './websocket-client.js';
 
 type Print = (text: string) => void;
@@ -41,7 +42,7 @@ export async function subscribe(
       printError(`cannot recover all messages since ${since} (${reason}); continuing with live messages`);
   };
   const onPublication = (p: Readonly<Record<string, unknown>>): void => {
-    if (options.json) return print(JSON.stringify(p));
+    if (options.json) return print(JSON.stringify(messageFields(p)));
     print(
       `${since === undefined ? '' : `${p.position ?? '-'}\t`}${escapeControlChars(`${p.c}`)}\t${formatMessage(p, options)}`,
     );
@@ -56,7 +57,7 @@ export async function subscribe(
     const { e, p, r } = parseEnvelope(data.toString());
     if (p === undefined) onSubscribed(r);
     else if (e !== 'gap') onPublication(p);
-    else if (options.json) print(JSON.stringify({ e, p }));
+    else if (options.json) print(JSON.stringify({ e, p, event: e, channel: p.c }));
     else onGap(p.c);
   };
   const url = apiUrl(options, '/ws/v1');

@@ -1,5 +1,6 @@
 /** `lumesh top`: a live terminal view of node rates, the busiest channels and the slowest links. */
 
+import { withBothNames } from '../api/former-names.js';
 import type { LinkReport, NodeReport, TrafficReport } from '../node/admin/reports.js';
 import { call } from './api-client.js';
 import type { ApiCommandOptions } from './api-commands.js';
@@ -36,7 +37,9 @@ export async function top(options: TopOptions, print: (text: string) => void): P
     before = await read(options);
     await new Promise((resolve) => setTimeout(resolve, options.interval * 1000));
     const text = await render(SNAPSHOT_ROWS);
-    return print(options.json ? JSON.stringify(before) : text);
+    const nodes = withBothNames('nodes.list', before.nodes, 'nodes');
+    const channels = withBothNames('channels.traffic', before.channels, 'channels');
+    return print(options.json ? JSON.stringify({ ...before, nodes, channels }) : text);
   }
   await watchOnScreen(options.interval * 1000, render);
 }

@@ -31,6 +31,8 @@ export interface Consumers {
     readonly channel?: string;
     readonly user?: string;
     readonly type?: 'subscription' | 'pull';
+    readonly cursor?: string;
+    /** The same as `cursor`. */
     readonly after?: string;
     readonly limit?: number;
   }): Promise<ConsumerList>;
@@ -144,7 +146,9 @@ export interface ConsumerInfo {
 export interface ConsumerList {
   /** The consumers, sorted by channel. */
   readonly consumers: readonly ConsumerInfo[];
-  /** The `after` option for the next page, or null on the last page. */
+  /** The `cursor` option for the next page, or null on the last page. */
+  readonly nextCursor: string | null;
+  /** The same as `nextCursor`. */
   readonly next: string | null;
   /** The nodes that did not respond. The consumers of the channels that they lead are missing. */
   readonly unconfirmed: readonly string[];

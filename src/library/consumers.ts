@@ -51,10 +51,10 @@ export function createConsumers(mesh: Mesh, toMessage: (message: MeshMessage) =>
     },
     async list({ after, ...options } = {}) {
       const { nextCursor, ...page } = await call<ResultOf<'consumers.list'>>('consumers.list', {
-        ...options,
         cursor: after,
+        ...options,
       });
-      return { ...page, next: nextCursor } as ConsumerList;
+      return { ...page, nextCursor, next: nextCursor } as ConsumerList;
     },
     retry: async (channel, consumer, options) =>
       (await call<ResultOf<'consumers.retry'>>('consumers.retry', { ...options, channel, consumer })).retried,

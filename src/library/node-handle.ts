@@ -58,6 +58,8 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
           if (error !== null) return reject(error);
           resolve({
             ...counts,
+            delivered: counts.success,
+            failed: counts.fail,
             ...(kind === 'duplicate' ? { known: true, duplicate: true } : {}),
             ...(position === undefined ? {} : { position: formatPosition(position) }),
           });
@@ -91,7 +93,7 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
     followPresence: (channel, onChange) => watchPresence(running, channel, onChange),
     psubscribe: (pattern, onMessage, { onGap } = {}) => subscribe(running, PATTERNS, pattern, onMessage, { onGap }),
     members: () =>
-      mesh.members().map(({ nodeId: id, state, address, connected }) => ({ id, state, address, connected })),
+      mesh.members().map(({ nodeId: id, state, address, connected }) => ({ id, node: id, state, address, connected })),
     close() {
       backpressure.flush();
       return running.close();

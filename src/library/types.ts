@@ -84,6 +84,8 @@ export type ConfigIssue = ConfigError['problems'][number];
 
 /** Another node of the cluster. */
 export interface Member {
+  /** The same as `id`, under the API's name. */
+  readonly node: string;
   /** The member's node ID. */
   readonly id: string;
   /** Either `alive` or `suspect`. */
@@ -135,8 +137,12 @@ export interface PublishOptions {
 /** The delivery counts of a publish. */
 export interface PublishResult {
   /** Subscribers that received the message. This is a lower bound unless `unconfirmed` is empty. */
+  readonly delivered: number;
+  /** The same as `delivered`. */
   readonly success: number;
   /** Subscribers for which delivery failed or was not confirmed. */
+  readonly failed: number;
+  /** The same as `failed`. */
   readonly fail: number;
   /** IDs of the nodes that did not confirm delivery in time. */
   readonly unconfirmed: readonly string[];

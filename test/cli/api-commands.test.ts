@@ -136,7 +136,10 @@ t.test('subscribe: reports gaps separately from messages', async (t) => {
   await Promise.all([...ended.map((one) => t.rejects(one, { code: 3 })), node.close()]);
   t.strictSame(new Set(shown), new Set(['gap\tHello']));
   t.strictSame(warnings, ['messages on gap were missed', 'messages may have been missed']);
-  t.strictSame(json.slice(-2), ['{"e":"gap","p":{"c":"gap"}}', '{"e":"gap","p":{}}']);
+  t.strictSame(json.slice(-2), [
+    '{"e":"gap","p":{"c":"gap"},"event":"gap","channel":"gap"}',
+    '{"e":"gap","p":{},"event":"gap"}',
+  ]);
 });
 
 t.test('publish: sends standard input byte for byte, as text or binary', async (t) => {
@@ -144,7 +147,7 @@ t.test('publish: sends standard input byte for byte, as text or binary', async (
   await client.request({ op: 'subscribe', channel: 'stdin' });
   const bytes = Buffer.from('two\nlines\n');
   const { out } = await piped(bytes, 'publish', 'stdin', '-', '--json', '--api', second.api);
-  t.equal(out, '{"s":1,"f":0}\n');
+  t.equal(out, '{"s":1,"f":0,"delivered":1,"failed":0,"unconfirmed":[],"position":null}\n');
   t.strictSame(await client.next(), { data: bytes, binary: false });
   client.close();
   t.strictSame(await payloadOf('-', Readable.from([Buffer.from([0, 255, 254])])), { d: 'AP/+', t: 'binary' });
@@ -161,7 +164,7 @@ t.test('subscribe: escapes control characters unless --raw or --json is set', as
   await until(async () => (await published('evil', evil)).startsWith('delivered 3,'));
   t.equal(await ways[0].next(), 'evil\t\\x1b]0;owned\\x07 two\\r\\nlines\t{"a":"\\\\n"} \\u202e');
   t.equal(await ways[1].next(), `evil\t${evil}`);
-  t.strictSame(JSON.parse(await ways[2].next()), { c: 'evil', t: 'text', d: evil });
+  t.strictSame(JSON.parse(await ways[2].next()), { c: 'evil', t: 'text', d: evil, channel: 'evil', data: evil });
   await Promise.all([...ways.map(({ ended }) => t.rejects(ended, { code: 3 })), node.close()]);
 });
 
@@ -210,6 +213,11 @@ t.test('top: shows node rates, channel rates and links', async (t) => {
   await load;
   const [json] = await printed((print) => top({ ...second, interval: 1, json: true }, print));
   t.match(JSON.parse(json), { nodes: [{ nodeId: 'node-1' }, { nodeId: 'node-2' }], channels: Array, links: [{}, {}] });
+  t.match(JSON.parse(json).nodes[0], {
+    node: 'node-1',
+    figures: { seconds: Number },
+    stats: { uptimeSeconds: Number },
+  });
   t.match(text, /\nSLOWEST LINKS .*\n(node-1 → node-2|node-2 → node-1) +\d+\.\d ms/);
   client.close();
 });

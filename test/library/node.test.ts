@@ -115,7 +115,7 @@ t.test('Library: a subscriber that throws does not prevent delivery to other sub
   });
   await running.subscribe('c', (message) => got.push(message.text()));
   const thrown = await uncaught(async () => {
-    t.strictSame(await running.publish('c', 'x'), { success: 2, fail: 0, unconfirmed: [] });
+    t.strictSame(await running.publish('c', 'x'), { delivered: 2, failed: 0, success: 2, fail: 0, unconfirmed: [] });
   });
   t.strictSame(thrown, ['mine']);
   t.strictSame(got, ['x']);
