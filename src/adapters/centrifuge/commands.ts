@@ -5,6 +5,7 @@ import { isAMap, notAMap } from '../../core/map.js';
 import type { Tags } from '../../core/message/metadata.js';
 import { NO_COUNTS, type PublishResult, refusedResult } from '../../core/message/outcome.js';
 import type { PublishOptions } from '../../core/message.js';
+import { pollSendBuffer } from '../../core/send-buffer-poll.js';
 import { parseJsonObject } from '../../wire/json-input.js';
 import { authorizeSubscribe, needsPublishHook, publishError, refuse } from './authorize.js';
 import { ACK_METHOD, type Client } from './client.js';
@@ -31,9 +32,6 @@ import {
 } from './wire/frames.js';
 import type { Payload } from './wire/payload.js';
 import { senderOf, sinceOf } from './wire/publication.js';
-
-/** Polling interval while a client's send buffer is full. */
-const BACKPRESSURE_POLL_MS = 20;
 
 export class Commands {
   constructor(
@@ -106,8 +104,9 @@ export class Commands {
   }
 
   private whenBufferHasRoom(client: Client, reply: () => void): void {
-    if (client.socket.hasRoom?.() !== false) reply();
-    else this.context.clock.after(BACKPRESSURE_POLL_MS, () => this.whenBufferHasRoom(client, reply));
+    const hasRoom = (): boolean => client.socket.hasRoom?.() !== false;
+    if (hasRoom()) reply();
+    else pollSendBuffer(this.context.clock, hasRoom, reply);
   }
 
   unsubscribe(client: Client, id: number, { channel }: Requests['unsubscribe']): void {

@@ -7,6 +7,7 @@ import type { Mesh } from '../../core/mesh/mesh.js';
 import { MARKS } from '../../core/message/stream-marks.js';
 import type { Message } from '../../core/message.js';
 import type { Cancel, Clock } from '../../core/ports.js';
+import { pollSendBuffer } from '../../core/send-buffer-poll.js';
 import type { Watcher, Watches } from './watches.js';
 
 export interface FollowerDeps {
@@ -27,7 +28,6 @@ export interface PageSink {
 /** A waiting reader reads at least this often. This keeps the stream from expiring, and notices that it has. */
 const REFRESH_MS = 15_000;
 const MIN_REFRESH_MS = 250;
-const ROOM_POLL_MS = 25;
 
 export class Follower implements Watcher {
   /** The last page without its data, or null before the first one. */
@@ -83,7 +83,7 @@ export class Follower implements Watcher {
     if (this.isStopped) return;
     this.isReading = true;
     this.cancelTimer();
-    if (!this.sink.hasRoom()) return this.readAfter(ROOM_POLL_MS);
+    if (!this.sink.hasRoom()) return this.readWhenDrained();
     this.mustRead = false;
     this.announced = 0;
     this.deps.streams.read(this.name, this.latest?.next ?? this.from, (result) => {
@@ -107,6 +107,11 @@ export class Follower implements Watcher {
     const isShared = this.deps.watches.has(this.name);
     this.watch();
     if (isShared) this.recheck();
+  }
+
+  private readWhenDrained(): void {
+    const hasRoom = (): boolean => this.sink.hasRoom();
+    this.cancelTimer = pollSendBuffer(this.deps.clock, hasRoom, () => this.read());
   }
 
   private readAfter(ms: number): void {

@@ -4,11 +4,10 @@
  * limited.
  */
 import type { Clock, Subscriber } from '../../ports.js';
+import { pollSendBuffer } from '../../send-buffer-poll.js';
 
 /** The maximum number of concurrent recoveries per subscriber. */
 const MAX_CONCURRENT = 8;
-/** The interval at which a full send buffer is polled. */
-const BUFFER_POLL_MS = 20;
 
 interface QueuedRecovery {
   readonly name: string;
@@ -73,7 +72,8 @@ export class RecoveryLimiter {
   private pollLater(subscriber: Subscriber, queue: SubscriberQueue): void {
     if (queue.polling) return;
     queue.polling = true;
-    this.clock.after(BUFFER_POLL_MS, () => {
+    const isReady = (): boolean => queue.entries.length === 0 || subscriber.hasRoom?.() !== false;
+    pollSendBuffer(this.clock, isReady, () => {
       queue.polling = false;
       this.startNext(subscriber, queue);
     });

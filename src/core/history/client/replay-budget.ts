@@ -4,6 +4,7 @@
  * cannot block the others, and each holds only one page.
  */
 import type { Cancel, Clock, Subscriber } from '../../ports.js';
+import { pollSendBuffer } from '../../send-buffer-poll.js';
 import { CHUNK_BYTES } from '../log/wire-entries.js';
 
 const BUDGET_BYTES = 8_388_608;
@@ -12,8 +13,6 @@ const SHARE = 1 / 8;
 export const MIN_PAGE_BYTES = 16_384;
 /** A send buffer counts as drained at this size, so that live messages on other channels do not hold up a replay. */
 const DRAINED_BYTES = 4096;
-/** A send buffer is polled at intervals that double from 1 ms to this length. */
-const MAX_POLL_MS = 128;
 const STALL_TIMEOUT_MS = 60_000;
 
 export class ReplayBudget {
@@ -45,15 +44,8 @@ export class ReplayBudget {
   /** Calls `done` later, when the subscriber's send buffer has drained, or with false if it stays full for too long. */
   whenDrained(subscriber: Subscriber, done: (isDrained: boolean) => void): Cancel {
     const deadline = this.clock.now() + STALL_TIMEOUT_MS;
-    let cancel: Cancel;
-    const pollAfter = (ms: number): void => {
-      cancel = this.clock.after(ms, () => {
-        const isDrained = subscriber.hasRoom?.(DRAINED_BYTES) ?? true;
-        if (isDrained || this.clock.now() >= deadline) done(isDrained);
-        else pollAfter(Math.min(MAX_POLL_MS, 2 * ms));
-      });
-    };
-    pollAfter(1);
-    return () => cancel();
+    const isDrained = (): boolean => subscriber.hasRoom?.(DRAINED_BYTES) ?? true;
+    const isOver = (): boolean => isDrained() || this.clock.now() >= deadline;
+    return pollSendBuffer(this.clock, isOver, () => done(isDrained()));
   }
 }
