@@ -2,6 +2,7 @@
 import type { KeyObject } from 'node:crypto';
 import { errors, type FlattenedJWSInput, flattenedVerify, type JWTVerifyGetKey } from 'jose';
 import type { Log, Meter } from '../core/ports.js';
+import { LogLimiter } from '../core/util/log-limiter.js';
 import { setIoTimeout } from '../runtime/timers.js';
 import { candidateKeys, type PublishedKey, parseKeySet } from './key-set.js';
 import type { FoundKeys } from './verification-key.js';
@@ -28,7 +29,7 @@ export class RemoteKeySet implements FoundKeys {
   private keys: readonly PublishedKey[] | null = null;
   private fetchedAt = Number.NEGATIVE_INFINITY;
   private attemptedAt = Number.NEGATIVE_INFINITY;
-  private loggedAt = Number.NEGATIVE_INFINITY;
+  private readonly logLimiter = new LogLimiter(LOG_INTERVAL_MS);
   private failing = false;
   private pending: Promise<boolean> | null = null;
 
@@ -85,8 +86,7 @@ export class RemoteKeySet implements FoundKeys {
     } catch (error) {
       this.failing = true;
       this.meter.count('jwks_fetch_errors_total', 1);
-      if (this.now() - this.loggedAt >= LOG_INTERVAL_MS) {
-        this.loggedAt = this.now();
+      if (this.logLimiter.allows(this.now())) {
         const { message, cause } = error as Error;
         const effect = this.cachedKeys() === null ? 'its tokens cannot be verified' : 'using cached keys';
         this.log.warn(`cannot fetch JWKS; ${effect}`, { url, error: cause instanceof Error ? cause.message : message });

@@ -2,6 +2,7 @@
 import type { Connection } from '../core/connection.js';
 import { recordInternalError } from '../core/internal-error.js';
 import type { Log, Meter } from '../core/ports.js';
+import { LogLimiter } from '../core/util/log-limiter.js';
 import type { Rejected } from './verification-key.js';
 
 const LOG_INTERVAL_MS = 10_000;
@@ -9,7 +10,7 @@ const MAX_REASON_LENGTH = 200;
 
 export class RejectionLog {
   /** Each rejection reason is rate-limited separately, so that routine expired tokens cannot hide a wrong signature. */
-  private readonly recent = new Map<string, { loggedAt: number; suppressed: number }>();
+  private readonly logLimiter = new LogLimiter(LOG_INTERVAL_MS);
 
   constructor(
     private readonly log: Log,
@@ -24,18 +25,13 @@ export class RejectionLog {
     if (bug !== undefined) recordInternalError({ log: this.log, meter: this.meter }, 'the check of a token', bug);
     client?.refused({ action: 'token', reason, text: error, user, channel });
     this.meter.count('tokens_rejected_total', 1, reason);
-    const now = performance.now();
-    const last = this.recent.get(reason);
-    if (last !== undefined && now - last.loggedAt < LOG_INTERVAL_MS) {
-      last.suppressed++;
-      return;
-    }
-    this.recent.set(reason, { loggedAt: now, suppressed: 0 });
+    const suppressed = this.logLimiter.take(performance.now(), reason);
+    if (suppressed === null) return;
     this.log[reason === 'expired' || reason === 'missing' ? 'info' : 'warn']('client token rejected', {
       reason: error.slice(0, MAX_REASON_LENGTH),
       user,
       remoteAddress: client?.remoteAddress,
-      suppressed: last?.suppressed ?? 0,
+      suppressed,
     });
   }
 }

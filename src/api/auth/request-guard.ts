@@ -6,6 +6,7 @@
 import type { AccessConfig, ApiConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import { recordInternalError } from '../../core/internal-error.js';
+import { LogLimiter } from '../../core/util/log-limiter.js';
 import type { TokenBucket } from '../../core/util/token-bucket.js';
 import { MeshError, notExecuted } from '../../errors.js';
 import { matchesOrigin } from '../../net/origins.js';
@@ -44,10 +45,7 @@ export class RequestGuard {
   /** Requests per transport in this event-loop iteration. Updating the metric for each request would be too slow. */
   private readonly calls: Record<Transport, number> = {};
   private flushScheduled = false;
-  /** Number of failed logins since the last one that was logged. */
-  private failedLogins = 0;
-  /** The time at which a failed login was last logged. */
-  private lastFailureLogAt = Number.NEGATIVE_INFINITY;
+  private readonly logLimiter = new LogLimiter(FAILED_LOGIN_LOG_INTERVAL_MS);
 
   constructor(
     readonly limits: ApiConfig,
@@ -166,17 +164,15 @@ export class RequestGuard {
 
   /** Logs failed logins, at most once per FAILED_LOGIN_LOG_INTERVAL_MS. */
   private logFailedLogin(user: string, address: string, why?: string): void {
-    this.failedLogins++;
-    if (this.now() - this.lastFailureLogAt < FAILED_LOGIN_LOG_INTERVAL_MS) return;
-    const fields = { event: 'wrong_login', user, address, logins: this.failedLogins } as const;
+    const suppressed = this.logLimiter.take(this.now());
+    if (suppressed === null) return;
+    const fields = { event: 'wrong_login', user, address, logins: suppressed + 1 } as const;
     if (why === undefined)
       this.backplane.log.warn(
         'an API login failed because the name, password or address is not in access.users',
         fields,
       );
     else this.backplane.log.warn('request denied: the user lacks the required role or channel', { ...fields, why });
-    this.lastFailureLogAt = this.now();
-    this.failedLogins = 0;
   }
 
   /** Counts an error that was returned to a client. */

@@ -15,6 +15,7 @@ import type {
 import { formatPosition } from '../../core/history/log/position.js';
 import { backendView } from '../../core/message/views.js';
 import type { Clock, Log, Meter, Random } from '../../core/ports.js';
+import { LogLimiter } from '../../core/util/log-limiter.js';
 import { encodePayload } from '../methods/payload.js';
 import { type DeliveryFailure, originOf, pause, WebhookEndpoint } from './endpoint.js';
 import { standardFormat, type WebhookFormat } from './format.js';
@@ -57,7 +58,7 @@ export class WebhookConsumer {
   private deliveries = 0;
   private bytes = 0;
   private wake = (): void => {};
-  private warnedAt = Number.NEGATIVE_INFINITY;
+  private readonly logLimiter = new LogLimiter(WARN_EVERY_MS);
 
   constructor(
     readonly config: ConsumerWebhookConfig,
@@ -200,8 +201,7 @@ export class WebhookConsumer {
   private warn(text: string, problem: string): void {
     const { clock, log } = this.deps;
     const { channel, consumer } = this.config;
-    if (clock.now() - this.warnedAt < WARN_EVERY_MS) return;
-    this.warnedAt = clock.now();
+    if (!this.logLimiter.allows(clock.now())) return;
     log.warn(text, { event: 'webhook_failed', channel, consumer, url: originOf(this.config), problem });
   }
 }

@@ -8,6 +8,7 @@ import type { PeerTable } from '../peers/peer-table.js';
 import { ofFeature, PeerRequest } from '../peers/request.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { Cancel, Ports } from '../ports.js';
+import { LogLimiter } from '../util/log-limiter.js';
 import { timeoutAfterIo } from '../util/timeout.js';
 import {
   type Claimant,
@@ -58,7 +59,7 @@ export class KeyReplicas {
   /** True if the replicas may have changed or a transfer failed, so the stored keys must be scanned again. */
   private stale = false;
   private stopped = false;
-  private warnedAt = Number.NEGATIVE_INFINITY;
+  private readonly logLimiter = new LogLimiter(WARN_EVERY_MS);
 
   constructor(
     private readonly boot: number,
@@ -310,8 +311,7 @@ export class KeyReplicas {
   private evicted(count: number): void {
     const { clock, log, meter } = this.ports;
     meter.count('idempotency_keys_total', count, 'evicted');
-    if (clock.now() - this.warnedAt < WARN_EVERY_MS) return;
-    this.warnedAt = clock.now();
+    if (!this.logLimiter.allows(clock.now())) return;
     log.warn(
       'idempotency keys were evicted before their window ended; raise idempotency.maxBytes or lower idempotency.windowSeconds',
     );

@@ -8,6 +8,7 @@ import { recordInternalError } from '../../core/internal-error.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { ofFeature, type PeerRequest } from '../../core/peers/request.js';
 import type { Ports } from '../../core/ports.js';
+import { LogLimiter } from '../../core/util/log-limiter.js';
 
 /** The minimum time between the exits of two nodes. */
 const EXIT_INTERVAL_MS = 600_000;
@@ -26,8 +27,9 @@ interface Permission {
 export class CrashGuard {
   private readonly request: PeerRequest<string, boolean>;
   private granted: Permission | null = null;
-  /** Null until the first exception. */
-  private loggedAt: number | null = null;
+  private readonly logLimiter = new LogLimiter(LOG_INTERVAL_MS);
+  /** True from the first uncaught exception until the process exits. */
+  hasFailed = false;
 
   constructor(
     private readonly mesh: Pick<Mesh, 'nodeId' | 'members' | 'defineRequest'>,
@@ -40,18 +42,11 @@ export class CrashGuard {
     );
   }
 
-  /** True from the first uncaught exception until the process exits. */
-  get hasFailed(): boolean {
-    return this.loggedAt !== null;
-  }
-
   /** Handles an uncaught exception. The node's state is in doubt from now on, so none of it may reach the disk. */
   failed(error: unknown, exit: () => void): void {
-    const now = this.ports.clock.now();
-    if (this.loggedAt !== null && now - this.loggedAt < LOG_INTERVAL_MS)
-      return this.ports.meter.count('internal_errors_total');
+    if (!this.logLimiter.allows(this.ports.clock.now())) return this.ports.meter.count('internal_errors_total');
     const isFirst = !this.hasFailed;
-    this.loggedAt = now;
+    this.hasFailed = true;
     this.stopWrites();
     recordInternalError(this.ports, 'this node', error);
     if (isFirst) this.askToExit(exit);

@@ -9,6 +9,7 @@ import type { Loaded } from '../../config/load.js';
 import type { Config } from '../../config/schema.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { Log, Meter } from '../../core/ports.js';
+import { LogLimiter } from '../../core/util/log-limiter.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import type { Script } from '../../scripting/script.js';
 import { RevocationFile } from '../../storage/files/revocation-file.js';
@@ -95,13 +96,9 @@ export class RevocationService {
 
   private async waitForFirstList(): Promise<void> {
     const { log, mesh, config } = this.deps;
-    for (let loggedAt = Number.NEGATIVE_INFINITY; mesh.phase === 'ready' && !(await this.firstList.tryToGet()); ) {
-      if (
-        !this.isCaughtUp &&
-        performance.now() - loggedAt >= WAIT_LOG_INTERVAL_MS &&
-        this.deps.scripts.some(verifiesTokens)
-      ) {
-        loggedAt = performance.now();
+    const logLimiter = new LogLimiter(WAIT_LOG_INTERVAL_MS);
+    while (mesh.phase === 'ready' && !(await this.firstList.tryToGet())) {
+      if (!this.isCaughtUp && this.deps.scripts.some(verifiesTokens) && logLimiter.allows(performance.now())) {
         const remedy = config.clients.revocations.onDisk
           ? 'start a node that has a data directory (clients.revocations.onDisk)'
           : 'start a seed node, or set cluster.bootstrap to always to start without the revocations';

@@ -1,7 +1,7 @@
 /** Accounts for the messages that retention removes before a consumer has acknowledged them, and tells the operator. */
 
 import type { CoreContext } from '../../context.js';
-import { setBounded } from '../../util/bounded-map.js';
+import { LogLimiter } from '../../util/log-limiter.js';
 import type { ConsumerChannel } from './consumer-channel.js';
 import type { Run } from './pending.js';
 import type { ConsumerId, PoolLimit } from './protocol.js';
@@ -9,7 +9,6 @@ import type { ConsumerRecord } from './record.js';
 
 /** Each warning is repeated for a consumer at most this often. */
 const WARN_EVERY_MS = 60_000;
-const MAX_WARNED = 1000;
 
 /** A worker can still finish a removed message while it holds the lease. */
 const isLost = ({ leaseEnd }: Run, now: number): boolean => leaseEnd <= now;
@@ -25,7 +24,7 @@ export function uncountedOf(record: ConsumerRecord, beforeOldest: number, now: n
 }
 
 export class Losses {
-  private readonly warnedAt = new Map<string, number>();
+  private readonly logLimiter = new LogLimiter(WARN_EVERY_MS);
 
   constructor(private readonly context: CoreContext) {}
 
@@ -69,10 +68,6 @@ export class Losses {
   }
 
   private mayWarn({ channel, name }: ConsumerId, what: string): boolean {
-    const key = `${channel} ${name} ${what}`;
-    const now = this.context.clock.now();
-    if (now - (this.warnedAt.get(key) ?? Number.NEGATIVE_INFINITY) < WARN_EVERY_MS) return false;
-    setBounded(this.warnedAt, key, now, MAX_WARNED);
-    return true;
+    return this.logLimiter.allows(this.context.clock.now(), `${channel} ${name} ${what}`);
   }
 }

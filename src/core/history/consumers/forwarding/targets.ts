@@ -2,6 +2,7 @@
 
 import type { CoreContext } from '../../../context.js';
 import { bytesOf, type Message } from '../../../message.js';
+import { LogLimiter } from '../../../util/log-limiter.js';
 import type { PublishDurable } from '../dead-letter-mover.js';
 
 /** Copies share the node's queue of publishes with live traffic, and may use only a small part of it. */
@@ -15,7 +16,7 @@ export class Targets {
   private bytes = 0;
   /** The time at which each paused target is probed with one copy. It is infinite while the probe is in flight. */
   private readonly probeAt = new Map<string, number>();
-  private readonly warnedAt = new Map<string, number>();
+  private readonly logLimiter = new LogLimiter(WARN_EVERY_MS);
 
   constructor(
     private readonly context: CoreContext,
@@ -51,8 +52,7 @@ export class Targets {
     const { clock, log } = this.context;
     const now = clock.now();
     this.probeAt.set(target, now + PAUSE_MS);
-    if (now - (this.warnedAt.get(target) ?? Number.NEGATIVE_INFINITY) < WARN_EVERY_MS) return;
-    this.warnedAt.set(target, now);
+    if (!this.logLimiter.allows(now, target)) return;
     log.warn(`cannot forward messages to ${target}; they wait in their channels until it accepts them`, {
       event: 'forward_blocked',
       problem,
