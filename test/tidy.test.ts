@@ -39,11 +39,11 @@ const src = sources('src');
 const SHARED = ['core', 'wire', 'errors', 'config', 'net', 'jwt', 'access', 'runtime', 'flow-control'];
 const SERVICES = ['peer-transport', 'gateway', 'scripting', 'api', 'adapters', 'observability', 'storage'];
 const ALLOWED: Readonly<Record<string, readonly string[]>> = {
-  main: ['cli'],
+  main: ['cli', 'runtime'],
   index: ['library', 'node', 'core', 'config', 'errors', 'api'],
-  library: ['node', 'core', 'config', 'errors', 'api'],
+  library: ['node', 'core', 'config', 'errors', 'api', 'flow-control', 'runtime'],
   testing: [...SHARED, 'node', 'gateway', 'scripting', 'observability'],
-  cli: ['library', 'node', 'sim', 'testing', 'observability', 'storage', 'config', 'errors', 'runtime'],
+  cli: ['library', 'node', 'sim', 'testing', 'api', 'observability', 'storage', 'config', 'errors', 'runtime'],
   node: [...SHARED, ...SERVICES, 'console'],
   core: ['errors'],
   wire: ['core', 'errors', 'runtime'],

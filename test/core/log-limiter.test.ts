@@ -1,3 +1,4 @@
+/** Tests the limiter for recurring log lines. */
 import t from 'tap';
 import { LogLimiter } from '../../src/core/util/log-limiter.js';
 

@@ -1,3 +1,4 @@
+/** Limits how often a recurring condition is logged. */
 import { setBounded } from './bounded-map.js';
 
 const MAX_SUBJECTS = 1000;

@@ -389,7 +389,7 @@ t.test('RecoveryCoordinator: the wait for a slot does not count toward the read 
   subscribe({ epoch: '', offset: -5 });
   run(10_000);
   subscriber.hasRoom = () => true;
-  run(100);
+  run(200);
   t.strictSame([results(), reads.length], [[], 1]);
 });
 
