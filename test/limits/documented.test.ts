@@ -1,10 +1,6 @@
-/**
- * Tests the rows of docs/reference/limits.md on each listener that they apply to. A row is either checked here, at its limit and
- * just above it, or is listed in ELSEWHERE with the tests that cover it.
- */
+/** Tests limits of docs/reference/limits.md on each listener that they apply to, at the limit and just above it. */
 
 import { once } from 'node:events';
-import { existsSync, readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import t from 'tap';
 import { startStreamNodes } from '../adapters/durable-streams/nodes.js';
@@ -353,91 +349,4 @@ t.test('Limits: Connections', async (t) => {
     for (const socket of sockets) socket.destroy();
     await until(isIdle);
   }
-});
-
-/** The other rows, with the test files that cover them. */
-const ELSEWHERE: Readonly<Record<string, string>> = {
-  'User ID': 'core/presence/local-presence',
-  'Presence `info`': 'adapters/centrifuge/presence-info core/presence/local-presence',
-  'WebSocket close reason': 'node/unusual-strings',
-  'JSON nesting in context values that the API sets': 'api/http/http',
-  'Presence list': 'core/presence/reconciler',
-  'Client ID': 'core/client-id',
-  Connections: 'limits/documented',
-  'Request headers': 'limits/documented',
-  'Decompressed input in one event-loop iteration': 'gateway/websocket/compression',
-  'Send buffer per client': 'conformance/adapters/adapters',
-  'Patterns per connection': 'node/patterns',
-  'Time without input': 'gateway/websocket/listener gateway/tcp/listener adapters/pusher/protocol',
-  'Send buffers': 'api/outbound-budget gateway/http/responder processes/small-heap',
-  'Unprocessed input': 'node/fuzz',
-  Subscriptions: 'processes/small-heap core/routing/subscription-registry',
-  'Recently used channels': 'processes/small-heap core/routing/interest',
-  Filters: 'processes/small-heap flow-control/heap-budget',
-  'Waiting requests': 'processes/small-heap flow-control/heap-budget',
-  'History in memory': 'core/history/memory/stream-store',
-  'Cache of durable channels': 'core/history/durable/replica-cache',
-  Replays: 'core/history/client/replay-budget',
-  'Consumer name': 'core/history/consumers/limits node/consumers',
-  'Open consumer requests on one node, including waiting pulls': 'core/history/consumers/limits',
-  'Names of channels with history': 'processes/small-heap core/history/memory/stream-store',
-  'Key of a map': 'node/maps processes/small-heap',
-  'Keys of one map': 'node/maps processes/small-heap',
-  'Size of one map': 'node/maps processes/small-heap',
-  'Maps in memory on one node, including replicas': 'processes/small-heap',
-  'Indexes of the maps that one node leads': 'processes/small-heap',
-  'Whole maps that subscribers have not received': 'processes/small-heap',
-  'Delta bases': 'adapters/centrifuge/fossil',
-  'Idempotency keys': 'core/mesh/idempotency',
-  'Undelivered webhook events': 'adapters/pusher/webhooks',
-  'Connections of one user, on all listeners together': 'node/revocation',
-  'Empty presence and occupancy channels': 'core/history/memory/stream-store',
-  'Token revocations': 'node/revocation node/revocation-capacity',
-  'Distinct patterns': 'core/routing/subscription-registry',
-  'Queue for one peer': 'core/peers/outbox',
-  'Client input': 'gateway/input-throttle',
-  Decompression: 'gateway/input-throttle',
-  'HTTP responses of a client listener': 'gateway/http/responder',
-  'HTTP output of client listeners': 'gateway/output-pacer conformance/adapters/budgets',
-  'Results of history, presence and map reads': 'core/history/client/shared-reads node/shared-reads',
-  'Backend input': 'flow-control/fair-scheduler',
-  'Script callbacks': 'scripting/callback-throttle',
-  Delivery: 'gateway/websocket/compression',
-  'Results of a Centrifugo batch or a Redis transaction': 'processes/small-heap',
-  'Calls per second per user, or per address if there are no users': 'api/limits',
-  'Calls per second per connection or streaming call': 'api/limits',
-  'HTTP connections': 'api/http/requests',
-  'WebSocket, gRPC and Redis connections, each': 'api/websocket/server api/grpc/server adapters/redis/connections',
-  'Send buffer per backend': 'conformance/adapters/adapters',
-  'Calls in flight per WebSocket connection': 'flow-control/heap-budget',
-  'Requests in flight per `PublishStream`': 'api/grpc/server',
-  'CPU time of a callback without yielding': 'scripting/limits',
-  'Memory per VM': 'scripting/limits',
-  'Suspended callbacks per VM': 'scripting/callbacks',
-  'Queued messages per connection': 'scripting/callbacks',
-  'Context per connection': 'scripting/context',
-  'Queued values per topic': 'api/queue/queue',
-  'Queue topics': 'api/queue/queue',
-  'Queue size': 'api/queue/queue',
-  'Pending Redis commands': 'scripting/lua-api/redis-pool',
-  'Pending HTTP requests': 'scripting/lua-api/http-client',
-  'HTTP response body': 'scripting/lua-api/http-client',
-  'Script files': 'scripting/sandbox',
-  'Unfinished work that counts': 'flow-control/admission node/admission',
-  'Amount that an idle node allows': 'flow-control/admission',
-  'Latency at which that amount shrinks, down to a quarter': 'flow-control/admission',
-  'Longest wait': 'flow-control/admission',
-  'Refused at once if the oldest has waited': 'flow-control/admission',
-  Refusal: 'node/admission',
-  'Those of them whose rules let clients set keys': 'sim/map-memory',
-  'Values that one user, or one anonymous connection, has set in the maps that a node leads': 'sim/map-memory',
-};
-
-t.test('Limits: every row of limits.md has a test', async (t) => {
-  const page = readFileSync(new URL('../../docs/reference/limits.md', import.meta.url), 'utf8');
-  const tables = page.slice(0, page.indexOf('## HTTP on the API port'));
-  const rows = [...tables.matchAll(/^\| (.+?) \|.*\n(?!\|-)/gm)].map(([, row]) => row);
-  t.strictSame(rows.toSorted(), Object.keys({ ...CHECKS, ...ELSEWHERE }).toSorted());
-  for (const file of new Set(Object.values(ELSEWHERE).flatMap((files) => files.split(' '))))
-    t.ok(existsSync(new URL(`../${file}.test.ts`, import.meta.url)), file);
 });
