@@ -29,17 +29,18 @@ t.test('bench: a failed scenario keeps the other results and can be recorded lat
     stderr: /-- --record fanout\n/,
   });
   t.strictSame(recorded(), ['compression']);
-  t.match(read(output, 'docs/performance.md'), 'Not recorded. Run `npm run bench -- --record fanout`.');
+  t.match(read(output, 'bench/results.md'), 'Not recorded. Run `npm run bench -- --record fanout`.');
 
   const path = join(output, 'bench/results.json');
   const results = JSON.parse(read(path));
   Object.assign(results.scenarios.compression, { release: 'older', runtime: 'Node.js 18.0.0' });
   writeFileSync(path, JSON.stringify(results));
   await bench([...record, '--only-lumesh', 'fanout']);
-  t.match(read(output, 'docs/performance.md'), /\| Runtime \| Node\.js 18\.0\.0; .*`compression`, release older, /s);
+  t.match(read(output, 'docs/performance.md'), /\| Runtime \| Node\.js 18\.0\.0; /);
+  t.match(read(output, 'bench/results.md'), '`compression`, release older, ');
   t.match(JSON.parse(read(path)).scenarios.fanout, { release: /^(?!older)/, runtime: process.versions.node });
   t.strictSame(recorded(), ['compression', 'fanout']);
-  t.notMatch(read(output, 'docs/performance.md'), '--record fanout`');
+  t.notMatch(read(output, 'bench/results.md'), '--record fanout`');
 });
 
 t.test('bench: rejects invalid arguments', async (t) => {
@@ -70,11 +71,11 @@ t.test(
       { sample: { title: 'Sample', description: 'A sample.', metrics } },
       { environment: { cores: 2 }, scenarios: { sample: { release: '0.2.0', rounds: 3, versions: [], values } } },
     );
-    const page = files['docs/performance.md'];
+    const page = files['docs/performance.md'] + files['bench/results.md'];
     t.match(page, '| Cost | **2** (1–3) | 5 (4–6) | 9 |');
     t.match(
       page,
-      '| [Sample](#sample) | Rate | NATS | 2.00× worse |',
+      '| [Sample](../bench/results.md#sample) | Rate | NATS | 2.00× worse |',
       'a loss in every round, with overlapping ranges',
     );
     t.match(page, '| Delay | 2 (1–5) | 6 (4–7) |', 'a tie has no bold value');

@@ -1,4 +1,4 @@
-/** Generates docs/performance.md, its charts and the README's figures from the scenarios and the recorded results. */
+/** Generates docs/performance.md, its charts, bench/results.md and the README's figures from the scenarios and the recorded results. */
 import { readFileSync } from 'node:fs';
 import { headlineChart } from './charts.mjs';
 import { format, median } from './measure.mjs';
@@ -28,7 +28,7 @@ const isFirstOfScenario = (row, _, rows) => rows.find(({ name }) => name === row
 
 function link({ title }) {
   const anchor = title.toLowerCase().replace(/[^\p{L}\p{N}\s_-]/gu, '');
-  return `[${title}](#${anchor.replaceAll(' ', '-')})`;
+  return `[${title}](../bench/results.md#${anchor.replaceAll(' ', '-')})`;
 }
 
 /** Formats one system's median, in bold if the system beat all others in every round. */
@@ -42,7 +42,7 @@ function medianCell({ metric, samples }, system) {
 }
 
 function section(name, { title, description, caveat }, result, rows) {
-  const heading = [`### ${title}`, description, ...(caveat ? [`**Differences:** ${caveat}`] : [])];
+  const heading = [`## ${title}`, description, ...(caveat ? [`**Differences:** ${caveat}`] : [])];
   if (!result) return [...heading, `Not recorded. Run \`npm run bench -- --record ${name}\`.`].join('\n\n');
   const systems = [...new Set(rows.flatMap(({ samples }) => Object.keys(samples)))].filter(
     (system) => !isEarlierRelease(system),
@@ -59,7 +59,7 @@ function section(name, { title, description, caveat }, result, rows) {
 function renderAims(rows) {
   const aims = rows.filter(({ aim }) => aim);
   const cells = aims.map((row) => [
-    link(row).replace('(#', '(../docs/performance.md#'),
+    link(row),
     row.metric.label,
     row.aim.aim,
     row.aim.measured,
@@ -78,7 +78,7 @@ ${table(['Scenario', 'Metric', 'Aim', 'lumesh', 'Result', 'Bare program'], cells
 `;
 }
 
-function renderPage(scenarios, results, rows) {
+function renderPage(template, scenarios, results, rows) {
   const distinct = (valuesOf) => [...new Set(Object.values(results.scenarios).flatMap(valuesOf))];
   const fields = {
     ...results.environment,
@@ -97,7 +97,7 @@ function renderPage(scenarios, results, rows) {
       })
       .join('\n\n'),
   };
-  return read('../performance.template.md').replace(/\{\{(\w+)\}\}/g, (_, field) => fields[field]);
+  return read(`../${template}.template.md`).replace(/\{\{(\w+)\}\}/g, (_, field) => fields[field]);
 }
 
 /** Returns the README's table: the metrics that are marked for it, and the largest loss whichever metric has it. */
@@ -129,7 +129,8 @@ export function renderReport(scenarios, results) {
     return { 'README.md': withFigures(NOT_RECORDED), 'docs/performance.md': `# Performance\n\n${NOT_RECORDED}\n` };
   return {
     'README.md': withFigures(renderReadme(results, rows)),
-    'docs/performance.md': renderPage(scenarios, results, rows),
+    'docs/performance.md': renderPage('performance', scenarios, results, rows),
+    'bench/results.md': renderPage('results', scenarios, results, rows),
     'bench/aims.md': renderAims(rows),
     'docs/figures/performance-headlines.svg': headlineChart(rows),
   };

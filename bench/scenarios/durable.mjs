@@ -41,7 +41,7 @@ export const DURABLE = {
   'durable-restart': {
     title: 'Cold start',
     description:
-      "Three nodes each store 1 million messages of 128 bytes in 1,000 channels. All are killed and then started together. The time ends when every channel has acknowledged a new publish. The files are still in the operating system's cache. A node that was killed twice before it had checked its tables [verifies its whole store](internals/storage-format.md#damage-at-run-time) at startup, so the third round can take longer.",
+      "Three nodes each store 1 million messages of 128 bytes in 1,000 channels. All are killed and then started together. The time ends when every channel has acknowledged a new publish. The files are still in the operating system's cache. A node that was killed twice before it had checked its tables [verifies its whole store](../docs/internals/storage-format.md#damage-at-run-time) at startup, so the third round can take longer.",
     systems: [LUMESH],
     metrics: { seconds: lower('Seconds until all channels accept publishes', { aim: { limit: 10 } }) },
     run: coldStart,

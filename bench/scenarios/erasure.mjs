@@ -63,8 +63,8 @@ async function measure(start, gigabytes) {
 
 export const erasure = {
   title: 'Erasing one inbox',
-  description: `One node stores inboxes of ${MESSAGES} messages. ${PURGES} of them are purged, one at a time, and the node [erases](durability.md#erase-messages) each one before the next purge.`,
-  caveat: 'The store is [filled offline](../bench/README.md#large-stores).',
+  description: `One node stores inboxes of ${MESSAGES} messages. ${PURGES} of them are purged, one at a time, and the node [erases](../docs/durability.md#erase-messages) each one before the next purge.`,
+  caveat: 'The store is [filled offline](README.md#large-stores).',
   systems: [{ ...LUMESH, start: () => startStored({ nodes: 1, settings }) }],
   rounds: 1,
   metrics: {

@@ -137,7 +137,7 @@ const COSTS = 'CPU time and bytes are the totals of three nodes, and memory is t
 const SETUP = 'The systems are set up as in [Durable publishes](#durable-publishes), and JetStream has one stream.';
 const MEMORY = lower('Most anonymous memory of a node, MB');
 
-const FILLED = 'The stores of lumesh are [filled offline](../bench/README.md#large-stores).';
+const FILLED = 'The stores of lumesh are [filled offline](README.md#large-stores).';
 const FULL_SIZE = 100;
 /** A large store is rewritten when its garbage reaches this share of its messages. */
 const GARBAGE_SHARE = 1 / 4;
@@ -202,7 +202,7 @@ export const INBOXES = {
   'inboxes-full-100': {
     title: 'Full inboxes of 100 messages',
     description:
-      '100,000 channels are filled to their limit, so every publish displaces a message. "lumesh, not full" starts with the same messages and removes none. After one publish to each channel, each round sends 40,000 to random channels on the same servers. The cost of [erasure](durability.md#erase-messages) is then measured once, on the store of one stopped node, and added to each round for all three. It consists of deleting the displaced messages and of one rewrite of the store per 2.5 million publishes. Below 29 publishes per second, the daily rewrite comes earlier, so each publish costs more.',
+      '100,000 channels are filled to their limit, so every publish displaces a message. "lumesh, not full" starts with the same messages and removes none. After one publish to each channel, each round sends 40,000 to random channels on the same servers. The cost of [erasure](../docs/durability.md#erase-messages) is then measured once, on the store of one stopped node, and added to each round for all three. It consists of deleting the displaced messages and of one rewrite of the store per 2.5 million publishes. Below 29 publishes per second, the daily rewrite comes earlier, so each publish costs more.',
     caveat: `${FILLED} JetStream's limit is \`max_msgs_per_subject\`. **JetStream has only 20,000 subjects,** because filling it takes long.`,
     systems: [stored(FULL_SIZE), NOT_FULL, { ...NATS, start: startFullJetStream }],
     metrics: {

@@ -1,6 +1,6 @@
 /**
  * All scenarios by name. A scenario has:
- * - `title`, `description` and an optional `caveat` about differences between the systems, which appear in docs/performance.md;
+ * - `title`, `description` and an optional `caveat` about differences between the systems, which appear in bench/results.md;
  * - `systems`, starting with lumesh;
  * - `run(start, name)`, which measures one system once and resolves with an object of numbers;
  * - or `runTogether(starts)`, which measures all systems in turns and resolves with such an object for each;
@@ -64,7 +64,7 @@ export const SCENARIOS = {
   'scale-connections': scaleConnections,
 };
 
-/** The scenarios that a user would choose a system by, in the order of docs/performance.md. The others run only when named. */
+/** The scenarios that a user would choose a system by, in the order of bench/results.md. The others run only when named. */
 export const PUBLISHED = Object.fromEntries(
   [
     'devices-kill',

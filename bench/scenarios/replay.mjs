@@ -107,7 +107,7 @@ async function stalled(system) {
 export const stalledReplays = {
   title: '1,000 stalled replays',
   description:
-    '1,000 WebSocket clients of one node each request the 10,000 stored messages of a different durable channel at the same time, and never read. 100 messages per second are published to those channels, before the clients connect and after they have stalled. Each node has served 30 complete replays before. The stores are [filled offline](../bench/README.md#large-stores).',
+    '1,000 WebSocket clients of one node each request the 10,000 stored messages of a different durable channel at the same time, and never read. 100 messages per second are published to those channels, before the clients connect and after they have stalled. Each node has served 30 complete replays before. The stores are [filled offline](README.md#large-stores).',
   systems: [LUMESH],
   rounds: 1,
   metrics: {

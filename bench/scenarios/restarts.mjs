@@ -118,7 +118,7 @@ async function frozenNode(system) {
   };
 }
 
-const FILLED = 'The stores are [filled offline](../bench/README.md#large-stores).';
+const FILLED = 'The stores are [filled offline](README.md#large-stores).';
 const FAILED = lower('Failed publishes', { aim: { limit: 0 } });
 const SLOWEST = lower('Slowest publish, ms');
 const STOP = lower('Longest stop of a node, seconds');

@@ -168,7 +168,7 @@ async function steadyRetention(system) {
   return { ...peaks, published: (128 * published) / 1e6, memory: system.peakMemory() };
 }
 
-const FILLED = 'The stores are [filled offline](../bench/README.md#large-stores).';
+const FILLED = 'The stores are [filled offline](README.md#large-stores).';
 const MEMORY = lower('Most anonymous memory of a node, MB', { aim: { limit: 400 } });
 const START = {
   emptySeconds: lower('Seconds for an empty cold start'),

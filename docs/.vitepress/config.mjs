@@ -45,10 +45,10 @@ export default {
     search: { provider: 'local' },
     outline: [2, 3],
     sidebar: [
-      section('Getting started', ['installation', 'concepts', 'guarantees']),
-      section('Guides', inDirectory('guides', ['backend', 'notifications', 'offline-inbox', 'chat', 'background-jobs', 'resumable-answers', 'live-state', 'tenants', 'kafka'])),
-      section('Features', ['interfaces', 'clients', 'authentication', 'history', 'durability', 'consumers', 'presence', 'maps', 'scripting', 'library']),
-      section('Running in production', ['deployment', 'clustering', 'proxies', 'security', 'monitoring', 'sizing', 'upgrading', 'upgrading-early', 'troubleshooting', 'storage-recovery']),
+      section('From installation to production', ['installation', 'concepts', 'guides/backend', 'guides/notifications', 'guides/offline-inbox', 'deployment', 'security', 'failures']),
+      section('Guides', inDirectory('guides', ['chat', 'background-jobs', 'resumable-answers', 'live-state', 'tenants', 'kafka'])),
+      section('Features', ['interfaces', 'clients', 'authentication', 'history', 'durability', 'consumers', 'webhooks', 'presence', 'maps', 'scripting', 'library']),
+      section('Running in production', ['clustering', 'proxies', 'monitoring', 'sizing', 'upgrading', 'upgrade-notes', 'troubleshooting', 'storage-recovery']),
       {
         text: 'Reference',
         items: [
@@ -57,9 +57,8 @@ export default {
         ],
       },
       section('Compatibility', inDirectory('compatibility', ['centrifugo', 'pusher', 'redis', 'durable-streams', 'connmix', 'api-v1'])),
-      section('Evaluating lumesh', ['comparison', 'performance']),
-      section('Internals', inDirectory('internals', ['architecture', 'routing', 'history', 'durability', 'durable-simulator', 'storage-format', 'revocations', 'log-service', 'consumers', 'resumable-streams', 'maps', 'peer-protocol', 'dependencies'])),
-      { text: 'Project', items: [{ text: 'Contributing', link: '/CONTRIBUTING' }, { text: 'Changelog', link: '/CHANGELOG' }] },
+      section('Evaluating lumesh', ['guarantees', 'stability', 'comparison', 'performance']),
+      { text: 'Project', items: [{ text: 'Contributing', link: '/CONTRIBUTING' }, page('internals/README'), { text: 'Changelog', link: '/CHANGELOG' }] },
     ],
   },
 };

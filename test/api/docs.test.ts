@@ -69,7 +69,7 @@ t.test('Metrics reference: lists every drop reason and event', async (t) => {
 const program = readFileSync(new URL('../../src/cli/program.ts', import.meta.url), 'utf8');
 
 t.test('Command-line reference: lists every command and option', async (t) => {
-  const page = doc('reference/cli.md');
+  const page = doc('reference/cli.md') + doc('internals/simulator.md');
   const hidden = ['config', 'storage', 'consumers', 'docs', '--of', '--every'];
   const commands = [...program.matchAll(/(?:command|client|list)\('([a-z]+)'/g)].map(([, name]) => name);
   const options = [...program.matchAll(/[oO]ption\(\s*'(--[a-z-]+)/g)].map(([, name]) => name);

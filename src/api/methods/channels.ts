@@ -87,7 +87,7 @@ export const CHANNEL_METHODS = {
         .array(
           z.object({
             channel,
-            kind: text('`plain`, `history` (in memory), `durable` or `map`. Absent before release 0.7.0.').optional(),
+            kind: text('`plain`, `history` (in memory), `durable` or `map`.').optional(),
             subscribers: count('Number of subscribers in the cluster, excluding pattern subscribers.'),
             nodes: count('Number of nodes with subscribers.'),
           }),
@@ -106,8 +106,7 @@ export const CHANNEL_METHODS = {
     },
   }),
   'channels.get': method({
-    summary:
-      "Shows where a channel's subscribers are, and how this node would [route](../internals/routing.md) a publish to them.",
+    summary: "Shows where a channel's subscribers are, and how this node would route a publish to them.",
     details: ROUTE_REASONS,
     roles: ['read'],
     channels: ({ channel }) => [channel],

@@ -45,7 +45,7 @@ const connection = z
     node: text('The node that holds the connection.'),
     user: text('The user ID, or empty if none has been set.'),
     protocol: text('`socket` for a TCP listener, and `websocket` for all others.'),
-    transport: text('`websocket`, `tcp`, `sse` or `http_stream`. Nodes of releases before 0.5.0 omit it.').optional(),
+    transport: text('`websocket`, `tcp`, `sse` or `http_stream`.').optional(),
     adapter: text('`centrifuge` or `pusher`. Null if a script defines the protocol, and for `/sse`.').nullish(),
     address: text('The IP address and port.'),
     ageSeconds: count('Age of the connection.'),

@@ -335,7 +335,7 @@ export const CONSUMER_METHODS = {
     result: z.object({
       retried: count('Number of dead letters that were retried.'),
       remaining: count(
-        'Number of dead letters that are left because the channel is full or `max` was reached. It can include expired ones. Releases before 0.8.0 omit it.',
+        'Number of dead letters that are left because the channel is full or `max` was reached. It can include expired ones.',
       ).optional(),
     }),
     errors: { no_such_consumer: NO_CONSUMER },

@@ -14,7 +14,7 @@ const stats = z.object({
   memoryBytes: count('Resident memory of the process.'),
   loopDelayMs: number('Maximum event-loop delay in the last second.'),
   overloaded: flag(
-    'The node has refused connections or requests in the last 2 seconds because of overload. Absent before 0.7.0.',
+    'The node has refused connections or requests in the last 2 seconds because of overload.',
   ).optional(),
   limits: z
     .object({
@@ -22,7 +22,7 @@ const stats = z.object({
       bufferedBytes: count(
         'Memory limit for all send buffers, either configured or derived from the available memory.',
       ),
-      webhookBytes: count('Memory limit for undelivered webhook events. Releases before 0.5.0 omit it.').optional(),
+      webhookBytes: count('Memory limit for undelivered webhook events.').optional(),
     })
     .describe('The effective memory limits.'),
 });
@@ -42,7 +42,7 @@ const node = z
     address: text('The host:port for peer connections.'),
     api: text('The host:port of the API.'),
     version: text('The lumesh version.'),
-    zone: text('The failure domain (node.zone). Empty for a node of a release before 0.3.0.'),
+    zone: text('The failure domain (node.zone).'),
     self: flag('True for the responding node and, with --workers, for every node that shares its port.'),
     connections: count('Number of client connections, or null if the node did not respond in time.').nullable(),
     channels: count('Number of channels with subscribers on the node.').nullable(),

@@ -56,7 +56,7 @@ export const REBALANCE_METHODS = {
     result: rebalance,
     errors: {
       conflict: 'Another rebalance is running.',
-      not_ready: 'One of the nodes is not ready, does not respond, or runs a release before 0.8.0.',
+      not_ready: 'One of the nodes is not ready or does not respond.',
     },
     example: { params: {}, result: started },
   }),

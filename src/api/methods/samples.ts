@@ -24,8 +24,7 @@ const example = { ageSeconds: 4.2, durationSeconds: 10, connections: 398, publis
 
 export const listSamples = method({
   summary: 'Returns the traffic of each node over the last 15 minutes.',
-  details:
-    'Each node keeps its own samples in memory. The result omits nodes that do not respond or run a release before 0.8.0.',
+  details: 'Each node keeps its own samples in memory. The result omits nodes that do not respond.',
   roles: ['read'],
   kind: 'read',
   params: z.strictObject(pageByIndex),

@@ -599,7 +599,7 @@ class Connection:
     protocol: str
     """`socket` for a TCP listener, and `websocket` for all others."""
     transport: str | None = None
-    """`websocket`, `tcp`, `sse` or `http_stream`. Nodes of releases before 0.5.0 omit it."""
+    """`websocket`, `tcp`, `sse` or `http_stream`."""
     adapter: str | None = None
     """`centrifuge` or `pusher`. Null if a script defines the protocol, and for `/sse`."""
     address: str
@@ -1102,7 +1102,7 @@ class ConsumersRetryResult:
     retried: int
     """Number of dead letters that were retried."""
     remaining: int | None = None
-    """Number of dead letters that are left because the channel is full or `max` was reached. It can include expired ones. Releases before 0.8.0 omit it."""
+    """Number of dead letters that are left because the channel is full or `max` was reached. It can include expired ones."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1202,7 +1202,7 @@ class ChannelsListChannelsItem:
     channel: str
     """The channel name."""
     kind: str | None = None
-    """`plain`, `history` (in memory), `durable` or `map`. Absent before release 0.7.0."""
+    """`plain`, `history` (in memory), `durable` or `map`."""
     subscribers: int
     """Number of subscribers in the cluster, excluding pattern subscribers."""
     nodes: int
@@ -1550,7 +1550,7 @@ class NodeStatsLimits:
     buffered_bytes: int
     """Memory limit for all send buffers, either configured or derived from the available memory."""
     webhook_bytes: int | None = None
-    """Memory limit for undelivered webhook events. Releases before 0.5.0 omit it."""
+    """Memory limit for undelivered webhook events."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1572,7 +1572,7 @@ class NodeStats:
     loop_delay_ms: float
     """Maximum event-loop delay in the last second."""
     overloaded: bool | None = None
-    """The node has refused connections or requests in the last 2 seconds because of overload. Absent before 0.7.0."""
+    """The node has refused connections or requests in the last 2 seconds because of overload."""
     limits: NodeStatsLimits
     """The effective memory limits."""
 
@@ -1614,7 +1614,7 @@ class Node:
     version: str
     """The lumesh version."""
     zone: str
-    """The failure domain (node.zone). Empty for a node of a release before 0.3.0."""
+    """The failure domain (node.zone)."""
     self: bool
     """True for the responding node and, with --workers, for every node that shares its port."""
     connections: int | None

@@ -440,7 +440,7 @@ export interface Connection {
   user: string;
   /** `socket` for a TCP listener, and `websocket` for all others. */
   protocol: string;
-  /** `websocket`, `tcp`, `sse` or `http_stream`. Nodes of releases before 0.5.0 omit it. */
+  /** `websocket`, `tcp`, `sse` or `http_stream`. */
   transport?: string | undefined;
   /** `centrifuge` or `pusher`. Null if a script defines the protocol, and for `/sse`. */
   adapter?: string | null | undefined;
@@ -849,7 +849,7 @@ export interface ConsumersListParams {
 export interface ConsumersRetryResult {
   /** Number of dead letters that were retried. */
   retried: number;
-  /** Number of dead letters that are left because the channel is full or `max` was reached. It can include expired ones. Releases before 0.8.0 omit it. */
+  /** Number of dead letters that are left because the channel is full or `max` was reached. It can include expired ones. */
   remaining?: number | undefined;
 }
 
@@ -924,7 +924,7 @@ export interface QueuesListParams {
 export interface ChannelsListChannelsItem {
   /** The channel name. */
   channel: string;
-  /** `plain`, `history` (in memory), `durable` or `map`. Absent before release 0.7.0. */
+  /** `plain`, `history` (in memory), `durable` or `map`. */
   kind?: string | undefined;
   /** Number of subscribers in the cluster, excluding pattern subscribers. */
   subscribers: number;
@@ -1212,7 +1212,7 @@ export interface NodeStatsLimits {
   historyBytes: number;
   /** Memory limit for all send buffers, either configured or derived from the available memory. */
   bufferedBytes: number;
-  /** Memory limit for undelivered webhook events. Releases before 0.5.0 omit it. */
+  /** Memory limit for undelivered webhook events. */
   webhookBytes?: number | undefined;
 }
 
@@ -1233,7 +1233,7 @@ export interface NodeStats {
   memoryBytes: number;
   /** Maximum event-loop delay in the last second. */
   loopDelayMs: number;
-  /** The node has refused connections or requests in the last 2 seconds because of overload. Absent before 0.7.0. */
+  /** The node has refused connections or requests in the last 2 seconds because of overload. */
   overloaded?: boolean | undefined;
   /** The effective memory limits. */
   limits: NodeStatsLimits;
@@ -1272,7 +1272,7 @@ export interface Node {
   api: string;
   /** The lumesh version. */
   version: string;
-  /** The failure domain (node.zone). Empty for a node of a release before 0.3.0. */
+  /** The failure domain (node.zone). */
   zone: string;
   /** True for the responding node and, with --workers, for every node that shares its port. */
   self: boolean;
