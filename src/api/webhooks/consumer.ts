@@ -153,7 +153,10 @@ export class WebhookConsumer {
     this.bytes += message.data.length;
     const request = await this.post(message, isProbe);
     // If this request fails, the lease ends and the message is delivered again.
-    await new Promise((done) => this.deps.mesh.consumers.request<'ack' | 'release'>(request, done));
+    const outcome = await new Promise<object>((done) =>
+      this.deps.mesh.consumers.request<'ack' | 'release'>(request, done),
+    );
+    if ('isLone' in outcome) this.policy.forgetOthers();
     this.deliveries--;
     if (isProbe) this.probes.inFlight--;
     this.bytes -= message.data.length;

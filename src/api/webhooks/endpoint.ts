@@ -17,6 +17,8 @@ export interface DeliveryFailure {
   readonly isTimeout?: boolean;
   /** True if no connection was established, so that the endpoint has not seen the request. */
   readonly isUnreachable?: boolean;
+  /** True if a proxy that cannot reach the endpoint may fail in the same way. */
+  readonly mayBeFromProxy?: boolean;
   readonly retryAfterMs?: number;
 }
 
@@ -42,6 +44,15 @@ export class WebhookEndpoint {
 
   /** Returns the failure, or null for a 2xx response that has ended within the timeout. */
   async post(settings: EndpointSettings, id: string, body: string): Promise<DeliveryFailure | null> {
+    const failure = await this.send(settings, id, body);
+    // Without a tunnel, a connection to the proxy does not show that the endpoint has seen the request.
+    if (failure === null || !settings.proxy || new URL(settings.url).protocol === 'https:') return failure;
+    const { status } = failure;
+    if (status === 407) return { ...failure, isUnreachable: true };
+    return status === undefined || status === 403 || status >= 500 ? { ...failure, mayBeFromProxy: true } : failure;
+  }
+
+  private async send(settings: EndpointSettings, id: string, body: string): Promise<DeliveryFailure | null> {
     const { timeoutSeconds, proxy = '' } = settings;
     if (proxy !== this.connections.proxyUrl) {
       this.connections.close();

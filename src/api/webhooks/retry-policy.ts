@@ -48,7 +48,7 @@ class Streak {
   readonly ids = new Set<string>();
   hasNewMessage = false;
   isAllGone = true;
-  /** The time of the first failure, or of the last failure to connect. */
+  /** The time of the first failure, or of the last one that may not have reached the endpoint. */
   since = NEVER;
   /** The end of the last `Retry-After` in an outage. */
   retriesAt = NEVER;
@@ -130,7 +130,7 @@ export class RetryPolicy {
       mayBeThrottled: RATE_LIMIT.statuses.includes(status),
     };
     setBounded(this.failedMessages, id, message, MAX_REMEMBERED);
-    if (streak.failures++ === 0 || isUnreachable) streak.since = now;
+    if (streak.failures++ === 0 || isUnreachable || failure.mayBeFromProxy) streak.since = now;
     if (streak.ids.size < GONE_MESSAGES) streak.ids.add(id);
     streak.hasNewMessage ||= isNew;
     streak.isAllGone &&= status === GONE;
@@ -141,6 +141,14 @@ export class RetryPolicy {
     const backoffMs = Math.min(DELAY.maxMs, DELAY.minMs * 2 ** (attempts - 1));
     const waitMs = countsAttempt ? 0 : Math.min(DELAY.maxUncountedMs, (now - message.firstFailedAt) / 2);
     return { countsAttempt, delayMs: Math.ceil(Math.max(retryAfterMs, backoffMs, waitMs) * this.jitter()) };
+  }
+
+  /** Call it if the pool has only one message left. The others that failed are gone, so they no longer suggest an outage. */
+  forgetOthers(): void {
+    const { streak } = this;
+    if (streak.ids.size <= 1) return;
+    streak.ids.clear();
+    streak.since = this.clock.now();
   }
 
   /** A rate limit differs from bad messages in that the refused messages succeed later. */

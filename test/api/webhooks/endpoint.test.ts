@@ -80,6 +80,18 @@ t.test('WebhookEndpoint: sends a request for an http URL to the proxy, with its 
   t.equal(request.headers['proxy-authorization'], `Basic ${btoa('ann:p@')}`);
 });
 
+t.test('WebhookEndpoint: marks the failures that a proxy can cause without reaching the endpoint', async (t) => {
+  const { post, address } = await setUp(t, ({ url }, response) => {
+    const status = Number(url.split('/').at(-1));
+    return status ? response.writeHead(status).end() : response.destroy();
+  });
+  const through = (status) => post({ url: `http://${address}/${status}`, proxy: `http://${address}` });
+  t.match(await through(407), { isUnreachable: true });
+  for (const status of [0, 403, 500, 502]) t.match(await through(status), { mayBeFromProxy: true });
+  t.strictSame(await through(422), { status: 422, problem: 'status 422', excerpt: '' });
+  t.notOk((await post({ url: `http://${address}/502` })).mayBeFromProxy);
+});
+
 t.test('WebhookEndpoint: a tunnel can be refused or time out, and the certificate behind it is checked', async (t) => {
   const { post, server, address, clock } = await setUp(t);
   const target = createTlsServer({ cert: pem('cert'), key: pem('key') });

@@ -80,6 +80,7 @@ t.test('Webhook retries: after graceSeconds, only a lone job that reaches the en
   for (const [count, response, deadLetters] of [
     [1, 503, 1],
     [1, 'refused', 0],
+    [1, 'proxy', 0],
     [2, 500, 0],
   ]) {
     const hook = new WebhookStage({ graceSeconds: 20 });
@@ -88,6 +89,17 @@ t.test('Webhook retries: after graceSeconds, only a lone job that reaches the en
     t.match(hook.info, { deadLetters: 0 });
     await hook.run(30);
     t.match(hook.info, { deadLetters });
+  }
+});
+
+t.test('Webhook retries: each of several lone bad jobs gets its grace period and becomes a dead letter', async (t) => {
+  const hook = new WebhookStage({ graceSeconds: 10, maxAttempts: 1 });
+  for (const deadLetters of [0, 1, 2]) {
+    hook.publish(1, 500);
+    await hook.run(9);
+    t.match(hook.info, { deadLetters });
+    await hook.run(12);
+    t.match(hook.info, { deadLetters: deadLetters + 1 });
   }
 });
 

@@ -14,6 +14,7 @@ const FAILURES = {
   ok: null,
   reset: { problem: 'reset' },
   refused: { problem: 'refused', isUnreachable: true },
+  proxy: { problem: 'status 502', status: 502, mayBeFromProxy: true },
   hang: { problem: 'timed out', isTimeout: true },
   later: { problem: 'status 429', status: 429, retryAfterMs: 20_000 },
 };

@@ -80,7 +80,8 @@ export function settle(
   const change = changeLeases(record.pending, request, now, (run) => {
     if (error) noteFailure(channel, record, run, { error, isFinal: isExhausted(run, maxAttempts) });
   });
-  return { ok: true, ...change };
+  const isLone = !!error && change.leased === 1 && record.offset === channel.log.committed && record.pending.size === 1;
+  return { ok: true, ...change, ...(isLone && { isLone }) };
 }
 
 export function isAcknowledged(

@@ -121,7 +121,8 @@ export interface Results {
     readonly isUnconfirmed?: true;
   };
   readonly ack: object;
-  readonly release: LeaseChange;
+  /** After an error, `isLone` is true if the pool has no other unfinished message. */
+  readonly release: LeaseChange & { readonly isLone?: true };
   readonly extend: LeaseChange;
   readonly reset: { readonly position: Position };
   readonly delete: { readonly deleted: boolean; readonly createdAt?: number };
@@ -129,6 +130,9 @@ export interface Results {
   readonly retried: {
     readonly deadLetterChannel: string;
     readonly deadLetters: number;
+    /** `ConsumerRecord.cancelled`, and the offset of the channel's last eraser. A leader before 0.9.0 omits both. */
+    readonly cancelled?: readonly string[];
+    readonly lastErasure?: number;
     readonly progress?: RetryProgress;
   };
 }
