@@ -1,5 +1,8 @@
 /** Erasing publishes in scripted scenarios. `lumesh sim --erasure` runs seeds. */
 import t from 'tap';
+import { parseLeases } from '../../src/core/history/consumers/leases.js';
+import { retagged } from '../../src/core/history/durable/model/epoch-names.js';
+import { hadMessageAt } from '../../src/core/history/log/erasure.js';
 import { formatPosition } from '../../src/core/history/log/position.js';
 import { withDeadLetters } from './consumer-stage.js';
 import { watchDeletions } from './deletion-watch.js';
@@ -17,7 +20,23 @@ function onDisk() {
   const stage = withDeadLetters();
   const [leader] = stage.replicas;
   const call = (act) => stage.result(leader, (done) => act(leader.node!.mesh, done));
-  return { stage, leader, dead: clientOf(call, stage.deadId.channel), ...clientOf(call, stage.id.channel) };
+  const { id } = stage;
+  const release = (jobs, ms = 0) =>
+    stage.request(leader, { op: 'release', id, ranges: parseLeases(jobs.map(({ lease }) => lease)), ms });
+  const fail = () => release(stage.take(leader, { maxAttempts: 1 })) && stage.run(200);
+  const retry = () => call((mesh, done) => mesh.consumers.retry({ id, max: 100, isCancelled: () => false, done }));
+  const work = () => stage.take(leader, { maxAttempts: 5 }).map(textOf);
+  return {
+    stage,
+    leader,
+    call,
+    release,
+    fail,
+    retry,
+    work,
+    dead: clientOf(call, stage.deadId.channel),
+    ...clientOf(call, stage.id.channel),
+  };
 }
 
 t.test('Erases: a pool skips an erased job that it has read ahead, or that waits for another attempt', async (t) => {
@@ -38,6 +57,63 @@ t.test('Erases: a job that is erased during its last attempt does not become a d
   publish('cancel', [first]);
   stage.run(5000);
   t.strictSame(dead.read(), ['b']);
+});
+
+t.test('Erases: a cancelled job stops being pending at once, or when its worker releases it', async (t) => {
+  const { stage, leader, publish, release } = onDisk();
+  const jobs = ['delayed', 'leased'].map((text) => publish(text));
+  const [delayed, leased] = stage.take(leader);
+  release([delayed], 3_600_000);
+  publish('cancel', jobs);
+  t.match(stage.list(leader), [{ pending: 1, delayed: 0 }]);
+  stage.crash(leader).boot(leader).settle();
+  t.match(release([leased], 3_600_000), { leased: 1 });
+  t.match(stage.list(leader), [{ pending: 0, lag: 1 }]);
+});
+
+t.test('Erases: a retry skips the dead letter of a cancelled job, also after an earlier retry', async (t) => {
+  for (const retries of [0, 2]) {
+    const { publish, fail, retry, work } = onDisk();
+    const jobs = ['a', 'b'].map((text) => publish(text));
+    jobs.forEach(fail);
+    for (let i = 0; i < retries; i++) {
+      retry();
+      jobs.forEach(fail);
+    }
+    publish('cancel', [jobs[0]]);
+    t.strictSame([retry(), work()], [{ ok: true, retried: 1, remaining: 0 }, ['cancel', 'b']]);
+  }
+});
+
+t.test('Erases: a retry skips a cancelled job that its channel or its pool no longer knows', async (t) => {
+  for (const forgetter of ['channel', 'pool']) {
+    const { stage, leader, call, publish, fail, retry } = onDisk();
+    const job = publish('a');
+    fail();
+    publish('cancel', [job]);
+    if (forgetter === 'channel') call((mesh, done) => mesh.removeHistory(stage.id.channel, done));
+    else stage.request(leader, { op: 'delete', id: stage.id });
+    stage.pull(leader);
+    t.match(retry(), { retried: 0 }, forgetter);
+  }
+});
+
+t.test('Erases: a job that is cancelled after its retry does not run', async (t) => {
+  const { publish, fail, retry, work } = onDisk();
+  const job = publish('a');
+  fail();
+  retry();
+  publish('cancel', [job]);
+  t.strictSame(work(), ['cancel']);
+});
+
+t.test('Erases: a position from before a reset names a message only if the reset kept it', async (t) => {
+  const kept = retagged([{ epoch: 'abc-1', from: 1, unverified: false }], 7, 9);
+  const log = { epochHistory: [...kept, { epoch: 'def-2', from: 3 }], lastOffset: 4 };
+  t.strictSame(
+    [2, 3].map((offset) => hadMessageAt(log, { epoch: 'abc-1', offset })),
+    [true, false],
+  );
 });
 
 t.test('Erases: the stores erase an expired target soon, also on a node that was down', async (t) => {

@@ -2,6 +2,7 @@
 import t from 'tap';
 import { ErasureCluster, PASSWORD, roomsOf } from '../processes/erasure-cluster.js';
 import { MAIN } from '../program.js';
+import { until } from '../until.js';
 import { baselineMissing, buildBaseline } from './baseline.js';
 
 t.test('Upgrade: a rollback to 0.7.0 does not bring erased messages back', { skip: baselineMissing }, async (t) => {
@@ -37,4 +38,32 @@ t.test('Upgrade: a rollback to 0.7.0 does not bring erased messages back', { ski
   await cluster.start();
   await cluster.post(roomsOf('disk'), 'again', kept);
   t.strictSame(await cluster.contents(roomsOf('disk')), ['deleted,later,again']);
+});
+
+t.test('Upgrade: the copies that 0.7.0 makes of an erasing job erase nothing', { skip: baselineMissing }, async (t) => {
+  const cluster = new ErasureCluster(t);
+  const nodes = await cluster.add(3);
+  const [jobs, dead] = [['disk:jobs'], ['disk:jobs:dead']];
+  const pool = { channel: jobs[0], consumer: 'workers' };
+  const restartWith = async (program: string): Promise<void> => {
+    await cluster.kill();
+    for (const node of nodes) node.program = program;
+    await cluster.start();
+    await cluster.settled();
+  };
+  await cluster.start();
+  await cluster.settled();
+  await cluster.post(dead, 'other');
+  const replaced = await cluster.post(jobs, 'old');
+  await cluster.attempt('consumers.pull', { ...pool, start: 'new' });
+  await cluster.post(jobs, 'new', replaced);
+  await cluster.post(jobs, 'other');
+
+  await restartWith(buildBaseline('0.7.0'));
+  const { messages } = await cluster.attempt('consumers.pull', { ...pool, maxAttempts: 1 });
+  await cluster.attempt('consumers.release', { ...pool, leases: [messages[0].lease] });
+  await until(async () => (await cluster.attempt('consumers.retry', pool)).retried === 1);
+
+  await restartWith(MAIN);
+  t.strictSame(await cluster.contents([...jobs, ...dead]), ['new,other,new', 'other,new']);
 });

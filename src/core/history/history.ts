@@ -78,7 +78,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
   }
 
   get logObserver(): LogObserver {
-    return this.consumers.forwarding;
+    return this.consumers;
   }
   get mapWriter(): MapWriter {
     return this.maps.leader;

@@ -32,10 +32,16 @@ export function withTargets(headers: string, offset: number, targets: readonly n
   return encodeMetadata({ ...decodeMetadata(headers), erases: [...new Set(targets)].map((target) => offset - target) });
 }
 
+/** Releases before 0.8.0 copy `erases` into a dead letter and its retry, where the distances lead to unrelated entries. */
+function distancesOf(headers: string): readonly number[] | undefined {
+  const distances = fieldOf(headers, 'erases');
+  if (!Array.isArray(distances)) return undefined;
+  return fieldOf(headers, 'deadLetter') || fieldOf(headers, 'retryOf') ? undefined : distances;
+}
+
 /** Returns the offsets that the entry at `offset` erases. */
 export function targetsOf(headers: string, offset: number): readonly number[] {
-  const distances = fieldOf(headers, 'erases');
-  return Array.isArray(distances) ? distances.map((distance) => offset - distance) : NO_OFFSETS;
+  return distancesOf(headers)?.map((distance) => offset - distance) ?? NO_OFFSETS;
 }
 
 export const isTombstone = ({ headers }: { readonly headers?: string }): boolean =>
@@ -43,7 +49,7 @@ export const isTombstone = ({ headers }: { readonly headers?: string }): boolean
 
 /** Rule E5: a tombstone keeps the entry's deduplication key, and its own targets for the replicas that have missed it. */
 export function tombstoneOf<Entry extends Content>(entry: Entry): Entry {
-  const headers = encodeMetadata({ erased: true, erases: fieldOf(entry.headers, 'erases') });
+  const headers = encodeMetadata({ erased: true, erases: distancesOf(entry.headers) });
   return { ...entry, binary: false, data: NO_DATA, headers };
 }
 

@@ -44,6 +44,8 @@ export interface Metadata {
   readonly deadLetter?: DeadLetter;
   /** The failure of a dead letter that was published again. Only that consumer's workers receive the message. */
   readonly retryOf?: DeadLetter;
+  /** The position at which a job was first published, if a retry of it has become a dead letter. */
+  readonly firstPosition?: string;
   /** Marks the copy of a dead letter. If that copy becomes a dead letter too, it is not forwarded again. */
   readonly copiesDeadLetter?: true;
 }
@@ -68,6 +70,7 @@ export const FIELDS = {
   source: { audience: ['backends'], keptBy: ['deadLetter', 'retry'] },
   deadLetter: { audience: ['backends'], keptBy: ['forward'] },
   retryOf: { audience: ['backends'], keptBy: [] },
+  firstPosition: { audience: [], keptBy: ['retry'] },
   copiesDeadLetter: { audience: [], keptBy: ['deadLetter', 'retry'] },
 } as const satisfies Record<keyof Metadata, FieldPolicy>;
 

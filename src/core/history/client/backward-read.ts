@@ -12,6 +12,7 @@ export interface BackwardQuery {
   readonly before?: Since;
   readonly reverse?: boolean;
   readonly withAges?: boolean;
+  readonly withErased?: boolean;
   readonly maxMessages: number;
   readonly maxBytes: number;
 }
@@ -104,7 +105,7 @@ export class BackwardRead {
       this.isComplete = true;
       while (this.inRange.length > 0) this.dropOldest();
     }
-    for (const message of visibleMessages(this.request.channel, reply, this.query.withAges))
+    for (const message of visibleMessages(this.request.channel, reply, this.query))
       if (message.position!.offset <= range.upTo) this.add(message);
     const reached = endOfPage(reply);
     if (reached.offset < Math.min(range.upTo, reply.lastOffset)) return this.readPage(range, reached);

@@ -4,10 +4,14 @@ import { exceedsSize, messagesOf, type ReadReply, type ReadRequest } from '../le
 import { positionAt, positionIn } from '../log/position.js';
 
 /** Returns the messages of a reply that a query may return. */
-export function visibleMessages(channel: string, reply: ReadReply, withAges = false): Message[] {
+export function visibleMessages(
+  channel: string,
+  reply: ReadReply,
+  { withAges = false, withErased = false },
+): Message[] {
   const messages = messagesOf(channel, reply);
   const all = withAges ? messages.map((message, i) => ({ ...message, ageMs: reply.entries[i].ageMs })) : messages;
-  return all.filter(({ isErased }) => !isErased);
+  return withErased ? all : all.filter(({ isErased }) => !isErased);
 }
 
 /** Returns the position after which the next page starts. */

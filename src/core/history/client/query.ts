@@ -12,6 +12,8 @@ import type { Reader } from './reader.js';
 export interface HistoryQuery {
   /** Sets `ageMs` on each message. */
   readonly withAges?: boolean;
+  /** Also returns tombstones. */
+  readonly withErased?: boolean;
   /** Returns the messages after this position. If omitted, the query returns the newest messages. */
   readonly since?: Since;
   /** Starts at the oldest retained message if those right after `since` are gone, instead of reporting `too_old`. */
@@ -23,6 +25,13 @@ export interface HistoryQuery {
   /** Returns the newest message first. */
   readonly reverse?: boolean;
 }
+
+/** Returns the query for the last `limit` entries up to an offset, including tombstones. */
+export const entriesUpTo = (offset: number, limit: number): HistoryQuery => ({
+  before: { epoch: '', offset: offset + 1, anyEpoch: true },
+  limit,
+  withErased: true,
+});
 
 /** The maximum number of messages that one query returns. */
 export const MAX_READ = 10_000;
@@ -123,7 +132,7 @@ export class PagedRead {
     this.reader.read(request, (response) => {
       if (response === null) return this.done({ ok: false, reason: 'unavailable' });
       const { epochHistory, lastOffset } = response;
-      const { since, skipsExpired, withAges } = this.query;
+      const { since, skipsExpired } = this.query;
       const isFirstPage = this.found.length === 0;
       const outcome = isFirstPage && isExpired(request, response) ? 'too_old' : response.outcome;
       const resolved = isFirstPage && outcome === 'unknown_epoch' ? resolve(response, since!) : null;
@@ -131,7 +140,7 @@ export class PagedRead {
       if (skipsExpired && (outcome === 'too_old' || precedesEpochs)) return this.read(fromOldest(request));
       if (resolved !== null && resolved.epoch !== request.epoch) return this.read({ ...request, ...resolved });
       if (outcome !== 'ok') return this.done(notRecovered(response, outcome));
-      const visible = visibleMessages(request.channel, response, withAges);
+      const visible = visibleMessages(request.channel, response, this.query);
       this.add(visible);
       // The pages grow across erased messages, so that a small limit does not cost a round trip for each.
       const limit = Math.max(this.nextPageLimit, 2 * (response.entries.length - visible.length));

@@ -10,6 +10,7 @@ import type { RemovalCause } from '../log/stream.js';
 import type { AckNotices, Advance } from './ack-notices.js';
 import { advance, isAcknowledged, settle, unknownPosition, wrongKind } from './acknowledgements.js';
 import { Admission } from './admission.js';
+import { cancelJobs, finishCancelled } from './cancellations.js';
 import { ConsumerChannel } from './consumer-channel.js';
 import { deadLetterChannelOf, maxAttemptsOf } from './dead-letter.js';
 import { storeProgress } from './dead-letter-retry.js';
@@ -99,6 +100,11 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     return this.admission.admits(log) && this.deps.forwarding.admits(log);
   }
 
+  erased(name: string, targets: readonly number[]): void {
+    const log = this.channels.find(name);
+    if (log !== null) cancelJobs(this.servedOf(log).channel, targets);
+  }
+
   handle(request: Request, respond: Respond): void {
     const { channels } = this;
     const { id } = request;
@@ -158,6 +164,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     if (!hasRoomForResult(record, stamp)) return null;
     const outcome = this.change(channel, record, request);
     if (!outcome.ok) return outcome;
+    finishCancelled(channel, record);
     keepResult(record, stamp, channel.now, outcome);
     // A client that has further messages or acknowledges often may be waiting for the response before it continues.
     const isQuiet = record.offset === channel.log.lastOffset && channel.now - record.usedAt >= QUIET_MS;
@@ -174,7 +181,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     request: Request<'reset' | 'retried' | 'advance' | 'keepAlive' | 'ack' | 'release' | 'extend'>,
   ): Outcome {
     if (request.op === 'reset') return this.reset(channel, record, request);
-    if (request.op === 'retried') return storeProgress(record, request);
+    if (request.op === 'retried') return storeProgress(channel, record, request);
     if (request.op === 'advance' || request.op === 'keepAlive') return advance(channel, record, request);
     return settle(channel, record, request);
   }

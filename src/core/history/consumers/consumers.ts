@@ -9,7 +9,7 @@ import { type ConsumerEnd, READ_ERRORS } from '../../message.js';
 import { ofFeature, PeerRequest } from '../../peers/request.js';
 import type { ClientParts } from '../client/parts.js';
 import type { LogService, Registration } from '../durable/service/log-service.js';
-import type { GroupOwner } from '../leader/group.js';
+import type { GroupOwner, LogObserver } from '../leader/group.js';
 import { AckNotices } from './ack-notices.js';
 import { ConsumerClient } from './consumer-client.js';
 import { ConsumerLeader, type LeaderDeps } from './consumer-leader.js';
@@ -37,7 +37,7 @@ export interface ConsumerHost extends GroupOwner, ClientParts, RetryHost {}
 
 const NOT_READY = failure('unavailable', READ_ERRORS.not_ready);
 
-export class Consumers {
+export class Consumers implements LogObserver {
   readonly subscriptions: ConsumerSubscriptions;
   readonly forwarding: Forwarding;
   private readonly monitor: Monitor;
@@ -93,6 +93,19 @@ export class Consumers {
       if (leader === null) respond(service.isAvailable ? { consumers: [], upTo: null } : null);
       else listLed(leader.channels, query, () => this.monitor.channelsWithBackends(), respond);
     });
+  }
+
+  appended(channel: string, erased: readonly number[]): void {
+    this.forwarding.appended(channel);
+    if (erased.length > 0) this.registration.handler()?.erased(channel, erased);
+  }
+
+  purged(channel: string, upTo: number): void {
+    this.forwarding.purged(channel, upTo);
+  }
+
+  attachmentsChanged(channel: string, attachments: ReadonlyMap<string, Uint8Array>): void {
+    this.forwarding.attachmentsChanged(channel, attachments);
   }
 
   /** The leader does not know the nodes of shared subscriptions, so it tells all of them. */

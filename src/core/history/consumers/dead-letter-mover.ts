@@ -1,5 +1,6 @@
 /** Moves the messages of a worker pool that have no attempts left to the dead-letter channel. */
 
+import { decodeMetadata } from '../../message/codec.js';
 import { isTombstone } from '../../message/erasure.js';
 import { copyView } from '../../message/views.js';
 import type { Message } from '../../message.js';
@@ -92,7 +93,9 @@ export class DeadLetterMover {
       error: finalErrorOf(record, offset),
     };
     const { a, b } = hash128(`${id.channel} ${id.name} ${resetAt}`);
-    const message = { data, binary, headers: copyView({ headers }, 'deadLetter', { deadLetter }) };
+    const { retryOf, firstPosition } = decodeMetadata(headers);
+    const added = { deadLetter, firstPosition: retryOf && (firstPosition ?? retryOf.position) };
+    const message = { data, binary, headers: copyView({ headers }, 'deadLetter', added) };
     this.publish(target, message, `dead-${a}-${b}-${position}`, ({ problem }) => {
       if (problem === undefined) this.removeMoved(offset, resetAt);
       else this.postpone(target, problem);

@@ -6,10 +6,13 @@
 import { fieldOf } from '../../message/codec.js';
 import { backendView, copyView } from '../../message/views.js';
 import { type HistoryOutcome, type Message, type Position, READ_ERRORS } from '../../message.js';
-import type { HistoryQuery } from '../client/query.js';
+import { entriesUpTo, type HistoryQuery } from '../client/query.js';
 import type { ClusterRules } from '../log/cluster-rules.js';
+import { lastingId } from '../log/lasting-id.js';
 import { formatPosition } from '../log/position.js';
 import { wrongKind } from './acknowledgements.js';
+import { earlierPositions, isCopyOfCancelled } from './cancellations.js';
+import type { ConsumerChannel } from './consumer-channel.js';
 import type { ConsumerClient } from './consumer-client.js';
 import { deadLetterChannelOf } from './dead-letter.js';
 import type { PublishDurable } from './dead-letter-mover.js';
@@ -37,7 +40,11 @@ export interface RetryCall {
 }
 
 /** Applies a `retried` request on the leader. */
-export function storeProgress(record: ConsumerRecord, { id, progress }: Request<'retried'>): Outcome<'retried'> {
+export function storeProgress(
+  { log }: ConsumerChannel,
+  record: ConsumerRecord,
+  { id, progress }: Request<'retried'>,
+): Outcome<'retried'> {
   if (record.kind !== 'pull') return wrongKind(id, record);
   const { deadLetters = 0 } = record;
   if (progress !== undefined && progress.count >= (record.retried?.count ?? 0)) record.retried = progress;
@@ -45,6 +52,8 @@ export function storeProgress(record: ConsumerRecord, { id, progress }: Request<
     ok: true,
     deadLetterChannel: deadLetterChannelOf(id.channel, record),
     deadLetters,
+    cancelled: record.cancelled,
+    lastErasure: log.lastErasure,
     progress: record.retried,
   };
 }
@@ -74,12 +83,33 @@ export class DeadLetterRetry {
         return position ? this.readAfter(undefined) : this.fail(`${channel} changed during the read`);
       this.lastOffset ??= page.position.offset;
       const letters = page.messages.filter((message) => message.position!.offset <= this.lastOffset!);
-      if (letters.length > 0) this.publish(letters);
+      if (letters.length > 0) this.findCancelled(letters, (cancelled) => this.publish(letters, cancelled));
       else this.save(page.messages.length === 0 ? page.position : since, true);
     });
   }
 
-  private publish(letters: readonly Message[]): void {
+  /** Finds the dead letters whose jobs have been erased. If a read fails, the call fails instead. */
+  private findCancelled(letters: readonly Message[], done: (cancelled: ReadonlySet<Message>) => void): void {
+    const { lastErasure = Number.POSITIVE_INFINITY } = this.before;
+    const cancelled = new Set(letters.filter(({ headers }) => isCopyOfCancelled(this.before, headers)));
+    const jobs = letters
+      .flatMap((letter) => earlierPositions(letter.headers).map((position) => ({ letter, position })))
+      .filter(({ position }) => position.offset < lastErasure);
+    let remaining = jobs.length;
+    let problem: string | undefined;
+    if (remaining === 0) done(cancelled);
+    for (const { letter, position } of jobs)
+      this.host.read(this.call.id.channel, entriesUpTo(position.offset, 1), (page) => {
+        const [job] = page.ok ? page.messages : [];
+        if (!page.ok) problem = page.problem ?? READ_ERRORS.unavailable;
+        if (job?.isErased && lastingId(job.position!) === lastingId(position)) cancelled.add(letter);
+        if (--remaining > 0) return;
+        if (problem === undefined) done(cancelled);
+        else this.fail(problem);
+      });
+  }
+
+  private publish(letters: readonly Message[], cancelled: ReadonlySet<Message>): void {
     const { id } = this.call;
     const results: { readonly count: number; readonly problem?: string; readonly isFull?: boolean }[] = [];
     let remaining = letters.length;
@@ -95,7 +125,7 @@ export class DeadLetterRetry {
         this.save(upTo, upTo.offset === this.lastOffset);
       };
       const { deadLetter: retryOf } = backendView({ headers });
-      if (retryOf?.channel !== id.channel || retryOf.consumer !== id.name) ended(0);
+      if (retryOf?.channel !== id.channel || retryOf.consumer !== id.name || cancelled.has(letters[i])) ended(0);
       else {
         const message = { data, binary, headers: copyView({ headers }, 'retry', { retryOf }) };
         this.host.publishDurable(id.channel, message, `retry-${formatPosition(position!)}`, ({ problem, isFull }) =>

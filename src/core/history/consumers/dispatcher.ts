@@ -8,6 +8,7 @@ import { isTombstone } from '../../message/erasure.js';
 import { backendView } from '../../message/views.js';
 import type { Cancel } from '../../ports.js';
 import type { Entry } from '../log/entry-log.js';
+import { isCopyOfCancelled } from './cancellations.js';
 import type { ConsumerChannel } from './consumer-channel.js';
 import { maxAttemptsOf } from './dead-letter.js';
 import { DeadLetterMover, type PublishDurable } from './dead-letter-mover.js';
@@ -216,7 +217,8 @@ export class Dispatcher {
       const isUntried = run === undefined || isSkipped(run);
       if (isUntried && offer.room <= 0) continue;
       const metadata = backendView({ headers });
-      if (isTombstone({ headers }) || (isUntried && (metadata.retryOf?.consumer ?? this.id.name) !== this.id.name)) {
+      const isCancelled = isTombstone({ headers }) || (metadata.retryOf && isCopyOfCancelled(record, headers));
+      if (isCancelled || (isUntried && (metadata.retryOf?.consumer ?? this.id.name) !== this.id.name)) {
         if (isNew) record.offset = offset;
         omitted.push(offset);
         continue;

@@ -39,6 +39,8 @@ export interface ConsumerRecord {
   /** The number of messages that have moved to the dead-letter channel. */
   deadLetters?: number;
   retried?: RetryProgress;
+  /** The lasting IDs of the erased jobs that a worker holds or that may have a dead letter (cancellations.ts). */
+  cancelled?: readonly string[];
   /** The results of the requests that their nodes may still repeat (repeats.ts). */
   results?: [by: number, seq: number, at: number, outcome: Outcome][];
 }

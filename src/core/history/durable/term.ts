@@ -94,8 +94,9 @@ export class Term extends TermScope {
         this.expiry.makeRoom(replica);
         const offset = replica.append(entry);
         const state = stateOf(replica)!;
-        if (state.sources !== null) state.erasedDuringCopy += targetsOf(entry.headers, offset).length;
-        this.owner.logObserver.appended(replica.name);
+        const erased = targetsOf(entry.headers, offset);
+        if (state.sources !== null) state.erasedDuringCopy += erased.length;
+        this.owner.logObserver.appended(replica.name, erased);
         return offset;
       },
       trim: (replica: ChannelReplica) => this.expiry.trim(replica),

@@ -57,8 +57,8 @@ export interface ReplicationGroup {
 
 /** Follows the changes of durable channels. An attachment that it sets on the leader is stored in the same write. */
 export interface LogObserver {
-  /** These two are called on the leader. */
-  appended(channel: string): void;
+  /** These two are called on the leader. `erased` lists the offsets that the new entry erases. */
+  appended(channel: string, erased: readonly number[]): void;
   purged(channel: string, upTo: number): void;
   /** Called when a replica has received attachments from its leader or in a takeover. */
   attachmentsChanged(channel: string, attachments: ReadonlyMap<string, Uint8Array>): void;

@@ -1,5 +1,6 @@
 /** Validates the positions that a publish erases. */
 import type { Position } from '../../message.js';
+import { untagged } from './lasting-id.js';
 import { epochIndex, parsePosition, positionAt, precedesEpochs } from './position.js';
 import type { AnyStream } from './stream.js';
 
@@ -17,6 +18,6 @@ export function validateErases(value: unknown): string | null {
 /** Returns true if the log has or had a message at this position. It forgets an epoch only after its messages are gone. */
 export function hadMessageAt({ epochHistory, lastOffset }: AnyStream, { epoch, offset }: Position): boolean {
   if (offset < 1 || offset > lastOffset) return false;
-  if (epochIndex(epochHistory, epoch) < 0) return precedesEpochs(epochHistory, offset);
-  return positionAt(epochHistory, offset).epoch === epoch;
+  if (untagged(positionAt(epochHistory, offset).epoch) === untagged(epoch)) return true;
+  return epochIndex(epochHistory, epoch) < 0 && precedesEpochs(epochHistory, offset);
 }

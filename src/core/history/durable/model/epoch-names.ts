@@ -4,19 +4,12 @@
  */
 
 import type { Epoch } from '../../../frames/history.js';
+import { INSTANCE_DIGITS, untagged } from '../../log/lasting-id.js';
 import { type EpochHistory, endOf, type LogRange } from '../../log/position.js';
 import { withRun } from '../../log/runs.js';
 
-/** An instance ID has at most this many digits in base 36. A tag precedes them. */
-const INSTANCE_DIGITS = 6;
-
 export function epochName(boot: number, term: number, counter: number, run = ''): string {
   return `${boot.toString(36)}-${withRun(term.toString(36) + counter.toString(36).padStart(7, '0'), run)}`;
-}
-
-export function untagged(epoch: string): string {
-  const dash = epoch.indexOf('-');
-  return dash <= INSTANCE_DIGITS ? epoch : epoch.slice(dash - INSTANCE_DIGITS).replace(/^0+/, '');
 }
 
 /** Returns the epochs under names that no client has seen. */

@@ -3,10 +3,10 @@
 import type { StoredEntry } from '../../../frames/history.js';
 import type { Position } from '../../../message.js';
 import type { Entry } from '../../log/entry-log.js';
+import { lastingId } from '../../log/lasting-id.js';
 import { epochIndex, epochIndexAt, type LogRange, MAX_EPOCHS, positionAt } from '../../log/position.js';
 import type { RemovalCause } from '../../log/stream.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
-import { untagged } from '../model/epoch-names.js';
 import type { DurableLeaderState } from '../replication/durable-leader-state.js';
 import type { Term } from '../term.js';
 import { type Found, findEarlierAttempt } from './retry-finder.js';
@@ -72,6 +72,11 @@ export class LedChannel {
     return this.replica.erasures.version;
   }
 
+  /** No entry after this offset erases others. */
+  get lastErasure(): number {
+    return this.replica.marks.lastErasure;
+  }
+
   positionAt(offset: number): Position {
     return positionAt(this.replica.epochHistory, offset);
   }
@@ -86,7 +91,7 @@ export class LedChannel {
 
   /** Identifies an entry even after a reset, which changes its position. */
   lastingIdOf(offset: number): string {
-    return `${untagged(this.positionAt(offset).epoch)}:${offset}`;
+    return lastingId(this.positionAt(offset));
   }
 
   /** Returns true if the log has these offsets in this epoch. Epochs before the last removed entry may be forgotten. */
