@@ -241,8 +241,12 @@ function rendered(): void {
     t.match(storage, { bootstrap: 3 });
     shared.clients.revocations = { onDisk: true };
     t.strictSame(parse(find('ConfigMap x-gateway').data['lumesh.yaml']), { ...shared, node: { role: 'gateway' } });
-    const older = objectsOf(...values, 'image.tag=0.7.0')('ConfigMap x-gateway');
-    t.strictSame(parse(older.data['lumesh.yaml']), shared, 'an older image would reject node.role');
+    const settingsFor = (tag: string) =>
+      parse(objectsOf(...values, `image.tag=${tag}`)('ConfigMap x-gateway').data['lumesh.yaml']);
+    for (const tag of ['0.7.0', '0.7', 'v0.7-arm64'])
+      t.strictSame(settingsFor(tag), shared, `${tag} rejects node.role`);
+    for (const tag of ['0.8.0-rc.1', '0.10', '2026.01', '0a7f3c1'])
+      t.strictSame(settingsFor(tag).node, { role: 'gateway' }, tag);
     const { replicas, template } = find('Deployment x-gateway').spec;
     t.equal(replicas, 9);
     t.match(template.spec, {

@@ -38,21 +38,27 @@
 {{- end }}
 {{- end }}
 {{- $settings := mustMergeOverwrite $defaults (deepCopy .Values.config) (dict "access" (dict "users" $users)) }}
-{{- /* Images before 0.7.0 reject drainExtensionSeconds. */}}
-{{- if regexMatch "^v?0\\.[0-6](\\D|$)" .Values.image.tag }}{{ $_ := unset $settings "drainExtensionSeconds" }}{{ end }}
+{{- if include "lumesh.imageIsBefore" (list . "0.7") }}{{ $_ := unset $settings "drainExtensionSeconds" }}{{ end }}
 {{- if not .Values.allowAnonymousClients }}{{ include "lumesh.requireAuthentication" (dict "settings" $settings "env" .Values.env) }}{{ end }}
 {{- toYaml $settings }}
+{{- end }}
+
+{{/*
+Takes the context and a release such as "0.8". It is "true" if the image is older, and would therefore reject the settings of that
+release. A tag that does not start with a version, such as `latest`, counts as current.
+*/}}
+{{- define "lumesh.imageIsBefore" -}}
+{{- $version := regexFind "^v?(0|[1-9]\\d{0,8})\\.(0|[1-9]\\d{0,8})" (first .).Values.image.tag }}
+{{- if $version }}{{ if semverCompare (printf "<%s.0" (last .)) $version }}true{{ end }}{{ end }}
 {{- end }}
 
 {{/* The settings of a gateway, which are those of a node with its own role and without `storage`. */}}
 {{- define "lumesh.gatewaySettings" -}}
 {{- $settings := include "lumesh.settings" . | fromYaml }}
-{{- /* Images before 0.7.0 reject clients.revocations.onDisk. */}}
-{{- if and (dig "storage" "directory" "" $settings) (not (regexMatch "^v?0\\.[0-6](\\D|$)" .Values.image.tag)) }}
+{{- if and (dig "storage" "directory" "" $settings) (not (include "lumesh.imageIsBefore" (list . "0.7"))) }}
 {{- $settings = mustMergeOverwrite (dict "clients" (dict "revocations" (dict "onDisk" true))) $settings }}
 {{- end }}
-{{- /* Images before 0.8.0 reject node.role. */}}
-{{- if not (regexMatch "^v?0\\.[0-7]\\." .Values.image.tag) }}
+{{- if not (include "lumesh.imageIsBefore" (list . "0.8")) }}
 {{- $settings = mustMergeOverwrite $settings (dict "node" (dict "role" (.Values.gateways.role | default "gateway"))) }}
 {{- end }}
 {{- omit $settings "storage" | toYaml }}
