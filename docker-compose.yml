@@ -6,6 +6,7 @@ x-node: &node
   pull_policy: never
   restart: unless-stopped
   stop_grace_period: 80s
+  logging: { driver: local } # rotates the logs
   networks:
     mesh:
       aliases: [lumesh] # this name resolves to all nodes and serves as the seed

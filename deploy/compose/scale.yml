@@ -14,6 +14,7 @@ services:
     pull_policy: never
     restart: unless-stopped
     stop_grace_period: 80s
+    logging: { driver: local } # rotates the logs
     volumes:
       - ../../lua:/app/lua:ro
     environment:

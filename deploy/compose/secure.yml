@@ -21,6 +21,7 @@ services:
     pull_policy: never
     restart: unless-stopped
     stop_grace_period: 80s
+    logging: { driver: local } # rotates the logs
     command: ["start", "--config", "/etc/lumesh/lumesh.yaml"]
     environment:
       LUMESH_CLUSTER_SEEDS: ${LUMESH_CLUSTER_SEEDS:-}

@@ -5,6 +5,7 @@ x-node: &node
   command: [start, /srv/app/lumesh.yaml]
   restart: unless-stopped
   stop_grace_period: 80s
+  logging: { driver: local } # rotates the logs
   secrets: [token, cluster, api]
   environment:
     LUMESH_CLIENTS_TOKEN_HMAC_SECRET_FILE: /run/secrets/token

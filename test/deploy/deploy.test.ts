@@ -195,3 +195,10 @@ t.test('Dependencies: every production dependency has a permissive license', asy
     t.match(identifier, /^(MIT|ISC|Apache-2\.0|BSD-[23]-Clause|0BSD)$/, path || 'lumesh');
   }
 });
+
+t.test('Compose files: every service rotates its logs', async (t) => {
+  const templates = ['chat', 'compose'].map((name) => `../templates/${name}/compose.yaml`);
+  for (const path of ['compose/secure.yml', 'compose/scale.yml', '../docker-compose.yml', ...templates])
+    for (const [name, { logging }] of Object.entries(parse(file(path), { merge: true }).services))
+      t.strictSame(logging, { driver: 'local' }, `${name} in ${path}`);
+});
