@@ -47,11 +47,6 @@ export class Ring {
     return this.ids.length === 0;
   }
 
-  /** True if zones affect placement, which requires more than one zone and a zone with more than one member. */
-  get usesZones(): boolean {
-    return this.layout !== null;
-  }
-
   /**
    * Returns the owners in lookup order. If every member owns every channel, the result is always the same array. Zones
    * do not affect the owners.
