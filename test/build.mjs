@@ -14,7 +14,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { dirname, join, relative, resolve } from 'node:path';
+import { dirname, join, relative, resolve, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build, transform } from 'esbuild';
 import yaml from 'yaml';
@@ -128,6 +128,8 @@ async function bundleProgram() {
 
 /** Starts and stops one node. A failure is ignored, because the tests run without the cache and report the cause. */
 async function writeCodeCache() {
+  // Windows cannot run build/node.
+  if (process.platform === 'win32') return;
   const args = ['start', '--temporary', '--set', 'history=[{channels: [stored], durable: true}]'];
   const node = fork(join(OUTPUT, 'main.js'), args, {
     execPath: resolve(OUTPUT, 'node'),
@@ -148,7 +150,7 @@ async function bundlePackage(name, contents) {
 
 /** Compiles one TypeScript file into the output folder. `text` replaces the file's contents in mutation tests. */
 export async function compile(path, output = OUTPUT, text = readFileSync(path, 'utf8')) {
-  const setup = `./${relative(dirname(path), 'test/setup.js')}`;
+  const setup = `./${relative(dirname(path), 'test/setup.js').replaceAll(sep, '/')}`;
   const { code } = await transform(text, {
     banner: /\.(test|check|soak)\.ts$/.test(path) ? `import ${JSON.stringify(setup)};` : '',
     loader: 'ts',

@@ -14,6 +14,7 @@ export const LONG_TIMEOUTS = { TEST_LONG_TIMEOUTS: '1', LUMESH_LUA_CPU_LIMIT_MS:
 
 /**
  * Starts Node.js with the V8 flags in build.mjs, and without the module loader that tap adds to the environment of every
- * child process. That loader makes a node's startup about 50% slower.
+ * child process. That loader makes a node's startup about 50% slower. Windows cannot run the shell script.
  */
-export const NODE = fileURLToPath(new URL('../build/node', import.meta.url));
+export const NODE =
+  process.platform === 'win32' ? process.execPath : fileURLToPath(new URL('../build/node', import.meta.url));

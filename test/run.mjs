@@ -15,7 +15,7 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { join, normalize, resolve } from 'node:path';
+import { join, normalize, sep } from 'node:path';
 import { parseArgs } from 'node:util';
 import { INSTALL, suiteOf } from './suites.mjs';
 
@@ -39,10 +39,12 @@ const USES_PROCESS_STATE =
 /** These tests add a network interface, which makes Chromium abort its requests, so they run after the browser tests. */
 const CHANGES_NETWORK = /(kubernetes|seed-resolution)\.test\.ts$/;
 
+const withSlashes = (path) => normalize(path).replaceAll(sep, '/');
+
 function testsIn(path) {
-  if (path.endsWith('.ts')) return [normalize(path)];
+  if (path.endsWith('.ts')) return [withSlashes(path)];
   const names = readdirSync(path, { recursive: true }).filter((name) => name.endsWith('.test.ts'));
-  return names.sort().map((name) => join(path, name));
+  return names.sort().map((name) => withSlashes(join(path, name)));
 }
 
 function selectFiles(paths, suites) {
@@ -75,7 +77,7 @@ function groupFiles(files, isolate) {
 
 /** The build writes to stderr, because stdout carries TAP. */
 function build() {
-  const { status } = spawnSync('npm', ['run', '--silent', 'build:all'], { stdio: ['ignore', 2, 2] });
+  const { status } = spawnSync('npm run --silent build:all', { shell: true, stdio: ['ignore', 2, 2] });
   if (status === 0) return;
   console.error('`npm run build:all` failed, so no tests were run');
   process.exit(1);
@@ -83,8 +85,9 @@ function build() {
 
 /** Returns a stream that formats the TAP written to it. */
 function startReporter(name) {
-  const args = ['-', '--timeout=0', `--reporter=${name}`];
-  const reporter = spawn('node_modules/.bin/tap', args, { stdio: ['pipe', 'inherit', 'inherit'] });
+  const { bin } = JSON.parse(readFileSync('node_modules/tap/package.json', 'utf8'));
+  const args = [join('node_modules/tap', bin.tap ?? bin), '-', '--timeout=0', `--reporter=${name}`];
+  const reporter = spawn(process.execPath, args, { stdio: ['pipe', 'inherit', 'inherit'] });
   reporter.on('exit', (code) => {
     if (code !== 0) process.exitCode = 1;
   });
@@ -93,6 +96,7 @@ function startReporter(name) {
 
 async function run(groups) {
   const { default: t } = await import('tap');
+  const { NODE } = await import('../build/test/program.js');
   t.setTimeout(0);
   if (values.reporter !== 'tap') t.pipe(startReporter(values.reporter));
   // Most files of the other suites start a cluster, whose nodes miss their timeouts if too many share a core.
@@ -106,7 +110,7 @@ async function run(groups) {
         : [`${files.length} files in ${foldersOf(files)}`, ['build/test/shared-process.js', ...files]];
     // tap starts an unbuffered test only after all earlier tests have ended.
     const buffered = !files.some((file) => CHANGES_NETWORK.test(file));
-    return t.spawn(resolve('build/node'), [...FLAGS, ...args], { env, buffered, timeout: PROCESS_TIMEOUT_MS }, name);
+    return t.spawn(NODE, [...FLAGS, ...args], { env, buffered, timeout: PROCESS_TIMEOUT_MS }, name);
   });
   if (values.grep !== undefined) {
     const results = await Promise.all(processes);

@@ -1,5 +1,6 @@
 /** `lumesh demo` (`npm start`): runs several nodes on loopback as child processes and prints commands to try. */
 import { type ChildProcess, fork } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,6 +8,9 @@ import { createInterface } from 'node:readline';
 import { loadConfig } from '../config/load.js';
 import type { Config } from '../config/schema.js';
 import { packagePath } from '../runtime/package-path.js';
+import { stopGracefully } from '../runtime/platform.js';
+import { instructions } from './demo-instructions.js';
+import { demoLogText } from './demo-log.js';
 import { CommandError, EXIT } from './exit.js';
 import { onSignals } from './signals.js';
 import type { Report } from './supervisor/ipc-messages.js';
@@ -22,7 +26,8 @@ const PORT_STEP = 10;
  */
 export async function demo(nodes: number, print: Print, file?: string): Promise<void> {
   if (nodes < 1 || nodes > 100) throw new CommandError(EXIT.usage, '--nodes must be between 1 and 100');
-  const { config } = loadConfig({ file, env: process.env });
+  const loaded = loadConfig({ file, env: process.env });
+  const { config } = loaded;
   if (config.cluster.port === 0 && nodes > 1)
     throw new CommandError(
       EXIT.usage,
@@ -35,17 +40,10 @@ export async function demo(nodes: number, print: Print, file?: string): Promise<
     print,
     file === undefined ? [] : [file],
   );
-  onSignals({ leave: () => processes.leave(), forceExit: () => processes.leave('SIGKILL') });
+  onSignals({ leave: () => processes.leave(), forceExit: () => processes.kill() });
   try {
-    const reports = await processes.start();
-    if (!processes.leaving)
-      print(
-        instructions(
-          reports.map((report) => report.addresses),
-          processes.pids(),
-          config.servers.findIndex(({ protocol, centrifuge }) => centrifuge || protocol === 'centrifuge'),
-        ),
-      );
+    const addresses = (await processes.start()).map((report) => report.addresses);
+    if (!processes.leaving) print(instructions(addresses, processes.pids(), loaded));
   } catch (error) {
     const wasStopping = processes.leaving;
     processes.leave();
@@ -69,6 +67,7 @@ class DemoCluster {
   /** Resolves when all nodes have exited, with the first abnormal exit status, or null if there was none. */
   readonly ended: Promise<string | null>;
   private readonly nodes: (ChildProcess | null)[] = [];
+  private readonly ready = new WeakSet<ChildProcess>();
   private failed: string | null = null;
   private resolveEnded: (failed: string | null) => void = () => undefined;
 
@@ -92,11 +91,18 @@ class DemoCluster {
     return this.nodes.map((node) => node?.pid);
   }
 
-  leave(signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): void {
+  leave(): void {
     if (!this.leaving) this.print('shutting down …');
     this.leaving = true;
-    for (const node of this.nodes) node?.kill(signal);
+    for (const node of this.nodes) {
+      if (node !== null && this.ready.has(node)) stopGracefully(node);
+      else node?.kill();
+    }
     this.checkFinished();
+  }
+
+  kill(): void {
+    for (const node of this.nodes) node?.kill('SIGKILL');
   }
 
   /** Lets the demo exit once all nodes have exited. */
@@ -126,21 +132,34 @@ class DemoCluster {
     // Use a separate process group, so that Ctrl-C reaches only the demo, which then stops the nodes gracefully.
     const child = fork(MAIN, ['start', ...this.fileArguments, ...flagsOf(index, seeds, this.config)], {
       detached: true,
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
     this.nodes[index] = child;
+    const outputEnded = this.showOutput(child, index);
     return new Promise((resolve, reject) => {
-      let ready = false;
       child.once('message', (message) => {
-        ready = true;
+        this.ready.add(child);
         resolve(message as Report);
       });
-      child.once('exit', (code, signal) => {
+      child.once('exit', async (code, signal) => {
+        await outputEnded;
         this.nodes[index] = null;
-        if (ready) this.onExit(index, signal ?? `code ${code}`);
+        if (this.ready.has(child)) this.onExit(index, signal ?? `code ${code}`);
         reject(new CommandError(code ?? EXIT.refused, `node-${index + 1} failed to start; see the error above`));
         this.checkFinished();
       });
     });
+  }
+
+  /** Resolves when the node's output has ended. */
+  private showOutput(child: ChildProcess, index: number): Promise<unknown> {
+    const errors = child.stderr!.on('data', (bytes) => process.stderr.write(bytes));
+    const log = createInterface({ input: child.stdout! }).on('line', (line) => {
+      // All nodes log the same warnings at startup.
+      const text = demoLogText(line, { showsWarnings: !this.leaving && (index === 0 || this.ready.has(child)) });
+      if (text !== null) this.print(text);
+    });
+    return Promise.all([once(errors, 'close'), once(log, 'close')]);
   }
 
   /** Records and reports a node's exit. */
@@ -180,9 +199,7 @@ function flagsOf(index: number, seeds: readonly number[], config: Config): strin
     `api.redisPort=${shifted(api.redisPort)}`,
     ...servers.flatMap(({ port }, k) => [`servers.${k}.bind=127.0.0.1`, `servers.${k}.port=${shifted(port)}`]),
     'drainSeconds=1',
-    // The demo reports node exits itself, and other events are visible in the console.
-    'logging.level=error',
-    'logging.format=pretty',
+    'logging.format=json',
   ];
   // A node would otherwise form its own cluster if its seed starts slowly.
   if (seeds.length > 0) flags.push('cluster.bootstrap=never');
@@ -192,49 +209,4 @@ function flagsOf(index: number, seeds: readonly number[], config: Config): strin
       `storage.bootstrap=${storage.bootstrap}`,
     );
   return flags.flatMap((flag) => ['--set', flag]);
-}
-
-/** `centrifugeIndex` is the index of a listener that serves Centrifugo clients, or -1. */
-function instructions(
-  nodes: readonly Report['addresses'][],
-  pids: readonly (number | undefined)[],
-  centrifugeIndex: number,
-): string {
-  const first = nodes[0];
-  const last = nodes[nodes.length - 1];
-  const clients = nodes.map(
-    (node, i) =>
-      `  ${node.id}  PID ${pids[i]}  clients ws://${node.clients[0]}  API http://${node.api}  gRPC ${node.grpc || 'off'}  Redis ${node.redis || 'off'}`,
-  );
-  return `
-${nodes.length === 1 ? '1 node is' : `${nodes.length} nodes are`} ready:
-${clients.join('\n')}
-
-Console: http://${first.api}/
-
-Connect a client, type the second line at its prompt to subscribe, then publish from another terminal:
-  npx lumesh connect ws://${first.clients[0]}
-  {"op":"subscribe","channel":"user:1001"}
-  curl -X POST http://${last.api}/v2/publish -H 'content-type: application/json' -d '{"channel":"user:1001","data":"Hello,World!"}'
-${browserInstructions(nodes, centrifugeIndex)}
-Press Ctrl-C to stop all nodes.`;
-}
-
-/** Describes a page that subscribes to a channel and fails over between the nodes, if a listener can serve it. */
-function browserInstructions(nodes: readonly Report['addresses'][], listener: number): string {
-  const ports = nodes.map(({ clients }) => clients[listener]?.split(':').at(-1));
-  if (ports.includes(undefined)) return '';
-  return `
-To try a browser client, save this as news.html, open it, and publish {"channel":"news","data":"Hello"}.
-If you kill a node by its PID, the page reconnects to another one.
-<script src="http://${nodes[0].api}/centrifuge.js"></script>
-<script>
-  (function follow([port, ...others]) {
-    const node = new Centrifuge(\`ws://127.0.0.1:\${port}/connection/websocket\`);
-    const next = () => { node.disconnect(); follow([...others, port]); };
-    node.on('connecting', ({ code }) => code && next()).on('error', next).connect();
-    node.newSubscription('news').on('publication', ({ data }) => document.body.append(data, document.createElement('hr'))).subscribe();
-  })([${ports.join(', ')}]);
-</script>
-`;
 }

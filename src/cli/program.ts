@@ -8,7 +8,6 @@ import { InvariantError } from '../errors.js';
 import { version } from '../runtime/version.js';
 import { checkConfig, hashPassword, printConfig, readPassword } from './config-command.js';
 import { configFile, fileArgument } from './config-file.js';
-import { demo } from './demo.js';
 import { CommandError, EXIT } from './exit.js';
 
 const print = (text: string) => void process.stdout.write(`${text}\n`);
@@ -159,7 +158,9 @@ function nodes(root: Command): void {
   withConfigFile(root.command('demo'))
     .description('start a local demo cluster and print commands to try')
     .option('--nodes <n>', 'number of nodes', count, 3)
-    .action((file, options) => demo(options.nodes, print, configFile(file, options.config)));
+    .action(async (file, options) =>
+      (await import('./demo.js')).demo(options.nodes, print, configFile(file, options.config)),
+    );
 }
 
 function application(root: Command): void {

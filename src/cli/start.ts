@@ -4,6 +4,7 @@ import { readVariable } from '../config/variables.js';
 import { watchConfig } from '../config/watch.js';
 import { type RunningNode, StartError } from '../node/running-node.js';
 import { isYoungGenerationTooLarge } from '../runtime/memory.js';
+import { balancesSharedPorts } from '../runtime/platform.js';
 import { setSharedInterval } from '../runtime/timers.js';
 import { CommandError, EXIT, startFailure } from './exit.js';
 import { exitSoon } from './force-exit.js';
@@ -30,6 +31,11 @@ const { [SHARING]: sharing, [WORKER_INDEX]: workerIndex, ...env } = process.env;
 /** Runs until a signal stops the node. Throws before starting anything if the configuration is invalid. */
 export async function start(options: StartOptions): Promise<void> {
   if (options.workers === 1) restartWithFittingHeap();
+  else if (!balancesSharedPorts)
+    throw new CommandError(
+      EXIT.usage,
+      '--workers needs Linux, because this system would give all clients to one worker; remove it, or run several nodes with lumesh demo',
+    );
   if (options.temporary)
     options = {
       ...options,

@@ -1,7 +1,9 @@
 /** `lumesh start --temporary`: adapts an application's configuration to a single node for its tests. */
-import { fstatSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { isatty } from 'node:tty';
 import { loadConfig, type Origins } from '../config/load.js';
 import { CommandError, EXIT } from './exit.js';
 import { requestShutdown } from './signals.js';
@@ -35,6 +37,5 @@ export function prepareTemporaryNode(origins: Origins, workers: number): string[
 
 /** A pipe on standard input closes even if the test runner is killed. */
 function stopWithParent(): void {
-  const input = fstatSync(0);
-  if (input.isFIFO() || input.isSocket()) process.stdin.on('end', requestShutdown).resume().unref();
+  if (!isatty(0) && process.stdin instanceof Socket) process.stdin.on('end', requestShutdown).resume().unref();
 }

@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import type { Loaded } from '../config/load.js';
 import { retentionWarnings } from '../config/retention-warnings.js';
 import type { Log, Meter } from '../core/ports.js';
+import { storageSurvivesPowerLoss } from '../runtime/platform.js';
 import { claimStore, markBypassedStores, type StoreOwner } from '../storage/files/bypass.js';
 import { StorageError } from '../storage/files/errors.js';
 import type { LevelStore } from '../storage/level-store.js';
@@ -32,6 +33,8 @@ export async function openDataDirectory(
     throw error instanceof StorageError ? new StartError(error.message, { cause: error }) : error;
   });
   cleanup.add(() => store.close());
+  if (!storageSurvivesPowerLoss)
+    log.warn('on this operating system, a power loss can lose confirmed durable messages; use Linux in production');
   await claimStore(directory, ownerOf(loaded), process.env, log);
   return store;
 }

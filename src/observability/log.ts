@@ -21,7 +21,7 @@ const STACK_TRACE = /\n(?=stack traceback:\n| {4}at )/;
  * Formats a JSON log line for a terminal. Any field may hold text from a client, so pino-pretty, which prints some fields unescaped,
  * receives only escaped text. Stack traces follow on indented lines, which cannot be mistaken for log records.
  */
-function prettyFormatter(): (line: string) => string {
+export function prettyFormatter(): (line: string) => string {
   const prettify = pinoPretty().prettyFactory({
     translateTime: 'SYS:HH:MM:ss.l',
     colorize: process.stdout.isTTY === true,

@@ -3,6 +3,7 @@
  * when the descriptors run out anyway.
  */
 import { closeSync, openSync, readFileSync } from 'node:fs';
+import { devNull } from 'node:os';
 import { setSharedInterval } from './timers.js';
 
 /** Enough for a few concurrent probes and scrapes, and for the node's own files. */
@@ -72,7 +73,7 @@ export interface Files {
   open(): number;
   close(fd: number): void;
 }
-const NULL_DEVICE: Files = { open: () => openSync('/dev/null', 'r'), close: closeSync };
+const NULL_DEVICE: Files = { open: () => openSync(devNull, 'r'), close: closeSync };
 
 /**
  * Detects exhaustion by periodically opening a file. Without free descriptors, an orchestrator would kill a node that

@@ -45,12 +45,14 @@ t.test('demo: accepts port 0 for every port except cluster.port', async (t) => {
   demo.child.kill('SIGTERM');
   t.equal(await demo.ended, 0);
 
-  // Simulate a closed terminal. `ended` resolves only when the node has also exited and closed the shared pipe.
+  // Simulate a closed terminal.
   const alone = start({ LUMESH_CLUSTER_PORT: `${peers}`, LUMESH_API_REDIS_ENABLED: 'false' }, 1);
   t.teardown(() => alone.child.kill('SIGKILL'));
   await until(() => alone.output.includes('1 node is ready'), 'it is ready');
   alone.child.kill('SIGHUP');
   t.equal(await alone.ended, 'SIGHUP');
+  const [api] = /(?<=API http:..)\S+/.exec(alone.output)!;
+  await until(async () => (await status(api, '/readyz')) === 0, 'the node stops with the demo');
   t.match(alone.output, /gRPC 127\S+ {2}Redis off\n/, 'a disabled API has no address');
 
   const folder = t.testdir({ 'lumesh.yaml': 'cluster: { port: 0 }' });
@@ -87,4 +89,33 @@ t.test('demo: a node waits for a slow first node instead of forming its own clus
   t.equal(await status(second, '/readyz'), 503);
   writeFileSync(join(folder, 'go'), '');
   await until(() => demo.output.includes('2 nodes are ready'), 'both are ready');
+});
+
+t.test('demo: shows the output, warnings and reloads of a script, and commands that suit its listener', async (t) => {
+  const cwd = t.testdir({
+    'lumesh.yaml': `{ servers: [{ port: 0, protocol: centrifuge, entry: app.lua }], cluster: { port: 0 },
+      api: { port: 0, grpcPort: 0, redisPort: 0 } }`,
+    'app.lua': 'print("first version") function on_conect() end',
+  });
+  const start = (command: string): Running => {
+    const running = new Running(spawn(NODE, [MAIN, ...command.split(' ')], { cwd }), false);
+    t.teardown(() => running.child.kill() && running.ended);
+    return running;
+  };
+  const demo = start('demo --nodes 1');
+  await until(() => demo.output.includes('Ctrl-C'));
+  t.match(demo.output, /INFO: first version/);
+  t.match(demo.output, /WARN: .*on_conect/);
+  t.notMatch(demo.output, 'listening for clients');
+
+  const client = start(`connect ${/(?<=clients )ws:\S+/.exec(demo.output)}`);
+  client.child.stdin!.end();
+  t.equal(await client.ended, 0, 'the printed URL accepts a WebSocket');
+  const [subscribe, publish] = demo.output.match(/(?<=^ {2}npx lumesh ).*/gm)!;
+  const subscriber = start(subscribe);
+  await until(async () => (await start(publish).ended) !== 0 || subscriber.isOver || /Hello/.test(subscriber.output));
+  t.match(subscriber.output, 'Hello');
+
+  writeFileSync(join(cwd, 'app.lua'), 'print("second version")');
+  await until(() => /second version.*scripts reloaded/s.test(demo.output));
 });

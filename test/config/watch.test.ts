@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { type Loaded, loadConfig } from '../../src/config/load.js';
 import { watchConfig } from '../../src/config/watch.js';
+import { withoutProc } from '../missing.js';
 
 const USERS = 'access: { users: [{ username: ann, passwordFile: password }] }\n';
 
@@ -82,7 +83,7 @@ t.test('watchConfig: reloads when a file that a rejected configuration needs app
 
 t.test(
   'watchConfig: reports a mounted file that was replaced, once and after every reload',
-  { skip: process.platform !== 'linux' && 'needs /proc' },
+  { skip: withoutProc },
   async (t) => {
     const { folder, write, rename, look, reload } = watched(t);
     // Like a bind mount, this path keeps referring to the file that was opened.

@@ -11,6 +11,7 @@ import { addressGroup } from '../../src/peer-transport/handshake-limiter.js';
 import { deriveKeys } from '../../src/peer-transport/key-derivation.js';
 import type { Lanes } from '../../src/peer-transport/link.js';
 import { DEFAULT_LIMITS, type LinkLimits } from '../../src/peer-transport/options.js';
+import { withoutLoopbackRange } from '../missing.js';
 import { claimPort } from '../ports.js';
 import { FaultProxy } from '../processes/fault-proxy.js';
 import { until as untilYes } from '../until.js';
@@ -191,6 +192,8 @@ t.test('HandshakeLimiter: leaks no timers for connections that are reset before 
 });
 
 t.test('HandshakeLimiter: a flood from one address does not evict other addresses', async (t) => {
+  const skip = await withoutLoopbackRange();
+  if (skip) return t.pass('connects from several addresses', { skip });
   const b = await node(t, 'node-b', { maxOpening: 10, openMs: 60_000 });
   const idleConnections = await openIdleConnections(t, b.links.address(), '127.0.0.2', 2);
   const many = await openIdleConnections(t, b.links.address(), '127.0.0.3', 30);

@@ -1,5 +1,6 @@
 /** Kills real processes while clients reconnect to other nodes and recover from their positions. */
 import t from 'tap';
+import { withoutProc } from '../missing.js';
 import { until } from '../until.js';
 import { Cluster } from './cluster.js';
 import { HistoryWorkload, withHistory } from './history/workload.js';
@@ -8,6 +9,7 @@ const HISTORY_SIZE = 1000;
 
 t.test(
   'Recovery: subscribers continue on other nodes without gaps or duplicates when leaders are killed',
+  { skip: withoutProc },
   async (t) => {
     const cluster = await Cluster.start(4, withHistory(HISTORY_SIZE));
     t.teardown(() => cluster.stop());

@@ -1,5 +1,7 @@
 /** `lumesh-client/testing`: starts a real node for an application's tests. */
 import { spawn } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { delimiter, join } from 'node:path';
 import process from 'node:process';
 import { createInterface } from 'node:readline';
 import { checkNoOthers } from './options.js';
@@ -36,7 +38,8 @@ export async function startNode(options: TestNodeOptions = {}): Promise<TestNode
   args.push('start', '--temporary', ...(config === undefined ? [] : [config]));
   for (const [path, value] of Object.entries(settings))
     args.push('--set', `${path}=${typeof value === 'string' ? value : JSON.stringify(value)}`);
-  const child = spawn(program, args, { env });
+  const script = program === 'lumesh' && process.platform === 'win32' ? findServerScript() : undefined;
+  const child = script === undefined ? spawn(program, args, { env }) : spawn('node', [script, ...args], { env });
   const closed = new Promise((resolve) => child.once('close', resolve));
   const killAfter = (seconds: number) => setTimeout(() => child.kill('SIGKILL'), seconds * 1000);
 
@@ -63,6 +66,15 @@ export async function startNode(options: TestNodeOptions = {}): Promise<TestNode
       reject(new Error(`cannot run ${program}; install the lumesh server, or set LUMESH_COMMAND`, { cause })),
     );
   }).finally(() => clearTimeout(timer));
+}
+
+/** Finds the script behind a local or global lumesh.cmd. That batch file needs cmd.exe, which would interpret the settings. */
+function findServerScript(): string | undefined {
+  return (process.env.PATH ?? '')
+    .split(delimiter)
+    .filter((folder) => existsSync(join(folder, 'lumesh.cmd')))
+    .flatMap((folder) => ['..', 'node_modules'].map((modules) => join(folder, modules, 'lumesh/bin/lumesh.js')))
+    .find((script) => existsSync(script));
 }
 
 /** Splits a command at spaces, except within a quoted word. */

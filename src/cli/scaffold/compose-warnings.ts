@@ -1,6 +1,7 @@
 /** Finds the parts of an application that work on this machine, but that its containers cannot read. */
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { isAbsolute, join, relative, resolve } from 'node:path';
+import { containersKeepFileOwners } from '../../runtime/platform.js';
 import type { ConfiguredFile } from './configured-files.js';
 
 const CONTAINER_USER_ID = 1000;
@@ -43,10 +44,9 @@ function externalDependencies(application: string): string[] {
   });
 }
 
-/** A mounted file keeps its owner and mode on Linux. Docker's virtual machine on other systems replaces the owner. */
 function unreadableFiles(path: string): string[] {
   const stats = statSync(path, { throwIfNoEntry: false });
-  if (process.platform !== 'linux' || stats === undefined) return [];
+  if (!containersKeepFileOwners || stats === undefined) return [];
   if (stats.uid !== CONTAINER_USER_ID && (stats.mode & 0o004) === 0)
     return [`the nodes run as user ${CONTAINER_USER_ID} and cannot read ${path}; allow it with chmod -R a+rX`];
   return stats.isDirectory() ? readdirSync(path).flatMap((name) => unreadableFiles(join(path, name))) : [];

@@ -3,6 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { packagePath } from '../../runtime/package-path.js';
+import { hasFileModes } from '../../runtime/platform.js';
 import { CommandError, EXIT } from '../exit.js';
 
 export type Files = (readonly [name: string, content: string, mode?: number])[];
@@ -37,7 +38,7 @@ export function createSecrets(directory: string, names: readonly string[], print
 
 /** Returns whether the path exists and grants any permission to its group or to other users. */
 export function isOpenToOthers(path: string): boolean {
-  return process.platform !== 'win32' && ((statSync(path, { throwIfNoEntry: false })?.mode ?? 0) & 0o077) !== 0;
+  return hasFileModes && ((statSync(path, { throwIfNoEntry: false })?.mode ?? 0) & 0o077) !== 0;
 }
 
 /** Runs `write`, and converts an error of the file system to a CommandError that begins with `failure`. */

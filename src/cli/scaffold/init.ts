@@ -1,8 +1,10 @@
 /** `lumesh init`: writes an application from a directory in templates/. It never changes a file that exists. */
 import { existsSync, mkdirSync, readFileSync, realpathSync, symlinkSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { dirname, isAbsolute, join, relative, resolve } from 'node:path';
+import { dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { packagePath } from '../../runtime/package-path.js';
+import { hasSymbolicLinks } from '../../runtime/platform.js';
 import { DEFAULT_FILES } from '../config-file.js';
 import { CommandError, EXIT } from '../exit.js';
 import { configuredFiles, randomSecrets } from './configured-files.js';
@@ -99,7 +101,7 @@ function browserLibrary(): string {
 function addDependency(directory: string, print: Print): void {
   const installed = realpathSync(packagePath('.'));
   const from = realpathSync(directory);
-  const source = `file:${relative(from, installed)}`;
+  const source = `file:${relative(from, installed).replaceAll(sep, '/')}`;
   const manifest = {
     private: true,
     scripts: { start: 'lumesh start', test: 'lumesh test' },
@@ -113,9 +115,17 @@ function addDependency(directory: string, print: Print): void {
   if (!isCreated || existsSync(modules))
     return print(`\nBefore you use npx lumesh in that directory, add the dependency there:\n  npm install "${source}"`);
   create(join(modules, '.gitignore'), IGNORE_ALL);
+  if (!hasSymbolicLinks) return createLaunchers(modules, installed);
   mkdirSync(join(modules, '.bin'));
-  symlinkSync(relative(modules, installed), join(modules, 'lumesh'), 'junction');
+  symlinkSync(relative(modules, installed), join(modules, 'lumesh'));
   symlinkSync('../lumesh/bin/lumesh.js', join(modules, '.bin/lumesh'));
+}
+
+/** Writes scripts in place of the links. The batch file does not name `installed`, because cmd.exe misreads non-ASCII text. */
+function createLaunchers(modules: string, installed: string): void {
+  const script = `#!/usr/bin/env node\nimport(${JSON.stringify(pathToFileURL(join(installed, 'bin/lumesh.js')))});\n`;
+  for (const name of ['lumesh/bin/lumesh.js', '.bin/lumesh']) create(join(modules, name), script);
+  create(join(modules, '.bin/lumesh.cmd'), '@node "%~dp0lumesh" %*\r\n');
 }
 
 /** These are copied, because the path of the installed package differs between machines. */

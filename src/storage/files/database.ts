@@ -1,7 +1,8 @@
 /** Opens LevelDB databases. This is the only file that imports the native module. */
-import { mkdir, rename } from 'node:fs/promises';
+import { mkdir, readFile, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ClassicLevel } from 'classic-level';
+import { isSafeForFopen } from '../../runtime/platform.js';
 
 export type Database = ClassicLevel<Buffer, Buffer>;
 
@@ -44,9 +45,16 @@ export async function openDatabase(
  * compaction, and no option disables it. LevelDB does without it if it can neither rename nor open that path.
  */
 export async function openWithoutDiagnostics(path: string, writeBufferBytes?: number): Promise<Database> {
-  await rename(join(path, 'LOG'), join(path, 'LOG.old'));
-  await mkdir(join(path, 'LOG'));
+  if (isSafeForFopen(path)) {
+    await rename(join(path, 'LOG'), join(path, 'LOG.old'));
+    await mkdir(join(path, 'LOG'));
+  }
   return openDatabase(path, { writeBufferBytes });
+}
+
+/** Returns LevelDB's diagnostic file, or an empty text if LevelDB cannot create it at this path. */
+export async function readDiagnostics(path: string): Promise<string> {
+  return isSafeForFopen(path) ? readFile(join(path, 'LOG'), 'utf8') : '';
 }
 
 /** Returns the levels that have tables, with their sizes rounded to a MiB. */

@@ -4,17 +4,10 @@ import { mkdir, mkdtemp, open, readdir, readFile, rename, rm, stat, statfs } fro
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
+import { sync, syncHandle } from '../../runtime/platform.js';
 import { orIfFailed, StorageError, StoreDamage } from './errors.js';
 
-/** Syncs a file, or the entries of a directory. */
-export async function sync(path: string): Promise<void> {
-  const handle = await open(path, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
-}
+export { sync };
 
 /** The number of files that are synced at a time. */
 const CONCURRENT_SYNCS = 4;
@@ -83,7 +76,7 @@ export async function writeSynced(path: string, contents: string | Uint8Array, f
   const handle = await open(path, flag);
   try {
     await handle.writeFile(contents);
-    await handle.sync();
+    await syncHandle(handle);
   } finally {
     await handle.close();
   }

@@ -1,7 +1,8 @@
-/** Hard links, through which a start gets a working copy of the database without copying it. */
+/** Links, through which a start gets a working copy of the database without copying it. */
 import { linkSync } from 'node:fs';
-import { copyFile, writeFile } from 'node:fs/promises';
+import { copyFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { hasSymbolicLinks } from '../../runtime/platform.js';
 import { removeTree } from './files.js';
 
 /** The errors with which a file system refuses a link where it would accept a copy. */
@@ -21,6 +22,10 @@ function link(from: string, to: string): boolean {
 export async function linkOrCopy(from: string, to: string): Promise<void> {
   if (!link(from, to)) await copyFile(from, to);
 }
+
+/** Makes a file readable in a scratch directory, which may be on another file system. */
+export const linkIntoScratch = (from: string, to: string): Promise<void> =>
+  hasSymbolicLinks ? symlink(from, to) : linkOrCopy(from, to);
 
 /** The caller must hold the directory's lock. */
 export async function supportsHardLinks(directory: string): Promise<boolean> {

@@ -3,8 +3,9 @@
  * which the operating system releases when the process exits. The lock of the real database would not do, because that
  * database is closed and renamed during startup.
  */
-import { mkdir, stat, symlink } from 'node:fs/promises';
+import { mkdir, open as openFile, stat, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
+import { locksFilesByOpening } from '../../runtime/platform.js';
 import { type Database, openDatabase } from './database.js';
 import { DirectoryInUse, isOutOfSpace, isSystemError, rootCause } from './errors.js';
 import { createScratchDirectory, namesIn, removeTree } from './files.js';
@@ -51,8 +52,10 @@ async function openOnFullDisk(path: string): Promise<Database> {
  */
 export async function lockReadOnly(directory: string, scratch: string): Promise<Unlock | null> {
   const path = join(directory, NAMES.lock);
+  const hasLockFile = (await namesIn(path)).includes('LOCK');
+  if (hasLockFile && locksFilesByOpening) return lockWith(directory, () => openFile(join(path, 'LOCK')));
   await mkdir(scratch);
-  if ((await namesIn(path)).includes('LOCK')) await symlink(join(path, 'LOCK'), join(scratch, 'LOCK'));
+  if (hasLockFile) await symlink(join(path, 'LOCK'), join(scratch, 'LOCK'));
   try {
     return await lockWith(directory, () => openDatabase(scratch, { createIfMissing: true }));
   } catch (error) {
@@ -61,14 +64,14 @@ export async function lockReadOnly(directory: string, scratch: string): Promise<
   }
 }
 
-async function lockWith(directory: string, open: () => Promise<Database>): Promise<Unlock> {
+async function lockWith(directory: string, open: () => Promise<{ close(): Promise<void> }>): Promise<Unlock> {
   const { dev, ino } = await stat(directory, { bigint: true });
   const identity = `${dev}:${ino}`;
   if (locked.has(identity)) throw new DirectoryInUse();
   locked.add(identity);
   try {
-    const database = await open();
-    return () => database.close().finally(() => locked.delete(identity));
+    const holder = await open();
+    return () => holder.close().finally(() => locked.delete(identity));
   } catch (error) {
     locked.delete(identity);
     throw isHeld(error) ? new DirectoryInUse() : error;
@@ -77,6 +80,7 @@ async function lockWith(directory: string, open: () => Promise<Database>): Promi
 
 function isHeld(error: unknown): boolean {
   const { code, message } = rootCause(error);
+  if (code === 'EBUSY') return locksFilesByOpening;
   // LevelDB reports the same code if the file system does not support locks.
   return code === 'LEVEL_LOCKED' && !/No locks available|not supported|not implemented/.test(message);
 }

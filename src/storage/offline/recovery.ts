@@ -2,9 +2,9 @@
  * Reads and verifies a store without changing it. Opening a LevelDB database rewrites it and deletes whatever it cannot
  * read, so LevelDB only opens a working copy, which consists mostly of links to the original files.
  */
-import { copyFile, mkdir, readFile, rename, stat, symlink, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { type Database, openDatabase } from '../files/database.js';
+import { type Database, openDatabase, readDiagnostics } from '../files/database.js';
 import { damageOf, isExpected, StorageError, StoreDamage } from '../files/errors.js';
 import {
   createScratchDirectory,
@@ -16,7 +16,7 @@ import {
   syncFiles,
 } from '../files/files.js';
 import { currentDatabase, NAMES, readFormat, readMarker } from '../files/layout.js';
-import { linkOrCopy, supportsHardLinks } from '../files/links.js';
+import { linkIntoScratch, linkOrCopy, supportsHardLinks } from '../files/links.js';
 import { isMarkedSynced } from '../files/marks.js';
 import { checkTable } from '../files/table-checksums.js';
 
@@ -85,7 +85,7 @@ export async function deleteUnfinishedTables(directory: string, check: RecordChe
   const used = new Set<string>();
   const link = (from: string, to: string): Promise<void> => {
     used.add(basename(from));
-    return symlink(from, to);
+    return linkIntoScratch(from, to);
   };
   try {
     const scratch = await createScratchDirectory();
@@ -144,6 +144,6 @@ async function copyManifest(original: string, names: readonly string[], to: stri
 
 /** LevelDB reports an I/O error during log replay only in its diagnostic file, and continues without those records. */
 async function checkLogsWereRead(workingCopy: string): Promise<void> {
-  const ignored = /ignoring error.*?(IO error.*)/i.exec(await readFile(join(workingCopy, 'LOG'), 'utf8'));
+  const ignored = /ignoring error.*?(IO error.*)/i.exec(await readDiagnostics(workingCopy));
   if (ignored !== null) throw new StorageError(ignored[1]);
 }

@@ -1,6 +1,6 @@
 /** Verifies and summarizes the data directory of a stopped node, without changing it. */
 import { existsSync } from 'node:fs';
-import { mkdtemp, symlink } from 'node:fs/promises';
+import { mkdtemp } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { NodeRecord } from '../../core/history/durable/model/store.js';
 import { isMapEntry } from '../../core/message/map-headers.js';
@@ -8,6 +8,7 @@ import type { Database } from '../files/database.js';
 import { isExpected, orIfFailed, StorageError, StoreDamage, throwStorageError } from '../files/errors.js';
 import { createScratchDirectory, namesIn, removeTree } from '../files/files.js';
 import { holdsStore, NAMES } from '../files/layout.js';
+import { linkIntoScratch } from '../files/links.js';
 import { lockReadOnly } from '../files/lock.js';
 import { checkRecords } from '../records/checks.js';
 import { Chunk } from '../records/chunk.js';
@@ -83,7 +84,7 @@ async function verifyIn(directory: string, scratch: string): Promise<Verificatio
   const unlock = await lockReadOnly(directory, join(scratch, 'lock'));
   const common = { directory, wasLocked: unlock !== null, damagedStores, setAsideFiles };
   try {
-    const summary = await recover(directory, { workingCopy: join(scratch, 'db'), link: symlink }, summarize);
+    const summary = await recover(directory, { workingCopy: join(scratch, 'db'), link: linkIntoScratch }, summarize);
     return { ...common, damage: null, summary };
   } catch (error) {
     if (!(error instanceof StoreDamage)) throw error;

@@ -5,6 +5,7 @@ import type { ServerConfig } from '../../../src/config/schema.js';
 import type { Connection } from '../../../src/core/connection.js';
 import type { Message } from '../../../src/core/message.js';
 import type { TcpHandler } from '../../../src/gateway/handlers.js';
+import { balancesSharedPorts } from '../../../src/runtime/platform.js';
 import { Arrivals } from '../../arrivals.js';
 import { claimPort } from '../../ports.js';
 import { repeatUntil } from '../../until.js';
@@ -223,6 +224,7 @@ t.test('TcpListener: names the port in the error if it is in use', async (t) => 
 });
 
 t.test('TcpListener: shares a port if Node.js supports it, and otherwise names the required version', async (t) => {
+  if (!balancesSharedPorts) return t.pass('shares a port', { skip: '--workers needs Linux' });
   const one = setup(true);
   t.teardown(() => one.gateway.close());
   const [major, minor] = process.versions.node.split('.').map(Number);

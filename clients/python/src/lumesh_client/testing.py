@@ -3,6 +3,7 @@
 import json
 import os
 import shlex
+import shutil
 import subprocess
 import threading
 from collections import deque
@@ -15,6 +16,7 @@ from typing import IO, Any
 START_SECONDS = 60
 STOP_SECONDS = 10
 KEPT_LOG_LINES = 100
+_IS_WINDOWS = os.name == "nt"
 
 
 @dataclass(frozen=True)
@@ -41,7 +43,7 @@ def start_node(
     """
     # The server would read the variable as a setting.
     environment = dict(os.environ)
-    default_command = shlex.split(environment.pop("LUMESH_COMMAND", "") or "lumesh")
+    default_command = _split_words(environment.pop("LUMESH_COMMAND", "")) or _installed_command()
     line = [*(command or default_command), "start", "--temporary", *([os.fspath(config)] if config else [])]
     for path, value in (settings or {}).items():
         line += ["--set", f"{path}={value if isinstance(value, str) else json.dumps(value)}"]
@@ -61,6 +63,20 @@ def start_node(
         _stop(process)
 
 
+def _split_words(command: str) -> list[str]:
+    return [word.strip("\"'") for word in shlex.split(command, posix=False)] if _IS_WINDOWS else shlex.split(command)
+
+
+def _installed_command() -> list[str]:
+    # The batch file of a local or global installation needs cmd.exe, which would interpret the settings.
+    if _IS_WINDOWS and (batch_file := shutil.which("lumesh.cmd")):
+        for modules in ("..", "node_modules"):
+            script = os.path.join(os.path.dirname(batch_file), modules, "lumesh", "bin", "lumesh.js")
+            if os.path.exists(script):
+                return ["node", script]
+    return ["lumesh"]
+
+
 def _read_log(output: IO[bytes], log: deque[str], ready: Future[Node | None]) -> None:
     with output:
         for line in output:
@@ -73,8 +89,12 @@ def _read_log(output: IO[bytes], log: deque[str], ready: Future[Node | None]) ->
 
 
 def _stop(process: subprocess.Popen[bytes]) -> None:
-    # Closing the pipe is not sufficient, because processes that the tests have forked keep it open.
-    process.terminate()
+    if _IS_WINDOWS and process.stdin:
+        # A signal would kill the node before it has deleted its data.
+        process.stdin.close()
+    else:
+        # Closing the pipe is not sufficient, because processes that the tests have forked keep it open.
+        process.terminate()
     with suppress(subprocess.TimeoutExpired):
         process.wait(STOP_SECONDS)
     process.kill()
