@@ -51,14 +51,21 @@ function isSendableCode(code: number): boolean {
   return code !== 1004 && code !== 1005 && code !== 1006 && code !== 1015 && !(code > 1015 && code < 3000);
 }
 
-/** Maps the reasons that uWebSockets.js reports when it closes a connection without a close frame. */
+/** The reasons that an engine reports for invalid input. uWebSockets.js defines the texts. */
+export const ENGINE_CLOSE = {
+  tooLarge: 'Received too big message',
+  invalidUtf8: 'Received invalid UTF-8',
+  invalidFrame: 'Received invalid WebSocket frame',
+  invalidCloseCode: 'Received invalid close payload',
+} as const;
+
 const NATIVE_CLOSES: Readonly<Record<string, CloseOutcome>> = {
-  'Received too big message': { error: TOO_LARGE.error, drop: 'too_large' },
+  [ENGINE_CLOSE.tooLarge]: { error: TOO_LARGE.error, drop: 'too_large' },
   'Received too big message, or other inflation error': { error: TOO_LARGE.error, drop: 'too_large' },
-  'Received invalid UTF-8': { error: '1007 invalid UTF-8', drop: 'invalid_utf8' },
-  'Received invalid WebSocket frame': { error: '1002 protocol error', drop: 'protocol_error' },
-  // The library also reports this for close codes 1012 to 3999, without exposing the code.
-  'Received invalid close payload': { error: '1006 close frame with an unknown code', drop: null },
+  [ENGINE_CLOSE.invalidUtf8]: { error: '1007 invalid UTF-8', drop: 'invalid_utf8' },
+  [ENGINE_CLOSE.invalidFrame]: { error: '1002 protocol error', drop: 'protocol_error' },
+  // uWebSockets.js also reports this for close codes 1012 to 3999, without exposing the code.
+  [ENGINE_CLOSE.invalidCloseCode]: { error: '1006 close frame with an unknown code', drop: null },
   'WebSocket timed out from inactivity': { error: IDLE.error, drop: 'idle_timeout' },
 };
 

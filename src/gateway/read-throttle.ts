@@ -2,22 +2,13 @@
  * Pauses and resumes reading from WebSocket clients, so that a flood is buffered by the client and the kernel instead
  * of this process.
  *
- * uWebSockets.js exposes `pause` and `resume` only on HTTP responses, but in both supported releases they act on the
- * underlying socket and also work on a WebSocket. Their implementation (`throttle_helper` in AsyncSocket.h) has three
- * consequences:
- * - The poll state to restore is stored per thread and socket type, separately for sockets with and without pending
- *   output. One socket of each type must be paused before any is resumed (`prime`).
- * - A send that the kernel does not fully accept resumes reading.
- * - `resume` starts the 10 s HTTP timeout. With sendPingsAutomatically, that timeout sends a ping instead of closing
- *   the socket.
- *
  * One tick reads everything that the kernel has buffered for a client (up to tcp_rmem), even if the socket is paused
  * meanwhile. That can be tens of thousands of messages per socket. Once a tick has buffered too many messages, the
  * other sockets are therefore paused until the next tick. Flooding sockets resume one at a time, with a cooldown in
  * between during which well-behaved clients are served.
  */
-import type { HttpResponse, WebSocket } from 'uWebSockets.js';
 import type { Clock } from '../core/ports.js';
+import type { EngineSocket, SocketPauser } from './engine/types.js';
 import type { WriteBatcher } from './write-batcher.js';
 
 /**
@@ -35,12 +26,10 @@ const POLL_MS = 1;
 /** Maximum number of connections to pause at once. Pausing more would take more time than it saves. */
 const MAX_PAUSED = 5000;
 
-type Native = WebSocket<unknown>;
-
 /** A connection's read-throttling state. */
 export interface ThrottledSocket {
   /** Null after the socket has closed. */
-  readonly native: Native | null;
+  readonly native: EngineSocket | null;
   /** Pauses and resumes this type of socket. */
   readonly pauser: SocketPauser;
   /** True while reading is paused. */
@@ -52,46 +41,6 @@ export interface ThrottledSocket {
   /** True once a message from this client was handled without buffering. */
   wellBehaved: boolean;
 }
-
-/** The uWebSockets.js `pause` and `resume` functions for one socket type (TLS or plain). */
-export class SocketPauser {
-  private readonly primed = [false, false];
-  private readonly pause: (this: Native) => unknown;
-  private readonly resume: (this: Native) => unknown;
-
-  /** `response` can be any response on a socket of this type. */
-  constructor(response: HttpResponse) {
-    this.pause = response.pause as unknown as (this: Native) => unknown;
-    this.resume = response.resume as unknown as (this: Native) => unknown;
-  }
-
-  /**
-   * Initializes the saved poll state. The response must be upgraded immediately, or the 10 s HTTP timeout would close
-   * it.
-   */
-  prime(response: HttpResponse): void {
-    if (this.primed[0]) return;
-    response.pause();
-    response.resume();
-    this.primed[0] = true;
-  }
-
-  stop(socket: Native): void {
-    this.primed[kindOf(socket)] = true;
-    this.pause.call(socket);
-  }
-
-  /**
-   * Resumes reading. The call is skipped if no poll state was saved for the socket's output state, because a partial
-   * send has then already resumed reading.
-   */
-  start(socket: Native): void {
-    if (this.primed[kindOf(socket)]) this.resume.call(socket);
-  }
-}
-
-/** Returns 1 if the socket has pending output. */
-const kindOf = (socket: Native): 0 | 1 => (socket.getBufferedAmount() > 0 ? 1 : 0);
 
 export class ReadThrottle {
   private bufferedInTick = 0;

@@ -1,5 +1,5 @@
 /**
- * Fan-out through uWebSockets.js topics, which is much cheaper per delivery than individual sends.
+ * Fan-out through the engine's topics, which is much cheaper per delivery than individual sends.
  *
  * A topic does not report failed deliveries, but counts must be exact. Before the first message of each tick, sockets
  * whose buffers are more than half full therefore leave the topic and receive individual sends until they catch up.
@@ -7,11 +7,11 @@
  * result, a topic never drops a message.
  */
 
-import type { TemplatedApp } from 'uWebSockets.js';
 import type { Miss } from '../core/client-observer.js';
 import { isExcluded } from '../core/message/exclusion.js';
 import type { Message } from '../core/message.js';
 import type { ChannelSubscribers, Delivered, Subscriber } from '../core/ports.js';
+import type { Topics } from './engine/types.js';
 import type { MessageEncoder, WebSocketHandler } from './handlers.js';
 import type { ListenerContext } from './listener-context.js';
 import { WebSocketConnection } from './websocket/connection.js';
@@ -55,7 +55,7 @@ export function deliverEach(
   return { success, fail };
 }
 
-/** The sockets of one channel that share a uWebSockets.js app and an encoder. */
+/** The sockets of one channel that share a namespace of topics and an encoder. */
 class NativeTopic {
   private readonly members = new Set<WebSocketConnection>();
   private readonly slow = new Set<WebSocketConnection>();
@@ -72,7 +72,7 @@ class NativeTopic {
 
   constructor(
     private readonly channel: string,
-    readonly app: TemplatedApp,
+    readonly app: Topics,
     readonly encoder: MessageEncoder | null,
     private readonly shared: ListenerContext<WebSocketHandler>,
   ) {

@@ -8,10 +8,20 @@ import { createRequire } from 'node:module';
 import { MeshError } from '../errors.js';
 
 /** Dependency names in package.json, newest first. */
-const RELEASES = ['uWebSockets.js', 'uWebSockets.js-20.51'] as const;
+const RELEASES = ['uWebSockets.js', 'uWebSockets.js-20.51'];
+
+export const HOW_TO_GET_UWS =
+  'install lumesh again with Node.js 22, 24 or 26 (on Linux, 22 needs glibc 2.27, and later versions need glibc 2.38)';
+
+export interface LoadResult {
+  /** Null if no release has a binary for this system. */
+  readonly library: typeof Library | null;
+  /** The error of each release that was skipped. */
+  readonly failures: readonly string[];
+}
 
 const load = createRequire(import.meta.url);
-let loaded: typeof Library | undefined;
+let loaded: LoadResult | undefined;
 
 /** The process-wide header size limit, which the library reads once when it loads. The default is 4096 bytes. */
 const HEADER_LIMIT_VARIABLE = 'UWS_HTTP_MAX_HEADERS_SIZE';
@@ -23,47 +33,34 @@ export function raiseHeaderLimit(headBytes: number): boolean {
   const bytes = 2 * headBytes;
   const allowed = Number(process.env[HEADER_LIMIT_VARIABLE] ?? 4096);
   if (allowed >= bytes) return true;
-  if (loaded !== undefined) return false;
+  if (loaded?.library) return false;
   process.env[HEADER_LIMIT_VARIABLE] = String(bytes);
   return true;
 }
 
-/**
- * Returns the library, loading it on first use so that commands without listeners do not need it. Throws a MeshError on
- * unsupported systems.
- */
-export function uws(): typeof Library {
-  loaded ??= loadFirst(RELEASES);
+/** Loads the library on first use, so that commands without listeners do not need it. Later calls have the same result. */
+export function loadUws(releases: readonly string[] = RELEASES): LoadResult {
+  loaded ??= loadFirst(releases);
   return loaded;
 }
 
+/** Returns the library. Throws a MeshError on unsupported systems. */
+export function uws(): typeof Library {
+  const { library, failures } = loadUws();
+  if (library !== null) return library;
+  throw new MeshError('invalid_argument', [`cannot load uWebSockets.js; ${HOW_TO_GET_UWS}`, ...failures].join('\n'));
+}
+
 /** Returns the first package that loads. */
-export function loadFirst(releases: readonly string[]): typeof Library {
-  const causes: string[] = [];
+export function loadFirst(releases: readonly string[]): LoadResult {
+  const failures: string[] = [];
   for (const release of releases) {
     try {
-      return load(release) as typeof Library;
+      return { library: load(release) as typeof Library, failures };
     } catch (error) {
       // Usually this release has no binary for this Node.js or glibc version. Try the next one.
-      causes.push(`\n${release}: ${(error as Error).message.replace(/\s+/g, ' ').slice(0, 400)}`);
+      failures.push(`${release}: ${(error as Error).message.replace(/\s+/g, ' ').slice(0, 400)}`);
     }
   }
-  throw new MeshError('invalid_argument', unsupportedMessage() + causes.join(''));
-}
-
-/** Returns an error message that lists the supported systems and describes this one. */
-function unsupportedMessage(): string {
-  const here = `Node.js ${process.versions.node} on ${process.platform} ${process.arch}, ${libc()}`;
-  return (
-    'use Node.js 20 or 22 with glibc 2.27 or later, or Node.js 24 or 26 with glibc 2.38 or later (Debian 13, Ubuntu 24.04), ' +
-    `and then install lumesh again (npm ci): uWebSockets.js has no binary for ${here}`
-  );
-}
-
-/** Describes the C library, such as "glibc 2.36". */
-function libc(): string {
-  const report = process.report.getReport() as unknown as { header: { glibcVersionRuntime?: string } };
-  const glibc = report.header.glibcVersionRuntime;
-  if (glibc !== undefined) return `glibc ${glibc}`;
-  return process.platform === 'linux' ? 'a C library that is not glibc' : 'no glibc';
+  return { library: null, failures };
 }

@@ -23,8 +23,8 @@ import type { Clock } from '../core/ports.js';
 import { Admission } from '../flow-control/admission.js';
 import { createHeapBudgets, type HeapBudgets } from '../flow-control/heap-budget.js';
 import { InboundBudget } from '../flow-control/inbound-budget.js';
+import { checkEngine } from '../gateway/engine/select.js';
 import { Gateway } from '../gateway/gateway.js';
-import { uws } from '../gateway/uws.js';
 import { createLog, type NodeLog } from '../observability/log.js';
 import { createMetrics, type Metrics } from '../observability/prometheus.js';
 import { DEFAULT_LIMITS } from '../peer-transport/options.js';
@@ -268,8 +268,8 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
     requests: budgets.requests,
     admission,
   });
-  // The listeners open only after the node has joined, so fail now if their library cannot load.
-  if (config.servers.some(({ protocol }) => protocol !== 'socket')) uws();
+  // The listeners open only after the node has joined, so fail now if their engine cannot serve them.
+  checkEngine(config.servers, log);
   const linksOptions = {
     ...cluster,
     clusterName: cluster.name,

@@ -10,6 +10,7 @@ import type { ServerConfig } from '../../src/config/schema.js';
 import type { Message } from '../../src/core/message.js';
 import type { WebSocketConnection } from '../../src/gateway/websocket/connection.js';
 import { sendBrokenRecord } from '../broken-tls.js';
+import { IS_FALLBACK } from '../engine.js';
 import { claimPort } from '../ports.js';
 import { until } from '../until.js';
 import { CONFIG, NO_CONTEXTS, setup, TestAudience, turn } from './harness.js';
@@ -100,7 +101,7 @@ t.test('TLS: delivers to clients that connected before and after a certificate r
   gateway.reloadTls();
   await open();
   const apps = script.handshakes.all.map(({ connection }) => (connection as WebSocketConnection).app);
-  t.equal(new Set(apps).size, 2, 'reloading an unchanged certificate creates no new app');
+  t.equal(new Set(apps).size, IS_FALLBACK ? 1 : 2, 'reloading an unchanged certificate creates no new app');
 });
 
 t.test('TLS: accepts clients that are connecting during a certificate reload', async (t) => {

@@ -3,6 +3,7 @@ import { connect } from 'node:net';
 import t, { type Test } from 'tap';
 import { uws } from '../../src/gateway/uws.js';
 import { listenOn, openPort } from '../../src/net/listen.js';
+import { NEEDS_UWS } from '../engine.js';
 
 const HERE = '127.0.0.1';
 
@@ -12,7 +13,7 @@ function app(t: Test): TemplatedApp {
   return made;
 }
 
-t.test('openPort: tries another free port if the first is taken before it is opened', async (t) => {
+t.test('openPort: tries another free port if the first is taken before it is opened', NEEDS_UWS, async (t) => {
   const [ours, theirs] = [app(t), app(t)];
   const tried: number[] = [];
   const port = await openPort(HERE, 0, (free) => {
@@ -37,7 +38,7 @@ t.test('openPort: fails after ten attempts if no free port can be opened', async
   t.equal(tried, 10);
 });
 
-t.test('openPort: tries a fixed port once and reports that it is in use', async (t) => {
+t.test('openPort: tries a fixed port once and reports that it is in use', NEEDS_UWS, async (t) => {
   const theirs = app(t);
   const port = await openPort(HERE, 0, (free) => listenOn(theirs, HERE, free, false) !== null);
   let tried = 0;

@@ -1,8 +1,8 @@
 /** Serves an adapter's HTTP streams and command requests on its WebSocket port. */
 
-import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
 import { REQUESTS_FULL, SMALL_REQUEST_BYTES } from '../../flow-control/heap-budget.js';
 import { endpointText } from '../../net/address.js';
+import type { HttpRequest, HttpResponse, Serve } from '../engine/types.js';
 import type { HandshakeOutcome, HttpEndpoints, HttpRoute, StreamCodec, WebSocketHandler } from '../handlers.js';
 import type { ListenerContext, ServerOptions } from '../listener-context.js';
 import { headerSizeRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
@@ -13,9 +13,6 @@ import type { ExchangeHost } from './http-exchange.js';
 import { corsHeaders, type HeaderList, preflightHeaders, RETRY_AFTER, STREAM_HEADERS } from './response-headers.js';
 import { FULL_OR_DRAINING, isEventSource, retryByEmptyStream, retryByStatus } from './retry-later.js';
 import { remover, type StreamConnection } from './stream-connection.js';
-
-/** An HTTP request handler. */
-export type Serve = (app: TemplatedApp, res: HttpResponse, req: HttpRequest) => void;
 
 export class HttpStreamHandler implements ExchangeHost {
   readonly protocol = 'http_stream';
@@ -43,10 +40,7 @@ export class HttpStreamHandler implements ExchangeHost {
     return [
       ...streams.map((path) => [path, open] as const),
       ...(exchanges === undefined ? [] : [[exchanges.path, exchange] as const]),
-      ...this.http.routes.map((route): [string, Serve] => [
-        route.path,
-        (_app, res, req) => this.serve(route, res, req),
-      ]),
+      ...this.http.routes.map((route): [string, Serve] => [route.path, (res, req) => this.serve(route, res, req)]),
     ];
   }
 
@@ -72,7 +66,7 @@ export class HttpStreamHandler implements ExchangeHost {
     return endpointText(remoteOf(res, req, this.options.proxies));
   }
 
-  private open(app: TemplatedApp, res: HttpResponse, req: HttpRequest): void {
+  private open(res: HttpResponse, req: HttpRequest): void {
     const head = this.validate(res, req, ['get', 'post']);
     if (head === null) return;
     const remoteAddress = this.addressOf(res, req);
@@ -83,7 +77,7 @@ export class HttpStreamHandler implements ExchangeHost {
     const request = requestOf(req, remoteAddress);
     const begin = (body: Buffer | null): void => {
       const id = this.options.newClientId();
-      const stream = new HttpStreamConnection(id, remoteAddress, app, res, this.shared, remover(this.connections, id));
+      const stream = new HttpStreamConnection(id, remoteAddress, res, this.shared, remover(this.connections, id));
       this.connections.set(id, stream);
       stream.whenAdmitted([request, body], retryLater, () =>
         this.shared.script.handshake(stream, request, (decision) => this.decide(stream, decision, res, head, body)),

@@ -1,6 +1,7 @@
 /** Reads or discards an HTTP request body. */
-import type { HttpRequest, HttpResponse } from 'uWebSockets.js';
+
 import { CHUNK_OVERHEAD_BYTES, InboundBudget, type InboundSource } from '../../flow-control/inbound-budget.js';
+import type { HttpRequest, HttpResponse } from '../engine/types.js';
 import type { InputThrottle } from '../input-throttle.js';
 
 /**

@@ -1,18 +1,12 @@
 /** Passes all requests under one path to an adapter, after the listener's origin, header and body limits. */
-import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
+import type { HttpRequest, HttpResponse } from '../engine/types.js';
 import type { ExchangeRoute } from '../exchange.js';
 import { headerSizeRefusal, originRefusal } from '../websocket/handshake.js';
 import { readBody } from './body.js';
 import { type ExchangeHost, HttpExchange } from './http-exchange.js';
 import { corsHeaders, type HeaderList, preflightHeaders } from './response-headers.js';
 
-export function serveExchange(
-  host: ExchangeHost,
-  route: ExchangeRoute,
-  app: TemplatedApp,
-  res: HttpResponse,
-  req: HttpRequest,
-): void {
+export function serveExchange(host: ExchangeHost, route: ExchangeRoute, res: HttpResponse, req: HttpRequest): void {
   const { shared } = host;
   const { config } = shared;
   const origin = req.getHeader('origin');
@@ -22,7 +16,7 @@ export function serveExchange(
     origin === '' || forbidden !== null
       ? route.headers
       : [...route.headers, ...corsHeaders(origin, config), ['access-control-expose-headers', route.exposedHeaders]];
-  const exchange = new HttpExchange(host, app, res, req, head);
+  const exchange = new HttpExchange(host, res, req, head);
   const refuse = (why: { readonly status: number; readonly body: string; readonly drop: string | null }): void => {
     shared.refused(exchange.remoteAddress, why);
     shared.responder.refuse(res, why.status, exchange.method === 'head' ? null : why.body, head);

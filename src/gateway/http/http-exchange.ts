@@ -2,12 +2,14 @@
  * One request to an adapter that implements an HTTP protocol itself. Until the adapter has authorized it, the request counts
  * as unfinished input, of which the oldest is discarded first. It then counts as a waiting request until it is answered.
  */
-import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
+
 import type { Refusal } from '../../core/client-refusal.js';
 import { TOO_MANY_REQUESTS } from '../../flow-control/admission.js';
 import { REQUESTS_FULL, type Reservation } from '../../flow-control/heap-budget.js';
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
-import { endpointText, ipOfBytes } from '../../net/address.js';
+import { endpointText } from '../../net/address.js';
+import { engine } from '../engine/select.js';
+import type { HttpRequest, HttpResponse } from '../engine/types.js';
 import type { Admit, Exchange, ExchangeRoute, HeldExchangeEvents, Reply } from '../exchange.js';
 import type { WebSocketHandler } from '../handlers.js';
 import type { ListenerContext, ServerOptions } from '../listener-context.js';
@@ -48,7 +50,6 @@ export class HttpExchange implements Exchange, InboundSource {
 
   constructor(
     private readonly host: ExchangeHost,
-    private readonly app: TemplatedApp,
     private readonly res: HttpResponse,
     req: HttpRequest,
     /** The headers of every response. */
@@ -61,7 +62,7 @@ export class HttpExchange implements Exchange, InboundSource {
     this.query = req.getQuery() ?? '';
     this.ip = client.ip;
     this.remoteAddress = endpointText(client);
-    this.isProxied = !proxies.none && proxies.trusts(ipOfBytes(new Uint8Array(res.getRemoteAddress())));
+    this.isProxied = !proxies.none && proxies.trusts(engine().peerOf(res).ip);
     req.forEach((name, value) => {
       const before = this.headers.get(name);
       this.headers.set(name, before === undefined ? value : `${before}, ${value}`);
@@ -150,7 +151,7 @@ export class HttpExchange implements Exchange, InboundSource {
     if (this.isOver || this.host.isUnavailable(this.remoteAddress)) return null;
     const id = options.newClientId();
     const remove = remover(connections, id);
-    this.held = new HeldRequest(id, this.remoteAddress, this.app, this.res, shared, () => {
+    this.held = new HeldRequest(id, this.remoteAddress, this.res, shared, () => {
       this.isOver = true;
       remove();
       events.closed();

@@ -7,10 +7,11 @@
  * unchecked. After MAX_UNCHECKED_BYTES of them, every response gets a body and is checked for CHECK_ALL_MS, which closes
  * all connections that have a backlog.
  */
-import type { HttpResponse } from 'uWebSockets.js';
+
 import { STATUS_CODES } from 'node:http';
 import type { Clock } from '../../core/ports.js';
 import type { BufferedConnection, SharedBudget } from '../../flow-control/outbound-budget.js';
+import type { HttpResponse } from '../engine/types.js';
 import type { Reply } from '../exchange.js';
 import type { OutputPacer } from '../output-pacer.js';
 import type { WriteBatcher } from '../write-batcher.js';

@@ -1,8 +1,8 @@
 /** Headers of plain HTTP responses. */
 
-import type { HttpRequest } from 'uWebSockets.js';
 import type { ServerConfig } from '../../config/schema.js';
 import { RETRY_AFTER_SECONDS } from '../../flow-control/admission.js';
+import type { HttpRequest } from '../engine/types.js';
 
 export type HeaderList = readonly (readonly [string, string])[];
 

@@ -2,9 +2,10 @@
  * Refuses a stream for a temporary reason, with a response that its client retries. The socket must not simply be closed: a
  * proxy would respond with 502, which ends an EventSource, and nginx would stop using the node for all clients.
  */
-import type { HttpRequest, HttpResponse } from 'uWebSockets.js';
+
 import type { Random } from '../../core/ports.js';
 import { RETRY_AFTER_SECONDS } from '../../flow-control/admission.js';
+import type { HttpRequest, HttpResponse } from '../engine/types.js';
 import type { Responder } from './responder.js';
 import { type HeaderList, RETRY_AFTER } from './response-headers.js';
 

@@ -2,11 +2,12 @@
  * A receive-only client on a streaming HTTP response. A slow client is always disconnected, regardless of
  * `slowConsumerPolicy`, because it can reconnect and recover the missed messages.
  */
-import type { HttpResponse, TemplatedApp } from 'uWebSockets.js';
+
 import type { FramedConnection, SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
 import { ClientConnection } from '../client-connection.js';
 import { type CloseReason, SLOW_CONSUMER } from '../close-reasons.js';
+import type { HttpResponse } from '../engine/types.js';
 import type { WebSocketHandler } from '../handlers.js';
 import type { ListenerContext } from '../listener-context.js';
 import type { RetryLater } from './retry-later.js';
@@ -22,7 +23,6 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   constructor(
     id: string,
     remoteAddress: string,
-    readonly app: TemplatedApp,
     res: HttpResponse,
     shared: ListenerContext<WebSocketHandler>,
     private readonly onClosed: () => void,

@@ -1,11 +1,17 @@
 /** A long-lived HTTP response that is written in chunks, with backpressure. */
-import type { HttpResponse } from 'uWebSockets.js';
+
 import { retainedBytes } from '../../runtime/retained.js';
+import type { HttpResponse } from '../engine/types.js';
 import type { OutputPacer } from '../output-pacer.js';
 import type { WriteBatcher } from '../write-batcher.js';
 
-/** Maximum size of one write. The socket copies whatever the kernel does not accept. */
-const WRITE_BYTES = 65_536;
+/**
+ * Maximum size of one write. With its chunk header, it must fit into the 16 KiB cork buffer of uWebSockets.js. Release 20.51
+ * discards a write that overflows this buffer if the kernel does not accept the bytes before it.
+ */
+const WRITE_BYTES = 16_384 - 32;
+/** The first write shares the cork buffer with the response headers. */
+const FIRST_WRITE_BYTES = 4096;
 /** Smaller chunks are charged to every response that holds them. */
 const MIN_SHARED_BYTES = 4096;
 
@@ -60,14 +66,16 @@ export class StreamingResponse {
     this.phase = 'begun';
     this.res.cork(() => {
       for (const [name, value] of head) this.res.writeHeader(name, value);
-      this.write();
+      if (this.queue.length > 0) this.writeChunk(FIRST_WRITE_BYTES);
     });
+    // The rest waits, because the socket stays corked while its request is being handled.
+    if (this.queue.length > 0) this.batcher.atEnd(() => this.flush());
+    this.onWrite();
   }
 
   /** Called by WriteBatcher. */
   flush(): void {
-    if (this.phase === 'begun' && this.unflushedBytes === 0 && this.queue.length > 0 && this.mayWrite())
-      this.res.cork(() => this.write());
+    if (this.phase === 'begun' && this.unflushedBytes === 0 && this.queue.length > 0 && this.mayWrite()) this.write();
   }
 
   /** Returns false, and schedules a flush, if the node has written enough in this tick. */
@@ -85,23 +93,27 @@ export class StreamingResponse {
 
   private write(): void {
     while (this.queue.length > 0 && this.unflushedBytes === 0) {
-      const bytes = this.takeWrite();
-      this.pacer?.count(bytes.length);
-      if (!this.res.write(bytes)) this.unflushedBytes = bytes.length;
-      else if (this.queue.length > 0 && !this.mayWrite()) break;
+      this.res.cork(() => this.writeChunk(WRITE_BYTES));
+      if (this.unflushedBytes === 0 && this.queue.length > 0 && !this.mayWrite()) break;
     }
     this.onWrite();
   }
 
-  /** Removes up to WRITE_BYTES from the queue. */
-  private takeWrite(): Buffer {
+  private writeChunk(maxBytes: number): void {
+    const bytes = this.takeWrite(maxBytes);
+    this.pacer?.count(bytes.length);
+    if (!this.res.write(bytes)) this.unflushedBytes = bytes.length;
+  }
+
+  /** Removes up to `maxBytes` from the queue. */
+  private takeWrite(maxBytes: number): Buffer {
     const parts: Buffer[] = [];
     let count = 0;
     let bytes = 0;
-    while (count < this.queue.length && bytes < WRITE_BYTES) {
+    while (count < this.queue.length && bytes < maxBytes) {
       const chunk = this.queue[count];
       const start = this.writtenOfFirst;
-      const end = Math.min(chunk.length, start + WRITE_BYTES - bytes);
+      const end = Math.min(chunk.length, start + maxBytes - bytes);
       parts.push(end - start === chunk.length ? chunk : chunk.subarray(start, end));
       bytes += end - start;
       this.writtenOfFirst = end === chunk.length ? 0 : end;
@@ -134,12 +146,10 @@ export class StreamingResponse {
    */
   end(): void {
     this.phase = 'ending';
-    this.res.cork(() => {
-      if (this.unflushedBytes === 0) this.write();
-      // With the close flag, uWebSockets.js would write a header into the last chunk. `Connection: close` makes the
-      // client close instead.
-      if (this.unflushedBytes === 0) this.res.end();
-    });
+    if (this.unflushedBytes === 0) this.write();
+    // With the close flag, uWebSockets.js would write a header into the last chunk. `Connection: close` makes the
+    // client close instead.
+    if (this.unflushedBytes === 0) this.res.cork(() => this.res.end());
   }
 
   /** Aborts the connection, which the client sees as a network error. */

@@ -2,11 +2,12 @@
  * An SSE client. It receives text only and reconnects with its last event ID. Events are buffered until all its
  * subscriptions are registered in the cluster.
  */
-import type { HttpResponse, TemplatedApp } from 'uWebSockets.js';
+
 import type { SendOutcome } from '../../core/connection.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import type { Message, Position, SubscriptionEnd } from '../../core/message.js';
 import type { CloseReason } from '../close-reasons.js';
+import type { HttpResponse } from '../engine/types.js';
 import type { WebSocketHandler } from '../handlers.js';
 import { StreamConnection } from '../http/stream-connection.js';
 import type { ListenerContext } from '../listener-context.js';
@@ -21,7 +22,6 @@ export class SseConnection extends StreamConnection {
   constructor(
     id: string,
     remoteAddress: string,
-    app: TemplatedApp,
     readonly request: EventRequest,
     private readonly maxIdLength: number,
     res: HttpResponse,
@@ -29,7 +29,7 @@ export class SseConnection extends StreamConnection {
     private readonly events: MessageEvents,
     gone: () => void,
   ) {
-    super(id, remoteAddress, app, res, shared, gone);
+    super(id, remoteAddress, res, shared, gone);
     const { channels, places } = request;
     this.positions = Array.isArray(places) ? [...places] : channels.map(() => null);
   }

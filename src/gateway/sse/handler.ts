@@ -1,9 +1,10 @@
 /** Serves `GET /sse` on a WebSocket listener, authorized by the script's `on_sse`. */
-import type { HttpRequest, HttpResponse, TemplatedApp } from 'uWebSockets.js';
+
 import { isAMap } from '../../core/map.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import { SUBSCRIBE_ERRORS } from '../../core/subscription-kind.js';
 import { endpointText } from '../../net/address.js';
+import type { HttpRequest, HttpResponse } from '../engine/types.js';
 import type { HandshakeOutcome, WebSocketHandler } from '../handlers.js';
 import { corsHeaders, type HeaderList, preflightHeaders, STREAM_HEADERS } from '../http/response-headers.js';
 import { FULL_OR_DRAINING, isEventSource, retryByEmptyStream } from '../http/retry-later.js';
@@ -31,7 +32,7 @@ export class SseHandler {
     private readonly isUnavailable: (address: string) => boolean,
   ) {}
 
-  serve(app: TemplatedApp, res: HttpResponse, req: HttpRequest): void {
+  serve(res: HttpResponse, req: HttpRequest): void {
     const { config, newClientId, proxies } = this.options;
     const remoteAddress = endpointText(remoteOf(res, req, proxies));
     const refuse = (refusal: HttpRejection, head: HeaderList): void => {
@@ -58,7 +59,6 @@ export class SseHandler {
     const stream = new SseConnection(
       id,
       remoteAddress,
-      app,
       eventRequest,
       maxIdLength,
       res,

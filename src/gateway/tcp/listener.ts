@@ -1,11 +1,10 @@
 /** A TCP or TLS listener on node:net whose protocol is implemented in Lua. */
-import { createServer, type ListenOptions, type Server, type Socket } from 'node:net';
+import { createServer, type Server, type Socket } from 'node:net';
 import type { ServerConfig } from '../../config/schema.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import type { Cancel } from '../../core/ports.js';
-import { MeshError } from '../../errors.js';
 import { type Endpoint, endpointText, remoteEndpoint } from '../../net/address.js';
-import { KEEP_ALIVE_MS, openServer } from '../../net/listen.js';
+import { KEEP_ALIVE_MS, openServer, sharedPortOptions } from '../../net/listen.js';
 import { awaitProxyHeader } from '../../net/proxy-protocol.js';
 import { type PortCertificate, readCertificate, wrapTls } from '../../net/tls.js';
 import { isOutOfDescriptors } from '../../runtime/file-descriptors.js';
@@ -13,12 +12,6 @@ import type { TcpHandler } from '../handlers.js';
 import { sweepIdle } from '../idle-timeout.js';
 import { ListenerContext, type ServerOptions } from '../listener-context.js';
 import { TcpConnection } from './connection.js';
-
-/** The first Node.js version that supports `reusePort`. */
-const REUSE_PORT_VERSION = [22, 12];
-
-/** `reusePort` is missing from the installed Node.js type definitions. */
-const SHARED: ListenOptions & { readonly reusePort: boolean } = { reusePort: true };
 
 /** `allowHalfOpen` lets a client receive responses after a half-close. */
 const SETTINGS = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
@@ -68,13 +61,8 @@ export class TcpListener {
   async open(): Promise<void> {
     const { bind } = this.config;
     const { share, log } = this.options;
-    if (share && !canShare()) {
-      throw new MeshError(
-        'invalid_argument',
-        `cannot share port ${this.port} on ${bind} between processes: TCP listeners with --workers need Node.js ${REUSE_PORT_VERSION.join('.')} or later, found ${process.versions.node}`,
-      );
-    }
-    this.port = await openServer(this.server, bind, this.port, share ? SHARED : {});
+    const shared = share ? sharedPortOptions(bind, this.port, 'TCP listeners') : {};
+    this.port = await openServer(this.server, bind, this.port, shared);
     this.server.on('error', (error) => log.error('TCP listener failed', { port: this.port, error }));
   }
 
@@ -177,9 +165,4 @@ export class TcpListener {
     for (const connection of this.connections.values()) connection.cut();
     for (const socket of this.pending) socket.destroy();
   }
-}
-
-function canShare(): boolean {
-  const [major, minor] = process.versions.node.split('.').map(Number);
-  return major > REUSE_PORT_VERSION[0] || (major === REUSE_PORT_VERSION[0] && minor >= REUSE_PORT_VERSION[1]);
 }

@@ -6,7 +6,6 @@
  * closed with code 1008.
  */
 
-import type { TemplatedApp, WebSocket } from 'uWebSockets.js';
 import type { FramedConnection, SendOutcome } from '../../core/connection.js';
 import type { Message } from '../../core/message.js';
 import { type ReceiptLink, ReplayWindow } from '../../core/replay-window.js';
@@ -24,10 +23,11 @@ import {
   TOO_LARGE,
   TOO_MANY_PINGS,
 } from '../close-reasons.js';
+import type { EngineSocket, FrameReceiver, SocketPauser, Topics } from '../engine/types.js';
 import type { Codec, MessageEncoder, WebSocketHandler } from '../handlers.js';
 import { InboundBuffer } from '../inbound-buffer.js';
 import type { ListenerContext } from '../listener-context.js';
-import type { SocketPauser, ThrottledSocket } from '../read-throttle.js';
+import type { ThrottledSocket } from '../read-throttle.js';
 import type { Compression } from './compression.js';
 
 /** Reading stops when this many messages or bytes are buffered. */
@@ -52,14 +52,9 @@ interface Queued {
   next: Queued | null;
 }
 
-/** The user data attached to each uWebSockets.js socket. */
-export interface SocketData {
-  readonly connection: WebSocketConnection;
-}
-
 export class WebSocketConnection
   extends ClientConnection<WebSocketHandler>
-  implements FramedConnection, ThrottledSocket, InboundSource, Schedulable, ReceiptLink
+  implements FramedConnection, FrameReceiver, ThrottledSocket, InboundSource, Schedulable, ReceiptLink
 {
   /** The adapter's codec, or null if messages are sent unchanged. */
   codec: Codec | null = null;
@@ -77,7 +72,7 @@ export class WebSocketConnection
   /** Number of subscribed native topics. If nonzero, direct sends must be ordered relative to topic messages. */
   topics = 0;
   /** Null before the upgrade and after the close. */
-  private ws: WebSocket<SocketData> | null = null;
+  private ws: EngineSocket | null = null;
   private inbound: InboundBuffer | null = null;
   /** Number of outstanding `pause` calls. Both an adapter and its script can pause a connection. */
   private pauses = 0;
@@ -92,8 +87,8 @@ export class WebSocketConnection
   constructor(
     id: string,
     remoteAddress: string,
-    /** The app that owns this connection's native topics. */
-    readonly app: TemplatedApp,
+    /** The namespace of this connection's topics. */
+    readonly app: Topics,
     shared: ListenerContext<WebSocketHandler>,
     readonly pauser: SocketPauser,
   ) {
@@ -112,7 +107,7 @@ export class WebSocketConnection
     return this.ws !== null && this.closeReason === null;
   }
 
-  get native(): WebSocket<unknown> | null {
+  get native(): EngineSocket | null {
     return this.ws;
   }
 
@@ -125,7 +120,7 @@ export class WebSocketConnection
     return this.ws?.getBufferedAmount() ?? 0;
   }
 
-  opened(ws: WebSocket<SocketData>): void {
+  opened(ws: EngineSocket | null): void {
     this.ws = ws;
     this.lastActivityTick = this.shared.tick;
     this.reportConnect();
@@ -300,17 +295,16 @@ export class WebSocketConnection
   }
 
   /** Handles a message from the client. */
-  received(message: ArrayBuffer, binary: boolean): void {
+  received(data: Uint8Array, binary: boolean): void {
     const { shared } = this;
     this.recordActivity();
-    if (this.compression?.admit(this.id, message.byteLength) === false) return this.rejectBurst();
+    if (this.compression?.admit(this.id, data.length) === false) return this.rejectBurst();
     if (this.closeReason !== null) return;
-    if (message.byteLength > shared.maxPayload) {
+    if (data.length > shared.maxPayload) {
       shared.recordClientDrop('too_large', this);
       return this.end({ ...TOO_LARGE, reason: `message too large: over ${shared.maxPayload} bytes` });
     }
     shared.countReceived();
-    const data = new Uint8Array(message);
     if (this.pauses > 0 || this.inbound !== null) this.buffer(data, binary);
     else if (!shared.inputThrottle.admits(data.length)) {
       this.buffer(data, binary);
@@ -413,13 +407,13 @@ export class WebSocketConnection
     if (pendingClose !== null) shared.script.closed(this, pendingClose.error);
   }
 
-  /** Handles a ping, which uWebSockets.js has already answered. Unread pongs count toward the send buffer limit. */
+  /** Handles a ping, which the engine has already answered. Unread pongs count toward the send buffer limit. */
   pinged(): void {
     this.countControlFrame();
     if (this.isOpen && !this.fits(0)) this.closeSlow();
   }
 
-  ponged(payload: ArrayBuffer): void {
+  ponged(payload: Uint8Array): void {
     if (this.window?.confirm(Number(Buffer.from(payload).toString()))) this.recordActivity();
     else this.countControlFrame();
   }

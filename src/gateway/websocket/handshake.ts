@@ -1,37 +1,24 @@
 /** Validates, accepts and rejects WebSocket upgrade requests. */
 
-import type { HttpRequest, HttpResponse, us_socket_context_t } from 'uWebSockets.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { HandshakeRequest } from '../../core/connection.js';
-import { type Endpoint, ipOfBytes } from '../../net/address.js';
+import type { Endpoint } from '../../net/address.js';
 import { matchesOrigin } from '../../net/origins.js';
 import type { TrustedProxies } from '../../net/trusted-proxies.js';
+import { engine } from '../engine/select.js';
+import type { HttpRequest, HttpResponse, Upgrade } from '../engine/types.js';
 import type { HandshakeOutcome } from '../handlers.js';
 import { RETRY_AFTER } from '../http/response-headers.js';
 import { selectOffer } from './compression.js';
-import type { SocketData, WebSocketConnection } from './connection.js';
-
-/** Methods that only the newer uWebSockets.js release has. With the older release, the port is reported as 0. */
-interface RemotePorts {
-  getRemotePort?(): number;
-  getProxiedRemotePort?(): number;
-}
+import type { WebSocketConnection } from './connection.js';
 
 /** Returns the client's address: the socket's peer, or the address that a trusted proxy reports. */
 export function remoteOf(res: HttpResponse, req: HttpRequest, proxies: TrustedProxies): Endpoint {
-  const ported = res as RemotePorts;
-  const peer = { ip: ipOfBytes(new Uint8Array(res.getRemoteAddress())), port: ported.getRemotePort?.() ?? 0 };
+  const peer = engine().peerOf(res);
   if (!proxies.trusts(peer.ip)) return peer;
-  // uWebSockets.js parses PROXY protocol v2. The address is empty if there was no header.
-  const named = new Uint8Array(res.getProxiedRemoteAddress());
-  const proxied =
-    named.length > 0 ? { ip: ipOfBytes(named), port: swapped(ported.getProxiedRemotePort?.() ?? 0) } : peer;
   const headers = { xForwardedFor: joined(req, 'x-forwarded-for'), forwarded: joined(req, 'forwarded') };
-  return proxies.clientOf(proxied, headers);
+  return proxies.clientOf(engine().proxiedOf(res) ?? peer, headers);
 }
-
-/** Swaps the bytes of a proxied port, which uWebSockets.js returns in network byte order. */
-const swapped = (port: number): number => ((port & 0xff) << 8) | (port >> 8);
 
 /** Returns all values of a header, joined with commas. */
 function joined(req: HttpRequest, name: string): string {
@@ -119,7 +106,7 @@ export function requestOf(req: HttpRequest, remoteAddress: string): HandshakeReq
   req.forEach((name, value) => headers.push([name, value]));
   const query = req.getQuery();
   return {
-    method: req.getCaseSensitiveMethod().toUpperCase(),
+    method: req.getMethod().toUpperCase(),
     requestUri: query ? `${req.getUrl()}?${query}` : req.getUrl(),
     serverProtocol: 'HTTP/1.1',
     host: req.getHeader('host'),
@@ -129,37 +116,20 @@ export function requestOf(req: HttpRequest, remoteAddress: string): HandshakeReq
 }
 
 /**
- * Works around a use-after-free in release 20.51 (uWebSockets pull request 1929). After an upgrade, `cork` reads the
- * freed response state and may close the new socket. Allocating a buffer of the same size reclaims that memory and
- * fills it with "response pending". Any earlier allocation, even for compiling a function, could take the memory first,
- * so `opened` runs afterwards. Only built-in functions may run until then, because V8 can compile code whenever a
- * JavaScript function is called. The second buffer must not be zero-filled, so it is a copy of `PENDING_STATE`.
- *
- * The order of the two buffers matters. If glibc's per-thread cache is full, only a zero-filled allocation gets the
- * memory, and it must do so before a large allocation writes pointers there. Otherwise the memory goes to the second
- * buffer or to V8's record of the first one, whose bytes at that position are zero.
- */
-const STATE_BYTES = 72;
-const RESPONSE_PENDING = 0x08;
-const PENDING_STATE = new Uint8Array(STATE_BYTES).fill(RESPONSE_PENDING);
-
-/**
  * An upgrade request that is waiting for the handler's decision. It copies the headers it needs, because the request
  * object expires.
  */
 export class Handshake {
   private over = false;
-  private readonly key: string;
   private readonly extensions: string;
 
   constructor(
     readonly connection: WebSocketConnection,
     private readonly res: HttpResponse,
     req: HttpRequest,
-    private readonly context: us_socket_context_t,
+    private readonly upgrade: Upgrade<WebSocketConnection>,
     private readonly callbacks: { over(handshake: Handshake): void; opened(): void },
   ) {
-    this.key = req.getHeader('sec-websocket-key');
     const { compression } = connection.shared;
     this.extensions = compression === null ? '' : selectOffer(req.getHeader('sec-websocket-extensions'));
     if (this.extensions !== '') connection.compression = compression;
@@ -178,18 +148,13 @@ export class Handshake {
       this.connection.shared.refused(this.connection.remoteAddress, decision, this.connection);
       return this.connection.shared.responder.refuse(res, decision.status, decision.body);
     }
-    const attached: SocketData = { connection: this.connection };
     const { protocol = '', codec = null, first } = decision;
     this.connection.codec = codec;
-    this.connection.pauser.prime(res);
-    const reclaimed: Uint8Array[] = [];
-    res.cork(() => {
-      res.upgrade(attached, this.key, protocol, this.extensions, this.context);
-      reclaimed.push(new Uint8Array(STATE_BYTES).fill(RESPONSE_PENDING));
-      reclaimed.push(new Uint8Array(PENDING_STATE));
-    });
-    reclaimed.length = 0;
-    this.callbacks.opened();
+    const socket = this.upgrade(this.connection, protocol, this.extensions);
+    if (socket !== null) this.callbacks.opened();
+    this.connection.opened(socket);
+    // The handler has accepted the client, so it expects a close.
+    if (socket === null) return this.connection.shared.batcher.atEnd(() => this.connection.closed(1006, ''));
     this.connection.shared.script.opened?.(this.connection);
     if (first !== undefined) this.connection.shared.script.message(this.connection, first, false);
   }

@@ -1,8 +1,7 @@
 /**
  * Limits the sockets of a WebSocket listener from the moment they are accepted. A socket that sends nothing never becomes
- * a client, but it holds a file descriptor until uWebSockets.js times it out.
+ * a client, but it holds a file descriptor until the engine times it out.
  */
-import type { HttpResponse } from 'uWebSockets.js';
 import { recordDrop } from '../../core/drop-reasons.js';
 import type { Log, Meter } from '../../core/ports.js';
 import { isOutOfDescriptors } from '../../runtime/file-descriptors.js';
@@ -20,17 +19,16 @@ export class SocketGate {
     private readonly reporter: { readonly log: Log; readonly meter: Meter },
   ) {}
 
-  /** The app's filter. `change` is 1 for an accepted socket, and -1 for a closed one that was never upgraded. */
-  filter(res: HttpResponse, change: number): void {
-    this.open += change;
-    if (change < 0) return;
+  /** Counts an accepted socket. Returns false if it must be closed. */
+  opened(): boolean {
+    this.open++;
     const isFull = this.open > this.maxConnections * (1 + SPARE_SHARE) + SPARE_SOCKETS;
-    if (!isFull && !isOutOfDescriptors('clients')) return;
+    if (!isFull && !isOutOfDescriptors('clients')) return true;
     recordDrop(this.reporter, isFull ? 'connection_limit' : 'no_descriptors', { port: this.port() });
-    res.close();
+    return false;
   }
 
-  webSocketClosed(): void {
+  closed(): void {
     this.open--;
   }
 }

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import t, { type Test } from 'tap';
 import type { HttpRoute } from '../../../src/gateway/handlers.js';
+import { IS_FALLBACK } from '../../engine.js';
 import { until } from '../../until.js';
 import { CONFIG, dial, setup, turn } from '../harness.js';
 
@@ -75,7 +76,9 @@ t.test('Responder: closes a connection that pipelines more than 500 requests in 
   socket.write('GET /empty HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(900));
   await once(socket, 'close').catch(() => {});
   await turn();
-  t.equal(counts.get('messages_received_total:websocket'), 501);
+  const handled = counts.get('messages_received_total:websocket');
+  // The fallback reaches its limit for unsent responses first.
+  t.ok(IS_FALLBACK ? handled > 50 && handled < 501 : handled === 501, `${handled} requests`);
 });
 
 t.test('StreamingResponse: a stream that closes with a backlog ends after the client has read it', async (t) => {

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import { constants, deflateRawSync } from 'node:zlib';
 import t from 'tap';
 import type { WebSocket } from 'ws';
+import { NEEDS_UWS } from '../../engine.js';
 import { frame, upgrade } from '../../raw-web-socket.js';
 import { Client, dial, serving, TestAudience } from '../harness.js';
 
@@ -19,7 +20,7 @@ async function nextOnWire(client: Client, cause: () => void): Promise<{ text: st
   return { text, bytes: socketOf(client).bytesRead - before };
 }
 
-t.test('Compression: is negotiated only if the listener enables it and can honor the offer', async (t) => {
+t.test('Compression: is negotiated only if the listener enables it and can honor the offer', NEEDS_UWS, async (t) => {
   const accepted = 'permessage-deflate; client_no_context_takeover; server_no_context_takeover';
   const [on, off] = [await serving(t, ON), await serving(t)];
   for (const [port, offer, expected] of [
@@ -38,35 +39,39 @@ t.test('Compression: is negotiated only if the listener enables it and can honor
   }
 });
 
-t.test('Compression: applies from compressionMinBytes, to clients that offered it, on every send path', async (t) => {
-  const { port, script, gateway } = await serving(t, { ...ON, compressionMinBytes: 300 });
-  const clients: Client[] = [];
-  const [small, large] = [new TestAudience('small', gateway), new TestAudience('large', gateway)];
-  for (let i = 0; i < 8; i++) {
-    clients.push(await Client.open(port, '/', { perMessageDeflate: i !== 1 }));
-    const { connection } = await script.handshakes.next();
-    if (i < 2) small.join(connection);
-    large.join(connection);
-  }
-  const [offering, plain] = clients;
-  for (const audience of [small, large]) {
-    for (const length of [299, 300, 20_000]) {
-      const text = 'a'.repeat(length);
-      const other = nextOnWire(plain, () => {});
-      const sent = await nextOnWire(offering, () => audience.publish(text));
-      t.equal(sent.text, text);
-      t.equal(sent.bytes < 100, length >= 300, `${length} bytes to the ${audience.channel} channel`);
-      t.strictSame(await other, { text, bytes: length + 4 });
+t.test(
+  'Compression: applies from compressionMinBytes, to clients that offered it, on every send path',
+  NEEDS_UWS,
+  async (t) => {
+    const { port, script, gateway } = await serving(t, { ...ON, compressionMinBytes: 300 });
+    const clients: Client[] = [];
+    const [small, large] = [new TestAudience('small', gateway), new TestAudience('large', gateway)];
+    for (let i = 0; i < 8; i++) {
+      clients.push(await Client.open(port, '/', { perMessageDeflate: i !== 1 }));
+      const { connection } = await script.handshakes.next();
+      if (i < 2) small.join(connection);
+      large.join(connection);
     }
-  }
-  script.message = (connection, data, binary) => void connection.send(data, binary);
-  const text = 'echo '.repeat(2000);
-  const echo = await nextOnWire(offering, () => offering.socket.send(text));
-  t.equal(echo.text, text);
-  t.ok(echo.bytes < 100, 'a reply is compressed');
-});
+    const [offering, plain] = clients;
+    for (const audience of [small, large]) {
+      for (const length of [299, 300, 20_000]) {
+        const text = 'a'.repeat(length);
+        const other = nextOnWire(plain, () => {});
+        const sent = await nextOnWire(offering, () => audience.publish(text));
+        t.equal(sent.text, text);
+        t.equal(sent.bytes < 100, length >= 300, `${length} bytes to the ${audience.channel} channel`);
+        t.strictSame(await other, { text, bytes: length + 4 });
+      }
+    }
+    script.message = (connection, data, binary) => void connection.send(data, binary);
+    const text = 'echo '.repeat(2000);
+    const echo = await nextOnWire(offering, () => offering.socket.send(text));
+    t.equal(echo.text, text);
+    t.ok(echo.bytes < 100, 'a reply is compressed');
+  },
+);
 
-t.test('Compression: maxPayloadBytes limits the inflated size of a message', async (t) => {
+t.test('Compression: maxPayloadBytes limits the inflated size of a message', NEEDS_UWS, async (t) => {
   const { port, script, counts } = await serving(t, ON);
   for (const [length, code] of [
     [65_537, 1009],
@@ -84,7 +89,7 @@ t.test('Compression: maxPayloadBytes limits the inflated size of a message', asy
   t.equal(counts.get('drops_total:too_large'), 2);
 });
 
-t.test('Compression: closes a client whose small frames inflate to more than 16 MiB at once', async (t) => {
+t.test('Compression: closes a client whose small frames inflate to more than 16 MiB at once', NEEDS_UWS, async (t) => {
   const { port, script, counts } = await serving(t, ON);
   let handled = 0;
   script.message = () => void handled++;
@@ -99,19 +104,23 @@ t.test('Compression: closes a client whose small frames inflate to more than 16 
   t.equal(counts.get('drops_total:inflated_burst'), 1);
 });
 
-t.test('Compression: closes a client that sends corrupt data, or compressed data without negotiating', async (t) => {
-  const { port, script } = await serving(t, ON);
-  for (const perMessageDeflate of [true, false]) {
-    const client = await Client.open(port, '/', { perMessageDeflate });
-    socketOf(client).write(frame(COMPRESSED_TEXT, [0xff, 0xff, 0xff, 0xff]));
-    t.equal((await client.closed).code, 1006);
-  }
-  const client = await Client.open(port);
-  client.socket.send('b'.repeat(5000));
-  t.equal((await script.messages.next()).text, 'b'.repeat(5000), 'the shared decompressor still works');
-});
+t.test(
+  'Compression: closes a client that sends corrupt data, or compressed data without negotiating',
+  NEEDS_UWS,
+  async (t) => {
+    const { port, script } = await serving(t, ON);
+    for (const perMessageDeflate of [true, false]) {
+      const client = await Client.open(port, '/', { perMessageDeflate });
+      socketOf(client).write(frame(COMPRESSED_TEXT, [0xff, 0xff, 0xff, 0xff]));
+      t.equal((await client.closed).code, 1006);
+    }
+    const client = await Client.open(port);
+    client.socket.send('b'.repeat(5000));
+    t.equal((await script.messages.next()).text, 'b'.repeat(5000), 'the shared decompressor still works');
+  },
+);
 
-t.test('Compression: its CPU time counts toward the limit that throttles publishers', async (t) => {
+t.test('Compression: its CPU time counts toward the limit that throttles publishers', NEEDS_UWS, async (t) => {
   for (const compression of [false, true]) {
     const { port, script, gateway } = await serving(t, { compression });
     const audience = new TestAudience('c', gateway);

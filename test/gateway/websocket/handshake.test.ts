@@ -1,6 +1,7 @@
 /** Validation and authorization of raw WebSocket upgrade requests. */
 import { once } from 'node:events';
 import t from 'tap';
+import { IS_FALLBACK } from '../../engine.js';
 import { Client, dial } from '../harness.js';
 import { exchange, served } from '../served.js';
 
@@ -137,8 +138,9 @@ t.test('Handshake: accepts a forwarded client address only from a trusted proxy'
   ] as const) {
     await exchange(trusting.port, request, BYE);
     t.match(/addr (\S+)/.exec(trusting.logged().at(-1)!)?.[1], address);
-    await exchange(untrusting.port, request, BYE);
-    t.match(untrusting.logged().at(-1), /addr 127\.0\.0\.1:/);
+    const response = await exchange(untrusting.port, request, BYE);
+    if (IS_FALLBACK && Buffer.isBuffer(request)) t.equal(statusOf(response), 400);
+    else t.match(untrusting.logged().at(-1), /addr 127\.0\.0\.1:/);
   }
   const client = await Client.open(trusting.port, '/', { headers: { 'x-forwarded-for': '198.51.100.7' } });
   client.socket.send('who am I');

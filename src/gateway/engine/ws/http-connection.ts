@@ -1,0 +1,49 @@
+/** A connection of the ws engine that has not been upgraded, with its timeout. */
+import type { Socket } from 'node:net';
+import type { Cancel } from '../../../core/ports.js';
+import type { Endpoint } from '../../../net/address.js';
+import { setIoTimeout } from '../../../runtime/timers.js';
+
+/** The time that a client has to send a request's headers, to continue its body, or to read more of a response. */
+const TIMEOUT_MS = 10_000;
+
+export class HttpConnection {
+  /** The response that has not ended yet. */
+  pending: { aborted(): void } | null = null;
+  /** The approximate size of the ended responses that the operating system has not accepted yet. */
+  unsentBytes = 0;
+  private cancelTimeout: Cancel | null = null;
+
+  constructor(
+    readonly socket: Socket,
+    readonly peer: Endpoint,
+    readonly proxied: Endpoint | null,
+  ) {
+    socket.on('error', this.close).on('close', this.close);
+    this.startTimeout();
+  }
+
+  startTimeout(): void {
+    this.stopTimeout();
+    if (!this.socket.destroyed) this.cancelTimeout = setIoTimeout(TIMEOUT_MS, this.close);
+  }
+
+  stopTimeout(): void {
+    this.cancelTimeout?.();
+    this.cancelTimeout = null;
+  }
+
+  readonly close = (): void => {
+    const { pending } = this;
+    this.pending = null;
+    this.stopTimeout();
+    this.socket.destroy();
+    pending?.aborted();
+  };
+
+  /** Leaves the socket to a WebSocket. */
+  detach(): void {
+    this.stopTimeout();
+    this.socket.off('error', this.close).off('close', this.close).off('end', this.close);
+  }
+}

@@ -1,0 +1,158 @@
+/** The WebSockets and topics of the ws engine. The library parses the input and performs the closing handshake. */
+import type { Socket } from 'node:net';
+import { WebSocket } from 'ws';
+import { closeReason } from '../../../wire/text-encoding.js';
+import { ENGINE_CLOSE } from '../../close-reasons.js';
+import type { EngineSocket, FrameReceiver, Topics } from '../types.js';
+import { encodeFrame, FrameWriter, OPCODE } from './frame-writer.js';
+
+const NO_STATUS = 1005;
+const ABNORMAL_CLOSURE = 1006;
+
+/** The close reason for each error code of the library. Any other error is a malformed frame. */
+const REASONS: Readonly<Record<string, string>> = {
+  WS_ERR_UNSUPPORTED_MESSAGE_LENGTH: ENGINE_CLOSE.tooLarge,
+  WS_ERR_UNSUPPORTED_DATA_PAYLOAD_LENGTH: ENGINE_CLOSE.tooLarge,
+  WS_ERR_INVALID_UTF8: ENGINE_CLOSE.invalidUtf8,
+  WS_ERR_INVALID_CLOSE_CODE: ENGINE_CLOSE.invalidCloseCode,
+};
+
+const messageFrame = (data: Uint8Array, binary: boolean): Buffer =>
+  encodeFrame(binary ? OPCODE.binary : OPCODE.text, data);
+
+/** Emits 'closing' before it sends a close frame. The 'close' event can follow much later if the client does not read. */
+export class ClosingWebSocket extends WebSocket {
+  override close(code?: number, reason?: string | Buffer): void {
+    this.emit('closing', code ?? NO_STATUS, String(reason ?? ''));
+    super.close(code, reason);
+  }
+}
+
+export class WsTopics implements Topics {
+  private readonly members = new Map<string, Set<FrameWriter>>();
+  private readonly unflushed: FrameWriter[] = [];
+
+  add(topic: string, writer: FrameWriter): void {
+    this.members.set(topic, (this.members.get(topic) ?? new Set<FrameWriter>()).add(writer));
+  }
+
+  remove(topic: string, writer: FrameWriter): void {
+    const members = this.members.get(topic);
+    if (members?.delete(writer) && members.size === 0) this.members.delete(topic);
+  }
+
+  publish(topic: string, data: Uint8Array, binary: boolean): void {
+    this.broadcast(topic, messageFrame(data, binary), null);
+  }
+
+  /** Each member gets the frames of consecutive calls in one write. */
+  broadcast(topic: string, frame: Buffer, excluded: FrameWriter | null): void {
+    for (const writer of this.members.get(topic) ?? []) {
+      if (writer !== excluded && writer.add(frame) && this.unflushed.push(writer) === 1) process.nextTick(this.flush);
+    }
+  }
+
+  private readonly flush = (): void => {
+    for (const writer of this.unflushed.splice(0)) writer.flush();
+  };
+}
+
+export class WsSocket<Receiver extends FrameReceiver = FrameReceiver> implements EngineSocket {
+  private readonly writer: FrameWriter;
+  private subscribed: Set<string> | null = null;
+  private isCorked = false;
+  private isOpen = true;
+
+  constructor(
+    readonly webSocket: WebSocket,
+    private readonly socket: Socket,
+    private readonly topics: WsTopics,
+    private readonly receiver: Receiver,
+    private readonly onClosed: (receiver: Receiver, code: number, reason: string) => void,
+  ) {
+    this.writer = new FrameWriter(socket);
+    webSocket.on('message', (data: Buffer, binary) => {
+      // Receivers copy with `slice`, which would only create a view of a Buffer.
+      if (this.isOpen) receiver.received(new Uint8Array(data.buffer, data.byteOffset, data.length), binary);
+    });
+    webSocket.on('ping', (payload) => {
+      if (!this.isOpen) return;
+      this.write(encodeFrame(OPCODE.pong, payload));
+      receiver.pinged();
+    });
+    webSocket.on('pong', (payload) => this.isOpen && receiver.ponged(payload));
+    webSocket.on('error', ({ code = '' }: NodeJS.ErrnoException) =>
+      this.closed(ABNORMAL_CLOSURE, REASONS[code] ?? ENGINE_CLOSE.invalidFrame),
+    );
+    webSocket.on('closing', (code: number, reason: string) => {
+      this.writer.flush();
+      // If the cause is invalid input, the 'error' event reports it first.
+      process.nextTick(() => this.closed(code, reason));
+    });
+    const broken = (): void => void (this.isOpen && this.close());
+    webSocket.on('close', broken);
+    socket.on('end', broken);
+  }
+
+  send(data: Uint8Array, binary: boolean): number {
+    this.write(messageFrame(data, binary));
+    return this.writer.bufferedBytes === 0 ? 1 : 0;
+  }
+
+  ping(payload = ''): void {
+    this.write(encodeFrame(OPCODE.ping, Buffer.from(payload)));
+  }
+
+  private write(frame: Buffer): void {
+    if (this.webSocket.readyState !== WebSocket.OPEN) return;
+    this.writer.add(frame);
+    if (!this.isCorked) this.writer.flush();
+  }
+
+  cork(write: () => void): void {
+    this.isCorked = true;
+    write();
+    this.isCorked = false;
+    this.writer.flush();
+  }
+
+  getBufferedAmount(): number {
+    return this.writer.bufferedBytes;
+  }
+
+  subscribe(topic: string): void {
+    this.subscribed ??= new Set();
+    this.subscribed.add(topic);
+    this.topics.add(topic, this.writer);
+  }
+
+  unsubscribe(topic: string): void {
+    this.subscribed?.delete(topic);
+    this.topics.remove(topic, this.writer);
+  }
+
+  publish(topic: string, data: Uint8Array, binary: boolean): void {
+    this.topics.broadcast(topic, messageFrame(data, binary), this.writer);
+  }
+
+  end(code: number, reason: string): void {
+    this.writer.flushAll();
+    this.webSocket.close(code, closeReason(reason));
+    // Further input is discarded without parsing, because no limit applies to a closed connection.
+    this.socket.removeAllListeners('data').resume().end();
+    this.closed(code, reason);
+  }
+
+  close(): void {
+    this.webSocket.terminate();
+    this.closed(ABNORMAL_CLOSURE, '');
+  }
+
+  private closed(code: number, reason: string): void {
+    if (!this.isOpen) return;
+    this.isOpen = false;
+    this.writer.discard();
+    for (const topic of this.subscribed ?? []) this.unsubscribe(topic);
+    this.onClosed(this.receiver, code, reason);
+  }
+}
