@@ -75,6 +75,7 @@ export const CHANNEL_METHODS = {
     summary: 'Lists the channels that have subscribers on any node.',
     details: 'A user with `channels` patterns must pass a `prefix` or `match` that lies within them.',
     roles: ['read'],
+    allowsScripts: true,
     channels: ({ prefix, match }) => [match === '' ? `${prefix}*` : match],
     kind: 'read',
     params: z.strictObject({
@@ -109,6 +110,7 @@ export const CHANNEL_METHODS = {
     summary: "Shows where a channel's subscribers are, and how this node would route a publish to them.",
     details: ROUTE_REASONS,
     roles: ['read'],
+    allowsScripts: true,
     channels: ({ channel }) => [channel],
     kind: 'read',
     params: z.strictObject({ channel: channelName }),
@@ -127,6 +129,7 @@ export const CHANNEL_METHODS = {
     summary: 'Lists the busiest channels of the last 2 seconds.',
     details: 'Nodes measure traffic only while you poll this method, so the first response is empty.',
     roles: ['read'],
+    allowsScripts: true,
     kind: 'read',
     params: z.strictObject(pageByIndex),
     result: z.object({

@@ -60,6 +60,7 @@ const client = EXAMPLE_CLIENT;
 /** The parts of a declaration that the methods for one connection share. */
 const change = {
   roles: ['write'],
+  allowsScripts: true,
   kind: 'idempotent',
   effect: 'change',
   result: noResult,
@@ -86,6 +87,7 @@ export const CLIENT_METHODS = {
   'connections.send': method({
     summary: 'Sends a message to one client on any node.',
     roles: PUBLISHERS,
+    allowsScripts: true,
     kind: 'write',
     effect: 'send',
     params: z.strictObject({ client: clientId, ...payloadParams }).check(onePayload),
@@ -159,6 +161,7 @@ export const CLIENT_METHODS = {
     ...change,
     summary: 'Closes one connection, after the messages that you sent to it earlier.',
     roles: ['write', 'sessions'],
+    allowsScripts: true,
     kind: 'write',
     params: z.strictObject({ client: clientId, ...closing }),
     example: { params: { client, code: 4001, reason: 'please reload' }, result: {} },
@@ -169,6 +172,7 @@ export const CONNECTION_METHODS = {
   'connections.list': method({
     summary: 'Lists the client connections of all nodes.',
     roles: ['read', 'sessions'],
+    allowsScripts: true,
     kind: 'read',
     params: z.strictObject({ ...filter, cursor: cursorOf(/^[0-9]{0,20}$/), limit }),
     result: z.object({
@@ -208,6 +212,7 @@ export const CONNECTION_METHODS = {
     details:
       'At least one of `client`, `user`, `channel` and `address` is required. The clients can reconnect with their tokens, unless you [revoke](#tokensrevoke) them.',
     roles: ['write', 'sessions'],
+    allowsScripts: true,
     kind: 'write',
     effect: 'change',
     // A filter by node alone would close too many connections.

@@ -143,13 +143,20 @@ const NO_POSITION = 'The position is not in the channel.';
 /** The methods of a worker are not ordered on a WebSocket connection, because a pull can wait for minutes. */
 const working = {
   roles: CONSUMER_ROLES,
+  allowsScripts: true,
   channels: ofChannel,
   errors: {
     invalid_argument: 'A position is not in the channel or has not been pulled. Nothing changes in that case.',
     no_such_consumer: NO_CONSUMER,
   },
 } as const;
-const managing = { roles: ['write'], channels: ofChannel, kind: 'write', effect: 'change' } as const;
+const managing = {
+  roles: ['write'],
+  allowsScripts: true,
+  channels: ofChannel,
+  kind: 'write',
+  effect: 'change',
+} as const;
 
 const example = { channel: 'jobs', consumer: 'workers' };
 const lease = `${EXAMPLE_POSITION}.8gk3mz4w`;
@@ -259,6 +266,7 @@ export const CONSUMER_METHODS = {
     details:
       'A message also counts as acknowledged if the consumer has passed it because of a reset, a gap or a move to the dead-letter channel.',
     roles: READERS,
+    allowsScripts: true,
     channels: ofChannel,
     kind: 'read',
     params: z.strictObject({ ...anyConsumer, position: position.describe('The position of the message.') }),
@@ -272,6 +280,7 @@ export const CONSUMER_METHODS = {
   'consumers.list': method({
     summary: 'Lists consumers with their lag.',
     roles: READERS,
+    allowsScripts: true,
     channels: ({ channel, prefix }) => (channel !== '' ? [channel] : prefix !== '' ? [`${prefix}*`] : null),
     kind: 'read',
     params: z.strictObject({

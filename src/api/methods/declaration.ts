@@ -15,6 +15,8 @@ export interface Declaration<Params extends z.ZodObject = z.ZodObject, Result ex
   readonly details?: string;
   /** The caller needs one of these roles. */
   readonly roles: readonly Role[];
+  /** Whether Lua may call the method. Scripts have every role, so this is false if the method administers the cluster. */
+  readonly allowsScripts: boolean;
   /** Returns the roles of which the caller needs one more for these parameters, or null. */
   extraRoles?(params: z.output<Params>): readonly Role[] | null;
   /**

@@ -20,6 +20,7 @@ export const EVENT_METHODS = {
     summary: 'Lists recent [events](metrics.md#events) from all nodes.',
     details: 'An event that several nodes observed appears once.',
     roles: ['read'],
+    allowsScripts: false,
     kind: 'read',
     params: z.strictObject(pageByIndex),
     result: z.object({ events: z.array(event).describe('Newest first.'), nextCursor }),

@@ -51,6 +51,7 @@ const NOT_A_MAP = 'The channel is not a map.';
 
 const writing = {
   roles: PUBLISHERS,
+  allowsScripts: true,
   kind: 'write',
   effect: 'publish',
   channels,
@@ -117,6 +118,7 @@ export const MAP_METHODS = {
     summary: 'Deletes the replaced and removed values of a map from all nodes, and keeps its current ones.',
     details: 'A subscriber that reconnects with an earlier position receives the whole map.',
     roles: ['write'],
+    allowsScripts: true,
     channels,
     kind: 'idempotent',
     effect: 'change',
@@ -128,6 +130,7 @@ export const MAP_METHODS = {
   'map.get': method({
     summary: 'Reads a whole map, or one of its keys, at one position.',
     roles: READERS,
+    allowsScripts: true,
     channels,
     kind: 'read',
     params: z.strictObject({
@@ -163,6 +166,7 @@ export const MAP_ADMIN_METHODS = {
     details:
       '`storage.channels` lists durable maps. A user with `channels` patterns must pass a `prefix` or `match` that lies within them.',
     roles: ['read'],
+    allowsScripts: true,
     channels: ({ prefix, match }) => [match === '' ? `${prefix}*` : match],
     kind: 'read',
     params: z.strictObject({

@@ -86,6 +86,7 @@ export const NODE_METHODS = {
   'nodes.list': method({
     summary: 'Lists the members of the cluster as this node sees them.',
     roles: ['read'],
+    allowsScripts: false,
     kind: 'read',
     params: z.strictObject({
       gone: option.default(false).describe('Includes nodes that died or left within the last hour.'),
@@ -126,6 +127,7 @@ export const NODE_METHODS = {
   'links.list': method({
     summary: 'Lists the links between nodes.',
     roles: ['read'],
+    allowsScripts: false,
     kind: 'read',
     params: z.strictObject(pageByIndex),
     result: z.object({
@@ -143,6 +145,7 @@ export const NODE_METHODS = {
   version: method({
     summary: 'Returns the lumesh version and the name of the node.',
     roles: ['read'],
+    allowsScripts: false,
     channels: () => [],
     kind: 'read',
     params: noParams,

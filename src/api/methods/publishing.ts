@@ -128,7 +128,7 @@ const ERASERS: readonly Role[] = ['write'];
 export const rolesToPublish = ({ erases }: { readonly erases?: readonly string[] }): readonly Role[] =>
   erases === undefined ? PUBLISHERS : ERASERS;
 
-const common = { roles: PUBLISHERS, kind: 'write', effect: 'publish' } as const;
+const common = { roles: PUBLISHERS, allowsScripts: true, kind: 'write', effect: 'publish' } as const;
 const delivered = { delivered: 3, failed: 0, unconfirmed: [], position: null, duplicate: false };
 const RETRY = 'Retry with the same `idempotencyKey`.';
 

@@ -15,7 +15,13 @@ const queue = z
   })
   .meta({ title: 'Queue' });
 
-const common = { roles: ['read'], kind: 'write', needsConnection: true, result: noResult } as const;
+const common = {
+  roles: ['read'],
+  allowsScripts: false,
+  kind: 'write',
+  needsConnection: true,
+  result: noResult,
+} as const;
 
 export const QUEUE_READER_METHODS = {
   'queues.subscribe': method({
@@ -63,6 +69,7 @@ export const QUEUE_METHODS = {
   'queues.list': method({
     summary: 'Shows the state of each topic on each node.',
     roles: ['read'],
+    allowsScripts: true,
     kind: 'read',
     params: z.strictObject(pageByIndex),
     result: z.object({ queues: z.array(queue).describe('One item for each node and topic.'), nextCursor }),

@@ -62,6 +62,7 @@ export const READ_METHODS = {
     details:
       "Without `since`, the call returns the newest messages. A response holds at most 16 MB. If its last message is not at `position`, pass that message's position as `since` to read the next page. To page backward, pass the position of the oldest message as `before`, until a page is empty.",
     roles: READERS,
+    allowsScripts: true,
     channels: ({ channel }) => [channel],
     kind: 'read',
     params: z.strictObject({
@@ -104,6 +105,7 @@ export const READ_METHODS = {
     details:
       'Offsets continue, and subscriptions and consumers remain. A consumer that had not acknowledged the messages gets a gap.',
     roles: ['write'],
+    allowsScripts: true,
     channels: ({ channel }) => [channel],
     kind: 'write',
     effect: 'change',
@@ -119,6 +121,7 @@ export const READ_METHODS = {
     ...memberList,
     summary: 'Lists the members of a channel with [presence](../presence.md).',
     roles: READERS,
+    allowsScripts: true,
     channels: ({ channel }) => [channel],
     kind: 'read',
     params: z.strictObject({

@@ -35,6 +35,7 @@ export const REBALANCE_METHODS = {
       'Starts to close client connections on the nodes that have more than the mean, so that they reconnect to others.',
     details: 'The call returns at once. See [Rebalancing connections](../clustering.md#rebalancing-connections).',
     roles: ['write'],
+    allowsScripts: false,
     kind: 'write',
     effect: 'change',
     params: z.strictObject({
@@ -63,6 +64,7 @@ export const REBALANCE_METHODS = {
   'rebalance.status': method({
     summary: 'Reports the progress of a rebalance, whichever node runs it.',
     roles: ['read'],
+    allowsScripts: true,
     kind: 'read',
     params: noParams,
     result: status,
@@ -71,6 +73,7 @@ export const REBALANCE_METHODS = {
   'rebalance.stop': method({
     summary: 'Stops the running rebalance, if there is one.',
     roles: ['write'],
+    allowsScripts: false,
     kind: 'idempotent',
     effect: 'change',
     params: noParams,

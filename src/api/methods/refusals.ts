@@ -37,6 +37,7 @@ export const REFUSAL_METHODS = {
     summary: 'Lists the tokens, connections, subscribes and publishes of clients that any node refused recently.',
     details: '[Monitoring](../monitoring.md#refusals) explains the reasons and the limits.',
     roles: ['read'],
+    allowsScripts: true,
     kind: 'read',
     params: z.strictObject({
       user: textFilter('Matches the refusals of this user.'),

@@ -26,6 +26,7 @@ export const listSamples = method({
   summary: 'Returns the traffic of each node over the last 15 minutes.',
   details: 'Each node keeps its own samples in memory. The result omits nodes that do not respond.',
   roles: ['read'],
+  allowsScripts: false,
   kind: 'read',
   params: z.strictObject(pageByIndex),
   result: z.object({ nodes: z.array(nodeSamples).describe('The nodes, sorted by name.'), nextCursor }),

@@ -37,6 +37,7 @@ export const SCRIPT_METHODS = {
   'scripts.list': method({
     summary: "Shows the state of each listener's Lua script on each node.",
     roles: ['read'],
+    allowsScripts: false,
     kind: 'read',
     params: z.strictObject(pageByIndex),
     result: z.object({ scripts: z.array(script).describe('One item for each node and script.'), nextCursor }),

@@ -105,6 +105,7 @@ export const STORAGE_METHODS = {
   'storage.status': method({
     summary: 'Shows the state of [durable history](../durability.md) on each node.',
     roles: ['read'],
+    allowsScripts: false,
     kind: 'read',
     params: z.strictObject(pageByIndex),
     result: z.object({ nodes: z.array(report).describe('One item for each member.'), nextCursor }),
@@ -117,6 +118,7 @@ export const STORAGE_METHODS = {
     summary: 'Lists the durable channels that any node stores, including those without subscribers.',
     details: 'If the replicas of a channel differ, the result describes the replica with the most messages.',
     roles: ['read'],
+    allowsScripts: false,
     kind: 'read',
     params: z.strictObject(pageByName),
     result: channelList,
@@ -137,6 +139,7 @@ export const STORAGE_METHODS = {
     details:
       '[`lumesh storage backup`](cli.md#storage-backup) calls this method and then reads the snapshot in parts. The format of the snapshot is internal. A node has one snapshot at a time, and releases it after its last part, when another backup starts, or after 60 seconds without a read.',
     roles: ['write'],
+    allowsScripts: false,
     kind: 'write',
     effect: 'change',
     params: z.strictObject({ node: textFilter('The name of any node. The default is the responding node.') }),
@@ -151,6 +154,7 @@ export const STORAGE_METHODS = {
   'storage.backup.read': method({
     summary: 'Returns the next part of a snapshot.',
     roles: ['read'],
+    allowsScripts: false,
     kind: 'write',
     effect: 'change',
     params: z.strictObject({
@@ -169,6 +173,7 @@ export const STORAGE_METHODS = {
     details:
       'Without this request, the cluster waits for `storage.restartGraceSeconds`. No message is lost, and the node can still join again. See [Scale down](../durability.md#scale-down).',
     roles: ['write'],
+    allowsScripts: false,
     kind: 'write',
     effect: 'change',
     params: z.strictObject({
@@ -183,6 +188,7 @@ export const STORAGE_METHODS = {
     details:
       'This can lose acknowledged messages, so read [Forget a node](../storage-recovery.md#forget-a-node) first. The receiving node keeps the request in memory until it takes effect, so send all requests to the same node.',
     roles: ['write'],
+    allowsScripts: false,
     kind: 'write',
     effect: 'change',
     params: z.strictObject({

@@ -35,7 +35,13 @@ export const CONSUMER_ROLES = ['write', 'consume'] as const;
 
 const channel = text('The channel name.');
 const pattern = text('The matching pattern. Absent for a channel subscription.').optional();
-const common = { roles: READERS, kind: 'idempotent', effect: 'change', needsConnection: true } as const;
+const common = {
+  roles: READERS,
+  allowsScripts: false,
+  kind: 'idempotent',
+  effect: 'change',
+  needsConnection: true,
+} as const;
 /** Ending a subscription reveals nothing about a channel. */
 const ending = { ...common, channels: () => [], result: noResult };
 const errors = {

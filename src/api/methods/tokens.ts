@@ -50,7 +50,7 @@ const restored = z.object({ restored: flag('False if there was no such revocatio
 
 const list = z.object({ revocations: z.array(revocation).describe('Sorted by user ID.'), nextCursor });
 
-const changing = { roles: ['write', 'sessions'], kind: 'idempotent', effect: 'change' } as const;
+const changing = { roles: ['write', 'sessions'], allowsScripts: true, kind: 'idempotent', effect: 'change' } as const;
 const JOINING = 'The node is joining or leaving the cluster.';
 const example = { user: '1001', revokedAt: EXAMPLE_TIME, expiresAt: '2026-03-01T10:30:00.250Z' };
 
@@ -93,6 +93,7 @@ export const TOKEN_METHODS = {
   'tokens.revocations': method({
     summary: 'Lists the revocations that are in effect on the responding node.',
     roles: ['read', 'sessions'],
+    allowsScripts: true,
     kind: 'read',
     params: z.strictObject({ user: textFilter('Matches the revocations of this user.'), ...pageByName }),
     result: list,

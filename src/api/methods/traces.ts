@@ -40,7 +40,7 @@ export type TraceEvent = Infer<typeof event>;
 const remainingSeconds = count('Time until the trace ends.');
 
 /** A trace follows what individual users do, so reading one needs the same role as starting one. */
-const common = { roles: ['write'], effect: 'change' } as const;
+const common = { roles: ['write'], allowsScripts: false, effect: 'change' } as const;
 
 export const TRACE_METHODS = {
   'traces.start': method({

@@ -5,17 +5,10 @@ import { SCRIPT } from '../auth/request-guard.js';
 import type { Dispatcher, Endpoint, Respond } from '../dispatcher.js';
 import { tooLarge } from '../http/exchange.js';
 import { invalid, parseObject } from '../json.js';
-import { EVENT_METHODS } from '../methods/events.js';
-import { NODE_METHODS } from '../methods/nodes.js';
-import { SCRIPT_METHODS } from '../methods/scripts.js';
-import { STORAGE_METHODS } from '../methods/storage.js';
-import { TRACE_METHODS } from '../methods/traces.js';
 import { ENDPOINTS, noSuchMethod } from './endpoints.js';
 
 /** The parameters and the result are JSON text. `respond` is called once, possibly synchronously. */
 export type LocalCall = (method: string, params: string, respond: Respond, isCancelled: () => boolean) => void;
-
-const CLUSTER_METHODS = { ...NODE_METHODS, ...SCRIPT_METHODS, ...EVENT_METHODS, ...STORAGE_METHODS, ...TRACE_METHODS };
 
 export function createLocalCall(dispatcher: Dispatcher, { maxBodyBytes }: ApiConfig): LocalCall {
   return (name, json, respond, isCancelled) => {
@@ -32,9 +25,9 @@ export function createLocalCall(dispatcher: Dispatcher, { maxBodyBytes }: ApiCon
 function findEndpoint(name: string): Endpoint | MeshError {
   const endpoint = ENDPOINTS.get(name);
   if (endpoint === undefined) return noSuchMethod(name);
-  if (name in CLUSTER_METHODS)
-    return new MeshError('forbidden', `Lua cannot call ${name}, which administers the cluster; use the HTTP API`);
   if (endpoint.method.needsConnection)
     return new MeshError('no_such_method', `Lua cannot call ${name}, which needs a connection to the WebSocket API`);
+  if (!endpoint.method.allowsScripts)
+    return new MeshError('forbidden', `Lua cannot call ${name}, which administers the cluster; use the HTTP API`);
   return endpoint;
 }
