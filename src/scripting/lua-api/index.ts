@@ -11,6 +11,7 @@ import { json } from './json.js';
 import { jwt } from './jwt.js';
 import { log, print } from './log.js';
 import { map } from './map.js';
+import { mapUpdate } from './map-update.js';
 import { mesh } from './mesh.js';
 import type { ModuleFactory } from './module.js';
 import { os } from './os.js';
@@ -42,6 +43,7 @@ export function library(options: ScriptOptions, host: ScriptHost, scriptAccess: 
     access(scriptAccess, host),
     mesh(host),
     map(host, scriptAccess.listener),
+    mapUpdate(host),
     presence(host),
     queue(host),
     api(host),

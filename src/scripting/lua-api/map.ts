@@ -13,6 +13,7 @@ import {
   type MapWriteOutcome,
   notAMap,
 } from '../../core/map.js';
+import type { Position } from '../../core/message.js';
 import type { ScriptConnection, ScriptHost } from '../host.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
 import { isBinary, isText, NOT_UTF8 } from './connection.js';
@@ -25,13 +26,12 @@ type WriteArguments = readonly [MapWrite, Options] | string;
 
 type KeyWrite = Exclude<MapWrite, { op: 'clear' }>;
 
-const KEY_NOT_UTF8 = 'a key must be UTF-8';
+export const KEY_NOT_UTF8 = 'a key must be UTF-8';
 
 export function map(host: ScriptHost, access: ClientAccess): ModuleFactory {
   return (module) => {
     const { stack, wait } = module;
     return {
-      lua: 'map',
       functions: {
         'mix.map.set': writing(module, host, access, readSet),
         'mix.map.remove': writing(module, host, access, readRemove),
@@ -57,7 +57,7 @@ export function map(host: ScriptHost, access: ClientAccess): ModuleFactory {
   };
 }
 
-const channelProblem = (stack: Stack, L: number): string | null =>
+export const channelProblem = (stack: Stack, L: number): string | null =>
   isText(stack.checkBytes(L, 1)) ? validateChannelName(stack.checkText(L, 1)) : NOT_UTF8_CHANNEL;
 
 function writing(
@@ -132,15 +132,19 @@ function readRemove(stack: Stack, L: number): WriteArguments {
 const pushFailure = (stack: Stack, L: number, { reason, problem }: MapFailure): number =>
   stack.pushFailure(L, problem) + pushFailureCode(stack, L, reason);
 
-function pushOutcome(stack: Stack, L: number, outcome: MapWriteOutcome): number {
+export function pushOutcome(stack: Stack, L: number, outcome: MapWriteOutcome): number {
   if (!outcome.ok)
     return pushFailure(stack, L, outcome) + stack.pushTextOrNil(L, outcome.isUnknown ? 'unknown' : 'refused');
-  const duplicate = outcome.suppressed === 'duplicate';
-  const reason = duplicate ? null : outcome.suppressed;
+  return pushWriteResult(stack, L, outcome.position, outcome.suppressed);
+}
+
+export function pushWriteResult(stack: Stack, L: number, position: Position, suppressed: string | null): 1 {
+  const duplicate = suppressed === 'duplicate';
+  const reason = duplicate ? null : suppressed;
   const result = new Map<string, TableValue>([
     ['applied', reason === null],
     ['duplicate', duplicate],
-    ['position', formatPosition(outcome.position)],
+    ['position', formatPosition(position)],
   ]);
   pushTable(stack, L, reason === null ? result : result.set('reason', reason));
   return 1;
