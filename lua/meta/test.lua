@@ -66,6 +66,26 @@ function t:token(options) end
 ---@return integer
 function t:publish(channel, data, options) end
 
+---Waits in real time.
+---@param seconds number
+function t:wait(seconds) end
+
+---Moves the scripts' clocks forward, and runs the timers and deadlines that become due.
+---@param seconds number
+function t:advance(seconds) end
+
+---Reloads the scripts of one node, or of all nodes.
+---@param node? integer
+function t:reload(node) end
+
+---Shuts a node down gracefully.
+---@param node integer
+function t:stop(node) end
+
+---Stops a node as a crash does, and waits until the other nodes have noticed.
+---@param node integer
+function t:kill(node) end
+
 ---Asserts that two values are deeply equal.
 ---@param actual any
 ---@param expected any

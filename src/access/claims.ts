@@ -16,6 +16,8 @@ const DISCARDED = Symbol('discarded claim');
 /** A connection keeps this many characters of claims that no rule uses, so that most new rules can apply to it. */
 const SPARE_LENGTH = 256;
 
+const incomplete = new WeakSet<Claims>();
+
 const isObject = (value: unknown): value is Claims =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
@@ -41,21 +43,32 @@ export function claimAt(claims: unknown, path: string): unknown {
 /** Returns the claims at `paths` and as many others as fit into `SPARE_LENGTH`. The remaining ones are marked as discarded. */
 export function trimClaims(claims: Claims, paths: readonly string[]): Claims {
   let spare = SPARE_LENGTH;
+  let isComplete = true;
+  const omitted = (marker: unknown): unknown => {
+    isComplete = false;
+    return marker;
+  };
   const trimmed = (value: unknown, path: string): unknown => {
     if (paths.includes(path) || (typeof value !== 'string' && typeof value !== 'object')) return value;
     // Only an object can have the member that a rule names. Marking another value as discarded would ask for the token again.
-    if (paths.some((one) => one.startsWith(`${path}.`))) return isObject(value) ? trimMembers(value, `${path}.`) : null;
+    if (paths.some((one) => one.startsWith(`${path}.`)))
+      return isObject(value) ? trimMembers(value, `${path}.`) : omitted(null);
     const { length } = typeof value === 'string' ? value : stringifyBigIntJson(value);
-    if (length > spare) return DISCARDED;
+    if (length > spare) return omitted(DISCARDED);
     spare -= length;
     return value;
   };
   const trimMembers = (object: Claims, prefix: string): Claims =>
     Object.fromEntries(Object.entries(object).map(([name, value]) => [name, trimmed(value, prefix + name)]));
-  return trimMembers(claims, '');
+  const kept = trimMembers(claims, '');
+  if (!isComplete) incomplete.add(kept);
+  return kept;
 }
 
 export const isDiscarded = (claims: Claims | undefined, path: string): boolean => claimAt(claims, path) === DISCARDED;
+
+/** Returns true if `trimClaims` has discarded any claim. */
+export const isIncomplete = (claims: Claims): boolean => incomplete.has(claims);
 
 const itemsOf = (claim: unknown): readonly unknown[] => (Array.isArray(claim) ? claim : [claim]);
 

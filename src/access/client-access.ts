@@ -30,6 +30,8 @@ export class ClientAccess {
   readonly rejections: RejectionLog;
   /** While this returns true, every subscribe and publish is denied. */
   isSuspended: () => boolean = () => false;
+  /** Returns true if the listener's script may read any claim of a connection. */
+  keepsAllClaims: () => boolean = () => false;
   /**
    * The policy is compiled on first use, because a script that does its own checks may interpret the options
    * differently.
@@ -102,7 +104,7 @@ export class ClientAccess {
 
   /** Returns the claims that a connection stores. Large claims that no rule names, such as a list of groups, are left out. */
   claimsToKeep(claims: Claims): Claims {
-    return trimClaims(claims, this.claimPaths);
+    return this.keepsAllClaims() ? claims : trimClaims(claims, this.claimPaths);
   }
 
   /** Returns whether the rules have changed to name a claim that the client's connection did not keep. */

@@ -13,6 +13,7 @@ import { type HookCall, HookResultReader, pushHookCall } from './hook-call.js';
 import type { ScriptConnection, ScriptHost } from './host.js';
 import { OutboundHooks } from './outbound-hooks.js';
 import type { Reloader } from './reloader.js';
+import { checkResults, type ResultUse } from './returned-values.js';
 import type { Outcome, Scheduler, Thread } from './scheduler.js';
 import type { ScriptErrors } from './script-errors.js';
 import type { ScriptLogins } from './script-logins.js';
@@ -29,6 +30,14 @@ type FinishedCallback = Pick<Thread<ConnectionState>, 'owner' | 'name' | 'L'>;
 type OnFinished = (finished: FinishedCallback, outcome: Outcome) => void;
 
 type SendNotice = (notice: Uint8Array) => void;
+
+const RESULT_USES: Partial<Record<EntryName, ResultUse>> = {
+  handshake: 'handshake',
+  events: 'handshake',
+  gap: 'bytes',
+  encode: 'bytes',
+  publication: 'bytes',
+};
 
 export interface CallbackDeps {
   readonly vm: Vm;
@@ -223,7 +232,9 @@ export class Callbacks {
       hook.done(typeof values === 'string' ? null : values);
       if (!hook.concurrent) this.queue.ended(state);
     };
-    this.start(state, 'hook', after, (L) => pushHookCall(this.deps.vm.stack, L, hook), true, hook.name);
+    const { vm, reloader } = this.deps;
+    const use = hook.name === 'on_message' ? 'none' : hook.rawResult ? 'reply' : 'decision';
+    this.call(state, hook.name, reloader.running.entries.hook, after, (L) => pushHookCall(vm.stack, L, hook), { use });
   }
 
   // All listeners.
@@ -386,8 +397,8 @@ export class Callbacks {
     scheduler.start(thread, 2);
   }
 
-  private readonly onMessageFinished = (finished: FinishedCallback, { error }: Outcome): void => {
-    if (error !== null) this.report(finished, error);
+  private readonly onMessageFinished = (finished: FinishedCallback, outcome: Outcome): void => {
+    if (outcome.error !== null || outcome.results > 1) this.review(finished, outcome, 'none');
     this.startNext(finished);
   };
 
@@ -428,7 +439,10 @@ export class Callbacks {
     mayWait = true,
     name: string = CALLBACK_NAMES[entry],
   ): void {
-    this.call(state, name, this.deps.reloader.running.entries[entry], after, push, mayWait);
+    this.call(state, name, this.deps.reloader.running.entries[entry], after, push, {
+      mayWait,
+      use: RESULT_USES[entry],
+    });
   }
 
   /** Calls any Lua function by its registry reference. */
@@ -438,13 +452,10 @@ export class Callbacks {
     ref: bigint,
     after: OnFinished,
     push: (L: number) => number,
-    mayWait = true,
+    { mayWait = true, use = 'none' }: { readonly mayWait?: boolean; readonly use?: ResultUse } = {},
   ): void {
     const { vm, scheduler } = this.deps;
-    const ended: OnFinished = (finished, outcome) => {
-      if (outcome.error !== null) this.report(finished, outcome.error);
-      after(finished, outcome);
-    };
+    const ended: OnFinished = (finished, outcome) => after(finished, this.review(finished, outcome, use));
     const thread = scheduler.take(state, name, ended);
     if (thread !== null) {
       thread.mayWait = mayWait;
@@ -466,6 +477,16 @@ export class Callbacks {
     state.end();
     this.deps.logins.release(state);
     this.deps.connections.drop(state);
+  }
+
+  /** Logs a callback's error, or a problem with its results. A returned failure becomes the outcome's error. */
+  review(finished: FinishedCallback, outcome: Outcome, use: ResultUse): Outcome {
+    const { L, name, owner } = finished;
+    const problem = checkResults(this.deps.vm.stack, L, outcome.results, name, use);
+    if (problem?.isFailure === false) this.deps.errors.warn(name, problem.text, owner?.connection.id);
+    const reviewed = problem?.isFailure ? { results: 0, error: problem.text } : outcome;
+    if (reviewed.error !== null) this.report(finished, reviewed.error);
+    return reviewed;
   }
 
   private report({ owner, name }: Pick<FinishedCallback, 'owner' | 'name'>, error: string): void {

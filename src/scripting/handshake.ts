@@ -51,7 +51,7 @@ function setText(stack: Stack, L: number, name: string, value: string): void {
 
 /**
  * Interprets the results of on_handshake: false rejects, a table may select a subprotocol, and any other value accepts.
- * Returns an error message if the results are invalid.
+ * Returns an error message if the results are invalid. `checkResults` has already treated `nil, err` as a failure.
  */
 export function readDecision(
   stack: Stack,
@@ -62,9 +62,6 @@ export function readDecision(
   const first = stack.getTop(L) - results + 1;
   const type = results === 0 ? LUA_TYPE.nil : stack.type(L, first);
   if (type === LUA_TYPE.table) return readSubprotocol(stack, L, first, request);
-  // By Lua convention, `nil, err` means that a call failed. A failed check must not accept the client.
-  if (type <= LUA_TYPE.nil && results > 1 && !stack.isNil(L, first + 1))
-    return `on_handshake returned nil and "${stack.describe(L, first + 1)}"; return false to reject the client, or nothing to accept it`;
   if (type !== LUA_TYPE.boolean || stack.toBoolean(L, first) === 1) return { accept: true };
   const status = results > 1 && stack.type(L, first + 1) === LUA_TYPE.number ? stack.toNumber(L, first + 1) : 403;
   const body = results > 2 && stack.type(L, first + 2) === LUA_TYPE.string ? stack.checkText(L, first + 2) : '';

@@ -53,6 +53,11 @@ export class Reloader {
     return this.version as ScriptVersion;
   }
 
+  /** A module that is first required by a callback is recorded in `files`, even after a failed reload. */
+  get mentionsClaims(): boolean {
+    return this.runningFiles.mentionsClaims || this.files.mentionsClaims;
+  }
+
   about(): Omit<ScriptInfo, 'latest'> {
     const seconds = Math.floor((performance.now() - this.loadedAt) / 1000);
     const entry = this.options.entry.split(sep).slice(-2).join('/');

@@ -28,6 +28,8 @@ export class ScriptErrors {
   /** Keyed by callback and message, with the most recent last. */
   private readonly recent = new Map<string, RecentError>();
   private readonly lines: TokenBucket;
+  /** Warnings have their own limit, so that they cannot displace errors. */
+  private readonly warnings: TokenBucket;
   private notLogged = 0;
 
   constructor(
@@ -35,6 +37,7 @@ export class ScriptErrors {
     private readonly now: () => number = () => performance.now(),
   ) {
     this.lines = new TokenBucket(LOGGED_PER_SECOND, LOG_BURST, now());
+    this.warnings = new TokenBucket(LOGGED_PER_SECOND, LOG_BURST, now());
   }
 
   latest(): RecentError[] {
@@ -46,6 +49,11 @@ export class ScriptErrors {
     this.host.meter.count('lua_errors_total', 1, callback);
     this.remember(callback, retainedText(error.slice(0, MAX_ERROR_LENGTH)));
     if (this.mayLog()) this.host.log.error('script error', { event: 'script_failed', callback, client, error });
+  }
+
+  /** Logs a problem that did not make the callback fail. */
+  warn(callback: string, error: string, client: string | undefined): void {
+    if (this.warnings.take(this.now()) === 0) this.host.log.warn('script warning', { callback, client, error });
   }
 
   private remember(callback: string, error: string): void {

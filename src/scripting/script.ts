@@ -47,6 +47,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     log: host.log,
     meter: host.meter,
     where: (L) => vm.where(L),
+    now: () => Date.now() + timers.skippedMs,
     wait: (L, start) => scheduler.wait(L, start),
     connection: () => current()?.connection ?? null,
   };
@@ -68,7 +69,10 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     vm,
     scheduler: scheduler as Scheduler<unknown>,
     environments: new Environments(vm, modules),
-    dispatchFunctions: dispatchFunctions(stack, connections, host, ({ connection }) => script.canContinue(connection)),
+    dispatchFunctions: dispatchFunctions(stack, connections, host, {
+      canContinue: ({ connection }) => script.canContinue(connection),
+      review: (name, L, results) => script.review({ name, L, owner: current() }, { results, error: null }, 'none'),
+    }),
     requireHost: requireFunctions(vm, () => reloader.files),
   };
   const reloader: Reloader = new Reloader(options, host.log, versionDeps, timers, access);
@@ -79,6 +83,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
   );
   connections.onConsumerEvent = (...args) => script.consumerEvent(...args);
   access.onForbidden = (clientId, channel) => script.consumerEvent(clientId, channel, 'forbidden');
+  access.listener.keepsAllClaims = () => script.readsClaims;
   const problem = reloader.start();
   if (problem !== null) throw new MeshError('invalid_argument', `script ${options.entry} does not load: ${problem}`);
   return script;
@@ -118,6 +123,11 @@ export class Script extends Callbacks {
     return this.components.access;
   }
 
+  /** True if the script's callbacks get the claims of a connection's token with each request. */
+  get readsClaims(): boolean {
+    return this.deps.options.protocol === 'centrifuge' && this.deps.reloader.mentionsClaims;
+  }
+
   /** Returns true if the connection is a client of this script's listener and protocol. */
   serves({ scriptState }: ScriptConnection): boolean {
     return scriptState !== null && this.deps.connections.has(scriptState as ConnectionState);
@@ -126,6 +136,11 @@ export class Script extends Callbacks {
   /** Loads the script again, so that its top level reads changed options. */
   reload(): void {
     this.deps.reloader.reload();
+  }
+
+  /** Moves the script's clock and timers forward, for `lumesh test`. */
+  advance(ms: number): void {
+    this.components.timers.advance(ms);
   }
 
   /**

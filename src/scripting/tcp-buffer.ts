@@ -7,16 +7,27 @@ import type { ScriptHost } from './host.js';
 import type { HostFunction } from './lua-api/module.js';
 import { LUA_TYPE, ScriptError, type Stack } from './vm/stack.js';
 
+interface DispatchHooks {
+  /** Returns true if the connection may handle another packet in this event-loop iteration. */
+  canContinue(state: ConnectionState): boolean;
+  /** Logs a problem with the results of a callback, which are on top of the stack. */
+  review(callback: string, L: number, results: number): void;
+}
+
 /** Returns the host functions for lua/dispatch.lua. */
 export function dispatchFunctions(
   stack: Stack,
   connections: Connections,
   host: ScriptHost,
-  /** Returns true if the connection may handle another packet in this event-loop iteration. */
-  canContinue: (state: ConnectionState) => boolean,
+  { canContinue, review }: DispatchHooks,
 ): Record<string, HostFunction> {
   return {
     header: findHeader(stack),
+    /** review(callback, ...) */
+    review(L) {
+      review(stack.checkText(L, 1), L, stack.getTop(L) - 1);
+      return 0;
+    },
     /** Returns true if protocol_input should be called. */
     begin(L) {
       const state = connections.bufferAt(L);

@@ -18,8 +18,9 @@ import type { NodeLog } from '../observability/log.js';
 export const LOOPBACK = '127.0.0.1';
 const ROUND_TRIP = 'test.round_trip';
 const GENERATED_SECRET = /^(clients\.token\.hmacSecret|cluster\.secret|access\.users\.\d+\.password)$/;
-const STORAGE_TIMEOUT_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
+const ignore = (): void => undefined;
 const randomSecret = (): string => randomBytes(32).toString('hex');
 
 /**
@@ -47,6 +48,7 @@ export class TestCluster {
   private readonly secret = randomSecret();
   /** The temporary parent of the data directories. It is empty if no rule is durable. */
   private directory = '';
+  private size = 0;
 
   constructor(
     private readonly loaded: Loaded,
@@ -61,22 +63,53 @@ export class TestCluster {
     return this.members.map(({ node }) => node);
   }
 
+  /** Returns a running node by its number, which counts from 1. */
+  node(number: number): RunningNode {
+    const node = this.nodes.find(({ addresses }) => addresses.id === `node-${number}`);
+    if (node !== undefined) return node;
+    if (number <= this.size) throw new Error(`the test has stopped node ${number}; choose another node`);
+    throw new Error(`node ${number} does not exist; give the test the option { nodes = ${number} }`);
+  }
+
+  /** Returns the scripts of one node, or of all running nodes. */
+  scripts(of?: RunningNode): NodeComponents['scripts'] {
+    return this.members.flatMap(({ node, components }) => (of === undefined || of === node ? components.scripts : []));
+  }
+
   apiOf(node: RunningNode): NodeComponents['api'] {
     return this.members[this.nodes.indexOf(node)].components.api;
   }
 
   /** Starts the nodes, and waits until they accept clients and durable publishes. */
   async start(size: number): Promise<void> {
+    this.size = size;
     if (this.config.history?.some(({ durable }) => durable))
       this.directory = mkdtempSync(join(tmpdir(), 'lumesh-test-'));
     for (let i = 0; i < size; i++) await this.addNode(size);
     if (this.directory === '') return;
-    const deadline = performance.now() + STORAGE_TIMEOUT_MS;
-    while (this.nodes.some(({ mesh }) => mesh.storageStatus()?.state !== 'settled')) {
-      if (performance.now() > deadline)
-        throw new Error(`durable channels did not become available within ${STORAGE_TIMEOUT_MS / 1000} s`);
-      await delay(5);
+    await waitUntil(
+      () => this.nodes.every(({ mesh }) => mesh.storageStatus()?.state === 'settled'),
+      'durable channels did not become available',
+    );
+  }
+
+  /** Ends a node's scripts and links at once, so that it runs no more callbacks and transfers no state. */
+  halt(node: RunningNode): void {
+    for (const script of this.scripts(node)) {
+      script.close();
+      Object.assign(script, { closed: ignore, message: ignore, received: ignore, defines: () => false });
     }
+    node.mesh.stop();
+  }
+
+  /** Closes a node, and waits until the others continue without it. */
+  async remove(node: RunningNode): Promise<void> {
+    this.members.splice(this.nodes.indexOf(node), 1);
+    await node.close();
+    await waitUntil(
+      () => this.nodes.every(({ mesh }) => mesh.members().length < this.nodes.length),
+      `the other nodes did not remove ${node.addresses.id}`,
+    );
   }
 
   private async addNode(bootstrap: number): Promise<void> {
@@ -107,8 +140,7 @@ export class TestCluster {
 
   /** Returns the sum of a statistic over the scripts of all nodes. */
   total(statistic: 'callbacks' | 'waiting' | 'connections'): number {
-    const scripts = this.members.flatMap(({ components }) => components.scripts);
-    return scripts.reduce((sum, script) => sum + script.stats()[statistic], 0);
+    return this.scripts().reduce((sum, script) => sum + script.stats()[statistic], 0);
   }
 
   async close(): Promise<void> {
@@ -116,6 +148,14 @@ export class TestCluster {
     for (const { mesh } of this.nodes) mesh.stop();
     await Promise.all(this.nodes.map((node) => node.close()));
     if (this.directory !== '') await rm(this.directory, { recursive: true, force: true });
+  }
+}
+
+async function waitUntil(isDone: () => boolean, failure: string): Promise<void> {
+  const deadline = performance.now() + TIMEOUT_MS;
+  while (!isDone()) {
+    if (performance.now() > deadline) throw new Error(`${failure} within ${TIMEOUT_MS / 1000} s`);
+    await delay(5);
   }
 }
 

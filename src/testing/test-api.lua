@@ -3,6 +3,7 @@
 local host = ...
 local encode, decode = mix.json_encode, mix.json_decode
 local MAX_SHOWN_BYTES = 2000
+local MAX_SECONDS = 1000000000
 -- The value of a JSON null in the application's dialect.
 local NULL = decode("[null]")[1]
 -- The context of the running test.
@@ -237,6 +238,36 @@ end
 
 function context:publish(channel, data, options)
   return call("publish", { channel = checked(channel, "channel"), options = options }, payload(data))
+end
+
+local function checked_seconds(seconds)
+  if type(seconds) == "number" and seconds >= 0 and seconds <= MAX_SECONDS then return seconds end
+  fail("expected a number of seconds from 0 to %d, got %s", MAX_SECONDS, show(seconds))
+end
+
+local function checked_node(node)
+  if math.type(node) ~= "integer" or node < 1 then fail("expected the number of a node, counting from 1, got %s", show(node)) end
+  return node
+end
+
+function context:wait(seconds)
+  call("wait", { seconds = checked_seconds(seconds) })
+end
+
+function context:advance(seconds)
+  call("advance", { seconds = checked_seconds(seconds) })
+end
+
+function context:reload(node)
+  call("reload", { node = node ~= nil and checked_node(node) or nil })
+end
+
+function context:stop(node)
+  call("stop", { node = checked_node(node) })
+end
+
+function context:kill(node)
+  call("kill", { node = checked_node(node) })
 end
 
 function context:equal(actual, expected)

@@ -1,13 +1,12 @@
 /** One running test: its cluster, its clients and the operations that test-api.lua calls. */
 import { isUtf8 } from 'node:buffer';
-import { setTimeout as delay, setImmediate } from 'node:timers/promises';
+import { setTimeout as delay } from 'node:timers/promises';
 import type * as z from 'zod';
 import type { Loaded } from '../config/load.js';
 import type { ServerConfig } from '../config/schema.js';
 import { validateChannelName } from '../core/channel-name.js';
 import { isSuccess } from '../core/message/outcome.js';
 import { signClientToken } from '../node/clients/client-token.js';
-import type { RunningNode } from '../node/running-node.js';
 import type { NodeLog } from '../observability/log.js';
 import { withTimeout } from '../runtime/with-timeout.js';
 import { CentrifugeClient, type Refusal } from './centrifuge-client.js';
@@ -37,8 +36,11 @@ export class TestCase {
   readonly logLines: string[] = [];
   /** The first error that a script of the application raised. */
   scriptError: string | null = null;
+  /** The time by which the test has advanced the scripts' clocks. */
+  skippedMs = 0;
   private readonly cluster: TestCluster;
   private readonly clients: TestClient[] = [];
+  private readonly nodeOfClient = new Map<TestClient, number>();
   private state: 'starting' | 'running' | 'stopped' = 'starting';
   /** Resumes the operation that is waiting. A test runs one operation at a time. */
   private wake: () => void = () => undefined;
@@ -69,12 +71,15 @@ export class TestCase {
 
   token(given: unknown): Promise<string> {
     const { listener, ...request } = parseOptions(TOKEN, given);
-    return signClientToken(this.cluster.config, { ...request, listener: listener - 1, ttlSeconds: TOKEN_TTL_SECONDS });
+    const ttlSeconds = TOKEN_TTL_SECONDS + Math.ceil(this.skippedMs / 1000);
+    return signClientToken(this.cluster.config, { ...request, listener: listener - 1, ttlSeconds });
   }
 
   /** Returns the new client's index, or the reason why it could not connect. */
   async connect(given: unknown): Promise<{ readonly id: number; readonly isTcp: boolean } | TestClient['closed']> {
-    const client = await this.createClient(parseOptions(CONNECT, given));
+    const options = parseOptions(CONNECT, given);
+    const client = await this.createClient(options);
+    this.nodeOfClient.set(client, options.node);
     const id = this.clients.push(client) - 1;
     const outcome = await this.until(() =>
       client.isOpen ? { id, isTcp: client instanceof TcpClient } : (client.closed ?? undefined),
@@ -96,6 +101,7 @@ export class TestCase {
     const token = await this.tokenFor({ ...options, listener });
     const url = `ws://${LOOPBACK}:${port}${centrifugePathOf(server)}`;
     const client = new CentrifugeClient(url, { ...options, token }, () => this.wake());
+    this.nodeOfClient.set(client, node);
     const id = this.clients.push(client) - 1;
     return this.response(() =>
       client.connected ? { json: JSON.stringify({ id, ...client.connected }) } : closeOf(client),
@@ -121,7 +127,7 @@ export class TestCase {
 
   /** Calls a method of the API, as `mix.api.call` does. */
   call(method: string, params: Buffer, given: unknown): Promise<Outcome> {
-    const api = this.cluster.apiOf(this.node(parseOptions(CALL, given).node));
+    const api = this.cluster.apiOf(this.cluster.node(parseOptions(CALL, given).node));
     return new Promise((resolve) =>
       api.call(
         method,
@@ -135,7 +141,7 @@ export class TestCase {
   /** Returns the number of subscribers that received the message. */
   publish(channel: string, data: Buffer, given: unknown): Promise<number> {
     const { node, type } = parseOptions(PUBLISH, given);
-    const { mesh } = this.node(node);
+    const { mesh } = this.cluster.node(node);
     if (type === 'text' && !isUtf8(data))
       throw new Error('cannot publish invalid UTF-8 as text; pass { type = "binary" }');
     return new Promise((resolve, reject) => {
@@ -181,6 +187,36 @@ export class TestCase {
     return { closed: client.closed, unread: client.peek()?.data };
   }
 
+  async wait(seconds: number): Promise<void> {
+    await this.until(() => undefined, seconds);
+  }
+
+  /** Lets the work in progress finish, skips time, and waits for the callbacks that this starts. */
+  async advance(seconds: number): Promise<void> {
+    await this.settle();
+    const ms = Math.round(seconds * 1000);
+    this.skippedMs += ms;
+    for (const script of this.cluster.scripts()) script.advance(ms);
+    await this.settle();
+  }
+
+  reload(node?: number): void {
+    for (const script of this.cluster.scripts(node === undefined ? undefined : this.cluster.node(node))) {
+      script.reload();
+      const { refused } = script.about();
+      if (refused !== null) throw new Error(`the script did not reload: ${refused}`);
+    }
+  }
+
+  async stopNode(number: number, manner: 'graceful' | 'crash'): Promise<void> {
+    const node = this.cluster.node(number);
+    if (manner === 'crash') {
+      this.cluster.halt(node);
+      for (const [client, at] of this.nodeOfClient) if (at === number) client.destroy();
+    }
+    await this.cluster.remove(node);
+  }
+
   /** Waits until no callback is running and no message is in flight. Returns false after the timeout. */
   private async settle(): Promise<boolean> {
     const { cluster, clients } = this;
@@ -192,7 +228,8 @@ export class TestCase {
         const before = activity();
         // Only the first and last steps involve the clients, and a node limits the rate of pings.
         const flushed = quietRounds === 0 || quietRounds === QUIET_ROUNDS - 1 ? clients : [];
-        await Promise.all([setImmediate(), cluster.roundTrip(), ...flushed.map((client) => client.flush())]);
+        // The delay lets a timer of zero seconds fire.
+        await Promise.all([delay(1), cluster.roundTrip(), ...flushed.map((client) => client.flush())]);
         const wasSuspended = cluster.total('waiting') > 0;
         while (isWanted && cluster.total('waiting') > 0) await delay(1);
         quietRounds = wasSuspended || activity() !== before ? 0 : quietRounds + 1;
@@ -208,12 +245,15 @@ export class TestCase {
   }
 
   /** Returns the first defined result of `check`, or undefined after the timeout. Throws if a script has failed. */
-  private async until<T>(check: () => T | undefined): Promise<T | undefined> {
+  private async until<T>(check: () => T | undefined, seconds = this.timeoutSeconds): Promise<T | undefined> {
     let isExpired = false;
-    const timer = setTimeout(() => {
-      isExpired = true;
-      this.wake();
-    }, this.timeoutSeconds * 1000);
+    const timer = setTimeout(
+      () => {
+        isExpired = true;
+        this.wake();
+      },
+      Math.min(seconds * 1000, 2 ** 31 - 1),
+    );
     try {
       for (;;) {
         if (this.scriptError !== null) throw new Error(this.scriptError);
@@ -234,15 +274,8 @@ export class TestCase {
     return outcome;
   }
 
-  private node(number: number): RunningNode {
-    const node = this.cluster.nodes[number - 1];
-    if (node === undefined)
-      throw new Error(`node ${number} does not exist; give the test the option { nodes = ${number} }`);
-    return node;
-  }
-
   private portOf(node: number, listener: number): number {
-    const address = this.node(node).addresses.clients[listener - 1];
+    const address = this.cluster.node(node).addresses.clients[listener - 1];
     if (address === undefined)
       throw new Error(
         `listener ${listener} is not open; set "listener" to the number of an entry in servers, counting from 1`,

@@ -43,6 +43,8 @@ interface Call {
   readonly key: string;
   readonly value?: unknown;
   readonly options?: unknown;
+  readonly node?: number;
+  readonly seconds: number;
   readonly length?: number;
   readonly binary?: boolean;
 }
@@ -52,6 +54,11 @@ const OPERATIONS: Readonly<Record<string, (test: TestCase, call: Call, data: Buf
   connect: (test, { options }) => test.connect(options),
   publish: (test, { channel, options }, data) => test.publish(channel, data, options),
   call: (test, { method, options }, params) => test.call(method, params, options),
+  wait: (test, { seconds }) => test.wait(seconds),
+  advance: (test, { seconds }) => test.advance(seconds),
+  reload: (test, { node }) => test.reload(node),
+  stop: (test, { node }) => test.stopNode(node!, 'graceful'),
+  kill: (test, { node }) => test.stopNode(node!, 'crash'),
   centrifuge: (test, { options }) => test.connectCentrifuge(options),
   subscribe: (test, { id, channel, options }) =>
     test.command(id, (client) => client.subscribe(channel, parseOptions(SUBSCRIBE, options))),
@@ -113,6 +120,7 @@ export class TestFile {
       meter: vm.meter,
       where: (L) => vm.where(L),
       wait: (L, start) => scheduler.wait(L, start),
+      now: () => Date.now() + (scheduler.running?.owner?.skippedMs ?? 0),
       connection: () => null,
     };
     const dialect = vm.dialect === 'connmix' ? [connmix] : [];
@@ -161,7 +169,7 @@ export class TestFile {
       (async () => operation(test, call, data))().then(
         (result) =>
           resume((L) => {
-            pushJson(stack, L, withoutNulls(result));
+            pushJson(stack, L, withoutNulls(result ?? {}));
             return 1;
           }),
         (error: Error) => resume((L) => stack.pushFailure(L, error.message)),

@@ -56,6 +56,8 @@ export interface Script<Client = Socket> {
   /** Marks the client as accepted, so that `on_disconnect` is called when it closes. */
   markAccepted(socket: Client): void;
   defines(callback: string): boolean;
+  /** True if requests must include the claims of the connection token. */
+  readonly readsClaims?: boolean;
   /** Returns false if the client has used up its share of commands for this event-loop iteration. */
   canContinue(socket: Client): boolean;
   ask(

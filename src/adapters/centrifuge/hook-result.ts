@@ -1,6 +1,7 @@
 /** Interprets the result of a script callback as an approval with optional fields, or as a denial with a code. */
 
 import { isUtf8 } from 'node:buffer';
+import { isIncomplete } from '../../access/claims.js';
 import type { Refusal } from '../../core/client-refusal.js';
 import { parseBigIntJson } from '../../core/util/bigint-json.js';
 import { InvalidJson, parseJsonInput } from '../../wire/json-input.js';
@@ -74,6 +75,8 @@ export function deny({ code }: { readonly code: number }, reason: string | null 
 }
 const DENIED = deny(ERRORS.permissionDenied);
 const FAILED = deny(ERRORS.internal);
+/** The callbacks whose request gets the stored claims. `on_connect` and `on_refresh` get those of a new token. */
+const WITH_CLAIMS: ReadonlySet<string> = new Set(['on_subscribe', 'on_publish', 'on_rpc', 'on_sub_refresh']);
 
 /** Calls `done` once, possibly synchronously, with null if the script does not define the callback. */
 export function callHook(
@@ -84,6 +87,10 @@ export function callHook(
   done: (decision: HookResult | null) => void,
 ): void {
   if (!script.defines(name)) return done(null);
+  const claims = script.readsClaims && WITH_CLAIMS.has(name) ? socket.claims : undefined;
+  // The client connected before the script used claims. A missing claim could grant access, so it must send its token again.
+  if (claims !== undefined && isIncomplete(claims)) return done(deny(DISCONNECTS.forceReconnect));
+  const args = claims === undefined ? call.args : [{ ...(call.args[0] as object), claims }];
   const decided = (results: readonly HookValue[] | null): void => {
     const decision = results === null ? FAILED : parseHookResult(results);
     if (!decision.yes && call.decides !== undefined) {
@@ -95,10 +102,10 @@ export function callHook(
     }
     done(decision);
   };
-  script.ask(socket, { name, ...call, done: decided });
+  script.ask(socket, { name, ...call, args, done: decided });
 }
 
-/** `false [, code [, reason [, kind]]]` is a refusal. So is nil followed by any value, which is how Lua functions report failure. */
+/** `false [, code [, reason [, kind]]]` is a refusal. So is nil followed by a code. */
 function parseHookResult([first = null, ...rest]: readonly HookValue[]): HookResult {
   if (first !== false && (first !== null || rest.every((value) => value === null))) return new Allow(first);
   const [code, text, named] = rest;

@@ -64,6 +64,8 @@ export interface ModuleHost {
    * `L`.
    */
   wait(L: number, start: (resume: Resume) => void): number;
+  /** Returns the Unix time in milliseconds, as the script sees it. */
+  now(): number;
   /** Returns the running callback's connection. */
   connection(): ScriptConnection | null;
 }

@@ -24,10 +24,10 @@ interface DateFields {
   readonly utc: boolean;
 }
 
-export const os: ModuleFactory = ({ stack }) => ({
+export const os: ModuleFactory = ({ stack, now }) => ({
   functions: {
     'os.time'(L) {
-      stack.pushCount(L, stack.isNil(L, 1) ? Math.floor(Date.now() / 1000) : timeOf(stack, L));
+      stack.pushCount(L, stack.isNil(L, 1) ? Math.floor(now() / 1000) : timeOf(stack, L));
       return 1;
     },
     'os.clock'(L) {
@@ -40,7 +40,7 @@ export const os: ModuleFactory = ({ stack }) => ({
     },
     'os.date'(L) {
       const requested = stack.optText(L, 1) ?? '%c';
-      const seconds = Math.floor(stack.optNumber(L, 2) ?? Date.now() / 1000);
+      const seconds = Math.floor(stack.optNumber(L, 2) ?? now() / 1000);
       const utc = requested.startsWith('!');
       const date = dateFieldsOf(seconds, utc);
       const format = utc ? requested.slice(1) : requested;

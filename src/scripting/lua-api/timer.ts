@@ -9,12 +9,17 @@ const MIN_DELAY_MS = 1;
 
 interface Timer {
   readonly generation: number;
+  /** Null for a timer that fires once. */
+  readonly intervalMs: number | null;
+  dueAt: number;
   stop: () => void;
   /** Registry reference of the timer's function. */
   readonly ref: number;
 }
 
 export class Timers {
+  /** The time that a test has skipped. */
+  skippedMs = 0;
   private readonly timers = new Map<number, Timer>();
   private last = 0;
 
@@ -49,6 +54,18 @@ export class Timers {
     for (const [id, timer] of this.timers) if (timer.generation === generation) this.cancel(id);
   }
 
+  /** Skips time. Each timer that becomes due fires once, as after a pause of the process. */
+  advance(ms: number): void {
+    this.skippedMs += ms;
+    const now = performance.now() + ms;
+    for (const [id, timer] of [...this.timers].sort(([, a], [, b]) => a.dueAt - b.dueAt)) {
+      if (!this.timers.has(id)) continue;
+      timer.stop();
+      if (timer.dueAt <= now) this.fire(id, timer);
+      else this.schedule(id, timer, timer.dueAt - now);
+    }
+  }
+
   close(): void {
     for (const id of this.timers.keys()) this.cancel(id);
   }
@@ -74,25 +91,22 @@ export class Timers {
     const id = ++this.last;
     stack.pushValue(L, 2);
     const ref = stack.ref(L);
-    const timer: Timer = { generation, ref, stop: () => {} };
-    const wait = (): void => {
-      timer.stop = setLongTimeout(ms, repeats ? next : () => this.fire(id));
-    };
-    const next = (): void => {
-      wait();
-      this.run(ref);
-    };
-    wait();
+    const timer: Timer = { generation, ref, intervalMs: repeats ? ms : null, dueAt: 0, stop: () => {} };
+    this.schedule(id, timer, ms);
     this.timers.set(id, timer);
     stack.pushCount(L, id);
     return 1;
   }
 
-  private fire(id: number): void {
-    const timer = this.timers.get(id);
-    if (timer === undefined) return;
+  private schedule(id: number, timer: Timer, ms: number): void {
+    timer.dueAt = performance.now() + ms;
+    timer.stop = setLongTimeout(ms, () => this.fire(id, timer));
+  }
+
+  private fire(id: number, timer: Timer): void {
+    if (timer.intervalMs !== null) this.schedule(id, timer, timer.intervalMs);
     this.run(timer.ref);
-    this.cancel(id);
+    if (timer.intervalMs === null) this.cancel(id);
   }
 
   private cancel(id: number): boolean {

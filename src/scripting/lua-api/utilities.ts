@@ -13,8 +13,13 @@ import { parseUrl, queryOf } from './url.js';
 
 type Functions = Record<string, HostFunction>;
 
-export const pure: ModuleFactory = ({ stack }) => ({
-  functions: { ...digests(stack), ...codecs(stack), ...texts(stack) },
+export const pure: ModuleFactory = ({ stack, now }) => ({
+  functions: {
+    ...digests(stack),
+    ...codecs(stack),
+    ...texts(stack),
+    'mix.now_ms': (L) => pushResult(stack, L, BigInt(now())),
+  },
 });
 
 /** Pushes a result, or nil and an error. */
@@ -34,7 +39,6 @@ function digests(stack: Stack): Functions {
     'mix.sha256': (L) => pushResult(stack, L, toHex(digest('sha256', bytes(L)))),
     'mix.hmac_sha256': (L) => pushResult(stack, L, toHex(hmacSha256(stack.copyBytes(L, 1), stack.checkBytes(L, 2)))),
     'mix.uuid': (L) => pushResult(stack, L, uuid()),
-    'mix.now_ms': (L) => pushResult(stack, L, BigInt(Date.now())),
   };
 }
 

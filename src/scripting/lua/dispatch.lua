@@ -53,7 +53,8 @@ local function events(client_id, headers, server, channels)
     channels = channels, headers = setmetatable(headers, case_insensitive),
     uri = server.RequestUri, host = server.Host, remote_addr = server.RemoteAddr,
   })
-  if accepted then return true end
+  if accepted then return type(accepted) == "string" and accepted or true end
+  if accepted == nil and status ~= nil and type(status) ~= "number" then return nil, status end
   return false, status, body
 end
 
@@ -78,6 +79,11 @@ local function gap(channel)
   return env.on_gap(channel)
 end
 
+local function reviewed(callback, result, err)
+  if err ~= nil and not result then host.review(callback, result, err) end
+  return result
+end
+
 -- Handles packets until the buffer holds no complete one.
 local function frame(buf)
   local input = rawget(env, "protocol_input")
@@ -86,10 +92,10 @@ local function frame(buf)
     local packet = host.take(buf, input(buf, legacy_input(input) and connection() or nil))
     if packet == nil then return end
     local decode = rawget(env, "protocol_decode")
-    if decode ~= nil then packet = decode(packet, legacy_decode(decode) and connection() or nil) end
+    if decode ~= nil then packet = reviewed("protocol_decode", decode(packet, legacy_decode(decode) and connection() or nil)) end
     if packet ~= nil then
       local handler = rawget(env, "on_message")
-      if handler ~= nil then handler(packet, legacy_packet(handler) and connection() or nil) end
+      if handler ~= nil then reviewed("on_message", handler(packet, legacy_packet(handler) and connection() or nil)) end
     end
   end
 end

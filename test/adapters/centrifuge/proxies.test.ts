@@ -280,7 +280,7 @@ t.test('Scripts: a failure without a code, a past expiry and invalid tags are re
   const client = await connected(SCRIPT);
   t.equal(await client.outcome('subscribe', { channel: 'a' }), 'error 110');
   t.equal(await client.outcome('publish', { channel: 'a', data: 1 }), FAILED);
-  t.equal(await client.outcome('rpc'), 'error 103');
+  t.equal(await client.outcome('rpc'), FAILED);
 });
 
 t.test('Protocol: an empty frame, or an empty command before connect, closes with 3501', async (t) => {

@@ -84,6 +84,7 @@ export class BareVm {
       stack,
       log,
       meter: { count() {}, observe() {} },
+      now: () => Date.now(),
       where: () => 'chunk:1',
       connection: () => null,
       wait: (L, start) => {
