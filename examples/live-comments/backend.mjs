@@ -10,7 +10,10 @@ let lastId = 0;
 
 serve(8080, {
   // For the example only. A real backend takes the user from its login session.
-  'POST /token': async ({ name }) => [200, { token: await signToken({ secret: TOKEN_SECRET, user: name }) }],
+  'POST /token': async ({ name }) => {
+    const claims = name === 'Ann' ? { hosts: [42] } : {};
+    return [200, { token: await signToken({ secret: TOKEN_SECRET, user: name, claims }) }];
+  },
 
   'GET /comments': (_, url) => [200, comments.get(Number(url.searchParams.get('video'))) ?? []],
 

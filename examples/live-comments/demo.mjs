@@ -1,4 +1,4 @@
-/** Three viewers watch one video and a fourth watches another. Each receives only the comments on their video. */
+/** Three viewers watch one video and a fourth watches another. Each receives only the comments on their video. Then they vote. */
 import { Client } from '../client.mjs';
 
 export async function demo({ backend, clients }, print) {
@@ -26,5 +26,25 @@ export async function demo({ backend, clients }, print) {
   await comment('Eve', eve, 'buy spam here');
   for (let i = 1; i <= 6; i++) await comment('Bob', bob, `goal ${i}`);
   print(`Cid sees Bob: ${(await late.next({ op: 'new' })).text}`);
+
+  await late.ask({ op: 'watch', video: 42 });
+  const { id } = await ann.ask({
+    op: 'start',
+    video: 42,
+    question: 'Who wins?',
+    choices: ['Red', 'Blue'],
+    seconds: 120,
+  });
+  for (const [name, viewer, choice] of [
+    ['Bob', bob, 1],
+    ['Bob', bob, 2],
+    ['Cid', late, 2],
+  ]) {
+    const { error } = await viewer.ask({ op: 'vote', video: 42, id, choice });
+    print(`${name} votes for choice ${choice}${error ? ` (rejected: ${error})` : ''}`);
+  }
+  let totals = [0, 0];
+  while (totals[1] === 0) ({ totals } = await late.next({ op: 'totals' }));
+  print(`Cid sees the totals ${totals.join(':')}`);
   for (const client of [ann, bob, eve, late]) client.close();
 }

@@ -38,6 +38,10 @@ const EXPECTED: Readonly<Record<string, readonly (string | RegExp)[]>> = {
     'Bob: "goal 5"',
     'Bob: "goal 6" (rejected: slow down)',
     'Cid sees Bob: goal 1',
+    'Bob votes for choice 1',
+    'Bob votes for choice 2 (rejected: you have already voted)',
+    'Cid votes for choice 2',
+    'Cid sees the totals 1:1',
   ],
   'market-data': [
     /^visitor: BTC-USD is at [1-9][0-9.]*$/,

@@ -21,6 +21,10 @@ t.test('lumesh test: runs centrifuge-js clients, API calls and durable channels'
   t.notOk(existsSync(`${directory}/unused`), 'the configured data directory is not used');
 });
 
+t.test('lumesh test: advances time, reloads scripts and stops nodes, and deadlines survive that', async (t) => {
+  t.match(lumesh(`${app}../deadline-app`, 'test', '--timeout', '30'), { status: 0, stdout: '# 6 passed, 0 failed' });
+});
+
 t.test('lumesh test: reports each failure with its file and line, and exits with 1', async (t) => {
   const { status, stdout } = lumesh(app, 'test', 'failing', '--timeout', '5');
   t.equal(status, 1);

@@ -3,8 +3,10 @@
 --   {"op":"comment","text":"…"}            →  {"op":"comment","success":true}, and every viewer receives
 --                                             {"op":"new","name":"Ann","text":"…","id":1}
 --   {"op":"leave"}                         →  {"op":"leave","success":true}
+-- poll.lua adds the operations watch, start and vote.
 
 local access = require "access"
+local poll = require "poll"
 local BACKEND = mix.server.option("backend")
 -- Rate limit: each viewer can post BURST comments in SECONDS seconds.
 local BURST, SECONDS = 5, 10
@@ -40,18 +42,18 @@ local function is_rate_limited(conn)
   return false
 end
 
-local operations = {}
+local operations = { watch = poll.watch, start = poll.start, vote = poll.vote }
 
 function operations.join(conn, message)
   local video = math.tointeger(message.video)
   if not video then return { error = "video must be a number" } end
-  conn:unsubscribe()
+  operations.leave(conn)
   -- Subscribe before fetching earlier comments, so that no comment is missed in between.
   local err = conn:subscribe(channel_of(video))
   if err then return { error = err } end
+  conn:set_context_value("video", video)
   local comments, problem = call("GET", "/comments?video=" .. video)
   if not comments then return { error = problem } end
-  conn:set_context_value("video", video)
   return { success = true, comments = comments }
 end
 
@@ -71,7 +73,8 @@ function operations.comment(conn, message)
 end
 
 function operations.leave(conn)
-  conn:unsubscribe()
+  local video = conn:context_value("video")
+  if video then conn:unsubscribe(channel_of(video), "poll:" .. video) end
   conn:set_context_value("video", nil)
   return { success = true }
 end
@@ -84,7 +87,7 @@ function on_message(msg)
   local conn = mix.websocket()
   local message = mix.json_decode(msg.data)
   local operation = type(message) == "table" and operations[message.op]
-  if not operation then return conn:send('{"error":"op must be join, comment or leave"}') end
+  if not operation then return conn:send('{"error":"op must be join, comment, leave, watch, start or vote"}') end
   local reply = operation(conn, message)
   reply.op = message.op
   conn:send(mix.json_encode(reply))

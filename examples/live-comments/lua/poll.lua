@@ -1,0 +1,106 @@
+-- A timed poll with one vote per user. Each operation takes a connection and a request, and returns the response.
+local access = require "access"
+local deadlines = require "deadlines"
+local is_over_limit = require("rate")(5)
+
+-- A poll's map has one ballot for each user, and the key "status". Entries are listed in the order of their last
+-- write, so a ballot counts if it precedes the status "over".
+local function count(poll)
+  local map, err = mix.map.get("ballots:" .. poll.id)
+  if not map then return nil, err end
+  local tally = { totals = {}, voters = {}, votes = 0 }
+  for i in ipairs(poll.choices) do tally.totals[i] = 0 end
+  for _, entry in ipairs(map.entries) do
+    if entry.data == "over" then break end
+    local choice = tonumber(entry.data)
+    if choice then
+      tally.totals[choice], tally.votes = tally.totals[choice] + 1, tally.votes + 1
+      tally.voters[entry.key] = true
+    end
+  end
+  return tally
+end
+
+local cleanups = deadlines("deadlines:cleanups", function(id) return mix.map.clear("ballots:" .. id) end)
+
+-- Publishes the totals about once per second, and then the result. After a failure, any node may repeat any step.
+local polls = deadlines("deadlines:polls", function(channel, poll)
+  local is_over = mix.now_ms() >= poll.ends_at
+  local wanted = is_over and "over" or "open"
+  local updated, update_error = mix.map.update("ballots:" .. poll.id, "status", function(status)
+    if status ~= "over" and status ~= wanted then return wanted end
+  end)
+  if not updated then return nil, update_error end
+  local tally, count_error = count(poll)
+  if not tally then return nil, count_error end
+
+  local message = mix.json_encode { op = is_over and "result" or "totals", poll = poll, totals = tally.totals }
+  local key = poll.id .. ":" .. (is_over and "result" or tally.votes)
+  local _, _, err = mix.mesh.publish(channel, message, "text", { idempotency_key = key })
+  if err then return nil, err end
+  if not is_over then return { again = 0.5 } end
+  return cleanups.set(poll.id, 600)
+end)
+
+local function failure(err, code)
+  mix.log(mix.WARN, "a poll request failed: " .. err)
+  return { error = code == "limit_exceeded" and "a limit was reached" or "try again" }
+end
+
+local function is_between(value, min, max)
+  return math.type(value) == "integer" and value >= min and value <= max
+end
+
+-- Adds the checks that all operations share. `action` names the channel rule that must allow the request.
+local function operation(action, handle)
+  return function(conn, request)
+    if not conn:user() then return { error = "log in first" } end
+    if is_over_limit(conn:user()) then return { error = "slow down" } end
+    if math.type(request.video) ~= "integer" then return { error = "video must be an integer" } end
+    local channel = "poll:" .. request.video
+    if access.refusal(conn, action, channel) then return { error = "not allowed" } end
+    return handle(conn, request, channel)
+  end
+end
+
+local watch = operation("subscribe", function(conn, _, channel)
+  local err, _, code = conn:subscribe(channel, { since = "-1" }) -- Start with the latest totals or result.
+  return err and failure(err, code) or { success = true }
+end)
+
+local start = operation("publish", function(_, request, channel)
+  local question, choices, seconds = request.question, request.choices, request.seconds
+  local is_valid = type(question) == "string" and type(choices) == "table" and is_between(#choices, 2, 10)
+  for i = 1, is_valid and #choices or 0 do is_valid = is_valid and type(choices[i]) == "string" end
+  if not is_valid then return { error = "a poll needs a question and 2 to 10 choices" } end
+  if not is_between(seconds, 1, 3600) then return { error = "seconds must be from 1 to 3600" } end
+
+  local poll = { id = mix.uuid(), question = question, choices = choices, ends_at = mix.now_ms() + seconds * 1000 }
+  local result, err, code = polls.set(channel, 0, poll, { only = "new" })
+  if not result then return failure(err, code) end
+  return result.applied and { success = true, id = poll.id } or { error = "another poll is running" }
+end)
+
+local vote = operation("subscribe", function(conn, request, channel)
+  local deadline, read_error = polls.get(channel)
+  if read_error then return failure(read_error) end
+  local poll = deadline and deadline.data
+  if not poll or poll.id ~= request.id or mix.now_ms() >= poll.ends_at then return { error = "the poll is over" } end
+  if not is_between(request.choice, 1, #poll.choices) then return { error = "no such choice" } end
+
+  local ballots, voter = "ballots:" .. poll.id, "user:" .. conn:user()
+  local ballot, err, code = mix.map.set(ballots, voter, request.choice, "text", { only = "new" })
+  if not ballot then return failure(err, code) end
+
+  -- Another node may have closed the poll meanwhile. Confirm only a ballot that counts.
+  local status, status_error = mix.map.get(ballots, { key = "status" })
+  if not status then return failure(status_error) end
+  if status.entries[1] and status.entries[1].data == "over" then
+    local tally, count_error = count(poll)
+    if not tally then return failure(count_error) end
+    if not tally.voters[voter] then return { error = "the poll is over" } end
+  end
+  return ballot.applied and { success = true } or { error = "you have already voted" }
+end)
+
+return { watch = watch, start = start, vote = vote }

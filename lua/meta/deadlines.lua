@@ -1,0 +1,35 @@
+---@meta deadlines
+-- Lua Language Server annotations for the bundled module of deadlines that survive reloads and node failures.
+
+---@class lumesh.Deadlines
+local deadlines = {}
+
+---Creates or moves a deadline. The options and results are those of `mix.map.set`.
+---@param name string
+---@param seconds number
+---@param data? any
+---@param options? { only?: "new"|"exists" }
+---@return { applied: boolean, reason: string? }? result
+---@return string? err
+---@return string? code
+function deadlines.set(name, seconds, data, options) end
+
+---Returns a deadline, or nil if it does not exist.
+---@param name string
+---@return { at: integer, attempts: integer, data: any }? deadline
+---@return string? err
+---@return string? code
+function deadlines.get(name) end
+
+---Removes a deadline. The results are those of `mix.map.remove`.
+---@param name string
+---@return { applied: boolean, reason: string? }? result
+---@return string? err
+---@return string? code
+function deadlines.cancel(name) end
+
+---Runs the handler for the due deadlines of a map. Call it at the top level of the script.
+---@param channel string
+---@param handler fun(name: string, data: any, key: string): ...
+---@return lumesh.Deadlines
+return function(channel, handler) end
