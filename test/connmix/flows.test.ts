@@ -119,7 +119,7 @@ t.test(
       lines.findIndex(({ level }) => level === 'error'),
       1,
     );
-    t.match(annMessage.fields, { error: /on_handshake returned nil, / });
+    t.match(annMessage.fields, { error: /on_handshake returned nil and / });
   },
 );
 

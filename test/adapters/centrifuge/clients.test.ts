@@ -97,7 +97,6 @@ t.test('centrifuge-js: the script controls connects, subscriptions and publicati
   t.match(await next(subscription, 'subscribed'), { data: { you: 'ann' } });
   for (const [channel, expected] of [
     ['closed', { code: 103, reason: 'permission denied' }],
-    ['failed', { code: 103, reason: 'permission denied' }],
     ['odd', { code: 555, reason: 'odd' }],
     ['a b', { code: 107, reason: /white space/ }],
   ] as const) {
@@ -105,6 +104,10 @@ t.test('centrifuge-js: the script controls connects, subscriptions and publicati
     refused.subscribe();
     t.match(await next(refused, 'unsubscribed'), expected);
   }
+  const failed = client.newSubscription('failed');
+  failed.subscribe();
+  t.match(await next(failed, 'error'), { error: { code: 100, temporary: true } });
+  failed.unsubscribe();
   await t.rejects(client.publish('nowhere', 1), { code: 103 });
   const [, loud] = await subscribe(client, 'loud');
   await client.publish('loud', 'psst');
