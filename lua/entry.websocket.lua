@@ -26,6 +26,7 @@
 --   subscribe "consumer":"phone"     replays the messages that this consumer has not acknowledged, with positions
 --   subscribe "shared":true          lets several tabs use the consumer at once
 --   subscribe "acks":true            sends {"op":"acknowledged","channel":"c","position":"…"} when any of them acknowledges
+--   subscribe "badge":true           responds with "badge", the number of unread messages, and sends {"op":"badge","channel":"c","count":3}
 --   subscribe "replay":false         skips the replay, and responds with "unread" and the "acknowledged" position
 --   {"op":"ack","channel":"c","position":"1k2f9x-3:57"} → {"op":"ack","channel":"c","success":true}
 --
@@ -69,10 +70,10 @@ function operations.subscribe(conn, request)
   -- With read_ahead, the subscribe requests that are queued behind this one share its round trip to the other nodes.
   local options = { since = request.since, positions = request.positions == true or nil, read_ahead = true }
   options.consumer, options.start, options.shared, options.map = request.consumer, request.start, request.shared, request.map
-  options.acks, options.replay = request.acks, request.replay
+  options.acks, options.replay, options.badge = request.acks, request.replay, request.badge
   local err, recovery, code = conn:subscribe(request.channel, options)
   if err then return error_response("subscribe: " .. err, code) end
-  local recovery_fields = recovery and json_fields(recovery, "position", "recovered", "reason", "unread", "acknowledged") or ""
+  local recovery_fields = recovery and json_fields(recovery, "position", "recovered", "reason", "unread", "acknowledged", "badge") or ""
   return '{"op":"subscribe","channel":' .. to_json(request.channel) .. ',"success":true' .. recovery_fields .. "}"
 end
 
@@ -169,6 +170,7 @@ local CHANNEL_TYPE = {
 local OWN_FIELDS = {
   subscribe = {
     positions = "boolean", consumer = "string", start = "string", shared = "boolean", acks = "boolean", replay = "boolean", map = "boolean",
+    badge = "boolean",
   },
   ack = { position = "string" },
   publish = { idempotencyKey = "string", ifPosition = "string" },
@@ -182,7 +184,7 @@ local UNSUPPORTED_FIELDS = {
   subscribe = { "channels", "patterns", "lastEventId", "presence" },
   unsubscribe = { "channels", "patterns" },
   ack = { "consumer", "positions", "leases" },
-  publish = { "channels", "base64", "exclude", "erases", "wait", "ifUnchangedSince", "idempotency_key", "if_position" },
+  publish = { "channels", "base64", "exclude", "erases", "edit", "wait", "ifUnchangedSince", "idempotency_key", "if_position" },
   set = { "base64", "version", "versionEpoch", "ifPosition", "idempotency_key", "if_unchanged_since" },
   remove = { "only", "ifPosition", "idempotency_key", "if_unchanged_since" },
   history = { "withTimes" },
@@ -274,13 +276,14 @@ function on_gap(channel)
   return channel and '{"op":"gap","channel":' .. to_json(channel) .. "}"
 end
 
--- Tells a client that its consumer has a gap or has advanced, or that the cluster has ended its subscription.
-function on_consumer_event(client_id, channel, event, position)
+-- Tells a client that its consumer has a gap, a new position or a new badge, or that the cluster has ended its subscription.
+function on_consumer_event(client_id, channel, event, value)
   local conn = mix.connection(client_id)
   if not conn then return end
   if event == "gap" then return conn:send(on_gap(channel)) end
+  if event == "badge" then return conn:send('{"op":"badge","channel":' .. to_json(channel) .. ',"count":' .. value .. "}") end
   if event == "acknowledged" then
-    return conn:send('{"op":"acknowledged","channel":' .. to_json(channel) .. ',"position":"' .. position .. '"}')
+    return conn:send('{"op":"acknowledged","channel":' .. to_json(channel) .. ',"position":"' .. value .. '"}')
   end
   conn:send('{"op":"unsubscribed","channel":' .. to_json(channel) .. ',"reason":"' .. event .. '"}')
 end

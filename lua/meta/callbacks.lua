@@ -77,7 +77,7 @@ on_publish = nil
 on_gap = nil
 
 ---Runs when a client's named consumer has a gap or has advanced, or when the cluster has ended its subscription.
----@type fun(client_id: string, channel: string, event: "gap"|"acknowledged"|"replaced"|"reset"|"deleted"|"interrupted"|"kind_changed", position: string?)
+---@type fun(client_id: string, channel: string, event: "gap"|"acknowledged"|"badge"|"replaced"|"reset"|"deleted"|"interrupted"|"kind_changed", value: string|integer|nil)
 on_consumer_event = nil
 
 ---Runs on one node when the members of a presence channel change.

@@ -48,6 +48,7 @@ local redis = {}
 ---@field start? "oldest"|"new" Where a new consumer starts.
 ---@field shared? boolean Join the consumer's other shared subscriptions instead of replacing them.
 ---@field replay? boolean If false, count the consumer's unacknowledged messages instead of replaying them.
+---@field badge? boolean Count the consumer's unread messages, and call `on_consumer_event` when their number changes.
 ---@field acks? boolean Call `on_consumer_event` when the shared consumer's position advances.
 ---@field map? boolean Subscribe to a map: send its state, and then its changes, through `on_publish`.
 
@@ -55,6 +56,7 @@ local redis = {}
 ---@field position? string Live messages start after this position.
 ---@field recovered? boolean
 ---@field replayed? integer
+---@field badge? integer With `badge = true`, the number of unread messages, up to 100.
 ---@field unread? integer With `replay = false`, the number of messages after `acknowledged`.
 ---@field acknowledged? string With `replay = false`, the consumer's position.
 ---@field reason? string Why recovery failed.
@@ -62,6 +64,7 @@ local redis = {}
 ---@class lumesh.PublishOptions
 ---@field idempotency_key? string Idempotency key of 1 to 255 bytes.
 ---@field key? string Another name for `idempotency_key`.
+---@field edit? boolean With `erases`, the message takes the place of the erased one in badges.
 ---@field erases? string[] Positions of earlier messages of the channel to erase.
 ---@field if_position? string Publishes only if this is the last position of the channel.
 ---@field wait? boolean If false, `mix.mesh.publish` returns zero counts at once.

@@ -32,6 +32,7 @@ export interface PublisherOptions {
   readonly exclude?: string;
   readonly ifPosition?: string;
   readonly erases?: readonly string[];
+  readonly edit?: boolean;
   readonly wait?: boolean;
 }
 
@@ -67,9 +68,16 @@ function coreOptions({
   exclude,
   ifPosition,
   erases,
+  edit,
 }: PublisherOptions): PublishOptions | undefined {
-  if ((key ?? exclude ?? ifPosition ?? erases) === undefined) return undefined;
-  return { key, exclude, erases, ifPosition: ifPosition === undefined ? undefined : parsePosition(ifPosition)! };
+  if ((key ?? exclude ?? ifPosition ?? erases ?? edit) === undefined) return undefined;
+  return {
+    key,
+    exclude,
+    erases,
+    ...(edit && { edit }),
+    ifPosition: ifPosition === undefined ? undefined : parsePosition(ifPosition)!,
+  };
 }
 
 /** Passes a result to `done`. An unknown outcome is an error, because the publisher must not assume that it succeeded. */

@@ -6,6 +6,7 @@
  * The names travel between nodes and must never change.
  */
 export const ACK_NOTICES = 'ack-notices';
+export const BADGES = 'badges';
 export const CLIENT_ACTIVITY = 'client-activity';
 export const CONSUMERS = 'consumers';
 export const CONDITIONAL_PUBLISH = 'conditional-publish';
@@ -49,6 +50,7 @@ export const ZONES = 'zones';
 export const FEATURES: readonly string[] = [
   // One line per feature, with a comment that states what the feature adds.
   ACK_NOTICES, // A shared subscription can ask to be told when its consumer's position advances.
+  BADGES, // An eraser can be an edit, a purge sends notices, and requests create a consumer or query its position.
   'centrifuge-override', // A subscribe command from Centrifugo's server API can carry `override`.
   CLIENT_ACTIVITY, // The requests that list refusals, and that start, read and stop traces.
   CONSUMERS, // The requests that use and list named consumers, and that end their subscriptions.

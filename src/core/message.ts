@@ -102,6 +102,8 @@ export interface ConsumerOptions {
   notify(event: 'gap' | SubscriptionEnd): void;
   /** Reports that an acknowledgement has moved the consumer's position. */
   onAdvance?(position: Position): void;
+  /** Asks for `RecoveryResult.badge`, and reports its later changes. */
+  onBadge?(count: number): void;
 }
 
 /** How a client appears in presence lists. */
@@ -163,6 +165,8 @@ export interface PublishOptions {
   readonly ifPosition?: Position;
   /** The positions of earlier messages of the channel to erase, as `validateErases` accepts them. */
   readonly erases?: readonly string[];
+  /** With `erases`, the message takes the place of the erased one in badges. */
+  readonly edit?: boolean;
   readonly metadata?: WriterMetadata;
   /** Delivers to current subscribers without storing the message in the channel's history. */
   readonly skipHistory?: boolean;
@@ -241,6 +245,8 @@ export interface RecoveryResult {
   readonly partial?: boolean;
   /** The messages that a consumer with `replay: false` has not acknowledged. */
   readonly backlog?: { readonly acknowledged: Position; readonly lastOffset: number };
+  /** The count keeps changing, so a late response is never older than a notice that precedes it. */
+  readonly badge?: { readonly count?: number };
 }
 
 /**

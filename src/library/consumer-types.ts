@@ -38,6 +38,8 @@ export interface Consumers {
   }): Promise<ConsumerList>;
   /** Gives a worker pool's dead letters back to its workers. Resolves with their number. */
   retry(channel: string, consumer: string, options?: { readonly max?: number }): Promise<number>;
+  /** Creates the consumer of a subscription. Resolves with false if it already existed. */
+  create(channel: string, consumer: string, options?: UserOption & Pick<PullOptions, 'start'>): Promise<boolean>;
   /** Moves a consumer to a position, `oldest` or `new`. Resolves with the new position. */
   reset(channel: string, consumer: string, position: string, options?: UserOption): Promise<string>;
   /** Deletes a consumer. Resolves with false if it did not exist. */

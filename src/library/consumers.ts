@@ -58,6 +58,8 @@ export function createConsumers(mesh: Mesh, toMessage: (message: MeshMessage) =>
     },
     retry: async (channel, consumer, options) =>
       (await call<ResultOf<'consumers.retry'>>('consumers.retry', { ...options, channel, consumer })).retried,
+    create: async (channel, consumer, options) =>
+      (await call<Results['create']>('consumers.create', { ...options, channel, consumer })).created,
     reset: async (channel, consumer, position, options) =>
       (await call<{ position: string }>('consumers.reset', { ...options, channel, consumer, position })).position,
     delete: async (channel, consumer, options) =>

@@ -102,7 +102,16 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
 }
 
 /** JavaScript callers may pass null for an omitted option. */
-function publishOptions({ key, idempotencyKey, exclude, ifPosition, erases, wait }: PublishOptions): PublisherOptions {
+function publishOptions({
+  key,
+  idempotencyKey,
+  exclude,
+  ifPosition,
+  erases,
+  edit,
+  wait,
+}: PublishOptions): PublisherOptions {
+  if (edit != null && typeof edit !== 'boolean') throw new MeshError('invalid_argument', 'edit must be true or false');
   if (key != null && idempotencyKey != null && key !== idempotencyKey)
     throw new MeshError('invalid_argument', 'the options key and idempotencyKey must not differ');
   if (wait != null && typeof wait !== 'boolean') throw new MeshError('invalid_argument', 'wait must be true or false');
@@ -111,6 +120,7 @@ function publishOptions({ key, idempotencyKey, exclude, ifPosition, erases, wait
     exclude: exclude ?? undefined,
     ifPosition: ifPosition ?? undefined,
     erases: erases ?? undefined,
+    edit: edit ?? undefined,
     wait,
   };
 }

@@ -81,7 +81,7 @@ export interface ScriptHost
     data: Uint8Array,
     binary: boolean,
     done: ((result: PublishResult) => void) | null,
-    options?: Pick<PublishOptions, 'key' | 'exclude' | 'ifPosition' | 'erases' | 'metadata'> & {
+    options?: Pick<PublishOptions, 'key' | 'exclude' | 'ifPosition' | 'erases' | 'edit' | 'metadata'> & {
       readonly traceparent?: string;
     },
   ): PublishRefusal | null;

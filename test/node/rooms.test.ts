@@ -166,3 +166,44 @@ t.test('Centrifugo history reaches the oldest message of a channel that retains 
     t.strictSame(await page({ since: { epoch, offset: 12_011 }, reverse: true }), [12_010, 12_009, 12_008]);
   }
 });
+
+t.test('badge: both client protocols follow edits, deletions, acknowledgements and a purge', async (t) => {
+  const channel = 'room:badge';
+  const member = { channel, consumer: 'read', user: 'ann', start: 'new' } as const;
+  await publish(channel, 2);
+  t.match(await promisify(grpc.createConsumer).call(grpc, member), { created: true });
+  const at = await publish(channel, 4);
+  t.equal(await library.consumers.create(channel, 'read', member), false);
+  await library.consumers.ack(channel, 'read', at[0], { user: 'ann' });
+
+  const plain = await open(t);
+  const request = { op: 'subscribe', channel, badge: true };
+  t.match(await plain.request(request), { error: /"badge" applies only to a named consumer/ });
+  t.match(await plain.request({ ...request, consumer: 'read', shared: true, replay: false }), { badge: 3 });
+  const client = connect(t, urlOf(node, 1), { token });
+  const room = client.newSubscription(channel, {
+    data: { ...COUNTING.data, 'lumesh.shared': true, 'lumesh.badge': true },
+  });
+  room.subscribe();
+  t.match(await next(room, 'subscribed'), { data: { 'lumesh.badge': 3, 'lumesh.unread': 3 } });
+  const expectBadge = async (count: number, change: Promise<unknown>): Promise<void> => {
+    const [{ data }] = await Promise.all([next(client, 'message'), change]);
+    t.strictSame(data, { 'lumesh.badge': { channel, count } });
+    let text = await plain.text();
+    while (JSON.parse(text).op === 'message') text = await plain.text();
+    t.equal(text, JSON.stringify({ op: 'badge', channel, count }));
+  };
+
+  const call = async (method: string, params: object) => {
+    const body = JSON.stringify({ channel, ...params });
+    const headers = { 'content-type': 'application/json' };
+    return (await fetch(`http://${node.addresses.api}/v2/${method}`, { method: 'POST', headers, body })).json();
+  };
+  t.match(await call('publish', { data: '2', edit: true }), { error: { message: /edit requires erases/ } });
+  const second = await call('publish', { data: '2', erases: [at[3]], edit: true });
+  const third = await library.publish(channel, '3', { erases: [second.position], edit: true });
+  await promisify(grpc.publish).call(grpc, { channel, data: Buffer.from('4'), erases: [third.position], edit: true });
+  await expectBadge(2, library.publish(channel, '0', { erases: [at[2]] }));
+  await expectBadge(1, client.rpc('lumesh.ack', { channel, offset: 4 }));
+  await expectBadge(0, call('history.purge', {}));
+});

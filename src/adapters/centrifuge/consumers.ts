@@ -18,6 +18,7 @@ const START_FIELD = 'lumesh.start';
 const SHARED_FIELD = 'lumesh.shared';
 const ACKS_FIELD = 'lumesh.acks';
 const REPLAY_FIELD = 'lumesh.replay';
+const BADGE_FIELD = 'lumesh.badge';
 const UNREAD_FIELD = 'lumesh.unread';
 const NOTICE_FIELD = 'lumesh.acknowledged';
 
@@ -38,9 +39,12 @@ function fieldsOf(payload: Payload | null | undefined): Readonly<Record<string, 
 
 /** Returns the `data` of a subscribe result. The unread count of a consumer is added to the data of the grant. */
 export function resultData(granted: Payload | null, history: RecoveryResult | undefined): Payload | undefined {
-  if (history?.backlog === undefined) return granted ?? undefined;
-  const { unread } = unreadFields(history, history.position);
-  const counts = JSON.stringify({ [UNREAD_FIELD]: unread, [NOTICE_FIELD]: history.backlog.acknowledged.offset });
+  if (!history?.backlog && !history?.badge) return granted ?? undefined;
+  const counts = JSON.stringify({
+    [UNREAD_FIELD]: unreadFields(history, history.position).unread,
+    [NOTICE_FIELD]: history.backlog?.acknowledged.offset,
+    [BADGE_FIELD]: history.badge?.count,
+  });
   // The members are copied as text, so that large numbers keep their digits.
   const members = granted === null ? '' : textOf(granted).trim().slice(1, -1).trim();
   return Payload.ofText(members === '' ? counts : `{${members},${counts.slice(1)}`);
@@ -55,27 +59,26 @@ export function consumerOf(
 ): ConsumerOptions | ErrorCode | undefined {
   const fields = fieldsOf(request?.data);
   const { [NAME_FIELD]: name, [START_FIELD]: start, [SHARED_FIELD]: shared, [ACKS_FIELD]: acks } = fields;
-  const replay = fields[REPLAY_FIELD];
-  const problem = validateConsumerOptions({ name, start, shared, acks, replay }, []);
+  const { [REPLAY_FIELD]: replay, [BADGE_FIELD]: badge } = fields;
+  const problem = validateConsumerOptions({ name, start, shared, acks, replay, badge }, []);
   if (problem !== null) return badRequest(problem);
   if (name === undefined) return undefined;
   const { user } = client;
   if (user === '') return { ...ERRORS.permissionDenied, message: 'a consumer requires a user ID' };
-  if (replay === false && grant.data !== null && parseJsonObject(textOf(grant.data)) === null)
+  if ((replay === false || badge) && grant.data !== null && parseJsonObject(textOf(grant.data)) === null)
     return notAvailable(
-      `${REPLAY_FIELD}, because the data that the server attaches to this channel is not a JSON object`,
+      `${badge ? BADGE_FIELD : REPLAY_FIELD}, because the data that the server attaches to this channel is not a JSON object`,
     );
-  const onAdvance: ConsumerOptions['onAdvance'] = ({ offset }) =>
-    client.write({
-      push: { message: { data: Payload.ofText(JSON.stringify({ [NOTICE_FIELD]: { channel, offset } })) } },
-    });
+  const send = (notice: object) =>
+    client.write({ push: { message: { data: Payload.ofText(JSON.stringify(notice)) } } });
   return {
     name: name as string,
     user,
     start: start as ConsumerOptions['start'],
     shared: shared === true,
     replay: replay !== false,
-    onAdvance: acks ? onAdvance : undefined,
+    onAdvance: acks ? ({ offset }) => send({ [NOTICE_FIELD]: { channel, offset } }) : undefined,
+    onBadge: badge ? (count) => send({ [BADGE_FIELD]: { channel, count } }) : undefined,
     // The subscribe reply reports a gap as `recovered: false`.
     notify: (event) => event === 'gap' || end(END_CODES[event]),
   };

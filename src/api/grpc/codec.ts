@@ -42,6 +42,7 @@ export interface PublishRequest {
   readonly exclude: string | undefined;
   readonly ifPosition: string | undefined;
   readonly erases?: readonly string[];
+  readonly edit?: boolean;
   readonly wait: boolean;
 }
 
@@ -66,6 +67,7 @@ const EXCLUDE = 0x3a;
 const IF_POSITION = 0x42;
 const WAIT = 0x48;
 const ERASES = 0x52;
+const EDIT = 0x58;
 const DUPLICATE = 0x38;
 const POSITION = 0x2a;
 const BEGAN = 0x32;
@@ -93,6 +95,7 @@ export function decodePublish(reader: ByteReader): PublishRequest {
   let exclude: string | undefined;
   let ifPosition: string | undefined;
   let wait = true;
+  let edit = false;
   let erases: string[] | undefined;
   while (reader.at < reader.end) {
     const tag = reader.varint();
@@ -105,12 +108,13 @@ export function decodePublish(reader: ByteReader): PublishRequest {
     else if (tag === EXCLUDE) exclude = reader.text() || undefined;
     else if (tag === IF_POSITION) ifPosition = reader.text() || undefined;
     else if (tag === WAIT) wait = reader.varint() !== 0;
+    else if (tag === EDIT) edit = reader.varint() !== 0;
     // One position beyond the limit is enough for the request to be refused.
     else if (tag === ERASES && (erases?.length ?? 0) <= MAX_ERASES) erases = [...(erases ?? []), reader.text()];
     else reader.skip(tag);
   }
   const request = { channel, data, binary, id, idempotencyKey: key, traceparent, exclude, ifPosition, wait };
-  return erases === undefined ? request : { ...request, erases };
+  return erases === undefined && !edit ? request : { ...request, erases, edit };
 }
 
 function idOf(reader: ByteReader): RequestId {

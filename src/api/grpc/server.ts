@@ -80,6 +80,7 @@ interface UnaryPublish {
   readonly exclude: string;
   readonly if_position: string;
   readonly erases: readonly string[];
+  readonly edit: boolean;
   readonly wait?: boolean;
 }
 
@@ -334,6 +335,7 @@ export class GrpcApi {
       exclude: exclude || undefined,
       ifPosition: if_position || undefined,
       erases: erases.length > 0 ? erases : undefined,
+      edit: request.edit || undefined,
       wait,
     };
     const published: Published = (error, { success, fail, unconfirmed, position, kind }) => {

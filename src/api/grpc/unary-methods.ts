@@ -100,6 +100,7 @@ export const UNARY_METHODS: Readonly<Record<string, UnaryMethod>> = {
   IsAcknowledged: { method: 'consumers.acknowledged' },
   ListConsumers: { method: 'consumers.list', ...PAGED },
   RetryDeadLetters: { method: 'consumers.retry' },
+  CreateConsumer: { method: 'consumers.create' },
   ResetConsumer: { method: 'consumers.reset' },
   DeleteConsumer: { method: 'consumers.delete' },
   MapSet: { method: 'map.set', params: withPayload },

@@ -156,11 +156,20 @@ function retryHandler(source: Source): Admin['consumers.retry'] {
     });
 }
 
+function createHandler(source: Source): Admin['consumers.create'] {
+  return (params, done, fail) =>
+    source.consumers.request<'create'>(
+      { op: 'create', id: idOf(params), start: params.start },
+      answer(({ created }) => done({ created }), fail),
+    );
+}
+
 export function consumerHandlers(source: Source): ConsumerHandlers {
   return {
     'consumers.pull': pullAsJson(source),
     'consumers.list': listHandler(source),
     'consumers.retry': retryHandler(source),
+    'consumers.create': createHandler(source),
     'consumers.ack'(params, done, fail) {
       const id = idOf(params);
       const confirmed = answer(() => done({}), fail);

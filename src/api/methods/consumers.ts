@@ -350,6 +350,20 @@ export const CONSUMER_METHODS = {
     errors: { no_such_consumer: NO_CONSUMER },
     example: { params: example, result: { retried: 3, remaining: 0 } },
   }),
+  'consumers.create': method({
+    ...managing,
+    kind: 'idempotent',
+    summary: 'Creates the consumer of a subscription before its first subscribe.',
+    details:
+      'Use it to start the [badge](../consumers.md#badges) of a new member at zero. An existing consumer keeps its position.',
+    params: z.strictObject({ ...anyConsumer, start: consumerStart }),
+    result: z.object({ created: flag('False if the consumer already existed.') }),
+    errors: {
+      invalid_argument: 'The consumer belongs to a worker pool.',
+      overloaded: 'A limit on the number of consumers is reached.',
+    },
+    example: { params: { channel: 'room:7', consumer: 'read', user: '1001', start: 'new' }, result: { created: true } },
+  }),
   'consumers.reset': method({
     ...managing,
     summary: 'Moves a consumer backward or forward.',

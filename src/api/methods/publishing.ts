@@ -58,6 +58,9 @@ const publication = z
         description:
           'Positions of earlier messages of the channel to [erase](../history.md#deleting-or-editing-a-message). It requires the `write` role.',
       }).optional(),
+      edit: option
+        .optional()
+        .describe('With `erases`, the message takes the place of the erased one in [badges](../consumers.md#badges).'),
     },
     expected('an object'),
   )

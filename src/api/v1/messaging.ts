@@ -41,6 +41,7 @@ function publishParams(request: JsonRequest, target: 'channel' | 'channels'): Fi
     return 'ifPosition is a position in one channel, so a broadcast cannot have it';
   if (erases != null && target === 'channels')
     return 'erases lists positions in one channel, so a broadcast cannot have it';
+  if (erases != null && request.params.edit != null) return 'edit requires version 2 of the API';
   const key = k ?? idempotencyKey;
   const invalidKey = validateKey(key, k == null ? 'idempotencyKey' : 'k');
   if (invalidKey !== null) return invalidKey;

@@ -256,6 +256,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     this.policies.update();
     this.memory.viewChanged();
     this.receivers.viewChanged();
+    this.consumers.subscriptions.viewChanged();
     this.durable.viewChanged();
     this.retryRequests();
   }

@@ -1,7 +1,16 @@
 /** Decides whether the cluster can erase earlier messages with a publish. */
-import { ERASE } from '../features.js';
+
+import { BADGES, ERASE } from '../features.js';
+import type { PublishOptions } from '../message.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import { notReady, type PublishRefusal } from '../publish-refusal.js';
+
+export function editRefusal({ erases }: PublishOptions, peers: PeerTable): PublishRefusal | null {
+  if (erases === undefined)
+    return { reason: 'invalid_argument', text: 'edit requires erases, with the position of the previous version' };
+  const older = peers.lacking(BADGES).map(({ nodeId }) => nodeId);
+  return older.length === 0 ? null : notReady(`edit needs release 0.9.0 on all nodes, including ${older.join(', ')}`);
+}
 
 export function erasureRefusal(channel: string, isStored: boolean, peers: PeerTable): PublishRefusal | null {
   if (!isStored)

@@ -13,7 +13,7 @@ import type { Message, PublishOptions } from '../message.js';
 import { notReady, type PublishRefusal } from '../publish-refusal.js';
 import type { MeshComponents } from './components.js';
 import { conditionRefusal } from './condition-refusal.js';
-import { erasureRefusal } from './erasure-refusal.js';
+import { editRefusal, erasureRefusal } from './erasure-refusal.js';
 import { exclusionRefusal } from './exclusion-refusal.js';
 
 type Done = ((result: PublishResult) => void) | null;
@@ -34,6 +34,11 @@ export function publish(
     const refusal = exclusionRefusal(options.exclude, peers);
     if (refusal !== null) return refusal;
     metadata = { ...metadata, exclude: options.exclude };
+  }
+  if (options.edit) {
+    const refusal = editRefusal(options, peers);
+    if (refusal !== null) return refusal;
+    metadata = { ...metadata, edit: true };
   }
   if (options.ifPosition !== undefined) {
     const refusal = conditionRefusal(channel, stored, peers);

@@ -44,12 +44,18 @@ export function targetsOf(headers: string, offset: number): readonly number[] {
   return distancesOf(headers)?.map((distance) => offset - distance) ?? NO_OFFSETS;
 }
 
+export const isEdit = (headers: string): boolean => fieldOf(headers, 'edit') === true;
+
 export const isTombstone = ({ headers }: { readonly headers?: string }): boolean =>
   headers?.startsWith(TOMBSTONE_PREFIX) ?? false;
 
 /** Rule E5: a tombstone keeps the entry's deduplication key, and its own targets for the replicas that have missed it. */
 export function tombstoneOf<Entry extends Content>(entry: Entry): Entry {
-  const headers = encodeMetadata({ erased: true, erases: distancesOf(entry.headers) });
+  const headers = encodeMetadata({
+    erased: true,
+    erases: distancesOf(entry.headers),
+    edit: fieldOf(entry.headers, 'edit'),
+  });
   return { ...entry, binary: false, data: NO_DATA, headers };
 }
 

@@ -33,6 +33,8 @@ export interface Metadata {
   readonly erased?: true;
   /** The earlier messages that this one erases, as distances from its offset, because a reset can renumber a log. */
   readonly erases?: readonly number[];
+  /** Marks an eraser as a new version of its target. */
+  readonly edit?: true;
   /** The client that published the message. */
   readonly sender?: Sender;
   /** Stored only together with `sender`. */
@@ -64,6 +66,7 @@ export const FIELDS = {
   exclude: { audience: [], keptBy: ['deadLetter', 'retry'] },
   erased: { audience: [], keptBy: [] },
   erases: { audience: [], keptBy: [] },
+  edit: { audience: [], keptBy: [] },
   sender: { audience: ['clients', 'backends'], keptBy: ['forward', 'deadLetter', 'retry'] },
   senderInfo: { audience: ['clients'], keptBy: ['deadLetter', 'retry'] },
   tags: { audience: ['clients'], keptBy: ['forward', 'deadLetter', 'retry'] },

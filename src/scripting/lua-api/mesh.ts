@@ -27,7 +27,16 @@ interface SendArguments {
 
 type PublishArguments = SendArguments & NonNullable<Parameters<ScriptHost['publish']>[4]> & { readonly wait?: boolean };
 
-const PUBLISH_OPTIONS = ['idempotency_key', 'key', 'if_position', 'erases', 'exclude', 'traceparent', 'as_client'];
+const PUBLISH_OPTIONS = [
+  'idempotency_key',
+  'key',
+  'if_position',
+  'erases',
+  'edit',
+  'exclude',
+  'traceparent',
+  'as_client',
+];
 
 /** A publish must not report success before a durable message is stored or its positions are checked. */
 const mustWait = (host: ScriptHost, { to, ifPosition, erases }: PublishArguments): boolean =>
@@ -176,6 +185,7 @@ function readPublish(
     metadata,
     ifPosition,
     erases,
+    edit: options.flag('edit'),
     wait: options.flag('wait'),
     traceparent: options.text('traceparent'),
   };

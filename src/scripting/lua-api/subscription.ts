@@ -59,7 +59,10 @@ function addName(stack: Stack, L: number, at: number, { kind, problem, name }: S
 interface SubscribeOptions {
   readonly delivery: ClientSubscribeOptions;
   readonly readAhead: boolean;
-  readonly consumer?: Pick<ConsumerOptions, 'name' | 'start' | 'shared' | 'replay'> & { readonly acks?: boolean };
+  readonly consumer?: Pick<ConsumerOptions, 'name' | 'start' | 'shared' | 'replay'> & {
+    readonly acks?: boolean;
+    readonly badge?: boolean;
+  };
 }
 
 /** Reads the options of `conn:subscribe`. Returns an error message if they are invalid. */
@@ -72,6 +75,7 @@ function optionsAt(stack: Stack, L: number, at: number, channels: number): Subsc
     'start',
     'shared',
     'acks',
+    'badge',
     'replay',
     'map',
   );
@@ -83,12 +87,13 @@ function optionsAt(stack: Stack, L: number, at: number, channels: number): Subsc
   const shared = options.flag('shared');
   const acks = options.flag('acks');
   const replay = options.flag('replay');
-  const problem = validateConsumerOptions({ name, start, shared, acks, replay }, [since]);
+  const badge = options.flag('badge');
+  const problem = validateConsumerOptions({ name, start, shared, acks, replay, badge }, [since]);
   if (problem !== null) return problem;
   if (isMap && name !== undefined) return 'a subscription to a map cannot have a consumer';
   if (name !== undefined && channels !== 1)
     return `a consumer belongs to one channel, but the request names ${channels}; subscribe to each separately`;
-  const consumer = name === undefined ? undefined : { name, start, shared, acks, replay };
+  const consumer = name === undefined ? undefined : { name, start, shared, acks, replay, badge };
   const positions = options.flag('positions') === true || consumer !== undefined;
   const delivery = isMap ? { positions: true, map: {} } : { positions };
   if (since === undefined) return { delivery, readAhead, consumer };
@@ -116,11 +121,14 @@ function deliveryOf(
     return 'a script cannot subscribe a Centrifugo or Pusher client with a consumer (docs/consumers.md)';
   if (connection.user === '') return 'a consumer belongs to a user, but this client has no user ID (docs/consumers.md)';
   const notify: ConsumerOptions['notify'] = (event) => connections.onConsumerEvent(connection.id, channel, event);
-  const { acks, ...consumer } = options.consumer;
+  const { acks, badge, ...consumer } = options.consumer;
   const onAdvance: ConsumerOptions['onAdvance'] = acks
     ? (position) => connections.onConsumerEvent(connection.id, channel, 'acknowledged', formatPosition(position))
     : undefined;
-  return { ...options.delivery, consumer: { ...consumer, user: connection.user, notify, onAdvance } };
+  const onBadge: ConsumerOptions['onBadge'] = badge
+    ? (count) => connections.onConsumerEvent(connection.id, channel, 'badge', String(count))
+    : undefined;
+  return { ...options.delivery, consumer: { ...consumer, user: connection.user, notify, onAdvance, onBadge } };
 }
 
 /** Implements `conn:ack(channel, position, options)`, which returns an error message and its code if it fails. */
@@ -232,7 +240,7 @@ function pushRefusal(stack: Stack, L: number, reason: keyof typeof SUBSCRIBE_ERR
 function pushRecovery(
   stack: Stack,
   L: number,
-  { position, recovered, reason, replay, backlog, streamed = 0 }: RecoveryResult,
+  { position, recovered, reason, replay, backlog, badge, streamed = 0 }: RecoveryResult,
   now: Position | null,
 ): 2 {
   const at = now ?? position;
@@ -242,6 +250,7 @@ function pushRecovery(
   if (reason !== null) state.set('reason', reason);
   const { unread, acknowledged } = unreadFields({ backlog }, at);
   if (unread !== undefined) state.set('unread', BigInt(unread)).set('acknowledged', acknowledged!);
+  if (badge !== undefined) state.set('badge', BigInt(badge.count!));
   pushTable(stack, L, state);
   return 2;
 }

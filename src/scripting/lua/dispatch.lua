@@ -71,8 +71,8 @@ local function closed(name, client_id, err)
   return handler(client_id, err)
 end
 
-local function consumer_event(client_id, channel, event, position)
-  return env.on_consumer_event(client_id, channel, event, position)
+local function consumer_event(client_id, channel, event, value)
+  return env.on_consumer_event(client_id, channel, event, event == "badge" and value + 0 or value)
 end
 
 local function gap(channel)

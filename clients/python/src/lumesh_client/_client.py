@@ -97,6 +97,7 @@ class Lumesh(_Client):
         idempotency_key: str | Omitted | None = OMITTED,
         if_position: str | None = None,
         erases: Sequence[str] | None = None,
+        edit: bool | None = None,
         exclude: str | None = None,
         wait: bool | None = None,
         timeout_seconds: float | None = None,
@@ -111,6 +112,7 @@ class Lumesh(_Client):
             idempotency_key=idempotency_key,
             if_position=if_position,
             erases=erases,
+            edit=edit,
             exclude=exclude,
             wait=wait,
         )
@@ -234,6 +236,7 @@ class AsyncLumesh(_Client):
         idempotency_key: str | Omitted | None = OMITTED,
         if_position: str | None = None,
         erases: Sequence[str] | None = None,
+        edit: bool | None = None,
         exclude: str | None = None,
         wait: bool | None = None,
         timeout_seconds: float | None = None,
@@ -248,6 +251,7 @@ class AsyncLumesh(_Client):
             idempotency_key=idempotency_key,
             if_position=if_position,
             erases=erases,
+            edit=edit,
             exclude=exclude,
             wait=wait,
         )

@@ -26,6 +26,7 @@ class Message:
     idempotency_key: str | Omitted | None = OMITTED
     if_position: str | None = None
     erases: Sequence[str] | None = None
+    edit: bool | None = None
     exclude: str | None = None
     wait: bool | None = None
 
@@ -46,6 +47,7 @@ def publish_params(message: Message) -> api.PublishParams:
         channel=message.channel,
         if_position=message.if_position,
         erases=None if message.erases is None else list(message.erases),
+        edit=message.edit,
         exclude=message.exclude,
         wait=message.wait,
         **content(message.data, message.idempotency_key),

@@ -59,6 +59,8 @@ class PublishParams(Params[PublishResult]):
     """Publishes only if this is the last position of the channel. `\"0\"` means that it never had a message."""
     erases: list[str] | None = None
     """Positions of earlier messages of the channel to erase. It requires the `write` role."""
+    edit: bool | None = None
+    """With `erases`, the message takes the place of the erased one in badges."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1117,6 +1119,28 @@ class ConsumersRetryParams(Params[ConsumersRetryResult]):
     """The name of the consumer."""
     max: int | None = None
     """Maximum number of dead letters, oldest first. The default is all."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersCreateResult:
+    created: bool
+    """False if the consumer already existed."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ConsumersCreateParams(Params[ConsumersCreateResult]):
+    """Creates the consumer of a subscription before its first subscribe."""
+
+    _method = "consumers.create"
+    _is_repeatable = True
+    channel: str
+    """A durable channel."""
+    consumer: str
+    """The name of the consumer."""
+    user: str | None = None
+    """The user ID of a client's consumer. Omit it for a backend's consumer."""
+    start: Literal["oldest", "new"] | None = None
+    """Where a new consumer starts. The default is the oldest retained message."""
 
 
 @dataclass(frozen=True, kw_only=True)

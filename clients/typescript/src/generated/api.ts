@@ -45,6 +45,8 @@ export interface PublishParams {
   ifPosition?: string | undefined;
   /** Positions of earlier messages of the channel to erase. It requires the `write` role. */
   erases?: Array<string> | undefined;
+  /** With `erases`, the message takes the place of the erased one in badges. */
+  edit?: boolean | undefined;
 }
 
 export interface PublishSuccess {
@@ -860,6 +862,22 @@ export interface ConsumersRetryParams {
   consumer: string;
   /** Maximum number of dead letters, oldest first. The default is all. */
   max?: number | undefined;
+}
+
+export interface ConsumersCreateResult {
+  /** False if the consumer already existed. */
+  created: boolean;
+}
+
+export interface ConsumersCreateParams {
+  /** A durable channel. */
+  channel: string;
+  /** The name of the consumer. */
+  consumer: string;
+  /** The user ID of a client's consumer. Omit it for a backend's consumer. */
+  user?: string | undefined;
+  /** Where a new consumer starts. The default is the oldest retained message. */
+  start?: "oldest" | "new" | undefined;
 }
 
 export interface ConsumersResetResult {
@@ -1727,6 +1745,8 @@ export interface Methods {
   "consumers.list": { params: ConsumersListParams; result: ConsumersListResult };
   /** Gives a worker pool's dead letters back to its workers. */
   "consumers.retry": { params: ConsumersRetryParams; result: ConsumersRetryResult };
+  /** Creates the consumer of a subscription before its first subscribe. */
+  "consumers.create": { params: ConsumersCreateParams; result: ConsumersCreateResult };
   /** Moves a consumer backward or forward. */
   "consumers.reset": { params: ConsumersResetParams; result: ConsumersResetResult };
   /** Deletes a consumer, and ends its leases and its subscription. */

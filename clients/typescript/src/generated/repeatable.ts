@@ -22,6 +22,7 @@ export const REPEATABLE_METHODS: ReadonlySet<string> = new Set([
   "consumers.extend",
   "consumers.acknowledged",
   "consumers.list",
+  "consumers.create",
   "queues.list",
   "channels.list",
   "channels.get",

@@ -24,7 +24,15 @@ const MAX_READS = 4;
 /** How long to wait for an expected message before backfilling it. */
 const EXPECT_MS = 200;
 
+/** Follows the position of a receiver without being a subscriber. */
+export interface ReceiverObserver {
+  began(): void;
+  accepted(message: Message): void;
+  skipped(): void;
+}
+
 export class StreamReceiver {
+  observer: ReceiverObserver | null = null;
   /** The position of the last delivered message. While it is null, any message is accepted as the next one. */
   position: Position | null = null;
   /** The messages delivered since a recovery started, or null if no recovery is in progress. */
@@ -102,6 +110,7 @@ export class StreamReceiver {
   private accept(message: Message): Delivered {
     this.position = message.position!;
     this.reads = 0;
+    this.observer?.accepted(message);
     this.remember(message);
     const { logConsumer, subscribers, channels } = this.history.host;
     if (this.isInternal) logConsumer.delivering(message);
@@ -130,6 +139,7 @@ export class StreamReceiver {
   /** Reports a gap to the subscribers and continues from `position`, or from the next message if `position` is null. */
   private skipTo(position: Position | null, reason: string): void {
     this.history.host.raiseGap(this.name, reason);
+    this.observer?.skipped();
     this.position = position;
     this.clearRecent();
   }
@@ -318,6 +328,7 @@ export class StreamReceiver {
     if (this.position !== null) return this.expect(lastOffset);
     this.epochHistory = epochHistory;
     this.position = positionAt(epochHistory, lastOffset);
+    this.observer?.began();
     this.forgetOldEpochs();
     this.history.recoveries.positionChanged(this.name);
   }

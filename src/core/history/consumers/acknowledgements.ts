@@ -45,7 +45,7 @@ export function advance(
     return { ...failure('invalid', `${describe(id)} was reset; subscribe again`), ended: 'reset' };
   if (holder !== undefined && holder !== record.holder)
     return { ...failure('invalid', `a newer subscription uses ${describe(id)}`), ended: 'replaced' };
-  if (request.op === 'keepAlive') return OK;
+  if (request.op === 'keepAlive') return { ok: true, since: channel.sinceOf(record) };
   const { offset } = request.position;
   const range = [request.position.epoch || channel.positionAt(offset).epoch, offset, offset] as const;
   if (!channel.contains(range)) return unknownPosition(id, range);

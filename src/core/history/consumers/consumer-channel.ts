@@ -66,6 +66,11 @@ export class ConsumerChannel {
     return this.log.positionAt(offset);
   }
 
+  /** Returns the position after which a subscription continues. */
+  sinceOf({ offset }: ConsumerRecord): Position {
+    return this.positionAt(Math.max(offset, this.log.beforeOldest));
+  }
+
   /** Returns true if the positions are committed. */
   contains([epoch, from, to]: PositionRange): boolean {
     return to <= this.log.committed && this.log.has(epoch, from, to);

@@ -23,7 +23,7 @@ import { Stamps } from './repeats.js';
 /** The maximum number of requests, including waiting pulls, that one node has open. Clients may use half of them. */
 const MAX_REQUESTS = 65_536;
 /** The requests that must not take effect twice. */
-const STAMPED: readonly Operation[] = ['open', 'release', 'extend', 'reset'];
+const STAMPED: readonly Operation[] = ['open', 'create', 'release', 'extend', 'reset'];
 
 export class ConsumerClient {
   private readonly stamps: Stamps;

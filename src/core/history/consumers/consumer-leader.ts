@@ -105,6 +105,17 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     if (log !== null) cancelJobs(this.servedOf(log).channel, targets);
   }
 
+  /** A purge moves the position from which subscriptions continue, like an acknowledgement. */
+  purged(name: string, upTo: number): void {
+    const log = this.channels.find(name);
+    if (log === null) return;
+    const { channel } = this.servedOf(log);
+    for (const id of consumersIn(name, log.attachments)) {
+      const record = channel.find(id);
+      if (record !== undefined && record.offset < upTo) this.notifyWatchers(channel, id, { ...record, offset: upTo });
+    }
+  }
+
   handle(request: Request, respond: Respond): void {
     const { channels } = this;
     const { id } = request;
@@ -154,6 +165,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
   private apply(channel: ConsumerChannel, request: Exclude<Request, { op: 'pull' }>): Outcome | null {
     const { id, stamp } = request;
     if (request.op === 'open') return this.open(channel, request);
+    if (request.op === 'create') return this.create(channel, request);
     const record = channel.find(id);
     if (request.op === 'isAcknowledged') return isAcknowledged(channel, record, request);
     if (request.op === 'delete') return this.deleteIfSame(channel, record, request);
@@ -163,7 +175,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     this.forgetResults(record, request);
     if (!hasRoomForResult(record, stamp)) return null;
     const outcome = this.change(channel, record, request);
-    if (!outcome.ok) return outcome;
+    if (!outcome.ok || (request.op === 'keepAlive' && request.isQuery)) return outcome;
     finishCancelled(channel, record);
     keepResult(record, stamp, channel.now, outcome);
     // A client that has further messages or acknowledges often may be waiting for the response before it continues.
@@ -200,11 +212,25 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
 
   // ── creation and deletion ──
 
+  /** The consumer gets a holder, so that a backend can acknowledge for it before its first subscribe. */
+  private create(channel: ConsumerChannel, request: Request<'create'>): Outcome {
+    const { id, stamp } = request;
+    const created = channel.find(id) === undefined;
+    const record = this.findOrCreate(channel, request);
+    if ('ok' in record) return record;
+    const outcome = { ok: true, created } as const;
+    if (!created) return earlierResult(record, stamp) ?? outcome;
+    record.holder = sharedHolderOf(stamp!.join('.'));
+    keepResult(record, stamp, channel.now, outcome);
+    channel.save(id, record);
+    return outcome;
+  }
+
   private findOrCreate(
     channel: ConsumerChannel,
-    { op, id, start }: Request<'open' | 'pull'>,
+    { op, id, start }: Request<'open' | 'create' | 'pull'>,
   ): ConsumerRecord | Failure {
-    const kind = op === 'open' ? 'subscription' : 'pull';
+    const kind = op === 'pull' ? 'pull' : 'subscription';
     const known = channel.find(id);
     if (known !== undefined) return known.kind === kind ? known : wrongKind(id, known);
     const refusal = this.diskFailure(id) ?? this.exceededLimit(channel, id);
@@ -315,9 +341,8 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     if (request.watcher !== undefined && this.deps.notices.watch(record, request.watcher)) channel.save(id, record);
     // This subscriber may be returning from a leader that stored its acknowledgement and failed before the notices.
     if (record.watchers?.some((boot) => boot !== request.watcher)) this.notifyWatchers(channel, id, record);
-    const offset = Math.max(record.offset, channel.log.beforeOldest);
-    const gap = offset > record.offset || record.gapAt !== undefined;
-    return { ok: true, since: channel.positionAt(offset), gap, holder };
+    const since = channel.sinceOf(record);
+    return { ok: true, since, gap: since.offset > record.offset || record.gapAt !== undefined, holder };
   }
 
   private notifyWatchers(channel: ConsumerChannel, id: ConsumerId, { watchers, holder, offset }: ConsumerRecord): void {

@@ -4,7 +4,7 @@
  */
 
 import type { CoreContext } from '../../context.js';
-import { CONSUMERS, DEAD_LETTER_RETRY, SHARED_CONSUMERS } from '../../features.js';
+import { BADGES, CONSUMERS, DEAD_LETTER_RETRY, SHARED_CONSUMERS } from '../../features.js';
 import { type ConsumerEnd, READ_ERRORS } from '../../message.js';
 import { ofFeature, PeerRequest } from '../../peers/request.js';
 import type { ClientParts } from '../client/parts.js';
@@ -48,7 +48,7 @@ export class Consumers implements LogObserver {
   private readonly listed: PeerRequest<ListQuery, NodePage | null>;
 
   constructor(
-    context: CoreContext,
+    private readonly context: CoreContext,
     private readonly history: ConsumerHost,
     private readonly service: LogService,
   ) {
@@ -102,6 +102,9 @@ export class Consumers implements LogObserver {
 
   purged(channel: string, upTo: number): void {
     this.forwarding.purged(channel, upTo);
+    // The notices must wait for the sync of the purge, which the leader has not requested yet.
+    const leader = this.registration.handler();
+    this.context.clock.defer(() => leader?.purged(channel, upTo));
   }
 
   attachmentsChanged(channel: string, attachments: ReadonlyMap<string, Uint8Array>): void {
@@ -121,7 +124,10 @@ export class Consumers implements LogObserver {
 
   /** Sends a request to the channel's leader. Calls `done` once, possibly before it returns. */
   request<Op extends Exclude<Operation, 'open' | 'pull'>>(request: Request<Op>, done: (outcome: Outcome<Op>) => void) {
+    const outdated =
+      request.op === 'create' && this.client.versionProblem(BADGES, 'consumers.create requires lumesh 0.9.0');
     if (!this.isServing) done(NOT_READY);
+    else if (outdated) done(this.client.refusal(request.id.channel, false) ?? outdated);
     else if (request.op === 'delete') this.delete(request.id, done as (outcome: Outcome<'delete'>) => void);
     else this.client.send(request, done);
   }

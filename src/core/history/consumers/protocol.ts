@@ -51,7 +51,10 @@ export interface Requests {
     /** The instance ID of the subscription's node, if it wants to be notified of acknowledgements. */
     readonly watcher?: number;
   };
-  readonly keepAlive: { readonly holder: string };
+  /** Creates the consumer of a subscription, unless it exists. */
+  readonly create: { readonly start?: 'oldest' | 'new' };
+  /** With `isQuery`, the request only checks the holder and returns the position. */
+  readonly keepAlive: { readonly holder: string; readonly isQuery?: boolean };
   /** Acknowledges all messages up to a position. With `holder`, the epoch may be empty. `isQuiet` allows a delay. */
   readonly advance: { readonly position: Position; readonly holder?: string; readonly isQuiet?: boolean };
   /** `lease` is the ID for the leases. Those of the same pull's earlier attempts end and do not count. */
@@ -113,7 +116,8 @@ export interface Results {
     /** The committed end of the log, with its last epochs. A leader before 0.8.0 omits it. */
     readonly end?: LogRange;
   };
-  readonly keepAlive: object;
+  readonly create: { readonly created: boolean };
+  readonly keepAlive: { readonly since?: Position };
   readonly advance: object;
   readonly pull: Omit<PullResult, 'messages'> & {
     readonly messages: readonly PulledMessage[];
@@ -185,12 +189,21 @@ export function validateConsumerUser(user: string): string | null {
 
 /** Validates the options of a subscribe that concern its consumer, all of which may be absent. */
 export function validateConsumerOptions(
-  { name, start, shared, acks, replay }: Partial<Record<'name' | 'start' | 'shared' | 'acks' | 'replay', unknown>>,
+  {
+    name,
+    start,
+    shared,
+    acks,
+    replay,
+    badge,
+  }: Partial<Record<'name' | 'start' | 'shared' | 'acks' | 'replay' | 'badge', unknown>>,
   since: readonly unknown[],
 ): string | null {
   if (replay !== undefined && typeof replay !== 'boolean') return 'replay must be true or false';
   if (replay !== undefined && name === undefined)
     return '"replay" applies only to a named consumer; set "consumer" too';
+  if (badge !== undefined && typeof badge !== 'boolean') return 'badge must be true or false';
+  if (badge && name === undefined) return '"badge" applies only to a named consumer; set "consumer" too';
   if (acks !== undefined && typeof acks !== 'boolean') return 'acks must be true or false';
   if (acks && !shared) return '"acks" applies only to a shared consumer; set "consumer" and "shared" too';
   if (shared !== undefined && typeof shared !== 'boolean') return 'shared must be true or false';

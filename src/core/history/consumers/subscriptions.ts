@@ -4,8 +4,8 @@
  */
 
 import type { CoreContext } from '../../context.js';
-import { ACK_NOTICES, SHARED_CONSUMERS } from '../../features.js';
-import type { ConsumerEnd, ConsumerOptions, Position, SubscribeOutcome } from '../../message.js';
+import { ACK_NOTICES, BADGES, SHARED_CONSUMERS } from '../../features.js';
+import type { ConsumerEnd, ConsumerOptions, Position, RecoveryResult, SubscribeOutcome } from '../../message.js';
 import type { Cancel } from '../../ports.js';
 import { MultiMap } from '../../util/multi-map.js';
 import type { ClientParts } from '../client/parts.js';
@@ -13,7 +13,9 @@ import type { ReplayTarget } from '../client/replay-target.js';
 import type { LogRange } from '../log/position.js';
 import { consumerHashOf } from './ack-notices.js';
 import { Acknowledger } from './acknowledger.js';
+import { type Badge, type BadgeHost, Badges, type ChannelBadges } from './badges.js';
 import type { ConsumerClient } from './consumer-client.js';
+import { PositionChecks } from './position-checks.js';
 import {
   type ConsumerId,
   type Failure,
@@ -48,8 +50,9 @@ export interface ConsumerSubscription {
   readonly acknowledger: Acknowledger;
   readonly consumer: ConsumerOptions;
   cancelKeepAlive: Cancel;
-  /** The last offset that `onAdvance` has received. */
+  /** The highest position of the consumer that the leader has reported. */
   advancedTo?: number;
+  badge?: Badge & { readonly channel: ChannelBadges };
   /** The time at which the last acknowledgement was sent to the leader. */
   acknowledgedAt: number;
 }
@@ -58,13 +61,18 @@ export class ConsumerSubscriptions {
   private readonly byHolder = new Map<string, Set<ConsumerSubscription>>();
   /** The subscriptions that have asked for notices and have not started yet, by `consumerHashOf`. */
   private readonly opening = new MultiMap<ConsumerSubscription>();
+  private readonly badges: Badges;
+  private readonly checks: PositionChecks<ConsumerSubscription>;
   private lastId = 0;
 
   constructor(
     private readonly context: CoreContext,
-    private readonly history: ClientParts,
+    private readonly history: ClientParts & BadgeHost,
     private readonly leader: ConsumerClient,
-  ) {}
+  ) {
+    this.badges = new Badges(context.clock, history);
+    this.checks = new PositionChecks(context.clock, (subscription, done) => this.checkPosition(subscription, done));
+  }
 
   create(channel: string, consumer: ConsumerOptions, owner: ConsumerSubscription['owner']): ConsumerSubscription {
     const subscription: ConsumerSubscription = {
@@ -82,14 +90,9 @@ export class ConsumerSubscriptions {
   /** Takes the consumer over and replays its messages. `done` may not be called if the target ends first. */
   open(subscription: ConsumerSubscription, target: ReplayTarget, done: Done): void {
     const { id, consumer } = subscription;
-    const { shared } = consumer;
     const problem = target.subscriber.dropsMessages ? DROPS_MESSAGES : validateConsumerUser(id.user);
     if (problem !== null) return done(refused(failure('invalid', problem)));
-    const outdated =
-      consumer.onAdvance !== undefined
-        ? this.leader.versionProblem(ACK_NOTICES, '"acks" requires lumesh 0.7.0')
-        : shared && this.leader.versionProblem(SHARED_CONSUMERS, 'shared subscriptions require lumesh 0.6.0');
-    const refusal = outdated || this.leader.refusal(id.channel, false);
+    const refusal = this.versionProblem(consumer) ?? this.leader.refusal(id.channel, false);
     if (refusal) return done(refused(refusal));
     const { receivers } = this.history;
     receivers.logins++;
@@ -101,6 +104,12 @@ export class ConsumerSubscriptions {
     });
   }
 
+  private versionProblem({ shared, onAdvance, onBadge }: ConsumerOptions): Failure | null {
+    if (onBadge) return this.leader.versionProblem(BADGES, '"badge" requires lumesh 0.9.0');
+    if (onAdvance) return this.leader.versionProblem(ACK_NOTICES, '"acks" requires lumesh 0.7.0');
+    return shared ? this.leader.versionProblem(SHARED_CONSUMERS, 'shared subscriptions require lumesh 0.6.0') : null;
+  }
+
   /** Every message after the end that the leader then reports is routed to this node, so that end can replace a read. */
   registerInterest(target: ReplayTarget, done: Done): void {
     target.join(done);
@@ -109,7 +118,7 @@ export class ConsumerSubscriptions {
   private takeOver(subscription: ConsumerSubscription, target: ReplayTarget, isRouted: boolean, done: Done): void {
     const { id, holder, consumer } = subscription;
     const { start, shared } = consumer;
-    const watcher = consumer.onAdvance && this.context.boot;
+    const watcher = wantsNotices(subscription) ? this.context.boot : undefined;
     if (watcher !== undefined) {
       const key = String(consumerHashOf(id));
       this.opening.add(key, subscription);
@@ -122,11 +131,42 @@ export class ConsumerSubscriptions {
       this.keepAlive(subscription);
       target.accept();
       this.reportAdvance(subscription, outcome.since);
-      if (!target.isOver) this.chooseStart(target, isRouted ? outcome : { ...outcome, end: undefined }, done);
+      if (target.isOver) return;
+      const started: Done = (result) => done(withFields(result, subscription.badge && { badge: subscription.badge }));
+      const begin = (): void => this.chooseStart(target, isRouted ? outcome : { ...outcome, end: undefined }, started);
+      if (consumer.onBadge === undefined) return begin();
+      this.startBadge(subscription, target, outcome.end, (isKnown) =>
+        isKnown ? begin() : done({ ok: false, reason: 'timeout' }),
+      );
     };
     target.onEnd(
       this.leader.send<'open'>({ op: 'open', id, holder, start, shared: shared || undefined, watcher }, opened),
     );
+  }
+
+  /** Calls `done` when the first count is known or the time is up, unless the target ends first. */
+  private startBadge(
+    subscription: ConsumerSubscription,
+    target: ReplayTarget,
+    end: LogRange | undefined,
+    done: (isKnown: boolean) => void,
+  ): void {
+    const { clock, tuning } = this.context;
+    const receiver = this.history.receivers.find(target.name);
+    if (receiver === undefined) return done(false);
+    const cancelTimeout = clock.after(tuning.subscribeTimeoutMs, () => done(false));
+    target.onEnd(cancelTimeout);
+    const badge: ConsumerSubscription['badge'] = {
+      channel: this.badges.of(receiver),
+      offset: subscription.advancedTo ?? 0,
+      changed() {
+        this.changed = (count) => subscription.consumer.onBadge!(count);
+        cancelTimeout();
+        done(true);
+      },
+    };
+    subscription.badge = badge;
+    badge.channel.add(badge, end?.lastOffset ?? 0);
   }
 
   private chooseStart(target: ReplayTarget, opened: Results['open'], done: Done): void {
@@ -217,6 +257,22 @@ export class ConsumerSubscriptions {
     });
   }
 
+  viewChanged(): void {
+    for (const subscriptions of this.byHolder.values())
+      for (const one of subscriptions) if (one.badge) this.checks.add(one);
+  }
+
+  private checkPosition(subscription: ConsumerSubscription, done: () => void): void {
+    const { id, holder } = subscription;
+    this.leader.send<'keepAlive'>({ op: 'keepAlive', id, holder, isQuery: true }, (outcome) => {
+      done();
+      this.endIfOutdated(holder, outcome);
+      if (subscription.badge === undefined) return;
+      if (outcome.ok && outcome.since) this.reportAdvance(subscription, outcome.since);
+      if (!outcome.ok && outcome.reason === 'unavailable') this.checks.add(subscription);
+    });
+  }
+
   private endIfOutdated(holder: string, outcome: Outcome): void {
     if (!outcome.ok && outcome.ended !== undefined) this.end(holder, outcome.ended);
   }
@@ -225,16 +281,18 @@ export class ConsumerSubscriptions {
   advanced(holder: string, position: Position, consumerHash?: number): boolean {
     const subscriptions = [...(this.byHolder.get(holder) ?? [])];
     for (const subscription of subscriptions) this.reportAdvance(subscription, position);
-    return (
-      subscriptions.some(({ consumer }) => consumer.onAdvance) || this.opening.get(String(consumerHash)).length > 0
-    );
+    return subscriptions.some(wantsNotices) || this.opening.get(String(consumerHash)).length > 0;
   }
 
   private reportAdvance(subscription: ConsumerSubscription, position: Position): void {
-    const { consumer, advancedTo = 0 } = subscription;
-    if (consumer.onAdvance === undefined || position.offset <= advancedTo) return;
+    const { consumer, badge, advancedTo = 0 } = subscription;
+    if (!wantsNotices(subscription) || position.offset <= advancedTo) return;
     subscription.advancedTo = position.offset;
-    consumer.onAdvance(position);
+    if (badge !== undefined) {
+      badge.offset = position.offset;
+      badge.channel.updateSoon();
+    }
+    consumer.onAdvance?.(position);
   }
 
   /** Ends the subscriptions on this node that have this holder. */
@@ -246,6 +304,9 @@ export class ConsumerSubscriptions {
   /** Releases the consumer of a subscription that is ending. Its pending acknowledgements are still stored. */
   close(subscription: ConsumerSubscription): void {
     subscription.cancelKeepAlive();
+    subscription.badge?.channel.remove(subscription.badge);
+    subscription.badge = undefined;
+    this.checks.delete(subscription);
     this.releaseHolder(subscription);
   }
 
@@ -253,6 +314,12 @@ export class ConsumerSubscriptions {
     for (const subscriptions of this.byHolder.values()) for (const one of subscriptions) this.close(one);
   }
 }
+
+const wantsNotices = ({ consumer }: ConsumerSubscription): boolean =>
+  (consumer.onAdvance ?? consumer.onBadge) !== undefined;
+
+const withFields = (outcome: SubscribeOutcome, fields?: Partial<RecoveryResult>): SubscribeOutcome =>
+  outcome.ok ? { ...outcome, history: { ...outcome.history!, ...fields } } : outcome;
 
 const refused = ({ reason, text }: Failure): SubscribeOutcome => ({
   ok: false,
