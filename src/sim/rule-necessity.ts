@@ -3,12 +3,14 @@
  * without the rule and passes with it. A rule without such a seed would be untested.
  */
 
-import { runDurableSeed } from './durable/run-seeds.js';
-import type { DurableChoice } from './durable/scenario.js';
+import { type DurableChoice, drawDurableScenario } from './durable/scenario.js';
+import { DurableSimulation } from './durable/simulation.js';
 import type { Violation } from './oracle/delivery-model.js';
-import { flagsOf, type Print, runSeed, type SimOptions } from './run-seeds.js';
+import { flagsOf, type Print, type SimOptions } from './run-seeds.js';
 import { type DurableRule, isDurableRule, isMapRule, RULE_NAMES, RULES, type SafetyRule } from './safety-rules.js';
 import type { Profile } from './scenario/fault-plan.js';
+import { drawSwarm } from './scenario/swarm.js';
+import { Simulation } from './simulation.js';
 
 /**
  * The profile to search for each rule. The default is `races`, which most often produces the faults that the routing
@@ -77,7 +79,10 @@ const DURABLE_CHOICE_OF: Readonly<Record<DurableRule, DurableChoice>> = {
   'durable-interest-before-open': { profile: 'slow', nodes: 3, consumers: true },
 };
 
-/** The seed at which the search starts for each rule. It is known to fail quickly without the rule. */
+/**
+ * The seed at which the search for each rule starts. An outdated one only makes the search longer, and `lumesh sim --rules`
+ * prints the current ones.
+ */
 const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'history-barrier': 19,
   'history-replicate-first': 189,
@@ -152,7 +157,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
 };
 
 /** The invariant that each rule protects. A seed proves the rule only if this invariant is the first to be violated. */
-export const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
+const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   'sync-after-registers': 'synced directory is complete',
   settled: 'coverage',
   'versioned-register-ack': 'coverage',
@@ -227,6 +232,36 @@ export const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   'durable-interest-before-open': 'coverage',
 };
 
+/** The check that fails at the step that breaks a rule, if it is not the one in `EXPECTED_VIOLATION`. */
+const DIRECT_CHECK: Partial<Readonly<Record<SafetyRule, string>>> = {
+  'history-barrier': 'rule H1',
+  'history-replicate-first': 'rule H2',
+  'history-fence': 'rule H3',
+  'history-forget': 'rule H4',
+  'history-own-epoch': 'rule H5',
+  'list-after-keepers': 'presence rule 3',
+  'map-purge-committed': 'rule M1',
+  'map-answer-committed': 'rule M2',
+  'durable-sync-first': 'rule D1',
+  'durable-majority': 'rule D2',
+  'durable-witness': 'rule D3',
+  'durable-away-witness': 'rule D3',
+  'durable-term': 'rule D4',
+  'durable-copy-before-drop': 'rule D5',
+  'durable-atomic-replace': 'disks keep retained messages',
+  'durable-backfill-before-settle': 'rule D5',
+  'durable-disk-identity': 'rule D6',
+  'durable-commit-suffix': 'rule D7',
+  'durable-confirmed-downtime': 'disks keep retained messages',
+  'durable-downtime-once': 'disks keep retained messages',
+  'durable-generous-rules': 'disks keep retained messages',
+  'durable-confirm-reads': 'rule D11',
+  'durable-ready-after-copy': 'rule D12',
+  'durable-own-running-time': 'rule D13',
+  'durable-one-away': 'rule D15',
+  'durable-erase-committed': 'rule E1',
+};
+
 export interface RuleProof {
   readonly rule: SafetyRule;
   readonly choice: Omit<SimOptions, 'seeds'>;
@@ -241,7 +276,7 @@ export interface RuleProof {
 /** The scenarios in which a rule matters: their command-line options, and a function that runs one seed. */
 interface RuleScenarios {
   readonly choice: RuleProof['choice'];
-  run(seed: number, without?: SafetyRule): readonly Violation[];
+  run(seed: number, without?: SafetyRule, checksRules?: boolean): readonly Violation[];
 }
 
 function scenariosFor(rule: SafetyRule): RuleScenarios {
@@ -249,24 +284,32 @@ function scenariosFor(rule: SafetyRule): RuleScenarios {
     const choice = DURABLE_CHOICE_OF[rule];
     return {
       choice: { ...choice, durable: true },
-      run: (seed, without) => runDurableSeed(seed, choice, without).violations,
+      run: (seed, without, checksRules) =>
+        new DurableSimulation({ ...drawDurableScenario(seed, choice), checksRules }, without).run().violations,
     };
   }
-  if (isMapRule(rule))
-    return { choice: { maps: true }, run: (seed, without) => runSeed(seed, { maps: true }, without).violations };
   const profile = PROFILE_OF[rule] ?? 'races';
   // The starting seeds were found without patterns. test/sim/patterns.test.ts covers the rules that patterns need.
-  const choice = { profile, patterns: false, ...(rule === 'history-barrier' ? { history: true } : {}) };
-  return { choice, run: (seed, without) => runSeed(seed, choice, without).violations };
+  const narrowed = { profile, patterns: false, ...(rule === 'history-barrier' ? { history: true } : {}) };
+  const choice = isMapRule(rule) ? { maps: true } : narrowed;
+  return {
+    choice,
+    run: (seed, without, checksRules) =>
+      new Simulation({ ...drawSwarm(seed, choice), checksRules }, without).run().violations,
+  };
 }
 
-/** Searches up to `tries` seeds for one that violates the expected invariant without the rule. */
-export function findCounterexample(rule: SafetyRule, tries: number): RuleProof {
-  const first = FIRST_SEED[rule];
+/**
+ * Searches up to `tries` seeds for one that fails without the rule. The search for a `breach` ends at the rule's direct check
+ * if it has one, which takes far fewer seeds than a `consequence` for a client.
+ */
+export function findCounterexample(rule: SafetyRule, tries: number, goal: 'breach' | 'consequence'): RuleProof {
+  const direct = goal === 'breach' ? DIRECT_CHECK[rule] : undefined;
+  const first = direct === undefined ? FIRST_SEED[rule] : 1;
   const { choice, run } = scenariosFor(rule);
   for (let seed = first; seed < first + tries; seed++) {
-    const [violation] = run(seed, rule);
-    if (violation?.invariant !== EXPECTED_VIOLATION[rule]) continue;
+    const [violation] = run(seed, rule, direct !== undefined);
+    if (violation?.invariant !== (direct ?? EXPECTED_VIOLATION[rule])) continue;
     const passesWithAll = run(seed).length === 0;
     return { rule, choice, seed, violation: `${violation.invariant}: ${violation.text}`, passesWithAll };
   }
@@ -276,7 +319,7 @@ export function findCounterexample(rule: SafetyRule, tries: number): RuleProof {
 export function runRules(tries: number, print: Print): 'passed' | 'failed' {
   let failed = false;
   for (const rule of RULE_NAMES) {
-    const { choice, seed, violation: broken, passesWithAll } = findCounterexample(rule, tries);
+    const { choice, seed, violation: broken, passesWithAll } = findCounterexample(rule, tries, 'consequence');
     failed ||= seed === null || !passesWithAll;
     print(`${rule} (rule ${RULES[rule].rule}): ${RULES[rule].without}`);
     if (seed === null) print(`  no seed of ${tries} violated "${EXPECTED_VIOLATION[rule]}" without it`);

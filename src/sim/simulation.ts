@@ -18,6 +18,7 @@ import { LeaseChecker } from './oracle/lease-checker.js';
 import { LimitChecker } from './oracle/limit-checker.js';
 import { Losses } from './oracle/losses.js';
 import { PresenceChecker } from './oracle/presence-checker.js';
+import { ReplicationRules } from './oracle/replication-rules.js';
 import { ViewHistory } from './oracle/view-history.js';
 import type { SafetyRule } from './safety-rules.js';
 import type { Swarm } from './scenario/swarm.js';
@@ -183,7 +184,9 @@ export class Simulation {
 
   private connect(): void {
     const { trace, time } = this;
+    const rules = new ReplicationRules(this.cluster, this.oracle, this.views, this.losses);
     this.cluster.onStart = (node) => {
+      if (this.swarm.checksRules ?? this.cluster.world.without === undefined) rules.started(node);
       this.byEndpoint.set(node.endpoint, node);
       this.losses.observe(node);
       this.limitChecker.begin(node);

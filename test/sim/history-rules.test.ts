@@ -2,15 +2,15 @@
 
 import t from 'tap';
 import type { SubscribeOutcome } from '../../src/core/message.js';
-import { EXPECTED_VIOLATION, findCounterexample } from '../../src/sim/rule-necessity.js';
+import { findCounterexample } from '../../src/sim/rule-necessity.js';
 import { RULE_NAMES, RULES, type SafetyRule } from '../../src/sim/safety-rules.js';
 import { HistoryStage, textOf } from './history-stage.js';
 
 for (const rule of RULE_NAMES.filter((name) => typeof RULES[name].rule === 'string')) {
   t.test(`Safety rule ${rule}: an invariant is violated if ${RULES[rule].without}`, async (t) => {
-    const { seed, violation: broken, passesWithAll } = findCounterexample(rule, 100);
-    t.not(seed, null, `a seed violates "${EXPECTED_VIOLATION[rule]}" without the rule`);
-    t.comment(broken);
+    const { seed, violation: broken, passesWithAll } = findCounterexample(rule, 1000, 'breach');
+    t.not(seed, null, 'a seed fails without the rule');
+    t.comment(`${rule}, seed ${seed}: ${broken}`);
     t.ok(passesWithAll, 'the same seed passes with the rule');
   });
 }

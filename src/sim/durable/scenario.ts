@@ -185,6 +185,8 @@ export interface DurableScenario {
   readonly hasAcks?: boolean;
   readonly hasErasure?: boolean;
   readonly maps?: MapShape;
+  /** Whether each safety rule is checked directly. By default, a run without a rule omits that, to show the consequence. */
+  readonly checksRules?: boolean;
 }
 
 /** Narrows the scenario. A choice of one of the fault profiles also omits the workloads that it does not ask for. */
@@ -481,6 +483,7 @@ export function quietScenario(overrides: Partial<DurableScenario> = {}): Durable
     channels: [{ name: 'orders', size: 100, ttlMs: HOUR_MS, isPurged: false, isLarge: false }],
     load: { publishMs: 0, readMs: 0, purgeMs: 0, keyShare: 0, subscribers: 0, stayMs: HOUR_MS },
     faults: [],
+    checksRules: false,
     ...overrides,
   };
 }

@@ -31,6 +31,7 @@ import { LogModel, type Publication } from './log-model.js';
 import { DurableNemesis } from './nemesis.js';
 import { RevertedDisk } from './reverted-disk.js';
 import { Rooms } from './rooms.js';
+import { RuleChecker } from './rule-checker.js';
 import type { DurableScenario } from './scenario.js';
 import { watchSkippedChannels } from './skipped-channels.js';
 import { StreamWorkload } from './stream-workload.js';
@@ -70,6 +71,7 @@ export class DurableSimulation {
   private readonly rooms: Rooms | null;
   private readonly erasure: ErasureWorkload | null;
   private readonly nemesis: DurableNemesis;
+  private readonly rules: RuleChecker | null;
   private readonly random: SeededRandom;
   /** The number of failed purges at the previous poll, or 0 if the cluster was not calm then. */
   private calmPurges = 0;
@@ -106,6 +108,8 @@ export class DurableSimulation {
     this.rooms = scenario.hasPresence ? new Rooms(this) : null;
     this.erasure = scenario.hasErasure ? new ErasureWorkload(this) : null;
     if (this.erasure) this.nemesis.backups.models.push(this.erasure);
+    this.rules = (scenario.checksRules ?? without === undefined) ? new RuleChecker(this) : null;
+    if (this.rules) this.nemesis.backups.models.push(this.rules);
     this.connect();
   }
 
@@ -158,6 +162,7 @@ export class DurableSimulation {
     const { cluster, trace, time } = this;
     cluster.onStart = (node) => {
       watchSkippedChannels(node, cluster, this.report);
+      this.rules?.started(node);
       this.maps?.started(node);
       this.rooms?.started(node);
       this.forwarding?.started(node);
@@ -177,6 +182,7 @@ export class DurableSimulation {
       site.disk.onWrite = (batch) => this.onWrite(site, batch);
       site.disk.onSynced = (batch) => {
         if (trace.recording) cluster.note(site.nodeId, 'has synced');
+        this.rules?.onSynced(site, batch);
         this.forwarding?.onSynced(batch);
         for (const { channel, data } of addedEntries(batch))
           if (channel === DEAD_LETTERS) this.consumers.deadLetters.onSynced(data);
@@ -195,6 +201,7 @@ export class DurableSimulation {
     if (this.trace.recording) this.cluster.note(site.nodeId, `writes ${describeBatch(batch)}`);
     this.cluster.rosters.observe(batch);
     for (const model of this.models) model.observe(batch);
+    this.rules?.onWrite(site, batch);
     this.consumers.observe(site, batch);
     this.forwarding?.observe(site);
     this.erasure?.observe(site, batch);

@@ -23,6 +23,7 @@ export function quietSwarm(overrides: Partial<Swarm> = {}): Swarm {
     history: null,
     presence: null,
     lossless: false,
+    checksRules: false,
     ...overrides,
   };
 }

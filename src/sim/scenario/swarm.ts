@@ -62,6 +62,8 @@ export interface Swarm {
   readonly maps?: MapShape;
   /** True if the run has only graceful events, so no delivery may be missed and every result must be complete. */
   readonly lossless: boolean;
+  /** Whether each safety rule is checked directly. By default, a run without a rule omits that, to show the consequence. */
+  readonly checksRules?: boolean;
 }
 
 export interface SwarmChoice {

@@ -3,6 +3,7 @@
  * wrong variant, so that the simulator can show what the rule prevents. The production classes contain only the correct behavior.
  */
 import type { Frame, MemberRecord } from '../../core/frames/index.js';
+import type { Stream } from '../../core/history/log/stream.js';
 import type { MeshComponents } from '../../core/mesh/components.js';
 import { Mesh } from '../../core/mesh/mesh.js';
 import type { MeshOptions } from '../../core/mesh-options.js';
@@ -40,6 +41,17 @@ export class SimMesh extends Mesh {
   /** Returns the node IDs of a stream's replicas in this node's view. Unlike `explainHistory`, it changes no state. */
   replicasOf(stream: string): readonly string[] {
     return this.parts.history?.memory.replicasOf(stream) ?? [];
+  }
+
+  /** Returns the metadata of this node's log in memory, if it has one. A packed stream stays packed. */
+  peekLog(name: string): Stream | undefined {
+    const streams = this.parts.history?.memory.streams;
+    if (streams === undefined) return undefined;
+    const slot = (streams as unknown as { byName: Map<string, Stream | number> }).byName.get(name);
+    if (typeof slot !== 'number') return slot?.epochHistory.length ? slot : undefined;
+    const copy = streams.blank(name);
+    streams.packer.read(copy, slot);
+    return copy;
   }
 
   /** Reports each stream that this node empties while its history exceeds `historyBytes`. */
