@@ -50,7 +50,7 @@ const cluster = z.strictObject({
     doc: 'Nodes to join through, as host:port; without a port, `cluster.port` is used. A name is resolved repeatedly to all its addresses. Empty: start a new cluster.',
   }),
   beginAlone: z.enum(['auto', 'always', 'never']).default('auto').meta({
-    doc: 'When a node that has seeds may start a new cluster. `auto`: if every seed resolves and either refuses the connection or is this node. `always`: also if seeds do not resolve or respond for 10 s; use it for the first node of a cold start. `never`: only together with another node.',
+    doc: 'When a node that has seeds may start a new cluster. `auto`: if every seed resolves and either refuses the connection or is this node. `always`: also if seeds do not resolve or respond for 10 s; use it for the first node of a cold start. `never`: only together with another node, and not if all of them are gateways.',
   }),
   profile: z.enum(['local', 'lan', 'wan']).default('lan').meta({
     doc: 'Failure detection timing. `local` detects an unresponsive host within 3 s, `lan` within 10 s, and `wan` tolerates slow links. In every profile, a publish waits 2 s for delivery counts and reports slower nodes as unconfirmed.',

@@ -71,6 +71,7 @@ export const FEATURES: readonly string[] = [
   IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
   JOINT_LEAVE, // The request with which a leaving node waits for the history transfer of another.
   LEADER_KEYS, // A leader checks the idempotency keys that have left its log, so a publisher need not reserve them.
+  'log-age', // Reports and full syncs of a log in memory carry its age. Older nodes ignore the field.
   LOGIN_QUEUE, // The request for the number of waiting logins, by which a leaving node paces its drain.
   MAP_ADMIN, // The request that lists maps, and the `compacts` flag of the request that reads one.
   MAP_WRITE_OPTIONS, // A write to a map can carry a position as its condition, and the client that made it.

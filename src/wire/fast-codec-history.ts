@@ -75,7 +75,8 @@ export function historySize(frame: HistoryFrame): number {
         to.numberSize(frame.ttlMs) +
         to.numberSize(frame.notifyOffset) +
         to.numberSize(frame.id) +
-        to.numberSize(frame.purgedOffset)
+        to.numberSize(frame.purgedOffset) +
+        to.numberSize(frame.logAgeMs)
       );
     case 'replicateAck':
       return to.numberSize(frame.first) + to.numberSize(frame.last) + to.flagSize(frame.fits);
@@ -151,7 +152,8 @@ function writeReplicate(bytes: Buffer, start: number, frame: Replicate): number 
   at = to.putNumber(bytes, at, to.VARINT_8, frame.ttlMs);
   at = to.putNumber(bytes, at, to.VARINT_9, frame.notifyOffset);
   at = to.putNumber(bytes, at, to.VARINT_10, frame.id);
-  return to.putNumber(bytes, at, to.VARINT_11, frame.purgedOffset);
+  at = to.putNumber(bytes, at, to.VARINT_11, frame.purgedOffset);
+  return to.putNumber(bytes, at, to.VARINT_12, frame.logAgeMs);
 }
 
 function writeEntry(bytes: Buffer, start: number, { key, binary, data, ageMs, by, seq, headers }: StoredEntry): number {
@@ -248,6 +250,7 @@ function readReplicate(from: ByteReader, names: ChannelInterner): Replicate {
   let notifyOffset = 0;
   let id = 0;
   let purgedOffset = 0;
+  let logAgeMs = 0;
   let channel = '';
   let epoch = '';
   let entries: StoredEntry[] | null = null;
@@ -267,6 +270,7 @@ function readReplicate(from: ByteReader, names: ChannelInterner): Replicate {
     else if (tag === to.VARINT_9) notifyOffset = from.varint();
     else if (tag === to.VARINT_10) id = from.varint();
     else if (tag === to.VARINT_11) purgedOffset = from.varint();
+    else if (tag === to.VARINT_12) logAgeMs = from.varint();
     else from.skip(tag);
   }
   if (channel === '') throw new MalformedBatch('replicate frame has no channel');
@@ -284,6 +288,7 @@ function readReplicate(from: ByteReader, names: ChannelInterner): Replicate {
     ttlMs,
     notifyOffset,
     purgedOffset,
+    logAgeMs,
   };
 }
 

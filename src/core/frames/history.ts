@@ -38,6 +38,8 @@ export interface ReplicaStateEntry {
   readonly notifyOffset: number;
   /** Entries up to this offset were purged (`Stream.purgedOffset`). */
   readonly purgedOffset: number;
+  /** The time since the log was created on any node. Releases before 0.9.0 send 0. */
+  readonly logAgeMs: number;
 }
 /**
  * Reports the sender's logs to the node that leads those channels in the sender's view. Sent between the view
@@ -142,6 +144,8 @@ export interface Replicate {
   readonly notifyOffset: number;
   /** Entries up to this offset were purged. */
   readonly purgedOffset: number;
+  /** At the start of a full sync, the same as `ReplicaStateEntry.logAgeMs`. Otherwise 0. */
+  readonly logAgeMs: number;
 }
 /** Tells a replica or a new leader that presence hooks have received all entries before `notifyOffset`. */
 export interface NotifyOffset {

@@ -12,7 +12,7 @@ import type { Seeds } from './seeds.js';
 export interface JoinGatePeers {
   readonly inView: readonly {
     readonly nodeId: string;
-    readonly record: Pick<MemberRecord, 'address' | 'role'>;
+    readonly record: Pick<MemberRecord, 'address' | 'role' | 'configuredRole'>;
     /** Null while the peer has no session. */
     readonly session: { readonly peerReady: boolean } | null;
     /** The last digest of this node's view that the peer acknowledged. */
@@ -30,6 +30,7 @@ export interface JoinGateDeps {
   readonly clock: Clock;
   /** This node's advertised host:port. */
   readonly selfAddress: string;
+  readonly isGateway: boolean;
   /** Returns the cause of the last failed dial to the address, or null if none has failed. */
   failureAt(address: string): string | null;
   /**
@@ -140,11 +141,19 @@ export class JoinGate {
     return definite && seeds.problems().length === 0 ? this.limits.seedsRefusedMs : this.limits.seedsUnreachableMs;
   }
 
-  /** Returns true if the seed is worth dialing again because no other node has been found. */
+  /** Returns true if the seed is worth dialing again because no other node, or only gateways, have been found. */
   needs(address: string): boolean {
     const { peers, seeds } = this.deps;
-    if (peers.inView.length > 0 || !seeds.addresses().includes(address)) return false;
+    if (peers.inView.length > 0 && (!this.hasOnlyGateways() || this.isMember(address))) return false;
+    if (!seeds.addresses().includes(address)) return false;
     return this.results.get(address)?.end !== 'self';
+  }
+
+  /** Returns true if this node has found other nodes, and all of them are starting gateways like itself. */
+  private hasOnlyGateways(): boolean {
+    const { inView } = this.deps.peers;
+    if (!this.deps.isGateway || inView.length === 0 || this.knowsMesh()) return false;
+    return inView.every(({ record }) => record.configuredRole === 'gateway');
   }
 
   /** Returns true if a seed address has turned out to be this node's own. */
@@ -249,7 +258,8 @@ export class JoinGate {
   }
 
   /**
-   * Returns the signs of a mesh that this node cannot see: seeds that reject it and seed names that have not resolved.
+   * Returns the signs of a mesh that this node cannot see: seeds that reject it, seed names that have not resolved, and
+   * gateways without full nodes.
    */
   private hiddenMeshSigns(): string[] {
     const { seeds } = this.deps;
@@ -260,6 +270,11 @@ export class JoinGate {
       doubts.push(`seed ${address} rejected this node: ${result.why || 'see the log'}`);
     }
     if (!this.mustBootstrap()) doubts.push(...seeds.problems());
+    if (this.hasOnlyGateways() && !this.mustBootstrap()) {
+      const waiting = 'only gateways have been found; waiting for a node with node.role: full';
+      if (this.limits.beginAlone === 'never') doubts.push(`${waiting} (cluster.bootstrap is never)`);
+      else if (this.hasSilentSeeds()) doubts.push(`${waiting}, because a seed is unreachable`);
+    }
     return doubts;
   }
 

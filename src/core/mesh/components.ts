@@ -222,6 +222,7 @@ export class MeshComponents implements HistoryHost {
         seeds: this.seeds,
         clock: ports.clock,
         selfAddress: options.node.address,
+        isGateway: options.node.role === 'gateway',
         failureAt: (address) => this.dialer.failureAt(address),
         reannounceView: () => this.peerLifecycle.reannounceView(),
       },

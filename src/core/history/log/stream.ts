@@ -38,6 +38,11 @@ export interface LogIndex {
   withoutErased?(entries: readonly Entry[], committed: number): readonly Entry[];
 }
 
+/** A peer's report, with the log's creation time on this node's clock. That time is null if the peer did not send it. */
+export interface ReportedLog extends ReplicaStateEntry {
+  readonly createdAt: number | null;
+}
+
 /** A stream of either replication group. */
 export type AnyStream = Stream<LogIndex>;
 
@@ -53,6 +58,8 @@ export class Stream<Log extends LogIndex = EntryLog> implements LogRange {
   notifyOffset = 0;
   /** The last purged offset, or 0. Entries up to it must not reappear through replication. */
   purgedOffset = 0;
+  /** When a log in memory was created on any node, on this node's clock. A reset does not change it. */
+  createdAt = 0;
   /**
    * `touchedAt` is the time of the last write or read. `latestAt` is when the stream last moved to the end of the
    * eviction order. Both are in milliseconds.
@@ -67,7 +74,7 @@ export class Stream<Log extends LogIndex = EntryLog> implements LogRange {
   /** The digest of the view in which this node last checked whether it leads the stream. */
   checkedViewDigest = '';
   /** The logs that peers have reported since their last view announcement. */
-  replicaReports: Map<Peer, ReplicaStateEntry> | null = null;
+  replicaReports: Map<Peer, ReportedLog> | null = null;
   /** The requests that wait for the leader to be ready, or null. */
   waitingForLeader: { retry(): void; refuse(): void }[] | null = null;
   /** The number of reads in progress (leader/page-loader.ts). They refer to this object, so it must not be packed. */

@@ -1,15 +1,17 @@
 /**
  * Chooses which log survives if the members hold different logs of one channel. After a partition, the leader keeps its own
- * branch. A node without seeds needs more care: it restarts as a cluster of its own, and creates each requested channel
- * again until the other members find it. Those logs must not replace the ones that the members have kept.
+ * branch. Nodes that start without reaching the cluster need more care: they create each requested channel again until
+ * the members find them. Those logs must not replace the older ones that the members have kept.
  */
 import type { CoreContext } from '../../context.js';
-import type { ReplicaStateEntry } from '../../frames/history.js';
 import type { Peer } from '../../peers/peer.js';
 import { epochIndex, isPrefix, type LogRange } from '../log/position.js';
-import type { Stream } from '../log/stream.js';
+import type { ReportedLog, Stream } from '../log/stream.js';
 
-type Log = Stream | ReplicaStateEntry;
+type Log = Stream | ReportedLog;
+
+/** Two copies of one log can differ in age by this factor, because their nodes' clocks run at different rates. */
+const AGE_TOLERANCE = 1.25;
 
 /** In a merge, a peer that has also restarted leaves the view until it has refuted the death of its earlier process. */
 const REFUTATION_MS = 5000;
@@ -20,6 +22,18 @@ export const isUnusedBeside = (log: LogRange, other: LogRange): boolean =>
 
 const areRelated = (a: LogRange, b: LogRange): boolean =>
   a.epochHistory.some(({ epoch }) => epochIndex(b.epochHistory, epoch) >= 0);
+
+/** Returns the log's age for a frame, in which 0 means unknown. */
+export const logAgeOf = ({ createdAt }: Stream, now: number): number => Math.max(1, Math.round(now - createdAt));
+
+/** Returns true if `log` was created although `other` already existed, and `other` still has entries. */
+function isRecreationOf(log: Log, other: Log, now: number): boolean {
+  if (log.createdAt === null || other.createdAt === null) return false;
+  if (other.firstOffset > other.lastOffset || areRelated(log, other)) return false;
+  // A log that no longer has its first epoch may descend from the other one.
+  const mayShareOrigin = [log, other].some(({ epochHistory }) => epochHistory[0]?.from !== 1);
+  return now - other.createdAt > (now - log.createdAt) * (mayShareOrigin ? AGE_TOLERANCE : 1);
+}
 
 export class BranchChoice {
   private hasLostPeer = false;
@@ -53,18 +67,20 @@ export class BranchChoice {
    */
   choose(
     own: Stream,
-    reports: readonly ReplicaStateEntry[],
+    reports: readonly ReportedLog[],
     unreported: number,
   ): { readonly best: Log; readonly hasDiverged: boolean } {
     const all = [own, ...reports];
     const used = own.isInternal ? all : all.filter((log) => !all.some((other) => isUnusedBeside(log, other)));
     const copiesOf = (log: Log): number =>
       used.filter((other) => areRelated(log, other)).length + (areRelated(log, own) ? unreported : 0);
-    let [best] = used;
-    // If this process has never lost a peer, an unrelated log comes from a cluster that it did not know. The members of
-    // that cluster have lost one, namely this node's earlier process.
+    const now = this.context.clock.now();
+    const oldest = used.filter((log) => own.isInternal || !used.some((other) => isRecreationOf(log, other, now)));
+    let [best] = oldest;
+    // The number of copies decides if the ages do not, as with an older release. If this process has never lost a peer,
+    // an unrelated log comes from a cluster that it did not know. That cluster has lost this node's earlier process.
     if (best !== own || (!own.isInternal && own.epochHistory[0]?.from === 1 && !this.hasEverLostPeer()))
-      for (const log of used) if (!areRelated(log, used[0]) && copiesOf(log) >= copiesOf(best)) best = log;
+      for (const log of oldest) if (!areRelated(log, oldest[0]) && copiesOf(log) >= copiesOf(best)) best = log;
     for (const log of used)
       if (isPrefix(best, log) && (!isPrefix(log, best) || log.firstOffset < best.firstOffset)) best = log;
     return { best, hasDiverged: !used.every((log) => isPrefix(log, best)) };

@@ -75,6 +75,7 @@ export class IdleStreamPacker {
     cursor.writeNumber(leaderState === null ? 0 : this.replicaSetOf(stream.name, leaderState).number);
     log.save(cursor);
     cursor.writeSigned(Math.floor(stream.touchedAt));
+    cursor.writeSigned(Math.floor(stream.touchedAt) - Math.floor(stream.createdAt));
     cursor.writeNumber(stream.lastOffset);
     cursor.writeNumber(stream.maxEntries);
     cursor.writeNumber(stream.ttlMs);
@@ -119,6 +120,7 @@ export class IdleStreamPacker {
     stream.log.load(cursor, length);
     stream.touchedAt = cursor.readSigned();
     stream.latestAt = stream.touchedAt;
+    stream.createdAt = stream.touchedAt - cursor.readSigned();
     stream.lastOffset = cursor.readNumber();
     stream.maxEntries = cursor.readNumber();
     stream.ttlMs = cursor.readNumber();

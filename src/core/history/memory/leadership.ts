@@ -31,6 +31,7 @@ interface PendingFetch {
   readonly divergedOffset: number | null;
   /** The number of entries in the reported log. */
   readonly expectedEntries: number;
+  readonly createdAt: number;
   /** The offset of the first of `entries`. */
   first: number;
   readonly entries: StoredEntry[];
@@ -160,6 +161,7 @@ export class Leadership {
       delivered,
       divergedOffset,
       expectedEntries,
+      createdAt: best.createdAt ?? this.context.clock.now(),
       first: 0,
       entries: [],
     });
@@ -228,6 +230,7 @@ export class Leadership {
     this.fetches.delete(stream);
     const isOtherBranch = pending.divergedOffset !== null && this.streams.maps.has(channel);
     const purgeUpTo = Math.max(isOtherBranch ? 0 : stream.purgedOffset, purgedOffset);
+    stream.createdAt = pending.createdAt;
     this.streams.resetLog(stream, epochHistory, 0, pending.first);
     this.streams.applyRule(stream, { size, ttlMs });
     this.streams.store(stream, pending.entries);
@@ -267,6 +270,7 @@ export class Leadership {
     const { meter, log, boot } = this.context;
     const isNew = stream.epochHistory.length === 0 && reset === undefined;
     const reason = reset ?? (!isNew && stream.epochHistory.at(-1)!.unverified !== unverified ? 'rules' : null);
+    if (isNew) stream.createdAt = this.context.clock.now();
     // History can be enabled after the last view change.
     if (this.lastEpoch === 0) this.branches.viewChanged(this.group.peers.inView);
     const own: Epoch = {
@@ -358,7 +362,8 @@ export class Leadership {
     for (const report of entries) {
       const stream = this.streams.get(report.channel);
       stream.replicaReports ??= new Map();
-      stream.replicaReports.set(peer, report);
+      const createdAt = report.logAgeMs > 0 ? this.context.clock.now() - report.logAgeMs : null;
+      stream.replicaReports.set(peer, { ...report, createdAt });
       const leaderState = this.leaderStateOf(stream);
       if (leaderState !== null) this.reconcileReport(stream, leaderState, peer, report);
     }

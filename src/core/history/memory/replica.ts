@@ -18,6 +18,7 @@ import type { LoadedEntries } from '../leader/page-loader.js';
 import { containsPosition } from '../log/position.js';
 import { laterNotifyOffset, type Stream } from '../log/stream.js';
 import { chunks } from '../log/wire-entries.js';
+import { logAgeOf } from './branch-choice.js';
 import { copiedEntries } from './copied-entries.js';
 import type { MemoryGroup } from './memory-group.js';
 import type { StreamStore } from './stream-store.js';
@@ -57,13 +58,14 @@ export class Replica {
    * `base`.
    */
   private applyFullSync(
-    { channel, from, entries, epochHistory, base, size, ttlMs, notifyOffset, purgedOffset }: Replicate,
+    { channel, from, entries, epochHistory, base, size, ttlMs, notifyOffset, purgedOffset, logAgeMs }: Replicate,
     existing: Stream | undefined,
   ): boolean {
     if (existing !== undefined) this.group.leadership.close(existing);
     if (base > 0 && (existing?.lastOffset ?? 0) < base) return false;
     const stream = this.streams.get(channel);
     const before = Math.min(stream.notifyOffset, base + 1);
+    if (base === 0) stream.createdAt = this.context.clock.now() - logAgeMs;
     this.streams.resetLog(stream, epochHistory, base, from);
     this.streams.applyRule(stream, { size, ttlMs });
     this.streams.store(stream, entries);
@@ -189,7 +191,8 @@ export class Replica {
     if (stream === undefined || stream.epochHistory.length === 0) return null;
     if (copy === undefined) this.group.leadership.close(stream);
     const { epochHistory, lastOffset, firstOffset, notifyOffset, purgedOffset } = stream;
-    return { channel, epochHistory, lastOffset, firstOffset, notifyOffset, purgedOffset };
+    const logAgeMs = logAgeOf(stream, this.context.clock.now());
+    return { channel, epochHistory, lastOffset, firstOffset, notifyOffset, purgedOffset, logAgeMs };
   }
 
   /**

@@ -18,6 +18,7 @@ import { isSessionCurrent } from '../log/leader-state.js';
 import { isPrefix } from '../log/position.js';
 import type { Stream } from '../log/stream.js';
 import { CHUNK_BYTES, chunks, entryBytes, toWireEntries } from '../log/wire-entries.js';
+import { logAgeOf } from './branch-choice.js';
 import { copiedEntries } from './copied-entries.js';
 import type { MemoryGroup } from './memory-group.js';
 import { TRANSFER_COST } from './transfer-pacer.js';
@@ -49,17 +50,17 @@ export class Replicator {
 
   /** Sets the stream's other replicas to `others`, and tells any other node that has a log to drop it. */
   setReplicas(stream: Stream, leaderState: LeaderState, others: readonly string[]): void {
-    const before = leaderState.progress;
+    const before = leaderState.replicaIds;
     leaderState.replicaIds = others;
-    leaderState.progress = before.filter(
+    leaderState.progress = leaderState.progress.filter(
       ({ peer }) => others.includes(peer.nodeId) && this.group.peers.find(peer.nodeId) === peer,
     );
     for (const nodeId of leaderState.pendingDrops) {
       if (others.includes(nodeId) || !this.group.peers.find(nodeId)?.inView) leaderState.completeDrop(nodeId);
       else this.schedule(stream, nodeId);
     }
-    for (const { peer } of before)
-      if (!others.includes(peer.nodeId)) this.dropReplica(stream, leaderState, peer.nodeId);
+    // A replica that waits for a full sync has no entry in `progress`, but it may still have a log.
+    for (const nodeId of before) if (!others.includes(nodeId)) this.dropReplica(stream, leaderState, nodeId);
     for (const { nodeId } of stream.replicaReports?.keys() ?? [])
       if (!others.includes(nodeId)) this.dropReplica(stream, leaderState, nodeId);
     for (const nodeId of others)
@@ -306,6 +307,7 @@ export class Replicator {
         ttlMs,
         notifyOffset,
         purgedOffset,
+        logAgeMs: isFullSync ? logAgeOf(stream, this.context.clock.now()) : 0,
       });
       from += part.length;
     }
