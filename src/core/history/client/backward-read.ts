@@ -27,6 +27,8 @@ interface Range {
 
 /** If a range has too few visible messages, the next one covers at least this many entries. */
 const MIN_FURTHER_ENTRIES = 100;
+/** After a range without visible messages, the next one is twice as long, up to this. */
+const MAX_FURTHER_ENTRIES = 4096;
 
 export class BackwardRead {
   /** The messages of the completed ranges, and those of the earlier range that is being read. */
@@ -39,7 +41,7 @@ export class BackwardRead {
   private position!: Position;
 
   constructor(
-    private readonly reader: Pick<Reader, 'read'>,
+    private readonly reader: Pick<Reader, 'read' | 'erasedRuns'>,
     /** A request for the channel's position. */
     private readonly request: ReadRequest,
     private readonly query: BackwardQuery,
@@ -107,13 +109,17 @@ export class BackwardRead {
     }
     for (const message of visibleMessages(this.request.channel, reply, this.query))
       if (message.position!.offset <= range.upTo) this.add(message);
+    this.reader.erasedRuns.note(this.request.channel, reply);
     const reached = endOfPage(reply);
     if (reached.offset < Math.min(range.upTo, reply.lastOffset)) return this.readPage(range, reached);
+    const grown = this.inRange.length > 0 ? 0 : Math.min(2 * (range.upTo - range.after), MAX_FURTHER_ENTRIES);
     this.found = [...this.inRange, ...this.found];
     this.inRange = [];
     const missing = this.query.maxMessages - this.found.length;
-    if (missing === 0 || this.isComplete) this.end();
-    else this.readRange(reply.epochHistory, range.after, Math.max(missing, MIN_FURTHER_ENTRIES));
+    if (missing === 0 || this.isComplete) return this.end();
+    const erased = this.reader.erasedRuns.at(this.request.channel, reply, range.after);
+    if (erased !== undefined && !this.query.withErased) this.startBefore(erased.first);
+    else this.readRange(reply.epochHistory, range.after, Math.max(missing, grown, MIN_FURTHER_ENTRIES));
   }
 
   private add(message: Message): void {

@@ -12,7 +12,7 @@ import type { Reader } from './reader.js';
 export interface HistoryQuery {
   /** Sets `ageMs` on each message. */
   readonly withAges?: boolean;
-  /** Also returns tombstones. */
+  /** Also returns tombstones. It cannot be combined with `since`. */
   readonly withErased?: boolean;
   /** Returns the messages after this position. If omitted, the query returns the newest messages. */
   readonly since?: Since;
@@ -108,7 +108,7 @@ export class PagedRead {
   private readonly newest: boolean;
 
   constructor(
-    private readonly reader: Pick<Reader, 'read'>,
+    private readonly reader: Pick<Reader, 'read' | 'erasedRuns'>,
     /** The initial request: for all entries after `query.since`, or for the channel's latest position. */
     private readonly request: ReadRequest,
     private readonly query: HistoryQuery,
@@ -144,7 +144,10 @@ export class PagedRead {
       this.add(visible);
       // The pages grow across erased messages, so that a small limit does not cost a round trip for each.
       const limit = Math.max(this.nextPageLimit, 2 * (response.entries.length - visible.length));
-      const reached = endOfPage(response);
+      const { erasedRuns } = this.reader;
+      const end = endOfPage(response);
+      erasedRuns.note(request.channel, response);
+      const reached = erasedRuns.at(request.channel, response, end.offset + 1)?.last ?? end;
       if (response.entries.length > 0 && reached.offset < lastOffset && (this.newest || !this.isFull))
         return this.read({ ...this.request, what: 'after', ...reached, limit });
       this.end(positionAt(epochHistory, lastOffset));

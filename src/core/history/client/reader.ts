@@ -15,6 +15,7 @@ import { timeoutAfterIo } from '../../util/timeout.js';
 import { STALLED_REQUEST_MS } from '../leader/group.js';
 import type { ReadReply, ReadRequest } from '../leader/read-handler.js';
 import { positionAt } from '../log/position.js';
+import { ErasedRuns } from './erased-runs.js';
 import type { ClientParts } from './parts.js';
 import { ReadPacer, weightOfEntries } from './read-pacer.js';
 import { SharedReads } from './shared-reads.js';
@@ -42,6 +43,7 @@ const NO_LIMIT = 1_000_000;
 
 export class Reader {
   readonly shared: SharedReads;
+  readonly erasedRuns = new ErasedRuns();
   private readonly pacer: ReadPacer;
   private readonly pendingReads = new Set<PendingRead>();
   private readonly inFlight = new Map<number, PendingRead>();

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { ErasedRuns } from '../../../../src/core/history/client/erased-runs.js';
 import type { HistoryQuery } from '../../../../src/core/history/client/query.js';
 import { PagedRead, parseHistoryQuery, validateKey } from '../../../../src/core/history/client/query.js';
 import type { ReadReply, ReadRequest } from '../../../../src/core/history/leader/read-handler.js';
@@ -62,7 +63,7 @@ function runQuery(query: HistoryQuery, maxBytes = 1e6) {
   const what = offset < 0 ? 'newest' : query.since ? 'after' : 'head';
   const outcomes: HistoryOutcome[] = [];
   new PagedRead(
-    { read },
+    { read, erasedRuns: new ErasedRuns() },
     {
       channel: 'c',
       what,
@@ -126,7 +127,9 @@ t.test('PagedRead: returns the newest messages although later ones displace them
   const reply = { outcome: 'ok', epochHistory: EPOCH_HISTORY, firstOffset: 27, lastOffset: 28, entries: [entry()] };
   const replies = [reply, { ...reply, outcome: 'too_old', entries: [] }];
   const reader = { read: (_request, done) => done(replies.shift()) };
-  const outcome = await new Promise((done) => new PagedRead(reader, { size: 1 } as ReadRequest, {}, 1e6, done).start());
+  const outcome = await new Promise((done) =>
+    new PagedRead({ ...reader, erasedRuns: new ErasedRuns() }, { size: 1 } as ReadRequest, {}, 1e6, done).start(),
+  );
   t.match(outcome, { recovered: true, position: { offset: 27 }, messages: [{ position: { offset: 27 } }] });
 });
 
