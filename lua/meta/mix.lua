@@ -57,6 +57,7 @@ local redis = {}
 ---@field recovered? boolean
 ---@field replayed? integer
 ---@field badge? integer With `badge = true`, the number of unread messages, up to 100.
+---@field created? boolean True if this subscribe has created the consumer.
 ---@field unread? integer With `replay = false`, the number of messages after `acknowledged`.
 ---@field acknowledged? string With `replay = false`, the consumer's position.
 ---@field reason? string Why recovery failed.

@@ -48,7 +48,7 @@ export interface StartingPoint {
 }
 
 /** The starting position and recovery result of a subscription to a channel with history. */
-export type SubscribeResult = Pick<RecoveryResult, 'position' | 'recovered' | 'reason'> & UnreadFields;
+export type SubscribeResult = Pick<RecoveryResult, 'position' | 'recovered' | 'reason' | 'created'> & UnreadFields;
 export type SubscribePositions = ReadonlyMap<string, SubscribeResult>;
 const NONE: SubscribePositions = new Map();
 
@@ -199,7 +199,13 @@ export class SubscriberSession {
         const position = this.backplane.positionOf(channel) ?? result.position;
         return [
           channel,
-          { position, recovered: result.recovered, reason: result.reason, ...unreadFields(result, position) },
+          {
+            position,
+            recovered: result.recovered,
+            reason: result.reason,
+            ...unreadFields(result, position),
+            ...(result.created && { created: true }),
+          },
         ];
       }),
     );

@@ -42,13 +42,10 @@ export type ConsumerWebhookConfig = z.infer<typeof webhook> & {
 
 /** The maximums keep the consumers of one channel within one frame between nodes. */
 export const consumers = z.strictObject({
-  idleSeconds: integer(
-    'A consumer is deleted when it has had no subscription, pull or acknowledgement for this long.',
-    2_592_000,
-    1,
-    31_536_000,
-    's',
-  ),
+  idleSeconds: z.number().int().min(1).max(31_536_000).optional().meta({
+    doc: 'A consumer is deleted when it has had no subscription, pull or acknowledgement for this long. Unset: 30 days, or [longer](../consumers.md#expiry) while its position matters.',
+    unit: 's',
+  }),
   maxPending: integer(
     'Maximum number of messages that the workers of one consumer have pulled and not acknowledged, apart from delayed ones. At the limit, pulls receive no new messages.',
     1000,

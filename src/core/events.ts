@@ -35,6 +35,7 @@ export const EVENTS = {
   storage_available: 'All durable channels are available again.',
   storage_forgotten:
     'An operator declared a disk permanently lost. The event also reports a channel that lost its oldest messages with that disk, and a forgotten disk that returned and whose messages were saved in set-aside/.',
+  consumer_expired: 'An idle backend consumer was deleted.',
   consumer_missed: 'Retention removed messages before a backend consumer acknowledged them.',
   consumer_blocked:
     'A worker pool hands out no new messages because it has reached `consumers.maxPending` or `consumers.maxDelayed`.',

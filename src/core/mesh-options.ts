@@ -204,6 +204,8 @@ export interface Tuning {
 
   /** The `consumers` settings, which config/consumers-schema.ts describes. */
   readonly consumerIdleMs: number;
+  /** True if that time also applies to consumers whose positions still matter (consumers/lifetime.ts). */
+  readonly consumerIdleIsFixed?: boolean;
   readonly consumerMaxPending: number;
   readonly consumerMaxDelayed: number;
   readonly consumerMaxAttempts: number;

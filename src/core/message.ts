@@ -245,6 +245,8 @@ export interface RecoveryResult {
   readonly partial?: boolean;
   /** The messages that a consumer with `replay: false` has not acknowledged. */
   readonly backlog?: { readonly acknowledged: Position; readonly lastOffset: number };
+  /** Set if this subscribe has created its consumer. */
+  readonly created?: true;
   /** The count keeps changing, so a late response is never older than a notice that precedes it. */
   readonly badge?: { readonly count?: number };
 }

@@ -100,6 +100,8 @@ export interface PullResult {
   readonly messages: readonly PulledMessage[];
   /** True if retention removed unacknowledged messages. It stays true until a later message is acknowledged. */
   readonly gap: boolean;
+  /** True if this pull has created the consumer. */
+  readonly created?: boolean;
   /** Set on a result without messages if this `consumers` setting holds back the next ones. */
   readonly blockedBy?: 'maxPending' | 'maxDelayed';
 }

@@ -26,7 +26,7 @@ export function createConsumers(mesh: Mesh, toMessage: (message: MeshMessage) =>
     });
   return {
     async pull(channel, consumer, { signal, ...options } = {}) {
-      const { messages, gap, blockedBy } = await call<PullResult>(
+      const { messages, gap, blockedBy, created } = await call<PullResult>(
         'consumers.pull',
         { ...options, channel, consumer },
         signal,
@@ -34,7 +34,7 @@ export function createConsumers(mesh: Mesh, toMessage: (message: MeshMessage) =>
       const pulled = messages.map(
         (one) => ({ ...toMessage(one), attempts: one.attempts, lease: one.lease }) as PulledMessage,
       );
-      return { messages: pulled, gap, ...(blockedBy && { blockedBy }) };
+      return { messages: pulled, gap, ...(blockedBy && { blockedBy }), ...(created && { created }) };
     },
     async ack(channel, consumer, which, options) {
       const fields = Array.isArray(which) ? fieldsOf(which) : { position: which };

@@ -195,6 +195,7 @@ function recoveryFields(history: RecoveryResult | undefined): Omit<Subscription,
     ...(recovered === null ? {} : { recovered }),
     ...(reason === null ? {} : { reason }),
     ...unreadFields(history, position),
+    ...(history.created && { created: true }),
   };
 }
 

@@ -201,6 +201,8 @@ export interface Subscription {
   readonly reason?: string;
   /** The number of messages after `acknowledged`. Set only with `replay: false`. */
   readonly unread?: number;
+  /** True if this subscribe has created the consumer. */
+  readonly created?: boolean;
   /** The consumer's position. Set only with `replay: false`. */
   readonly acknowledged?: string;
   /** Unsubscribes. No message is delivered after this call. */

@@ -52,7 +52,7 @@ t.test('replay: false counts the backlog, which can be acknowledged from the his
   const at = await publish(channel, 5);
   const client = await open(t);
   const request = { op: 'subscribe', channel, consumer: 'read', replay: false };
-  const response = { op: 'subscribe', channel, success: true, position: at[4] };
+  const response = { op: 'subscribe', channel, success: true, position: at[4], created: true };
   t.strictSame(await client.request(request), { ...response, unread: 5, acknowledged: at[0].replace(/1$/, '0') });
   t.match(await client.request({ op: 'ack', channel, position: at[1] }), { success: true });
   const [live] = await publish(channel, 1);
@@ -83,14 +83,14 @@ t.test('replay: false works on the WebSocket APIs and gRPC', async (t) => {
   const params = { channels: [channel], ...options };
   const version2 = await open(t, node.addresses.api, '/ws/v2');
   t.match(await version2.request({ jsonrpc: '2.0', id: 1, method: 'subscribe', params }), {
-    result: { channels: [expected] },
+    result: { channels: [{ ...expected, created: true }] },
   });
   const version1 = await open(t, node.addresses.api, '/ws/v1');
   t.match(await version1.request({ m: 'mesh.subscribe', p: { c: [channel], ...options }, i: 1 }), {
     r: { history: { [channel]: expected } },
   });
-  const stream = grpc.subscribe(params).on('error', () => {});
-  t.match(await once(stream, 'data'), [{ began: expected }]);
+  const stream = grpc.subscribe({ ...params, consumer: 'other' }).on('error', () => {});
+  t.match(await once(stream, 'data'), [{ began: { ...expected, created: true } }]);
   stream.cancel();
 });
 
@@ -104,7 +104,7 @@ t.test('lumesh.replay: centrifuge-js gets the count, and recovers only what it m
   room.on('publication', ({ offset }) => offsets.push(offset)).subscribe();
   t.match(await next(room, 'subscribed'), {
     wasRecovering: false,
-    data: { 'lumesh.unread': 4, 'lumesh.acknowledged': 0 },
+    data: { 'lumesh.unread': 4, 'lumesh.acknowledged': 0, 'lumesh.created': true },
   });
   await client.rpc('lumesh.ack', { channel: 'room:4', offset: 1 });
   client.disconnect();

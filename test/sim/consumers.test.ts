@@ -84,7 +84,7 @@ t.test('Consumers: a replaced leader neither confirms an acknowledgement nor lea
 
 t.test('Consumers: an idle consumer expires outside the cache, and a subscribed one does not', async (t) => {
   const stage = new ConsumerStage({
-    tuning: { ...quietScenario().tuning, consumerIdleMs: 20_000, durableCacheChannels: 0 },
+    tuning: { ...quietScenario().tuning, consumerIdleMs: 20_000, consumerIdleIsFixed: true, durableCacheChannels: 0 },
   });
   const [leader, second] = stage.replicas;
   const { mesh } = second.node!;

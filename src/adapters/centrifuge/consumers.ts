@@ -19,6 +19,7 @@ const SHARED_FIELD = 'lumesh.shared';
 const ACKS_FIELD = 'lumesh.acks';
 const REPLAY_FIELD = 'lumesh.replay';
 const BADGE_FIELD = 'lumesh.badge';
+const CREATED_FIELD = 'lumesh.created';
 const UNREAD_FIELD = 'lumesh.unread';
 const NOTICE_FIELD = 'lumesh.acknowledged';
 
@@ -39,11 +40,13 @@ function fieldsOf(payload: Payload | null | undefined): Readonly<Record<string, 
 
 /** Returns the `data` of a subscribe result. The unread count of a consumer is added to the data of the grant. */
 export function resultData(granted: Payload | null, history: RecoveryResult | undefined): Payload | undefined {
-  if (!history?.backlog && !history?.badge) return granted ?? undefined;
+  if (!history?.backlog && !history?.badge && !history?.created) return granted ?? undefined;
+  if (granted !== null && parseJsonObject(textOf(granted)) === null) return granted;
   const counts = JSON.stringify({
     [UNREAD_FIELD]: unreadFields(history, history.position).unread,
     [NOTICE_FIELD]: history.backlog?.acknowledged.offset,
     [BADGE_FIELD]: history.badge?.count,
+    [CREATED_FIELD]: history.created,
   });
   // The members are copied as text, so that large numbers keep their digits.
   const members = granted === null ? '' : textOf(granted).trim().slice(1, -1).trim();

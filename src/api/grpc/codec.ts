@@ -79,6 +79,7 @@ const RETRY_OF = 0x6a;
 const REPLY_POSITION = 0x32;
 const RECOVERED = 0x10;
 const UNREAD = 0x20;
+const CREATED = 0x30;
 const ACKNOWLEDGED = 0x2a;
 const EXECUTED = 0x20;
 const ERROR_NAME = 0x2a;
@@ -224,6 +225,7 @@ export function encodeBeginning(channel: string, result: SubscribeResult): Buffe
   if (recovered !== false) parts.push(Buffer.from([RECOVERED, 1]));
   if (reason !== null) parts.push(field(REASON, Buffer.from(reason)));
   if (unread !== undefined) parts.push(number(UNREAD, unread), field(ACKNOWLEDGED, Buffer.from(acknowledged!)));
+  if (result.created) parts.push(number(CREATED, 1));
   return Buffer.concat([field(CHANNEL, Buffer.from(channel)), field(BEGAN, Buffer.concat(parts))]);
 }
 

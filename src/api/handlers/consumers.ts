@@ -87,7 +87,7 @@ export function pullHandler(source: Source): Handler<PullParams, PullResult> {
 function pullAsJson(source: Source): Admin['consumers.pull'] {
   const pull = pullHandler(source);
   return (params, done, fail, context) => {
-    const pulled = ({ messages, gap, blockedBy }: PullResult): void =>
+    const pulled = ({ messages, gap, blockedBy, created }: PullResult): void =>
       done({
         messages: messages.map((message) => ({
           ...encodePayload(message),
@@ -97,6 +97,7 @@ function pullAsJson(source: Source): Admin['consumers.pull'] {
           ...backendView(message),
         })),
         gap,
+        created,
         blockedBy,
       });
     pull(params, pulled, fail, context);

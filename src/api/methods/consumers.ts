@@ -93,6 +93,7 @@ const pulled = z.object({
   blockedBy: poolLimit
     .optional()
     .describe('Present on a result without messages if this `consumers` setting holds them back.'),
+  created: flag('True if this call has [created](../consumers.md#expiry) the consumer.').optional(),
 });
 const leaseChange = z.object({
   leased: count('Number of messages whose lease was changed.'),

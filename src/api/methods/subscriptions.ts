@@ -89,6 +89,7 @@ export const SUBSCRIPTION_METHODS = {
               'False if messages after `since` are unavailable. The subscription is active regardless.',
             ).optional(),
             reason: recoveryReason,
+            created: flag('True if this call has [created](../consumers.md#expiry) the consumer.').optional(),
             unread: count('With `replay: false`, the number of messages after `acknowledged`.').optional(),
             acknowledged: text("With `replay: false`, the consumer's position.").optional(),
           }),

@@ -39,7 +39,10 @@ export function meshSettings(
       historyBytes,
       subscriptionBytes: heapShare('subscriptions'),
       historyMetaTtlMs: config.historyMetaTtlSeconds * 1000,
-      consumerIdleMs: config.consumers.idleSeconds * 1000,
+      ...(config.consumers.idleSeconds && {
+        consumerIdleMs: config.consumers.idleSeconds * 1000,
+        consumerIdleIsFixed: true,
+      }),
       consumerMaxPending: config.consumers.maxPending,
       consumerMaxDelayed: config.consumers.maxDelayed,
       consumerMaxAttempts: config.consumers.maxAttempts,

@@ -240,7 +240,7 @@ function pushRefusal(stack: Stack, L: number, reason: keyof typeof SUBSCRIBE_ERR
 function pushRecovery(
   stack: Stack,
   L: number,
-  { position, recovered, reason, replay, backlog, badge, streamed = 0 }: RecoveryResult,
+  { position, recovered, reason, replay, backlog, badge, created, streamed = 0 }: RecoveryResult,
   now: Position | null,
 ): 2 {
   const at = now ?? position;
@@ -251,6 +251,7 @@ function pushRecovery(
   const { unread, acknowledged } = unreadFields({ backlog }, at);
   if (unread !== undefined) state.set('unread', BigInt(unread)).set('acknowledged', acknowledged!);
   if (badge !== undefined) state.set('badge', BigInt(badge.count!));
+  if (created) state.set('created', true);
   pushTable(stack, L, state);
   return 2;
 }

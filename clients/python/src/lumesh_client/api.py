@@ -900,6 +900,8 @@ class ConsumersPullResult:
     """True if retention removed unacknowledged messages. It stays true until a later message is acknowledged."""
     blocked_by: Literal["maxPending", "maxDelayed"] | None = None
     """Present on a result without messages if this `consumers` setting holds them back."""
+    created: bool | None = None
+    """True if this call has created the consumer."""
 
 
 @dataclass(frozen=True, kw_only=True)

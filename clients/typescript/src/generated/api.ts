@@ -687,6 +687,8 @@ export interface ConsumersPullResult {
   gap: boolean;
   /** Present on a result without messages if this `consumers` setting holds them back. */
   blockedBy?: "maxPending" | "maxDelayed" | undefined;
+  /** True if this call has created the consumer. */
+  created?: boolean | undefined;
 }
 
 export interface ConsumersPullParams {

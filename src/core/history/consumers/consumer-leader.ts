@@ -16,7 +16,9 @@ import { deadLetterChannelOf, maxAttemptsOf } from './dead-letter.js';
 import { storeProgress } from './dead-letter-retry.js';
 import { Dispatcher, type DispatcherDeps } from './dispatcher.js';
 import type { Forwarding } from './forwarding/forwarding.js';
-import { Inventory, sharedUsedAtPrecision, usedAtPrecision } from './inventory.js';
+import { Inventory } from './inventory.js';
+import { firstLeaseOf } from './leases.js';
+import { expiresAt, Replacements, sharedUsedAtPrecision, usedAtPrecision } from './lifetime.js';
 import { Losses } from './losses.js';
 import type { Monitor } from './monitor.js';
 import { Pending } from './pending.js';
@@ -71,10 +73,17 @@ const withEnd =
   (outcome) =>
     respond(outcome?.ok ? { ...outcome, end: log.end } : outcome);
 
+type CreatingRequest = Request<'open' | 'create' | 'pull'>;
+
+/** Returns the same text for all attempts of a request. */
+const originOf = (request: CreatingRequest): string =>
+  request.op === 'pull' ? firstLeaseOf(request.lease ?? 0).toString(36) : (request.stamp?.slice(0, 2).join('.') ?? '');
+
 export class ConsumerLeader implements Handler<Request, Outcome> {
   private readonly inventory: Inventory;
   private readonly losses: Losses;
   private readonly admission = new Admission();
+  private readonly replacements = new Replacements();
   private readonly readAhead = new ReadAhead();
   private readonly served = new WeakMap<LedChannel, Served>();
 
@@ -214,26 +223,19 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
 
   /** The consumer gets a holder, so that a backend can acknowledge for it before its first subscribe. */
   private create(channel: ConsumerChannel, request: Request<'create'>): Outcome {
-    const { id, stamp } = request;
-    const created = channel.find(id) === undefined;
+    const isNew = channel.find(request.id) === undefined;
     const record = this.findOrCreate(channel, request);
     if ('ok' in record) return record;
-    const outcome = { ok: true, created } as const;
-    if (!created) return earlierResult(record, stamp) ?? outcome;
-    record.holder = sharedHolderOf(stamp!.join('.'));
-    keepResult(record, stamp, channel.now, outcome);
-    channel.save(id, record);
-    return outcome;
+    if (isNew) channel.save(request.id, { ...record, holder: sharedHolderOf(`created.${originOf(request)}`) });
+    return { ok: true, created: record.createdBy === originOf(request) };
   }
 
-  private findOrCreate(
-    channel: ConsumerChannel,
-    { op, id, start }: Request<'open' | 'create' | 'pull'>,
-  ): ConsumerRecord | Failure {
+  private findOrCreate(channel: ConsumerChannel, request: CreatingRequest): ConsumerRecord | Failure {
+    const { op, id, start } = request;
     const kind = op === 'pull' ? 'pull' : 'subscription';
     const known = channel.find(id);
     if (known !== undefined) return known.kind === kind ? known : wrongKind(id, known);
-    const refusal = this.diskFailure(id) ?? this.exceededLimit(channel, id);
+    const refusal = this.diskFailure(id) ?? this.makeRoom(channel, id);
     if (refusal !== null) return refusal;
     const offset = channel.offsetBefore(start ?? 'oldest');
     const now = channel.now;
@@ -243,6 +245,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
       epoch: '',
       start: offset,
       createdAt: now,
+      createdBy: originOf(request),
       resetAt: now,
       usedAt: now,
       pending: new Pending(),
@@ -259,21 +262,28 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
   }
 
   /** Clients and backends have separate limits, so that clients cannot block a backend's consumer. */
-  private exceededLimit({ log }: ConsumerChannel, id: ConsumerId): Failure | null {
+  private makeRoom(channel: ConsumerChannel, id: ConsumerId): Failure | null {
     const { tuning } = this.channels.context;
-    const users = consumersIn(id.channel, log.attachments).map(({ user }) => user);
-    const own = users.filter((user) => user === id.user).length;
+    const all = consumersIn(id.channel, channel.log.attachments);
+    const own = all.filter(({ user }) => user === id.user);
+    const clients = all.filter(({ user }) => user !== '');
     const limits: [count: number, limit: number, setting: string][] =
       id.user === ''
-        ? [[own, tuning.consumersPerChannel, 'maxPerChannel']]
+        ? [[own.length, tuning.consumersPerChannel, 'maxPerChannel']]
         : [
-            [own, tuning.consumersPerUserAndChannel, 'maxPerUserAndChannel'],
-            [users.filter((user) => user !== '').length, tuning.clientConsumersPerChannel, 'maxClientsPerChannel'],
+            [own.length, tuning.consumersPerUserAndChannel, 'maxPerUserAndChannel'],
+            [clients.length, tuning.clientConsumersPerChannel, 'maxClientsPerChannel'],
             [this.inventory.countOf(id.user), tuning.consumersPerUser, 'maxPerUser'],
           ];
-    const reached = limits.find(([count, limit]) => count >= limit);
-    if (reached === undefined) return null;
-    const [, limit, setting] = reached;
+    const reached = limits.filter(([count, limit]) => count >= limit);
+    if (reached.length === 0) return null;
+    const candidates = reached.every(([, , setting]) => setting === 'maxClientsPerChannel') ? clients : own;
+    const replaced = reached.every(([, limit]) => limit > 0) && this.replacements.choose(channel, candidates);
+    if (replaced) {
+      this.deleteIdle(channel, replaced, channel.find(replaced)!);
+      return null;
+    }
+    const [[, limit, setting]] = reached;
     return failure('limit', `cannot create ${describe(id)}: the limit of ${limit} (consumers.${setting}) is reached`);
   }
 
@@ -291,15 +301,19 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
   private delete(channel: ConsumerChannel, id: ConsumerId, record: ConsumerRecord, cause: RemovalCause): void {
     this.setHolder(channel, record, undefined, 'deleted');
     channel.remove(id, cause);
-    this.inventory.changed(id, -1);
+    this.inventory.deleted(id, record);
   }
 
   private expire(id: ConsumerId): void {
     this.withRecord(id, ({ channel }, record) => {
-      if (this.inventory.expiresIn(record) > 0) return;
-      this.delete(channel, id, record, 'retention');
-      channel.context.meter.count('consumers_expired_total');
+      if (expiresAt(id, record, channel.log, channel.context.tuning) <= channel.now)
+        this.deleteIdle(channel, id, record);
     });
+  }
+
+  private deleteIdle(channel: ConsumerChannel, id: ConsumerId, record: ConsumerRecord): void {
+    this.delete(channel, id, record, 'retention');
+    this.losses.expired(id, channel.now - record.usedAt);
   }
 
   private reset(channel: ConsumerChannel, record: ConsumerRecord, { id, to }: Request<'reset'>): Outcome<'reset'> {
@@ -342,7 +356,8 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     // This subscriber may be returning from a leader that stored its acknowledgement and failed before the notices.
     if (record.watchers?.some((boot) => boot !== request.watcher)) this.notifyWatchers(channel, id, record);
     const since = channel.sinceOf(record);
-    return { ok: true, since, gap: since.offset > record.offset || record.gapAt !== undefined, holder };
+    const created = record.createdBy === originOf(request) || undefined;
+    return { ok: true, since, gap: since.offset > record.offset || record.gapAt !== undefined, holder, created };
   }
 
   private notifyWatchers(channel: ConsumerChannel, id: ConsumerId, { watchers, holder, offset }: ConsumerRecord): void {
@@ -396,7 +411,10 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     if (isChanged || isUseOld || hadUnseen)
       this.saveUsed(channel, id, Object.assign(record, { maxAttempts, deadLetterChannel }));
     this.deps.monitor.watch(id, true);
-    this.dispatcherOf(served, id).add(request, respond);
+    const created = record.createdBy === originOf(request);
+    this.dispatcherOf(served, id).add(request, (outcome) =>
+      respond(created && outcome?.ok ? { ...outcome, created } : outcome),
+    );
   }
 
   private deadLetterProblem(id: ConsumerId, maxAttempts?: number, deadLetterChannel?: string): Failure | null {

@@ -6,15 +6,11 @@
 import type { ChannelSummary, LedChannels, ScanProgress } from '../durable/service/led-channels.js';
 import type { LogObserver } from '../leader/group.js';
 import { hasCursors } from './forwarding/cursors.js';
+import { abandonedAt, expiresAt } from './lifetime.js';
 import type { Monitor } from './monitor.js';
-import { type ConsumerId, isSharedHolder } from './protocol.js';
+import type { ConsumerId } from './protocol.js';
 import { attachmentName, type ConsumerRecord, consumersIn, decodeRecord } from './record.js';
 import { UserCounts } from './user-counts.js';
-
-/** The last use of a consumer is recorded only if the stored one is older than this. */
-export const usedAtPrecision = (idleMs: number): number => Math.min(60_000, idleMs / 10);
-/** The same for a shared subscription, which its devices join without a write. */
-export const sharedUsedAtPrecision = (idleMs: number): number => Math.min(86_400_000, idleMs / 10);
 
 export class Inventory {
   private counts = new UserCounts();
@@ -43,11 +39,10 @@ export class Inventory {
     if (this.scan?.progress.covers(id.channel)) this.scan.counts.add(id.user, by);
   }
 
-  /** Returns the time until the consumer expires. */
-  expiresIn({ usedAt, holder }: ConsumerRecord): number {
-    const { consumerIdleMs } = this.channels.context.tuning;
-    const precision = isSharedHolder(holder) ? sharedUsedAtPrecision : usedAtPrecision;
-    return usedAt + consumerIdleMs + precision(consumerIdleMs) - this.channels.runningTime;
+  /** A scan does not count abandoned consumers, so that those which are kept do not use up their user's limit. */
+  deleted(id: ConsumerId, record: ConsumerRecord): void {
+    const { context, runningTime } = this.channels;
+    if (id.user === '' || abandonedAt(record, context.tuning) > runningTime) this.changed(id, -1);
   }
 
   /** Runs about once per second. Only the first scan of a process competes with a transfer, for the sake of the metrics. */
@@ -87,10 +82,12 @@ export class Inventory {
     for (const id of ids) this.monitor.watch(id, isLed);
     if (!isLed) return [];
     return ids.filter((id) => {
-      const expiresIn = this.expiresIn(decodeRecord(attachments.get(attachmentName(id))!));
-      if (id.user !== '') counts.add(id.user, 1);
-      this.scanAt = Math.min(this.scanAt, clock.now() + Math.max(tuning.consumerIdleMs / 20, expiresIn));
-      return expiresIn <= 0;
+      const record = decodeRecord(attachments.get(attachmentName(id))!);
+      const { runningTime } = this.channels;
+      const abandonedIn = abandonedAt(record, tuning) - runningTime;
+      if (id.user !== '' && abandonedIn > 0) counts.add(id.user, 1);
+      this.scanAt = Math.min(this.scanAt, clock.now() + Math.max(tuning.consumerIdleMs / 20, abandonedIn));
+      return expiresAt(id, record, stored.head, tuning) <= runningTime;
     });
   }
 }

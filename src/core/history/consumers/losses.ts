@@ -57,6 +57,16 @@ export class Losses {
       );
   }
 
+  /** Reports that an idle consumer was deleted. */
+  expired(id: ConsumerId, idleMs: number): void {
+    this.context.meter.count('consumers_expired_total');
+    if (id.user !== '') return;
+    this.context.log.warn(
+      `the consumer ${id.name} on ${id.channel} was deleted because it was idle, so its next use creates a new one; raise consumers.idleSeconds to keep it longer`,
+      { event: 'consumer_expired', channel: id.channel, consumer: id.name, idleSeconds: Math.floor(idleMs / 1000) },
+    );
+  }
+
   /** Reports that a pull received nothing, although messages are waiting. */
   blocked(id: ConsumerId, limit: PoolLimit): void {
     if (!this.mayWarn(id, limit)) return;

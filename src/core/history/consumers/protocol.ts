@@ -99,6 +99,8 @@ export interface PullResult {
   readonly gap: boolean;
   /** Set on a result without messages if this limit holds back the next ones. */
   readonly blockedBy?: PoolLimit;
+  /** Set if this pull has created the consumer. */
+  readonly created?: true;
 }
 
 /** `leased` counts the messages whose lease was changed. The sender no longer holds the `refused` ones. */
@@ -113,6 +115,7 @@ export interface Results {
     readonly since: Position;
     readonly gap: boolean;
     readonly holder?: string;
+    readonly created?: true;
     /** The committed end of the log, with its last epochs. A leader before 0.8.0 omits it. */
     readonly end?: LogRange;
   };

@@ -26,6 +26,7 @@ export class Puller {
   pull(id: ConsumerId, options: PullOptions, done: (outcome: PullOutcome) => void, isCancelled: () => boolean): void {
     const { clock, tuning } = this.context;
     const deadline = clock.now() + options.waitMs;
+    let created: true | undefined;
     const poll = (isFirst: boolean, hadGap: boolean): void => {
       const waitMs = Math.max(0, Math.min(deadline - clock.now(), tuning.requestTimeoutMs / 2));
       const sentAt = clock.now();
@@ -34,7 +35,8 @@ export class Puller {
         // The leader ends a wait early only for messages or for a new gap.
         const isGapNew = outcome.gap && (isFirst ? clock.now() < sentAt + waitMs : !hadGap);
         const isOver = clock.now() >= deadline || !this.isReady();
-        if (outcome.messages.length > 0 || isGapNew || isOver) done(outcome);
+        created ??= outcome.created;
+        if (outcome.messages.length > 0 || isGapNew || isOver) done(created ? { ...outcome, created } : outcome);
         else poll(false, outcome.gap);
       });
     };
@@ -65,7 +67,8 @@ export class Puller {
         const messages = (isWanted ? outcome.messages : []).map((message) =>
           Object.assign(message, { channel: id.channel, lease: formatPosition(message.position) + suffix }),
         );
-        done({ ok: true, messages, gap: outcome.gap, ...(outcome.blockedBy && { blockedBy: outcome.blockedBy }) });
+        const { gap, blockedBy, created } = outcome;
+        done({ ok: true, messages, gap, ...(blockedBy && { blockedBy }), ...(created && { created }) });
       };
       if (!outcome.isUnconfirmed || isCancelled()) return finish(true);
       // A last attempt counts from this extension on. If its result is unknown, the worker must still get the message.

@@ -21,6 +21,8 @@ export interface ConsumerRecord {
   countedUpTo?: number;
   /** The time of the creation. It is absent if a release before 0.6.0 created the consumer. */
   readonly createdAt?: number;
+  /** Identifies the request that created the consumer, so that a repeat of it also reports the creation. */
+  readonly createdBy?: string;
   /** The time of the creation or the last reset, and the approximate time of the last use. */
   resetAt: number;
   usedAt: number;

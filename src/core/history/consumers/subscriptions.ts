@@ -15,6 +15,7 @@ import { consumerHashOf } from './ack-notices.js';
 import { Acknowledger } from './acknowledger.js';
 import { type Badge, type BadgeHost, Badges, type ChannelBadges } from './badges.js';
 import type { ConsumerClient } from './consumer-client.js';
+import { keepAliveInterval } from './lifetime.js';
 import { PositionChecks } from './position-checks.js';
 import {
   type ConsumerId,
@@ -37,7 +38,6 @@ const DROPS_MESSAGES =
 const NOTHING = (): void => {};
 /** A client that acknowledges more often than this may be waiting for each response. */
 const QUIET_MS = 1000;
-const DAY_MS = 86_400_000;
 
 type Done = (outcome: SubscribeOutcome) => void;
 
@@ -132,7 +132,8 @@ export class ConsumerSubscriptions {
       target.accept();
       this.reportAdvance(subscription, outcome.since);
       if (target.isOver) return;
-      const started: Done = (result) => done(withFields(result, subscription.badge && { badge: subscription.badge }));
+      const started: Done = (result) =>
+        done(withFields(result, { badge: subscription.badge, created: outcome.created }));
       const begin = (): void => this.chooseStart(target, isRouted ? outcome : { ...outcome, end: undefined }, started);
       if (consumer.onBadge === undefined) return begin();
       this.startBadge(subscription, target, outcome.end, (isKnown) =>
@@ -230,7 +231,7 @@ export class ConsumerSubscriptions {
   private keepAlive(subscription: ConsumerSubscription): void {
     const { id, holder } = subscription;
     const { clock, tuning } = this.context;
-    subscription.cancelKeepAlive = clock.after(Math.min(tuning.consumerIdleMs / 4, DAY_MS), () => {
+    subscription.cancelKeepAlive = clock.after(keepAliveInterval(tuning.consumerIdleMs), () => {
       this.keepAlive(subscription);
       const cancelTimer = subscription.cancelKeepAlive;
       const cancelRequest = this.leader.send<'keepAlive'>({ op: 'keepAlive', id, holder }, (outcome) =>
@@ -318,7 +319,7 @@ export class ConsumerSubscriptions {
 const wantsNotices = ({ consumer }: ConsumerSubscription): boolean =>
   (consumer.onAdvance ?? consumer.onBadge) !== undefined;
 
-const withFields = (outcome: SubscribeOutcome, fields?: Partial<RecoveryResult>): SubscribeOutcome =>
+const withFields = (outcome: SubscribeOutcome, fields: Partial<RecoveryResult>): SubscribeOutcome =>
   outcome.ok ? { ...outcome, history: { ...outcome.history!, ...fields } } : outcome;
 
 const refused = ({ reason, text }: Failure): SubscribeOutcome => ({
