@@ -1,7 +1,7 @@
 /** Publishes to durable channels that have reached their `size`. */
 import t from 'tap';
 import { DURABLE_DISPLACE } from '../../src/core/features.js';
-import { MAX_SCHEDULED, TrimSchedule } from '../../src/core/history/durable/trim-schedule.js';
+import { MAX_SCHEDULED, VisitSchedule } from '../../src/core/history/log/visit-schedule.js';
 import { quietScenario } from '../../src/sim/durable/scenario.js';
 import { ConsumerStage } from './consumer-stage.js';
 
@@ -186,13 +186,19 @@ t.test('Full channel: recent messages stay for retries, and are removed later wi
   );
 });
 
-t.test('TrimSchedule: returns each due channel once, and refuses channels beyond its limit', async (t) => {
-  const schedule = new TrimSchedule();
-  for (let i = 0; i < MAX_SCHEDULED; i++) schedule.add(`c${i}`, i);
-  t.notOk(schedule.add('another', 0));
-  t.ok(schedule.add('c1', 10));
-  schedule.delete('c2');
-  t.strictSame(schedule.takeDue(4, 2), ['c0', 'c3']);
-  t.strictSame(schedule.takeDue(4, 2), ['c4']);
-  t.strictSame(schedule.takeDue(4, 2), []);
-});
+t.test(
+  'VisitSchedule: returns each due channel once, and leaves the latest ones to a scan if it is full',
+  async (t) => {
+    const schedule = new VisitSchedule();
+    for (let i = 0; i < MAX_SCHEDULED; i++) schedule.set(`c${i}`, 1000 * i);
+    schedule.set('c1', 10_000);
+    t.equal(schedule.scanAt, Number.POSITIVE_INFINITY);
+    schedule.set('another', 0);
+    t.equal(schedule.scanAt, (1000 * MAX_SCHEDULED) / 2);
+    schedule.set('c2', schedule.scanAt);
+    t.strictSame(schedule.takeDue(3000, 2), ['c0', 'c3']);
+    t.strictSame(schedule.takeDue(3000, 2), ['another']);
+    t.strictSame(schedule.takeDue(3000, 2), []);
+    t.equal(schedule.takeDue(schedule.scanAt, MAX_SCHEDULED).length, MAX_SCHEDULED / 2 - 3);
+  },
+);

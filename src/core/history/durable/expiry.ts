@@ -1,13 +1,13 @@
 /**
  * Applies retention to the durable channels that this node leads. Replicas remove only what their leader has removed.
- * Cached channels are visited every few seconds, and the others are found by a scan of the store when one of them is due.
- * A channel that only exceeds its `size` is remembered by name, so it needs no scan.
+ * Cached channels are visited every few seconds, and the others when they are due.
  */
 
 import { DURABLE_DISPLACE } from '../../features.js';
 import { isInternalChannel } from '../../internal-names.js';
 import { ABANDONED_SIZE } from '../log/abandoned-map.js';
 import { MAX_TTL_MS, UNLIMITED_RULE } from '../log/policy.js';
+import { VisitSchedule } from '../log/visit-schedule.js';
 import { AbandonedMaps } from './abandoned-maps.js';
 import type { ChannelReplica } from './disk/channel-replica.js';
 import type { Change } from './model/segment.js';
@@ -17,12 +17,11 @@ import type { DurableReplicator } from './replication/durable-replicator.js';
 import type { ReplicaReader } from './replication/replica-reader.js';
 import type { TermScope } from './replication/term-scope.js';
 import type { DurableLeadership } from './takeover/durable-leadership.js';
-import { TrimSchedule } from './trim-schedule.js';
 
 /** The maximum number of cached replicas that one step visits. */
 const REPLICAS_PER_STEP = 4000;
-/** The maximum number of channels that one step loads to trim them. */
-const TRIMS_PER_STEP = 1000;
+/** The maximum number of channels outside the cache that one step visits, including unfinished visits. */
+const VISITS_PER_STEP = 1000;
 /** The size of the pages in which the first unexpired entry is searched. */
 const PROBE_BYTES = 4096;
 /** A replica whose displacing append is lost must receive the whole channel again, so larger channels are trimmed later. */
@@ -42,11 +41,12 @@ export class Expiry {
   /** True if every node that may take over a channel can undo a displacement. */
   private readonly mayDisplace: boolean;
   private walk: Iterator<ChannelReplica> | null = null;
-  /** The earliest time at which a channel outside the cache needs a visit, and the earliest start of the next scan. */
-  private dueAt = Number.POSITIVE_INFINITY;
+  /** The earliest start of the next scan. */
   private restUntil = Number.NEGATIVE_INFINITY;
   private isScanning = false;
-  private readonly trims = new TrimSchedule();
+  private needsScan = false;
+  private readonly visits = new VisitSchedule();
+  private unfinishedVisits = 0;
   /** The number of empty channels that remained after the unused ones were last removed. */
   private usedEmptyChannels = 0;
   /** The time at which there were too many empty channels, or null once the unused ones have been removed. */
@@ -82,12 +82,16 @@ export class Expiry {
     this.usedEmptyChannels = Math.min(this.usedEmptyChannels, totals.emptyChannels);
     if (totals.emptyChannels > this.usedEmptyChannels + allowed && term.isSettled) this.crowdedAt ??= now;
     if (!this.leadership.review.isComplete) return;
-    for (const channel of this.trims.takeDue(now, TRIMS_PER_STEP)) this.visit(term.cache.get(channel), () => {});
+    for (const channel of this.visits.takeDue(now, VISITS_PER_STEP - this.unfinishedVisits)) {
+      this.unfinishedVisits++;
+      this.visit(term.cache.get(channel), () => this.unfinishedVisits--);
+    }
     if (this.isScanning || now < this.restUntil) return;
     const removesUnused = this.crowdedAt !== null && now >= this.crowdedAt + 2 * CROWDED_TTL_MS;
-    if (now < this.dueAt && !removesUnused) return;
+    if (now < this.visits.scanAt && !this.needsScan && !removesUnused) return;
     this.isScanning = true;
-    this.dueAt = Number.POSITIVE_INFINITY;
+    this.needsScan = false;
+    this.visits.beginScan();
     this.scan(() => {
       const end = term.context.clock.now();
       this.isScanning = false;
@@ -105,7 +109,7 @@ export class Expiry {
 
   /** Schedules a scan, for example because all messages have become older. */
   rescan(): void {
-    this.dueAt = Number.NEGATIVE_INFINITY;
+    this.needsScan = true;
   }
 
   /** Remembers when a replica that leaves the cache is due, and keeps the time of its last use if that matters. */
@@ -115,10 +119,10 @@ export class Expiry {
     const limits = { size: replica.maxEntries, ttlMs: replica.ttlMs };
     if (this.maps.hasLostRule(replica.name, limits)) this.rescan();
     this.maps.note(replica.name, replica, limits);
-    this.schedule(replica.name, replica, replica.maxEntries, replica.ttlMs, replica.idleMs);
+    this.schedule(replica.name, this.dueIn(replica));
     const isOutdated = replica.touchedAt - replica.savedTouchedAt > tuning.historyMetaTtlMs / 4;
     const isRead = isInternalChannel(replica.name) && replica.touchedAt > replica.savedTouchedAt;
-    if (isRead || (isOutdated && replica.log.first === undefined)) replica.save();
+    if (isRead || (isOutdated && replica.log.first === undefined && replica.attachments.size === 0)) replica.save();
   }
 
   private scan(done: () => void): void {
@@ -144,23 +148,27 @@ export class Expiry {
     if (this.maps.hasLostRule(channel, head)) return true;
     const { size, ttlMs } = term.ruleFor(channel, head);
     this.maps.note(channel, head, { size, ttlMs });
-    const idleMs = term.retention.ageOf(head.touchedAt);
-    if (this.timeUntilDue(head, size, ttlMs, idleMs) <= 0 || size !== head.size || ttlMs !== head.ttlMs) return true;
-    this.schedule(channel, head, size, ttlMs, idleMs);
+    if (size !== head.size || ttlMs !== head.ttlMs) return true;
+    const isEmpty = head.firstOffset > head.lastOffset;
+    const dueIn = this.timeUntilDue(head, size, ttlMs, term.retention.ageOf(head.touchedAt));
+    if (dueIn <= 0) return !(isEmpty && head.revision > 0 && this.hasAttachments(channel));
+    this.schedule(channel, dueIn);
     return false;
   }
 
+  private hasAttachments(channel: string): boolean {
+    const { cache, deps } = this.term;
+    return (cache.find(channel) ?? deps.store.open(channel)).attachments.size > 0;
+  }
+
   /** Arranges the next visit of a channel outside the cache. */
-  private schedule(channel: string, log: Retained, size: number, ttlMs: number, idleMs: number): void {
-    const now = this.term.context.clock.now();
-    const dueIn = this.timeUntilDue(log, size, ttlMs, idleMs);
-    const isScheduled = log.lastOffset - log.firstOffset >= size && this.trims.add(channel, now + dueIn);
-    if (isScheduled) return;
-    this.trims.delete(channel);
-    this.dueAt = Math.min(this.dueAt, now + dueIn);
+  private schedule(channel: string, dueIn: number): void {
+    this.visits.set(channel, this.term.context.clock.now() + dueIn);
   }
 
   private dueIn(replica: ChannelReplica): number {
+    // An empty channel stays while it has consumers. The removal of the last one loads it into the cache.
+    if (replica.log.first === undefined && replica.attachments.size > 0) return Number.POSITIVE_INFINITY;
     return this.timeUntilDue(replica, replica.maxEntries, replica.ttlMs, replica.idleMs);
   }
 
@@ -312,7 +320,7 @@ export class Expiry {
       replica.pins--;
       const isDue = !term.hasEnded && replica.log.first === undefined && this.dueIn(replica) <= 0;
       if (!isDue || !state.isIdle() || replica.waitingForLeader !== null || replica.pins > 0) return done();
-      if (hasSubscribers || replica.attachments.size > 0) replica.touchedAt = term.context.clock.now();
+      if (hasSubscribers) replica.touchedAt = term.context.clock.now();
       else {
         replica.leaderState = null;
         replica.drop();

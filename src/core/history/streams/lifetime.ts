@@ -5,7 +5,7 @@
 
 import { MARKS } from '../../message/stream-marks.js';
 import type { LedChannel } from '../durable/service/led-channel.js';
-import type { LedChannels } from '../durable/service/led-channels.js';
+import type { ChannelView, LedChannels } from '../durable/service/led-channels.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
 import type { RemovalCause } from '../log/stream.js';
 import { RETIRED_ATTACHMENT } from './producers.js';
@@ -13,6 +13,8 @@ import { encodeState, STATE_ATTACHMENT, type StreamState } from './state.js';
 
 /** The longest time for which the replicas may be unaware of a read. */
 const UNREPLICATED_MS = 300_000;
+/** The wall clock can jump, so an absolute expiry time is checked at least this often. */
+const WALL_CHECK_MS = 3_600_000;
 export const NO_DATA: Uint8Array = new Uint8Array(0);
 
 export class Lifetime {
@@ -36,6 +38,16 @@ export class Lifetime {
     const { context, startedAt, isSettled } = this.channels;
     if (closed || !idleCloseMs || !isSettled) return false;
     return Math.min(lastAppendAgeMs, context.clock.now() - startedAt) >= idleCloseMs;
+  }
+
+  /** Returns a time before which the stream neither expires nor is abandoned. */
+  timeUntilDue(state: StreamState, ages: Pick<ChannelView, 'idleMs' | 'lastAppendAgeMs'>): number {
+    const { expiresAt, idleCloseMs } = state.settings;
+    const expiresIn =
+      expiresAt === null
+        ? (state.idleLimitMs || Number.POSITIVE_INFINITY) - ages.idleMs
+        : Math.min(WALL_CHECK_MS, expiresAt - this.channels.wallTime);
+    return state.closed || !idleCloseMs ? expiresIn : Math.min(expiresIn, idleCloseMs - ages.lastAppendAgeMs);
   }
 
   close(channel: LedChannel, state: StreamState): void {

@@ -74,6 +74,7 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
     const state = decodeState(channel.attachments);
     if (state === null || !this.lifetime.hasExpired(state, channel.idleMs, channel)) return state;
     this.lifetime.delete(channel, 'retention');
+    this.sweeper.deleted(state);
     this.channels.context.meter.count('stream_changes_total', 1, 'expired');
     return null;
   }
@@ -120,6 +121,7 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
     if (state === null) return NOT_FOUND;
     if (action.op === 'append') return this.append(channel, request, state, action);
     this.lifetime.delete(channel, 'request', { key: '', by, seq: id });
+    this.sweeper.deleted(state);
     this.channels.context.meter.count('stream_changes_total', 1, 'deleted');
     return { outcome: 'written', tail: channel.positionAt(channel.lastOffset), closed: false };
   }
@@ -146,7 +148,7 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
       this.store(channel, request, state, action.close ? MARKS.close : '');
     }
     this.sweeper.totals.streams++;
-    this.sweeper.add(state, STREAM_BYTES);
+    this.sweeper.add(channel.name, state, STREAM_BYTES);
     this.channels.context.meter.count('stream_changes_total', 1, 'created');
     return { outcome: 'written', tail: channel.positionAt(state.tail), closed: state.closed };
   }
@@ -183,7 +185,7 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
     addData(state, channel.lastOffset + 1, data.length);
     this.lifetime.save(channel, state);
     channel.append({ key: '', by, seq: id, binary: true, data, headers });
-    this.sweeper.add(state, data.length + ENTRY_BYTES);
+    this.sweeper.add(channel.name, state, data.length + ENTRY_BYTES);
   }
 
   private sizeFailure({ data }: StreamRequest, state: StreamState): StreamResult | null {
@@ -199,11 +201,10 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
   private quotaFailure(client: ClientQuota | undefined, owner: string | undefined, bytes: number): StreamResult | null {
     if (client === undefined) return null;
     const { tuning, selfId } = this.channels.context;
-    const full = (problem: string): StreamResult => ({ outcome: 'node_full', problem });
     if (this.sweeper.totals.bytes + bytes > tuning.allStreamsBytes * client.share)
-      return full(`the remaining space for streams on ${selfId} is reserved for backends (streams.clientPercent)`);
+      return this.full(`the remaining space for streams on ${selfId} is reserved for backends (streams.clientPercent)`);
     if (owner === undefined || this.sweeper.bytesOf(owner) + bytes <= client.maxBytes) return null;
-    return full(`the user's streams on ${selfId} would exceed ${client.maxBytes} bytes (streams.maxBytesPerUser)`);
+    return this.full(`the user's streams on ${selfId} would exceed ${client.maxBytes} bytes (streams.maxBytesPerUser)`);
   }
 
   private roomFailure(name: string): StreamResult | null {
@@ -212,6 +213,11 @@ export class StreamLeader implements Handler<StreamRequest, StreamResult> {
     if (diskProblem !== null) return { outcome: 'node_full', problem: diskProblem };
     if (this.sweeper.totals.bytes < tuning.allStreamsBytes) return null;
     const problem = `the streams on ${selfId} have reached ${tuning.allStreamsBytes} bytes (streams.maxBytes); raise it, delete streams or shorten their TTL`;
+    return this.full(problem);
+  }
+
+  private full(problem: string): StreamResult {
+    this.sweeper.refused();
     return { outcome: 'node_full', problem };
   }
 

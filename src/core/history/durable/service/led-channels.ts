@@ -2,13 +2,13 @@
 
 import type { CoreContext } from '../../../context.js';
 import type { HistoryRule } from '../../../mesh-options.js';
-import type { ChannelSummary, Head } from '../model/store.js';
+import type { ChannelSummary, Head, StoreTotals } from '../model/store.js';
 import { type DurableLeaderState, stateOf } from '../replication/durable-leader-state.js';
 import { SCAN_PAGE, type ScanProgress, type ScanVisitor } from '../replication/store-scan.js';
 import type { Term } from '../term.js';
 import { LedChannel } from './led-channel.js';
 
-export type { ChannelSummary, ScanProgress };
+export type { ChannelSummary, ScanProgress, StoreTotals };
 
 const NO_ATTACHMENTS: ChannelView['attachments'] = new Map();
 
@@ -42,6 +42,10 @@ export class LedChannels {
 
   get hasEnded(): boolean {
     return this.term.hasEnded;
+  }
+
+  get storeTotals(): StoreTotals {
+    return this.term.deps.store.totals;
   }
 
   get wallTime(): number {
