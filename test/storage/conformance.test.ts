@@ -74,6 +74,7 @@ const ROSTER: Roster = {
   followsBypass: true,
   diverged: ['2'],
   losslessSince: 5,
+  removedRules: [{ pattern: 'room:*', size: 1000, ttlMs: 2.9e12, until: 604_800_000 }],
 };
 
 /** Records with empty, typical and extreme values in each field. */

@@ -70,6 +70,7 @@ export class Expiry {
   /** Runs about once per second. */
   step(): void {
     const { term } = this;
+    if (term.grace.endDuePeriods()) this.applyCurrentRules();
     this.walk ??= term.cache.values();
     for (let left = REPLICAS_PER_STEP; left > 0 && this.walk !== null; left--) {
       const next = this.walk.next();
@@ -110,6 +111,14 @@ export class Expiry {
   /** Schedules a scan, for example because all messages have become older. */
   rescan(): void {
     this.needsScan = true;
+  }
+
+  private applyCurrentRules(): void {
+    this.rescan();
+    for (const replica of this.term.cache.values()) {
+      const { name, maxEntries: size, ttlMs, leaderState } = replica;
+      if (leaderState !== null) replica.setRule(this.term.ruleFor(name, { size, ttlMs }));
+    }
   }
 
   /** Remembers when a replica that leaves the cache is due, and keeps the time of its last use if that matters. */

@@ -192,6 +192,7 @@ export class StorageNode {
         'durable channels have fewer replicas than before, because NODES no longer stores any; start or repair that node, or add another',
       ),
       ...(this.agent.term?.expiry.maps.warnings() ?? []),
+      ...(this.agent.term?.grace.warnings() ?? []),
       ...warning(
         'diverged',
         this.diverged > 0 ? self : [],

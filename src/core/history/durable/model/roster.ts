@@ -17,6 +17,15 @@ export interface RosterMember extends Disk {
   readonly zone: string;
 }
 
+/** One channel pattern of a durable rule that no member has any more (removed-rules.ts). */
+export interface RemovedRule {
+  readonly pattern: string;
+  readonly size: number;
+  readonly ttlMs: number;
+  /** The cluster's running time at which the grace period ends. */
+  readonly until: number;
+}
+
 export interface Roster {
   /** The term of all writes under this roster. Rosters can share a number, but only one of them is ever activated. */
   readonly number: number;
@@ -30,6 +39,8 @@ export interface Roster {
   readonly minMembers: number;
   /** The members' rule sets that have durable rules, as JSON. It is empty if a member ran a release before 0.5.0. */
   readonly rules?: string;
+  /** Releases before 0.9.0 ignore and omit them. */
+  readonly removedRules?: readonly RemovedRule[];
   /** True if all participants had run without their data directories since the previous roster. */
   readonly followsBypass?: boolean;
   /** The IDs of the participating disks that were written on another branch of the cluster (ancestry.ts). */

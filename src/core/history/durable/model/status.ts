@@ -41,6 +41,8 @@ export interface StorageWarning {
    * - `node_away`: `nodes` are absent, and their replicas are not replaced yet.
    * - `few_replicas`: fewer than three nodes store replicas, because `nodes` no longer do.
    * - `abandoned_maps`: this node leads stored maps that will be deleted because they have lost their rule.
+   * - `removed_rule`: this node leads channels that will get lower limits because they have lost their rule.
+   * - `erasure_writes`: the deadline for erasure causes most of this node's disk writes.
    * - `diverged`: this node has saved messages in set-aside/ since it started, because the cluster continued without them.
    */
   readonly reason:
@@ -52,6 +54,8 @@ export interface StorageWarning {
     | 'node_away'
     | 'few_replicas'
     | 'abandoned_maps'
+    | 'removed_rule'
+    | 'erasure_writes'
     | 'diverged';
   readonly nodes: readonly string[];
   readonly text: string;

@@ -13,6 +13,7 @@ import type { RetentionClock } from '../disk/retention-clock.js';
 import { Placement, type TermDefinition } from '../model/placement.js';
 import type { Change } from '../model/segment.js';
 import type { EntryRecord, Store } from '../model/store.js';
+import { RuleGrace } from './rule-grace.js';
 import { ScanPacer } from './scan-pacer.js';
 import { StoreScan } from './store-scan.js';
 import { TermLink } from './term-link.js';
@@ -56,6 +57,7 @@ export abstract class TermScope extends Placement {
   private readonly withoutErasures = new Set<string>();
   readonly pacer: ScanPacer;
   readonly scan: StoreScan;
+  readonly grace: RuleGrace;
 
   constructor(
     definition: TermDefinition,
@@ -68,6 +70,7 @@ export abstract class TermScope extends Placement {
     const { store, journal } = deps;
     this.pacer = new ScanPacer(clock);
     this.scan = new StoreScan({ clock, store, journal, pacer: this.pacer, hasEnded: () => this.hasEnded });
+    this.grace = new RuleGrace(this.roster.removedRules ?? [], context, deps.retention);
     this.cache = deps.cache;
     this.journal = deps.journal;
     this.retention = deps.retention;
@@ -101,7 +104,8 @@ export abstract class TermScope extends Placement {
   /** Returns the limits of a channel. If no member has a durable rule for its kind, it keeps the limits that it has. */
   ruleFor(channel: string, stored: RetentionRule): RetentionRule {
     const rule = this.owner.policies.of(channel);
-    return rule?.durable && (rule.map || !isStoredMap(channel, stored)) ? rule : stored;
+    if (!rule?.durable || (!rule.map && isStoredMap(channel, stored))) return stored;
+    return rule.map ? rule : this.grace.limitsOf(channel, rule, stored);
   }
 
   /** Converts stored times to ages, because nodes do not share a clock. */

@@ -5,6 +5,7 @@ import { distinctSets, type RuleSet } from '../../log/policy.js';
 import type { ClockReport } from '../disk/retention-clock.js';
 import { type Ancestry, ancestryOf, divergedDisks } from '../model/ancestry.js';
 import type { ChangeList } from '../model/change-list.js';
+import { removedRulesAfter } from '../model/removed-rules.js';
 import {
   asAway,
   type Disk,
@@ -151,7 +152,7 @@ export class RosterPlanner {
       voters,
       replicas: this.replicas,
       minMembers: nextMin,
-      ...(isIncremental ? { ...historyOf(states), diverged, losslessSince } : {}),
+      ...(isIncremental ? { ...historyOf(base, states), diverged, losslessSince } : {}),
     };
     const ancestry = isIncremental ? this.ancestryOf(roster, descendants) : undefined;
     return { kind: 'form', log: mergeLogs([base, { ...base, unsettled: [roster] }]), ancestry };
@@ -236,10 +237,17 @@ function currentNameOf(zone: string, previous: readonly RosterMember[], present:
 }
 
 /** Returns what a roster records about the rules, so that a later leader knows whether publishes bypassed a log. */
-function historyOf(states: readonly NodeState[]): Pick<Roster, 'rules' | 'followsBypass'> {
+function historyOf(
+  log: RosterLog,
+  states: readonly NodeState[],
+): Pick<Roster, 'rules' | 'removedRules' | 'followsBypass'> {
   const holders = states.filter(({ rosters }) => rosters !== null);
+  const sets = distinctSets(states.flatMap(({ durableRuleSets = [] }) => durableRuleSets));
+  const runningTimes = holders.flatMap(({ clock }) => clock?.runningMs ?? []);
+  const removedRules = removedRulesAfter(openRosters(log).at(-1), sets, runningTimes);
   return {
-    rules: JSON.stringify(distinctSets(states.flatMap(({ durableRuleSets = [] }) => durableRuleSets))),
+    rules: JSON.stringify(sets),
+    ...(removedRules.length > 0 && { removedRules }),
     followsBypass: holders.length > 0 && holders.every(({ wasBypassed }) => wasBypassed),
   };
 }
