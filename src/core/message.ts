@@ -17,6 +17,8 @@ export interface Message {
   readonly exclude?: string;
   /** Marks the tombstone of an erased message, which only advances the positions of readers. */
   readonly isErased?: true;
+  /** Set on delivery if subscribers have not received a message of this epoch yet, but know an earlier epoch. */
+  readonly announcesEpoch?: true;
   /** The time since the message was stored. Set only by a history query with `withAges`. */
   readonly ageMs?: number;
   /** The key that the message changes. Set only on maps. */

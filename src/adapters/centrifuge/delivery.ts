@@ -95,7 +95,20 @@ export function planDelivery(
 }
 
 function filteredView(filter: TagsFilter, format: ProtocolCodec): ChannelView {
-  return { wants: filter, published: (message: Message) => (filter(message) ? format.published(message) : null) };
+  // If the filter rejects the message that announces an epoch, the next accepted one announces it.
+  let hasMissedEpoch = false;
+  const wants = (message: Message): boolean => {
+    const isWanted = filter(message);
+    hasMissedEpoch ||= !isWanted && message.announcesEpoch === true;
+    return isWanted;
+  };
+  const published = (message: Message): Message | null => {
+    if (!wants(message)) return null;
+    const frame = format.published(hasMissedEpoch ? { ...message, announcesEpoch: true } : message);
+    hasMissedEpoch = false;
+    return frame;
+  };
+  return { wants, published };
 }
 
 /** Keeps only the newest publication, or none if the client is already at the current position. */

@@ -11,7 +11,7 @@ import { type Command, type Fields, sharedMethodOf } from './frames.js';
 import { readJson, writeJson } from './json.js';
 import { jsonOf, Payload } from './payload.js';
 import { readProtobuf, writeProtobuf } from './protobuf.js';
-import { membersOf, publicationOf } from './publication.js';
+import { membersOf, pushedPublicationOf } from './publication.js';
 
 interface Frame {
   readonly data: Uint8Array;
@@ -118,9 +118,10 @@ export class JsonFormat extends ProtocolCodec {
     const { channel, data, binary, position, headers, change } = message;
     const key = change === undefined ? '' : `"key":${JSON.stringify(change.key)},`;
     const offset = position === undefined ? '' : `,"offset":${position.offset}`;
-    const pub = change?.isRemoval
-      ? writeJson(publicationOf(message))
-      : `{${key}"data":${jsonOf(data, binary)}${membersOf(headers)}${offset}}`;
+    const pub =
+      change?.isRemoval || message.announcesEpoch
+        ? writeJson(pushedPublicationOf(message))
+        : `{${key}"data":${jsonOf(data, binary)}${membersOf(headers)}${offset}}`;
     return this.framed(this.pushed(`{"channel":${JSON.stringify(channel)},"pub":${pub}}`));
   }
   protected pushed(push: string): string {
@@ -166,6 +167,6 @@ export class ProtobufFormat extends ProtocolCodec {
   }
 
   protected publication(message: Message): Uint8Array {
-    return this.write({ push: { channel: message.channel, pub: publicationOf(message) } });
+    return this.write({ push: { channel: message.channel, pub: pushedPublicationOf(message) } });
   }
 }

@@ -9,7 +9,7 @@ import { DeltaBases, MAX_DELTA_BYTES } from './delta-bases.js';
 import { createDelta } from './fossil.js';
 import type { Fields } from './frames.js';
 import { jsonOf, Payload } from './payload.js';
-import { publicationOf } from './publication.js';
+import { publicationOf, pushedPublicationOf } from './publication.js';
 
 const bases = new DeltaBases(bufferPoolBytes());
 
@@ -41,7 +41,8 @@ export class DeltaEncoder implements ChannelView {
     const frameKey = known === undefined && base === undefined ? '' : this.base;
     let frame = known ?? frames.get(frameKey);
     if (frame === undefined) {
-      const data = format.write({ push: { channel: message.channel, pub: this.fieldsOf(message, base, payload) } });
+      const pub = this.fieldsOf(pushedPublicationOf(message), base, payload);
+      const data = format.write({ push: { channel: message.channel, pub } });
       frame = { ...message, data, binary: format.binary };
       frames.set(frameKey, frame);
       if (frameKey !== key) bases.delete(frameKey);
@@ -72,7 +73,7 @@ export class DeltaEncoder implements ChannelView {
     const publications = messages.map((message) => {
       const before = base;
       base = this.payloadOf(message);
-      return this.fieldsOf(message, before, base);
+      return this.fieldsOf(publicationOf(message), before, base);
     });
     if (base !== undefined) this.base = this.store(messages[0], base);
     return publications;
@@ -82,12 +83,12 @@ export class DeltaEncoder implements ChannelView {
     return bases.add(`${this.format.name} ${channel}`, payload);
   }
 
-  private fieldsOf(message: Message, base: Uint8Array | undefined, payload: Uint8Array): Fields {
+  private fieldsOf(publication: Fields, base: Uint8Array | undefined, payload: Uint8Array): Fields {
     const delta = base === undefined ? null : this.deltaOf(base, payload);
     const bytes = delta ?? payload;
     // In the JSON format, both deltas and full payloads travel as strings.
     const data = this.format.binary ? new Payload(bytes, true) : Buffer.from(bytes).toString();
-    return { ...publicationOf(message), data, delta: delta === null ? undefined : true };
+    return { ...publication, data, delta: delta === null ? undefined : true };
   }
 
   private deltaOf(source: Uint8Array, target: Uint8Array): Uint8Array | null {

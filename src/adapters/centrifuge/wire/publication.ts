@@ -1,6 +1,6 @@
 /**
- * Converts messages and positions to the protocol's form. Clients keep the epoch from their subscribe reply while
- * offsets advance, so any epoch of the same history is accepted from them.
+ * Converts messages and positions to the protocol's form. A client may keep the epoch from its subscribe reply while
+ * offsets advance, so any epoch of the same history is accepted.
  */
 
 import { runOf } from '../../../core/history/log/runs.js';
@@ -13,6 +13,10 @@ import { type Fields, MAP_TYPE } from './frames.js';
 import { Payload } from './payload.js';
 
 export const publicationOf = (message: Message): Fields => convertOnce(message, toPublication);
+
+/** A log forgets its old epochs, so a push tells the client when a new one begins. */
+export const pushedPublicationOf = (message: Message): Fields =>
+  message.announcesEpoch ? { ...publicationOf(message), epoch: message.position!.epoch } : publicationOf(message);
 
 function toPublication({ data, binary, position, headers, change }: Message): Fields {
   // A removal has the headers of the removed value, whose writer may not be the client that removed it.

@@ -51,7 +51,8 @@ export class BackwardRead {
   start(): void {
     const { before, maxMessages } = this.query;
     if (before !== undefined) return this.startBefore(before);
-    this.read({ ...this.request, what: maxMessages === 0 ? 'head' : 'newest', limit: maxMessages }, (reply) => {
+    const what = maxMessages === 0 ? 'head' : 'newest';
+    this.read({ ...this.request, what, limit: maxMessages, lookBack: 1 }, (reply) => {
       const { epochHistory, firstOffset, lastOffset } = reply;
       // Messages that were committed while the leader loaded the page are left to the next query.
       const upTo = Math.min(lastOffset, firstOffset - 1 + maxMessages);
@@ -62,7 +63,9 @@ export class BackwardRead {
 
   /** Verifies the position with a read of no messages. */
   private startBefore(before: Since): void {
-    this.read({ ...this.request, what: 'after', epoch: before.epoch, offset: before.offset, limit: 0 }, (reply) => {
+    const { epoch, offset } = before;
+    const lookBack = this.query.maxMessages + 2;
+    this.read({ ...this.request, what: 'after', epoch, offset, limit: 0, lookBack }, (reply) => {
       const { outcome, epochHistory, lastOffset } = reply;
       if (outcome === 'too_old') return this.end();
       const upTo = before.offset - 1;
@@ -87,7 +90,10 @@ export class BackwardRead {
   }
 
   private readPage(range: Range, after: Position): void {
-    const request: ReadRequest = { ...this.request, what: 'after', ...after, limit: range.upTo - after.offset };
+    const limit = range.upTo - after.offset;
+    // The next range is computed from the epochs in the last reply of this one.
+    const lookBack = after.offset - range.after + MIN_FURTHER_ENTRIES;
+    const request: ReadRequest = { ...this.request, what: 'after', ...after, limit, lookBack };
     this.read(request, (reply) => {
       if (range.isNewest || !isExpired(request, reply)) return this.onPage(range, reply, after.offset);
       this.read(fromOldest(request), (oldest) => {

@@ -129,7 +129,7 @@ export class PagedRead {
   }
 
   private read(request: ReadRequest): void {
-    this.reader.read(request, (response) => {
+    this.reader.read({ ...request, lookBack: 1 }, (response) => {
       if (response === null) return this.done({ ok: false, reason: 'unavailable' });
       const { epochHistory, lastOffset } = response;
       const { since, skipsExpired } = this.query;

@@ -95,8 +95,8 @@ export class Reader {
 
   /** Calls `done` asynchronously with the response, or with null on timeout, unless the read is cancelled first. */
   read(request: ReadRequest, done: Done): Cancel {
-    const { channel, what, epoch, offset, limit, maxBytes } = request;
-    const key = `${what} ${epoch} ${offset} ${limit} ${maxBytes} ${channel}`;
+    const { channel, what, epoch, offset, limit, maxBytes, lookBack = 0 } = request;
+    const key = `${what} ${epoch} ${offset} ${limit} ${maxBytes} ${lookBack} ${channel}`;
     const existing = this.batch.get(key);
     // A read that `retry` sent early may already be finished.
     if (existing !== undefined && this.pendingReads.has(existing)) return this.addCaller(existing, done);

@@ -4,6 +4,7 @@
  */
 
 import type { CoreContext } from '../../context.js';
+import { decodeExclusion } from '../../message/exclusion.js';
 import { changeOf, isClear } from '../../message/map-headers.js';
 import { bytesOf, type Message, type Position } from '../../message.js';
 import type { Cancel, Delivered } from '../../ports.js';
@@ -45,6 +46,8 @@ export class StreamReceiver {
   private buffered: Message[] = [];
   private bufferedBytes = 0;
   private recentBytes = 0;
+  /** True until a message of the position's epoch has been delivered to all subscribers. */
+  private isEpochNew = false;
   private reading = false;
   /** True if a check was requested after the read in flight had been sent. */
   private isCheckDue = false;
@@ -108,6 +111,7 @@ export class StreamReceiver {
   }
 
   private accept(message: Message): Delivered {
+    this.isEpochNew ||= this.position !== null && this.position.epoch !== message.position!.epoch;
     this.position = message.position!;
     this.reads = 0;
     this.observer?.accepted(message);
@@ -115,11 +119,20 @@ export class StreamReceiver {
     const { logConsumer, subscribers, channels } = this.history.host;
     if (this.isInternal) logConsumer.delivering(message);
     const visible = this.isMap ? changeOf(message) : message;
-    const delivered = visible ? subscribers.deliverToChannel(channels.find(this.name), visible) : NOT_DELIVERED;
+    const delivered = visible
+      ? subscribers.deliverToChannel(channels.find(this.name), this.announcing(visible))
+      : NOT_DELIVERED;
     if (delivered.fail > 0) this.history.host.deliveryFailed(this.name);
     if (this.isMap && isClear(message)) this.history.host.mapCleared(this.name);
     this.history.recoveries.positionChanged(this.name);
     return delivered;
+  }
+
+  private announcing(message: Message): Message {
+    if (!this.isEpochNew) return message;
+    const { isErased, exclude } = decodeExclusion(message);
+    this.isEpochNew = isErased === true || exclude !== undefined;
+    return { ...message, announcesEpoch: true };
   }
 
   private remember(message: Message): void {

@@ -279,7 +279,7 @@ export class RecoveryCoordinator {
       return () => {};
     }
     const limit = request.what === 'after' ? this.context.tuning.historyHeld : request.limit;
-    return this.history.reader.read({ ...request, limit, ...page }, done);
+    return this.history.reader.read({ ...request, limit, lookBack: 1, ...page }, done);
   }
 
   /**

@@ -2,13 +2,19 @@
 import type { Message } from '../../message.js';
 import { convertOnce, isShared, share } from '../../util/shared-value.js';
 import { messagesOf, type ReadReply } from '../leader/read-handler.js';
+import { positionAt } from '../log/position.js';
 
 /** The encodings of small messages take several times their memory, which the replay budget does not count. */
 const MAX_SHARED_MESSAGES = 1000;
 
 export function sharedMessagesOf(channel: string, page: ReadReply): readonly Message[] {
   const decode = (): Message[] => {
-    const messages = messagesOf(channel, page);
+    let { epoch } = positionAt(page.epochHistory, page.firstOffset - 1);
+    const messages = messagesOf(channel, page).map((message): Message => {
+      if (message.position!.epoch === epoch || message.isErased) return message;
+      epoch = message.position!.epoch;
+      return { ...message, announcesEpoch: true };
+    });
     if (isShared(page) && messages.length <= MAX_SHARED_MESSAGES) messages.forEach(share);
     return messages;
   };

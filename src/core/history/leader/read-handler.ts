@@ -10,7 +10,7 @@ import { withoutSnapshotData } from '../../message/map-headers.js';
 import type { Message } from '../../message.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
 import type { LeaderState } from '../log/leader-state.js';
-import { endOf, epochIndex, positionAt, precedesEpochs } from '../log/position.js';
+import { endOf, epochIndex, positionAt, precedesEpochs, withoutOldEpochs } from '../log/position.js';
 import type { AnyStream } from '../log/stream.js';
 import { CHUNK_BYTES, chunks, toWireEntries } from '../log/wire-entries.js';
 import type { HistoryHost } from '../ports.js';
@@ -47,6 +47,13 @@ function withoutEntries(outcome: ReadReply['outcome'], { epochHistory }: AnyStre
   return { outcome, epochHistory, lastOffset, firstOffset: lastOffset + 1, entries: [] };
 }
 
+/** Omits the epochs that the requester does not need, because a channel with old messages can have hundreds. */
+function withNeededEpochs(reply: ReadReply, { lookBack, durable }: ReadRequest): ReadReply {
+  const { outcome, epochHistory, firstOffset } = reply;
+  if (!lookBack || !durable || outcome !== 'ok' || epochHistory.some(({ unverified }) => unverified)) return reply;
+  return { ...reply, epochHistory: withoutOldEpochs(epochHistory, firstOffset - lookBack + 1) };
+}
+
 export class ReadHandler {
   private readonly streams: ChannelLogs;
   constructor(
@@ -78,7 +85,7 @@ export class ReadHandler {
     if (request.what === 'members') this.snapshot(stream, leaderState, request.limit, reply);
     else if (request.what === 'remove') this.remove(stream, leaderState, reply);
     else if (isConfirmed || !this.isUnknownPosition(stream, leaderState, request))
-      this.serve(stream, leaderState, request, reply);
+      this.serve(stream, leaderState, request, (response) => reply(withNeededEpochs(response, request)));
     else {
       this.protocol.replicator.confirmLeadership(stream, leaderState);
       this.park(stream, request, reply);

@@ -118,7 +118,8 @@ export function continued(
   return withoutOldEpochs([...retained, epoch], keepFrom);
 }
 
-function withoutOldEpochs(epochs: EpochHistory, keepFrom: number): Epoch[] {
+/** Keeps the newest epochs, and all that a recovery of the entries from `keepFrom` on needs. */
+export function withoutOldEpochs(epochs: EpochHistory, keepFrom: number): Epoch[] {
   return epochs.slice(Math.max(0, Math.min(epochIndexAt(epochs, keepFrom - 1), epochs.length - MAX_EPOCHS)));
 }
 
@@ -138,13 +139,4 @@ export function continuedWithEntries(log: LogRange & { readonly firstOffset: num
   const bypassed = epochHistory.slice(used.length).find(({ unverified }) => unverified);
   const all = bypassed === undefined || epoch.unverified ? [...used, epoch] : [...used, bypassed, epoch];
   return withoutOldEpochs(all, firstOffset);
-}
-
-/** Returns the last offset up to which two logs provably have the same entries, or 0. */
-export function commonOffset(a: LogRange, b: LogRange): number {
-  for (let inA = a.epochHistory.length - 1; inA >= 0; inA--) {
-    const inB = epochIndex(b.epochHistory, a.epochHistory[inA].epoch);
-    if (inB >= 0) return Math.min(endOf(a, inA), endOf(b, inB));
-  }
-  return 0;
 }

@@ -1,6 +1,5 @@
 import t from 'tap';
 import {
-  commonOffset,
   containsPosition,
   continued,
   continuedWithEntries,
@@ -88,12 +87,4 @@ t.test('continuedWithEntries: removes empty epochs unless publishes may have byp
     );
   t.strictSame(after(epoch('b-1', 6)), ['a-1', 'c-1']);
   t.strictSame(after(epoch('b-1', 6, true)), ['a-1', 'b-1', 'c-1']);
-});
-
-t.test('commonOffset: ends where two logs continue in different epochs', async (t) => {
-  const log = { epochHistory: [epoch('a-1'), epoch('b-1', 11)], lastOffset: 20 };
-  t.equal(commonOffset({ epochHistory: [epoch('a-1')], lastOffset: 12 }, log), 10);
-  t.equal(commonOffset({ epochHistory: [epoch('a-1'), epoch('c-1', 8)], lastOffset: 30 }, log), 7);
-  t.equal(commonOffset({ ...log, lastOffset: 15 }, log), 15);
-  t.equal(commonOffset({ epochHistory: [epoch('x-1')], lastOffset: 5 }, log), 0);
 });
