@@ -154,6 +154,11 @@ export class LevelStore implements Store {
     return this.maintenance.compactor.bytes;
   }
 
+  /** A message for the operator if erasure causes most of the writes, or null. */
+  get erasureWarning(): string | null {
+    return this.committer.isStopped ? null : this.maintenance.erasureCost.warning();
+  }
+
   wallTime(): number {
     return Date.now();
   }

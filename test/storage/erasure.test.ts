@@ -123,3 +123,23 @@ t.test('Erasure: eraseSeconds also covers expired messages if it is the only dea
     [60, 3600],
   ]);
 });
+
+t.test('Erasure: the store warns while frequent passes cause most of its writes', async (t) => {
+  const model = new Model();
+  const store = await open(temporaryDirectory(t), [], { eraseSeconds: 0 });
+  t.teardown(() => store.close());
+  const isWarning: boolean[] = [];
+  const edit = async (offset: number): Promise<void> => {
+    await write(store, { changes: [model.change(store, 'orders', [{ kind: 'erase', offsets: [offset] }])] });
+    await maintain(store);
+    isWarning.push(store.erasureWarning !== null);
+  };
+  await model.append(store, Array(5).fill(entry(1)));
+  for (const offset of [1, 2, 3]) await edit(offset);
+  await model.append(store, Array(1100).fill(entry(1, new Uint8Array(65_536))));
+  for (const offset of [4, 5, 6]) await edit(offset);
+  t.strictSame(isWarning.slice(0, 4), Array(4).fill(false), 'small passes and a single large one are harmless');
+  t.match(store.erasureWarning, /causes \d+% of the disk writes.* raise storage\.eraseSeconds/);
+  t.capture(performance, 'now', () => 86_400_000);
+  t.equal(store.erasureWarning, null);
+});

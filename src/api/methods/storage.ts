@@ -29,7 +29,7 @@ const status = {
     .array(
       z.object({
         reason: text(
-          'One of rules_differ, clock_differs, downtime, slow_disk, slow_replica, node_away, few_replicas, abandoned_maps and diverged.',
+          'One of rules_differ, clock_differs, downtime, slow_disk, slow_replica, node_away, few_replicas, abandoned_maps, removed_rule, erasure_writes and diverged.',
         ),
         nodes: texts('The nodes that the warning refers to.'),
         text: text('The condition and its effect.'),

@@ -25,7 +25,10 @@ function localStorage({ mesh, metrics, store }: StorageDeps): NodeStorage | null
   if (status === null || store === undefined) return null;
   const { count: syncs, sum: syncSeconds } = metrics.totals('storage_sync_seconds');
   const freeBytes = Number.isFinite(store.freeBytes) ? Math.max(0, Math.floor(store.freeBytes)) : null;
-  return { ...status, diskBytes: store.bytesOnDisk, freeBytes, syncs, syncSeconds };
+  const warnings = [...status.warnings];
+  const text = store.erasureWarning;
+  if (text !== null) warnings.push({ reason: 'erasure_writes', nodes: [mesh.nodeId], text });
+  return { ...status, warnings, diskBytes: store.bytesOnDisk, freeBytes, syncs, syncSeconds };
 }
 
 /** Registers this node's request handler and returns a function that queries all nodes. */

@@ -63,6 +63,12 @@ export function levelsOf(database: Database): { readonly level: number; readonly
   return [...rows].map(([, level, mebibytes]) => ({ level: Number(level), bytes: Number(mebibytes) * 2 ** 20 }));
 }
 
+/** Returns the size of all tables that LevelDB has written since it opened the database, rounded to a MiB per level. */
+export function writtenTableBytes(database: Database): number {
+  const rows = database.getProperty('leveldb.stats').matchAll(/^ *\d(?: +\d+){4} +(\d+)$/gm);
+  return [...rows].reduce((sum, [, mebibytes]) => sum + Number(mebibytes) * 2 ** 20, 0);
+}
+
 /** Returns the tables that a database uses, by level and then by key. It blocks for about 7 ms per GB. */
 export function tablesOf(database: Database): Table[] {
   const levels = database

@@ -36,7 +36,8 @@ export class Compactor {
   logBytes = 0;
   /** The manual compaction in progress, and the size of the writes since it began. */
   private slice: { readonly done: Promise<void>; writtenBytes: number } | null = null;
-  private writtenBytes = 0;
+  /** The size of all batches since the database was opened. */
+  writtenBytes = 0;
   /** Resolves when the slices that have been requested have ended. Two passes can run at once, and they take turns. */
   private turn: Promise<unknown> = Promise.resolve();
   private hasWarned = false;

@@ -1,6 +1,6 @@
 /** Decides when a store sweeps, compacts and scrubs itself, and keeps room on the disk for its writes. */
 import type { Log } from '../../core/ports.js';
-import type { Database } from '../files/database.js';
+import { type Database, writtenTableBytes } from '../files/database.js';
 import { isOutOfDescriptors, StorageError } from '../files/errors.js';
 import { writeUncheckedStarts } from '../files/marks.js';
 import type { HeadSource } from '../log/channel-handle.js';
@@ -8,6 +8,7 @@ import type { Committer } from '../log/committer.js';
 import type { LogReader } from '../log/log-reader.js';
 import type { Removals } from '../log/removals.js';
 import { Compactor } from './compactor.js';
+import { type EraseSetting, ErasureCost } from './erasure-cost.js';
 import { FreeSpace } from './free-space.js';
 import { Scrubber } from './scrubber.js';
 import { Sweeper } from './sweeper.js';
@@ -65,6 +66,7 @@ export function sweepThreshold(retainedBytes: number, logs: number): number {
 export class Maintenance {
   readonly space: FreeSpace;
   readonly compactor: Compactor;
+  readonly erasureCost: ErasureCost;
   /** The scans of the backups in progress. A compaction could not erase the records that they still have to read. */
   readonly snapshots = new Set<object>();
   private readonly sweeper: Sweeper;
@@ -90,6 +92,10 @@ export class Maintenance {
     const { directory, minFreeBytes, log } = options;
     this.space = new FreeSpace(directory, minFreeBytes, log, () => this.compactor.workingBytes + this.copyBytes);
     this.compactor = new Compactor(database, this.space, log);
+    this.erasureCost = new ErasureCost(() => ({
+      batches: this.compactor.writtenBytes,
+      tables: writtenTableBytes(database),
+    }));
     this.sweeper = new Sweeper(database, reader, committer, heads);
     this.scrubber = new Scrubber(database, reader.queue, committer);
     this.areTablesChecked = isVerified;
@@ -129,6 +135,13 @@ export class Maintenance {
     if (this.isDue(expiredSince, eraseExpiredSeconds)) return true;
     if (this.isSmall) return this.isDue(Math.min(explicitSince, expiredSince), eraseSeconds);
     return !isComplete && this.isDue(explicitSince, eraseSeconds);
+  }
+
+  /** Returns the setting that has made a pass due. `eraseExpiredSeconds` can follow `eraseSeconds`, which then counts. */
+  private causeOf({ expiredSince }: Removals): EraseSetting {
+    const { eraseSeconds, eraseExpiredSeconds = eraseSeconds } = this.options;
+    const isExpiry = eraseExpiredSeconds !== eraseSeconds && this.isDue(expiredSince, eraseExpiredSeconds);
+    return isExpiry ? 'eraseExpiredSeconds' : 'eraseSeconds';
   }
 
   /** Measures the database and the disk. */
@@ -215,7 +228,7 @@ export class Maintenance {
     const taken = removals.take(which);
     let isErased = false;
     try {
-      isErased = (await work(taken)) && !committer.isStopped;
+      isErased = (await this.erasureCost.measure(this.causeOf(taken), () => work(taken))) && !committer.isStopped;
     } finally {
       if (!isErased) removals.add(taken);
     }

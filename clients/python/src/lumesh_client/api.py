@@ -1920,7 +1920,7 @@ class NodeStorageStorageMissingItem:
 @dataclass(frozen=True, kw_only=True)
 class NodeStorageStorageWarningsItem:
     reason: str
-    """One of rules_differ, clock_differs, downtime, slow_disk, slow_replica, node_away, few_replicas, abandoned_maps and diverged."""
+    """One of rules_differ, clock_differs, downtime, slow_disk, slow_replica, node_away, few_replicas, abandoned_maps, removed_rule, erasure_writes and diverged."""
     nodes: list[str]
     """The nodes that the warning refers to."""
     text: str

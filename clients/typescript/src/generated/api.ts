@@ -1525,7 +1525,7 @@ export interface NodeStorageStorageMissingItem {
 }
 
 export interface NodeStorageStorageWarningsItem {
-  /** One of rules_differ, clock_differs, downtime, slow_disk, slow_replica, node_away, few_replicas, abandoned_maps and diverged. */
+  /** One of rules_differ, clock_differs, downtime, slow_disk, slow_replica, node_away, few_replicas, abandoned_maps, removed_rule, erasure_writes and diverged. */
   reason: string;
   /** The nodes that the warning refers to. */
   nodes: Array<string>;
