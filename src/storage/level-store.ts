@@ -166,7 +166,7 @@ export class LevelStore implements Store {
   /** Throws `failure` if the read finds damage, because any result would be wrong. So does `findKey`. */
   open(channel: string): StoredChannel {
     try {
-      return new ChannelHandle(channel, this.heads).loadAttachments();
+      return new ChannelHandle(channel, this.heads).complete();
     } catch (error) {
       throw this.failRead(error);
     }

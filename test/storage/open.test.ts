@@ -96,10 +96,10 @@ t.test('Data directory: is refused and left untouched if it holds unrelated file
 
 t.test('Data directory: is refused and left untouched if it has a newer format', async (t) => {
   const { directory } = await populate(t);
-  writeFileSync(join(directory, 'lumesh.format'), numberFileText('lumesh storage format', 4));
+  writeFileSync(join(directory, 'lumesh.format'), numberFileText('lumesh storage format', 5));
   rmSync(join(directory, 'lumesh.lock'), { recursive: true });
   const before = fingerprint(directory);
-  const error = /it has storage format 4, but this release reads only formats 1 to 3; run a newer release/;
+  const error = /it has storage format 5, but this release reads only formats 1 to 4; run a newer release/;
   await t.rejects(open(directory), error);
   await t.rejects(verifyStore(directory), error);
   t.strictSame(fingerprint(directory), before);

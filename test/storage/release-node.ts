@@ -1,10 +1,10 @@
-/** Runs a single node of release 0.4.0 on a data directory, and calls its Centrifugo server API. */
+/** Runs a single node of an earlier release on a data directory, and calls its Centrifugo server API. */
 
 import { claimPorts } from '../ports.js';
 import { FaultProxy } from '../processes/fault-proxy.js';
 import { NodeProcess } from '../processes/process.js';
 import { until } from '../until.js';
-import { buildBaseline } from '../upgrade/baseline.js';
+import { buildBaseline, type Release } from '../upgrade/baseline.js';
 
 const FIXTURE_CHANNELS = ['orders', 'purged', 'emptied'];
 
@@ -23,7 +23,11 @@ export async function historiesOf(api: string): Promise<object[]> {
 }
 
 /** Starts the node, runs `action` with the address of its API, and stops the node. */
-export async function withRelease<T>(directory: string, action: (api: string) => Promise<T>): Promise<T> {
+export async function withRelease<T>(
+  directory: string,
+  action: (api: string) => Promise<T>,
+  release: Release = '0.4.0',
+): Promise<T> {
   const [front, peers] = await claimPorts(2);
   const flags = [
     'node.id=fixture',
@@ -38,7 +42,7 @@ export async function withRelease<T>(directory: string, action: (api: string) =>
     `storage.directory=${directory}`,
   ];
   const node = new NodeProcess('fixture', flags, () => [], new FaultProxy(front, peers, () => null, true));
-  node.program = buildBaseline('0.4.0');
+  node.program = buildBaseline(release);
   try {
     await node.start();
     await historiesOf(node.addresses.api);

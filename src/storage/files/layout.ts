@@ -5,7 +5,7 @@ import { namesIn, numberFileText, readNumberFile, removeTree, renameSynced, sync
 
 /** The format of a new or converted store. A store gets the latest format only when it needs it, which eases rollbacks. */
 const FORMAT_VERSION = 2;
-export const LATEST_FORMAT = 3;
+const LATEST_FORMAT = 4;
 
 export const NAMES = {
   format: 'lumesh.format',

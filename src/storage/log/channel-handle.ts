@@ -3,6 +3,7 @@ import type { Head, StoredChannel } from '../../core/history/durable/model/store
 import type { Database } from '../files/database.js';
 import { StoreDamage } from '../files/errors.js';
 import { readAttachments } from '../records/attachments.js';
+import { completeHead } from '../records/epochs.js';
 import { decodeHead, type HeadRecord, retainedBytes } from '../records/head-record.js';
 import { headKey } from '../records/keys.js';
 import { type Footprint, footprintOf, getRecord } from '../records/records.js';
@@ -47,9 +48,11 @@ export class HeadSource {
 }
 
 export class ChannelHandle implements StoredChannel {
-  readonly head: Head | null;
-  /** Empty until `loadAttachments` is called. */
+  /** Split epochs and all attachments are absent until `complete` is called. */
+  head: Head | null;
   attachments = NO_ATTACHMENTS;
+  /** The epochs of the head that was last read or written. A head with this same array leaves them unchanged. */
+  epochs: Head['epochHistory'] | undefined;
   /** The head record after the last batch that used this handle. Both are null if the channel is not stored. */
   record: HeadRecord | null = null;
   footprint: Footprint | null = null;
@@ -62,6 +65,7 @@ export class ChannelHandle implements StoredChannel {
   ) {
     this.load();
     this.head = this.record?.head ?? null;
+    this.epochs = this.head?.epochHistory;
   }
 
   /** The key is not stored, because each cached handle would then keep a block of the Buffer pool in memory. */
@@ -82,9 +86,12 @@ export class ChannelHandle implements StoredChannel {
     if (this.logId !== 0 && this.version !== this.source.versions.of(this.logId)) this.load();
   }
 
-  /** No batch in flight may change the attachments. */
-  loadAttachments(): this {
-    const layout = this.record?.attachments ?? 'none';
+  /** No batch in flight may change the epochs or the attachments. */
+  complete(): this {
+    if (this.record === null) return this;
+    this.head = completeHead(this.source.database, this.channel, this.record);
+    this.epochs = this.head.epochHistory;
+    const layout = this.record.attachments;
     if (layout !== 'none') this.attachments = readAttachments(this.source.database, this.channel, layout);
     return this;
   }

@@ -4,7 +4,15 @@ import type { EntryRecord, Head, OffsetRange } from '../../core/history/durable/
 import { withTombstones } from '../../core/message/erasure.js';
 import { type AttachmentChanges, type AttachmentLayout, AttachmentUpdate } from '../records/attachments.js';
 import { type Chunk, chunkEnd, writeChunk } from '../records/chunk.js';
-import { type HeadRecord, type LogState, retainedBytes, retainedEntries, writeHead } from '../records/head-record.js';
+import { nextLayout, putSplitEpochs } from '../records/epochs.js';
+import {
+  type EpochLayout,
+  type HeadRecord,
+  type LogState,
+  retainedBytes,
+  retainedEntries,
+  writeHead,
+} from '../records/head-record.js';
 import { IndexUpdate } from '../records/key-index.js';
 import { chunkKey, droppedKey, trimmedKey } from '../records/keys.js';
 import { newValue, type RecordBatch } from '../records/record-batch.js';
@@ -18,6 +26,7 @@ export class ChannelUpdate implements LogState {
   chunkBytes: number;
   isTrimmed: boolean;
   private attachments: AttachmentLayout;
+  private epochLayout: EpochLayout;
   private index: IndexUpdate | null = null;
 
   /** The handle must be up to date. `finish` must be called last. */
@@ -31,6 +40,7 @@ export class ChannelUpdate implements LogState {
     this.chunkBytes = record?.chunkBytes ?? 0;
     this.isTrimmed = record?.isTrimmed ?? false;
     this.attachments = record?.attachments ?? 'none';
+    this.epochLayout = record?.epochLayout ?? 0;
   }
 
   /** Leaves the whole log to the sweeper. It must precede the other changes. */
@@ -79,6 +89,20 @@ export class ChannelUpdate implements LogState {
     this.attachments = this.attachmentUpdate().join();
   }
 
+  /** Must precede `finish` unless the epochs are unchanged or have to stay in the head. */
+  setEpochs(epochs: Head['epochHistory']): void {
+    if (epochs === this.handle.epochs) return;
+    const layout = nextLayout(this.epochLayout, epochs);
+    if (layout === 'split') putSplitEpochs(this.batch, this.handle.channel, epochs);
+    else this.joinEpochs();
+    this.epochLayout = layout;
+  }
+
+  joinEpochs(): void {
+    if (this.epochLayout === 'split') putSplitEpochs(this.batch, this.handle.channel, null);
+    this.epochLayout = 0;
+  }
+
   /** Writes the head, or deletes the channel if it is null, and updates the handle. */
   finish(head: Head | null): void {
     const { batch, handle } = this;
@@ -86,7 +110,9 @@ export class ChannelUpdate implements LogState {
     this.index?.finish();
     this.noteTrimmed(head !== null && this.storedEntries > retainedEntries(head));
     if (handle.record !== null) countHead(batch.totals, handle.record, -1);
+    handle.epochs = head?.epochHistory;
     if (head === null) {
+      this.joinEpochs();
       if (this.attachments !== 'none') this.attachmentUpdate().removeAll();
       handle.source.cache.delete(key);
       if (handle.footprint !== null) batch.remove(key, handle.footprint);
@@ -94,8 +120,8 @@ export class ChannelUpdate implements LogState {
       handle.footprint = null;
       return;
     }
-    const { logId, storedEntries, chunkBytes, isTrimmed, attachments } = this;
-    handle.record = { logId, storedEntries, chunkBytes, isTrimmed, attachments, head };
+    const { logId, storedEntries, chunkBytes, isTrimmed, attachments, epochLayout } = this;
+    handle.record = { logId, storedEntries, chunkBytes, isTrimmed, attachments, epochLayout, head };
     const value = writeHead(newValue(), handle.record);
     handle.footprint = batch.put(key, value, handle.footprint);
     handle.source.cache.set(key, value.view());

@@ -3,7 +3,7 @@ import type { Log } from '../../core/ports.js';
 import { Fifo } from '../../core/util/fifo.js';
 import type { Database } from '../files/database.js';
 import { isOutOfDescriptors, StorageError } from '../files/errors.js';
-import { LATEST_FORMAT, readFormat, writeFormat, writeMarker } from '../files/layout.js';
+import { readFormat, writeFormat, writeMarker } from '../files/layout.js';
 import { RecordBatch, type RecordObserver } from '../records/record-batch.js';
 import type { Totals } from '../records/totals.js';
 
@@ -22,6 +22,12 @@ type Fill = (batch: RecordBatch) => Promise<void> | undefined;
 /** A write fails once it has been pending for this long. */
 const STALL_SECONDS = 30;
 
+/** Why a store gets each format, and the releases that then cannot open it. */
+const FORMATS: Readonly<Record<number, { readonly cause: string; readonly release: string }>> = {
+  3: { cause: 'a channel has many consumers', release: '0.5' },
+  4: { cause: 'a channel has kept messages through many restarts', release: '0.8 or earlier' },
+};
+
 export class Committer {
   /** True once the store has failed or is closing. No further batch begins. */
   isStopped = false;
@@ -37,7 +43,8 @@ export class Committer {
   private markerWrite: Promise<void> | undefined;
   private markedBatch: number;
   private hasFailed = false;
-  private hasFormat3 = false;
+  /** The store has at least this format. */
+  private format = 2;
   /** The core, the sweeper, the scrubber and the compactor each wait for at most one turn. */
   private readonly waiting = new Fifo<() => void>();
 
@@ -122,16 +129,17 @@ export class Committer {
   }
 
   /** The format file changes first, so that an earlier release never opens records that it does not know. */
-  private async raiseFormat(): Promise<void> {
+  private async raiseFormat(format: number): Promise<void> {
     const { directory, log } = this.options;
-    if ((await readFormat(directory)) < LATEST_FORMAT) {
-      await writeFormat(directory, LATEST_FORMAT);
+    if ((await readFormat(directory)) < format) {
+      const { cause, release } = FORMATS[format];
+      await writeFormat(directory, format);
       log.info(
-        'the store now has format 3, because a channel has many consumers; before a rollback to release 0.5, run lumesh storage downgrade --format 2',
+        `the store now has format ${format}, because ${cause}; before a rollback to release ${release}, run lumesh storage downgrade --format 2`,
         { directory },
       );
     }
-    this.hasFormat3 = true;
+    this.format = format;
   }
 
   private async write(fill: Fill, written?: () => void): Promise<void> {
@@ -143,7 +151,7 @@ export class Committer {
       if (reading !== undefined) await reading;
       const reclaiming = this.options.reserve(batch.bytes);
       if (reclaiming !== undefined) await reclaiming;
-      if (batch.needsFormat3 && !this.hasFormat3) await this.raiseFormat();
+      if (batch.format > this.format) await this.raiseFormat(batch.format);
       await batch.write();
       this.totals = batch.totals;
       written?.();

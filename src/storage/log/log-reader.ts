@@ -10,6 +10,7 @@ import type { Database } from '../files/database.js';
 import { StoreDamage } from '../files/errors.js';
 import { readSharedAttachments } from '../records/attachments.js';
 import { Chunk } from '../records/chunk.js';
+import { completeHead } from '../records/epochs.js';
 import { decodeHead, type HeadRecord, retainedBytes } from '../records/head-record.js';
 import { channelOf, chunkKey, chunksFrom, headKey, lastOffsetOf, rangeOf } from '../records/keys.js';
 import { getRecord, PAGE, readPage, Scan, type Snapshot } from '../records/records.js';
@@ -103,19 +104,28 @@ export class LogReader {
   /** Implements `Store.list`. */
   list(after: string, limit: number, options?: ListOptions): Promise<ChannelSummary[]> {
     return this.queue.run(async () => {
-      const summaries: ChannelSummary[] = [];
-      const limits = { ...PAGE, records: Math.min(limit, PAGE.records) };
-      for await (const page of new Scan(this.database, rangeOf('head', headKey(after)), limits)) {
-        for (const [key, value] of page.slice(0, limit - summaries.length)) {
-          const record = decodeHead(value);
-          summaries.push({ channel: channelOf(key), head: record.head, bytes: retainedBytes(record) });
-        }
-        if (summaries.length >= limit) break;
-      }
+      const snapshot = this.database.snapshot();
+      const summaries = await this.listHeads(after, limit, snapshot).finally(() => snapshot.close());
       if (!options?.attachments || summaries.length === 0) return summaries;
       const shared = await readSharedAttachments(this.database, after, summaries.at(-1)!.channel);
       return summaries.map(({ channel, head, bytes }) => ({ channel, head, bytes, attachments: shared.get(channel) }));
     });
+  }
+
+  private async listHeads(after: string, limit: number, snapshot: Snapshot): Promise<ChannelSummary[]> {
+    const { database } = this;
+    const summaries: ChannelSummary[] = [];
+    const limits = { ...PAGE, records: Math.min(limit, PAGE.records) };
+    for await (const page of new Scan(database, { ...rangeOf('head', headKey(after)), snapshot }, limits)) {
+      for (const [key, value] of page.slice(0, limit - summaries.length)) {
+        const channel = channelOf(key);
+        const record = decodeHead(value);
+        const head = completeHead(database, channel, record, snapshot);
+        summaries.push({ channel, head, bytes: retainedBytes(record) });
+      }
+      if (summaries.length >= limit) break;
+    }
+    return summaries;
   }
 
   /** Yields the retained entries in a range, in pages. The log must not change meanwhile. */

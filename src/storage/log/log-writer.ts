@@ -98,6 +98,7 @@ export class LogWriter {
     if (change.head !== null) {
       for (const { from, entries } of plan.adds) update.add(from, entries);
       if (plan.attachments !== null) update.attach(plan.attachments);
+      update.setEpochs(change.head.epochHistory);
     }
     update.finish(change.head);
     this.unwritten.note(change, record);

@@ -1,4 +1,4 @@
-/** Converts a stopped node's store from format 3 back to format 2, so that releases 0.5.0 and 0.5.1 can open it. */
+/** Converts a stopped node's store from format 3 or 4 back to format 2, so that releases 0.5.0 to 0.8.0 can open it. */
 import { join } from 'node:path';
 import type { Database } from '../files/database.js';
 import { removeTree } from '../files/files.js';
@@ -9,7 +9,7 @@ import { ChannelUpdate } from '../log/channel-update.js';
 import { checkRecords } from '../records/checks.js';
 import { channelOf, rangeOf } from '../records/keys.js';
 import { RecordBatch } from '../records/record-batch.js';
-import { Scan } from '../records/records.js';
+import { Scan, type StoredRecord } from '../records/records.js';
 import type { Totals } from '../records/totals.js';
 import { runDowngrade } from './downgrade.js';
 import { blameCopy } from './new-database.js';
@@ -17,7 +17,7 @@ import { adoptWorkingCopy, recover } from './recovery.js';
 
 /**
  * Resolves with the number of channels that were rewritten, or with null if the store needs no conversion. A store
- * of format 3 need not have split attachments, so the format file can change last.
+ * of a later format need not have split records, so the format file can change last.
  */
 export const downgradeToFormat2 = (directory: string): Promise<number | null> =>
   runDowngrade(directory, () => downgrade(directory));
@@ -27,7 +27,7 @@ async function downgrade(directory: string): Promise<number | null> {
   const workingCopy = join(directory, NAMES.pendingDatabase);
   try {
     const channels = await recover(directory, { workingCopy, link: linkOrCopy }, async (database, marker) =>
-      joinAttachments(database, await checkRecords(database, marker)).catch(blameCopy),
+      joinRecords(database, await checkRecords(database, marker)).catch(blameCopy),
     );
     await adoptWorkingCopy(directory);
     await writeFormat(directory, 2);
@@ -37,16 +37,23 @@ async function downgrade(directory: string): Promise<number | null> {
   }
 }
 
-async function joinAttachments(database: Database, before: Totals): Promise<number> {
+/** Yields pages of the records that show that a channel is split. The second scan omits the channels of the first. */
+async function* splitRecords(database: Database): AsyncIterable<StoredRecord[]> {
+  yield* new Scan(database, rangeOf('attachmentNames'));
+  yield* new Scan(database, rangeOf('epochs'));
+}
+
+async function joinRecords(database: Database, before: Totals): Promise<number> {
   const heads = new HeadSource(database);
   let totals = before;
   let channels = 0;
-  for await (const page of new Scan(database, rangeOf('attachmentNames'))) {
+  for await (const page of splitRecords(database)) {
     const batch = new RecordBatch(database, totals);
     for (const [key] of page) {
-      const handle = new ChannelHandle(channelOf(key), heads);
+      const handle = new ChannelHandle(channelOf(key), heads).complete();
       const update = new ChannelUpdate(batch, handle);
-      update.joinAttachments();
+      if (handle.record!.attachments === 'split') update.joinAttachments();
+      update.joinEpochs();
       update.finish(handle.head);
     }
     await batch.write();

@@ -123,7 +123,7 @@ export class AttachmentUpdate {
     const writer = newValue().number(names.length);
     for (const name of names) writer.text(name);
     this.batch.put(attachmentNamesKey(this.channel), writer, replaced);
-    this.batch.needsFormat3 = true;
+    this.batch.requireFormat(3);
     return 'split';
   }
 }

@@ -14,8 +14,13 @@ export interface LogState {
   isTrimmed: boolean;
 }
 
+/** For epochs in the head, the number of times that they have changed since the list became long (epochs.ts). */
+export type EpochLayout = number | 'split';
+
 export interface HeadRecord extends LogState {
+  /** A decoded head lacks its epochs if they are split. */
   head: Head;
+  epochLayout: EpochLayout;
   attachments: AttachmentLayout;
 }
 
@@ -25,6 +30,9 @@ const IS_SPLIT = 4;
 /** Releases before 0.8.0 ignore these two flags and the fields that they announce. */
 const HAS_MARKS = 8;
 const HAS_ERASURES = 16;
+/** The same applies to this flag in releases before 0.9.0. */
+const HAS_EPOCH_CHANGES = 32;
+const HAS_SPLIT_EPOCHS = 64;
 const LAYOUT_FLAGS = { none: 0, shared: HAS_ATTACHMENTS, split: HAS_ATTACHMENTS | IS_SPLIT } as const;
 
 export function retainedEntries({ firstOffset, lastOffset, holes }: Head): number {
@@ -39,17 +47,17 @@ export function retainedBytes({ head, storedEntries, chunkBytes }: HeadRecord): 
 }
 
 export function writeHead(writer: ByteWriter, record: HeadRecord): ByteWriter {
-  const { head } = record;
+  const { head, epochLayout } = record;
+  const isSplit = epochLayout === 'split';
   writer.number(
     (record.isTrimmed ? IS_TRIMMED : 0) |
       LAYOUT_FLAGS[record.attachments] |
       (head.marks ? HAS_MARKS : 0) |
-      (head.erasures ? HAS_ERASURES : 0),
+      (head.erasures ? HAS_ERASURES : 0) |
+      (isSplit ? HAS_SPLIT_EPOCHS : epochLayout > 0 ? HAS_EPOCH_CHANGES : 0),
   );
   writer.number(record.logId).number(record.storedEntries).number(record.chunkBytes);
-  writer.number(head.term).number(head.epochHistory.length);
-  for (const { epoch, from, unverified } of head.epochHistory)
-    writer.text(epoch).number(from).number(Number(unverified));
+  writeEpochs(writer.number(head.term), isSplit ? [] : head.epochHistory);
   writer.number(head.firstOffset).number(head.lastOffset).number(head.committed).number(head.holes.length);
   for (const { from, to } of head.holes) writer.number(from).number(to);
   writer.number(head.size).number(head.ttlMs).number(head.firstTime).number(head.lastTime).number(head.touchedAt);
@@ -58,9 +66,16 @@ export function writeHead(writer: ByteWriter, record: HeadRecord): ByteWriter {
   writer.number(head.revision);
   const { marks, erasures } = head;
   if (marks) writer.number(marks.purgedBefore).number(marks.detachedRevision).number(marks.lastErasure);
-  if (!erasures) return writer;
-  writer.number(erasures.length);
-  for (const { by, target } of erasures) writer.number(by).number(target);
+  if (erasures) {
+    writer.number(erasures.length);
+    for (const { by, target } of erasures) writer.number(by).number(target);
+  }
+  return !isSplit && epochLayout > 0 ? writer.number(epochLayout) : writer;
+}
+
+export function writeEpochs(writer: ByteWriter, epochs: Head['epochHistory']): ByteWriter {
+  writer.number(epochs.length);
+  for (const { epoch, from, unverified } of epochs) writer.text(epoch).number(from).number(Number(unverified));
   return writer;
 }
 
@@ -69,6 +84,7 @@ const readEpoch = (reader: ByteReader) => ({
   from: reader.number(),
   unverified: reader.number() === 1,
 });
+export const readEpochs = (reader: ByteReader): Head['epochHistory'] => reader.list(readEpoch);
 const readHole = (reader: ByteReader) => ({ from: reader.number(), to: reader.number() });
 const readPublisher = (reader: ByteReader) => ({ by: reader.number(), seq: reader.number(), offset: reader.number() });
 const readErasure = (reader: ByteReader) => ({ by: reader.number(), target: reader.number() });
@@ -88,9 +104,10 @@ export function decodeHead(value: Buffer): HeadRecord {
     chunkBytes: reader.number(),
     isTrimmed: (flags & IS_TRIMMED) !== 0,
     attachments: flags & IS_SPLIT ? 'split' : flags & HAS_ATTACHMENTS ? 'shared' : 'none',
+    epochLayout: flags & HAS_SPLIT_EPOCHS ? 'split' : 0,
     head: {
       term: reader.number(),
-      epochHistory: reader.list(readEpoch),
+      epochHistory: readEpochs(reader),
       firstOffset: reader.number(),
       lastOffset: reader.number(),
       committed: reader.number(),
@@ -106,5 +123,6 @@ export function decodeHead(value: Buffer): HeadRecord {
   };
   if (flags & HAS_MARKS) record.head = { ...record.head, marks: readMarks(reader) };
   if (flags & HAS_ERASURES) record.head = { ...record.head, erasures: reader.list(readErasure) };
+  if (flags & HAS_EPOCH_CHANGES) record.epochLayout = reader.number();
   return record;
 }

@@ -1,4 +1,4 @@
-/** The LevelDB keys of storage formats 2 and 3. The first byte is the kind of the record, and numbers are big-endian. */
+/** The LevelDB keys of storage formats 2 to 4. The first byte is the kind of the record, and numbers are big-endian. */
 
 export interface KeyRange {
   readonly gt?: Buffer;
@@ -11,6 +11,7 @@ const KINDS = {
   attachmentNames: 'b',
   attachment: 'c',
   dropped: 'd',
+  epochs: 'e',
   head: 'h',
   log: 'l',
   node: 'n',
@@ -43,6 +44,7 @@ export const LAST_KEY = Buffer.of(0xff);
 export const NODE_KEY = Buffer.from(KINDS.node);
 export const totalsKey = (batch: number): Buffer => numbered('totals', batch);
 export const headKey = (channel: string): Buffer => Buffer.from(KINDS.head + channel);
+export const epochsKey = (channel: string): Buffer => Buffer.from(KINDS.epochs + channel);
 export const attachmentsKey = (channel: string): Buffer => Buffer.from(KINDS.attachments + channel);
 export const attachmentNamesKey = (channel: string): Buffer => Buffer.from(KINDS.attachmentNames + channel);
 /** UTF-8 has no byte 0xff, so it separates any two names. */

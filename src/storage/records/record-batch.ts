@@ -23,8 +23,8 @@ export class RecordBatch {
   readonly totals: Totals;
   /** The approximate size of the write. */
   bytes = 0;
-  /** True if the batch has records that format 2 lacks. */
-  needsFormat3 = false;
+  /** The lowest storage format that has all kinds of records in the batch. */
+  format = 2;
   /** A chained batch costs a fraction of the CPU time of a batch that is passed as an array. */
   private readonly operations: ChainedBatch<Database, Buffer, Buffer>;
 
@@ -43,6 +43,10 @@ export class RecordBatch {
     const footprint = this.store(key, value);
     this.count(key, footprint, 1);
     return footprint;
+  }
+
+  requireFormat(format: number): void {
+    this.format = Math.max(this.format, format);
   }
 
   remove(key: Buffer, removed: Footprint): void {

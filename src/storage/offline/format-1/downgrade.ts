@@ -14,6 +14,7 @@ import { linkOrCopy } from '../../files/links.js';
 import { markVerified } from '../../files/marks.js';
 import { LogReader } from '../../log/log-reader.js';
 import { checkRecords } from '../../records/checks.js';
+import { completeHead } from '../../records/epochs.js';
 import { decodeHead, type HeadRecord } from '../../records/head-record.js';
 import { channelOf, rangeOf } from '../../records/keys.js';
 import { readNode } from '../../records/node-record.js';
@@ -77,7 +78,10 @@ async function downgrade(
 
 async function* headsOf(database: Database): AsyncIterable<[channel: string, record: HeadRecord]> {
   for await (const page of new Scan(database, rangeOf('head')))
-    for (const [key, value] of page) yield [channelOf(key), decodeHead(value)];
+    for (const [key, value] of page) {
+      const [channel, record] = [channelOf(key), decodeHead(value)];
+      yield [channel, { ...record, head: completeHead(database, channel, record) }];
+    }
 }
 
 /** Throws a StorageError that lists each kind of data that format 1 cannot hold, with an example. */

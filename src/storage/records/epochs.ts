@@ -1,0 +1,43 @@
+/**
+ * A channel's epochs are part of its head, which every append rewrites. A long list is therefore split off into a record
+ * that changes only when an epoch begins. Split epochs require storage format 4.
+ */
+import type { Head } from '../../core/history/durable/model/store.js';
+import type { Database } from '../files/database.js';
+import { StoreDamage } from '../files/errors.js';
+import { ByteReader } from './bytes.js';
+import { type EpochLayout, type HeadRecord, readEpochs, writeEpochs } from './head-record.js';
+import { epochsKey } from './keys.js';
+import { newValue, type RecordBatch } from './record-batch.js';
+import { footprintOf, getRecord, type Snapshot } from './records.js';
+
+type Epochs = Head['epochHistory'];
+
+const MAX_SHORT_LIST = 16;
+/** An upgrade and its rollback start fewer epochs than this, so that such a rollback needs no downgrade. */
+const CHANGES_BEFORE_SPLIT = 16;
+
+/** Returns the layout of a list that has changed to `epochs`. */
+export function nextLayout(layout: EpochLayout, epochs: Epochs): EpochLayout {
+  if (epochs.length <= MAX_SHORT_LIST) return 0;
+  return layout === 'split' || layout >= CHANGES_BEFORE_SPLIT ? 'split' : layout + 1;
+}
+
+/** Returns the record's head with its epochs. Without a snapshot, no batch in flight may change them. */
+export function completeHead(database: Database, channel: string, record: HeadRecord, snapshot?: Snapshot): Head {
+  if (record.epochLayout !== 'split') return record.head;
+  const value = getRecord(database, epochsKey(channel), snapshot);
+  if (value === undefined) throw new StoreDamage(`the epochs of ${JSON.stringify(channel)} are missing`);
+  return { ...record.head, epochHistory: readEpochs(new ByteReader(value)) };
+}
+
+/** Replaces the channel's split epochs, or removes them if `epochs` is null. */
+export function putSplitEpochs(batch: RecordBatch, channel: string, epochs: Epochs | null): void {
+  const key = epochsKey(channel);
+  const stored = getRecord(batch.database, key);
+  const footprint = stored === undefined ? null : footprintOf(stored);
+  if (epochs !== null) {
+    batch.put(key, writeEpochs(newValue(), epochs), footprint);
+    batch.requireFormat(4);
+  } else if (footprint !== null) batch.remove(key, footprint);
+}
