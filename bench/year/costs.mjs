@@ -1,0 +1,49 @@
+/** Measures the costs that must not grow with the age of a cluster. */
+import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { cpuOf, untilIdle } from '../lib/process.mjs';
+import { DISK_NODES, GATEWAY } from './cluster.mjs';
+
+const SAMPLES = 9;
+const sum = (values) => values.reduce((a, b) => a + b, 0);
+
+/** Counts the bytes that the processes have written to files and sockets. */
+const outputOf = (servers) =>
+  sum(servers.map(({ pid }) => Number(/^wchar: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))[1])));
+
+/** The median leaves out the calls that coincide with background work. */
+async function bytesPerCall(servers, call) {
+  const samples = [];
+  while (samples.length < SAMPLES) {
+    const before = outputOf(servers);
+    await call();
+    samples.push(outputOf(servers) - before);
+  }
+  return samples.sort((a, b) => a - b)[SAMPLES >> 1];
+}
+
+/** `archive` is the room that has kept its messages through all restarts. */
+export async function measureCosts(cluster, archive, idleSeconds) {
+  const { servers, api } = cluster;
+  await untilIdle(servers);
+  const cpuBefore = cpuOf(servers);
+  await sleep(1000 * idleSeconds);
+  const idleCpu = (cpuOf(servers) - cpuBefore) / 1000 / idleSeconds;
+  const stores = await cluster.settled();
+  const heaps = (await cluster.memory()).map(({ heapUsed }) => heapUsed);
+  const resident = servers.map((server) => server.anonymousMemory());
+  const ofDiskNodes = (values) => sum(DISK_NODES.map((node) => values[node])) / DISK_NODES.length;
+  const read = () => api.call('history', { channel: archive.channel, limit: 1 });
+  return {
+    channels: ofDiskNodes(stores.map(({ channels }) => channels)),
+    messages: ofDiskNodes(stores.map(({ entries }) => entries)),
+    'disk KB': ofDiskNodes(stores.map(({ diskBytes }) => diskBytes)) / 1e3,
+    'node heap MB': ofDiskNodes(heaps) / 1e6,
+    'node memory MB': ofDiskNodes(resident) / 1e6,
+    'gateway heap MB': heaps[GATEWAY] / 1e6,
+    'gateway memory MB': resident[GATEWAY] / 1e6,
+    'idle CPU ms/s': idleCpu,
+    'bytes/publish': await bytesPerCall(servers, () => archive.post()),
+    'bytes/read': await bytesPerCall(servers, read),
+  };
+}
