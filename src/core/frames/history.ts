@@ -166,6 +166,7 @@ export interface ReplicateAck {
 export interface DropReplica {
   readonly kind: 'dropReplica';
   readonly channel: string;
+  /** Identifies the request, and begins with the leader's epoch. Every release returns it unchanged. */
   readonly epoch: string;
 }
 export interface DropReplicaAck {

@@ -3,6 +3,7 @@
  * the state of all nodes. A client would notice most violations only after several further faults.
  */
 import type { AnyStream, Stream } from '../../core/history/log/stream.js';
+import type { BranchChoice } from '../../core/history/memory/branch-choice.js';
 import type { MemoryGroup } from '../../core/history/memory/memory-group.js';
 import type { Cluster } from '../world/cluster.js';
 import { before, override } from '../world/override.js';
@@ -33,7 +34,8 @@ export class ReplicationRules {
     if (memory === undefined) return;
     checkLeader(node, memory.leader, this.report);
     this.watchReplica(node, memory);
-    before(memory.leadership, 'openEpoch', (stream) => this.checkTakeover(node, stream));
+    const { branches } = memory.leadership as unknown as { branches: BranchChoice };
+    before(branches, 'choose', (stream) => this.checkTakeover(node, stream));
     before(memory.leader, 'push', (stream) => {
       if (!epochOf(stream)!.startsWith(`${node.mesh.boot.toString(36)}-`))
         this.report('rule H5', `${node.name} writes in the epoch ${epochOf(stream)} of another leader`, stream.name);
@@ -68,7 +70,6 @@ export class ReplicationRules {
   }
 
   private checkTakeover({ name, mesh }: SimNode, stream: Stream): void {
-    if (stream.leaderState !== null) return;
     const { inView, digest } = mesh.components.peers;
     for (const { record, synced, isJoining } of inView) {
       const other = this.cluster.ofBoot(record.boot);

@@ -87,6 +87,8 @@ export class LeaderState {
   progress: readonly ReplicaProgress[] = [];
   /** The IDs of the nodes that must drop their log. */
   pendingDrops = NO_DROPS;
+  /** Counts the removals from `replicaIds`. */
+  removedReplicas = 0;
   /** The entries after `committed`, in order. */
   readonly uncommitted = new Fifo<UncommittedEntry>();
   pendingPurges: readonly PendingPurge[] = NO_PURGES;

@@ -29,11 +29,14 @@ const NO_EPOCH_HISTORY: readonly Epoch[] = [];
 /** No full sync of an idle stream starts while this many bytes of full syncs to the same node are unacknowledged. */
 const IDLE_SYNC_BYTES = CHUNK_BYTES;
 
+/** A node can receive the log again while a drop request is in transit, so its next removal needs a request with another ID. */
+const dropIdOf = ({ epoch, removedReplicas }: LeaderState): string => `${epoch}/${removedReplicas}`;
+
 /** The streams for which one node needs a full sync or a drop request. */
 interface PendingWork {
   readonly active: Set<Stream>;
   readonly idle: SetQueue<Stream>;
-  /** The epoch of each unacknowledged drop request, by channel. */
+  /** The ID of each unacknowledged drop request, by channel. */
   readonly dropping: Map<string, string>;
 }
 
@@ -50,7 +53,9 @@ export class Replicator {
 
   /** Sets the stream's other replicas to `others`, and tells any other node that has a log to drop it. */
   setReplicas(stream: Stream, leaderState: LeaderState, others: readonly string[]): void {
-    const before = leaderState.replicaIds;
+    // A replica that waits for a full sync has no entry in `progress`, but it may still have a log.
+    const former = leaderState.replicaIds.filter((nodeId) => !others.includes(nodeId));
+    leaderState.removedReplicas += former.length;
     leaderState.replicaIds = others;
     leaderState.progress = leaderState.progress.filter(
       ({ peer }) => others.includes(peer.nodeId) && this.group.peers.find(peer.nodeId) === peer,
@@ -59,8 +64,7 @@ export class Replicator {
       if (others.includes(nodeId) || !this.group.peers.find(nodeId)?.inView) leaderState.completeDrop(nodeId);
       else this.schedule(stream, nodeId);
     }
-    // A replica that waits for a full sync has no entry in `progress`, but it may still have a log.
-    for (const nodeId of before) if (!others.includes(nodeId)) this.dropReplica(stream, leaderState, nodeId);
+    for (const nodeId of former) this.dropReplica(stream, leaderState, nodeId);
     for (const { nodeId } of stream.replicaReports?.keys() ?? [])
       if (!others.includes(nodeId)) this.dropReplica(stream, leaderState, nodeId);
     for (const nodeId of others)
@@ -206,20 +210,21 @@ export class Replicator {
     // The replica set is outdated. The scan in leadership.ts will update it and schedule the work again.
     if (stream.checkedViewDigest !== this.group.peers.digest) stream.checkedViewDigest = '';
     else if (leaderState.pendingDrops.has(peer.nodeId)) {
+      const id = dropIdOf(leaderState);
       // `onReplicateAck` schedules the drop again when the replicas have caught up.
-      if (dropping.get(channel) === leaderState.epoch || !this.isReplicated(stream, leaderState)) return;
-      dropping.set(channel, leaderState.epoch);
-      peer.outbox.sendUnsequenced({ kind: 'dropReplica', channel, epoch: leaderState.epoch });
+      if (dropping.get(channel) === id || !this.isReplicated(stream, leaderState)) return;
+      dropping.set(channel, id);
+      peer.outbox.sendUnsequenced({ kind: 'dropReplica', channel, epoch: id });
     } else if (leaderState.replicaIds.includes(peer.nodeId) && !this.isSyncing(leaderState, peer.nodeId))
       this.sendFullSync(stream, leaderState, peer);
   }
 
-  onDropReplicaAck(peer: Peer, { channel, epoch }: DropReplicaAck): void {
+  onDropReplicaAck(peer: Peer, { channel, epoch: id }: DropReplicaAck): void {
     const pendingWork = this.pendingWork.get(peer.nodeId);
-    if (pendingWork?.dropping.get(channel) !== epoch) return;
+    if (pendingWork?.dropping.get(channel) !== id) return;
     pendingWork.dropping.delete(channel);
     const stream = this.group.streams.find(channel);
-    if (stream?.leaderState?.epoch === epoch && stream.leaderState.completeDrop(peer.nodeId)) {
+    if (stream?.leaderState && dropIdOf(stream.leaderState) === id && stream.leaderState.completeDrop(peer.nodeId)) {
       stream.replicaReports?.delete(peer);
       if (stream.replicaReports?.size === 0) stream.replicaReports = null;
       this.group.leader.commit(stream);

@@ -265,7 +265,7 @@ t.test(
       purgedOffset: 0,
     };
     stream.replicaReports = new Map([[peer('a'), report]]);
-    const ackDrop = (epoch = 'e-1'): void =>
+    const ackDrop = (epoch = 'e-1/1'): void =>
       replicator.onDropReplicaAck(peer('a'), { kind: 'dropReplicaAck', channel: 'c', epoch });
     ackDrop('e-0');
     t.equal(leaderState.pendingDrops.size, 1, 'an acknowledgement from another epoch is ignored');
@@ -332,3 +332,20 @@ t.test(
     t.strictSame(takeSent(), ['a: c more, 7 to 7'], 'b has no session');
   },
 );
+
+t.test('Replicator: the acknowledgement of an earlier drop does not cover a log that was sent since', async (t) => {
+  const { replicator, createStream, peer } = setup('a');
+  const { stream, leaderState } = createStream('c', 1);
+  stream.waitingForLeader = [];
+  const drops = [];
+  peer('a').outbox.sendUnsequenced = (frame) => frame.kind === 'dropReplica' && drops.push(frame);
+  for (const replicas of [['a'], [], ['a'], []]) {
+    replicator.setReplicas(stream, leaderState, replicas);
+    replicator.synced('a');
+  }
+  const pendingAfter = (drop) => {
+    replicator.onDropReplicaAck(peer('a'), { ...drop, kind: 'dropReplicaAck' });
+    return leaderState.pendingDrops.size;
+  };
+  t.strictSame([drops[0], drops.at(-1)].map(pendingAfter), [1, 0]);
+});
