@@ -137,7 +137,7 @@ function openClients() {
   return [
     upgrade(`ws://${web}/connection/websocket`),
     upgrade(`ws://${pusherAddress}/app/key?protocol=7`),
-    stream('/sse?channel=a'),
+    stream('/sse?channel=a', { headers: { accept: 'text/event-stream' } }),
     stream('/connection/http_stream', { method: 'POST', body: '{"id":1,"connect":{}}' }),
     new Promise((resolve) => socket.on('data', () => resolve('open')).on('close', () => resolve('closed'))).finally(
       () => socket.destroy(),

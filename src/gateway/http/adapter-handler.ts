@@ -11,7 +11,7 @@ import { readBody, whenAdmitted } from './body.js';
 import { serveExchange } from './exchange-handler.js';
 import type { ExchangeHost } from './http-exchange.js';
 import { corsHeaders, type HeaderList, preflightHeaders, RETRY_AFTER, STREAM_HEADERS } from './response-headers.js';
-import { FULL_OR_DRAINING, isEventSource, retryByEmptyStream, retryByStatus } from './retry-later.js';
+import { FULL_OR_DRAINING, retryByStatus, retryStream } from './retry-later.js';
 import { remover, type StreamConnection } from './stream-connection.js';
 
 export class HttpStreamHandler implements ExchangeHost {
@@ -70,9 +70,7 @@ export class HttpStreamHandler implements ExchangeHost {
     const head = this.validate(res, req, ['get', 'post']);
     if (head === null) return;
     const remoteAddress = this.addressOf(res, req);
-    const retryLater = isEventSource(req)
-      ? retryByEmptyStream(this.shared.responder, res, head, this.options.random)
-      : retryByStatus(this.shared.responder, res, head);
+    const retryLater = retryStream(this.shared.responder, res, req, head, this.options.random);
     if (this.isUnavailable(remoteAddress)) return readBody(res, req, 0, () => retryLater(FULL_OR_DRAINING));
     const request = requestOf(req, remoteAddress);
     const begin = (body: Buffer | null): void => {

@@ -17,19 +17,22 @@ export const FULL_OR_DRAINING = 'This server is full (maxConnections) or shuttin
 const JITTER_MS = 4000;
 const HEADERS: HeaderList = [...RETRY_AFTER, ['cache-control', 'no-store']];
 
-export const isEventSource = (req: HttpRequest): boolean => req.getHeader('accept').includes('text/event-stream');
-
 export function retryByStatus(responder: Responder, res: HttpResponse, cors: HeaderList): RetryLater {
-  return (reason) => responder.refuse(res, 503, `${reason}\n`, [...cors, ...HEADERS]);
+  return (reason) => responder.refuse(res, 503, `${reason.trimEnd()}\n`, [...cors, ...HEADERS]);
 }
 
-/** An EventSource gives up after any status but 200, so it gets an empty stream with a reconnect delay. */
-export function retryByEmptyStream(
+/**
+ * An EventSource gives up after any status but 200, so a request that accepts an event stream gets an empty one with a
+ * reconnect delay. Other callers, such as `curl --fail`, would take that for a success.
+ */
+export function retryStream(
   responder: Responder,
   res: HttpResponse,
+  req: HttpRequest,
   cors: HeaderList,
   random: Random,
 ): RetryLater {
+  if (!/text\/event-stream/i.test(req.getHeader('accept'))) return retryByStatus(responder, res, cors);
   return (reason) => {
     const delayMs = RETRY_AFTER_SECONDS * 1000 + Math.floor(random.fraction() * JITTER_MS);
     // The reason can come from a script. A blank line would end an event, which makes some clients forget their last event ID.

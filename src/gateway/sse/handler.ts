@@ -7,7 +7,7 @@ import { endpointText } from '../../net/address.js';
 import type { HttpRequest, HttpResponse } from '../engine/types.js';
 import type { HandshakeOutcome, WebSocketHandler } from '../handlers.js';
 import { corsHeaders, type HeaderList, preflightHeaders, STREAM_HEADERS } from '../http/response-headers.js';
-import { FULL_OR_DRAINING, isEventSource, retryByEmptyStream } from '../http/retry-later.js';
+import { FULL_OR_DRAINING, retryStream } from '../http/retry-later.js';
 import { remover } from '../http/stream-connection.js';
 import type { ListenerContext, ServerOptions } from '../listener-context.js';
 import { type HttpRejection, headerSizeRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
@@ -52,7 +52,7 @@ export class SseHandler {
     }
     const eventRequest = readEventRequest(query, lastEventId, config.maxSubscriptions);
     if (typeof eventRequest === 'string') return this.shared.responder.refuse(res, 400, `${eventRequest}\n`, cors);
-    const retryLater = retryByEmptyStream(this.shared.responder, res, cors, this.options.random);
+    const retryLater = retryStream(this.shared.responder, res, req, cors, this.options.random);
     if (this.isUnavailable(remoteAddress)) return retryLater(FULL_OR_DRAINING);
     const request = requestOf(req, remoteAddress);
     const id = newClientId();
@@ -67,13 +67,12 @@ export class SseHandler {
       remover(this.connections, id),
     );
     this.connections.set(id, stream);
-    const stopsAfterError = isEventSource(req);
     const decide = (decision: HandshakeOutcome): void => {
       if (!stream.isPending) return;
       if (decision.accept) return this.subscribe(stream, cors, res);
       stream.cleanUp();
       this.shared.refused(stream.remoteAddress, decision, stream);
-      if (decision.status === 503 && stopsAfterError) retryLater(decision.body);
+      if (decision.status === 503) retryLater(decision.body);
       else this.shared.responder.refuse(res, decision.status, decision.body, cors);
     };
     stream.whenAdmitted(request, retryLater, () =>

@@ -152,7 +152,7 @@ t.test(
       maxConnections: 1,
       origins: ['https://a.test'],
     });
-    const status = (query: string, headers = {}) =>
+    const status = (query: string, headers: object = { accept: 'text/event-stream' }) =>
       fetch(`http://127.0.0.1:${port}/sse?${query}`, { headers }).then((response) =>
         response.ok ? response.text() : response.status,
       );
@@ -162,6 +162,7 @@ t.test(
     const [[stream, , done]] = await subscribes.first(1);
     t.match(await status('channel=a'), /^retry: \d{4}\n: This server is full.*\n$/);
     t.equal(counts.get('drops_total:connection_limit'), 1);
+    t.equal(await status('channel=a', { accept: '*/*' }), 503, 'a caller that is not an EventSource sees the failure');
     done({ ok: false, reason: 'timeout' });
     t.match(await failing, /^retry: \d{4}\n: Cannot subscribe: .*\n$/);
     t.equal((await script.closes.first(1))[0].connection, stream);

@@ -26,15 +26,16 @@ type StartReader = (url: string, report: (event: string) => void) => unknown;
 
 /**
  * Connects a reader through a proxy that adds a keep-alive after each event. The proxy breaks the first stream after `ready`, and
- * answers the next `outages` requests with 502.
+ * answers the next `outages` requests with `status` and an empty stream.
  */
-async function checkResume(t: Test, start: StartReader, outages = 0): Promise<void> {
+async function checkResume(t: Test, start: StartReader, outages = 0, status = 502): Promise<void> {
   const streams = new Arrivals<ServerResponse>();
   let published: Promise<unknown> = Promise.resolve();
   let failures = 0;
   const proxy = createServer(async ({ url = '', headers }, response) => {
     if (!url.startsWith('/sse')) return void response.writeHead(200, { 'content-type': 'text/html' }).end();
-    if (streams.all.length > 0 && failures++ < outages) return void response.writeHead(502).end();
+    if (streams.all.length > 0 && failures++ < outages)
+      return void response.writeHead(status, { 'content-type': 'text/event-stream' }).end('retry: 1\n');
     await published;
     const request = get(`http://${node.addresses.clients[0]}${url}`, { headers }, (upstream) => {
       streams.push(response.writeHead(upstream.statusCode ?? 502, upstream.headers));
@@ -124,6 +125,10 @@ t.test('SSE in Chromium', { skip: browserPath === null && 'Chromium is not insta
   const entryPoints = [createRequire(import.meta.url).resolve('@microsoft/fetch-event-source')];
   const [library] = buildSync({ entryPoints, bundle: true, write: false, globalName: 'library' }).outputFiles;
   const fetching = (url: string): string => `${library.text}
-    library.fetchEventSource('${url}', { openWhenHidden: true, onmessage: ({ event, data }) => show(event || data) });`;
+    const { fetchEventSource } = library;
+    const url = '${url}';
+    const handle = (event, data) => show(event || data);
+    ${/```js\n(fetchEventSource.*?)```/s.exec(docs)![1]}`;
+  await t.test('fetch-event-source retries a refusal', (t) => checkResume(t, inPage(t, fetching), 1, 200));
   await t.test('fetch-event-source resumes before its first message', (t) => checkResume(t, inPage(t, fetching)));
 });
