@@ -55,7 +55,11 @@ class WsServer<Receiver extends FrameReceiver> implements EngineServer {
       shouldUpgradeCallback: isHandshake,
     };
     this.http = createHttpServer(settings, (request, response) => this.serve(request, response, null));
-    this.http.on('upgrade', (request: IncomingMessage, _socket, head) => this.serveUpgrade(request, head));
+    this.http.on('upgrade', (request: IncomingMessage, stream, head) => {
+      if (stream === request.socket) this.serveUpgrade(request, head);
+      // Newer versions of Node.js wrap the socket if the request has a body, which a handshake must not have.
+      else stream.on('error', ignore).destroy();
+    });
   }
 
   async open(): Promise<number> {
