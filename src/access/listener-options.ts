@@ -34,6 +34,7 @@ export const CLAIM_OPTIONS = Object.keys(CLAIM_SETTINGS);
 export const CHANNEL_RULES = ['subscribe', 'publish', 'map_write'] as const;
 export const RULE_OPTIONS = [...CHANNEL_RULES, 'publishes_per_second'];
 export const SUBSCRIPTION_SECRET = 'subscription_token_hmac_secret';
+export const PREVIOUS_SUBSCRIPTION_SECRET = 'subscription_token_hmac_previous_secret';
 export const SUBSCRIPTION_CLAIMS = ['subscription_token_issuer', 'subscription_token_audience'];
 /** The options that ClientAccess implements. They can change without a restart. */
 export const ACCESS_OPTIONS = [
@@ -41,6 +42,7 @@ export const ACCESS_OPTIONS = [
   ...CLAIM_OPTIONS,
   ...RULE_OPTIONS,
   SUBSCRIPTION_SECRET,
+  PREVIOUS_SUBSCRIPTION_SECRET,
   ...SUBSCRIPTION_CLAIMS,
 ];
 

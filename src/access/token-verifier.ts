@@ -13,6 +13,7 @@ import {
   KEY_OPTIONS,
   type ListenerOption,
   type ListenerOptions,
+  PREVIOUS_SUBSCRIPTION_SECRET,
   SUBSCRIPTION_CLAIMS,
   SUBSCRIPTION_SECRET,
 } from './listener-options.js';
@@ -45,7 +46,13 @@ interface TokenKind extends IdentityClaims {
 const MAX_CLAIMS_DEPTH = 1500;
 
 const IDENTITY_OPTIONS = ['token_user_id_claim', 'token_session_claim'];
-const TOKEN_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, SUBSCRIPTION_SECRET, ...SUBSCRIPTION_CLAIMS];
+const TOKEN_OPTIONS = [
+  ...KEY_OPTIONS,
+  ...CLAIM_OPTIONS,
+  SUBSCRIPTION_SECRET,
+  PREVIOUS_SUBSCRIPTION_SECRET,
+  ...SUBSCRIPTION_CLAIMS,
+];
 
 /** Centrifugo's names for the keys, with or without the `token_` prefix. */
 const CENTRIFUGO_NAMES: ReadonlyMap<string, string> = new Map([
@@ -99,7 +106,7 @@ export class TokenVerifier {
     const sharesClaims = separate === undefined || !this.enabled;
     const shared: TokenOptions = sharesClaims ? checks : {};
     this.subscription = {
-      keys: separate === undefined ? this.connectionKeys : [parseKey(SUBSCRIPTION_SECRET, separate)],
+      keys: subscriptionKeysOf(options) ?? this.connectionKeys,
       checks: {
         issuer: list('subscription_token_issuer') ?? shared.issuer,
         audience: list('subscription_token_audience') ?? shared.audience,
@@ -217,6 +224,16 @@ function parseKey(name: string, option: ListenerOption): VerificationKey {
   if (name.endsWith('_public_key') && key.key.type === 'secret')
     throw invalidOption(option, 'expected a public key in PEM or JWK format');
   return key;
+}
+
+/** Returns null if subscription tokens have no secret of their own. */
+function subscriptionKeysOf(options: ListenerOptions): Key[] | null {
+  const current = options.get(SUBSCRIPTION_SECRET);
+  const previous = options.get(PREVIOUS_SUBSCRIPTION_SECRET);
+  const keys = current === undefined ? null : [parseKey(SUBSCRIPTION_SECRET, current)];
+  if (previous === undefined || previous.value === '') return keys;
+  if (keys === null) throw invalidOption(previous, `set ${SUBSCRIPTION_SECRET} as well`);
+  return [...keys, parseKey(PREVIOUS_SUBSCRIPTION_SECRET, previous)];
 }
 
 function parseSkew(option: ListenerOption | undefined): number | undefined {

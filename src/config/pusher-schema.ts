@@ -89,6 +89,10 @@ const app = z.strictObject({
   key: identifier('Public app key, with which clients connect.'),
   secret: secret('Secret that signs subscriptions, HTTP requests and webhooks. Required.'),
   secretFile: file(SECRET_FILE),
+  previousSecret: secret(
+    'A second secret that is accepted while `secret` is being rotated. It does not sign webhooks.',
+  ),
+  previousSecretFile: file(`${SECRET_FILE} The file may be empty.`),
   channelPrefix: z
     .string()
     .regex(/^[\w=@,.;:-]{0,100}$/, 'up to 100 letters, digits or characters of _-=@,.;:')

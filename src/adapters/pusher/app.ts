@@ -36,9 +36,12 @@ export class App {
 
   /** Compares a signature in constant time. */
   verify(text: string, signature: string): boolean {
-    const expected = Buffer.from(sign(this.config.secret, text));
     const given = Buffer.from(signature);
-    return given.length === expected.length && timingSafeEqual(given, expected);
+    return [this.config.secret, this.config.previousSecret].some((secret) => {
+      if (!secret) return false;
+      const expected = Buffer.from(sign(secret, text));
+      return given.length === expected.length && timingSafeEqual(given, expected);
+    });
   }
 
   /** Verifies a client's `auth` field, which has the form `key:signature`. */

@@ -168,6 +168,9 @@ t.test('Centrifugo tokens: a subscription token is bound to its connection, expi
   t.match(await subscribeWith({ subscribe: 'b' }, 'ann', () => ({})), { subscribe: {} }, 'it overrides the rules');
   const separate = { subscription_token_hmac_secret: 'another secret' };
   t.match(await subscribeWith(separate, 'ann', () => ({})), { error: { code: 103 } }, 'the connection key is refused');
+  const previous = { subscription_token_hmac_previous_secret: SECRET };
+  t.match(await subscribeWith({ ...separate, ...previous }, 'ann', () => ({})), { subscribe: {} }, 'during a rotation');
+  t.throws(() => new FakeNode({}, previous), /set subscription_token_hmac_secret as well/);
   const node = new FakeNode({}, { subscription_token_hmac_secret: SECRET, subscribe: '' });
   const subscribe = { channel: 'a', token: await sign({ channel: 'a' }) };
   t.match(await request(node, node.connected(), { id: 2, subscribe }), { subscribe: {} });
