@@ -157,6 +157,8 @@ export async function members(options: ApiCommandOptions, print: Print): Promise
   print(table(head, rows));
   for (const { nodeId, reasons } of nodes)
     for (const reason of reasons ?? []) print(`${nodeId} is not ready: ${reason}`);
+  for (const { nodeId, warnings = [] } of nodes)
+    for (const warning of warnings) print(`Warning for ${nodeId}: ${escapeControlChars(warning)}.`);
   for (const { nodeId, state, gone } of all)
     if (gone)
       print(

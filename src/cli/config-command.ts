@@ -140,8 +140,15 @@ export async function checkConfig(origins: Origins, print: Print, warn: Print): 
   const { checkScripts } = await import('../node/checks/check-script.js');
   const { checkTlsFiles } = await import('../node/checks/check-tls.js');
   const { problems: scriptProblems, warnings } = await checkScripts(loaded);
-  const problems = [...checkTlsFiles(loaded), ...scriptProblems];
-  for (const warning of [...loaded.warnings, ...warnings, ...retentionWarnings(loaded), ...roleWarnings(loaded)])
+  const tls = await checkTlsFiles(loaded);
+  const problems = [...tls.problems, ...scriptProblems];
+  for (const warning of [
+    ...loaded.warnings,
+    ...tls.warnings,
+    ...warnings,
+    ...retentionWarnings(loaded),
+    ...roleWarnings(loaded),
+  ])
     warn(`warning: ${warning}`);
   for (const [i, { username, passwordHash }] of loaded.config.access.users.entries()) {
     if (passwordHash === '' || SCRYPT_HASH.test(passwordHash)) continue;

@@ -44,7 +44,7 @@ export const EVENTS = {
   scripts_refused: 'Changed scripts failed to load, and the previous version keeps running.',
   certificate_replaced: 'New certificates were loaded for new connections.',
   certificate_refused: 'Changed certificates are invalid, and the previous ones stay in use.',
-  certificate_ends: 'A certificate has expired or expires within a week.',
+  certificate_ends: 'A certificate has expired or expires soon.',
   settings_changed: 'The configuration was reloaded.',
   settings_refused: 'The changed configuration is invalid, and the previous one stays in use.',
   wrong_login: 'An API request had wrong credentials or lacked the required role.',

@@ -111,7 +111,6 @@ export interface NodeComponents extends MeshComponents {
   readonly state: NodeState;
 }
 
-const DAY_MS = 86_400_000;
 const ADDRESS_CHECK_INTERVAL_MS = 30_000;
 
 /** Process state that affects readiness but is unknown to the mesh. */
@@ -158,10 +157,9 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
   cleanup.add(figures.stop);
   const samples = recordSamples(meshComponents.clock, figures.read, () => meshComponents.gateway.count());
   cleanup.add(samples.stop);
-  const certificates = new CertificateMonitor(config);
+  const certificates = new CertificateMonitor(config, meshComponents.links.certificates);
   metrics.gauge('certificate_ends_seconds', () => certificates.secondsToExpiry());
-  certificates.logExpiry(log);
-  cleanup.add(setSharedInterval(DAY_MS, () => certificates.logExpiry(log)));
+  cleanup.add(certificates.start(log));
   const implicitBypass = guardImplicitListener(loaded, scripts);
   const components = {
     ...meshComponents,
@@ -280,6 +278,7 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   };
   const links = await createLinks(linksOptions, log, metrics);
   cleanup.add(() => links.closeAll());
+  await links.certificates?.checkCurrent();
   const address = advertiseAddress(config, links.address(), log, cleanup);
   const zone = config.node.zone || defaultZone();
   const names = options.names ?? createResolver();
@@ -349,11 +348,13 @@ function buildBackplane(
   const reasons = (): string[] => notReadyReasons(components);
   const self = (): SelfReport => {
     const { channels, subscriptions } = mesh.counts();
+    const warnings = components.certificates.warnings();
     return {
       connections: gateway.count(),
       channels,
       subscriptions,
       reasons: reasons(),
+      ...(warnings.length > 0 && { warnings }),
       figures: { ...figures.read(), overloaded: admission.isOverloaded },
       joining: mesh.phase === 'joining',
     };

@@ -9,6 +9,7 @@ import type { Log } from '../core/ports.js';
 import { MeshError } from '../errors.js';
 import { secureContextOf } from '../net/tls.js';
 import type { TlsFiles } from './options.js';
+import { refusalByPeers } from './verify-certificate.js';
 
 /** The PEM contents, as options for node:tls. */
 export interface Pem {
@@ -20,6 +21,9 @@ export interface Pem {
 const PARTS = ['cert', 'key', 'ca'] as const;
 
 export class Certificates {
+  /** The reason why peers would refuse the files on disk, or null. */
+  problem: string | null = null;
+  private reloads = 0;
   private currentPem: Pem;
   private currentContext: SecureContext;
   private readonly changed = new Set<(pem: Pem) => void>();
@@ -45,22 +49,62 @@ export class Certificates {
     this.changed.add(fn);
   }
 
-  /** Reloads the files if they changed. If they are invalid, logs an error and keeps the current certificates. */
-  reload(): void {
+  /** Returns the reason why peers would refuse the certificate, or null. */
+  async verify(pem = this.currentPem): Promise<string | null> {
+    const cause = await refusalByPeers(pem);
+    return cause && `other nodes would refuse the certificate in ${this.files.cert}, because ${cause}`;
+  }
+
+  /** Logs a problem with the certificate in use. The node still runs, because it may have no peers. */
+  async checkCurrent(): Promise<void> {
+    this.report(await this.verify());
+  }
+
+  /** Reloads the files. If they are invalid, logs an error and keeps the current certificates. */
+  async reload(): Promise<void> {
+    const reload = ++this.reloads;
+    const before = this.currentPem;
     try {
       const pem = read(this.files);
-      if (PARTS.every((part) => pem[part].equals(this.currentPem[part]))) return;
-      this.currentContext = contextOf(pem, this.files);
-      this.currentPem = pem;
+      const isChanged = PARTS.some((part) => !pem[part].equals(before[part]));
+      if (!isChanged && this.problem === null) return;
+      const context = contextOf(pem, this.files);
+      const [problem, formerProblem, withFormerCa] = await Promise.all(
+        [pem, before, { ...pem, ca: before.ca }].map((one) => this.verify(one)),
+      );
+      if (reload !== this.reloads) return;
+      // If the current certificate fails too, the peers may trust an authority that this node does not list.
+      if (problem !== null && formerProblem === null) return this.refuse(problem);
+      this.report(problem);
+      if (!isChanged) return;
+      if (problem === null && withFormerCa !== null)
+        this.log.warn('the new cluster certificate has another authority; add it to cluster.tls.ca on all nodes');
+      this.use(pem, context);
     } catch (error) {
-      this.log.error('cannot reload peer certificates; keeping the current ones', {
-        event: 'certificate_refused',
-        error: (error as Error).message,
-      });
-      return;
+      this.refuse((error as Error).message);
     }
+  }
+
+  private use(pem: Pem, context: SecureContext): void {
+    this.currentPem = pem;
+    this.currentContext = context;
     this.log.info('peer certificates reloaded', { event: 'certificate_replaced', cert: this.files.cert });
-    for (const fn of this.changed) fn(this.currentPem);
+    for (const fn of this.changed) fn(pem);
+  }
+
+  private report(problem: string | null): void {
+    if (problem !== null && problem !== this.problem) this.log.error(problem);
+    this.problem = problem;
+  }
+
+  private refuse(error: string): void {
+    const problem = `${error}; the previous certificate stays in use until the node restarts`;
+    if (problem === this.problem) return;
+    this.problem = problem;
+    this.log.error('cannot reload peer certificates; keeping the current ones', {
+      event: 'certificate_refused',
+      error,
+    });
   }
 }
 

@@ -19,7 +19,8 @@ import { PeerListener } from './peer-listener.js';
 export class GrpcTransport implements Links {
   private readonly links = new Map<LinkId, Link | Dial>();
   private readonly limits: LinkLimits;
-  private readonly certificates: Certificates | null;
+  /** Null without mutual TLS. */
+  readonly certificates: Certificates | null;
   private readonly listener: PeerListener;
   private readonly owner: LinkOwner;
   private events: LinkEvents | null = null;
@@ -137,11 +138,6 @@ export class GrpcTransport implements Links {
       found.cancel();
       this.links.delete(link);
     }
-  }
-
-  /** Reloads the certificate files. */
-  reloadCertificates(): void {
-    this.certificates?.reload();
   }
 
   /** Sets the current and previous secret for new links. Open links are unaffected. */

@@ -99,9 +99,12 @@ t.test('Reload: logs a replaced, invalid or expiring API certificate', async (t)
   };
   use('first');
   const { lines, reload } = await running(t, { api: { tls } });
-  const certificates = new CertificateMonitor({ api: { tls }, servers: [], cluster: { tls: { cert: '' } } } as never);
+  const certificates = new CertificateMonitor(
+    { api: { tls }, servers: [], cluster: { tls: { cert: '' } } } as never,
+    null,
+  );
   const endsAt = Date.parse(new X509Certificate(readFileSync(tls.cert)).validTo);
-  const output = [8, 6, -1].map((days) => {
+  const output = [61, 59, 58.5, -1].map((days) => {
     const clock = t.intercept(Date, 'now', { value: () => endsAt - days * 86_400_000 });
     const logged: string[] = [];
     certificates.logExpiry({ warn: (text) => logged.push(text), error: (text) => logged.push(text) });
@@ -111,6 +114,7 @@ t.test('Reload: logs a replaced, invalid or expiring API certificate', async (t)
   t.strictSame(output, [
     [],
     ['TLS certificate expires soon; replace its file, and the node reloads it'],
+    [],
     ['TLS certificate has expired; replace its file, and the node reloads it'],
   ]);
   const events = () =>

@@ -100,7 +100,7 @@ t.test('Peer TLS: reloads changed certificates and keeps the current ones if the
   await until('the first link is open', () => a.events.opens.length + b.events.opens.length === 2);
 
   put('node-b.crt', 'node-a.key', 'ca.crt');
-  b.links.reloadCertificates();
+  await b.links.certificates.reload();
   t.match(b.log.lines.at(-1), {
     level: 'error',
     message: /cannot reload peer certificates/,
@@ -110,7 +110,8 @@ t.test('Peer TLS: reloads changed certificates and keeps the current ones if the
   await until('the old certificate is still good', () => a.events.opens.length + b.events.opens.length === 4);
 
   put('stranger.crt', 'stranger.key', 'other-ca.crt');
-  b.links.reloadCertificates();
+  await b.links.certificates.reload();
+  t.match(b.log.lines.at(-2), { level: 'warn', message: /has another authority/ });
   t.match(b.log.lines.at(-1), { level: 'info', message: 'peer certificates reloaded' });
   a.links.dial(b.links.address());
   await until('the certificate from another CA is rejected', () => a.events.ends.length === 1);

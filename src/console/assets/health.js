@@ -27,6 +27,7 @@ export function currentProblems(links, storage, pools) {
     ...mesh.living
       .filter(({ stats }) => stats?.overloaded)
       .map(({ node }) => `${node} is overloaded, and refuses some new connections or backend requests.`),
+    ...mesh.living.flatMap(({ node, warnings = [] }) => warnings.map((text) => `${node}: ${text}.`)),
     ...storageProblems(storage),
     ...(copying.length > 0 ? ['Durable channels are being copied, so some may have fewer copies than usual.'] : []),
     ...poolProblems(pools),

@@ -15,6 +15,7 @@ export type SelfReport = {
 } & {
   /** True if the node owns no channels because it is still joining. */
   readonly joining: boolean;
+  readonly warnings?: string[];
 };
 
 /** Registers this node's request handler and returns a function that queries all nodes. */

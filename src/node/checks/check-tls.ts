@@ -4,24 +4,34 @@ import type { Loaded } from '../../config/load.js';
 import { MeshError } from '../../errors.js';
 import { readCertificate } from '../../net/tls.js';
 import { loadCertificates } from '../../peer-transport/certificates.js';
+import { CertificateMonitor } from '../monitoring/certificate-monitor.js';
 
 const noop = (): void => undefined;
 const SILENT = { debug: noop, info: noop, warn: noop, error: noop };
 
-/** Returns one problem for each port whose certificate, key or CA file is missing or invalid. */
-export function checkTlsFiles({ config, file, sources }: Loaded): Problem[] {
+/** Returns one problem for each port whose files are missing or invalid, and warnings for expiring certificates. */
+export async function checkTlsFiles({
+  config,
+  file,
+  sources,
+}: Loaded): Promise<{ problems: Problem[]; warnings: string[] }> {
   const problems: Problem[] = [];
-  const check = (path: string, load: () => unknown): void => {
+  const report = (path: string, text: string): void => {
+    problems.push({ path, source: sources.get(`${path}.cert`) ?? file ?? 'default', text });
+  };
+  const check = <T>(path: string, load: () => T): T | null => {
     try {
-      load();
+      return load();
     } catch (error) {
       if (!(error instanceof MeshError)) throw error;
-      const source = sources.get(`${path}.cert`) ?? file ?? 'default';
-      problems.push({ path, source, text: error.message });
+      report(path, error.message);
+      return null;
     }
   };
-  check('cluster.tls', () => loadCertificates(config.cluster.tls, SILENT));
+  const cluster = check('cluster.tls', () => loadCertificates(config.cluster.tls, SILENT));
+  const refusal = await cluster?.verify();
+  if (refusal) report('cluster.tls', refusal);
   check('api.tls', () => readCertificate(config.api.tls));
   for (const [i, { tls }] of config.servers.entries()) check(`servers.${i}.tls`, () => readCertificate(tls));
-  return problems;
+  return { problems, warnings: new CertificateMonitor(config, cluster).warnings() };
 }

@@ -34,7 +34,7 @@ export function applyConfig(components: NodeComponents, requested: Config): void
   if (reloaded)
     for (const cert of certificates.changed())
       log.info('certificate replaced', { event: 'certificate_replaced', cert });
-  links.reloadCertificates();
+  void links.certificates?.reload();
   void links.changeSecret(config.cluster.secret, config.cluster.previousSecret);
   const changed = differences(before, config);
   const needRestart = settingsNeedingRestart(config, after);
