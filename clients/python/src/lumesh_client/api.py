@@ -1651,6 +1651,8 @@ class Node:
     """Number of subscriptions on the node."""
     reasons: list[str] | None
     """The reasons that /readyz reports. Empty if the node is ready, and null if it did not respond in time."""
+    warnings: list[str] | None = None
+    """Certificates that expire soon or that other nodes would refuse. Absent if there are none."""
     stats: NodeStats | None
     """Node statistics, or null if the node did not respond in time."""
     gone: NodeGone | None

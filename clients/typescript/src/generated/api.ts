@@ -1304,6 +1304,8 @@ export interface Node {
   subscriptions: number | null;
   /** The reasons that /readyz reports. Empty if the node is ready, and null if it did not respond in time. */
   reasons: Array<string> | null;
+  /** Certificates that expire soon or that other nodes would refuse. Absent if there are none. */
+  warnings?: Array<string> | undefined;
   /** Node statistics, or null if the node did not respond in time. */
   stats: NodeStats | null;
   /** Null for a live node. */
