@@ -29,7 +29,7 @@ export class SpareSocket {
   }
 
   private connect(listening: us_listen_socket): Promise<unknown> {
-    // The path is random, so that no other program can take the place of the connection.
+    // The path is random, so that a request from another program cannot match it.
     const path = `/${randomUUID()}`;
     const client = connect(uws().us_socket_local_port(listening), LOOPBACK).unref();
     client.write(`GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`);
