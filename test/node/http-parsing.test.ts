@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { connect } from 'node:net';
 import t from 'tap';
+import { IS_FALLBACK } from '../engine.js';
 import { startNode } from './cluster.js';
 
 const node = await startNode('parsing', {
@@ -59,6 +60,9 @@ const CASES: readonly (readonly [name: string, request: string, api: Outcome, li
   ['two Content-Length fields', post(`${LENGTH}\r\n${LENGTH}`), 400, 'closed'],
 ];
 
+/** The fallback engine has the parser of the API port, and differs from it only in these cases. */
+const ON_FALLBACK = { 'an absolute URL': 400, 'HTTP/1.0': 505, 'HTTP/1.2': 400, '120 fields': 431 };
+
 async function outcomeOf(address: string, request: string, acceptedStatus: number): Promise<Outcome> {
   const socket = connect(Number(address.split(':')[1]), '127.0.0.1').on('error', () => {});
   socket.write(request);
@@ -70,7 +74,8 @@ async function outcomeOf(address: string, request: string, acceptedStatus: numbe
 
 t.test('HTTP parsing: the API port and client listeners behave as documented', async (t) => {
   const { api, clients } = node.addresses;
-  for (const [name, request, onApi, onListener] of CASES) {
+  for (const [name, request, onApi, onUws] of CASES) {
+    const onListener = IS_FALLBACK ? (ON_FALLBACK[name] ?? onApi) : onUws;
     t.equal(await outcomeOf(api, request.replace('PATH', '/api/info'), 200), onApi, `API: ${name}`);
     if (onListener === 'waits') continue;
     t.equal(await outcomeOf(clients[0], request.replace('PATH', '/emulation'), 404), onListener, `listener: ${name}`);

@@ -3,6 +3,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import t from 'tap';
 import { temporaryDirectory } from '../directories.js';
+import { IS_FALLBACK, NEEDS_UWS } from '../engine.js';
 import { LOADS, Target } from '../limits/loads.js';
 import { MAP_RULES } from '../limits/map-loads.js';
 import { LONG_TIMEOUTS, MAIN, NODE } from '../program.js';
@@ -23,7 +24,7 @@ const servers = [
   listener,
   { ...listener, protocol: 'socket' },
   { ...listener, protocol: 'centrifuge', options: [{ name: 'delta', value: true }] },
-  { ...listener, protocol: 'pusher', compression: true, apps: [{ id: '1', key: 'key', secret: 'secret' }] },
+  { ...listener, protocol: 'pusher', compression: !IS_FALLBACK, apps: [{ id: '1', key: 'key', secret: 'secret' }] },
   { ...listener, protocol: 'centrifuge', entry: `${folder}/stalled.lua` },
   { ...listener, protocol: 'durable-streams', anonymous: true, read: ['*'], write: ['*'] },
 ];
@@ -70,7 +71,9 @@ async function drive(name: string): Promise<void> {
 // `LOAD=filters` runs only the loads with that word in their name.
 const names = Object.keys(LOADS).filter((name) => name.includes(process.env.LOAD ?? ''));
 for (const name of fc.sample(fc.shuffledSubarray(names, { minLength: names.length }), 1)[0]) {
-  await t.test(`Small heap: the node survives ${name}, and releases the memory`, { timeout: 300_000 }, (t) =>
-    t.resolves(Promise.race([drive(name), crashed])),
+  await t.test(
+    `Small heap: the node survives ${name}, and releases the memory`,
+    { timeout: 300_000, ...(name.startsWith('compressed') && NEEDS_UWS) },
+    (t) => t.resolves(Promise.race([drive(name), crashed])),
   );
 }

@@ -25,9 +25,9 @@ export const isHandshake = ({ method, headers }: IncomingMessage): boolean =>
   method === 'GET' && headers['sec-websocket-key']?.length === WEBSOCKET_KEY_LENGTH;
 
 /** Returns the status for a request that uWebSockets.js refuses too, so that a setup works on both engines or on neither. */
-export function unsupportedStatus({ httpVersion, url, rawHeaders }: IncomingMessage): string | null {
+export function unsupportedStatus({ httpVersion, url, rawHeaders, headersDistinct }: IncomingMessage): string | null {
   if (httpVersion !== '1.1') return '505 HTTP Version Not Supported';
-  if (!url?.startsWith('/')) return '400 Bad Request';
+  if (!url?.startsWith('/') || headersDistinct.host?.length !== 1) return '400 Bad Request';
   return rawHeaders.length > 2 * MAX_HEADER_FIELDS ? '431 Request Header Fields Too Large' : null;
 }
 
