@@ -205,7 +205,13 @@ t.test('Publish options: work over gRPC, in Lua and in the library', async (t) =
   const node = await embeddedNode(t, { history: history.slice(-1) });
   await node.publish('memory.a', 'x', { idempotencyKey: 'k' });
   t.match(await node.publish('memory.a', 'x', { key: 'k' }), { duplicate: true });
-  t.strictSame(await node.publish('memory.a', 'x', { wait: false }), { success: 0, fail: 0, unconfirmed: [] });
+  t.strictSame(await node.publish('memory.a', 'x', { wait: false }), {
+    delivered: 0,
+    failed: 0,
+    success: 0,
+    fail: 0,
+    unconfirmed: [],
+  });
   await t.rejects(node.publish('memory.a', 'x', { wait: false, ifPosition: '0' }), { kind: 'conflict' });
 });
 
