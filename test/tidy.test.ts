@@ -440,7 +440,12 @@ t.test('Source: has no TODO markers, focused tests, machine-specific paths or #p
 });
 
 /** The documents that comments may cite. */
-const DOCUMENTS = ['README.md', 'CHANGELOG.md', ...existing('CONTRIBUTING.md', 'bench/aims.md'), ...folder('docs')];
+const DOCUMENTS = [
+  'README.md',
+  'CHANGELOG.md',
+  ...existing('CONTRIBUTING.md', 'bench/aims.md', 'bench/results.md'),
+  ...folder('docs'),
+];
 
 function existing(...paths: string[]): string[] {
   return paths.filter((path) => existsSync(join(root, path)));
