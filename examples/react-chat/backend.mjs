@@ -19,6 +19,7 @@ const portsFrom = (first) => [0, 10, 20].map((step) => Number(first) + step);
 const pathOf = (name) => fileURLToPath(new URL(name, import.meta.url));
 
 const page = readFileSync(pathOf('index.html'));
+const style = readFileSync(pathOf('style.css'));
 const [script] = buildSync({
   entryPoints: [pathOf('src/app.tsx')],
   bundle: true,
@@ -40,6 +41,7 @@ const chat = new Chat(lumesh, { secret: SECRET, ttlSeconds: Number(TOKEN_SECONDS
 
 const publicRoutes = {
   'GET /': () => ({ headers: { 'content-type': 'text/html' }, body: page }),
+  'GET /style.css': () => ({ headers: { 'content-type': 'text/css' }, body: style }),
   'GET /app.js': () => scriptResponse,
   // For the example only. A real backend checks a password here.
   async 'POST /sign-in'({ form }) {
@@ -47,7 +49,7 @@ const publicRoutes = {
     await chat.joinLobby(user);
     const session = randomUUID();
     sessions.set(session, user);
-    return { status: 303, headers: { location: '/', 'set-cookie': `session=${session}; HttpOnly; SameSite=Strict` } };
+    return { status: 204, headers: { 'set-cookie': `session=${session}; HttpOnly; SameSite=Strict` } };
   },
 };
 
@@ -57,12 +59,14 @@ const memberOf = (form) => checkName(form.get('member'));
 /** The user comes from the session. */
 const userRoutes = {
   'GET /token': async ({ user }) => ({ body: JSON.stringify(await chat.tokenFor(user)) }),
-  'POST /messages': ({ user, form }) => chat.send(user, roomOf(form), form.get('text')),
+  'POST /messages': ({ user, form }) => chat.send(user, roomOf(form), form.get('text'), form.get('key')),
   'POST /revise': ({ user, form }) =>
     chat.revise(user, roomOf(form), Number(form.get('offset')), form.get('text') ?? ''),
   'POST /rooms': ({ user, form }) => chat.createRoom(user, roomOf(form)),
-  'POST /add-member': ({ user, form }) => chat.setMember(user, roomOf(form), memberOf(form), true),
-  'POST /remove-member': ({ user, form }) => chat.setMember(user, roomOf(form), memberOf(form), false),
+  'POST /invite': ({ user, form }) => chat.invite(user, roomOf(form), memberOf(form)),
+  'POST /accept': ({ user, form }) => chat.accept(user, roomOf(form)),
+  'POST /decline': ({ user, form }) => chat.dropInvitation(user, roomOf(form)),
+  'POST /remove-member': ({ user, form }) => chat.removeMember(user, roomOf(form), memberOf(form)),
   async 'POST /sign-out'({ user, session }) {
     // The session ends first, or the browser could get a new token after the revocation.
     sessions.delete(session);
@@ -78,7 +82,8 @@ async function handle(request) {
   if (!route) return { status: 404 };
   if (name in userRoutes && !user) return { status: 401 };
   if (request.method === 'GET') return route({ user });
-  if (!(Number(request.headers['content-length']) <= MAX_BODY_BYTES)) return { status: 413 };
+  if (!(Number(request.headers['content-length']) <= MAX_BODY_BYTES))
+    return { status: 413, body: 'The text is too long.' };
   return route({ user, session, form: new URLSearchParams(await text(request)) });
 }
 

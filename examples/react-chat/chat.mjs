@@ -14,16 +14,29 @@ export function checkName(name) {
   return name;
 }
 
+/** Keeps one user from filling another's list of invitations. */
+const MAX_INVITATIONS_PER_SENDER = 3;
+
+const readPositionOf = (user, room) => ({ channel: `chat:${room}`, consumer: 'read', user });
+
+/** Returns an error handler that explains the `maxKeys` limit of a map in lumesh.yaml. */
+const ifFull = (message) => (error) => {
+  throw error.code === 'map_full' ? new Refusal(409, message) : error;
+};
+
 export class Chat {
   constructor(lumesh, tokenOptions) {
     this.lumesh = lumesh;
     this.tokenOptions = tokenOptions;
   }
 
-  /** The map `rooms:USER` has the value `member` or `removed` for each room. */
+  /** The map `rooms:USER` has the value `member` for each room, and `removing` until a removal is complete. */
   async roomsOf(user) {
     const { entries } = await this.lumesh.map.get(`rooms:${user}`);
-    return entries.filter(({ data }) => data === 'member').map(({ key }) => key);
+    return entries
+      .filter(({ data }) => data === 'member')
+      .map(({ key }) => key)
+      .sort();
   }
 
   async tokenFor(user) {
@@ -35,25 +48,74 @@ export class Chat {
     return { token, user, rooms };
   }
 
+  async read(map, key) {
+    return (await this.lumesh.map.get(map, { key })).entries[0]?.data;
+  }
+
+  async checkOwner(user, room) {
+    if ((await this.read(`room:${room}`, 'owner')) !== user)
+      throw new Refusal(403, `Another user owns the room ${room}.`);
+  }
+
   /** The first user owns the lobby. A user who was removed from it stays out. */
   async joinLobby(user) {
-    await this.lumesh.map.set('owners', 'lobby', user, { only: 'new' });
-    await this.lumesh.map.set(`rooms:${user}`, 'lobby', 'member', { only: 'new' });
+    await this.lumesh.map.set('room:lobby', 'owner', user, { only: 'new' });
+    if (!(await this.read(`rooms:${user}`, 'lobby'))) await this.join(user, 'lobby');
   }
 
   async createRoom(user, room) {
-    await this.lumesh.map.set('owners', room, user, { only: 'new' });
-    await this.setMember(user, room, user, true);
+    await this.lumesh.map.set(`room:${room}`, 'owner', user, { only: 'new' });
+    await this.checkOwner(user, room);
+    await this.join(user, room);
+    await this.renewTokens(user);
   }
 
-  async setMember(user, room, member, isMember) {
-    const [owner] = (await this.lumesh.map.get('owners', { key: room })).entries;
-    if (owner?.data !== user) throw new Refusal(403, `You do not own the room ${room}.`);
-    await this.lumesh.map.set(`rooms:${member}`, room, isMember ? 'member' : 'removed');
-    // The member's devices reconnect with a token that lists their current rooms.
-    await this.lumesh.call('tokens.revoke', { user: member });
-    if (!isMember)
-      await this.lumesh.call('consumers.delete', { channel: `chat:${room}`, consumer: 'read', user: member });
+  /** The read position comes first, so that a new member has no unread messages. */
+  async join(user, room) {
+    await this.lumesh.call('consumers.create', { ...readPositionOf(user, room), start: 'new' });
+    await this.lumesh.map
+      .set(`rooms:${user}`, room, 'member')
+      .catch(ifFull('You are in too many rooms. Leave one first.'));
+  }
+
+  /** The user's devices reconnect with a token that lists the current rooms. No other user may be able to repeat this. */
+  async renewTokens(user) {
+    await this.lumesh.call('tokens.revoke', { user });
+  }
+
+  /** An invitation affects neither the token nor the connections of its recipient. */
+  async invite(user, room, member) {
+    await this.checkOwner(user, room);
+    if ((await this.roomsOf(member)).includes(room)) throw new Refusal(409, `${member} is already a member.`);
+    const tooMany = `${member} has too many open invitations.`;
+    const { entries } = await this.lumesh.map.get(`invitations:${member}`);
+    if (entries.filter((entry) => entry.json().from === user).length >= MAX_INVITATIONS_PER_SENDER)
+      throw new Refusal(409, tooMany);
+    await this.lumesh.map.set(`invitations:${member}`, room, { from: user }, { only: 'new' }).catch(ifFull(tooMany));
+  }
+
+  async accept(user, room) {
+    if (!(await this.read(`invitations:${user}`, room))) throw new Refusal(403, `You are not invited to ${room}.`);
+    await this.join(user, room);
+    await this.renewTokens(user);
+    await this.dropInvitation(user, room);
+  }
+
+  async dropInvitation(user, room) {
+    await this.lumesh.map.remove(`invitations:${user}`, room);
+  }
+
+  /** Removes a member or withdraws an invitation. If a step fails, calling it again completes the removal. */
+  async removeMember(user, room, member) {
+    if (member !== user) await this.checkOwner(user, room);
+    await this.dropInvitation(member, room);
+    const rooms = `rooms:${member}`;
+    if (!['member', 'removing'].includes(await this.read(rooms, room))) return;
+    await this.lumesh.map.set(rooms, room, 'removing');
+    await this.renewTokens(member);
+    await this.lumesh.call('consumers.delete', readPositionOf(member, room));
+    if (room === 'lobby') await this.lumesh.map.set(rooms, room, 'removed');
+    else await this.lumesh.map.remove(rooms, room);
   }
 
   async channelFor(user, room) {
@@ -61,9 +123,14 @@ export class Chat {
     return `chat:${room}`;
   }
 
-  async send(user, room, text) {
+  /** `key` is the same in each attempt to send a message. */
+  async send(user, room, text, key) {
     if (!text) throw new Refusal(400, 'The message is empty.');
-    await this.lumesh.publish(await this.channelFor(user, room), { user, text });
+    const channel = await this.channelFor(user, room);
+    const options = { idempotencyKey: key ? `send:${user}:${checkName(key)}` : undefined };
+    const { position } = await this.lumesh.publish(channel, { user, text, at: Date.now() }, options);
+    // A user's own message is not unread. It has been sent even if this call fails.
+    await this.lumesh.call('consumers.ack', { ...readPositionOf(user, room), position }).catch(console.warn);
   }
 
   /** Replaces the message at an offset. An empty text deletes it. */
@@ -73,10 +140,10 @@ export class Chat {
     const changed = new Refusal(409, 'The message has already been edited or deleted.');
     const [old] = (await this.lumesh.history(channel, { before: String(offset + 1), limit: 1 })).messages;
     if (!old?.position.endsWith(`:${offset}`)) throw changed;
-    const { user: author, id = offset } = old.json();
+    const { user: author, at, id = offset } = old.json();
     if (author !== user) throw new Refusal(403, 'You can change only your own messages.');
     // If two devices change a message at once, the key lets only one succeed, so that one version remains.
-    const options = { erases: [old.position], idempotencyKey: `revise-${old.position}` };
-    if ((await this.lumesh.publish(channel, { user, text, id }, options)).duplicate) throw changed;
+    const options = { erases: [old.position], edit: text !== '', idempotencyKey: `revise-${old.position}` };
+    if ((await this.lumesh.publish(channel, { user, text, at, id }, options)).duplicate) throw changed;
   }
 }

@@ -83,14 +83,23 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
     await page.getByRole('listitem').getByText(text).waitFor();
   };
   const sees = (page: Page, text: string): Promise<void> => page.getByText(text, { exact: true }).waitFor();
-  const messagesOf = (page: Page): Promise<string[]> => page.locator('li span').allTextContents();
+  const messagesOf = (page: Page): Promise<string[]> =>
+    page
+      .locator('li')
+      .evaluateAll((items) =>
+        items.map((item) => `${item.querySelector('b').textContent}: ${item.querySelector('p').textContent}`),
+      );
   const click = (page: Page, name: string): Promise<void> => page.getByRole('button', { name }).last().click();
-  const answer = (page: Page, button: string, text: string): Promise<void> =>
-    click(
-      page.once('dialog', (dialog) => dialog.accept(text)),
-      button,
-    );
-  const hasBadges = (page: Page, unread: number, rooms: number): Promise<void> =>
+  const answer = async (page: Page, button: string, text?: string): Promise<void> => {
+    await click(page, button);
+    const dialog = page.getByRole('dialog');
+    if (text !== undefined) await dialog.getByRole('textbox').fill(text);
+    await dialog.getByRole('button', { name: 'OK' }).click();
+    await dialog.waitFor({ state: 'detached' });
+  };
+  const postAs = async (page: Page, path: string, form: Record<string, string | number>): Promise<number> =>
+    (await page.request.post(url + path, { form })).status();
+  const hasBadges = (page: Page, unread: number | string, rooms: number): Promise<void> =>
     until(async () => (await page.locator(`mark:text-is("${unread}")`).count()) === rooms);
 
   const ann = await signIn('ann');
@@ -120,12 +129,13 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
   }
   const link = await ThrottledLink.open(t, url, 400, 100);
   const phone = await signIn('cat', `http://${link.address}`);
+  await phone.setViewportSize({ width: 360, height: 640 });
   const laptop = await signIn('cat');
 
   await t.test('opens 50 rooms with 200 unread messages each at 400 kbit/s, and scrolls back', async (t) => {
-    await hasBadges(phone, 200, 50);
+    await hasBadges(phone, '99+', 50);
     await click(phone, 'team-10');
-    for (const page of [phone, laptop]) await hasBadges(page, 200, 49);
+    for (const page of [phone, laptop]) await hasBadges(page, '99+', 49);
     t.equal((await messagesOf(phone)).length, 20);
     const bytes = receivedBytes.get(phone)!;
     t.ok(bytes > 20_000 && bytes < 100_000, `the page received ${bytes} bytes from lumesh`);
@@ -158,8 +168,9 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
   });
 
   await t.test('keeps its badges and pages after the crash', async (t) => {
+    await postAs(laptop, '/messages', { room: 'team-11', text: 'An own message is not unread.' });
     await lumesh.publish('chat:team-11', messageOf(201));
-    for (const page of [phone, laptop]) await Promise.all([hasBadges(page, 201, 1), hasBadges(page, 200, 48)]);
+    for (const page of [phone, laptop]) await Promise.all([hasBadges(page, 1, 1), hasBadges(page, '99+', 48)]);
     await click(phone, 'Show earlier');
     await until(async () => (await messagesOf(phone)).length > 41);
     const { messages } = await lumesh.history('chat:team-10', { limit: 61 });
@@ -172,9 +183,9 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
   await t.test('edits and deletes a message, which leaves the disk of the node that was down', async (t) => {
     await click(laptop, 'team-10');
     await answer(laptop, 'Edit', `not ${PASSWORD}`);
-    await sees(phone, `cat: not ${PASSWORD} (edited)`);
-    await click(phone, 'Delete');
-    await sees(laptop, 'cat: (deleted)');
+    await sees(phone, `not ${PASSWORD}`);
+    await answer(phone, 'Delete');
+    await sees(laptop, 'Deleted');
     t.ok(countCopies() > 0);
     demo.child.stdin!.write('1\n');
     await until(() => countCopies() === 0);
@@ -185,13 +196,14 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
   await t.test('lets only the owner of a room add and remove members', async (t) => {
     await answer(laptop, 'New room', 'plans');
     await laptop.getByRole('heading', { name: 'plans' }).waitFor();
-    await answer(laptop, 'Add member', 'bob');
-    await click(bob, 'plans');
+    await click(laptop, 'Members');
+    await answer(laptop, 'Invite a user', 'bob');
+    await click(bob, 'Join');
     await sees(laptop, 'Online: bob, cat');
-    const post = async (path: string, fields: object) =>
-      (await bob.request.post(url + path, { form: { room: 'plans', ...fields } })).status();
+    const post = (path: string, fields: object) => postAs(bob, path, { room: 'plans', ...fields });
     t.equal(await post('/remove-member', { member: 'cat' }), 403);
-    await answer(laptop, 'Remove member', 'bob');
+    await click(laptop, 'Members');
+    await answer(laptop, 'Remove a member', 'bob');
     await bob.getByRole('button', { name: 'plans' }).waitFor({ state: 'detached' });
     await sees(laptop, 'Online: cat');
     t.equal(await post('/messages', { text: 'still here' }), 403);
@@ -199,11 +211,60 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
     await sees(ann, 'Online: ann, bob');
   });
 
+  await t.test("lets no user change or revoke another user's token", async (t) => {
+    const statuses: number[] = [];
+    for (const room of ['r1', 'r2', 'r3', 'r4']) {
+      await postAs(bob, '/rooms', { room });
+      for (const path of ['/invite', '/remove-member', '/remove-member'])
+        await postAs(bob, path, { room, member: 'ann' });
+      statuses.push(await postAs(bob, '/invite', { room, member: 'ann' }));
+    }
+    t.strictSame(statuses, [204, 204, 204, 409]);
+    t.equal(await postAs(ann, '/accept', { room: 'r4' }), 403);
+    t.strictSame((await (await ann.request.get(`${url}/token`)).json()).rooms, ['lobby']);
+    t.strictSame((await lumesh.call('tokens.revocations', { user: 'ann' })).revocations, []);
+  });
+
+  await t.test('counts only new messages of others, and opens a room after 20 deletions', async (t) => {
+    const room = 'r1';
+    await postAs(bob, '/messages', { room, text: 'before ann joined' });
+    await postAs(ann, '/accept', { room });
+    for (let i = 0; i < 22; i++) await postAs(bob, '/messages', { room, text: `text ${i}` });
+    await hasBadges(ann, 22, 1);
+    await postAs(bob, '/revise', { room, offset: 2, text: 'changed' });
+    for (let offset = 4; offset < 24; offset++) await postAs(bob, '/revise', { room, offset });
+    await hasBadges(ann, 2, 1);
+    await click(ann, room);
+    await sees(ann, 'changed');
+    t.strictSame((await messagesOf(ann)).slice(0, 4), [
+      'bob: before ann joined',
+      'bob: changed',
+      'bob: text 1',
+      'bob: Deleted',
+    ]);
+    await click(ann, 'lobby');
+  });
+
+  await t.test('sends once after a lost response and a double tap, and scrolls to the message', async (t) => {
+    const text = 'long'.repeat(50);
+    await phone.getByRole('listitem').first().scrollIntoViewIfNeeded();
+    await phone.getByLabel('Message').fill(text);
+    await phone.route('**/messages', (route) => route.fetch().then(() => route.abort()), { times: 1 });
+    await click(phone, 'Send');
+    await sees(phone, 'The server did not respond. Try again.');
+    await phone.getByRole('button', { name: 'Send' }).dblclick();
+    const list = phone.locator('.messages');
+    await until(() => list.evaluate(({ scrollTop }) => scrollTop === 0));
+    const { messages } = await lumesh.history('chat:team-10', { limit: 3 });
+    t.equal(messages.filter((message) => message.json().text === text).length, 1);
+    t.ok((await list.evaluate(({ scrollWidth }) => scrollWidth)) <= 360, 'a long word wraps');
+  });
+
   await t.test('lets no client publish, and signs a user out', async (t) => {
     const { token } = await (await bob.request.get(`${url}/token`)).json();
     const own = await Client.open(`127.0.0.1:${clients + 10}`, `/?token=${token}`);
     t.match(await own.request({ op: 'publish', channel: 'chat:lobby', data: { user: 'ann' } }), { code: 'forbidden' });
-    await bob.getByRole('button', { name: 'Sign out' }).click();
+    await answer(bob, 'Sign out');
     await bob.getByRole('heading', { name: 'Sign in' }).waitFor();
     await sees(ann, 'Online: ann');
     t.match(await (await fetch(`http://127.0.0.1:${api + 10}/v1/tokens/revocations`)).text(), /"user":"bob"/);

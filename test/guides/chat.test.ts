@@ -2,6 +2,7 @@
 import type { Page } from 'playwright-core';
 import t from 'tap';
 import { Client } from '../node/cluster.js';
+import { until } from '../until.js';
 import { browserIsMissing, testGuide, waitForText } from './guide.js';
 
 async function send(tab: Page, text: string): Promise<void> {
@@ -9,8 +10,13 @@ async function send(tab: Page, text: string): Promise<void> {
   await tab.click('form button');
 }
 
+/** A headless browser never hides a tab. */
+const setHidden = (tab: Page, value: boolean): Promise<unknown> =>
+  tab.evaluate(`Object.defineProperty(document, 'hidden', { value: ${value}, configurable: true });
+    document.dispatchEvent(new Event('visibilitychange'))`);
+
 testGuide(t, 'chat', { skip: browserIsMissing, python: ['flask'] }, async (t, guide) => {
-  await Promise.all([guide.startDemo(), guide.startBackend('backend.ts')]);
+  const [demo] = await Promise.all([guide.startDemo(), guide.startBackend('backend.ts')]);
   await guide.run('-X PUT');
   const phone = await guide.openTab('/?user=bob&room=design');
   await waitForText(phone, 'a', 'lobby (0)');
@@ -56,6 +62,23 @@ testGuide(t, 'chat', { skip: browserIsMissing, python: ['flask'] }, async (t, gu
   await bob.click('#earlier');
   await waitForText(bob, 'li', 'bob: Hi');
   t.strictSame(await bob.locator('li').allTextContents(), ['ann: (deleted)', 'bob: Hi', ...later]);
+
+  // The messages in `later` have the offsets 5 to 24.
+  for (const i of later.keys()) await post(`user=ann&text=&offset=${5 + i}`);
+  await bob.reload();
+  await until(async () => (await bob.locator('li').count()) === 22, 'the room opens after 20 deletions');
+
+  await setHidden(bob, true);
+  for (const text of ['once', 'once', 'unread']) await post(`user=ann&text=${text}&key=${text}`);
+  await waitForText(bob, 'li', 'ann: unread');
+  t.equal(await bob.locator('li').count(), 24, 'a repeated request publishes once');
+  await phone.reload();
+  await waitForText(phone, 'a', 'lobby (2)');
+  guide.killFirstNode(demo);
+  await until(async () => (await post('user=ann&text=later&key=later')) === '', 'the backend fails over');
+  await waitForText(phone, 'a', 'lobby (3)');
+  await setHidden(bob, false);
+  await waitForText(phone, 'a', 'lobby (0)');
 
   await guide.run('-X DELETE');
   for (const tab of [phone, bob]) await waitForText(tab, 'a:only-child', 'design (0)');

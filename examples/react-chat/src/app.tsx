@@ -1,8 +1,17 @@
 /** A team chat. The browser receives messages from lumesh and sends its own to the backend. */
-import { Centrifuge, UnauthorizedError } from 'centrifuge';
-import { StrictMode, useEffect, useState } from 'react';
+import {
+  Centrifuge,
+  type DisconnectedContext,
+  disconnectedCodes,
+  type Subscription,
+  UnauthorizedError,
+} from 'centrifuge';
+import { type FormEvent, type ReactNode, StrictMode, useEffect, useState } from 'react';
+import { createPortal } from 'react-dom';
 import { createRoot } from 'react-dom/client';
-import { Conversation, post } from './conversation';
+import { Action, Avatar, usePost } from './controls';
+import { Conversation } from './conversation';
+import { Invitations } from './invitations';
 import { onNotice, useRoom } from './use-room';
 
 interface Session {
@@ -26,70 +35,127 @@ const ENDPOINT = `${location.origin.replace('http', 'ws')}/connection/websocket`
 
 function App() {
   const [session, setSession] = useState<Session | null>(null);
-  const [isSignedOut, setSignedOut] = useState(false);
+  /** Set if the client has stopped reconnecting. */
+  const [end, setEnd] = useState<DisconnectedContext | null>(null);
   const [client] = useState(() =>
-    new Centrifuge(ENDPOINT, { getToken: () => getToken(setSession) }).on('message', onNotice),
+    new Centrifuge(ENDPOINT, { name: 'react-chat', getToken: () => getToken(setSession) }).on('message', onNotice),
   );
   useEffect(() => {
-    const onDisconnected = () => setSignedOut(true);
-    client.on('disconnected', onDisconnected);
+    client.on('disconnected', setEnd);
     client.connect();
     return () => {
-      client.off('disconnected', onDisconnected);
+      client.off('disconnected', setEnd);
       client.disconnect();
     };
   }, [client]);
-  return isSignedOut ? <SignIn /> : session && <Rooms client={client} {...session} />;
+  if (end === null) return session ? <Rooms client={client} {...session} /> : <p className="page">Connecting…</p>;
+  return (
+    <div className="page">{end.code === disconnectedCodes.unauthorized ? <SignIn /> : <Disconnected {...end} />}</div>
+  );
 }
 
 function SignIn() {
+  const { post, isBusy, alert } = usePost();
+
+  async function signIn(event: FormEvent<HTMLFormElement>) {
+    event.preventDefault();
+    if (await post('/sign-in', { user: String(new FormData(event.currentTarget).get('user')) })) location.reload();
+  }
+
   return (
-    <form method="post" action="/sign-in">
-      <h1>Sign in</h1>
-      <input name="user" aria-label="Name" placeholder="Name" required /> <button type="submit">Sign in</button>
+    <form className="card" onSubmit={signIn}>
+      <h1>Sign in to Team chat</h1>
+      <input name="user" aria-label="Name" placeholder="Any name" autoCapitalize="none" required />
+      {alert}
+      <button type="submit" disabled={isBusy}>
+        Sign in
+      </button>
+    </form>
+  );
+}
+
+const CONNECTION_LIMIT = 3504;
+
+function Disconnected({ code, reason }: DisconnectedContext) {
+  return (
+    <form className="card" action="/">
+      <h1>Disconnected</h1>
+      <p>{code === CONNECTION_LIMIT ? 'The chat is open in too many tabs. Close one of them.' : reason}</p>
+      <button type="submit">Reconnect</button>
     </form>
   );
 }
 
 function Rooms({ client, user, rooms }: Session & { client: Centrifuge }) {
   const [openRoom, setOpenRoom] = useState('lobby');
-
-  async function createRoom() {
-    const room = prompt('Name of the room');
-    if (room && (await post('/rooms', { room }))) setOpenRoom(room);
-  }
+  const [main, setMain] = useState<HTMLElement | null>(null);
+  const isOpen = rooms.includes(openRoom);
+  const conversation = (subscription: Subscription) =>
+    main &&
+    createPortal(
+      <Conversation
+        client={client}
+        subscription={subscription}
+        room={openRoom}
+        user={user}
+        onClose={() => setOpenRoom('')}
+      />,
+      main,
+    );
 
   return (
-    <div className="rooms">
-      <button type="button" onClick={() => post('/sign-out')}>
-        Sign out
-      </button>
-      <button type="button" onClick={createRoom}>
-        New room
-      </button>
-      {rooms.map((room) => (
-        <Room key={room} client={client} user={user} room={room} isOpen={room === openRoom} onOpen={setOpenRoom} />
-      ))}
+    <div className="app" data-open={isOpen}>
+      <aside className="sidebar">
+        <div className="row">
+          <h1 className="brand grow">Team chat</h1>
+          <Action
+            label="New room"
+            title="Name of the room"
+            path="/rooms"
+            input={{ name: 'room' }}
+            onDone={({ room }) => setOpenRoom(room)}
+          />
+        </div>
+        <nav className="grow">
+          {rooms.map((room) => (
+            <Room
+              key={room}
+              client={client}
+              room={room}
+              onOpen={setOpenRoom}
+              conversation={room === openRoom ? conversation : null}
+            />
+          ))}
+          <Invitations client={client} user={user} onJoin={setOpenRoom} />
+        </nav>
+        <div className="row">
+          <Avatar user={user} />
+          <span className="grow line">{user}</span>
+          <Action label="Sign out" title="Sign out?" path="/sign-out" />
+        </div>
+      </aside>
+      <main ref={setMain}>{!isOpen && <p className="hint">Choose a room.</p>}</main>
     </div>
   );
 }
 
 interface RoomProps {
   readonly client: Centrifuge;
-  readonly user: string;
   readonly room: string;
-  readonly isOpen: boolean;
+  /** Renders the messages, which use the same subscription as the badge. It is null unless the room is open. */
+  readonly conversation: ((subscription: Subscription) => ReactNode) | null;
   onOpen(room: string): void;
 }
 
-function Room({ client, user, room, isOpen, onOpen }: RoomProps) {
-  const { subscription, unread } = useRoom(client, `chat:${room}`);
+function Room({ client, room, conversation, onOpen }: RoomProps) {
+  const { subscription, badge } = useRoom(client, `chat:${room}`);
   return (
     <>
-      <button type="button" aria-current={isOpen} onClick={() => onOpen(room)}>
-        {room} {unread > 0 && <mark>{unread}</mark>}
+      <button type="button" className="room row" aria-current={conversation !== null} onClick={() => onOpen(room)}>
+        <span className="grow line">{room}</span>
+        {badge > 0 && <mark>{badge > 99 ? '99+' : badge}</mark>}
       </button>
-      {isOpen && subscription && <Conversation client={client} subscription={subscription} room={room} user={user} />}
+      {subscription && conversation?.(subscription)}
     </>
   );
 }

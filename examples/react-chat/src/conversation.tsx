@@ -1,102 +1,132 @@
-/** The open room: its messages, the users who are online, and the forms that call the backend. */
+/** The open room: its messages, the users who are online, and the form for a new message. */
 import type { Centrifuge, Subscription } from 'centrifuge';
-import { type FormEvent, useEffect, useState, useSyncExternalStore } from 'react';
+import { type FormEvent, useRef, useState } from 'react';
+import { Action, Avatar, usePost } from './controls';
 import { type Message, useMessages } from './use-messages';
 import { useOnline } from './use-online';
-import { request } from './use-room';
-
-/** Calls the backend, and returns false after showing an error. */
-export async function post(path: string, fields: Record<string, string> = {}): Promise<boolean> {
-  const response = await fetch(path, { method: 'POST', body: new URLSearchParams(fields) }).catch(() => null);
-  if (!response?.ok) alert((await response?.text()) || 'The request failed. Try again.');
-  return response?.ok ?? false;
-}
-
-function onVisibilityChange(listener: () => void) {
-  document.addEventListener('visibilitychange', listener);
-  return () => document.removeEventListener('visibilitychange', listener);
-}
+import { useMarkAsRead } from './use-room';
 
 interface Props {
   readonly client: Centrifuge;
   readonly subscription: Subscription;
   readonly room: string;
   readonly user: string;
+  onClose(): void;
 }
 
-export function Conversation({ client, subscription, room, user }: Props) {
-  const { messages, lastOffset, loadEarlier } = useMessages(subscription);
+export function Conversation({ client, subscription, room, user, onClose }: Props) {
+  const { messages, lastOffset, isLoading, loadEarlier } = useMessages(subscription);
   const online = useOnline(client, `online:${room}`);
-  const isHidden = useSyncExternalStore(onVisibilityChange, () => document.hidden);
-  const [text, setText] = useState('');
-
-  useEffect(() => {
-    if (isHidden || lastOffset === 0) return;
-    return request(subscription, () => client.rpc('lumesh.ack', { channel: subscription.channel, offset: lastOffset }));
-  }, [client, subscription, lastOffset, isHidden]);
-
-  async function send(event: FormEvent) {
-    event.preventDefault();
-    if (await post('/messages', { room, text })) setText((current) => (current === text ? '' : current));
-  }
-
-  function changeMember(path: string) {
-    const member = prompt('Name of the user');
-    if (member) post(path, { room, member });
-  }
+  const [hasMenu, setHasMenu] = useState(false);
+  const list = useRef<HTMLElement>(null);
+  useMarkAsRead(client, subscription, lastOffset);
+  const member = { fields: { room }, input: { name: 'member' }, onDone: () => setHasMenu(false) };
 
   return (
-    <main>
-      <header>
-        <h1>{room}</h1>
-        <button type="button" onClick={() => changeMember('/add-member')}>
-          Add member
-        </button>{' '}
-        <button type="button" onClick={() => changeMember('/remove-member')}>
-          Remove member
+    <>
+      <header className="row">
+        <button type="button" className="back" aria-label="Back to rooms" onClick={onClose}>
+          ←
         </button>
-        <output>{online ? `Online: ${online.join(', ')}` : 'Connecting…'}</output>
+        <div className="grow">
+          <h2 className="line">{room}</h2>
+          <output className="line">{online ? `Online: ${online.join(', ')}` : 'Connecting…'}</output>
+        </div>
+        <button type="button" aria-expanded={hasMenu} onClick={() => setHasMenu(!hasMenu)}>
+          Members
+        </button>
       </header>
-      <section>
+      {hasMenu && (
+        <div className="menu">
+          <Action label="Invite a user" title="User to invite" path="/invite" {...member} />
+          <Action label="Remove a member" title="Member to remove" path="/remove-member" {...member} />
+          <Action
+            label="Leave the room"
+            title={`Leave ${room}?`}
+            path="/remove-member"
+            fields={{ room, member: user }}
+          />
+        </div>
+      )}
+      <section className="messages" ref={list}>
         <ul>
           {messages.map((message) => (
             <Item key={message.id} room={room} message={message} isOwn={message.user === user} />
           ))}
         </ul>
+        {(isLoading || messages.length === 0) && <p className="hint">{isLoading ? 'Loading…' : 'No messages yet.'}</p>}
         {loadEarlier && (
           <button type="button" onClick={loadEarlier}>
             Show earlier
           </button>
         )}
       </section>
-      <form onSubmit={send}>
-        <input aria-label="Message" value={text} onChange={(event) => setText(event.target.value)} required />
-        <button type="submit">Send</button>
-      </form>
-    </main>
+      {/* In a reversed column, position 0 is the bottom. */}
+      <Composer room={room} onSent={() => list.current?.scrollTo(0, 0)} />
+    </>
   );
 }
 
-function Item({ room, message, isOwn }: { room: string; message: Message; isOwn: boolean }) {
-  const { id, offset, user, text } = message;
-  const revise = (revised: string | null) =>
-    revised !== null && post('/revise', { room, offset: String(offset), text: revised });
+/** The key identifies a draft, so that sending it again after a lost response does not publish it twice. */
+const draftOf = (text: string) => ({ text, key: crypto.getRandomValues(new Uint32Array(2)).join('-') });
+
+function Composer({ room, onSent }: { room: string; onSent(): void }) {
+  const [draft, setDraft] = useState(() => draftOf(''));
+  const { post, isBusy, alert } = usePost();
+
+  async function send(event: FormEvent) {
+    event.preventDefault();
+    if (draft.text.trim() === '' || !(await post('/messages', { room, ...draft }))) return;
+    // Keep the text that the user has typed in the meantime.
+    setDraft(({ text }) => draftOf(text.startsWith(draft.text) ? text.slice(draft.text.length) : text));
+    onSent();
+  }
+
   return (
-    <li>
-      <span>
-        <b>{user}:</b> {text}
-        {offset !== id && <i>{text ? ' (edited)' : '(deleted)'}</i>}
-      </span>
-      {isOwn && text && (
-        <>
-          <button type="button" onClick={() => revise(prompt('New text', text))}>
-            Edit
-          </button>
-          <button type="button" onClick={() => revise('')}>
-            Delete
-          </button>
-        </>
-      )}
+    <form className="composer" onSubmit={send}>
+      {alert}
+      <div className="row">
+        <input
+          className="grow"
+          aria-label="Message"
+          placeholder={`Message #${room}`}
+          enterKeyHint="send"
+          value={draft.text}
+          onChange={(event) => setDraft(draftOf(event.target.value))}
+        />
+        <button type="submit" disabled={isBusy}>
+          Send
+        </button>
+      </div>
+    </form>
+  );
+}
+
+function formatTime(at: number): string {
+  const isToday = new Date(at).toDateString() === new Date().toDateString();
+  return new Date(at).toLocaleString([], { timeStyle: 'short', dateStyle: isToday ? undefined : 'short' });
+}
+
+function Item({ room, message, isOwn }: { room: string; message: Message; isOwn: boolean }) {
+  const { id, offset, user, text, at } = message;
+  const revision = { path: '/revise', fields: { room, offset: String(offset) } };
+  return (
+    <li className={isOwn ? 'own' : undefined}>
+      {!isOwn && <Avatar user={user} />}
+      <div className="message">
+        <div className="details row">
+          <b hidden={isOwn}>{user}</b>
+          {at && <time>{formatTime(at)}</time>}
+          {text && offset !== id && <i>edited</i>}
+          {isOwn && text && (
+            <>
+              <Action label="Edit" title="New text" input={{ name: 'text', defaultValue: text }} {...revision} />
+              <Action label="Delete" title="Delete this message?" {...revision} />
+            </>
+          )}
+        </div>
+        <p className={text ? 'text' : 'text deleted'}>{text || 'Deleted'}</p>
+      </div>
     </li>
   );
 }

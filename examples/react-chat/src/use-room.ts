@@ -1,53 +1,70 @@
-/** Subscribes to a room without its backlog, and keeps an unread count that all of the user's devices share. */
+/** Subscribes to a room without its backlog, and receives the unread count that all of the user's devices share. */
 import { type Centrifuge, type MessageContext, type Subscription, SubscriptionState } from 'centrifuge';
-import { useEffect, useState } from 'react';
+import { useEffect, useState, useSyncExternalStore } from 'react';
 
-const CONSUMER = { 'lumesh.consumer': 'read', 'lumesh.shared': true, 'lumesh.acks': true, 'lumesh.replay': false };
+const CONSUMER = { 'lumesh.consumer': 'read', 'lumesh.shared': true, 'lumesh.replay': false, 'lumesh.badge': true };
+/** The code with which a subscription ends if its read position is deleted. */
+const CONSUMER_DELETED = 2101;
 
-const noticeHandlers = new Map<string, (offset: number) => void>();
+const badgeHandlers = new Map<string, (count: number) => void>();
 
-/** Handles the client's `message` events, which report the acknowledgements of all devices. */
+/** Handles the client's `message` events, which report each change of a badge. */
 export function onNotice({ data }: MessageContext): void {
-  const notice = data['lumesh.acknowledged'];
-  noticeHandlers.get(notice?.channel)?.(notice.offset);
+  const notice = data['lumesh.badge'];
+  badgeHandlers.get(notice?.channel)?.(notice.count);
 }
 
 export interface Room {
   readonly subscription: Subscription | null;
-  readonly unread: number;
+  /** The number of unread messages, up to 100. */
+  readonly badge: number;
 }
 
 /** A client can have only one subscription to a channel, so call this hook once for each room. */
 export function useRoom(client: Centrifuge, channel: string): Room {
   const [subscription, setSubscription] = useState<Subscription | null>(null);
-  const [lastOffset, setLastOffset] = useState(0);
-  const [readOffset, setReadOffset] = useState(0);
+  const [badge, setBadge] = useState(0);
 
   useEffect(() => {
     const room = client.newSubscription(channel, { data: CONSUMER });
-    // A notice can arrive before the subscribe reply, and can be newer than that reply.
-    let noticed = 0;
-    noticeHandlers.set(channel, (offset) => {
-      noticed = offset;
-      setReadOffset(offset);
-    });
-    room.on('subscribing', () => {
-      noticed = 0;
-    });
-    room.on('subscribed', ({ data }) => {
-      setReadOffset(Math.max(noticed, data['lumesh.acknowledged']));
-      setLastOffset(data['lumesh.acknowledged'] + data['lumesh.unread']);
-    });
-    room.on('publication', ({ offset = 0 }) => setLastOffset((last) => Math.max(last, offset)));
+    badgeHandlers.set(channel, setBadge);
+    room.on('subscribed', ({ data }) => setBadge(data['lumesh.badge']));
+    room.on('unsubscribed', ({ code }) => code === CONSUMER_DELETED && room.subscribe());
     room.subscribe();
     setSubscription(room);
     return () => {
-      noticeHandlers.delete(channel);
+      badgeHandlers.delete(channel);
       client.removeSubscription(room);
     };
   }, [client, channel]);
 
-  return { subscription, unread: Math.max(0, lastOffset - readOffset) };
+  return { subscription, badge };
+}
+
+function onVisibilityChange(listener: () => void) {
+  document.addEventListener('visibilitychange', listener);
+  return () => document.removeEventListener('visibilitychange', listener);
+}
+
+/** Acknowledges the messages up to `offset` while the page is visible. */
+export function useMarkAsRead(client: Centrifuge, subscription: Subscription, offset: number): void {
+  const isHidden = useSyncExternalStore(onVisibilityChange, () => document.hidden);
+
+  useEffect(() => {
+    if (isHidden || offset === 0) return;
+    let cancel = () => {};
+    const acknowledge = () => {
+      cancel();
+      cancel = request(subscription, () => client.rpc('lumesh.ack', { channel: subscription.channel, offset }));
+    };
+    acknowledge();
+    // The read position may have been reset while the subscription was inactive.
+    subscription.on('subscribed', acknowledge);
+    return () => {
+      cancel();
+      subscription.off('subscribed', acknowledge);
+    };
+  }, [client, subscription, offset, isHidden]);
 }
 
 /**
