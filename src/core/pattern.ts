@@ -44,6 +44,16 @@ export class Pattern {
     this.minLength = pieces.reduce((sum, piece) => sum + piece.length, 0);
   }
 
+  /** Returns true if some name matches both patterns. */
+  overlaps(other: Pattern): boolean {
+    if (this.suffix === null) return other.matches(this.text);
+    if (other.suffix === null) return this.matches(other.text);
+    return (
+      (this.prefix.startsWith(other.prefix) || other.prefix.startsWith(this.prefix)) &&
+      (this.suffix.endsWith(other.suffix) || other.suffix.endsWith(this.suffix))
+    );
+  }
+
   /**
    * Matches each literal piece at its first occurrence, which leaves the most room for later pieces and never
    * backtracks.

@@ -5,6 +5,7 @@ import type { Membership } from '../membership/membership.js';
 import type { HistoryRule, MeshOptions } from '../mesh-options.js';
 import type { Phase } from '../mesh-status.js';
 import type { Message, Position, SubscribeOutcome } from '../message.js';
+import type { Pattern } from '../pattern.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { Ports, Subscriber } from '../ports.js';
@@ -46,6 +47,8 @@ export interface HistoryHost {
   rulesChanged(before: HistoryPolicies): void;
   /** Tells the channel's local subscribers that they have permanently missed messages. */
   raiseGap(channel: string, why: string): void;
+  /** Tells the local pattern subscribers that they may have missed messages of the durable channels that match `channels`. */
+  raisePatternGap(channels: readonly Pattern[]): void;
   /** Called after a message of the channel has failed to reach some of its local subscribers. */
   deliveryFailed(channel: string): void;
   /** Tells a map's local subscribers to subscribe again. They see a gap, but the node does not report one. */

@@ -19,6 +19,7 @@ import { PROFILES, subscribeTimeoutOf } from '../membership/timing-profiles.js';
 import { DEFAULTS, type HistoryRule, type MeshOptions, type Tuning } from '../mesh-options.js';
 import type { Phase } from '../mesh-status.js';
 import type { Message } from '../message.js';
+import type { Pattern } from '../pattern.js';
 import { Canaries } from '../peers/canary.js';
 import { Dialer } from '../peers/dialer.js';
 import { LostInstances } from '../peers/lost-instances.js';
@@ -337,6 +338,11 @@ export class MeshComponents implements HistoryHost {
 
   raiseGap(channel: string, why: string): void {
     this.mesh.raiseGap(channel, null, why);
+  }
+
+  raisePatternGap(channels: readonly Pattern[]): void {
+    // A subscriber's callback must not run while a term is being activated.
+    this.ports.clock.defer(() => this.mesh.raisePatternGap(channels));
   }
 
   termMissed(acceptedTerm: number): void {

@@ -31,6 +31,7 @@ import type {
   SubscribeOptions,
   SubscribeOutcome,
 } from '../message.js';
+import { type Pattern, patternOf } from '../pattern.js';
 import type { Peer } from '../peers/peer.js';
 import { PeerRequest, type RequestHandler, type RequestType } from '../peers/request.js';
 import type { RpcHandler } from '../peers/rpc.js';
@@ -460,12 +461,27 @@ export class Mesh implements LinkEvents {
       if (channel !== null && this.subscribersTo(channel).size === 0) return;
     }
     if (peer === null && channel !== null) this.parts.subscriptions.missed(channel);
-    const nodeId = peer?.nodeId ?? '';
-    this.ports.log.warn('messages may have been missed', { event: 'gap', peer: nodeId, channel, why });
-    this.ports.meter.count('gaps_total');
-    this.reportGap(channel, nodeId, why);
+    this.recordGap(channel, peer?.nodeId ?? '', why);
     this.notifyGap(channel, channel !== null && peer !== null && this.hasHistory(channel));
     if (channel !== null) this.parts.presence?.missed(channel, peer === null);
+  }
+
+  /** Reports a gap to the subscribers of the patterns that overlap `channels`. Called by the components. */
+  raisePatternGap(channels: readonly Pattern[]): void {
+    const isAffected = (name: string): boolean => channels.some((other) => patternOf(name)?.overlaps(other));
+    if (!this.parts.channels.subscribed().some(isAffected)) return;
+    this.recordGap(
+      null,
+      '',
+      'a leader of durable channels failed or was left out, and pattern subscriptions cannot recover',
+    );
+    for (const subscriber of this.parts.subscribers.gapListenersFor(isAffected)) subscriber.gap!(null);
+  }
+
+  private recordGap(channel: string | null, peer: string, why: string): void {
+    this.ports.log.warn('messages may have been missed', { event: 'gap', peer, channel, why });
+    this.ports.meter.count('gaps_total');
+    this.reportGap(channel, peer, why);
   }
 
   /** Makes the subscribers of a map subscribe again, as after a gap. Called by the components. */

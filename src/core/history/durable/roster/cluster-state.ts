@@ -5,6 +5,7 @@ import type { GroupOwner } from '../../leader/group.js';
 import { Placement } from '../model/placement.js';
 import { type Disk, nodeIdsOf, storingMembers } from '../model/roster.js';
 import type { RosterObstacle } from '../model/status.js';
+import { durablePatternsOf, mayHaveLostLeader } from './lost-leaders.js';
 import type { RosterUpdate } from './roster-coordinator.js';
 import { type StorageView, storageViewOf } from './storage-view.js';
 
@@ -56,7 +57,9 @@ export class ClusterState {
     this.owner.host.termBegan();
     this.owner.retryRequests();
     if (placement.number > (before?.number ?? 0) + 1) this.wasCutOff();
-    if (before !== null) this.checkLeftOut(before, placement);
+    if (before === null) return;
+    this.checkLeftOut(before, placement);
+    if (mayHaveLostLeader(before, placement)) this.owner.host.raisePatternGap(durablePatternsOf(before));
   }
 
   /**

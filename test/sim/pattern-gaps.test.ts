@@ -1,0 +1,89 @@
+/** Pattern subscribers cannot recover, so they are notified when a durable leader may have left messages undelivered. */
+import t from 'tap';
+import { DEFAULTS } from '../../src/core/mesh-options.js';
+import { Pattern, patternName } from '../../src/core/pattern.js';
+import { statusOf } from '../../src/sim/durable/durable-cluster.js';
+import { DurableStage } from './durable-stage.js';
+
+function start() {
+  const stage = new DurableStage({ tuning: DEFAULTS });
+  const { sites, gateways } = stage.cluster;
+  stage.cluster.start(gateways[0], sites);
+  stage.run(2000).publish(sites[0]);
+  return { stage, replicas: stage.replicas, gateway: gateways[0] };
+}
+
+function listen(stage, site, name = patternName('ord*')) {
+  const seen = { messages: 0, gaps: [] };
+  const subscriber = { id: name, onMessage: () => ++seen.messages > 0, gap: (channel) => seen.gaps.push(channel) };
+  stage.turn(site, () => site.node.mesh.subscribe(subscriber, name, () => {}));
+  stage.run(50);
+  return seen;
+}
+
+t.test('Pattern subscribers: get a gap on every node when a slow leader is left out', async (t) => {
+  const { stage, replicas, gateway } = start();
+  const [slow, other] = replicas;
+  const listeners = [...replicas, gateway].map((site) => listen(stage, site));
+  const unaffected = [patternName('news.*'), 'orders'].map((name) => listen(stage, other, name));
+  slow.disk.extraSyncMs = 700;
+  const sent = [];
+  for (; statusOf(other.node).members.length === 3; stage.run(470)) sent.push(stage.send(other));
+  stage.run(3000);
+  t.ok(sent.every((publication) => stage.isAcknowledged(publication)));
+  for (const { messages, gaps } of listeners) t.strictSame([messages < sent.length, gaps], [true, [null]]);
+  t.strictSame(unaffected, [
+    { messages: 0, gaps: [] },
+    { messages: sent.length, gaps: [] },
+  ]);
+});
+
+t.test('Pattern subscribers: get a gap when a leader crashes and never returns', async (t) => {
+  const { stage, replicas } = start();
+  const { gaps } = listen(stage, replicas[1]);
+  stage.crash(replicas[0]).run(15_000);
+  t.strictSame(gaps, [null]);
+});
+
+t.test('Pattern subscribers: get a gap on a frozen leader that has missed a term', async (t) => {
+  const { stage, replicas } = start();
+  const { gaps } = listen(stage, replicas[0]);
+  stage.cluster.stall(replicas[0], 3500);
+  stage.publish(replicas[1]);
+  stage.run(5000);
+  t.strictSame(gaps, [null]);
+});
+
+t.test('Pattern subscribers: get every message and no gap during a graceful restart of the leader', async (t) => {
+  const { stage, replicas, gateway } = start();
+  const [leader, other] = replicas;
+  const listeners = [other, gateway].map((site) => listen(stage, site));
+  const load = () => {
+    for (let i = 0; i < 50; i++) stage.run(7).send(other);
+    stage.run(5000);
+  };
+  stage.cluster.leave(
+    leader,
+    () => {},
+    () => {},
+  );
+  load();
+  stage.boot(leader);
+  load();
+  for (const seen of listeners) t.strictSame(seen, { messages: 100, gaps: [] });
+});
+
+t.test('Pattern.overlaps: is true exactly if some name matches both patterns', async (t) => {
+  for (const [a, b, expected] of [
+    ['a.*', 'a.b.*', true],
+    ['a.*', '*.z', true],
+    ['a*x*z', 'a*y*z', true],
+    ['a.b', 'a.*', true],
+    ['a.*', 'b.*', false],
+    ['*.y', '*.z', false],
+    ['az', 'a*x*z', false],
+  ]) {
+    const [first, second] = [new Pattern(a), new Pattern(b)];
+    t.strictSame([first.overlaps(second), second.overlaps(first)], [expected, expected], `${a} and ${b}`);
+  }
+});
