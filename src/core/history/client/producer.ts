@@ -210,9 +210,13 @@ export class Producer {
     }
     // A former leader may have stored an earlier attempt, for example on the other side of a partition.
     const kind = attempts === 1 ? 'refused' : 'unknown';
+    const because =
+      kind === 'refused'
+        ? 'the message was not published because'
+        : "the message may have been published before the channel's leader changed, but the node's retry was refused because";
     if (outcome === 'full') {
       recordDrop(this.context, 'channel_full', { channel: queue.channel });
-      const problem = `the message was not published because ${queue.channel} is full of messages that a consumer has not acknowledged (whenFull: refuse); retry later`;
+      const problem = `${because} ${queue.channel} is full of messages that a consumer has not acknowledged (whenFull: refuse); retry later${kind === 'unknown' ? ' with the same idempotency key' : ''}`;
       return this.finish(item, { kind, success, fail: 1, unconfirmed, reason: 'channel_full', problem });
     }
     // The key belongs to a publish that bypassed the history.
@@ -227,11 +231,11 @@ export class Producer {
     const position = { epoch, offset };
     if (outcome === 'accepted') return this.finish(item, { kind: 'accepted', success, fail, unconfirmed, position });
     if (outcome === 'unknown_position') {
-      const problem = `the message was not published because erases has ${formatPosition(position)}, which is not a position of ${queue.channel}; it belongs to another channel, or the history has been reset or has expired completely`;
+      const problem = `${because} erases has ${formatPosition(position)}, which is not a position of ${queue.channel}; it belongs to another channel, or the history has been reset or has expired completely`;
       return this.finish(item, { kind, success, fail, unconfirmed, reason: 'invalid_argument', problem });
     }
     if (outcome === 'conflict') {
-      const problem = `the message was not published because ${queue.channel} is at position ${formatPosition(position)}, which differs from ifPosition`;
+      const problem = `${because} ${queue.channel} is at position ${formatPosition(position)}, which differs from ifPosition`;
       return this.finish(item, { kind, success, fail, unconfirmed, reason: 'conflict', problem });
     }
     if (outcome !== 'known') {

@@ -224,3 +224,18 @@ t.test("Producer: a leader's rejection is a refusal only if no earlier attempt w
     t.strictSame([first.results[0].kind, second.results[0].kind], ['refused', 'unknown']);
   }
 });
+
+for (const outcome of ['full', 'conflict', 'unknown_position'])
+  t.test(`Producer: reports "not published" for the outcome ${outcome} only on the first attempt`, async (t) => {
+    const { sent, results, publish, respond, run } = setup();
+    publish();
+    respond(sent[0], outcome);
+    publish();
+    respond(sent[1], 'refused');
+    run(25);
+    respond(sent[2], outcome);
+    t.match(results, [
+      { kind: 'refused', problem: /^the message was not published because/ },
+      { kind: 'unknown', problem: /^the message may have been published/ },
+    ]);
+  });
