@@ -1,5 +1,6 @@
 /** The options of a node's core, and their defaults. */
 import type { MapRule } from './map.js';
+import { DEFAULT_PUBLISH_MS, type Timeouts } from './timeouts.js';
 
 /** The node's identity. */
 export interface NodeIdentity {
@@ -25,6 +26,8 @@ export interface Tuning {
    * s; `wan` tolerates slow links.
    */
   readonly profile: 'local' | 'lan' | 'wan';
+  /** Replaces derived timeouts, without a check of their order. Tests on a busy machine use it to extend deadlines. */
+  readonly timeouts?: Partial<Timeouts>;
   /**
    * Up to this cluster size, every member owns every channel. Higher values cost memory and traffic, and lower values
    * cause lookups for channels without a lease. Must be equal on all nodes.
@@ -257,7 +260,7 @@ export const DEFAULTS: Tuning = {
   subscriptionBytes: 1_073_741_824,
   maxPatterns: 10_000,
   walkChannels: 2000,
-  publishTimeoutMs: 2000,
+  publishTimeoutMs: DEFAULT_PUBLISH_MS,
   lookupQueue: 4096,
   lookupQueueTotal: 65_536,
   lookupHedgeMs: 50,

@@ -4,6 +4,7 @@
  * heaviest one is refused first.
  */
 import type { Clock } from '../core/ports.js';
+import { ADMISSION } from '../core/timeouts.js';
 import { setBounded } from '../core/util/bounded-map.js';
 import { BUSY_OPERATIONS, ChannelWindow, type Operation } from './channel-window.js';
 import { FairQueue, type Source } from './fair-queue.js';
@@ -12,8 +13,7 @@ import type { WindowLimits } from './work-window.js';
 export const TICK_MS = 25;
 /** A longer tick counts as this long, so that a paused process does not refuse its queue when it resumes. */
 const MAX_TICK_MS = 500;
-/** The shortest deadline of a waiter. It is below the 5-second timeout of Centrifugo's clients. */
-export const WAIT_MS = 4000;
+export const WAIT_MS = ADMISSION.waitMs;
 /** The queue counts as overloaded for this long after a refusal. */
 const OVERLOAD_MS = 2000;
 /** Starting or refusing a whole burst at once would delay the responses to other nodes' probes. */

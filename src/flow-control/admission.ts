@@ -5,6 +5,7 @@
 import { recordDrop } from '../core/drop-reasons.js';
 import { HEAP_SHARES } from '../core/heap-shares.js';
 import type { Clock, Log, Meter } from '../core/ports.js';
+import { ADMISSION } from '../core/timeouts.js';
 import { MeshError, notExecuted } from '../errors.js';
 import { AdmissionQueue, WAIT_MS } from './admission-queue.js';
 import { heapBytesOf } from './heap-budget.js';
@@ -12,8 +13,8 @@ import { LoginAdmission } from './login-admission.js';
 
 /** Refusing a login early would only lengthen the client's backoff. */
 const LOGIN_LIMITS = { maxFloor: 128, slowMs: 3000, burstWaitMs: 2 * WAIT_MS, overloadWaitMs: WAIT_MS };
-/** A frozen node pauses durable channels for over 2 seconds, which must not count as an overload. */
-const REQUEST_LIMITS = { maxFloor: 256, slowMs: 1500, burstWaitMs: WAIT_MS, overloadWaitMs: 250 };
+/** A frozen node can pause durable channels for over 2 seconds, which must not count as an overload. */
+const REQUEST_LIMITS = { maxFloor: 256, slowMs: ADMISSION.slowRequestMs, burstWaitMs: WAIT_MS, overloadWaitMs: 250 };
 
 export const RETRY_AFTER_SECONDS = 1;
 export const TOO_MANY_REQUESTS = 'this node receives more requests than the cluster can complete';

@@ -2,15 +2,10 @@
  * Decides how many operations of one kind a node may have unfinished. The limit is the number that the node has completed
  * within the target latency, so it follows the speed of the cluster and needs no setting (Little's law).
  */
+
+import { ADMISSION } from '../core/timeouts.js';
 import { Fifo } from '../core/util/fifo.js';
 
-/** A saturated node completes an operation in about this time, which is well below every timeout. */
-const TARGET_MS = 500;
-/**
- * An operation no longer counts if it takes this much longer than those that ended recently. It then waits for a failed node
- * and not in a backlog, so it uses no resources.
- */
-const EXPIRY_MS = 2000;
 /** Limits how long one very slow operation delays the expiry of others. */
 const MAX_LATENCY_MS = 5000;
 /** Other work, such as a flood of handshakes, also causes latency. A lower floor would leave that work most of the CPU. */
@@ -70,7 +65,7 @@ export class WorkWindow {
     if (slot.count === 0) return;
     slot.count--;
     this.active--;
-    if (age >= TARGET_MS) this.late--;
+    if (age >= ADMISSION.targetMs) this.late--;
   }
 
   private learn(latencyMs: number): void {
@@ -89,15 +84,15 @@ export class WorkWindow {
     this.time += ms;
     this.latencyMs = Math.max(0, this.latencyMs - ms / 2);
     if (this.active === 0) this.moveFloor(ms / IDLE_STEP_MS);
-    this.completed *= Math.exp(-ms / TARGET_MS);
+    this.completed *= Math.exp(-ms / ADMISSION.targetMs);
     if (this.current.count > 0) this.recentSlots.push(this.current);
     this.current = { beganAt: this.time, count: 0 };
-    while (this.oldestAge(this.recentSlots) >= TARGET_MS) {
+    while (this.oldestAge(this.recentSlots) >= ADMISSION.targetMs) {
       const slot = this.recentSlots.shift()!;
       this.late += slot.count;
       this.lateSlots.push(slot);
     }
-    while (this.oldestAge(this.lateSlots) >= this.latencyMs + EXPIRY_MS) {
+    while (this.oldestAge(this.lateSlots) >= this.latencyMs + ADMISSION.expiryMs) {
       const slot = this.lateSlots.shift()!;
       this.late -= slot.count;
       this.active -= slot.count;

@@ -8,8 +8,9 @@ import { isSuccess, NO_COUNTS, type PublishResult, refusedResult } from '../mess
 import { bytesOf, type Message } from '../message.js';
 import type { Ports } from '../ports.js';
 import { notReady, overloaded, type PublishRefusal } from '../publish-refusal.js';
+import { KEY_RESERVATION_MS } from '../timeouts.js';
 import type { Claim, KeyReplicas } from './key-replicas.js';
-import { type ClaimResult, RESERVATION_MS } from './key-store.js';
+import type { ClaimResult } from './key-store.js';
 
 type Done = ((result: PublishResult) => void) | null;
 
@@ -111,7 +112,7 @@ export class Deduplicator {
     const startedAt = clock.now();
     const decided = (verdicts: ClaimResult[] | null): void => {
       // If this process was paused, its reservations may have expired.
-      if (verdicts === null || verdicts.includes('busy') || clock.now() - startedAt > RESERVATION_MS / 2) {
+      if (verdicts === null || verdicts.includes('busy') || clock.now() - startedAt > KEY_RESERVATION_MS / 2) {
         this.replicas.release(replicas, claim);
         this.expire(channel, queue);
         clock.after(RETRY_MS * random.fraction(), next);

@@ -2,6 +2,7 @@
 import type { Tuning } from '../mesh-options.js';
 import type { Position } from '../message.js';
 import type { Clock } from '../ports.js';
+import { KEY_RESERVATION_MS } from '../timeouts.js';
 
 /** The key of an accepted publish. `position` is null if the message was not stored in a history. */
 export interface UsedKey {
@@ -40,8 +41,6 @@ interface Reservation extends Claimant {
   readonly expiresAt: number;
 }
 
-/** A reservation that is neither committed nor released expires after this time. */
-export const RESERVATION_MS = 10_000;
 const MAX_RESERVATIONS = 262_144;
 /** The approximate memory of a stored key, excluding its strings. */
 const ENTRY_BYTES = 250;
@@ -97,7 +96,7 @@ export class KeyStore {
     if (held !== undefined && held.expiresAt > now && this.isAlive(held.boot)) return 'busy';
     this.reserved.delete(id);
     if (this.reserved.size >= MAX_RESERVATIONS) return 'busy';
-    this.reserved.set(id, { ...claimant, expiresAt: now + RESERVATION_MS });
+    this.reserved.set(id, { ...claimant, expiresAt: now + KEY_RESERVATION_MS });
     this.sweepLater();
     return 'granted';
   }

@@ -89,19 +89,3 @@ export const PROFILES = {
 } as const satisfies Readonly<Record<string, Timings>>;
 
 export type ProfileName = keyof typeof PROFILES;
-
-/**
- * The number of probe intervals that can pass between a member's last response and the first suspicion of that member.
- */
-const UNSUSPECTED_INTERVALS = 12;
-/** The time for the remaining members to agree on a view and take over the channels of a dead member. */
-const TAKEOVER_MS = 2000;
-
-/**
- * Returns the subscribe timeout for a profile. A paused member acknowledges nothing, so a subscribe must be able to
- * wait until that member is declared dead.
- */
-export function subscribeTimeoutOf(profile: ProfileName): number {
-  const { probeIntervalMs, suspicionMultiplier, suspicionMaxFactor } = PROFILES[profile];
-  return (UNSUSPECTED_INTERVALS + suspicionMultiplier * suspicionMaxFactor) * probeIntervalMs + TAKEOVER_MS;
-}

@@ -15,7 +15,7 @@ import { LeaderKeys } from '../idempotency/leader-keys.js';
 import { JoinGate } from '../membership/join-gate.js';
 import { Membership } from '../membership/membership.js';
 import { Seeds } from '../membership/seeds.js';
-import { PROFILES, subscribeTimeoutOf } from '../membership/timing-profiles.js';
+import { PROFILES } from '../membership/timing-profiles.js';
 import { DEFAULTS, type HistoryRule, type MeshOptions, type Tuning } from '../mesh-options.js';
 import type { Phase } from '../mesh-status.js';
 import type { Message } from '../message.js';
@@ -46,6 +46,7 @@ import { Router } from '../routing/router.js';
 import { SubscriptionRegistry } from '../routing/subscription-registry.js';
 import { recordsOf } from '../subscriptions/records.js';
 import { Subscriptions } from '../subscriptions/subscriptions.js';
+import { subscribeTimeoutOf, timeoutsOf } from '../timeouts.js';
 import { EarlySubscribes } from './early-subscribes.js';
 import { FlushScheduler } from './flush-scheduler.js';
 import { FrameDispatcher } from './frame-dispatcher.js';
@@ -109,12 +110,13 @@ export class MeshComponents implements HistoryHost {
       healMs,
       lookUpMs,
       slowReplicaMs,
-      subscribeTimeoutMs: subscribeTimeoutOf(profile),
+      subscribeTimeoutMs: subscribeTimeoutOf(PROFILES[profile]),
       ...options.tuning,
     };
     const { clock, log, meter } = ports;
+    const timeouts = { ...timeoutsOf(tuning, PROFILES[profile]), ...tuning.timeouts };
     this.tuning = tuning;
-    this.context = { selfId: options.node.nodeId, boot: mesh.boot, tuning, clock, log, meter };
+    this.context = { selfId: options.node.nodeId, boot: mesh.boot, tuning, timeouts, clock, log, meter };
     this.lifecycle = new NodeLifecycle(this, ports);
     this.channels = new ChannelTable();
     this.membership = this.createMembership();
@@ -138,12 +140,12 @@ export class MeshComponents implements HistoryHost {
     this.subscribers = this.createSubscriptionRegistry();
     this.subscriptions = new Subscriptions(this, this.subscribers);
     this.directory = this.createDirectory();
-    this.router = new Router(this.channels, this.peers, this.owners, this, ports, tuning);
+    this.router = new Router(this.channels, this.peers, this.owners, this, ports, { ...tuning, ...timeouts });
     this.lookups = new Lookups(this.channels, this.peers, this.owners, this.router, ports, tuning, (owner, channel) =>
       this.earlySubscribes.mayAsk(owner, channel),
     );
     this.traffic = new ChannelStats(clock);
-    this.rpc = new PeerRpc(this.peers, ports, tuning);
+    this.rpc = new PeerRpc(this.peers, ports, { ...tuning, requestTimeoutMs: timeouts.requestMs });
     this.keyReplicas = this.createKeyReplicas();
     this.earlySubscribes = new EarlySubscribes(this, clock, (peer, why) => mesh.raiseGap(null, peer, why));
     this.leaderKeys = new LeaderKeys(this.keyReplicas, this.peers, this.rpc, ports, this.supports(LEADER_KEYS));

@@ -15,6 +15,7 @@ import type { PeerTable } from '../peers/peer-table.js';
 import { PublishTracker, TracingPublishTracker } from '../peers/publish-tracker.js';
 import type { Cancel, Delivered, Ports } from '../ports.js';
 import type { PublishRefusal } from '../publish-refusal.js';
+import type { Timeouts } from '../timeouts.js';
 import { timeoutAfterIo } from '../util/timeout.js';
 import { TokenBucket } from '../util/token-bucket.js';
 import type { ChannelState, Queued, RouteEntry } from './channel-state.js';
@@ -25,12 +26,6 @@ import { planAsOwner, planFlood, planFromLookup, type RoutePlan, recipients } fr
 
 /** The number of timeout checks per `publishTimeoutMs`. */
 const EXPIRY_STEPS = 20;
-/** A peer is probed at once if its counts take this long. */
-const STALLED_MS = 300;
-/** A suspected peer is silent if it has sent nothing for this long. A busy peer can be suspected while it still sends. */
-const SILENT_MS = 1000;
-/** The timeout for the counts of a silent peer. It is not 0, because the peer may only have had nothing to send. */
-const SILENT_TIMEOUT_MS = 50;
 /** One in this many publishes is timed for the histogram. */
 const TIMED = 16;
 
@@ -56,7 +51,8 @@ export class Router implements Forwarding {
     private readonly owners: Pick<Owners, 'owns' | 'ownsAll'>,
     private readonly node: RouterHost,
     private readonly ports: Pick<Ports, 'clock' | 'log' | 'meter'>,
-    private readonly limits: Pick<Tuning, 'publishTimeoutMs' | 'floodsPerSecond' | 'floodBurst' | 'replicateAllUpTo'>,
+    private readonly limits: Pick<Tuning, 'publishTimeoutMs' | 'floodsPerSecond' | 'floodBurst' | 'replicateAllUpTo'> &
+      Timeouts,
   ) {
     this.floods = new TokenBucket(limits.floodsPerSecond, limits.floodBurst, ports.clock.now());
   }
@@ -220,15 +216,19 @@ export class Router implements Forwarding {
     this.watching = false;
     this.flushPublishCount();
     const now = this.ports.clock.now();
+    const { countsMs, silentCountsMs, stalledRequestMs } = this.limits;
     for (const peer of this.peers.all()) {
-      if (!peer.outbox.expire(now, this.isSilent(peer) ? SILENT_TIMEOUT_MS : this.limits.publishTimeoutMs)) continue;
+      if (!peer.outbox.expire(now, this.isSilent(peer) ? silentCountsMs : countsMs)) continue;
       this.watch();
-      if (peer.outbox.hasWaitedSince(now - STALLED_MS)) this.node.membership.probeNow(peer.nodeId);
+      if (peer.outbox.hasWaitedSince(now - stalledRequestMs)) this.node.membership.probeNow(peer.nodeId);
     }
   };
 
   private isSilent({ nodeId, inbox }: Peer): boolean {
-    return this.node.membership.stateOf(nodeId) === 'suspect' && this.ports.clock.now() - inbox.receivedAt >= SILENT_MS;
+    return (
+      this.node.membership.stateOf(nodeId) === 'suspect' &&
+      this.ports.clock.now() - inbox.receivedAt >= this.limits.silentPeerMs
+    );
   }
 
   private flushPublishCount(): void {

@@ -6,8 +6,10 @@ import type { Reader } from '../../../src/core/history/client/reader.js';
 import { MemoryLogReader } from '../../../src/core/history/leader/memory-log-reader.js';
 import { PageLoader } from '../../../src/core/history/leader/page-loader.js';
 import { StreamStore } from '../../../src/core/history/memory/stream-store.js';
+import { PROFILES } from '../../../src/core/membership/timing-profiles.js';
 import { DEFAULTS } from '../../../src/core/mesh-options.js';
 import type { Clock } from '../../../src/core/ports.js';
+import { timeoutsOf } from '../../../src/core/timeouts.js';
 
 export const epoch = (name: string, from = 1, unverified = false): Epoch => ({ epoch: name, from, unverified });
 
@@ -51,7 +53,9 @@ export function testContext({
   const ignore = (): void => {};
   const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
   const meter = { count: ignore, observe: ignore };
-  return { selfId: 'me', boot: 9, clock: STOPPED_CLOCK, log, meter, tuning: { ...DEFAULTS, ...tuning }, ...overrides };
+  const merged = { ...DEFAULTS, ...tuning };
+  const timeouts = timeoutsOf(merged, PROFILES.lan);
+  return { selfId: 'me', boot: 9, clock: STOPPED_CLOCK, log, meter, tuning: merged, timeouts, ...overrides };
 }
 
 export const testPages = (): PageLoader => new PageLoader(testContext(), new MemoryLogReader());

@@ -72,7 +72,15 @@ function routing(count = 3, limits: object = {}) {
         observe: (name, value) => void observed.push(`${name} ${value}`),
       },
     },
-    { publishTimeoutMs: 1000, floodsPerSecond: 1, floodBurst: 2, replicateAllUpTo: 2, ...limits },
+    {
+      publishTimeoutMs: 1000,
+      countsMs: 1000,
+      stalledRequestMs: 300,
+      floodsPerSecond: 1,
+      floodBurst: 2,
+      replicateAllUpTo: 2,
+      ...limits,
+    },
   );
   channels.get('c').rows = [{ peer: inView[0] as unknown as Peer, lastCount: 4 }];
   const results: PublishResult[] = [];

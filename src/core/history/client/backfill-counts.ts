@@ -5,6 +5,7 @@
 import type { CoreContext } from '../../context.js';
 import type { Message } from '../../message.js';
 import type { Delivered } from '../../ports.js';
+import { recentMsOf } from '../../timeouts.js';
 import { formatPosition } from '../log/position.js';
 
 /** The maximum number of messages, on all channels together. */
@@ -19,7 +20,7 @@ export class BackfillCounts {
 
   /** The time after which the leader has certainly stopped waiting for the count of a message. */
   get retentionMs(): number {
-    return 2 * this.context.tuning.publishTimeoutMs;
+    return recentMsOf(this.context.tuning);
   }
 
   /** Returns how long the channel's counts may still be needed. */

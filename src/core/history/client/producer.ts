@@ -16,7 +16,6 @@ import type { Peer, Session } from '../../peers/peer.js';
 import { overloaded, type PublishRefusal } from '../../publish-refusal.js';
 import { Fifo } from '../../util/fifo.js';
 import { timeoutAfterIo } from '../../util/timeout.js';
-import { STALLED_REQUEST_MS } from '../leader/group.js';
 import { APPEND_REFUSED } from '../leader/leader.js';
 import type { AppendResult } from '../log/leader-state.js';
 import { formatPosition } from '../log/position.js';
@@ -26,11 +25,6 @@ import { type PendingPublish, PublishQueue } from './publish-queue.js';
 const TICK_MS = 25;
 /** The number of the oldest publishes whose replicas are probed if they stall. */
 const MAX_PROBED = 16;
-/**
- * Around a view change, a publish may take this many times `publishTimeoutMs`. The result must be shorter than the
- * reservation of an idempotency key.
- */
-const TRANSFER_TIMEOUT_FACTOR = 4;
 /** The latency histogram samples one in this many publishes. */
 const LATENCY_SAMPLE_INTERVAL = 16;
 
@@ -345,7 +339,7 @@ export class Producer {
   private probeStalled(now: number): void {
     for (let i = 0; i < MAX_PROBED; i++) {
       const item = this.pending.at(i);
-      if (item === undefined || now - item.startedAt < STALLED_REQUEST_MS) return;
+      if (item === undefined || now - item.startedAt < this.context.timeouts.stalledRequestMs) return;
       const { channel, rule } = item.queue;
       if (!item.isFinished && this.history.groupFor(channel, rule).probeReplicas?.(channel)) this.viewProgressed();
     }
@@ -359,10 +353,9 @@ export class Producer {
     this.ticking = true;
     timeoutAfterIo(this.context.clock, TICK_MS, () => {
       const now = this.context.clock.now();
-      const { publishTimeoutMs } = this.context.tuning;
+      const { appendMs, failoverAppendMs } = this.context.timeouts;
       this.probeStalled(now);
-      const extendedMs = TRANSFER_TIMEOUT_FACTOR * publishTimeoutMs;
-      this.expire(now - (now - this.viewProgressedAt < extendedMs ? extendedMs : publishTimeoutMs));
+      this.expire(now - (now - this.viewProgressedAt < failoverAppendMs ? failoverAppendMs : appendMs));
       for (const [id, { item, peer, session }] of this.superseded)
         if (item.isFinished || (peer !== null && (peer.session !== session || this.isLeftOut(item, peer))))
           this.forget(id, item);

@@ -12,7 +12,6 @@ import type { Cancel } from '../../ports.js';
 import { backoffTicks } from '../../util/backoff.js';
 import { share } from '../../util/shared-value.js';
 import { timeoutAfterIo } from '../../util/timeout.js';
-import { STALLED_REQUEST_MS } from '../leader/group.js';
 import type { ReadReply, ReadRequest } from '../leader/read-handler.js';
 import { positionAt } from '../log/position.js';
 import { ErasedRuns } from './erased-runs.js';
@@ -208,7 +207,7 @@ export class Reader {
   }
 
   private probeStalled(now: number): void {
-    const stalledDeadline = now + this.context.tuning.subscribeTimeoutMs - STALLED_REQUEST_MS;
+    const stalledDeadline = now + this.context.tuning.subscribeTimeoutMs - this.context.timeouts.stalledRequestMs;
     let left = MAX_PROBED;
     for (const { request, deadline } of this.pendingReads) {
       if (deadline > stalledDeadline || left-- === 0) return;

@@ -14,9 +14,6 @@ import type { AppendRequest, Leader } from './leader.js';
 import type { MapWriter } from './led-log.js';
 import type { ReadReply, ReadRequest } from './read-handler.js';
 
-/** A request that has waited this long may be waiting for a frozen node. */
-export const STALLED_REQUEST_MS = 300;
-
 export interface GroupCounts {
   readonly streams: number;
   readonly entries: number;
@@ -33,7 +30,7 @@ export interface ReplicationGroup {
   /** Returns why a publish with these headers cannot succeed soon, or null. */
   refusal(channel: string, headers?: string): PublishRefusal | null;
   /**
-   * Checks whether the channel's replicas are running, because a request has waited for `STALLED_REQUEST_MS`. Returns true
+   * Checks whether the channel's replicas are running, because a request has waited for `stalledRequestMs`. Returns true
    * if the group may soon continue without one of them. Only durable channels do that before a node is declared dead.
    */
   probeReplicas?(channel: string): boolean;

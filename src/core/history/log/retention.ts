@@ -1,6 +1,7 @@
 /** The retention rule that in-memory and durable streams share. */
 
 import type { Tuning } from '../../mesh-options.js';
+import { recentMsOf } from '../../timeouts.js';
 import type { Stream } from './stream.js';
 
 /**
@@ -11,12 +12,12 @@ export function canTrimOldest(
   { log, maxEntries, ttlMs }: Stream,
   committed: number,
   now: number,
-  { historyRecent, publishTimeoutMs }: Pick<Tuning, 'historyRecent' | 'publishTimeoutMs'>,
+  tuning: Pick<Tuning, 'historyRecent' | 'publishTimeoutMs'>,
   keepRecent: boolean,
 ): boolean {
   if (log.length === 0 || log.first! > committed) return false;
   if (log.firstAt <= now - ttlMs) return true;
   const newer = committed - log.first!;
   if (newer < maxEntries) return false;
-  return !(keepRecent && newer < historyRecent && log.firstAt > now - 2 * publishTimeoutMs);
+  return !(keepRecent && newer < tuning.historyRecent && log.firstAt > now - recentMsOf(tuning));
 }

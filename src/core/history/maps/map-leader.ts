@@ -15,9 +15,6 @@ import type { MapHost } from './ports.js';
 import type { StateRequest, StateResponse } from './state-request.js';
 import { Upkeep } from './upkeep.js';
 
-/** A writer retries for at most this many times `publishTimeoutMs` (client/producer.ts). */
-const RETRY_FACTOR = 4;
-
 export class MapLeader implements MapWriter {
   readonly log: MapLog;
   readonly upkeep: Upkeep;
@@ -86,9 +83,9 @@ export class MapLeader implements MapWriter {
 
   /** Rule M5: the purged entries are older than the first snapshot. */
   mayHavePurgedRetry({ stream }: LedLog): boolean {
-    const { clock, tuning } = this.context;
+    const { clock, timeouts } = this.context;
     const first = this.indexes.find(stream)?.snapshots[0];
-    const retriedSince = clock.now() - RETRY_FACTOR * tuning.publishTimeoutMs;
+    const retriedSince = clock.now() - timeouts.retryWindowMs;
     return first !== undefined && stream.firstOffset > 1 && first.at >= retriedSince;
   }
 

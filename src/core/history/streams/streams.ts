@@ -7,6 +7,7 @@ import type { CoreContext } from '../../context.js';
 import { STREAMS } from '../../features.js';
 import { resumableChannelOf } from '../../internal-names.js';
 import { ofFeature } from '../../peers/request.js';
+import { STREAM_WRITE_MS } from '../../timeouts.js';
 import type { LogService, Registration } from '../durable/service/log-service.js';
 import { REQUEST_CODEC, RESULT_CODEC } from './codec.js';
 import { NO_DATA } from './lifetime.js';
@@ -14,8 +15,6 @@ import type { Failure, Page, Read, StreamRequest, StreamResult, Write, Written }
 import { StreamLeader } from './stream-leader.js';
 import type { StreamTotals } from './sweeper.js';
 
-/** Writers often do not retry, so a write outlasts the detection of a failed leader. Readers do retry. */
-const WRITE_TIMEOUT_MS = 20_000;
 const READ_TIMEOUT_MS = 10_000;
 
 export class Streams {
@@ -53,7 +52,7 @@ export class Streams {
     const channel = resumableChannelOf(name);
     this.registration.client.send({
       channel,
-      timeoutMs: action.op === 'read' ? READ_TIMEOUT_MS : WRITE_TIMEOUT_MS,
+      timeoutMs: action.op === 'read' ? READ_TIMEOUT_MS : STREAM_WRITE_MS,
       isLargeRead: action.op === 'read',
       requestFor: () => request,
       failure: (why) => ({

@@ -8,6 +8,7 @@ import type { Attachment, DeletionMarks } from '../../../frames/durable.js';
 import type { StoredEntry } from '../../../frames/history.js';
 import { targetsOf } from '../../../message/erasure.js';
 import type { Clock } from '../../../ports.js';
+import { RETRY_MEMORY_MS } from '../../../timeouts.js';
 import type { DedupKey } from '../../log/entry-log.js';
 import { type LogIndex, type RemovalCause, type RetentionRule, Stream } from '../../log/stream.js';
 import { isSameMarks, marksOf, NO_MARKS } from '../model/deletions.js';
@@ -34,9 +35,6 @@ export interface ReplicaDeps {
   readonly retention: RetentionClock;
   readonly changes: Pick<ChangeTracker, 'changed'>;
 }
-
-/** A publisher retries for at most a few seconds, so its last sequence number is needed only for this long. */
-const PUBLISHER_MS = 60_000;
 
 /** The changes of one batch. */
 class PendingChange {
@@ -124,7 +122,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
   savedTouchedAt = 0;
   /** True if the replica was used since the cache last considered it for eviction. */
   isUsed = true;
-  /** The publishers that have not published after `offset` are forgotten `PUBLISHER_MS` after `time`. */
+  /** The publishers that have not published after `offset` are forgotten `RETRY_MEMORY_MS` after `time`. */
   private markOffset = 0;
   private markTime = 0;
 
@@ -313,7 +311,7 @@ export class ChannelReplica extends Stream<DurableLog> implements ChangedChannel
 
   private notePublisher({ key, by, seq }: StoredEntry, offset: number, time: number): void {
     const { log } = this;
-    const keepMs = this.deps.retention.measureRetryWindow(PUBLISHER_MS);
+    const keepMs = this.deps.retention.measureRetryWindow(RETRY_MEMORY_MS);
     if (time - this.markTime > keepMs) {
       const upTo = time - this.lastTime > keepMs ? this.lastOffset : this.markOffset;
       log.publishers = log.publishers.filter((publisher) => publisher.offset > upTo);

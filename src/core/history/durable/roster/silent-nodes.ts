@@ -8,21 +8,20 @@ import type { CoreContext } from '../../../context.js';
 import type { Cancel } from '../../../ports.js';
 import type { HistoryHost } from '../../ports.js';
 
-/** A suspect that is merely busy has this long to refute the suspicion. */
-const REFUTATION_MS = 750;
-
 export class SilentNodes {
   readonly nodeIds = new Set<string>();
   private readonly timers = new Map<string, Cancel>();
 
   constructor(
-    private readonly context: Pick<CoreContext, 'clock'>,
+    private readonly context: Pick<CoreContext, 'clock' | 'timeouts'>,
     private readonly host: Pick<HistoryHost, 'membership' | 'peers'>,
     private readonly changed: () => void,
   ) {}
 
   /** Called when membership records have changed. */
   update(): void {
+    const { refutationMs } = this.context.timeouts;
+    if (refutationMs === Number.POSITIVE_INFINITY) return;
     const { membership, peers } = this.host;
     const { size } = this.nodeIds;
     for (const nodeId of this.timers.keys()) if (membership.stateOf(nodeId) !== 'suspect') this.clear(nodeId);
@@ -30,7 +29,7 @@ export class SilentNodes {
       if (membership.stateOf(nodeId) === 'suspect' && !this.timers.has(nodeId))
         this.timers.set(
           nodeId,
-          this.context.clock.after(REFUTATION_MS, () => this.add(nodeId)),
+          this.context.clock.after(refutationMs, () => this.add(nodeId)),
         );
     if (this.nodeIds.size < size) this.changed();
   }

@@ -1,10 +1,9 @@
 /** Finds the entry that an earlier attempt of a write has stored, possibly under another leader. */
 
+import { RETRY_MEMORY_MS } from '../../../timeouts.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
 import type { Term } from '../term.js';
 
-/** A write is retried for less than this time, so older entries need not be searched. */
-const SEARCH_MS = 60_000;
 const STEP_ENTRIES = 256;
 const PAGE_BYTES = 262_144;
 
@@ -31,7 +30,7 @@ export function findEarlierAttempt(
     reader.read(replica, { from, to }, PAGE_BYTES, (page) => {
       if (page === null || page.length === 0) return done('unreadable');
       const at = page.findIndex((entry) => entry.by === by && entry.seq === id);
-      const isLast = isOldEnough || page[0].ageMs > retention.measureRetryWindow(SEARCH_MS);
+      const isLast = isOldEnough || page[0].ageMs > retention.measureRetryWindow(RETRY_MEMORY_MS);
       if (at >= 0) done(from + at);
       else if (from + page.length <= to) search(first, from + page.length, to, isLast);
       else if (isLast) done('none');
