@@ -66,9 +66,10 @@ export interface MapFailure {
    */
   readonly reason: 'not_a_map' | 'invalid' | 'forbidden' | 'limit' | 'unavailable';
   readonly problem: string;
-  /** Set if a write may have taken effect, or may later. Any other failed write was refused. */
-  readonly isUnknown?: true;
 }
+
+/** As with a publish, a `refused` write has had no effect, and an `unknown` one may have taken effect or may later. */
+export type MapWriteFailure = (MapFailure & { readonly kind: 'refused' }) | (MapFailure & { readonly kind: 'unknown' });
 
 export type MapWriteOutcome =
   | {
@@ -77,7 +78,7 @@ export type MapWriteOutcome =
       readonly position: Position;
       readonly suppressed: MapSuppression | null;
     }
-  | MapFailure;
+  | MapWriteFailure;
 
 /** The current value of one key. */
 export interface MapEntry {

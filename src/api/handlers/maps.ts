@@ -26,7 +26,7 @@ export function mapHandlers(backplane: Pick<Backplane, 'maps'>): Handlers<keyof 
     ): Handler<Params, ResultOf<'map.set'>> =>
     (params, done, fail) =>
       backplane.maps.write(params.channel, writeOf(params), (outcome) => {
-        if (!outcome.ok) return fail(outcome.isUnknown ? mapError(outcome) : notExecuted(mapError(outcome)));
+        if (!outcome.ok) return fail(outcome.kind === 'refused' ? notExecuted(mapError(outcome)) : mapError(outcome));
         const duplicate = outcome.suppressed === 'duplicate';
         const reason = duplicate ? null : outcome.suppressed;
         const position = formatPosition(outcome.position);

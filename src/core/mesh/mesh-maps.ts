@@ -31,6 +31,7 @@ const MAX_USER_LENGTH = 255;
 const MAX_VERSION = 2n ** 64n - 1n;
 
 const failure = (reason: MapFailure['reason'], problem: string): MapFailure => ({ ok: false, reason, problem });
+const refused = (cause: MapFailure): MapWriteOutcome => ({ ...cause, kind: 'refused' });
 const NOT_READY = failure('unavailable', READ_ERRORS.not_ready);
 
 export class MeshMaps {
@@ -78,12 +79,12 @@ export class MeshMaps {
     const problem = validateWrite(write);
     const refusal =
       problem === null ? (this.refusal(channel) ?? this.conditionRefusal(write)) : failure('invalid', problem);
-    if (refusal !== null) return done(refusal);
+    if (refusal !== null) return done(refused(refusal));
     // A value that can never fit might not fit in a frame to the leader either.
     if (write.op !== 'set' || write.data.length <= this.ruleOf(channel)!.maxBytes)
       return this.send(channel, write, done, writer);
     this.parts.ports.meter.count('map_writes_total', 1, 'limit');
-    done(this.limitFailure(channel, 'map_too_large'));
+    done(refused(this.limitFailure(channel, 'map_too_large')));
   }
 
   /** Writes for a client if it is subscribed and the rule's `clients` allows it. `user` is empty for an anonymous client. */
@@ -95,9 +96,9 @@ export class MeshMaps {
     done: Written,
   ): void {
     const rule = this.ruleOf(channel);
-    if (rule === null) return done(notAMap(channel));
+    if (rule === null) return done(refused(notAMap(channel)));
     const denial = this.clientDenial(subscriber, user, channel, rule, write.op);
-    if (denial !== null) return done(failure('forbidden', denial));
+    if (denial !== null) return done(refused(failure('forbidden', denial)));
     const key = rule.clientKey === undefined ? write.key : rule.clientKey === 'user' ? user : subscriber.id;
     const isLimited = write.op === 'set' && this.parts.peers.lacking(MAP_WRITE_OPTIONS).length === 0;
     const writer = user === '' ? subscriber.id : `user ${user.slice(0, MAX_USER_LENGTH)}`;
@@ -172,21 +173,20 @@ export class MeshMaps {
       case 'accepted':
       case 'duplicate':
         if (result.position === undefined)
-          return { ...failure('unavailable', `the write to ${channel} was not confirmed`), isUnknown: true };
+          return { ...failure('unavailable', `the write to ${channel} was not confirmed`), kind: 'unknown' };
         return { ok: true, position: result.position, suppressed: result.kind === 'duplicate' ? 'duplicate' : null };
       case 'refused':
+      case 'unknown':
         return this.unstoredOutcome(channel, result);
-      case 'unknown': {
-        const outcome = this.unstoredOutcome(channel, result);
-        return outcome.ok ? outcome : { ...outcome, isUnknown: true };
-      }
     }
   }
 
-  private unstoredOutcome(channel: string, { map, problem }: WriteFailure): MapWriteOutcome {
-    if (map === undefined) return failure('unavailable', problem);
+  private unstoredOutcome(channel: string, { kind, map, problem }: WriteFailure): MapWriteOutcome {
+    if (map === undefined) return { ...failure('unavailable', problem), kind };
     const { verdict, position } = map;
-    return isMapLimit(verdict) ? this.limitFailure(channel, verdict) : { ok: true, position, suppressed: verdict };
+    return isMapLimit(verdict)
+      ? { ...this.limitFailure(channel, verdict), kind }
+      : { ok: true, position, suppressed: verdict };
   }
 
   private limitFailure(channel: string, limit: MapLimit): MapFailure {

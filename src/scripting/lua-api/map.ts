@@ -83,7 +83,7 @@ function writing(
         resume((L) => pushOutcome(stack, L, outcome));
       };
       const denial = client && access.mapWriteDenial(channel, client);
-      if (denial) done({ ok: false, reason: 'forbidden', problem: denial });
+      if (denial) done({ ok: false, kind: 'refused', reason: 'forbidden', problem: denial });
       else if (client === undefined || write.op === 'clear') maps.write(channel, write, done);
       else maps.writeAsClient(client, client.user, channel, withScopedKey(write, client, maps.ruleOf(channel)), done);
     });
@@ -133,8 +133,7 @@ const pushFailure = (stack: Stack, L: number, { reason, problem }: MapFailure): 
   stack.pushFailure(L, problem) + pushFailureCode(stack, L, reason);
 
 export function pushOutcome(stack: Stack, L: number, outcome: MapWriteOutcome): number {
-  if (!outcome.ok)
-    return pushFailure(stack, L, outcome) + stack.pushTextOrNil(L, outcome.isUnknown ? 'unknown' : 'refused');
+  if (!outcome.ok) return pushFailure(stack, L, outcome) + stack.pushTextOrNil(L, outcome.kind);
   return pushWriteResult(stack, L, outcome.position, outcome.suppressed);
 }
 
