@@ -9,7 +9,7 @@ import { invariant } from '../errors.js';
 export const KEY_RESERVATION_MS = 10_000;
 /** A durable channel recognizes the retry of a write for this long. */
 export const RETRY_MEMORY_MS = 60_000;
-/** A write to a resumable stream is retried for this long. */
+/** A write to a resumable stream outlasts the detection of a failed leader, because writers often do not retry. */
 export const STREAM_WRITE_MS = 20_000;
 export const DEFAULT_PUBLISH_MS = 2000;
 

@@ -184,6 +184,17 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     this.reader.read({ ...request, what: 'remove' }, (response) => done(response?.lastOffset ?? null));
   }
 
+  /**
+   * Checks whether the channel's replicas are running, because a request is waiting for them. Returns true if one seems to
+   * have stopped, so that the channel may soon continue without it.
+   */
+  probeReplicas(channel: string): boolean {
+    const { isDurable } = this.groupFor(channel);
+    const replicas = isDurable ? this.durable.awaitedReplicasOf(channel) : this.memory.replicasOf(channel);
+    const others = replicas.filter((nodeId) => nodeId !== this.context.selfId);
+    return others.filter((nodeId) => this.host.membership.probeNow(nodeId)).length > 0;
+  }
+
   // ── called by the groups ──
 
   leadershipBegan(stream: AnyStream, isDurable: boolean): void {

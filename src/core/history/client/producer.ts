@@ -340,8 +340,7 @@ export class Producer {
     for (let i = 0; i < MAX_PROBED; i++) {
       const item = this.pending.at(i);
       if (item === undefined || now - item.startedAt < this.context.timeouts.stalledRequestMs) return;
-      const { channel, rule } = item.queue;
-      if (!item.isFinished && this.history.groupFor(channel, rule).probeReplicas?.(channel)) this.viewProgressed();
+      if (!item.isFinished && this.history.probeReplicas(item.queue.channel)) this.viewProgressed();
     }
   }
 

@@ -211,7 +211,7 @@ export class Reader {
     let left = MAX_PROBED;
     for (const { request, deadline } of this.pendingReads) {
       if (deadline > stalledDeadline || left-- === 0) return;
-      this.history.groupFor(request.channel).probeReplicas?.(request.channel);
+      this.history.probeReplicas(request.channel);
     }
   }
 

@@ -167,11 +167,10 @@ export class DurableGroup implements ReplicationGroup {
     );
   }
 
-  probeReplicas(channel: string): boolean {
+  /** Like `replicasOf`, but also between terms. It is empty while an older release cannot continue without a silent member. */
+  awaitedReplicasOf(channel: string): readonly string[] {
     const { view, lastPlacement } = this.cluster;
-    if (!view.allowsAway || lastPlacement === null) return false;
-    const others = lastPlacement.replicasOf(channel).filter((nodeId) => nodeId !== this.context.selfId);
-    return others.filter((nodeId) => this.owner.host.membership.probeNow(nodeId)).length > 0;
+    return view.allowsAway && lastPlacement !== null ? lastPlacement.replicasOf(channel) : [];
   }
 
   isLeftOut(nodeId: string): boolean {

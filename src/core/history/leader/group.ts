@@ -29,11 +29,6 @@ export interface ReplicationGroup {
   replicasOf(channel: string): readonly string[];
   /** Returns why a publish with these headers cannot succeed soon, or null. */
   refusal(channel: string, headers?: string): PublishRefusal | null;
-  /**
-   * Checks whether the channel's replicas are running, because a request has waited for `stalledRequestMs`. Returns true
-   * if the group may soon continue without one of them. Only durable channels do that before a node is declared dead.
-   */
-  probeReplicas?(channel: string): boolean;
   /** Returns true if the group continues without a member that has stopped responding. */
   isLeftOut?(nodeId: string): boolean;
   /** Handles a publish from `peer`, or from this node if it is null. Refuses it unless this node leads the channel. */

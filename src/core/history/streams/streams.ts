@@ -15,6 +15,7 @@ import type { Failure, Page, Read, StreamRequest, StreamResult, Write, Written }
 import { StreamLeader } from './stream-leader.js';
 import type { StreamTotals } from './sweeper.js';
 
+/** Readers retry, so their timeout is shorter than that of writers. */
 const READ_TIMEOUT_MS = 10_000;
 
 export class Streams {

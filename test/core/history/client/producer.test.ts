@@ -24,6 +24,7 @@ function setup(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueB
       tuning: limits,
     }),
     stub({
+      probeReplicas: () => false,
       groupFor: () => stub({ isDurable: false, replicasOf: () => ['there'], refusal: () => null }),
       host: { peers: { find: () => leader.peer as unknown as Peer } },
     }),

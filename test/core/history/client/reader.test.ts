@@ -42,6 +42,7 @@ function setup() {
     testContext({ clock, tuning: { subscribeTimeoutMs: 1000 } }),
     stub({
       serveRead: readHandler.read,
+      probeReplicas: () => false,
       groupFor: () => stub({ replicasOf: () => (at.leader === undefined ? [] : [at.leader]) }),
       host: { peers: { find: (nodeId) => peers.get(nodeId) as unknown as Peer } },
     }),
