@@ -17,7 +17,9 @@ const DEADLINES = ['requestMs', 'countsMs', 'silentCountsMs', 'appendMs', 'failo
  */
 export function extendDeadlines(others = {}): () => void {
   const usual = timeoutsOf(DEFAULTS, PROFILES.lan);
-  DEFAULTS.timeouts = { ...Object.fromEntries(DEADLINES.map((name) => [name, usual[name] + EXTENSION_MS])), ...others };
+  const extended = Object.fromEntries(DEADLINES.map((name) => [name, usual[name] + EXTENSION_MS]));
+  // No silence is short enough for an early exclusion.
+  DEFAULTS.timeouts = { ...extended, maxSilenceMs: 0, ...others };
   return () => void delete DEFAULTS.timeouts;
 }
 

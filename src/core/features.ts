@@ -18,6 +18,7 @@ export const DURABLE_AWAY = 'durable-away';
 export const DURABLE_DISPLACE = 'durable-displace';
 export const DURABLE_INCREMENTAL = 'durable-incremental';
 export const DURABLE_LATENCY = 'durable-latency';
+export const DURABLE_SILENCE = 'durable-silence';
 export const ERASE = 'erase';
 export const EARLY_SUBSCRIBE = 'early-subscribe';
 export const EXCLUDE = 'exclude';
@@ -63,6 +64,7 @@ export const FEATURES: readonly string[] = [
   DURABLE_DISPLACE, // An uncommitted append can remove the entry that it displaces, and a takeover that loses it keeps the entry.
   DURABLE_INCREMENTAL, // Durable channels are taken over on demand and copied in pages, and members may lack a data directory.
   DURABLE_LATENCY, // The request with which the nodes with disks compare their sync and response times.
+  DURABLE_SILENCE, // The requests with which the members agree that a replica is silent, before a probe has failed.
   ERASE, // An entry can erase earlier ones, and the outcome of an `Append` can be `unknown_position`.
   EARLY_SUBSCRIBE, // The requests that let a node confirm a durable subscribe without a silent member.
   EXCLUDE, // The headers of a message can name a connection that must not receive it.

@@ -196,6 +196,10 @@ export const METRICS = {
   },
   storage_full: { type: 'gauge', help: 'Whether the disk of this node is nearly full (1) or not (0).' },
   storage_slow: { type: 'gauge', help: 'Whether this node is a slow replica of durable channels (1) or not (0).' },
+  storage_exclusions_total: {
+    type: 'counter',
+    help: 'Times that this node left a member out of durable channels because no node could hear it.',
+  },
   storage_damaged: { type: 'gauge', help: 'Whether this node found a damaged store at startup (1) or not (0).' },
   storage_sync_seconds: {
     type: 'histogram',

@@ -65,6 +65,16 @@ export interface Timeouts {
   readonly silentPeerMs: number;
   /** A suspect has this long to refute the suspicion before it is left out of the roster. With Infinity, none is left out. */
   readonly refutationMs: number;
+
+  /** A request that has waited this long makes its node ping the replicas that have been silent for as long. */
+  readonly slowRequestMs: number;
+  /** The range of the time for which no node must hear a replica before it is left out early. */
+  readonly minSilenceMs: number;
+  readonly maxSilenceMs: number;
+  /** A probe takes this long to cause a suspicion. An early suspicion lasts that much longer, so it hastens no death. */
+  readonly headStartMs: number;
+  /** After an early exclusion, the comparison of all channels and the checks of subscriptions wait this long. */
+  readonly briefExclusionMs: number;
 }
 
 /** Entries and delivery counts are kept at least this long, for the publishes that are still waiting for a result. */
@@ -79,6 +89,8 @@ export function subscribeTimeoutOf({ probeIntervalMs, suspicionMultiplier, suspi
 /** Throws an `InvariantError` if the basic timeouts contradict each other. */
 export function timeoutsOf({ publishTimeoutMs, requestTimeoutMs }: RequestTimings, probes: ProbeTimings): Timeouts {
   const retryWindowMs = 4 * publishTimeoutMs;
+  const stalledRequestMs = 300;
+  const minSilenceMs = Math.max(100, probes.probeTimeoutMs / 5);
   const timeouts: Timeouts = {
     requestMs: requestTimeoutMs,
     countsMs: publishTimeoutMs,
@@ -86,9 +98,14 @@ export function timeoutsOf({ publishTimeoutMs, requestTimeoutMs }: RequestTiming
     appendMs: publishTimeoutMs,
     failoverAppendMs: retryWindowMs,
     retryWindowMs,
-    stalledRequestMs: 300,
+    stalledRequestMs,
     silentPeerMs: 1000,
     refutationMs: 750,
+    slowRequestMs: 0.4 * minSilenceMs,
+    minSilenceMs,
+    maxSilenceMs: Math.min(1000, requestTimeoutMs / 2),
+    headStartMs: stalledRequestMs + probes.probeIntervalMs,
+    briefExclusionMs: 2000,
   };
   assertOrder(timeouts, probes);
   return timeouts;
@@ -96,12 +113,15 @@ export function timeoutsOf({ publishTimeoutMs, requestTimeoutMs }: RequestTiming
 
 function assertOrder(timeouts: Timeouts, { probeTimeoutMs, probeIntervalMs, suspicionMultiplier }: ProbeTimings): void {
   const { countsMs, silentCountsMs, appendMs, retryWindowMs, stalledRequestMs, refutationMs } = timeouts;
+  const { slowRequestMs, maxSilenceMs, headStartMs } = timeouts;
   invariant(probeTimeoutMs < probeIntervalMs, 'a probe leaves time for indirect probes');
   invariant(silentCountsMs < countsMs, 'a publish waits less for a silent peer than for another');
+  invariant(slowRequestMs < stalledRequestMs, 'a request causes pings before it causes probes');
+  invariant(slowRequestMs + maxSilenceMs < headStartMs + refutationMs, 'an early exclusion precedes a regular one');
   invariant(stalledRequestMs < appendMs, 'a publish causes probes before it times out');
   invariant(refutationMs < suspicionMultiplier * probeIntervalMs, 'a suspect is left out before it is declared dead');
   invariant(
-    stalledRequestMs + probeIntervalMs + refutationMs + TAKEOVER_MS < 4 * DEFAULT_PUBLISH_MS,
+    headStartMs + refutationMs + TAKEOVER_MS < 4 * DEFAULT_PUBLISH_MS,
     'a durable publish outlasts the exclusion of a frozen replica',
   );
   invariant(retryWindowMs < KEY_RESERVATION_MS, 'a publish ends before the reservation of its key expires');

@@ -38,7 +38,8 @@ for (const [part, text, slowDown] of FAULTS)
       const stage = start();
       const [slow, other] = [index, (index + 1) % 3].map((i) => stage.cluster.sites[i]);
       slowDown(stage.cluster, slow, 700);
-      load(stage, other, 12);
+      // Links that suddenly become slow look like a pause at first, which causes an early exclusion.
+      load(stage, other, part === 'network' ? 15 : 12);
       t.match(slowWarningsOn(other), [{ reason: 'slow_replica', nodes: [slow.nodeId], text }]);
       t.equal(membersOn(other).length, 3, 'the warning comes first');
       load(stage, other, 16);

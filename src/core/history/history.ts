@@ -188,10 +188,12 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
    * Checks whether the channel's replicas are running, because a request is waiting for them. Returns true if one seems to
    * have stopped, so that the channel may soon continue without it.
    */
-  probeReplicas(channel: string): boolean {
+  probeReplicas(channel: string, waitedMs: number): boolean {
     const { isDurable } = this.groupFor(channel);
     const replicas = isDurable ? this.durable.awaitedReplicasOf(channel) : this.memory.replicasOf(channel);
     const others = replicas.filter((nodeId) => nodeId !== this.context.selfId);
+    for (const nodeId of others) this.durable.silenceCheck.check(nodeId);
+    if (waitedMs < this.context.timeouts.stalledRequestMs) return false;
     return others.filter((nodeId) => this.host.membership.probeNow(nodeId)).length > 0;
   }
 
@@ -231,6 +233,10 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
   retryRequests(): void {
     this.producer.retry();
     this.reader.retry(null);
+  }
+
+  extendPublishTimeouts(): void {
+    this.producer.viewProgressed();
   }
 
   checkSubscribed(isSelected: (channel: string) => boolean): void {

@@ -21,7 +21,7 @@ export interface HistoryHost {
   readonly options: MeshOptions;
   readonly ports: Pick<Ports, 'random' | 'store'>;
   readonly phase: Phase;
-  readonly membership: Pick<Membership, 'self' | 'stateOf' | 'probeNow'>;
+  readonly membership: Pick<Membership, 'self' | 'member' | 'stateOf' | 'probeNow' | 'ping' | 'suspectEarly'>;
   readonly gate: Pick<JoinGate, 'knowsMesh' | 'hasSilentSeeds'>;
   readonly peers: PeerTable;
   readonly rpc: PeerRpc;

@@ -42,6 +42,8 @@ export interface MembershipDeps {
   heardOfEnd(record: MemberRecord): void;
   /** Called when a suspect's port is closed and other members cannot reach it either, before it is declared dead. */
   seemsStopped?(nodeId: string): void;
+  /** Called when a probe has succeeded. */
+  probed?(nodeId: string, roundTripMs: number): void;
   /** Returns true if this node has passed its join gate. */
   isReady(): boolean;
   /**
@@ -104,7 +106,10 @@ export class Membership {
       ...shared,
       isOther: (nodeId) => nodeId !== this.me.nodeId && this.table.has(nodeId),
       updates: (nodeId) => this.updatesFor(nodeId),
-      reached: (nodeId) => this.suspects.reached(nodeId),
+      reached: (nodeId, roundTripMs) => {
+        this.suspects.reached(nodeId);
+        deps.probed?.(nodeId, roundTripMs);
+      },
       unreached: (nodeId) => this.suspect(nodeId),
     });
   }
@@ -256,6 +261,25 @@ export class Membership {
   probeNow(nodeId: string): boolean {
     this.prober.probeNow(nodeId);
     return this.prober.isOverdue(nodeId) || this.stateOf(nodeId) === 'suspect';
+  }
+
+  /** Makes the member send a frame if it is running. */
+  ping(nodeId: string): void {
+    this.prober.ping(nodeId);
+  }
+
+  /**
+   * Applies a suspicion that began `headStartMs` before a probe could fail. Returns false if it is outdated. The suspect is
+   * sent the record, so that all members receive its refutation at the same time and need not wait for gossip.
+   */
+  suspectEarly(suspicion: MemberRecord, headStartMs: number): boolean {
+    const { nodeId } = suspicion;
+    this.merge([suspicion]);
+    const known = this.table.get(nodeId);
+    if (known?.state !== 'suspect' || precedence(suspicion, known) !== 0) return false;
+    this.suspects.extend(nodeId, headStartMs);
+    this.deps.send(nodeId, { kind: 'gossip', updates: [known] });
+    return true;
   }
 
   /** Returns the state of a live member, or undefined. */

@@ -18,13 +18,14 @@ export interface ProberDeps {
   isOther(nodeId: string): boolean;
   /** Returns the updates to piggyback on a frame to the member. */
   updates(nodeId: string): readonly MemberRecord[];
-  reached(nodeId: string): void;
+  reached(nodeId: string, roundTripMs: number): void;
   unreached(nodeId: string): void;
 }
 
 interface Probe {
   readonly target: string;
   readonly seq: number;
+  readonly startedAt: number;
   reached: boolean;
   expectedNacks: number;
   nacks: number;
@@ -247,7 +248,14 @@ export class Prober {
   }
 
   private begin(target: string): Probe {
-    const probe: Probe = { target, seq: ++this.seq, reached: false, expectedNacks: 0, nacks: 0 };
+    const probe: Probe = {
+      target,
+      seq: ++this.seq,
+      startedAt: this.deps.clock.now(),
+      reached: false,
+      expectedNacks: 0,
+      nacks: 0,
+    };
     this.probes.set(probe.seq, probe);
     return probe;
   }
@@ -281,7 +289,8 @@ export class Prober {
     return false;
   }
 
-  private ping(target: string, seq: number): boolean {
+  /** Without the `seq` of a probe, a missing ack has no effect. */
+  ping(target: string, seq = ++this.seq): boolean {
     return this.deps.send(target, { kind: 'ping', seq, updates: this.deps.updates(target) });
   }
 
@@ -314,7 +323,7 @@ export class Prober {
     if (probe === this.current) this.cancelIndirect();
     this.endExtraProbe(probe.target);
     this.health.probeSucceeded();
-    this.deps.reached(probe.target);
+    this.deps.reached(probe.target, this.deps.clock.now() - probe.startedAt);
   }
 
   private nacked(seq: number): void {

@@ -12,6 +12,8 @@ export class Suspicion {
   /** The number of confirmations that reduce the timeout to its minimum. */
   private readonly expectedConfirmations: number;
   private refusedUntil = Number.POSITIVE_INFINITY;
+  /** Extends the normal timeout of a suspicion that began before a probe could fail. */
+  extraMs = 0;
 
   constructor(
     timings: Timings,
@@ -56,7 +58,7 @@ export class Suspicion {
     const progress =
       this.expectedConfirmations === 0 ? 1 : Math.log(confirmations + 1) / Math.log(this.expectedConfirmations + 1);
     const normalDeadline = this.since + Math.max(this.minMs, this.maxMs - (this.maxMs - this.minMs) * progress);
-    return Math.min(normalDeadline, this.refusedUntil);
+    return Math.min(normalDeadline + this.extraMs, this.refusedUntil);
   }
 }
 
@@ -94,6 +96,14 @@ export class SuspicionTimers {
     if (open === undefined || !open.suspicion.confirm(accuser)) return false;
     this.arm(nodeId, open, this.msLeft(open.suspicion));
     return true;
+  }
+
+  /** Extends the timeout by `ms`. Repeated calls do not add up. */
+  extend(nodeId: string, ms: number): void {
+    const open = this.timers.get(nodeId);
+    if (open === undefined) return;
+    open.suspicion.extraMs = ms;
+    this.arm(nodeId, open, this.msLeft(open.suspicion));
   }
 
   /** Shortens the timeout, because the suspect's host refused a connection. */

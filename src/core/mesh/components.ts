@@ -184,6 +184,7 @@ export class MeshComponents implements HistoryHost {
         this.history?.durable.suspicionsChanged();
       },
       seemsStopped: (member) => this.history?.durable.silent.seemsStopped(member),
+      probed: (member, roundTripMs) => this.history?.durable.probed(member, roundTripMs),
       heardOfEnd: (record) => this.lostInstances.ended(record),
       isReady: () => this.gate.open,
       replaced: (by) => this.lifecycle.replaced(by),
@@ -345,6 +346,10 @@ export class MeshComponents implements HistoryHost {
   raisePatternGap(channels: readonly Pattern[]): void {
     // A subscriber's callback must not run while a term is being activated.
     this.ports.clock.defer(() => this.mesh.raisePatternGap(channels));
+  }
+
+  isLeftOut(nodeId: string): boolean {
+    return this.history?.durable.isLeftOut(nodeId) ?? false;
   }
 
   termMissed(acceptedTerm: number): void {

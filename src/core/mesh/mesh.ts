@@ -443,6 +443,7 @@ export class Mesh implements LinkEvents {
   /** Reports the event-loop delay in milliseconds. A slow node takes longer to suspect others (Lifeguard). */
   loopDelay(ms: number): void {
     this.parts.membership.loopDelay(ms);
+    this.parts.history?.durable.cluster.exclusions.recordDelay(ms);
   }
 
   // ── Status ──

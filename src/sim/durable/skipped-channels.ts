@@ -16,9 +16,9 @@ export function watchSkippedChannels(node: SimNode, cluster: DurableCluster, rep
   const storage = storageOf(node);
   if (!storage) return;
   inEachTerm(storage, (term) =>
-    override(term, 'activate', (activate) => () => {
+    override(term, 'activate', (activate) => (postponeMs) => {
       if (term.deps.compared !== undefined) check(term, term.deps.compared, cluster, report);
-      activate();
+      activate(postponeMs);
     }),
   );
 }

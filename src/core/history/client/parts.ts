@@ -16,6 +16,6 @@ export interface ClientParts {
   readonly recoveries: RecoveryCoordinator;
   ruleFor(channel: string): HistoryRule | null;
   groupFor(channel: string, rule?: HistoryRule | null): ReplicationGroup;
-  probeReplicas(channel: string): boolean;
+  probeReplicas(channel: string, waitedMs: number): boolean;
   serveRead(request: ReadRequest, reply: (response: ReadReply) => void): void;
 }

@@ -315,7 +315,7 @@ export class Producer {
 
   /**
    * Extends the timeout for a while, because a publish may have to wait for a leadership transfer, which takes several
-   * round trips and needs every member. Called for each new view and sync barrier.
+   * round trips and needs every member. Called for each new view and sync barrier, and when a member is left out or returns.
    */
   viewProgressed(): void {
     this.viewProgressedAt = this.context.clock.now();
@@ -339,8 +339,9 @@ export class Producer {
   private probeStalled(now: number): void {
     for (let i = 0; i < MAX_PROBED; i++) {
       const item = this.pending.at(i);
-      if (item === undefined || now - item.startedAt < this.context.timeouts.stalledRequestMs) return;
-      if (!item.isFinished && this.history.probeReplicas(item.queue.channel)) this.viewProgressed();
+      if (item === undefined || now - item.startedAt < this.context.timeouts.slowRequestMs) return;
+      if (!item.isFinished && this.history.probeReplicas(item.queue.channel, now - item.startedAt))
+        this.viewProgressed();
     }
   }
 

@@ -207,11 +207,12 @@ export class Reader {
   }
 
   private probeStalled(now: number): void {
-    const stalledDeadline = now + this.context.tuning.subscribeTimeoutMs - this.context.timeouts.stalledRequestMs;
+    const { tuning, timeouts } = this.context;
     let left = MAX_PROBED;
     for (const { request, deadline } of this.pendingReads) {
-      if (deadline > stalledDeadline || left-- === 0) return;
-      this.history.probeReplicas(request.channel);
+      const waitedMs = now - (deadline - tuning.subscribeTimeoutMs);
+      if (waitedMs < timeouts.slowRequestMs || left-- === 0) return;
+      this.history.probeReplicas(request.channel, waitedMs);
     }
   }
 

@@ -17,8 +17,10 @@ import type { AppendCallback } from '../log/leader-state.js';
 import { Handover } from './handover.js';
 import type { RosterObstacle } from './model/status.js';
 import { ClusterState } from './roster/cluster-state.js';
+import { ExclusionPolicy } from './roster/exclusion-policy.js';
 import type { RosterUpdate } from './roster/roster-coordinator.js';
 import { obstacleOf } from './roster/roster-plan.js';
+import { SilenceCheck } from './roster/silence-check.js';
 import { SilentNodes } from './roster/silent-nodes.js';
 import { StorageNode } from './storage-node.js';
 import type { Term } from './term.js';
@@ -35,6 +37,7 @@ export class DurableGroup implements ReplicationGroup {
   private readonly gatewayJoined: PeerRequest<null, null>;
   private readonly handover: Handover;
   readonly silent: SilentNodes;
+  readonly silenceCheck: SilenceCheck;
   private readonly subscribed: PeerRequest<string, boolean>;
 
   constructor(
@@ -42,8 +45,13 @@ export class DurableGroup implements ReplicationGroup {
     private readonly owner: GroupOwner,
   ) {
     const { rpc, peers, ports, channels } = owner.host;
-    this.silent = new SilentNodes(context, owner.host, () => this.viewChanged());
-    this.cluster = new ClusterState(context, owner, this.silent.nodeIds);
+    const exclusions = new ExclusionPolicy(context);
+    this.silent = new SilentNodes(context, owner.host, exclusions, () => {
+      owner.extendPublishTimeouts();
+      this.viewChanged();
+    });
+    this.cluster = new ClusterState(context, owner, this.silent.nodeIds, exclusions);
+    this.silenceCheck = new SilenceCheck(context, owner.host, this.cluster, this.silent);
     this.handover = new Handover(owner);
     this.gatewayUpdate = new PeerRequest(rpc, ofFeature(DURABLE_INCREMENTAL, 'update'), ({ from, update }, respond) => {
       if (from === this.cluster.view.nodeIds[0]) this.followAsGateway(update);
@@ -93,7 +101,7 @@ export class DurableGroup implements ReplicationGroup {
   }
 
   sessionLost({ nodeId }: Peer): void {
-    this.cluster.leaderLost(nodeId);
+    this.cluster.sessionLost(nodeId);
   }
 
   viewChanged(): void {
@@ -105,6 +113,10 @@ export class DurableGroup implements ReplicationGroup {
 
   suspicionsChanged(): void {
     this.silent.update();
+  }
+
+  probed(nodeId: string, roundTripMs: number): void {
+    if (this.cluster.view.nodeIds.includes(nodeId)) this.cluster.exclusions.recordDelay(roundTripMs);
   }
 
   private storageChanged(): void {

@@ -64,7 +64,7 @@ export class LatencyMonitor {
   constructor(
     private readonly context: CoreContext,
     rpc: PeerRpc,
-    private readonly cluster: Pick<ClusterState, 'view' | 'transfer'>,
+    private readonly cluster: Pick<ClusterState, 'view' | 'transfer' | 'exclusions'>,
     private readonly disk: Pick<LocalDisk, 'health' | 'identity'>,
   ) {
     this.request = new PeerRequest(rpc, ofFeature(DURABLE_LATENCY, 'report'), (report, respond) => {
@@ -86,6 +86,7 @@ export class LatencyMonitor {
   /** Records how long all replicas took to sync a write that this node leads. */
   replicated(ms: number): void {
     this.slowestWriteMs = Math.max(this.slowestWriteMs ?? 0, ms);
+    this.cluster.exclusions.recordDelay(ms);
   }
 
   /** Runs about once per second. */

@@ -250,8 +250,8 @@ export class RosterAgent implements RosterParticipant {
     this.activatedTerm = term.number;
     if (ancestry !== null) identity.save({ ancestry: { ...ancestry, activated: ancestry.known.at(-1)! } });
     this.readiness.termActivated(term.definition.log);
-    term.activate();
-    this.cluster.use(term);
+    term.activate(this.cluster.exclusions.postponeMs);
+    this.cluster.use(term, term.deps.compared);
   }
 
   private advance(term: Term, transfer: NodeState['transfer']): void {

@@ -154,10 +154,11 @@ export class Term extends TermScope {
     );
   }
 
-  activate(): void {
+  /** The comparison of the channels without a waiting request starts after `postponeMs`. */
+  activate(postponeMs: number): void {
     this.isActive = true;
     if (this.deps.compared !== undefined) this.expiry.rescan();
-    this.leadership.activate();
+    this.leadership.activate(postponeMs);
   }
 
   /** Yields the channels that this node has changed as their leader, unless all replicas have synced the changes. */

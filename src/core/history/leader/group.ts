@@ -72,6 +72,8 @@ export interface GroupOwner {
   admits(channel: string, headers: string): boolean;
   /** Resends the pending publishes and reads whose leader has changed. */
   retryRequests(): void;
+  /** Gives publishes the time for a change of leaders. */
+  extendPublishTimeouts(): void;
   /** Makes the local subscribers of the selected durable channels check for messages that they have missed. */
   checkSubscribed(isSelected: (channel: string) => boolean): void;
   /** Makes the channel's leader take it over, and calls `done` once it serves reads. A timeout does not call `done`. */

@@ -5,6 +5,7 @@ import type { GroupOwner } from '../../leader/group.js';
 import { Placement } from '../model/placement.js';
 import { type Disk, nodeIdsOf, storingMembers } from '../model/roster.js';
 import type { RosterObstacle } from '../model/status.js';
+import type { ExclusionPolicy } from './exclusion-policy.js';
 import { durablePatternsOf, mayHaveLostLeader } from './lost-leaders.js';
 import type { RosterUpdate } from './roster-coordinator.js';
 import { type StorageView, storageViewOf } from './storage-view.js';
@@ -27,6 +28,8 @@ export class ClusterState {
   progress = 0;
   /** True if leaders may have published without knowing of this node's subscribers. */
   private mayHaveMissed = false;
+  /** The leaders that were left out and may return soon, with their last placements. Their channels are not checked yet. */
+  private readonly unchecked = new Map<string, Placement>();
   /** The last reason to wait that was logged, or an empty string. */
   private logged = '';
   private readonly startedAt: number;
@@ -35,6 +38,7 @@ export class ClusterState {
     private readonly context: CoreContext,
     private readonly owner: GroupOwner,
     private readonly silent: ReadonlySet<string>,
+    readonly exclusions: ExclusionPolicy,
   ) {
     this.view = storageViewOf(owner.host, silent);
     this.startedAt = context.clock.now();
@@ -47,8 +51,8 @@ export class ClusterState {
     return this.view.digest !== before.digest;
   }
 
-  /** Sends publishes and reads to the leaders of this placement. */
-  use(placement: Placement): void {
+  /** Sends publishes and reads to the leaders of this placement. `changed` is the term's list for rule D16, if it has one. */
+  use(placement: Placement, changed?: readonly string[]): void {
     const before = this.lastPlacement;
     this.placement = placement;
     this.lastPlacement = placement;
@@ -56,10 +60,23 @@ export class ClusterState {
     this.owner.policies.setRosterSets(placement.durableRuleSets);
     this.owner.host.termBegan();
     this.owner.retryRequests();
-    if (placement.number > (before?.number ?? 0) + 1) this.wasCutOff();
+    this.exclusions.termBegan();
+    const hasMissedTerm = placement.number > (before?.number ?? 0) + 1;
+    if (changed === undefined || before === null) {
+      if (hasMissedTerm) this.wasCutOff();
+    } else if (hasMissedTerm || this.unchecked.size > 0) this.checkChanged(placement, new Set(changed));
     if (before === null) return;
     this.checkLeftOut(before, placement);
     if (mayHaveLostLeader(before, placement)) this.owner.host.raisePatternGap(durablePatternsOf(before));
+  }
+
+  /**
+   * Rule D14: the messages of any other channel were committed by a leader that takes part again. That leader still delivers
+   * them unless its session was replaced, which causes a check of its own.
+   */
+  private checkChanged(placement: Placement, changed: ReadonlySet<string>): void {
+    for (const { nodeId } of placement.definition.participants) this.unchecked.delete(nodeId);
+    this.owner.checkSubscribed((channel) => changed.has(channel));
   }
 
   /**
@@ -70,12 +87,28 @@ export class ClusterState {
     const remaining = nodeIdsOf(placement.definition.participants);
     for (const { nodeId } of before.definition.participants) {
       const isConnected = nodeId === this.context.selfId || this.owner.host.peers.find(nodeId)?.session;
-      if (isConnected && !remaining.includes(nodeId)) this.leaderLost(nodeId, before);
+      if (!isConnected || remaining.includes(nodeId)) continue;
+      const { postponeMs } = this.exclusions;
+      if (postponeMs > 0 && !this.unchecked.has(nodeId)) {
+        this.unchecked.set(nodeId, before);
+        this.context.clock.after(postponeMs, () => this.checkPostponed(nodeId));
+      } else this.leaderLost(nodeId, before);
     }
   }
 
+  private checkPostponed(nodeId: string): void {
+    const placement = this.unchecked.get(nodeId) ?? null;
+    this.unchecked.delete(nodeId);
+    this.leaderLost(nodeId, placement);
+  }
+
+  sessionLost(nodeId: string): void {
+    this.checkPostponed(nodeId);
+    this.leaderLost(nodeId, this.lastPlacement);
+  }
+
   /** A leader that has crashed may have committed messages that it did not deliver. */
-  leaderLost(nodeId: string, placement = this.lastPlacement): void {
+  private leaderLost(nodeId: string, placement: Placement | null): void {
     if (placement?.definition.participants.some((disk) => disk.nodeId === nodeId))
       this.owner.checkSubscribed((channel) => placement.mayHaveLed(nodeId, channel));
   }

@@ -77,6 +77,8 @@ export interface RosterParticipant {
 const RETRY_MS = 100;
 const UNSETTLED_MS = 1000;
 const SETTLED_MS = 5000;
+/** A step usually fails because a node learns of a change a moment later, so retries start at this interval and double. */
+const FIRST_RETRY_MS = 2;
 /** Nodes are reported as unreachable when polls have failed for this long. */
 const UNREACHABLE_MS = 5000;
 
@@ -101,6 +103,7 @@ export class RosterCoordinator {
   private polling: Poll | null = null;
   private isPollRequested = false;
   private cancelTimer = (): void => {};
+  private retryMs = FIRST_RETRY_MS;
   private failingSince: number | null = null;
   /** The last term that this node proposed. */
   private proposed: TermDefinition | null = null;
@@ -161,6 +164,11 @@ export class RosterCoordinator {
     this.cancelTimer = this.context.clock.after(this.isPollRequested ? 0 : ms, () => this.poll());
   }
 
+  private pollAgain(): void {
+    this.pollAfter(this.retryMs);
+    this.retryMs = Math.min(RETRY_MS, 2 * this.retryMs);
+  }
+
   private poll(): void {
     const { view } = this.self;
     const { nodeIds } = view;
@@ -186,7 +194,7 @@ export class RosterCoordinator {
   private retry(silent: readonly string[]): void {
     const now = this.context.clock.now();
     this.failingSince ??= now;
-    if (now - this.failingSince < UNREACHABLE_MS) return this.pollAfter(RETRY_MS);
+    if (now - this.failingSince < UNREACHABLE_MS) return this.pollAgain();
     this.conclude({ obstacle: obstacleOf('unreachable', silent) }, UNSETTLED_MS);
   }
 
@@ -246,7 +254,7 @@ export class RosterCoordinator {
       (i): Proposal => ({ ...definition, ancestry, changes, clock, version: states[i].version }),
       (responses) => {
         if (responses.every(Boolean)) this.conclude({ term: lastTerm(log) }, UNSETTLED_MS, definition);
-        else this.pollAfter(RETRY_MS);
+        else this.pollAgain();
       },
     );
   }
@@ -261,6 +269,7 @@ export class RosterCoordinator {
       clock: clockUpdate(states, definition),
       ...fields,
     };
+    this.retryMs = FIRST_RETRY_MS;
     this.pollAfter(nextPollMs);
     for (const nodeId of view.nodeIds) {
       const takesPart = definition?.participants.some((disk) => disk.nodeId === nodeId);

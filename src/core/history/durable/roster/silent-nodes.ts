@@ -7,14 +7,16 @@
 import type { CoreContext } from '../../../context.js';
 import type { Cancel } from '../../../ports.js';
 import type { HistoryHost } from '../../ports.js';
+import type { ExclusionPolicy } from './exclusion-policy.js';
 
 export class SilentNodes {
   readonly nodeIds = new Set<string>();
   private readonly timers = new Map<string, Cancel>();
 
   constructor(
-    private readonly context: Pick<CoreContext, 'clock' | 'timeouts'>,
+    private readonly context: Pick<CoreContext, 'clock' | 'timeouts' | 'meter'>,
     private readonly host: Pick<HistoryHost, 'membership' | 'peers'>,
+    private readonly exclusions: ExclusionPolicy,
     private readonly changed: () => void,
   ) {}
 
@@ -40,6 +42,15 @@ export class SilentNodes {
     if (this.timers.has(nodeId)) this.add(nodeId);
   }
 
+  /** Leaves out a suspect that no node with a disk can hear (silence-check.ts), unless another is left out already. */
+  confirmedSilent(nodeId: string): void {
+    this.update();
+    if (!this.timers.has(nodeId) || this.nodeIds.size > 0) return;
+    this.context.meter.count('storage_exclusions_total');
+    this.exclusions.excluded(nodeId);
+    this.add(nodeId);
+  }
+
   stop(): void {
     for (const nodeId of this.timers.keys()) this.clear(nodeId);
   }
@@ -54,5 +65,6 @@ export class SilentNodes {
     this.timers.get(nodeId)!();
     this.timers.delete(nodeId);
     this.nodeIds.delete(nodeId);
+    this.exclusions.suspicionEnded(nodeId, this.host.membership.stateOf(nodeId) === 'alive');
   }
 }

@@ -124,8 +124,10 @@ export class DurableLeadership implements ChannelLeadership {
     return term === 0 && this.term.isActive && review.isDone(name) && !this.starting.has(name);
   }
 
-  activate(): void {
-    this.reporter.sendPage();
+  activate(postponeMs: number): void {
+    const { term, reporter } = this;
+    if (postponeMs > 0) term.context.clock.after(postponeMs, () => term.hasEnded || reporter.sendPage());
+    else reporter.sendPage();
     this.startRequested();
   }
 
