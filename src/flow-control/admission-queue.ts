@@ -76,7 +76,7 @@ export class AdmissionQueue {
 
   /** True if new work may start now. Otherwise the caller must pass it to `wait`. */
   get isOpen(): boolean {
-    return this.waiters.size === 0 && !this.window.all.isFull;
+    return this.waiters.size === 0 && this.window.isOpen;
   }
   /** True if the connection that began the latest operation must stop reading and call `pause`. */
   get mustPause(): boolean {
@@ -104,11 +104,11 @@ export class AdmissionQueue {
   }
 
   /** Counts an unfinished operation until `end` is called. Operations that bypass the queue count too. */
-  begin(channel?: string): Operation {
+  begin(channel?: string, bytes = 0): Operation {
     this.startTicking();
     this.begun++;
     this.lastChannel = channel;
-    return this.window.begin(channel);
+    return this.window.begin(channel, bytes);
   }
 
   end(operation: Operation): void {

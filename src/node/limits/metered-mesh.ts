@@ -47,7 +47,7 @@ export class MeteredMesh extends Mesh {
   ): PublishRefusal | null {
     if (options?.skipHistory || !this.hasHistory(channel)) return super.publish(channel, data, binary, done, options);
     const { requests } = this.admission;
-    const operation = requests.begin(channel);
+    const operation = requests.begin(channel, data.length);
     const refusal = super.publish(channel, data, binary, counted(requests, channel, done, operation), options);
     if (refusal !== null) requests.discard(operation);
     return refusal;
@@ -80,7 +80,8 @@ class MeteredMaps extends MeshMaps {
   }
 
   override write(...[channel, write, done]: Parameters<MeshMaps['write']>): void {
-    super.write(channel, write, counted(this.requests, channel, done));
+    const operation = this.requests.begin(channel, write.op === 'set' ? write.data.length : 0);
+    super.write(channel, write, counted(this.requests, channel, done, operation));
   }
 }
 
