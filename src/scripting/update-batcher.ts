@@ -5,7 +5,7 @@
  */
 import { setTimeout as delay, setImmediate } from 'node:timers/promises';
 import { formatPosition } from '../core/history/log/position.js';
-import type { MapEntry, MapFailure, MapReadOutcome, MapState, MapWrite, MapWriteOutcome } from '../core/map.js';
+import type { MapEntry, MapReadOutcome, MapState, MapWrite, MapWriteFailure, MapWriteOutcome } from '../core/map.js';
 import type { Position } from '../core/message.js';
 import type { ScriptHost } from './host.js';
 
@@ -24,7 +24,7 @@ type Verdict = 'applied' | 'declined' | 'key_not_found';
 
 export type UpdateOutcome =
   | { readonly kind: Verdict; readonly position: Position }
-  | { readonly kind: 'failed'; readonly failure: MapFailure }
+  | { readonly kind: 'failed'; readonly failure: MapWriteFailure }
   | { readonly kind: 'conflict'; readonly attempts: number };
 
 export interface Update {
@@ -85,7 +85,8 @@ export class UpdateBatcher {
     const eligible = waiting.length;
     const read = await new Promise<MapReadOutcome>((resolve) => this.maps.read(channel, { key }, resolve));
     if (!read.ok) {
-      for (const update of waiting.splice(0, eligible)) update.done({ kind: 'failed', failure: read });
+      for (const update of waiting.splice(0, eligible))
+        update.done({ kind: 'failed', failure: { ...read, kind: 'refused' } });
       return;
     }
     const { value, verdicts } = computeBatch(waiting, waiting[0].isAlone ? 1 : eligible, read.state);
@@ -143,13 +144,13 @@ function retryBatch(waiting: Waiting[], updates: readonly Waiting[]): void {
   waiting.unshift(...updates.filter(({ attempts }) => attempts < MAX_ATTEMPTS));
 }
 
-function failBatch(waiting: Waiting[], verdicts: Batch['verdicts'], failure: MapFailure): void {
-  if (verdicts.size > 1 && failure.reason !== 'unavailable' && !failure.isUnknown) {
+function failBatch(waiting: Waiting[], verdicts: Batch['verdicts'], failure: MapWriteFailure): void {
+  if (verdicts.size > 1 && failure.reason !== 'unavailable' && failure.kind === 'refused') {
     for (const update of verdicts.keys()) update.isAlone = true;
     waiting.unshift(...verdicts.keys());
     return;
   }
   // A write with an unknown outcome may still take effect, so it must not be repeated.
   for (const [update, verdict] of verdicts)
-    update.done({ kind: 'failed', failure: verdict === 'applied' ? failure : { ...failure, isUnknown: undefined } });
+    update.done({ kind: 'failed', failure: verdict === 'applied' ? failure : { ...failure, kind: 'refused' } });
 }

@@ -50,8 +50,8 @@ function batchFunctions({ stack, wait }: ModuleHost, { maps }: ScriptHost): Reco
     enqueue(L) {
       const [channel, key] = [stack.checkText(L, 1), stack.checkText(L, 2)];
       const problem = channelProblem(stack, L) ?? (isText(stack.checkBytes(L, 2)) ? null : KEY_NOT_UTF8);
-      if (problem !== null) return pushOutcome(stack, L, { ok: false, reason: 'invalid', problem });
-      if (batcher === undefined) return pushOutcome(stack, L, notAMap(channel));
+      if (problem !== null) return pushOutcome(stack, L, { ok: false, kind: 'refused', reason: 'invalid', problem });
+      if (batcher === undefined) return pushOutcome(stack, L, { ...notAMap(channel), kind: 'refused' });
       return wait(L, (resume) => batcher.add(channel, key, updateOf(channel, key, resume)));
     },
     /** is_current(turn) */
