@@ -198,7 +198,7 @@ export const METRICS = {
   storage_slow: { type: 'gauge', help: 'Whether this node is a slow replica of durable channels (1) or not (0).' },
   storage_exclusions_total: {
     type: 'counter',
-    help: 'Times that this node left a member out of durable channels because no node could hear it.',
+    help: 'Times that this node left a member out of durable channels because no node could reach it.',
   },
   storage_damaged: { type: 'gauge', help: 'Whether this node found a damaged store at startup (1) or not (0).' },
   storage_sync_seconds: {

@@ -68,7 +68,7 @@ export interface Timeouts {
 
   /** A request that has waited this long makes its node ping the replicas that have been silent for as long. */
   readonly slowRequestMs: number;
-  /** The range of the time for which no node must hear a replica before it is left out early. */
+  /** The range of the time for which a replica must be silent before it is left out early. */
   readonly minSilenceMs: number;
   readonly maxSilenceMs: number;
   /** A probe takes this long to cause a suspicion. An early suspicion lasts that much longer, so it hastens no death. */

@@ -85,7 +85,7 @@ t.test('Early exclusion: a member with an older release leaves the decision to t
 });
 
 for (const [title, nodes, disturb] of [
-  ['another node can hear the replica', 3, ({ cluster }, [a, b]) => cluster.hold(b, a)],
+  ['another node can reach the replica', 3, ({ cluster }, [a, b]) => cluster.hold(b, a)],
   ['two nodes are silent', 5, ({ cluster }, [, b, c]) => [b, c].map((site) => cluster.stall(site, 600))],
   ['a member is away', 5, (stage, [, b, c]) => stage.crash(c).run(15_000).cluster.stall(b, 600)],
   ['only its disk stalls', 3, (_, [, b]) => b.disk.stall(600)],

@@ -5,6 +5,7 @@
 
 import { DURABLE_DISPLACE } from '../../features.js';
 import { isInternalChannel } from '../../internal-names.js';
+import { recentMsOf } from '../../timeouts.js';
 import { ABANDONED_SIZE } from '../log/abandoned-map.js';
 import { MAX_TTL_MS, UNLIMITED_RULE } from '../log/policy.js';
 import { VisitSchedule } from '../log/visit-schedule.js';
@@ -209,7 +210,7 @@ export class Expiry {
     const { clock, tuning } = this.term.context;
     const step = Math.max(1, this.term.deps.store.trimDelayMs / 2);
     const latest = 2 * step - lastAgeMs;
-    return Math.max(2 * tuning.publishTimeoutMs - lastAgeMs, latest - ((clock.now() + latest) % step));
+    return Math.max(recentMsOf(tuning) - lastAgeMs, latest - ((clock.now() + latest) % step));
   }
 
   private visit(replica: ChannelReplica, done: () => void): void {
@@ -260,14 +261,14 @@ export class Expiry {
   /** Returns true if all entries are too old for a retry. */
   private isQuiet(replica: ChannelReplica): boolean {
     const { retention, context } = this.term;
-    return retention.ageOf(replica.lastTime) >= 2 * context.tuning.publishTimeoutMs;
+    return retention.ageOf(replica.lastTime) >= recentMsOf(context.tuning);
   }
 
   /** Removes the entries beyond `size` that no retry can need any more, also if the channel never becomes quiet. */
   private trimExcess(replica: ChannelReplica, state: DurableLeaderState): void {
     const { clock, tuning } = this.term.context;
     const now = clock.now();
-    if (now - state.markedAt < Math.max(2 * tuning.publishTimeoutMs, this.term.deps.store.trimDelayMs / 2)) return;
+    if (now - state.markedAt < Math.max(recentMsOf(tuning), this.term.deps.store.trimDelayMs / 2)) return;
     this.remove(replica, state.markedOffset - replica.maxEntries);
     state.markedOffset = state.committed;
     state.markedAt = now;

@@ -72,7 +72,7 @@ export class ClusterState {
 
   /**
    * Rule D14: the messages of any other channel were committed by a leader that takes part again. That leader still delivers
-   * them unless its session was replaced, which causes a check of its own.
+   * them unless its session was replaced, which causes a separate check.
    */
   private checkChanged(placement: Placement, changed: ReadonlySet<string>): void {
     for (const { nodeId } of placement.definition.participants) this.unchecked.delete(nodeId);

@@ -1,6 +1,6 @@
 /**
  * Shortens the way to a suspicion when a request waits for a silent replica. All other nodes with disks ping that replica.
- * If none hears it, every member suspects it and leaves it out at once. It returns by refuting the suspicion as usual.
+ * If it responds to none, every member suspects it and leaves it out at once. It returns by refuting the suspicion as usual.
  */
 
 import type { CoreContext } from '../../../context.js';

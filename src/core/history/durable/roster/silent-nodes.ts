@@ -42,7 +42,7 @@ export class SilentNodes {
     if (this.timers.has(nodeId)) this.add(nodeId);
   }
 
-  /** Leaves out a suspect that no node with a disk can hear (silence-check.ts), unless another is left out already. */
+  /** Leaves out a suspect that no node with a disk can reach (silence-check.ts), unless another is left out already. */
   confirmedSilent(nodeId: string): void {
     this.update();
     if (!this.timers.has(nodeId) || this.nodeIds.size > 0) return;
