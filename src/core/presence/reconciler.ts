@@ -331,11 +331,14 @@ export class PresenceReconciler {
     return false;
   }
 
-  /** Returns up to `limit` members as a snapshot entry, or null if this node does not lead the stream. */
+  /** Returns up to `limit` members as a snapshot entry, or null if this node does not lead the stream or awaits a node's list. */
   members(channel: string, limit: number): Uint8Array | null {
     const presenceLog = this.logOf(channel);
     if (presenceLog === null) return null;
     if (this.pending.delete(channel)) this.reconcile(presenceLog);
+    // The log that remains after a partition can lack members that were confirmed since the partition healed.
+    for (const [boot, { resyncing, digest }] of this.reports.all())
+      if (resyncing.has(channel) && digest === this.deps.digest() && this.deps.isAlive(boot)) return null;
     const { memberSet } = presenceLog;
     const members: PresenceMember[] = [];
     const max = Math.min(limit, this.limits.presenceListed);

@@ -310,3 +310,15 @@ t.test('PresenceReconciler: the grace period ends without an event if the new co
   t.match(list(), { clients: 1, users: 1 });
   t.strictSame(run(200), []);
 });
+
+t.test('PresenceReconciler: serves no list while it waits for the members of a connected node', async (t) => {
+  const { reconciler, update, sendDigest, list } = setup();
+  sendDigest(1, { c: sumOf([a]) });
+  t.equal(list(), null);
+  update(1, [a], { whole: true });
+  t.match(list(), { clients: 1 });
+  sendDigest(2, { c: sumOf([c]) });
+  t.equal(list(), null);
+  reconciler.sessionLost(2);
+  t.match(list(), { clients: 1 });
+});
