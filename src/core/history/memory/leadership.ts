@@ -394,6 +394,8 @@ export class Leadership {
   clearReports(peer: Peer): void {
     for (const stream of this.streams.awake()) {
       if (!stream.replicaReports?.delete(peer)) continue;
+      // Rule H4: without the report, the takeover would not tell a former replica to drop its log.
+      if (!this.others(stream).includes(peer.nodeId)) this.cancelFetch(stream);
       if (stream.replicaReports.size === 0) stream.replicaReports = null;
       this.streams.release(stream);
     }
@@ -408,12 +410,13 @@ export class Leadership {
 
   /** Cancels the fetches from one peer, or from all peers if `only` is null. Their streams wait again. */
   private cancelFetches(only: Peer | null): void {
-    for (const [stream, { peer }] of this.fetches) {
-      if (only !== null && peer !== only) continue;
-      this.fetches.delete(stream);
-      this.waiting.add(stream);
-      if (stream.isActive) this.waitingActive.add(stream);
-    }
+    for (const [stream, { peer }] of this.fetches) if (only === null || peer === only) this.cancelFetch(stream);
+  }
+
+  private cancelFetch(stream: Stream): void {
+    if (!this.fetches.delete(stream)) return;
+    this.waiting.add(stream);
+    if (stream.isActive) this.waitingActive.add(stream);
   }
 
   /**

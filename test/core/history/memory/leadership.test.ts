@@ -515,3 +515,21 @@ for (const [what, before, after] of [
     t.equal(describe(), 'leads 1 to 5: e-1@1 e-2@4 z-1@6');
   });
 }
+
+t.test("Leadership: repeats a takeover if a former replica's session is lost during the fetch", async (t) => {
+  const { leadership, view, a, b, report, fetchResponse, describe } = setup();
+  view.synced = false;
+  report(a, 6);
+  report(b, 4);
+  view.synced = true;
+  leadership.check();
+  view.synced = false;
+  leadership.sessionLost(b);
+  fetchResponse(a, 6, 1, 6);
+  t.match(describe(), /^waits/);
+  report(b, 4);
+  view.synced = true;
+  leadership.check();
+  fetchResponse(a, 6, 1, 6);
+  t.match(describe(), /^leads 1 to 6/);
+});
