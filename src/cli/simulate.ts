@@ -11,7 +11,7 @@ interface SimulateOptions extends SimOptions {
 }
 
 /** Maximum number of seeds to try for each rule. */
-const RULE_TRIES = 500;
+const RULE_TRIES = 3000;
 
 /** Throws a CommandError with exit code 1 if a seed fails, or 2 for an unknown rule or profile. */
 export function simulate(options: SimulateOptions, print: (text: string) => void): void {

@@ -48,7 +48,7 @@ export class MemoryMaps extends MapWorkload implements OtherLoad {
   }
 }
 
-function hostOf(sim: Simulation): MapHost {
+export function hostOf(sim: Simulation): MapHost {
   const { cluster, oracle, views, losses, time, coverage } = sim;
   return {
     cluster,

@@ -8,7 +8,7 @@ import { DEFAULTS, type HistoryRule } from '../core/mesh-options.js';
 import { presenceStreamOf } from '../core/presence-stream-name.js';
 import { InvariantError } from '../errors.js';
 import { mapRulesOf } from './maps/shape.js';
-import { MemoryMaps } from './memory-maps.js';
+import { hostOf, MemoryMaps } from './memory-maps.js';
 import { convergenceBlocker } from './oracle/convergence.js';
 import { DeliveryChecker } from './oracle/delivery-checker.js';
 import { DeliveryModel, type Violation } from './oracle/delivery-model.js';
@@ -23,6 +23,7 @@ import { ViewHistory } from './oracle/view-history.js';
 import type { SafetyRule } from './safety-rules.js';
 import type { Swarm } from './scenario/swarm.js';
 import { Trace } from './trace.js';
+import { ERASURE_CHANNEL, ERASURE_RULE, ErasureLoad } from './workloads/erasure-load.js';
 import { HistoryLoad } from './workloads/history-load.js';
 import { PresenceLoad } from './workloads/presence-load.js';
 import { Workload } from './workloads/workload.js';
@@ -55,7 +56,7 @@ export interface SimResult {
   /** The number of successful history recoveries. `notRecovered` counts those that were reported as failed. */
   readonly recovered: number;
   readonly notRecovered: number;
-  /** The counts of the operations on maps. */
+  /** The counts of operations that only some runs reach. */
   readonly coverage: ReadonlyMap<string, number>;
 }
 
@@ -82,6 +83,7 @@ export class Simulation {
   readonly presenceChecker: PresenceChecker | null = null;
   /** Null if the scenario has no maps. */
   readonly maps: MemoryMaps | null = null;
+  private readonly erasure: ErasureLoad | null = null;
   readonly coverage = new Map<string, number>();
   private readonly byEndpoint = new Map<unknown, SimNode>();
 
@@ -126,10 +128,23 @@ export class Simulation {
       this.workload.others.push(this.presence);
     }
     if (history !== null) {
-      this.history = new HistoryLoad(history, losses, this.time, this.oracle, this.trace, stream('history'), nodes);
+      this.history = new HistoryLoad(
+        history,
+        losses,
+        this.time,
+        this.oracle,
+        this.trace,
+        stream('history'),
+        hostOf(this),
+      );
       this.historyChecker = new HistoryChecker(cluster, this.history, oracle, views, losses, tuning);
       views.splits.streams.push(...this.history.channels);
       this.workload.others.push(this.history);
+    }
+    if (history?.hasErasure) {
+      this.erasure = new ErasureLoad(hostOf(this));
+      views.splits.streams.push(ERASURE_CHANNEL);
+      this.workload.others.push(this.erasure);
     }
     if (swarm.maps !== undefined) {
       this.maps = new MemoryMaps(swarm.maps, this);
@@ -142,6 +157,7 @@ export class Simulation {
     const { seed, tuning, turns, history, presence, uptimeMs, aliases, olderNodes } = this.swarm;
     const rules: HistoryRule[] = mapRulesOf(this.swarm.maps);
     if (history !== null) rules.push({ channels: ['h*'], size: history.size, ttlMs: history.ttlMs });
+    if (history?.hasErasure) rules.push(ERASURE_RULE);
     if (presence !== null) rules.push({ channels: ['p*'], size: 0, ttlMs: 0, presence: true });
     return {
       seed,
@@ -226,6 +242,7 @@ export class Simulation {
     try {
       this.begin();
       this.history?.begin();
+      this.erasure?.begin();
       this.presence?.begin();
       this.maps?.begin();
       this.nemesis.begin();
@@ -279,6 +296,7 @@ export class Simulation {
     this.nemesis.stop();
     this.workload.stopped = true;
     if (this.history !== null) this.history.stopped = true;
+    if (this.erasure !== null) this.erasure.stopped = true;
     if (this.presence !== null) this.presence.stopped = true;
     // Frames that are still in flight on a slow route would delay later ones.
     if (this.swarm.faults.slow > 0) this.runUntil(this.time.now + SLOWEST_MS);

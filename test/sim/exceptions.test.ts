@@ -12,6 +12,7 @@ import { ReconnectingClient } from '../../src/sim/oracle/history-model.js';
 import { runSeed } from '../../src/sim/run-seeds.js';
 import type { SimNode } from '../../src/sim/world/sim-node.js';
 import { HISTORY, HistoryStage, PRESENCE } from './history-stage.js';
+import { runRecordedSeed } from './recorded-seeds.js';
 
 const VICTIM = 4;
 const EPOCH = 'made-up';
@@ -276,17 +277,20 @@ t.test('Simulator: clusters that started separately are partitioned until they m
   );
 });
 
-t.test('Simulator: a separate cluster may lose its messages only if it exits before it merges', async (t) => {
-  for (const merges of [true, false]) {
-    const stage = new HistoryStage({ nodes: 1, tuning: { profile: 'local' } }).ready();
+t.test('Simulator: a separate cluster may lose a channel only if its last copy exits before the merge', async (t) => {
+  for (const third of ['absent', 'merges the clusters', 'has a copy']) {
+    const history = { ...HISTORY, channels: 2 };
+    const stage = new HistoryStage({ nodes: 1, history, tuning: { profile: 'local' } }).ready();
     const { cluster, oracle, views } = stage.sim;
     const second = cluster.addSite();
     cluster.start(second, []);
-    const moment = stage.run(1000).sim.oracle.moment();
-    if (merges) cluster.start(cluster.addSite(), [stage.site(0), second]);
+    const moment = stage.run(1000).publishTexts(1, 'h0', 'one').sim.oracle.moment();
+    if (third !== 'absent')
+      cluster.start(cluster.addSite(), third === 'has a copy' ? [second] : [stage.site(0), second]);
     stage.run(5000).sim.cluster.crash(second, false);
-    t.equal(views.neverHealed('h', moment, moment), !merges);
-    t.notOk(views.neverHealed('h', oracle.moment(), oracle.moment()), 'later messages have no exception');
+    t.equal(views.neverHealed('h0', moment, moment), third === 'absent', `third node: ${third}`);
+    t.notOk(views.neverHealed('h1', moment, moment), 'other channels have no exception');
+    t.notOk(views.neverHealed('h0', oracle.moment(), oracle.moment()), 'later messages have no exception');
   }
   t.strictSame(runSeed(538324, { maps: true }).violations, []);
 });
@@ -339,7 +343,7 @@ t.test('Simulator: a leader may lack its log only if it has handed the log to a 
   streams.drop(streams.find('h0')!);
   scene.sim.historyChecker!.check();
   t.strictSame(scene.failures(), ['history is retained'], 'the copy of a follower is no exception');
-  t.strictSame(runSeed(1080, { patterns: true, history: true, presence: true, zones: true }).violations, []);
+  t.strictSame(runRecordedSeed(1080, { patterns: true, history: true, presence: true, zones: true }).violations, []);
 });
 
 t.test('Simulator: a discarded copy is a loss only if all of the new replicas have exited', async (t) => {
@@ -446,7 +450,7 @@ t.test('Exceptions: a position from after a partition is rejected only if the lo
     [failures(true, true), failures(true, false), failures(false, true)],
     [[], [RECOVERABLE], [RECOVERABLE]],
   );
-  t.strictSame(runSeed(873, { patterns: true, history: true, presence: true, zones: true }).violations, []);
+  t.strictSame(runRecordedSeed(873, { patterns: true, history: true, presence: true, zones: true }).violations, []);
 });
 
 t.test('Exceptions: a merge ends an unseen epoch only if it began before the partition healed', async (t) => {
@@ -461,7 +465,7 @@ t.test('Exceptions: a merge ends an unseen epoch only if it began before the par
     return scene.failures();
   };
   t.strictSame([failures(true), failures(false)], [[], [RECOVERABLE]]);
-  t.strictSame(runSeed(1603, { patterns: true, history: true, presence: true, zones: true }).violations, []);
+  t.strictSame(runRecordedSeed(1603, { patterns: true, history: true, presence: true, zones: true }).violations, []);
 });
 
 t.test('Exceptions: a replica that a new node replaces causes a partition only if it still has its copy', async (t) => {

@@ -4,6 +4,7 @@ import { flagsOf, runSeed } from '../../src/sim/run-seeds.js';
 import { quietSwarm } from '../../src/sim/scenario/baseline.js';
 import { drawSwarm, type SwarmChoice } from '../../src/sim/scenario/swarm.js';
 import { Simulation } from '../../src/sim/simulation.js';
+import { recorded, runRecordedSeed } from './recorded-seeds.js';
 
 /** Each entry has the scenario options, the number of consecutive seeds to run, and regression seeds. */
 const SEEDS: readonly (readonly [SwarmChoice, number, readonly number[]])[] = [
@@ -22,10 +23,10 @@ for (const [choice, first, regressions] of SEEDS) {
   t.test(`History: no message is lost or duplicated with${flagsOf(choice)}`, async (t) => {
     let recovered = 0;
     for (const seed of [...Array.from({ length: first }, (_, i) => i + 1), ...regressions]) {
-      const outcome = runSeed(seed, choice);
+      const outcome = runRecordedSeed(seed, choice);
       recovered += outcome.recovered;
       for (const { invariant, text } of outcome.violations.slice(0, 1))
-        t.fail(`${invariant}: ${text}; to reproduce: lumesh sim --seed ${seed}${flagsOf(choice)}`);
+        t.fail(`${invariant}: ${text}; to reproduce: lumesh sim --seed ${seed}${flagsOf(recorded(seed, choice))}`);
     }
     t.ok(recovered > 0, 'some clients reconnected and recovered');
   });

@@ -4,6 +4,7 @@ import { flagsOf, runSeed } from '../../src/sim/run-seeds.js';
 import type { Profile } from '../../src/sim/scenario/fault-plan.js';
 import { drawSwarm, type SwarmChoice } from '../../src/sim/scenario/swarm.js';
 import { Simulation } from '../../src/sim/simulation.js';
+import { recorded, runRecordedSeed } from './recorded-seeds.js';
 
 /**
  * Each entry has a profile, the number of consecutive seeds to run, and regression seeds. Seed 1 is skipped because its
@@ -109,7 +110,7 @@ const REGRESSIONS: readonly (readonly [title: string, seed: number, choice?: Swa
 ];
 
 for (const [title, seed, choice = {}] of REGRESSIONS) {
-  t.test(`${title} (seed ${seed}${flagsOf(choice)})`, async (t) => {
-    t.strictSame(runSeed(seed, choice).violations, []);
+  t.test(`${title} (seed ${seed}${flagsOf(recorded(seed, choice))})`, async (t) => {
+    t.strictSame(runRecordedSeed(seed, choice).violations, []);
   });
 }

@@ -42,7 +42,7 @@ export class RuleChecker {
 
   started(node: SimNode): void {
     const storage = node.mesh.components.history?.durable.storage;
-    // A node of another cluster has terms of its own.
+    // A node of another cluster has its own terms.
     if (!storage || !this.stage.cluster.sites.includes(node.site as DurableSite)) return;
     inEachTerm(storage, (term) => {
       const { takeover } = term.leadership;

@@ -3,6 +3,7 @@
  * most of which are aimed at a window of the protocol, so that a seed is cheap and still reaches rare states.
  */
 
+import { NO_TTL_MS } from '../../core/history/log/policy.js';
 import type { Tuning } from '../../core/mesh-options.js';
 import { drawMaps, type MapShape } from '../maps/shape.js';
 import { drawRoles, type RoleShape } from '../scenario/roles.js';
@@ -49,11 +50,12 @@ const OPERATION_PROFILES = ['idle', 'replacements', 'gateways', 'restores', 'for
 const OPERATION_SHARE = 0.25;
 
 /**
- * Two profiles run only if they are selected:
+ * Three profiles run only if they are selected:
  * - `returns`: nodes stop gracefully or are cut off, while most channels are idle.
  * - `slow`: slow and frozen members, gateways, and firewalls that reject one link.
+ * - `churn`: a node stops and starts again every 100 to 500 ms.
  */
-export const DURABLE_PROFILES = [...FAULT_PROFILES, ...OPERATION_PROFILES, 'returns', 'slow'] as const;
+export const DURABLE_PROFILES = [...FAULT_PROFILES, ...OPERATION_PROFILES, 'returns', 'slow', 'churn'] as const;
 export type DurableProfile = (typeof DURABLE_PROFILES)[number];
 
 const PROCESS_FAULTS = ['crash', 'powerLoss', 'stragglers', 'pause', 'restart'] as const;
@@ -94,6 +96,7 @@ const FAULTS_OF: Readonly<Record<Exclude<DurableProfile, 'mixed'>, readonly Faul
   repeats: ['reset', 'reset', 'slowDisk', 'pause', 'crash'],
   returns: ['leave', 'reset', 'partition', 'crash', 'staleDisk', 'slowDisk', 'join', 'wrongRules', 'shutdown'],
   slow: ['slowMember', 'slowMember', 'freeze', 'rejectLink', 'crash', 'leave', 'gateway', 'pause', 'partition'],
+  churn: ['leave', 'crash'],
   foreign: ['foreignNode', 'foreignNode', 'crash', 'powerLoss', 'restart'],
 };
 
@@ -184,6 +187,9 @@ export interface DurableScenario {
   /** The tabs of one device ask for notices of each other's acknowledgements. */
   readonly hasAcks?: boolean;
   readonly hasErasure?: boolean;
+  readonly hasPatterns?: boolean;
+  readonly hasRetries?: boolean;
+  readonly hasBackwardReads?: boolean;
   readonly maps?: MapShape;
   /** Whether each safety rule is checked directly. By default, a run without a rule omits that, to show the consequence. */
   readonly checksRules?: boolean;
@@ -236,6 +242,7 @@ export function drawDurableScenario(seed: number, choice: DurableChoice = {}): D
   const drawn = adaptToProfile(random, { ...base, load, hasConsumers, hasStreams });
   const scenario = {
     ...drawn,
+    ...((choice.profile === undefined || choice.profile === 'churn') && drawVariations(drawn)),
     hasConsumers: choice.consumers ?? drawn.hasConsumers,
     hasStreams: choice.streams ?? drawn.hasStreams,
     hasPresence: choice.presence,
@@ -249,6 +256,21 @@ export function drawDurableScenario(seed: number, choice: DurableChoice = {}): D
     }),
   };
   return scenario.hasConsumers && !scenario.startsOlder ? withJobQueues(random, scenario) : scenario;
+}
+
+/** Uses a separate random stream, so that the faults do not change. Release 0.4.0 has none of these features. */
+function drawVariations({ seed, channels, startsOlder, profile }: DurableScenario): Partial<DurableScenario> {
+  if (startsOlder || profile === 'reverted') return {};
+  const random = new SeededRandom(seed, 'variations');
+  const [hasPatterns, hasRetries, hasBackwardReads, hasNoTtl] = [0.25, 0.1, 0.25, 0.25].map((share) =>
+    random.chance(share),
+  );
+  return {
+    hasPatterns,
+    hasRetries,
+    hasBackwardReads,
+    channels: channels.map((one) => (hasNoTtl && one.ttlMs >= HOUR_MS ? { ...one, ttlMs: NO_TTL_MS } : one)),
+  };
 }
 
 /** The profiles that upgrade nodes decide themselves which features each node lacks. */
@@ -329,7 +351,7 @@ function adaptToProfile(random: SeededRandom, scenario: DurableScenario): Durabl
 }
 
 function usualNodes(profile: DurableProfile, drawn: number): number {
-  if (profile === 'slow') return Math.min(5, Math.max(3, drawn));
+  if (profile === 'slow' || profile === 'churn') return Math.min(5, Math.max(3, drawn));
   if (profile === 'transfers') return 2 + (drawn % 2);
   if (profile === 'replacements' || profile === 'gateways' || profile === 'repeats' || profile === 'returns')
     return Math.min(4, Math.max(3, drawn));
@@ -440,6 +462,10 @@ function drawChannels(random: SeededRandom): DurableChannel[] {
 function drawFaults(random: SeededRandom, profile: DurableProfile): PlannedFault[] {
   const kinds =
     profile === 'mixed' ? random.shuffle([...COVERED_FAULTS]).slice(0, random.integer(3, 9)) : FAULTS_OF[profile];
+  if (profile === 'churn') {
+    const restarts = Array.from({ length: 15 }, (): FaultKind[] => [random.pick(kinds), 'restart']);
+    return restarts.flat().map((kind) => ({ kind, window: 'timer', delayMs: random.between(50, 250) }));
+  }
   const faults = Array.from({ length: random.integer(2, 9) }, () => drawFault(random, random.pick(kinds)));
   const script = SCRIPT_OF[profile];
   if (script !== undefined) {

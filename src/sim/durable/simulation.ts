@@ -29,6 +29,8 @@ import { ForwardWorkload, forwardRulesOf, isForwardChannel } from './forward-wor
 import { FREEZE_RULE } from './freeze.js';
 import { LogModel, type Publication } from './log-model.js';
 import { DurableNemesis } from './nemesis.js';
+import { PatternListeners } from './pattern-listeners.js';
+import { RETRY_RULE, RetryWorkload } from './retry-workload.js';
 import { RevertedDisk } from './reverted-disk.js';
 import { Rooms } from './rooms.js';
 import { RuleChecker } from './rule-checker.js';
@@ -70,6 +72,8 @@ export class DurableSimulation {
   private readonly forwarding: ForwardWorkload | null;
   private readonly rooms: Rooms | null;
   private readonly erasure: ErasureWorkload | null;
+  private readonly retries: RetryWorkload | null;
+  private readonly patterns: PatternListeners | null;
   private readonly nemesis: DurableNemesis;
   private readonly rules: RuleChecker | null;
   private readonly random: SeededRandom;
@@ -108,6 +112,8 @@ export class DurableSimulation {
     this.rooms = scenario.hasPresence ? new Rooms(this) : null;
     this.erasure = scenario.hasErasure ? new ErasureWorkload(this) : null;
     if (this.erasure) this.nemesis.backups.models.push(this.erasure);
+    this.retries = scenario.hasRetries ? new RetryWorkload(this) : null;
+    this.patterns = scenario.hasPatterns ? new PatternListeners(this) : null;
     this.rules = (scenario.checksRules ?? without === undefined) ? new RuleChecker(this) : null;
     if (this.rules) this.nemesis.backups.models.push(this.rules);
     this.connect();
@@ -137,6 +143,7 @@ export class DurableSimulation {
         ...(this.scenario.hasConsumers ? [DEAD_LETTER_RULE] : []),
         ...forwardRulesOf(this.scenario),
         ...(this.scenario.hasErasure ? ERASURE_RULES : []),
+        ...(this.scenario.hasRetries ? [RETRY_RULE] : []),
         ...(this.scenario.profile === 'slow' ? [FREEZE_RULE] : []),
       ],
       hooks: false,
@@ -145,7 +152,10 @@ export class DurableSimulation {
         gap: (node, channel, peer) => {
           if (peer === '' && channel !== null) this.workload.gap(node, channel);
         },
-        ready: (node) => this.cluster.note(node.name, 'is ready'),
+        ready: (node) => {
+          this.cluster.note(node.name, 'is ready');
+          this.patterns?.subscribe(node);
+        },
         replaced: (node) => this.cluster.endItself(node),
         syncFailed: (node) => {
           this.cluster.count('failed syncs');
@@ -186,7 +196,12 @@ export class DurableSimulation {
         this.forwarding?.onSynced(batch);
         for (const { channel, data } of addedEntries(batch))
           if (channel === DEAD_LETTERS) this.consumers.deadLetters.onSynced(data);
-          else if (!this.maps?.has(channel) && !isForwardChannel(channel) && !isErasureChannel(channel))
+          else if (
+            !this.maps?.has(channel) &&
+            !isForwardChannel(channel) &&
+            !isErasureChannel(channel) &&
+            !RETRY_RULE.channels.includes(channel)
+          )
             this.workload.onSynced(site.nodeId, data);
       };
     }
@@ -241,6 +256,7 @@ export class DurableSimulation {
     this.forwarding?.begin();
     this.rooms?.begin();
     this.erasure?.begin();
+    this.retries?.begin();
     this.nemesis.begin();
     while (!this.nemesis.isDone && this.runFor(POLL_MS)) this.closeFailedPurges();
     // After a disaster, the clients keep trying for longer than the cluster waits for the lost nodes.
@@ -310,9 +326,8 @@ export class DurableSimulation {
     const checked = this.scenario.profile === 'returns' ? models : models.slice(0, CHECKED_CHANNELS);
     for (const model of checked) if (!this.checkChannel(model, clusterBlocker)) return;
     if (!this.waitFor(() => workload.convergenceBlocker() ?? this.consumers.convergenceBlocker())) return;
-    if (!this.waitFor(() => this.forwarding?.convergenceBlocker() ?? null)) return;
-    if (!this.waitFor(() => this.rooms?.convergenceBlocker() ?? null)) return;
-    if (!this.waitFor(() => this.erasure?.convergenceBlocker() ?? null)) return;
+    for (const part of [this.forwarding, this.rooms, this.erasure, this.retries, this.patterns])
+      if (!this.waitFor(() => part?.convergenceBlocker() ?? null)) return;
     if (!this.streams.finish() || this.maps?.finish() === false) return;
     for (const { node } of cluster.gateways) if (node !== null && !this.checkGateway(node)) return;
     for (const node of cluster.nodes) this.checkResets(node);

@@ -8,6 +8,7 @@ import type { WriterMetadata } from '../../core/message/metadata.js';
 import { isSuccess, type PublishResult, refusedResult, type WriteSuccess } from '../../core/message/outcome.js';
 import type { Message, Position, SubscribeOutcome } from '../../core/message.js';
 import type { ChannelSubscribers, Delivered, Subscriber } from '../../core/ports.js';
+import { backwardReadProblem } from '../oracle/backward-reads.js';
 import { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { DurableCluster } from './durable-cluster.js';
@@ -263,7 +264,26 @@ export class DurableWorkload {
       this.cluster.count('reads');
       for (const message of messages) this.see(model, message);
       model.checkRead(node.name, before, position, messages);
+      if (this.scenario.hasBackwardReads && !this.isStopped && messages.length > 0)
+        this.readBefore(node, model, this.random.pick(messages).position!);
       done(ids);
+    });
+  }
+
+  private readBefore(node: SimNode, model: LogModel, before: Position): void {
+    const { name } = model.channel;
+    const baseline = model.baseline();
+    const limit = this.random.integer(1, 6);
+    node.mesh.history(name, { before, limit }, (outcome) => {
+      if (!outcome.ok || !outcome.recovered) return;
+      const { messages } = outcome;
+      this.cluster.count('backward reads');
+      for (const message of messages) this.see(model, message);
+      model.checkNotPurged(node.name, baseline, messages);
+      const isRequired = (offset: number): boolean =>
+        model.firstRequired(model.logOf(before), offset, offset, model.highestWritten) !== null;
+      const problem = backwardReadProblem(before.offset, limit, messages, isRequired);
+      if (problem !== null) this.report('backward reads are complete', problem, name);
     });
   }
 

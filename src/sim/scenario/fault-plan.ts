@@ -15,12 +15,13 @@ export const PROFILES = [
   'strangers',
   'slow',
   // History profiles: crashes; partitions and false death notices; small limits; idempotency keys and retries;
-  // partitions during purges.
+  // partitions during purges; several restarts per second.
   'history',
   'history-split',
   'history-small',
   'history-keys',
   'history-removed',
+  'history-churn',
   // The first presence profile has crashes. The second has partitions and nodes that are wrongly declared dead.
   'presence',
   'presence-split',
@@ -52,6 +53,8 @@ export interface Faults {
   readonly move: number;
   /** The leader of the first map is delayed or restarts. */
   readonly leader?: number;
+  /** A node leaves or crashes and soon starts again, whether or not earlier restarts have finished. */
+  readonly restart?: number;
 }
 
 export const NO_FAULTS: Faults = {
@@ -108,6 +111,8 @@ export function drawFaults(
   if (profile === 'flaps') return { ...NO_FAULTS, flap: FLAP_MS };
   if (profile === 'strangers')
     return { ...NO_FAULTS, ...splitClusterFaults(random), reset: drawn.reset, crash: drawn.crash, roll: drawn.roll };
+  if (profile === 'history-churn')
+    return { ...NO_FAULTS, restart: random.between(100, 500), reset: drawn.reset / 8, clog: drawn.clog };
   if (usesHistoryOrPresence(profile)) return historyFaults(profile, drawn, baseMs);
   if (profile === 'slow') return { ...slowness(random), reset: drawn.reset, crash: drawn.crash, join: drawn.join };
   if (profile === 'busy') return { ...NO_FAULTS, reset: baseMs, accuse: drawn.accuse, clog: drawn.clog };

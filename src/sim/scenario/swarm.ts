@@ -22,6 +22,7 @@ import {
 } from './fault-plan.js';
 import { drawMapProfile, withMaps } from './map-swarm.js';
 import { drawRoles, type RoleShape } from './roles.js';
+import { withVariations } from './variations.js';
 import type { HistoryShape, Load, Patterns, PresenceShape } from './workloads.js';
 import { backgroundLoad, drawHistory, drawHistoryTuning, drawPresence, drawPresenceTuning } from './workloads.js';
 import { drawZones, type ZoneShape } from './zones.js';
@@ -102,7 +103,7 @@ export function drawSwarm(seed: number, choice: SwarmChoice = {}): Swarm {
   const lossless = profile === 'rolling' || profile === 'calm';
   const together = random.chance(0.4);
   const latency = drawLatency(random, lossless);
-  return {
+  const swarm: Swarm = {
     seed,
     profile,
     nodes,
@@ -128,6 +129,8 @@ export function drawSwarm(seed: number, choice: SwarmChoice = {}): Swarm {
     presence: (choice.presence ?? isPresence(profile)) ? drawPresence(seed) : null,
     lossless,
   };
+  // Any other selected profile has a fixed workload, so that its recorded seeds stay valid.
+  return choice.profile === undefined || profile === 'history-churn' ? withVariations(swarm) : swarm;
 }
 
 /** Returns true for profiles with short runs and many subscribes, which expose brief disagreements between views. */
@@ -159,6 +162,7 @@ function drawNodes(random: SeededRandom, profile: Profile): number {
   if (profile === 'large') return 200;
   if (profile === 'four' || profile === 'busy' || profile === 'flaps') return 4;
   if (profile === 'races') return 3 + (few % 3);
+  if (profile === 'history-churn') return 4 + (few % 3);
   if (profile === 'one-way') return 3 + (few % 4);
   if (usesHistoryOrPresence(profile)) return Math.max(3, few);
   if (profile === 'rolling') return at < 0.8 ? Math.max(3, few) : some;

@@ -68,6 +68,11 @@ export interface HistoryShape {
   readonly maxPayload: number;
   /** The mean interval between history purges. 0 disables purges. */
   readonly removeMs: number;
+  /** Adds a channel with erasures and backward reads. */
+  readonly hasErasure?: boolean;
+  readonly hasAdmission?: boolean;
+  /** The clients recover as those of Centrifugo do, which subscribe again after a reply with a part of the replay. */
+  readonly hasPartialReplies?: boolean;
 }
 
 export function drawHistory(seed: number, profile: Profile, nodes: number): HistoryShape {

@@ -3,8 +3,8 @@
  * their position on another node.
  */
 
-import { isSuccess } from '../../core/message/outcome.js';
-import type { Message, SubscribeOutcome } from '../../core/message.js';
+import { isSuccess, type PublishResult } from '../../core/message/outcome.js';
+import type { HoldOptions, Message, Position, SubscribeOutcome } from '../../core/message.js';
 import { isPatternName } from '../../core/pattern.js';
 import type { ChannelSubscribers, Delivered } from '../../core/ports.js';
 import { type DeliveryModel, type Moment, NEVER, SimSubscriber } from '../oracle/delivery-model.js';
@@ -12,13 +12,16 @@ import { HistoryModel, ReconnectingClient } from '../oracle/history-model.js';
 import type { Losses } from '../oracle/losses.js';
 import type { HistoryShape } from '../scenario/workloads.js';
 import type { Trace } from '../trace.js';
+import type { Cluster } from '../world/cluster.js';
 import type { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { VirtualTime } from '../world/time.js';
+import { AdmittedPublishes } from './admitted-publishes.js';
 import { HistoryPurges } from './history-purge.js';
 
 const ID_BYTES = 4;
 const MAX_RETRIES = 4;
+const HOLD: HoldOptions = { maxMessages: 100_000, dropped: () => {} };
 
 /** The time that a client needs to read one page of a streamed replay. */
 const PAGE_READ_MS = 10;
@@ -51,6 +54,7 @@ export class HistoryLoad {
   readonly model: HistoryModel;
   readonly purges: HistoryPurges;
   stopped = false;
+  private readonly admission: AdmittedPublishes;
   private connections = 0;
   private keys = 0;
 
@@ -61,9 +65,9 @@ export class HistoryLoad {
     private readonly oracle: DeliveryModel,
     trace: Trace,
     private readonly random: SeededRandom,
-    /** Returns the running processes. */
-    private readonly nodes: () => readonly SimNode[],
+    private readonly host: { readonly cluster: Cluster; count(name: string): void },
   ) {
+    this.admission = new AdmittedPublishes(oracle, host.count);
     this.channels = Array.from({ length: shape.channels }, (_, i) => `h${i}`);
     this.model = new HistoryModel(oracle, trace, () => time.now);
     this.purges = new HistoryPurges(oracle, this.model, losses);
@@ -91,7 +95,7 @@ export class HistoryLoad {
   }
 
   private readyNode(): SimNode | null {
-    const ready = this.nodes().filter((node) => node.mesh.phase === 'ready');
+    const ready = this.host.cluster.nodes.filter((node) => node.mesh.phase === 'ready');
     return ready.length === 0 ? null : this.random.pick(ready);
   }
 
@@ -105,7 +109,7 @@ export class HistoryLoad {
 
   /** A node that is shutting down still accepts publishes, so it gets the load when no node is ready. */
   private publishSome(): void {
-    const node = this.readyNode() ?? this.nodes().find(({ mesh }) => mesh.phase === 'leaving') ?? null;
+    const node = this.readyNode() ?? this.host.cluster.nodes.find(({ mesh }) => mesh.phase === 'leaving') ?? null;
     if (node === null) return;
     const channel = this.random.pick(this.channels);
     this.time.at(this.time.now, node, () => {
@@ -134,19 +138,21 @@ export class HistoryLoad {
     at: Moment,
     tries: number,
   ): void {
-    this.model.note(node, () => `publishes h#${id} ${key ?? ''}`, channel);
-    const refused = node.mesh.publish(
-      channel,
-      data,
-      id % 2 === 0,
-      (result) => {
+    const start = (finished = (): void => {}): void => {
+      const done = (result: PublishResult): void => {
+        finished();
         this.model.result(node, id, channel, at, key === undefined, result);
         if (!isSuccess(result) && key !== undefined && tries < MAX_RETRIES)
           this.retry(channel, id, data, key, at, tries + 1);
-      },
-      key === undefined ? {} : { key },
-    );
-    if (refused !== null) this.model.note(node, () => `refused h#${id}: ${refused.text}`, channel);
+      };
+      this.model.note(node, () => `publishes h#${id} ${key ?? ''}`, channel);
+      const refused = node.mesh.publish(channel, data, id % 2 === 0, done, key === undefined ? {} : { key });
+      if (refused === null) return;
+      finished();
+      this.model.note(node, () => `refused h#${id}: ${refused.text}`, channel);
+    };
+    if (this.shape.hasAdmission) this.admission.admit(node, channel, start);
+    else start();
   }
 
   private retry(channel: string, id: number, data: Uint8Array, key: string, at: Moment, tries: number): void {
@@ -174,17 +180,31 @@ export class HistoryLoad {
       this.purges.got(`${client.name} recovers`, channel, messages, subscription.requestedAt);
     });
     client.subscriber = subscriber;
-    const requested = client.position;
     const subscription = this.oracle.subscribing(subscriber, channel);
-    const done = (outcome: SubscribeOutcome): void => {
-      this.oracle.answered(subscription, outcome);
-      if (client.subscriber !== subscriber) return;
-      if (!outcome.ok) return this.disconnected(client);
-      client.subscription = subscription;
-      this.model.subscribed(client, node, outcome.history, requested);
-      this.purges.got(`${client.name} recovers`, channel, outcome.history?.replay ?? [], subscription.requestedAt);
+    const subscribe = (since: Position | null): void => {
+      const hold = since !== null && this.shape.hasPartialReplies ? HOLD : undefined;
+      const done = (outcome: SubscribeOutcome): void => {
+        if (outcome.ok && outcome.history?.partial) {
+          const { replay, position } = outcome.history;
+          this.host.count('partial replies');
+          subscriber.replay(replay);
+          this.time.at(this.time.now + PAGE_READ_MS, node, () => {
+            if (client.subscriber === subscriber) subscribe(position);
+            else this.oracle.answered(subscription, { ok: false, reason: 'closed' });
+          });
+          return;
+        }
+        this.oracle.answered(subscription, outcome);
+        if (client.subscriber !== subscriber) return;
+        if (!outcome.ok) return this.disconnected(client);
+        client.subscription = subscription;
+        this.model.subscribed(client, node, outcome.history, since);
+        this.purges.got(`${client.name} recovers`, channel, outcome.history?.replay ?? [], subscription.requestedAt);
+        if (hold) this.model.replayed(client, node, node.mesh.release(subscriber, channel) ?? []);
+      };
+      node.mesh.subscribe(subscriber, channel, done, since === null ? {} : { since, hold });
     };
-    node.mesh.subscribe(subscriber, channel, done, requested === null ? {} : { since: requested });
+    subscribe(client.position);
     if (!this.stopped) this.stay(client, subscriber, node);
   }
 
@@ -275,6 +295,6 @@ export class HistoryLoad {
       if (subscriber === null) return `${name} is not connected`;
       if (subscription === null || subscription.ackedAt === NEVER) return `${name} is not subscribed`;
     }
-    return null;
+    return this.admission.convergenceBlocker();
   }
 }

@@ -56,6 +56,7 @@ export class Nemesis {
       busy: () => this.cluster.busy(this.site(), this.random.integer(1, this.random.integer(10, LONGEST_ROUND_MS))),
       move: () => this.cluster.move(this.site()),
       leader: () => this.disturbLeader(),
+      restart: () => this.cluster.nodes.length > 0 && this.bounce(this.random.pick(this.cluster.nodes)),
     };
     for (const [kind, meanMs] of Object.entries(this.swarm.faults)) {
       if (meanMs > 0) this.repeat(meanMs, acts[kind as keyof Faults]);
