@@ -18,10 +18,20 @@ trial=$(docker compose run --detach --no-deps backend)
 trap 'docker rm --force "$trial" >/dev/null 2>&1 || true' EXIT
 trap 'exit 1' INT TERM
 state() { docker inspect --format '{{.State.Status}} {{with .State.Health}}{{.Status}}{{end}}' "$trial"; }
-while [ "$(state)" = 'running starting' ]; do sleep 1; done
-if [ "$(state)" != 'running healthy' ]; then
+is_healthy() {
+  while [ "$(state)" = 'running starting' ]; do sleep 1; done
+  # The backend of an image without a HEALTHCHECK must answer a request instead.
+  probe="http.get('http://127.0.0.1:3000', { signal: AbortSignal.timeout(5000) }, (r) => process.exit(r.statusCode < 500 ? 0 : 1))"
+  deadline=$(($(date +%s) + 60))
+  while [ "$(state)" = 'running ' ] && [ "$(date +%s)" -lt "$deadline" ]; do
+    docker exec "$trial" node -e "$probe" >/dev/null 2>&1 && return
+    sleep 1
+  done
+  [ "$(state)" = 'running healthy' ]
+}
+if ! is_healthy; then
   docker logs --tail 30 "$trial" >&2
-  refuse 'the new backend did not pass the HEALTHCHECK of its image.'
+  refuse 'the new backend did not pass its health check.'
 fi
 docker stop "$trial" >/dev/null
 

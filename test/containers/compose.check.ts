@@ -240,6 +240,14 @@ test('lumesh compose: starts without a warning, and an open page survives a lost
   for (const port of [7001, 7002, 7003])
     t.equal((await fetch(`https://127.0.0.1:${port}/metrics`, { method: 'HEAD', headers, dispatcher })).status, 200);
   await placeOrder(page, 'Tray');
+
+  // The Dockerfile that release 0.7.0 generated has no health check.
+  project.edit('shop/deploy/Dockerfile', (text) => text.replace(/^HEALTHCHECK.*\n.*\n/m, ''));
+  const checkedBackend = await containers('backend');
+  await sh(`${update} backend`);
+  t.not(await containers('backend'), checkedBackend);
+  project.edit('shop/backend.mjs', (text) => `throw new Error('broken');\n${text}`);
+  await t.rejects(sh(`${update} backend`), /broken.*Nothing was replaced/s);
 });
 
 /** Starts a container of the image, and resolves with its ID when it is healthy. */
