@@ -17,9 +17,9 @@ t.test('verify:binaries: accepts only a locked package whose binary is in the up
   execFileSync('tar', ['-czf', resolved, 'package'], { cwd });
   const integrity = `sha512-${createHash('sha512').update(readFileSync(resolved)).digest('base64')}`;
   const locked = { version: '20.51.4', resolved, integrity };
-  const verify = (packages) => {
+  const verify = (packages, ...flags) => {
     writeFileSync(join(cwd, 'package-lock.json'), JSON.stringify({ packages }));
-    const args = [resolve('scripts/verify-binaries.mjs'), join(cwd, 'upstream')];
+    const args = [resolve('scripts/verify-binaries.mjs'), ...flags, join(cwd, 'upstream')];
     const { status, stdout } = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });
     return [status, ...stdout.split('\n').filter(Boolean)];
   };
@@ -39,4 +39,11 @@ t.test('verify:binaries: accepts only a locked package whose binary is in the up
     ],
   );
   t.strictSame(verify({}), [1]);
+
+  const unhashed = { version: '20.51.4', resolved };
+  const [identical, different] = ['x64', 'arm64'].map((cpu) => `node_modules/@uwsjs/linux-${cpu}-22`);
+  t.match(verify({ [identical]: unhashed }), [0, /identical; add its hash/]);
+  t.match(verify({ [identical]: unhashed, [different]: unhashed }, '--write'), [1, /identical$/, /differs/]);
+  const { packages } = JSON.parse(readFileSync(join(cwd, 'package-lock.json'), 'utf8'));
+  t.strictSame(packages, { [identical]: locked, [different]: unhashed }, 'only a verified package gets a hash');
 });
