@@ -2,6 +2,6 @@
 import { execSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 
-const hasCompiler = ['.', '../..'].some((folder) => existsSync(`${folder}/node_modules/typescript`));
-const omitsDevelopment = process.env.NODE_ENV === 'production' && ['ci', 'install'].includes(process.env.npm_command);
-if (hasCompiler || !omitsDevelopment) execSync('tsc --noCheck && tsc -p commonjs', { stdio: 'inherit' });
+const hasCompiler = ['.', '../..'].some((folder) => existsSync(`${folder}/node_modules/.bin/tsc`));
+const isInstalling = ['ci', 'install'].includes(process.env.npm_command);
+if (hasCompiler || !isInstalling) execSync('tsc --noCheck && tsc -p commonjs', { stdio: 'inherit' });

@@ -3,7 +3,7 @@
 set -e
 cd "$(dirname "$0")/../.."
 npm install --prefix node_modules/.cache/runtimes --no-audit --no-fund --save-exact \
-  bun@1.5.0 deno@2.9.6 jest@30.5.2 pnpm@10.34.10 workerd@1.20261211.1
+  @yarnpkg/cli-dist@4.19.0 bun@1.5.0 deno@2.9.6 jest@30.5.2 pnpm@10.34.10 workerd@1.20261211.1
 python3 -m pip install -q --disable-pip-version-check \
   aiohttp==3.14.5 certifi==2026.5.20 urllib3==2.7.0 httpx==0.28.1 pydantic==2.13.4 trio==0.22.2 \
   mypy==2.5.0 pytest==9.2.0 ruff==0.17.8 \

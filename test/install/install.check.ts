@@ -4,12 +4,13 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
 import t, { type Test } from 'tap';
 import { temporaryDirectory } from '../directories.js';
+import { missing } from '../missing.js';
 import { copyLastCommit, env, root, run } from './commands.js';
 
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
@@ -70,14 +71,45 @@ async function worksAsDependency(t: Test, specifier: string): Promise<void> {
 }
 
 const clone = await copyLastCommit(t);
+const tarball = join(clone, `lumesh-${version}.tgz`);
 
 t.test('Install: the package works when installed from a git URL', async (t) => {
   await worksAsDependency(t, `git+${pathToFileURL(clone)}`);
+});
+
+t.test('Install: npm ci --omit=dev succeeds without the build tools', async (t) => {
+  const checkout = await copyLastCommit(t);
+  await run(checkout, 'npm', 'ci', '--omit=dev');
+  cpSync(join(root, 'dist'), join(checkout, 'dist'), { recursive: true });
+  await deliversMessage(t, checkout, [process.execPath, 'bin/lumesh.js', 'start']);
 });
 
 t.test('Install: the package works when installed from the tarball of npm pack', async (t) => {
   // `.ci/run` checks `npm ci` itself.
   symlinkSync(join(root, 'node_modules'), join(clone, 'node_modules'));
   await run(clone, 'npm', 'pack');
-  await worksAsDependency(t, join(clone, readdirSync(clone).find((name) => name.endsWith('.tgz'))!));
+  await worksAsDependency(t, tarball);
+});
+
+const YARN = join(root, 'node_modules/.cache/runtimes/node_modules/.bin/yarn');
+
+t.test("Install: storage works under Yarn's Plug'n'Play", { skip: missing(YARN, '--version') }, async (t) => {
+  const project = temporaryDirectory(t);
+  // Yarn resolves the uWebSockets.js binaries of all systems, which a registry mirror may lack. This node has no client listener.
+  const resolutions = { 'uWebSockets.js': 'link:./none', 'uWebSockets.js-20.51': 'link:./none' };
+  writeFileSync(join(project, 'package.json'), JSON.stringify({ type: 'module', resolutions }));
+  const durable =
+    "servers: [], storage: { directory: 'data', bootstrap: 1 }, history: [{ channels: ['news'], durable: true }]";
+  writeFileSync(join(project, 'program.js'), PROGRAM.replace('servers: [{ port: 0 }]', durable));
+  await run(
+    project,
+    YARN,
+    'config',
+    'set',
+    'npmRegistryServer',
+    await run(project, 'npm', 'config', 'get', 'registry'),
+  );
+  await run(project, YARN, 'add', `lumesh@file:${tarball}`);
+  t.equal(await run(project, YARN, 'node', 'program.js'), 'hello');
+  t.match(await run(project, YARN, 'lumesh', 'storage', 'verify', '--json', 'data'), /"messages": ?1,/);
 });
