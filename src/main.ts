@@ -10,7 +10,7 @@ import { limitBufferPool } from './runtime/retained.js';
 
 // Debian 12 ships Node.js 18, which would fail later with a confusing error about a missing function.
 if (Number.parseInt(process.versions.node, 10) < 20) {
-  process.stderr.write(`lumesh: Node.js 20, 22, 24 or 26 is required, but this is ${process.version}\n`);
+  process.stderr.write(`lumesh: Node.js 20 or later is required, but this is ${process.version}\n`);
   process.exit(2);
 }
 
