@@ -4,7 +4,7 @@
  *
  *   node test/run.mjs PATH…                the tests in these files and folders
  *   node test/run.mjs                      the tests of `npm test`
- *   node test/run.mjs --suite NAME,…       the `slow`, `external` or `install` suite (suites.mjs), or several
+ *   node test/run.mjs --suite NAME,…       the `slow`, `external` or `install` suite (suites.mjs), or several; paths narrow it
  *
  *   --grep PATTERN     runs only the top-level tests whose names match, and fails if there are none
  *   --isolate          gives every file its own process
@@ -48,8 +48,9 @@ function testsIn(path) {
 }
 
 function selectFiles(paths, suites) {
-  if (paths.length > 0) return paths.flatMap(testsIn);
-  return [...testsIn('test'), ...INSTALL].filter((file) => suites.includes(suiteOf(file)));
+  const files = paths.length > 0 ? paths.flatMap(testsIn) : [...testsIn('test'), ...INSTALL];
+  if (paths.length > 0 && suites === undefined) return files;
+  return files.filter((file) => (suites ?? ['main']).includes(suiteOf(file)));
 }
 
 const canShare = (file) => !OWN_PROCESS.test(file) && !USES_PROCESS_STATE.test(readFileSync(file, 'utf8'));
@@ -100,7 +101,7 @@ async function run(groups) {
   t.setTimeout(0);
   if (values.reporter !== 'tap') t.pipe(startReporter(values.reporter));
   // Most files of the other suites start a cluster, whose nodes miss their timeouts if too many share a core.
-  t.jobs = values.suite === 'main' ? MAX_JOBS : Math.min(MAX_JOBS, availableParallelism() + 1);
+  t.jobs = (values.suite ?? 'main') === 'main' ? MAX_JOBS : Math.min(MAX_JOBS, availableParallelism() + 1);
   const env = { ...process.env, TAP_TIMEOUT: String(PROCESS_TIMEOUT_MS / 1000), TAP_GREP: values.grep };
   const processes = groups.map((files) => {
     // .ci/run recognizes a shared process by its name.
@@ -123,7 +124,7 @@ async function run(groups) {
 const flag = { type: 'boolean', default: false };
 const { values, positionals } = parseArgs({
   options: {
-    suite: { type: 'string', default: 'main' },
+    suite: { type: 'string' },
     grep: { type: 'string' },
     reporter: { type: 'string', default: process.stdout.isTTY ? 'base' : 'tap' },
     isolate: flag,
@@ -134,7 +135,7 @@ const { values, positionals } = parseArgs({
 });
 // In a shared process, the top-level tests are the files, so a pattern would not see the names of their tests.
 const isolate = values.isolate || values.grep !== undefined;
-const groups = groupFiles(selectFiles(positionals, values.suite.split(',')), isolate);
+const groups = groupFiles(selectFiles(positionals, values.suite?.split(',')), isolate);
 if (groups.length === 0) throw new Error('no tests were selected; --suite takes main, slow, external or install');
 if (values.list) for (const files of groups) console.log(files.join(' '));
 else {

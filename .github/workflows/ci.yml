@@ -3,6 +3,7 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
 
 permissions:
   contents: read
@@ -32,6 +33,27 @@ jobs:
       - run: npm run build
       - run: npm run test:fast
       - run: node dist/main.js sim --seeds 300
+
+  portable:
+    name: quick start on ${{ matrix.os }} with Node.js ${{ matrix.node }}
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [macos-latest, windows-latest]
+        node: [22, 24]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: ${{ matrix.node }}
+          cache: npm
+      - run: npm ci --no-audit --no-fund
+      - run: npm run lint
+      - run: npm run test:portable
+      - if: runner.os == 'macOS'
+        run: npm test
 
   docs:
     name: documentation site and library reference
@@ -79,7 +101,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        suite: [smoke, main, slow, external, install]
+        suite: [smoke, image, main, fallback, slow, external, install]
     steps:
       - uses: actions/checkout@v4
         with:

@@ -104,6 +104,7 @@ t.test('Package: type-checks and runs in an empty project', async (t) => {
   const command = [join(installed, 'bin/lumesh.js'), 'config', 'print'];
   t.match(execFileSync(NODE, command, { encoding: 'utf8' }), /^node:\n {2}# /, 'the command-line tool runs');
 
+  t.notOk(existsSync(join(installed, 'docs/internals')));
   const pages = ['README.md', ...readdirSync(join(installed, 'docs')).map((name) => `docs/${name}`)];
   const dead = pages
     .filter((page) => page.endsWith('.md'))
@@ -113,6 +114,6 @@ t.test('Package: type-checks and runs in an empty project', async (t) => {
       ),
     )
     // Files for contributors are not shipped.
-    .filter((path) => !path.startsWith('test/') && !existsSync(join(installed, path)));
+    .filter((path) => !/^(test\/|CONTRIBUTING)/.test(path) && !existsSync(join(installed, path)));
   t.strictSame(dead, [], 'all links in the shipped documents resolve');
 });

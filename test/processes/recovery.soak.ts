@@ -1,5 +1,5 @@
 /**
- * The soak version of recovery.test.ts (`npm run soak:history`): many clients, periodic kills and a final rolling
+ * The soak version of recovery.test.ts (`npm run soak -- history`): many clients, periodic kills and a final rolling
  * restart. `SOAK_*` environment variables set the scale.
  */
 import t from 'tap';

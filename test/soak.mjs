@@ -1,0 +1,22 @@
+/** Runs the long tests with real processes, one after another: `npm run soak [-- NAME…]`. The default is all of them. */
+import { spawnSync } from 'node:child_process';
+
+const SOAKS = {
+  history: 'processes/recovery.soak.js',
+  durable: 'processes/durable.test.js',
+  upgrade: 'upgrade/rolling.soak.js',
+  zones: 'upgrade/zones.soak.js',
+};
+
+const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(SOAKS);
+const unknown = names.find((name) => !Object.hasOwn(SOAKS, name));
+if (unknown !== undefined) {
+  console.error(`unknown soak test ${unknown}; expected one of: ${Object.keys(SOAKS).join(', ')}`);
+  process.exit(2);
+}
+const options = { stdio: 'inherit', env: { KILL_ROUNDS: '50', ...process.env, TAP_TIMEOUT: '0' } };
+const failed = names.filter((name) => spawnSync(process.execPath, [`build/test/${SOAKS[name]}`], options).status !== 0);
+if (failed.length > 0) {
+  console.error(`failed: ${failed.join(', ')}`);
+  process.exitCode = 1;
+}
