@@ -12,6 +12,11 @@ USER 1000:1000
 FROM node:24-trixie-slim AS packages
 WORKDIR /srv/app
 COPY . .
+# npm rejects a lockfile whose links lead above the root directory, as the link to a clone of lumesh can.
+RUN [ ! -f package-lock.json ] || node -e "const lock = require('./package-lock.json'); \
+  for (const [path, { link, resolved }] of Object.entries(lock.packages ?? {})) \
+    if (path.startsWith('../') || (link && resolved.startsWith('../'))) delete lock.packages[path]; \
+  fs.writeFileSync('package-lock.json', JSON.stringify(lock));"
 # The backend does not need the server. The other packages keep their versions from package-lock.json. `npm ls` fails if a
 # dependency is a link to a directory outside the application, and .npmrc may contain a token.
 RUN if [ -f package.json ]; then \
