@@ -88,7 +88,7 @@ t.test('Quick start: the orders template, in a path with a space and non-ASCII l
   await t.test('lumesh-client/testing finds the command, and its node deletes its data', async (t) => {
     const program = `import { startNode } from '${new URL('../../clients/typescript/dist/testing.js', import.meta.url)}';
       const node = await startNode({ settings: { 'clients.publish': ['a&b%PATH%'] } });
-      console.log((await fetch(node.url + '/readyz')).status);
+      console.log((await fetch(node.url + '/healthz')).status);
       await node.stop();`;
     writeFileSync(join(app, 'check.mjs'), program);
     const scratch = temporaryDirectory(t);
