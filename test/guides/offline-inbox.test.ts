@@ -6,7 +6,8 @@ import { browserIsMissing, testGuide, waitForText } from './guide.js';
 const options = {
   skip: browserIsMissing || missing('curl', '--version'),
   python: ['flask'],
-  rewrite: (text) => text.replace('unacknowledgedSeconds: 10', 'unacknowledgedSeconds: 1'),
+  rewrite: (text) =>
+    text.replace('unacknowledgedSeconds: 10', 'unacknowledgedSeconds: 1').replace('size: 1000\n', 'size: 2\n'),
 };
 
 testGuide(t, 'offline-inbox', options, async (t, guide) => {
@@ -23,5 +24,20 @@ testGuide(t, 'offline-inbox', options, async (t, guide) => {
 
   const tab = await guide.openTab('/');
   await waitForText(tab, 'b', '1');
+  await waitForText(tab, 'li', 'Shipped');
   t.strictSame(await tab.locator('li').allTextContents(), ['Shipped']);
+
+  // Two more messages push out an unread one, so the next subscribe reports a gap.
+  for (const text of ['Third', 'Fourth'])
+    await fetch(`http://${guide.address(3000)}/send?user=ann&text=${text}`, { method: 'POST' });
+  await waitForText(tab, 'li', 'Fourth');
+  await fetch(`http://${guide.address(6789)}/v1/connections/close`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify({ user: 'ann', code: 4000 }),
+  });
+  await waitForText(tab, '#state', 'Some messages have expired');
+  await waitForText(tab, 'li', 'Fourth');
+  t.strictSame(await tab.locator('li').allTextContents(), ['Third', 'Fourth'], 'a gap does not repeat the list');
+  t.equal(await tab.textContent('b'), '2');
 });
