@@ -53,8 +53,10 @@ end
 -- How a client learns that it should connect again later. After any other refusal, it needs a new token.
 local CLOSE_CODES = { too_many_connections = 4429, unavailable = 1013 }
 
+local HTTP_STATUSES = { too_many_connections = 429, unavailable = 503 }
+
 local function http_status(code)
-  return code == "too_many_connections" and 429 or 401
+  return HTTP_STATUSES[code] or 401
 end
 
 -- Implements on_handshake. Browsers hide the response to a refused upgrade, so a client that adds explain=true to the URL

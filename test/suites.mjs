@@ -20,6 +20,7 @@ const SLOW = [
   /^test\/(conformance\/adapters\/replay|gateway\/websocket\/listener|runtime\/file-descriptors|testing\/runner)\./,
   /^test\/storage\/(commands|compaction|conversion|damage|erasure)\./,
   /^test\/conformance\/adapters\/budgets\./,
+  /^test\/devices\//,
   /^test\/(clients\/node|core\/presence\/occupancy|scripting\/limits)\./,
   /^test\/node\/(discovery|durable-waiting|fuzz|gap|inboxes|long-replay|unusual-strings)\./,
   /^test\/sim\/(consumers|durable-restarts|frame-fuzzing|history|history-rules|late-reads|patterns|seeds)\./,

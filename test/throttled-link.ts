@@ -11,6 +11,8 @@ export class ThrottledLink {
   address = '';
   connections = 0;
   deliveredBytes = 0;
+  /** New connections fail while this is true. */
+  isDown = false;
   /** The largest number of bytes behind which a reply would have had to wait. */
   maxQueuedBytes = 0;
   private readonly packets: { to: Socket; data: Buffer | null; arrivesAt: number }[] = [];
@@ -20,7 +22,7 @@ export class ThrottledLink {
   private readonly sockets = new Set<Socket>();
 
   private constructor(
-    private readonly kilobits: number,
+    public kilobits: number,
     private readonly roundTripMs: number,
   ) {}
 
@@ -38,7 +40,21 @@ export class ThrottledLink {
     return link;
   }
 
+  /** Stops forwarding for the current connections. Neither side is told, even when the other one closes. */
+  lose(): void {
+    clearTimeout(this.timer);
+    this.packets.length = this.queuedBytes = this.busyUntil = 0;
+    for (const socket of this.sockets) socket.unpipe().removeAllListeners('close').removeAllListeners('data').resume();
+  }
+
+  /** Like `lose`, but the clients notice, as they do when a phone changes networks. */
+  reset(): void {
+    this.lose();
+    for (const socket of this.sockets) if (this.address.endsWith(`:${socket.localPort}`)) socket.destroy();
+  }
+
   private forward(client: Socket, port: number): void {
+    if (this.isDown) return void client.destroy();
     const server = connect({ port, host: '127.0.0.1', noDelay: true });
     this.connections++;
     for (const socket of [client, server]) this.sockets.add(socket.on('error', () => {}));

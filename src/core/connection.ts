@@ -63,6 +63,12 @@ export interface Connection extends Subscriber {
    */
   close(code?: number, reason?: string): void;
   refused(refusal: Refusal): void;
+  /** Pings the client. Returns false, or is absent, if the transport could not receive the answer. */
+  probe?(): boolean;
+  /** True if the client has sent nothing since the last `probe`. */
+  readonly isSilent?: boolean;
+  /** Closes the connection as its idle timeout would. */
+  expire?(): void;
   /** Pauses reading from the client until `resume`, if the transport supports it. */
   pause(): void;
   resume(): void;
@@ -74,6 +80,8 @@ export interface Connection extends Subscriber {
 export interface AdapterSession {
   /** The protocol's name in `servers[].protocol`. */
   readonly protocol: string;
+  /** The name and version that the client reports for itself, or empty. They are not verified. */
+  readonly clientName?: string;
   /** The replay window of a client on an HTTP transport, if the protocol has pings that the client answers. */
   readonly replayWindow?: ReplayPacing;
   /** Calls `done` once, possibly synchronously. */

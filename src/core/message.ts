@@ -70,6 +70,8 @@ export interface SubscribeOptions {
    * large replay then ends after its first page (`RecoveryResult.partial`). An existing subscription keeps its mode.
    */
   readonly hold?: HoldOptions;
+  /** Limits the recovery from `since` to one page, whose size this function must accept. A longer one fails with `held_too_much`. */
+  readonly admitsRecovery?: (bytes: number) => boolean;
   /** The presence identity of a new subscription, if it differs from the subscriber's identity on other channels. */
   readonly presence?: PresenceIdentity;
   /** Replays the messages that a named consumer has not acknowledged. The replay starts at `since` if that is earlier. */

@@ -87,6 +87,8 @@ export interface ReplayPacing {
   charge(bytes: number): void;
   /** Calls `send` in a later tick, when the window is open. Callers take turns. */
   whenOpen(send: () => void): Cancel;
+  /** Lifts the limit until the client's next receipt. Only the send buffer paces the replays meanwhile. */
+  suspend(): void;
 }
 
 /** A recipient of messages: a client connection, a backend's stream, or a callback in the embedding process. */

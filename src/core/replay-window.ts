@@ -10,8 +10,8 @@ import type { Cancel, Clock, ReplayPacing } from './ports.js';
 export const MIN_WINDOW_BYTES = 16_384;
 const MAX_WINDOW_BYTES = 4_194_304;
 const TARGET_MS = 1000;
-/** The window also covers a round trip up to this length, or it would barely grow on a link with a long delay. */
-const MAX_ROUND_TRIP_MS = 500;
+/** The window also covers a round trip. One above this length is believed only after two probes have shown it. */
+const USUAL_ROUND_TRIP_MS = 500;
 /** A link may pass a short burst faster than its sustained rate, so one measurement is trusted only this far. */
 const MAX_GROWTH = 4;
 /** After this time without a replay, the earlier bytes have arrived and the link may have changed. */
@@ -30,6 +30,7 @@ export interface ReceiptLink {
 interface Receipt {
   /** The total number of bytes that were sent before the request. It is also the receipt's ID. */
   readonly upTo: number;
+  /** Zero for a probe, which is sent on an empty link. It tells a client whose pongs are late from a slow link. */
   readonly bytesInTransit: number;
   readonly sentAt: number;
 }
@@ -49,8 +50,11 @@ export class ReplayWindow implements ReplayPacing {
   /** The times of the first send that no requested receipt covers, and of the last send or receipt. */
   private uncoveredSince = 0;
   private activeAt = 0;
-  /** The shortest time that a receipt has taken. */
-  private roundTripMs = MAX_ROUND_TRIP_MS;
+  /** The shortest time that a receipt has taken since the last probe but one, and since the last probe. */
+  private roundTripMs = USUAL_ROUND_TRIP_MS;
+  private recentRoundTripMs = USUAL_ROUND_TRIP_MS;
+  /** True if sending waits until the link is empty, because the round trip may have become longer. */
+  private needsProbe = false;
   private readonly receipts: Receipt[] = [];
   private waiting: (() => void)[] = [];
   private hasAnswered = false;
@@ -67,7 +71,7 @@ export class ReplayWindow implements ReplayPacing {
     if (this.receipts.length === 0 && this.clock.now() - this.activeAt > IDLE_MS) {
       this.requested = this.confirmed = this.sent;
       this.size = MIN_WINDOW_BYTES;
-      this.roundTripMs = MAX_ROUND_TRIP_MS;
+      this.roundTripMs = this.recentRoundTripMs = USUAL_ROUND_TRIP_MS;
     }
     return Math.max(0, this.size - (this.sent - this.confirmed));
   }
@@ -98,7 +102,8 @@ export class ReplayWindow implements ReplayPacing {
   }
 
   private run(): void {
-    while (this.isWaiting && this.isOpen) {
+    if (this.isWaiting && this.isOpen && this.sent === this.confirmed && this.receipts.length === 0) this.probe();
+    while (this.isWaiting && this.isOpen && (!this.needsProbe || this.isSuspended)) {
       this.waiting.shift()!();
       if (this.sent - this.requested >= this.size / 4) this.requestReceipt();
     }
@@ -106,6 +111,12 @@ export class ReplayWindow implements ReplayPacing {
     this.requestReceipt();
     const timeoutMs = this.hasAnswered ? RECEIPT_TIMEOUT_MS : FIRST_RECEIPT_TIMEOUT_MS;
     this.cancelTimeout ??= this.clock.after(timeoutMs, () => this.suspend());
+  }
+
+  private probe(): void {
+    this.needsProbe = false;
+    this.receipts.push({ upTo: this.sent, bytesInTransit: 0, sentAt: this.clock.now() });
+    this.link.requestReceipt(this.sent);
   }
 
   private requestReceipt(): void {
@@ -122,12 +133,8 @@ export class ReplayWindow implements ReplayPacing {
     if (receipt === undefined) return false;
     this.activeAt = this.clock.now();
     const elapsedMs = this.activeAt - receipt.sentAt;
-    this.roundTripMs = Math.min(this.roundTripMs, elapsedMs);
-    const targetMs = TARGET_MS + this.roundTripMs;
-    const capacity = capacityOf(receipt.bytesInTransit, elapsedMs, targetMs);
-    // A prompt receipt for a few bytes does not show that the link is slow.
-    const size = elapsedMs < targetMs && !this.isSuspended ? Math.max(this.size, capacity) : capacity;
-    this.size = Math.round(Math.min(MAX_WINDOW_BYTES, Math.max(MIN_WINDOW_BYTES, size)));
+    if (receipt.bytesInTransit === 0) this.measureRoundTrip(elapsedMs);
+    else this.resize(receipt, elapsedMs);
     this.confirmed = id;
     this.hasAnswered = true;
     this.isSuspended = false;
@@ -135,7 +142,27 @@ export class ReplayWindow implements ReplayPacing {
     return true;
   }
 
-  /** Lifts the limit until a requested receipt arrives. Only the send buffer paces the replays meanwhile. */
+  private measureRoundTrip(elapsedMs: number): void {
+    this.roundTripMs = Math.min(this.recentRoundTripMs, elapsedMs);
+    this.recentRoundTripMs = elapsedMs;
+    this.needsProbe = elapsedMs > this.roundTripMs + USUAL_ROUND_TRIP_MS;
+    if (this.isSuspended) this.size = MIN_WINDOW_BYTES;
+  }
+
+  private resize({ upTo, bytesInTransit }: Receipt, elapsedMs: number): void {
+    this.roundTripMs = Math.min(this.roundTripMs, elapsedMs);
+    this.recentRoundTripMs = Math.min(this.recentRoundTripMs, elapsedMs);
+    const targetMs = TARGET_MS + this.roundTripMs;
+    let size = capacityOf(bytesInTransit, elapsedMs, targetMs);
+    // That estimate grows slowly if the round trip is long, so the transfer time of the last part gives a second one.
+    if (this.roundTripMs > USUAL_ROUND_TRIP_MS)
+      size = Math.max(size, capacityOf(2 * (upTo - this.confirmed), 2 * (elapsedMs - this.roundTripMs), TARGET_MS));
+    // A prompt receipt for a few bytes does not show that the link is slow.
+    if (elapsedMs < targetMs && !this.isSuspended) size = Math.max(this.size, size);
+    if (elapsedMs > targetMs + USUAL_ROUND_TRIP_MS) this.needsProbe = true;
+    this.size = Math.round(Math.min(MAX_WINDOW_BYTES, Math.max(MIN_WINDOW_BYTES, size)));
+  }
+
   suspend(): void {
     if (this.receipts.length === 0) return;
     this.isSuspended = true;

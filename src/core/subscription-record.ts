@@ -20,6 +20,8 @@ export type Format = 'default' | 'script' | ChannelView;
 export interface SubscriptionRecord {
   readonly start: Start;
   readonly format: Format;
+  /** True while the subscriber receives its missed messages. */
+  readonly isReplaying?: boolean;
   /** Ends the subscription when the current delivery is complete. Every subscription with a consumer has this method. */
   interruptAfterDelivery?(): void;
 }

@@ -25,6 +25,8 @@ export interface IdleTracked {
   lastActivityTick: number;
   /** Bytes sent to the client since its last activity. */
   bytesSinceActivity: number;
+  /** The part of those bytes that preceded the ping. Absent if the transport has no ping that clients answer. */
+  readonly bytesBeforePing?: number;
   readonly isOpen: boolean;
   /** Called after half the idle timeout. */
   ping(): void;
@@ -54,6 +56,11 @@ export function sweepIdle(
   const step = timeout > 0 ? (timeout * 1000) / SWEEPS : STEP_WITHOUT_TIMEOUT_MS;
   const sweepsOf = (seconds: number) => (seconds * 1000) / step;
   const longest = timeout > 0 ? sweepsOf(maxIdleSeconds(config, largestUnseen)) : SWEEPS;
+  const allowedSweeps = ({ bytesSinceActivity, bytesBeforePing }: IdleTracked): number => {
+    const reading = sweepsOf((bytesBeforePing ?? bytesSinceActivity) / config.minBytesPerSecond);
+    // The second half of the timeout already allows for reading. One sweep of it is left for the round trip.
+    return longest + (bytesBeforePing === undefined ? reading : Math.max(0, reading - (SWEEPS - PING_AFTER - 1)));
+  };
   let tick = 0;
   let cancel: Cancel;
   const sweep = () => {
@@ -62,8 +69,7 @@ export function sweepIdle(
       if (timeout === 0 && connection.isOpen) continue;
       const idleSweeps = tick - connection.lastActivityTick;
       if (idleSweeps === PING_AFTER) connection.ping();
-      else if (idleSweeps > longest + sweepsOf(connection.bytesSinceActivity / config.minBytesPerSecond))
-        connection.expire();
+      else if (idleSweeps > longest && idleSweeps > allowedSweeps(connection)) connection.expire();
     }
     cancel = clock.after(step, sweep);
   };

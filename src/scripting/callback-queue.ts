@@ -2,12 +2,13 @@
  * Runs the callbacks of each connection one at a time, in arrival order. Events are queued while a callback is
  * suspended. At the queue limit, reading from the client pauses. At twice the limit, the client is disconnected. A
  * connection that has used its share of an event-loop iteration (see callback-throttle.ts) is paused and continues in a
- * later one.
+ * later one. A slow replay is the only exception to the order (overtaking.ts).
  */
 import { clientFields, recordDrop } from '../core/drop-reasons.js';
 import { CallbackThrottle, DEFAULT_THROTTLE } from './callback-throttle.js';
 import type { ConnectionState, QueuedEvent } from './connection-state.js';
 import type { ScriptHost } from './host.js';
+import { OVERTAKE_AFTER_MS, promoteUrgent, waitsForClient } from './overtaking.js';
 import type { Scheduler } from './scheduler.js';
 import type { ScriptOptions } from './script-options.js';
 
@@ -53,6 +54,7 @@ export class CallbackQueue {
     state.queue ??= [];
     state.queue.push(event);
     if (event.kind === 'message') state.queuedBytes += event.payload.length;
+    if (state.replay !== null) this.scheduler.later(() => this.drain(state));
     if (event.kind !== 'closed' && event.kind !== 'ended') this.enforceLimits(state);
     if (!state.busy) this.scheduler.later(() => this.drain(state));
   }
@@ -71,7 +73,8 @@ export class CallbackQueue {
 
   /** Marks the connection's callback as finished and starts the next one. */
   ended(state: ConnectionState): void {
-    state.busy = false;
+    state.busy = state.overlaps;
+    state.overlaps = false;
     if (state.queue !== null || state.paused) this.drain(state);
   }
 
@@ -79,7 +82,7 @@ export class CallbackQueue {
   drain(state: ConnectionState): void {
     if (state.draining) return;
     state.draining = true;
-    while (!state.busy && state.queue !== null) {
+    while (state.queue !== null && (!state.busy || this.mayOvertake(state))) {
       if (state.queue.length > 0 && !this.throttle.tryStart(state)) {
         this.throttle.queue(state);
         this.pause(state);
@@ -89,15 +92,47 @@ export class CallbackQueue {
       if (event === undefined) state.queue = null;
       else {
         if (event.kind === 'message') state.queuedBytes -= event.payload.length;
+        state.overlaps = state.busy;
         this.run(state, event);
       }
     }
     state.draining = false;
-    this.updateBudget(state);
-    if (state.paused && state.queue === null) {
+    const bytes = this.updateBudget(state);
+    this.trackDelay(state);
+    const awaitsUrgent = state.delay?.isLong && !state.overlaps && !state.inRunQueue && this.hasRoom(state, bytes);
+    if (state.paused && (state.queue === null || awaitsUrgent)) {
       state.paused = false;
       if (!state.closed) state.connection.resume();
     }
+  }
+
+  private trackDelay(state: ConnectionState): void {
+    if (state.queue === null) return state.endDelay();
+    if (state.delay !== null || state.replay === null || state.closed) return;
+    const check = (): void => {
+      state.delay!.isLong = true;
+      this.drain(state);
+    };
+    state.delay = { timer: setInterval(check, OVERTAKE_AFTER_MS).unref(), isLong: false };
+  }
+
+  /**
+   * Returns true if the first queued request may start although a replay is in progress. If the urgent requests cannot be
+   * recognized or reached, the replay is sent without pacing instead, so that it ends sooner.
+   */
+  private mayOvertake(state: ConnectionState): boolean {
+    const { queue, replay, delay, connection } = state;
+    if (!delay?.isLong || state.overlaps || !queue?.length || !waitsForClient(state)) return false;
+    // With `read_ahead`, a script declares that its requests are those of the default protocol.
+    const urgent = replay!.readAhead ? promoteUrgent(queue) : null;
+    if (urgent !== null && urgent.count > 0) return true;
+    if (urgent === null || urgent.isBlocked || !this.hasRoom(state, state.queuedBytes))
+      connection.replayWindow?.suspend();
+    return false;
+  }
+
+  private hasRoom({ queue }: ConnectionState, bytes: number): boolean {
+    return (queue?.length ?? 0) < this.options.pendingMessages && bytes < this.pendingBytes;
   }
 
   private pause(state: ConnectionState): void {
@@ -122,7 +157,7 @@ export class CallbackQueue {
     const { pendingMessages } = this.options;
     const messages = state.queue?.length ?? 0;
     const bytes = this.updateBudget(state);
-    if (messages < pendingMessages && bytes < this.pendingBytes) return;
+    if (this.hasRoom(state, bytes)) return;
     if (!state.paused) {
       this.host.meter.count('lua_pauses_total');
       this.pause(state);

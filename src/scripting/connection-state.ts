@@ -32,6 +32,12 @@ export class ConnectionState implements InboundSource {
   acceptEarly: (() => void) | null = null;
   queue: QueuedEvent[] | null = null;
   queuedBytes = 0;
+  /** The pending `conn:subscribe` call, if it may replay messages. `readAhead` is its option. */
+  replay: { readonly channel: string; readonly readAhead: boolean } | null = null;
+  /** Set from the time that a request queues behind such a call until the queue is empty (overtaking.ts). */
+  delay: { readonly timer: NodeJS.Timeout; isLong: boolean } | null = null;
+  /** True while a second callback is in progress, because its request has overtaken a replay. */
+  overlaps = false;
   /** The callbacks that wait for a context value, by key. Each is called with false if the connection closes. */
   waiters: Map<string, Set<(set: boolean) => void>> | null = null;
   /** The receive buffer of a TCP connection. */
@@ -103,7 +109,13 @@ export class ConnectionState implements InboundSource {
   end(): void {
     this.closed = true;
     clearTimeout(this.closing);
+    this.endDelay();
     this.wakeAll();
+  }
+
+  endDelay(): void {
+    clearInterval(this.delay?.timer);
+    this.delay = null;
   }
 
   /** Resumes the callbacks that wait for a context key. */

@@ -80,18 +80,42 @@ export class ScriptLogins {
     return null;
   }
 
+  /**
+   * Closes the user's lost connections if `admit` would refuse this one. Calls `done` once, possibly synchronously, with
+   * true if all of the user's connections were probed and have answered.
+   */
+  makeRoom(connection: ScriptConnection, user: string, done: (areAllAlive: boolean) => void): void {
+    const isCounted = this.logins.get(connection.scriptState as ConnectionState)?.countedUser === user;
+    if (isCounted || !this.users.isFull(user)) done(false);
+    else this.users.probe(user, done);
+  }
+
+  /** Returns the result of `verifying` after `makeRoom`. A rejected or revoked token does not affect other connections. */
+  async makeRoomFor(
+    verifying: Promise<VerifiedToken | Rejected>,
+    connection: ScriptConnection | null,
+  ): Promise<VerifiedToken | Rejected> {
+    const token = await verifying;
+    if (token instanceof Rejected || connection === null || !this.users.isFull(token.user)) return token;
+    if (this.checkToken(token, null) === null) await new Promise((done) => this.makeRoom(connection, token.user, done));
+    return token;
+  }
+
   /** Counts the connection toward the user's limit, in place of its previous user. Returns the reason for a refusal, or null. */
   admit(connection: ScriptConnection, user: string): string | null {
     if (user === '' && !this.logins.has(connection.scriptState as ConnectionState)) return null;
     const login = this.loginOf(connection);
     if (login === undefined || login.countedUser === user) return null;
-    if (user !== '' && !this.users.add(user)) {
+    if (this.users.isFull(user)) {
+      // A caller that cannot wait for `makeRoom` finds room when its client retries.
+      this.users.probe(user);
       recordDrop(this.host, 'user_connection_limit', { user, address: connection.remoteAddress });
       const text = `too many connections: the limit is ${this.users.limit()} for each user`;
       connection.refused({ action: 'connect', reason: 'limit', user, text });
       return text;
     }
-    this.users.remove(login.countedUser);
+    this.users.remove(login.countedUser, connection);
+    if (user !== '') this.users.add(user, connection);
     this.update(connection, login, { countedUser: user });
     if (login.tokenUser === '') login.since = Date.now();
     return null;
@@ -110,7 +134,7 @@ export class ScriptLogins {
     if (login === undefined) return;
     this.logins.delete(state);
     for (const id of idsOf(login)) this.byId.delete(id, state);
-    this.users.remove(login.countedUser);
+    this.users.remove(login.countedUser, state.connection);
   }
 
   /** Closes the connections that the records with the `changed` keys cover. Returns the record of each closed connection. */

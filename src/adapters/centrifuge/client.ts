@@ -3,10 +3,12 @@
  * commands wait and the socket is paused. A command that waits only for the mesh does not block later ones.
  */
 
+import { validateChannelName } from '../../core/channel-name.js';
 import { clientFields, recordDrop } from '../../core/drop-reasons.js';
 import type { SubscribeOutcome } from '../../core/message.js';
 import type { Clock, Log, Meter, ReplayPacing } from '../../core/ports.js';
 import { convertOnce } from '../../core/util/shared-value.js';
+import { TokenBucket } from '../../core/util/token-bucket.js';
 import {
   type HeapBudgets,
   heapBytesOf,
@@ -15,7 +17,8 @@ import {
   SMALL_REQUEST_BYTES,
 } from '../../flow-control/heap-budget.js';
 import { DISCONNECTS, type DisconnectCode, disconnectOf, disconnectOfError, type ErrorCode, errorOf } from './codes.js';
-import type { Headers, Script, Socket } from './deps.js';
+import type { Headers, Mesh, Script, Socket } from './deps.js';
+import { EarlyAcks } from './early-acks.js';
 import { type Grant, PLAIN } from './grant.js';
 import { callHook, type Deny, disconnects, type HookCall, type HookResult } from './hook-result.js';
 import { PingReceipts } from './ping-receipts.js';
@@ -32,6 +35,10 @@ const MAX_QUEUED_BYTES = 1_048_576;
 export const ACK_METHOD = 'lumesh.ack';
 const MAX_ACKS = 1024;
 
+/** The missed messages that a client's subscriptions with `lumesh.replay: false` recover together. */
+const RECOVERY_BYTES = 16_384;
+const RECOVERY_BYTES_PER_SECOND = 1024;
+
 /** Commands with effects outside the connection. They still run if the client disconnects after sending them. */
 const RUN_AFTER_CLOSE: ReadonlySet<Method | null> = new Set<Method>(['publish', 'rpc', 'send']);
 
@@ -47,6 +54,7 @@ export interface ClientDeps {
   readonly clock: Clock;
   readonly log: Log;
   readonly meter: Meter;
+  readonly mesh: Mesh;
   readonly script: Script;
   readonly budgets: HeapBudgets;
   /** Maximum number of commands of one client that wait for the script at the same time. */
@@ -76,6 +84,9 @@ export class Client implements Expirable, TimerEntry {
   tokenChannels = NO_CHANNELS;
   /** Centrifugo's name for the transport, such as `websocket` or `uni_sse`. */
   transport = '';
+  clientName = '';
+  earlyAcks: EarlyAcks | null = null;
+  private recoveryBytes: TokenBucket | null = null;
   readonly subscriptions = new SubscriptionTable();
   /** True once any subscription has had an expiry time. */
   hasExpiring = false;
@@ -162,6 +173,13 @@ export class Client implements Expirable, TimerEntry {
     this.hasResponded = false;
     if (this.receipts === null) this.write({});
     else this.receipts.ping();
+  }
+
+  /** Client libraries ask to recover every subscription, so a phone that wakes up would download all of its rooms. */
+  admitsRecovery(bytes: number): boolean {
+    const now = this.deps.clock.now();
+    this.recoveryBytes ??= new TokenBucket(RECOVERY_BYTES_PER_SECOND, RECOVERY_BYTES, now);
+    return this.recoveryBytes.take(now, bytes) === 0;
   }
 
   // Commands
@@ -289,6 +307,14 @@ export class Client implements Expirable, TimerEntry {
     };
   }
 
+  /** Runs an acknowledgement when its channel is subscribed, or fails the command. Later commands do not wait for that. */
+  whenSubscribed(id: number, channel: string, acknowledge: () => void): void {
+    const isSubscribed = this.subscriptions.get(channel)?.waiting === null;
+    if (isSubscribed || this.phase === 'gone' || validateChannelName(channel) !== null) return acknowledge();
+    this.earlyAcks ??= new EarlyAcks(this.deps);
+    this.earlyAcks.add(channel, (error) => (error === null ? acknowledge() : this.fail(id, error)));
+  }
+
   private continue(): void {
     const unblock = this.unblock;
     this.unblock = null;
@@ -361,6 +387,7 @@ export class Client implements Expirable, TimerEntry {
     const rest = runsBacklog ? this.backlog.slice(this.next).filter(({ method }) => RUN_AFTER_CLOSE.has(method)) : [];
     this.phase = 'gone';
     this.initialSubscriptions.clear();
+    this.earlyAcks?.clear();
     this.backlog = rest;
     this.next = 0;
     if (rest.length === 0 && this.inFlight.length === 0) return notifyClosed();

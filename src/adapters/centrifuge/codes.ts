@@ -30,6 +30,8 @@ export const ERRORS = {
 const withDetail = (error: ErrorCode, text: string): ErrorCode => ({ ...error, message: `${error.message}: ${text}` });
 export const badRequest = (cause: string): ErrorCode => withDetail(ERRORS.badRequest, cause);
 export const limitExceeded = (cause: string): ErrorCode => withDetail(ERRORS.limitExceeded, cause);
+/** A limit that other clients have used up, so that a retry can succeed. */
+export const nodeLimitExceeded = (cause: string): ErrorCode => ({ ...limitExceeded(cause), temporary: true });
 export const permissionDenied = (cause: string): ErrorCode => withDetail(ERRORS.permissionDenied, cause);
 export const notAvailable = (what: string): ErrorCode => withDetail(ERRORS.notAvailable, what);
 
@@ -45,11 +47,12 @@ export const DISCONNECTS = {
   slow: { code: 3008, reason: 'slow' },
   insufficientState: { code: 3010, reason: 'insufficient state' },
   forceReconnect: { code: 3011, reason: 'force reconnect' },
+  /** Centrifugo's code, 3502, would stop an app that was suspended while it connected, or whose backend was slow. */
+  stale: { code: 3011, reason: 'stale' },
   noPong: { code: 3012, reason: 'no pong' },
   tooManyRequests: { code: 3013, reason: 'too many requests' },
   invalidToken: { code: 3500, reason: 'invalid token' },
   badRequest: { code: 3501, reason: 'bad request' },
-  stale: { code: 3502, reason: 'stale' },
   forceNoReconnect: { code: 3503, reason: 'force disconnect' },
   connectionLimit: { code: 3504, reason: 'connection limit' },
   channelLimit: { code: 3505, reason: 'channel limit' },

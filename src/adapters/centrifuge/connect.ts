@@ -3,7 +3,9 @@
  */
 import { validateChannelName } from '../../core/channel-name.js';
 import type { SubscribeOutcome } from '../../core/message.js';
+import { SUBSCRIBE_ERRORS } from '../../core/subscription-kind.js';
 import { Rejected } from '../../jwt/verification-key.js';
+import { clientNameOf } from '../client-name.js';
 import { authorizeChannels } from './authorize.js';
 import type { Client } from './client.js';
 import { DISCONNECTS, ERRORS } from './codes.js';
@@ -37,6 +39,7 @@ export class ConnectHandler {
   begin(client: Client, id: number, request: ConnectRequest): void {
     if (client.phase !== 'new') return client.refuse('already connected');
     client.phase = 'connecting';
+    client.clientName = clientNameOf(request.name, request.version);
     const pending = { client, id, request, claims: null, release: client.hold() };
     const { tokens } = this.context;
     if (tokens.none || (request.token === '' && tokens.optional)) return this.runConnectHook(pending);
@@ -87,14 +90,24 @@ export class ConnectHandler {
   }
 
   private accept(pending: PendingConnect, approval: Allow | null): void {
-    const { client, request, claims } = pending;
+    const { client } = pending;
     client.user = approval?.text('user') ?? client.user;
     client.info = approval?.data('info') ?? client.info;
     client.socket.info = infoText(client.info, null);
     client.expireAt = approval?.number('expire_at') ?? client.expireAt;
     if (hasExpired(client.expireAt, this.context.unixTime())) return this.refuse(pending, deny(ERRORS.expired));
-    if (this.context.logins.admit(client.socket, client.user) !== null)
-      return this.refuse(pending, deny(DISCONNECTS.connectionLimit));
+    const { logins } = this.context;
+    logins.makeRoom(client.socket, client.user, (areAllAlive) => {
+      if (client.phase === 'gone') return;
+      const refusal = logins.admit(client.socket, client.user);
+      if (refusal === null) return this.subscribe(pending, approval);
+      // Clients do not reconnect after "connection limit", so a connection that may be lost must not cause it.
+      this.refuse(pending, areAllAlive ? deny(DISCONNECTS.connectionLimit) : deny(ERRORS.tooManyRequests, refusal));
+    });
+  }
+
+  private subscribe(pending: PendingConnect, approval: Allow | null): void {
+    const { client, request, claims } = pending;
     const channels = new Map<string, Grant>([...(claims?.subs ?? []), ...grantsOf(approval?.json('channels'))]);
     this.addRequestedChannels(client, request, channels, () => this.join(pending, approval, channels));
   }
@@ -186,6 +199,6 @@ export class ConnectHandler {
 
 const SUBSCRIBE_DENIALS: Readonly<Record<string, Deny>> = {
   limit: deny(DISCONNECTS.channelLimit),
-  node_limit: deny(DISCONNECTS.channelLimit),
+  node_limit: deny(ERRORS.tooManyRequests, SUBSCRIBE_ERRORS.node_limit),
   pattern_limit: deny(ERRORS.unknownChannel),
 };

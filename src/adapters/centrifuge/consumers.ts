@@ -92,6 +92,10 @@ export function acknowledge(mesh: Mesh, client: Client, id: number, data: Payloa
   const { channel, offset } = fieldsOf(data);
   if (typeof channel !== 'string' || typeof offset !== 'number' || !Number.isSafeInteger(offset) || offset < 0)
     return client.fail(id, badRequest(`${ACK_METHOD} takes the channel and the offset of a publication`));
+  client.whenSubscribed(id, channel, () => advance(mesh, client, id, channel, offset));
+}
+
+function advance(mesh: Mesh, client: Client, id: number, channel: string, offset: number): void {
   const release = client.overlapAck();
   mesh.acknowledge(client.socket, channel, { epoch: '', offset }, (outcome) => {
     if (outcome.ok) client.reply(id, 'rpc', {});

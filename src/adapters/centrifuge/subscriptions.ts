@@ -18,6 +18,7 @@ import {
   ERRORS,
   type ErrorCode,
   limitExceeded,
+  nodeLimitExceeded,
   permissionDenied,
   UNSUBSCRIBES,
 } from './codes.js';
@@ -45,7 +46,7 @@ const SUBSCRIBE_ERRORS: Readonly<Record<Refused, ErrorCode>> = {
   leaving: ERRORS.internal,
   limit: limitExceeded(REASONS.limit),
   pattern_limit: ERRORS.limitExceeded,
-  node_limit: limitExceeded(REASONS.node_limit),
+  node_limit: nodeLimitExceeded(REASONS.node_limit),
   presence_too_large: ERRORS.limitExceeded,
   consumer_refused: ERRORS.badRequest,
   consumer_limit: ERRORS.limitExceeded,
@@ -82,7 +83,7 @@ export class Subscriptions {
     const refuse = (error: ErrorCode, reason: Refused): void => {
       // The protocol has no error reply for one channel of a connect command.
       const { code } = error.code === ERRORS.notAvailable.code ? DISCONNECTS.notAvailable : DISCONNECTS.badRequest;
-      if (client.phase === 'connecting') client.end({ code, reason: error.message });
+      if (client.phase === 'connecting' && !error.temporary) client.end({ code, reason: error.message });
       confirmed(() => ({ joined: { error, reason }, after: NOTHING }), { ok: false, reason });
     };
     if (!subscription.isClientSide && (params.request?.type || !this.context.mesh.allows(channel, 'subscribe')))
@@ -94,7 +95,7 @@ export class Subscriptions {
     if (unlisted !== null) return refuse(unlisted, 'presence_too_large');
     if (delivery.filterBytes > 0) {
       subscription.reservation = this.context.budgets.filters.reserve(delivery.filterBytes);
-      if (subscription.reservation === null) return refuse(limitExceeded(FILTERS_FULL), 'node_limit');
+      if (subscription.reservation === null) return refuse(nodeLimitExceeded(FILTERS_FULL), 'node_limit');
     }
     client.subscriptions.set(channel, subscription);
     subscription.isPositioned = delivery.isPositioned;
@@ -111,6 +112,7 @@ export class Subscriptions {
             outcome,
           );
           resumeWaiting(subscription);
+          if (outcome.ok) resumeAcks(client, subscription, outcome.history?.recovered ? undefined : params.since);
         };
         // The gateway ends a socket's subscriptions before it reports the close, which discards the queued commands.
         if (outcome.ok || client.socket.isOpen) report();
@@ -120,6 +122,7 @@ export class Subscriptions {
         since: delivery.since,
         map: delivery.isMap ? { recoverOnly: true } : undefined,
         consumer,
+        admitsRecovery: consumer?.replay === false ? (bytes) => client.admitsRecovery(bytes) : undefined,
         hold: this.holdFor(client, subscription),
         format: delivery.view ?? undefined,
         presence: identityOf(client, grant),
@@ -311,6 +314,11 @@ function resumeWaiting(subscription: Subscription, isCancelled = false): void {
   const { waiting } = subscription;
   subscription.waiting = null;
   for (const resume of waiting ?? []) resume(isCancelled);
+}
+
+function resumeAcks(client: Client, subscription: Subscription, unrecovered: Since | undefined): void {
+  const { channel } = subscription;
+  if (client.subscriptions.get(channel) === subscription) client.earlyAcks?.subscribed(channel, unrecovered);
 }
 
 /** Returns how the client is shown on a channel whose subscription has its own info. */

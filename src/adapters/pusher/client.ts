@@ -40,6 +40,7 @@ export class Client implements AdapterSession, AppClient {
     private readonly connection: FramedConnection,
     /** Returns true while the listener serves the app under the key that the client connected with. */
     private readonly isServed: () => boolean,
+    readonly clientName: string,
   ) {
     this.socketId = socketIdOf(connection.id);
   }

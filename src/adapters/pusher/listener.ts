@@ -3,6 +3,7 @@ import type { ServerConfig } from '../../config/schema.js';
 import type { FramedConnection } from '../../core/connection.js';
 import type { HttpRoute, WebSocketHandler } from '../../gateway/handlers.js';
 import type { NodeContext } from '../adapter.js';
+import { clientNameOf } from '../client-name.js';
 import type { AppRegistry } from './app-registry.js';
 import type { AppService } from './app-service.js';
 import { Client } from './client.js';
@@ -52,7 +53,9 @@ export function createHandler(node: NodeContext, server: ServerConfig, apps: App
         refusals.set(connection, target);
         return done({ accept: true });
       }
-      connection.adapter = new Client(target, connection, isServed(target));
+      const [, query] = splitUri(requestUri);
+      const name = clientNameOf(query.get('client') ?? '', query.get('version') ?? '');
+      connection.adapter = new Client(target, connection, isServed(target), name);
       const accept = (): void => done({ accept: true, codec: target.codec });
       if (target.app.limits.maxConnections === undefined) return accept();
       target.remoteConnections.count(({ connections }) => {

@@ -47,6 +47,9 @@ const connection = z
     protocol: text('`socket` for a TCP listener, and `websocket` for all others.'),
     transport: text('`websocket`, `tcp`, `sse` or `http_stream`.').optional(),
     adapter: text('`centrifuge` or `pusher`. Null if a script defines the protocol, and for `/sse`.').nullish(),
+    clientName: text(
+      'The name and version that a Centrifugo or Pusher client reports. They are not verified.',
+    ).optional(),
     address: text('The IP address and port.'),
     ageSeconds: count('Age of the connection.'),
     bufferedBytes: count('Size of the send buffer.'),

@@ -55,6 +55,7 @@ function row(connection) {
   return [
     [
       user === '' ? null : traceLink('user', user, element('b', {}, user)),
+      connection.clientName ? element('small', { class: 'wrap' }, connection.clientName) : null,
       element('small', { class: 'mono' }, traceLink('client', id, id, { class: 'quiet' })),
     ],
     protocolOf(connection),

@@ -118,6 +118,10 @@ export class Subscription implements SubscriptionRecord {
 
   // ── phases ──
 
+  get isReplaying(): boolean {
+    return this.phase === 'replaying';
+  }
+
   /** Stops the earlier delivery, if any, and gives the subscription a new start. */
   restart(phase: Phase, start: Start, format: Format, consumer: ConsumerSubscription | null): void {
     this.phase = transition(this.phase, phase);

@@ -8,6 +8,11 @@ export class MultiMap<Item extends object> {
     return known === undefined ? [] : known instanceof Set ? [...known] : [known];
   }
 
+  count(key: string): number {
+    const known = this.items.get(key);
+    return known === undefined ? 0 : known instanceof Set ? known.size : 1;
+  }
+
   add(key: string, item: Item): void {
     const known = this.items.get(key);
     if (known instanceof Set) known.add(item);

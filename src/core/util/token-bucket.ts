@@ -13,12 +13,12 @@ export class TokenBucket {
     this.at = now;
   }
 
-  /** Takes a token and returns 0, or returns the seconds until one is available. */
-  take(now: number): number {
+  /** Takes `count` tokens and returns 0, or returns the seconds until they are available. */
+  take(now: number, count = 1): number {
     this.tokens = this.tokensAt(now);
     this.at = now;
-    if (this.tokens < 1) return (1 - this.tokens) / this.perSecond;
-    this.tokens--;
+    if (this.tokens < count) return (count - this.tokens) / this.perSecond;
+    this.tokens -= count;
     return 0;
   }
 

@@ -17,6 +17,8 @@ export const FULL_OR_DRAINING = 'This server is full (maxConnections) or shuttin
 const JITTER_MS = 4000;
 const HEADERS: HeaderList = [...RETRY_AFTER, ['cache-control', 'no-store']];
 
+export const isEventSource = (req: HttpRequest): boolean => /text\/event-stream/i.test(req.getHeader('accept'));
+
 export function retryByStatus(responder: Responder, res: HttpResponse, cors: HeaderList): RetryLater {
   return (reason) => responder.refuse(res, 503, `${reason.trimEnd()}\n`, [...cors, ...HEADERS]);
 }
@@ -32,7 +34,7 @@ export function retryStream(
   cors: HeaderList,
   random: Random,
 ): RetryLater {
-  if (!/text\/event-stream/i.test(req.getHeader('accept'))) return retryByStatus(responder, res, cors);
+  if (!isEventSource(req)) return retryByStatus(responder, res, cors);
   return (reason) => {
     const delayMs = RETRY_AFTER_SECONDS * 1000 + Math.floor(random.fraction() * JITTER_MS);
     // The reason can come from a script. A blank line would end an event, which makes some clients forget their last event ID.

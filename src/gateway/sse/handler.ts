@@ -7,7 +7,7 @@ import { endpointText } from '../../net/address.js';
 import type { HttpRequest, HttpResponse } from '../engine/types.js';
 import type { HandshakeOutcome, WebSocketHandler } from '../handlers.js';
 import { corsHeaders, type HeaderList, preflightHeaders, STREAM_HEADERS } from '../http/response-headers.js';
-import { FULL_OR_DRAINING, retryStream } from '../http/retry-later.js';
+import { FULL_OR_DRAINING, isEventSource, retryStream } from '../http/retry-later.js';
 import { remover } from '../http/stream-connection.js';
 import type { ListenerContext, ServerOptions } from '../listener-context.js';
 import { type HttpRejection, headerSizeRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
@@ -67,12 +67,13 @@ export class SseHandler {
       remover(this.connections, id),
     );
     this.connections.set(id, stream);
+    const stopsAfterError = isEventSource(req);
     const decide = (decision: HandshakeOutcome): void => {
       if (!stream.isPending) return;
       if (decision.accept) return this.subscribe(stream, cors, res);
       stream.cleanUp();
       this.shared.refused(stream.remoteAddress, decision, stream);
-      if (decision.status === 503) retryLater(decision.body);
+      if (decision.status === 503 || (decision.status === 429 && stopsAfterError)) retryLater(decision.body);
       else this.shared.responder.refuse(res, decision.status, decision.body, cors);
     };
     stream.whenAdmitted(request, retryLater, () =>

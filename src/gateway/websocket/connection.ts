@@ -62,6 +62,8 @@ export class WebSocketConnection
   compression: Compression | null = null;
   /** Bytes sent to the client since its last activity, excluding topic messages. */
   bytesSinceActivity = 0;
+  bytesBeforePing = 0;
+  isSilent = false;
   /** Pings and pongs received since the last idle sweep. */
   private controls = 0;
   /** State for ReadThrottle. */
@@ -328,6 +330,7 @@ export class WebSocketConnection
     if (this.lastActivityTick !== this.shared.tick) this.controls = 0;
     this.lastActivityTick = this.shared.tick;
     this.bytesSinceActivity = 0;
+    this.isSilent = false;
   }
 
   private buffer(data: Uint8Array, binary: boolean): void {
@@ -414,7 +417,7 @@ export class WebSocketConnection
   }
 
   ponged(payload: Uint8Array): void {
-    if (this.window?.confirm(Number(Buffer.from(payload).toString()))) this.recordActivity();
+    if (this.window?.confirm(Number(Buffer.from(payload).toString())) || this.isSilent) this.recordActivity();
     else this.countControlFrame();
   }
 
@@ -427,7 +430,15 @@ export class WebSocketConnection
     this.finish(TOO_MANY_PINGS);
   }
 
+  probe(): boolean {
+    if (!this.isOpen || this.stopped) return false;
+    this.isSilent = true;
+    this.ws!.ping();
+    return true;
+  }
+
   ping(): void {
+    this.bytesBeforePing = this.bytesSinceActivity;
     this.ws?.ping();
   }
 

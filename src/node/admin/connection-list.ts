@@ -142,6 +142,7 @@ function reportOf(mesh: Mesh, connection: Connection): ConnectionReport {
     protocol,
     transport: connection.transport,
     adapter: connection.adapter?.protocol ?? null,
+    clientName: connection.adapter?.clientName || undefined,
     address: remoteAddress,
     seconds: ageSeconds,
     waitingBytes: waiting,

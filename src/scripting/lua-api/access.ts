@@ -86,7 +86,7 @@ export function access(script: ScriptAccess, host: ScriptHost): ModuleFactory {
           const currentUser = stack.optText(L, 2);
           if (token === undefined) return reject(L, Rejected.MISSING, client);
           return wait(L, (resume) => {
-            listener.policy.tokens.verifyConnection(token).then((verified) =>
+            logins.makeRoomFor(listener.policy.tokens.verifyConnection(token), client).then((verified) =>
               resume((L) => {
                 if (verified instanceof Rejected) return reject(L, verified, client);
                 const { user, claims } = verified;

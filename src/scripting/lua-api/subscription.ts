@@ -185,7 +185,10 @@ export function subscriptionMethods(
         let left = names.length;
         let failed: Extract<SubscribeOutcome, { ok: false }> | null = null;
         let prepared: readonly string[] = [];
+        const replays = state.replay === null && (delivery?.since ?? delivery?.consumer) !== undefined;
+        if (replays) state.replay = { channel: names[0], readAhead: options!.readAhead };
         const onSubscribed = (outcome: SubscribeOutcome): void => {
+          if (replays) state.replay = null;
           if (!outcome.ok) failed ??= outcome;
           if (--left > 0) return;
           const history = outcome.ok && names.length === 1 ? outcome.history : undefined;

@@ -272,7 +272,7 @@ t.test('Centrifuge adapter: closes a client that never sends connect, and pings 
   const node = new FakeNode();
   const [silent, socket] = [node.open(), node.connected()];
   await node.clock.advance(12_000);
-  t.match(silent.end, { code: 3502, reason: 'stale' });
+  t.match(silent.end, { code: 3011, reason: 'stale' });
   await node.clock.advance(38_000);
   t.strictSame(socket.takeFrames(), [{}, {}]);
   t.strictSame(node.send(socket, '{}'), [], 'a pong gets no reply');

@@ -106,7 +106,7 @@ export class FakeNode {
       unixTime: () => this.startSeconds + this.clock.now() / 1000,
       mesh: this.mesh(),
       script: this.script(callbacks),
-      logins: { checkToken: () => null, admit: () => null },
+      logins: { checkToken: () => null, makeRoom: (_socket, _user, done) => done(false), admit: () => null },
     });
   }
 

@@ -76,7 +76,7 @@ t.test('WebSocket: the first ping of a replay does not wait behind the rest of t
   t.teardown(() => socket.terminate());
   let messages = 0;
   const messagesAtPing: number[] = [];
-  socket.on('message', () => messages++).on('ping', () => messagesAtPing.push(messages));
+  socket.on('message', () => messages++).on('ping', () => messages > 0 && messagesAtPing.push(messages));
   socket.on('open', () => socket.send(JSON.stringify({ op: 'subscribe', channel: 'inbox', since: '0' })));
   await until(() => messagesAtPing.length >= 2);
   t.ok(messagesAtPing[0] < messagesAtPing[1], `the pings followed ${messagesAtPing.join(' and ')} messages`);

@@ -141,7 +141,10 @@ t.test('Refusals: denied requests are listed for the default protocol, SSE, Cent
     'subscribe rule user:bob 1',
   ]);
 
-  const pusher = await Client.open(second.addresses.clients[PUSHER], '/app/key?protocol=7');
+  const pusher = await Client.open(
+    second.addresses.clients[PUSHER],
+    `/app/key?protocol=7&client=a%0A&version=${'1'.repeat(99)}`,
+  );
   t.teardown(() => pusher.close());
   await pusher.text();
   await pusher.request({ event: 'pusher:subscribe', data: { channel: 'private-a', auth: 'key:wrong' } });
@@ -151,6 +154,10 @@ t.test('Refusals: denied requests are listed for the default protocol, SSE, Cent
   t.strictSame(
     connections.map(({ adapter, transport }) => `${adapter} ${transport}`),
     ['null websocket', 'centrifuge websocket', 'pusher websocket'],
+  );
+  t.strictSame(
+    connections.map(({ clientName }) => clientName),
+    [undefined, 'js', `a ${'1'.repeat(61)}`],
   );
   const lines: string[] = [];
   await printRefusals({ api: first.addresses.api, limit: 9, userId: 'cat', channel: 'news' }, (text) =>

@@ -604,6 +604,8 @@ class Connection:
     """`websocket`, `tcp`, `sse` or `http_stream`."""
     adapter: str | None = None
     """`centrifuge` or `pusher`. Null if a script defines the protocol, and for `/sse`."""
+    client_name: str | None = None
+    """The name and version that a Centrifugo or Pusher client reports. They are not verified."""
     address: str
     """The IP address and port."""
     age_seconds: int

@@ -446,6 +446,8 @@ export interface Connection {
   transport?: string | undefined;
   /** `centrifuge` or `pusher`. Null if a script defines the protocol, and for `/sse`. */
   adapter?: string | null | undefined;
+  /** The name and version that a Centrifugo or Pusher client reports. They are not verified. */
+  clientName?: string | undefined;
   /** The IP address and port. */
   address: string;
   /** Age of the connection. */

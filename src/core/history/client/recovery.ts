@@ -18,6 +18,7 @@ import {
   type SubscribeSuccess,
 } from '../../message.js';
 import type { Cancel, ReplaySubscriber } from '../../ports.js';
+import { frameBytesOf } from '../../replay-window.js';
 import { exceedsSize, type ReadReply } from '../leader/read-handler.js';
 import { type EpochHistory, isEndOf, type LogRange, positionAt, positionIn } from '../log/position.js';
 import { chargeWindow, countSendable, sendPage } from './page-sender.js';
@@ -64,6 +65,8 @@ interface Recovery {
    */
   streamed: number;
   streamedTo: Position | null;
+  /** When the channel passes this offset, retention is about to remove messages that have not been read yet. */
+  pacedUntil: number;
   /** The part of the replay budget that the current page holds. */
   reservedBytes: number;
   /** True while the next read waits for the subscriber or for a slot. */
@@ -113,7 +116,8 @@ export class RecoveryCoordinator {
     knownEnd?: LogRange,
   ): void {
     const { subscriber, name } = target;
-    const options = since === target.options.since ? target.options : { ...target.options, since };
+    const isOwn = since === target.options.since;
+    const options = isOwn ? target.options : { ...target.options, since, admitsRecovery: undefined };
     const recovery: Recovery = {
       target,
       subscriber,
@@ -133,6 +137,7 @@ export class RecoveryCoordinator {
       bytes: 0,
       streamed: 0,
       streamedTo: null,
+      pacedUntil: Number.POSITIVE_INFINITY,
       reservedBytes: 0,
       isWaiting: false,
       cancelTimer: () => {},
@@ -315,8 +320,10 @@ export class RecoveryCoordinator {
       if (resolved !== null) return this.readMore(recovery, resolved);
       if (response.outcome !== 'ok') return this.fail(recovery, response.outcome as RecoveryFailure, response);
       const isFirstPage = after.offset === since.offset && after.offset >= 0;
-      if (!isInternal && isFirstPage && exceedsSize(response, this.history.ruleFor(name)?.size ?? 0))
-        return this.fail(recovery, 'too_old', response);
+      const size = this.history.ruleFor(name)?.size ?? 0;
+      if (!isInternal && isFirstPage && exceedsSize(response, size)) return this.fail(recovery, 'too_old', response);
+      const lostAt = response.firstOffset + response.entries.length + size;
+      if (recovery.isPaged) recovery.pacedUntil = (response.lastOffset + lostAt) / 2;
       if (isProbe && after.offset < response.lastOffset) this.onBacklog(recovery, after, response);
       else this.onPage(recovery, after, response);
     });
@@ -325,7 +332,7 @@ export class RecoveryCoordinator {
   /** Handles a probe that has found missed messages. */
   private onBacklog(recovery: Recovery, after: Since, response: ReadReply): void {
     const { isPaged, options, subscriber } = recovery;
-    if (isPaged && options.hold !== undefined && subscriber.replayWindow?.isOpen === false)
+    if (isPaged && options.hold !== undefined && !options.admitsRecovery && subscriber.replayWindow?.isOpen === false)
       this.onPage(recovery, after, response);
     else this.withSlot(recovery, () => this.readPage(recovery, after, false));
   }
@@ -333,7 +340,8 @@ export class RecoveryCoordinator {
   private onPage(recovery: Recovery, after: Since, response: ReadReply): void {
     const { name, subscriber, replay } = recovery;
     const { epochHistory, lastOffset } = response;
-    for (const message of sharedMessagesOf(name, response)) {
+    const messages = sharedMessagesOf(name, response);
+    for (const message of messages) {
       replay.push(message);
       recovery.bytes += bytesOf(message);
     }
@@ -341,7 +349,11 @@ export class RecoveryCoordinator {
     const hasMore = reached.offset < lastOffset;
     const { historyHeld, historyHeldBytes } = this.context.tuning;
     const isTooLarge = replay.length > historyHeld || recovery.bytes > historyHeldBytes;
-    if (recovery.isPaged && (hasMore || isTooLarge || countSendable(subscriber, replay) < replay.length)) {
+    const { admitsRecovery } = recovery.options;
+    if (admitsRecovery !== undefined) {
+      const bytes = messages.reduce((sum, message) => sum + frameBytesOf(message), 0);
+      if (hasMore || !admitsRecovery(bytes)) return this.fail(recovery, 'held_too_much', response);
+    } else if (recovery.isPaged && (hasMore || isTooLarge || countSendable(subscriber, replay) < replay.length)) {
       this.history.receivers.find(name)?.begin(epochHistory, lastOffset);
       if (recovery.options.hold === undefined) return this.streamPage(recovery, reached);
       const [unsent] = replay.splice(countSendable(subscriber, replay));
@@ -390,7 +402,12 @@ export class RecoveryCoordinator {
 
   /** Called when the receiver's position changes. Completes the recoveries that were waiting for it. */
   positionChanged(name: string): void {
-    for (const recovery of [...(this.active.get(name) ?? [])]) this.join(recovery);
+    for (const recovery of [...(this.active.get(name) ?? [])]) {
+      // Filling the client's link is better than losing its messages.
+      const offset = this.history.receivers.find(name)?.position?.offset ?? 0;
+      if (offset >= recovery.pacedUntil) recovery.subscriber.replayWindow?.suspend();
+      this.join(recovery);
+    }
   }
 
   /**
