@@ -73,7 +73,8 @@ function operations.subscribe(conn, request)
   options.acks, options.replay, options.badge = request.acks, request.replay, request.badge
   local err, recovery, code = conn:subscribe(request.channel, options)
   if err then return error_response("subscribe: " .. err, code) end
-  local recovery_fields = recovery and json_fields(recovery, "position", "recovered", "reason", "unread", "acknowledged", "badge", "created") or ""
+  local recovery_fields = recovery
+    and json_fields(recovery, "position", "recovered", "reason", "unread", "acknowledged", "badge", "created") or ""
   return '{"op":"subscribe","channel":' .. to_json(request.channel) .. ',"success":true' .. recovery_fields .. "}"
 end
 
