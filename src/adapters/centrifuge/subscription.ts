@@ -1,6 +1,7 @@
 /** A client's subscription to one channel, and the expiry state that it has in common with a connection. */
 
 import type { Since, SubscribeOutcome } from '../../core/message.js';
+import type { Cancel } from '../../core/ports.js';
 import type { Reservation } from '../../flow-control/heap-budget.js';
 import type { ErrorCode } from './codes.js';
 import type { Grant } from './grant.js';
@@ -54,6 +55,8 @@ export class Subscription implements Expirable {
   filter: TagsFilter | null = null;
   /** The memory of the tags filter. */
   reservation: Reservation | null = null;
+  /** Set if a timer will make the client subscribe again. */
+  cancelInterrupt: Cancel | null = null;
 
   constructor(
     readonly channel: string,
@@ -70,6 +73,7 @@ export class SubscriptionTable extends Map<string, Subscription> {
   override delete(channel: string): boolean {
     this.get(channel)?.reservation?.release();
     this.get(channel)?.pages?.close();
+    this.get(channel)?.cancelInterrupt?.();
     return super.delete(channel);
   }
 

@@ -61,6 +61,8 @@ const SUBSCRIBE_ERRORS: Readonly<Record<Refused, ErrorCode>> = {
 /** The maximum number of server-side subscribes that wait for one pending subscribe. */
 const MAX_WAITING = 64;
 
+const NODE_LIMIT_RETRY_MS = 5000;
+
 export class Subscriptions {
   constructor(
     private readonly context: AdapterContext,
@@ -224,9 +226,7 @@ export class Subscriptions {
     if (client.subscriptions.get(channel) !== subscription) return;
     subscription.receivesJoinLeave = true;
     const onSubscribed = (outcome: SubscribeOutcome): void => {
-      // A client that subscribed again immediately would reach the node's limit again.
-      if (!outcome.ok && outcome.reason === 'node_limit')
-        return void this.take(client, channel, { ...UNSUBSCRIBES.server, reason: REASONS.node_limit });
+      if (!outcome.ok && outcome.reason === 'node_limit') return this.interruptLater(client, subscription);
       if (!outcome.ok && outcome.reason !== 'closed') return this.interrupt(client, channel);
       for (const message of (outcome.ok && outcome.history?.replay) || []) {
         const push = presencePush(message);
@@ -234,6 +234,12 @@ export class Subscriptions {
       }
     };
     this.context.mesh.subscribe(client.socket, presenceStreamOf(channel), onSubscribed, { since });
+  }
+
+  /** Clients subscribe again without a backoff, and would reach the node's limit again. Publications continue meanwhile. */
+  private interruptLater(client: Client, subscription: Subscription): void {
+    const { channel } = subscription;
+    subscription.cancelInterrupt = this.context.clock.after(NODE_LIMIT_RETRY_MS, () => this.interrupt(client, channel));
   }
 
   /** Returns the `expires` and `ttl` fields, or no fields if the client does not need to refresh. */

@@ -504,3 +504,12 @@ t.test(
     }
   },
 );
+
+t.test('Centrifuge adapter: a client subscribes again later if the node has no room for its join events', async (t) => {
+  const node = new FakeNode({}, { force_push_join_leave: 'true' });
+  const socket = node.connected();
+  t.strictSame(node.send(socket, { id: 2, subscribe: { channel: 'crowded' } }), [{ id: 2, subscribe: {} }]);
+  t.equal(node.publish('1', 'crowded'), 1);
+  await node.clock.advance(10_000);
+  t.match(socket.takeFrames().at(-1), { push: { channel: 'crowded', unsubscribe: { code: 2500 } } });
+});

@@ -6,6 +6,7 @@ import { CentrifugeAdapter, type CentrifugeSettings } from '../../../src/adapter
 import type { HookValue, Mesh, Script, Socket } from '../../../src/adapters/centrifuge/deps.js';
 import type { Message, Position, SubscribeOutcome } from '../../../src/core/message.js';
 import type { Subscriber } from '../../../src/core/ports.js';
+import { presenceStreamOf } from '../../../src/core/presence-stream-name.js';
 import { createHeapBudgets } from '../../../src/flow-control/heap-budget.js';
 import { Counts, Lines, TestClock } from '../../gateway/harness.js';
 import { LocalMesh } from '../local-mesh.js';
@@ -157,8 +158,11 @@ export class FakeNode {
   private mesh(): Mesh {
     const { subscribe, release, unsubscribe } = this.local;
     return {
-      subscribe: (subscriber, channel, done, options) =>
-        channel === 'full' ? done({ ok: false, reason: 'limit' }) : subscribe(subscriber, channel, done, options),
+      subscribe(subscriber, channel, done, options) {
+        if (channel === 'full') done({ ok: false, reason: 'limit' });
+        else if (channel === presenceStreamOf('crowded')) done({ ok: false, reason: 'node_limit' });
+        else subscribe(subscriber, channel, done, options);
+      },
       release,
       unsubscribe,
       get consumers(): never {
@@ -166,10 +170,10 @@ export class FakeNode {
       },
       allows: () => true,
       maps: { ruleOf: () => null, writeAsClient: () => undefined },
-      hasPresence: () => false,
+      hasPresence: (channel) => channel === 'crowded',
       validatePresence: () => null,
       setPresence: () => undefined,
-      presence: () => undefined,
+      presence: (_channel, _query, done) => done({ ok: true }),
       hasHistory: () => false,
       currentRun: () => '',
       history: (channel, _question, done) => {
