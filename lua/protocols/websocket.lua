@@ -123,6 +123,10 @@ local function run_handshake_callback(conn, request)
     error(result, 0)
   end
   if result ~= false then return true end
+  if status ~= nil and not tostring(status):match("^%d%d%d") then
+    mix.log(mix.WARN, "on_handshake returned false, " .. tostring(status) .. "; to reject a client, return false, status, body")
+    status = nil
+  end
   reject_upgrade(conn, (status or 403) .. " Refused", tostring(body or ""))
   return false
 end

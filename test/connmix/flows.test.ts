@@ -120,6 +120,8 @@ t.test(
       1,
     );
     t.match(annMessage.fields, { error: /on_handshake returned nil and / });
+    await t.rejects(open(second, NEW, '/new?token=malformed'), { message: /403/ });
+    t.match(lines.at(-1), { level: 'warn', message: /on_handshake returned false, too low; to reject a client/ });
   },
 );
 

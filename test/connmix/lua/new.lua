@@ -11,6 +11,9 @@ function on_handshake(client_id, headers, server)
     if url["query"]["token"] == "wrong" then
         return false, 401, "who are you?"
     end
+    if url["query"]["token"] == "malformed" then
+        return false, "too low"
+    end
     if url["query"]["token"] == "failed" then
         return mix.json_decode("{")
     end
