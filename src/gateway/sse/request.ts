@@ -8,7 +8,7 @@ import { type ChannelPositions, OVERSIZED_ID, parseEventId } from './encoding.js
 export const EVENTS_PATH = '/sse';
 
 /** Options of a subscribe on other interfaces. Any other parameter is left to the script. */
-const UNSUPPORTED = ['consumer', 'shared', 'acks', 'badge', 'replay', 'start', 'map', 'channels', 'patterns'];
+const UNSUPPORTED = ['consumer', 'shared', 'acks', 'replay', 'start', 'map', 'channels', 'patterns'];
 
 export interface EventRequest {
   readonly channels: readonly string[];

@@ -35,6 +35,7 @@ t.test('SSE request: parses channels and positions, and describes invalid input'
     { places: [{ offset: 4 }] },
     'the header takes precedence over the URL',
   );
+  t.match(readEventRequest('channel=a&badge=4711', '', 9), { channels: ['a'] }, 'scripts may use this parameter');
   t.match(readEventRequest('channel=a', 'b-1:4,b-1:5', 9), { places: 'malformed' });
   for (const [query, problem] of [
     ['', /is required, for example \/sse\?channel=news/],
