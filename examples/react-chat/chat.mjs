@@ -52,8 +52,9 @@ export class Chat {
     return (await this.lumesh.map.get(map, { key })).entries[0]?.data;
   }
 
+  /** The map `owners` has the rooms that were created with release 0.8.0 of this example. */
   async checkOwner(user, room) {
-    if ((await this.read(`room:${room}`, 'owner')) !== user)
+    if (((await this.read('owners', room)) ?? (await this.read(`room:${room}`, 'owner'))) !== user)
       throw new Refusal(403, `Another user owns the room ${room}.`);
   }
 

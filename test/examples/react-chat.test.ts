@@ -211,6 +211,11 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
     await sees(ann, 'Online: ann, bob');
   });
 
+  await t.test('keeps the owner of a room that release 0.8.0 created', async (t) => {
+    await lumesh.map.set('owners', 'archive', 'cat');
+    t.equal(await postAs(bob, '/rooms', { room: 'archive' }), 403);
+  });
+
   await t.test("lets no user change or revoke another user's token", async (t) => {
     const statuses: number[] = [];
     for (const room of ['r1', 'r2', 'r3', 'r4']) {
