@@ -20,7 +20,10 @@ const sample = /```js\n(let position.*?)```/s
 /** Starts the sample with these tokens. Its reconnect timers run only when the test calls them. */
 function run(tokens: string[]) {
   const [events, timers, sockets] = [new Arrivals<string>(), new Arrivals<() => void>(), new Arrivals<WebSocket>()];
+  const intervals = new Set<() => void>();
   const globals = {
+    setInterval: (callback: () => void) => intervals.add(callback) && callback,
+    clearInterval: (callback: () => void) => intervals.delete(callback),
     WebSocket: class extends WebSocket {
       constructor(url: string) {
         super(url);
@@ -34,7 +37,7 @@ function run(tokens: string[]) {
     reloadState: () => events.push('reload'),
   };
   new Function(...Object.keys(globals), sample)(...Object.values(globals));
-  return { events, timers, sockets };
+  return { events, timers, sockets, intervals };
 }
 
 const publish = (data: string) => post(node, '/v1/publish', { channel: 'room.1', data });
@@ -64,4 +67,21 @@ t.test('Reconnect sample: stops after a denied channel or an invalid token', asy
     await new Promise((resolve) => socket.once('close', resolve));
     t.strictSame([events.rest(), timers.rest()], [[code], []]);
   }
+});
+
+t.test('Reconnect sample: keeps a connection that answers pings, and replaces a silent one', async (t) => {
+  const { timers, sockets, intervals } = run([await tokenOf('1')]);
+  const socket = await sockets.next();
+  const responses = new Arrivals<string>();
+  socket.on('message', (data) => JSON.parse(String(data)).op !== 'message' && responses.push(String(data)));
+  await responses.next();
+  const [check] = intervals;
+  for (let i = 0; i < 5; i++) {
+    check();
+    await responses.next();
+  }
+  t.strictSame(timers.rest(), []);
+  for (let i = 0; i < 3; i++) check();
+  await new Promise((resolve) => socket.once('close', resolve));
+  t.strictSame([timers.rest().length, intervals.size], [1, 0]);
 });
