@@ -89,9 +89,9 @@ class Device {
   }
 }
 
-/** Resolves with `count` unconnected devices. They and their backend calls use the nodes from `firstNode` on. */
-export function createDevices(system, count, firstNode = 0) {
-  const nodes = system.servers.map((_, node) => ({ api: system.apis[node], ...system.address(node) })).slice(firstNode);
+/** Resolves with `count` unconnected devices. */
+export function createDevices(system, count) {
+  const nodes = system.servers.map((_, node) => ({ api: system.apis[node], ...system.address(node) }));
   const sign = (user) => new SignJWT({ sub: `${user}` }).setProtectedHeader({ alg: 'HS256' }).sign(Buffer.from(SECRET));
   return Promise.all(Array.from({ length: count }, async (_, user) => new Device(nodes, user, await sign(user))));
 }

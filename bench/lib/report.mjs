@@ -44,8 +44,11 @@ function medianCell({ metric, samples }, system) {
 function section(name, { title, description, caveat }, result, rows) {
   const heading = [`## ${title}`, description, ...(caveat ? [`**Differences:** ${caveat}`] : [])];
   if (!result) return [...heading, `Not recorded. Run \`npm run bench -- --record ${name}\`.`].join('\n\n');
+  // An earlier release has a column only if it was better in some metric.
+  const wasBetter = (system) =>
+    rows.some(({ metric, samples }) => samples[system] && winsEveryRound(metric, samples[system], samples.lumesh));
   const systems = [...new Set(rows.flatMap(({ samples }) => Object.keys(samples)))].filter(
-    (system) => !isEarlierRelease(system),
+    (system) => !isEarlierRelease(system) || wasBetter(system),
   );
   const cell = (row, system) => {
     const values = row.samples[system] ?? [];

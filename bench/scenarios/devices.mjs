@@ -170,7 +170,7 @@ const RECOVERY = {
 const RESTART = {
   offline: lower('Mean seconds that a device is offline'),
   ...RECOVERY,
-  seconds: lower('Seconds until all devices have left a node and are back', aim(30)),
+  seconds: lower('Seconds until all devices have left a node and are back'),
 };
 const MACHINES = {
   compared: lower('Most channels compared after a restart', aim(DEVICES)),

@@ -10,6 +10,7 @@
  */
 import { API_COST } from './api-cost.mjs';
 import { backendClients } from './backend-clients.mjs';
+import { capacity } from './capacity.mjs';
 import { compression } from './compression.mjs';
 import { CONNECTIONS } from './connections.mjs';
 import { consumers } from './consumers.mjs';
@@ -23,14 +24,15 @@ import { FORWARDING } from './forwarding.mjs';
 import { handover } from './handover.mjs';
 import { httpPublish } from './http-publish.mjs';
 import { inboxCosts } from './inbox-costs.mjs';
+import { inboxMessages } from './inbox-messages.mjs';
 import { INBOXES } from './inboxes.mjs';
 import { isolation } from './isolation.mjs';
 import { maps } from './maps.mjs';
+import { oneNode } from './one-node.mjs';
 import { publishPauses } from './publish-pauses.mjs';
 import { stalledReplays } from './replay.mjs';
 import { RESTARTS } from './restarts.mjs';
 import { scaleConnections } from './scale-connections.mjs';
-import { scaleInboxes } from './scale-inboxes.mjs';
 import { scaleNodes } from './scale-nodes.mjs';
 import { STORED } from './stored.mjs';
 import { streams } from './streams.mjs';
@@ -59,7 +61,9 @@ export const SCENARIOS = {
   failover,
   'stalled-replays': stalledReplays,
   streams,
-  'scale-inboxes': scaleInboxes,
+  'one-node': oneNode,
+  'inbox-messages': inboxMessages,
+  capacity,
   'scale-nodes': scaleNodes,
   'scale-connections': scaleConnections,
 };
@@ -71,6 +75,8 @@ export const PUBLISHED = Object.fromEntries(
     'devices-restart',
     'publish-pauses',
     'isolation',
+    'inbox-messages',
+    'one-node',
     'fanout-remote',
     'channels',
     'latency',

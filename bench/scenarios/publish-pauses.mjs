@@ -17,10 +17,17 @@ const IDLE_MS = quick ? 0 : 7000;
 const WARM_UP_MS = 1000;
 const MIN_OBSERVATION_MS = quick ? 1000 : 6000;
 const TIMEOUT_MS = 60_000;
+const PAUSE_MS = 1000;
+const aimAt = (limit) => ({ aim: { limit, of: 'lumesh 0.8.0' } });
 
 const FAULTS = {
   kill: (server) => server.stop('SIGKILL'),
   freeze: (server) => process.kill(server.pid, 'SIGSTOP'),
+  async pause(server) {
+    process.kill(server.pid, 'SIGSTOP');
+    await sleep(PAUSE_MS);
+    process.kill(server.pid, 'SIGCONT');
+  },
   stop: (server, { stopSignal }) => server.stop(stopSignal, TIMEOUT_MS),
 };
 
@@ -97,7 +104,7 @@ async function run(start, name) {
 export const publishPauses = {
   title: 'Publish pauses when a node fails',
   description:
-    'One of three nodes is killed, frozen with SIGSTOP, or stopped gracefully. It is the leader of one durable channel and a follower of another. A publisher on another node sends a message to both channels every 20 ms, without waiting for responses. The pause is the longest interval between two acknowledgements, so it is at least 20 ms. Each fault gets a new cluster with default timeouts, and each round chooses another node.',
+    'One of three nodes is killed, frozen with SIGSTOP, frozen for one second, or stopped gracefully. It is the leader of one durable channel and a follower of another. A publisher on another node sends a message to both channels every 20 ms, without waiting for responses. The pause is the longest interval between two acknowledgements, so it is at least 20 ms. Each fault gets a new cluster with default timeouts, and each round chooses another node.',
   caveat:
     'NATS runs JetStream with three replicas, `sync_interval: always` and one stream per channel, and stops in lame duck mode. JetStream acknowledges when two replicas have a message, so it need not wait for a follower. lumesh waits for all three until it has excluded the failed node.',
   systems: [
@@ -107,8 +114,14 @@ export const publishPauses = {
   metrics: {
     killLeader: lower('Pause in ms, killed leader', { headline: 'Killed leader: publish pause in ms', inReadme: true }),
     killFollower: lower('Pause in ms, killed follower'),
-    freezeLeader: lower('Pause in ms, frozen leader'),
-    freezeFollower: lower('Pause in ms, frozen follower', { headline: 'Frozen follower: publish pause in ms' }),
+    freezeLeader: lower('Pause in ms, frozen leader', aimAt(0.2)),
+    freezeFollower: lower('Pause in ms, frozen follower', {
+      ...aimAt(0.2),
+      headline: 'Frozen follower: publish pause in ms',
+      inReadme: true,
+    }),
+    pauseLeader: lower('Pause in ms, leader frozen for 1 s', aimAt(0.5)),
+    pauseFollower: lower('Pause in ms, follower frozen for 1 s', aimAt(0.5)),
     stopLeader: lower('Pause in ms, stopped leader'),
     stopFollower: lower('Pause in ms, stopped follower'),
   },
