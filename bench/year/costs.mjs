@@ -5,6 +5,9 @@ import { cpuOf, untilIdle } from '../lib/process.mjs';
 import { DISK_NODES, GATEWAY } from './cluster.mjs';
 
 const SAMPLES = 9;
+/** A jump of about 20 minutes passes the deadlines for deleting empty channels and for erasing. */
+const CLEANUP_DAYS = 1 / 64;
+const CLEANUP_MS = 2000;
 const sum = (values) => values.reduce((a, b) => a + b, 0);
 
 /** Counts the bytes that the processes have written to files and sockets. */
@@ -25,6 +28,11 @@ async function bytesPerCall(servers, call) {
 /** `archive` is the room that has kept its messages through all restarts. */
 export async function measureCosts(cluster, archive, idleSeconds) {
   const { servers, api } = cluster;
+  // The first jump causes removals, and the second one their compaction.
+  for (let jumps = 0; jumps < 2; jumps++) {
+    await cluster.advance(CLEANUP_DAYS);
+    await sleep(CLEANUP_MS);
+  }
   await untilIdle(servers);
   const cpuBefore = cpuOf(servers);
   await sleep(1000 * idleSeconds);
