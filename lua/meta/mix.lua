@@ -65,7 +65,7 @@ local redis = {}
 ---@class lumesh.PublishOptions
 ---@field idempotency_key? string Idempotency key of 1 to 255 bytes.
 ---@field key? string Another name for `idempotency_key`.
----@field edit? boolean With `erases`, the message takes the place of the erased one in badges.
+---@field edit? boolean With `erases`, the message replaces the erased one in badges.
 ---@field erases? string[] Positions of earlier messages of the channel to erase.
 ---@field if_position? string Publishes only if this is the last position of the channel.
 ---@field wait? boolean If false, `mix.mesh.publish` returns zero counts at once.

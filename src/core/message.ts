@@ -169,7 +169,7 @@ export interface PublishOptions {
   readonly ifPosition?: Position;
   /** The positions of earlier messages of the channel to erase, as `validateErases` accepts them. */
   readonly erases?: readonly string[];
-  /** With `erases`, the message takes the place of the erased one in badges. */
+  /** With `erases`, the message replaces the erased one in badges. */
   readonly edit?: boolean;
   readonly metadata?: WriterMetadata;
   /** Delivers to current subscribers without storing the message in the channel's history. */

@@ -132,7 +132,7 @@ export interface PublishOptions {
   readonly ifPosition?: string;
   /** The positions of up to 100 earlier messages of the channel to erase. The publish then always waits. */
   readonly erases?: readonly string[];
-  /** With `erases`, the message takes the place of the erased one in badges. */
+  /** With `erases`, the message replaces the erased one in badges. */
   readonly edit?: boolean;
 }
 

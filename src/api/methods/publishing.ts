@@ -60,7 +60,7 @@ const publication = z
       }).optional(),
       edit: option
         .optional()
-        .describe('With `erases`, the message takes the place of the erased one in [badges](../consumers.md#badges).'),
+        .describe('With `erases`, the message replaces the erased one in [badges](../consumers.md#badges).'),
     },
     expected('an object'),
   )

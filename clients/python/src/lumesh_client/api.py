@@ -60,7 +60,7 @@ class PublishParams(Params[PublishResult]):
     erases: list[str] | None = None
     """Positions of earlier messages of the channel to erase. It requires the `write` role."""
     edit: bool | None = None
-    """With `erases`, the message takes the place of the erased one in badges."""
+    """With `erases`, the message replaces the erased one in badges."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -45,7 +45,7 @@ export interface PublishParams {
   ifPosition?: string | undefined;
   /** Positions of earlier messages of the channel to erase. It requires the `write` role. */
   erases?: Array<string> | undefined;
-  /** With `erases`, the message takes the place of the erased one in badges. */
+  /** With `erases`, the message replaces the erased one in badges. */
   edit?: boolean | undefined;
 }
 
