@@ -21,6 +21,7 @@ import { DURABLE_PUBLISHES } from './durable-publishes.mjs';
 import { erasure } from './erasure.mjs';
 import { failover } from './failover.mjs';
 import { FORWARDING } from './forwarding.mjs';
+import { frozenCases } from './frozen-cases.mjs';
 import { handover } from './handover.mjs';
 import { httpPublish } from './http-publish.mjs';
 import { inboxCosts } from './inbox-costs.mjs';
@@ -51,6 +52,7 @@ export const SCENARIOS = {
   erasure,
   ...DEVICE_SCENARIOS,
   'publish-pauses': publishPauses,
+  'frozen-cases': frozenCases,
   isolation,
   'inbox-costs': inboxCosts,
   ...DURABLE,

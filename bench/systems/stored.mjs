@@ -33,7 +33,7 @@ export async function startStored({
     ...(gateways > 0 && node >= nodes
       ? { 'node.role': 'gateway' }
       : { 'storage.directory': directories[node], 'storage.bootstrap': nodes }),
-    ...settings,
+    ...(typeof settings === 'function' ? settings(node) : settings),
   });
   const lumesh = await startLumesh(nodes + gateways, settingsOf, { maxBackpressureBytes: undefined, ...server }, 1);
   const get = (node, path) => fetch(`http://127.0.0.1:${lumesh.apis[node]}${path}`);

@@ -1,0 +1,77 @@
+/** Checks that the early exclusion of a silent node also helps, or at least does no harm, outside the simplest cluster. */
+import { CHANNELS, publishDuring, publishWhile, untilAvailable } from '../lib/durable-load.mjs';
+import { sleep } from '../lib/fanout.mjs';
+import { higher, lower, quick } from '../lib/measure.mjs';
+import { using } from '../lib/workloads.mjs';
+import { LUMESH } from '../systems/index.mjs';
+import { buildRelease, selectedMain } from '../systems/release.mjs';
+import { equalChannels, scaled, startStored } from '../systems/stored.mjs';
+
+const WARM_UP_MS = quick ? 500 : 12_000;
+const SATURATION_MS = quick ? 1000 : 30_000;
+const FREEZE_MS = 3000;
+const IN_FLIGHT = 256;
+
+const CLUSTERS = {
+  '200,000 channels': async () => {
+    const system = await startStored();
+    await system.fill(equalChannels(scaled(200_000), 1));
+    await system.startAll();
+    await system.settled();
+    return system;
+  },
+  'five nodes': () => startStored({ nodes: 5 }),
+  'wan profile': () => startStored({ settings: { 'cluster.profile': 'wan' } }),
+  'one node of 0.8.0': async () => {
+    const mains = [selectedMain(), await buildRelease('0.8.0'), selectedMain()];
+    return startStored({ settings: (node) => ({ main: mains[node] }) });
+  },
+};
+
+async function freeze(system) {
+  const [{ pid }] = system.servers;
+  const writer = await system.writer(2);
+  const publishing = (action) => publishDuring(writer, () => Math.floor(Math.random() * CHANNELS), action);
+  await untilAvailable(writer);
+  await publishing(() => sleep(WARM_UP_MS));
+  return publishing(async () => {
+    process.kill(pid, 'SIGSTOP');
+    await sleep(FREEZE_MS);
+    process.kill(pid, 'SIGCONT');
+    await sleep(FREEZE_MS);
+  }).finally(() => writer.close());
+}
+
+async function saturate(system) {
+  const writer = await system.writer();
+  await untilAvailable(writer);
+  const endsAt = performance.now() + SATURATION_MS;
+  const times = await publishWhile(writer, IN_FLIGHT, () => performance.now() < endsAt).finally(() => writer.close());
+  const counts = await Promise.all(system.servers.map((_, node) => system.metric(node, 'storage_exclusions_total')));
+  return { rate: (1000 * times.length) / SATURATION_MS, exclusions: Math.max(...counts) };
+}
+
+async function run() {
+  const result = { failed: 0 };
+  for (const [name, start] of Object.entries(CLUSTERS)) {
+    const { slowest, failed } = await using(start, freeze);
+    result[name] = slowest;
+    result.failed += failed;
+  }
+  return { ...result, ...(await using(() => startStored(), saturate)) };
+}
+
+export const frozenCases = {
+  title: 'A frozen node in other clusters',
+  description:
+    'The first node is frozen for 3 seconds, while the third receives 100 publishes per second to 1,000 durable channels. A last cluster has no fault, and is saturated for 30 seconds with 256 publishes in flight.',
+  systems: [LUMESH],
+  metrics: {
+    ...Object.fromEntries(Object.keys(CLUSTERS).map((name) => [name, lower(`Slowest publish in ms, ${name}`)])),
+    failed: lower('Failed publishes', { aim: { limit: 0 } }),
+    rate: higher('Saturated: publishes per second'),
+    exclusions: lower('Saturated: exclusions of healthy nodes', { aim: { limit: 0 } }),
+  },
+  rounds: 1,
+  run,
+};
