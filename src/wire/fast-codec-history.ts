@@ -76,7 +76,8 @@ export function historySize(frame: HistoryFrame): number {
         to.numberSize(frame.notifyOffset) +
         to.numberSize(frame.id) +
         to.numberSize(frame.purgedOffset) +
-        to.numberSize(frame.logAgeMs)
+        to.numberSize(frame.logAgeMs) +
+        to.numberSize(frame.seenViews)
       );
     case 'replicateAck':
       return to.numberSize(frame.first) + to.numberSize(frame.last) + to.flagSize(frame.fits);
@@ -153,7 +154,8 @@ function writeReplicate(bytes: Buffer, start: number, frame: Replicate): number 
   at = to.putNumber(bytes, at, to.VARINT_9, frame.notifyOffset);
   at = to.putNumber(bytes, at, to.VARINT_10, frame.id);
   at = to.putNumber(bytes, at, to.VARINT_11, frame.purgedOffset);
-  return to.putNumber(bytes, at, to.VARINT_12, frame.logAgeMs);
+  at = to.putNumber(bytes, at, to.VARINT_12, frame.logAgeMs);
+  return to.putNumber(bytes, at, to.VARINT_13, frame.seenViews);
 }
 
 function writeEntry(bytes: Buffer, start: number, { key, binary, data, ageMs, by, seq, headers }: StoredEntry): number {
@@ -251,6 +253,7 @@ function readReplicate(from: ByteReader, names: ChannelInterner): Replicate {
   let id = 0;
   let purgedOffset = 0;
   let logAgeMs = 0;
+  let seenViews = 0;
   let channel = '';
   let epoch = '';
   let entries: StoredEntry[] | null = null;
@@ -271,6 +274,7 @@ function readReplicate(from: ByteReader, names: ChannelInterner): Replicate {
     else if (tag === to.VARINT_10) id = from.varint();
     else if (tag === to.VARINT_11) purgedOffset = from.varint();
     else if (tag === to.VARINT_12) logAgeMs = from.varint();
+    else if (tag === to.VARINT_13) seenViews = from.varint();
     else from.skip(tag);
   }
   if (channel === '') throw new MalformedBatch('replicate frame has no channel');
@@ -289,6 +293,7 @@ function readReplicate(from: ByteReader, names: ChannelInterner): Replicate {
     notifyOffset,
     purgedOffset,
     logAgeMs,
+    seenViews,
   };
 }
 

@@ -59,3 +59,10 @@ t.test('Trace: records a frame with a short payload, so that a seed with maps ca
 t.test('History: a new leader does not start from the response to an earlier fetch', async (t) => {
   t.strictSame(runSeed(262102, { maps: true }).violations, []);
 });
+
+t.test(
+  'Map seeds: a delayed full sync does not revert a replica after its leader has regained the channel',
+  async (t) => {
+    t.strictSame(runSeed(818218641, { maps: true, history: true, profile: 'history-churn' }).violations, []);
+  },
+);

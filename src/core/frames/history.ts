@@ -146,6 +146,8 @@ export interface Replicate {
   readonly purgedOffset: number;
   /** At the start of a full sync, the same as `ReplicaStateEntry.logAgeMs`. Otherwise 0. */
   readonly logAgeMs: number;
+  /** At the start of a full sync, the same as `DropReplica.seenViews`. Otherwise 0. */
+  readonly seenViews: number;
 }
 /** Tells a replica or a new leader that presence hooks have received all entries before `notifyOffset`. */
 export interface NotifyOffset {
@@ -168,6 +170,8 @@ export interface DropReplica {
   readonly channel: string;
   /** Identifies the request, and begins with the leader's epoch. Every release returns it unchanged. */
   readonly epoch: string;
+  /** The number of the receiver's view announcements that the sender has seen in this session. Releases before 0.9.0 send 0. */
+  readonly seenViews: number;
 }
 export interface DropReplicaAck {
   readonly kind: 'dropReplicaAck';

@@ -106,6 +106,7 @@ export class PeerTable {
     peer.session = null;
     peer.sessionLostAt = now;
     peer.announced = '';
+    peer.announcementsSent = peer.announcementsReceived = 0;
     peer.synced = '';
     peer.acked = '';
     this.invalidate();
@@ -121,9 +122,13 @@ export class PeerTable {
 
   // Announcements
 
+  announcementSent(peer: Writable<Peer>): void {
+    peer.announcementsSent++;
+  }
   /** Records the peer's view. Its earlier sync barrier does not apply to the new view. */
   announced(peer: Writable<Peer>, digest: string): void {
     peer.announced = digest;
+    peer.announcementsReceived++;
     peer.synced = '';
     this.invalidate();
   }

@@ -50,6 +50,9 @@ export class Peer {
 
   /** The view digest that the peer announced in this session, or an empty string. */
   readonly announced: string = '';
+  /** The number of view announcements that each side has made in this session. */
+  readonly announcementsSent: number = 0;
+  readonly announcementsReceived: number = 0;
   /** The digest of the view for which the peer has sent all its registrations. Empty if it has not done so yet. */
   readonly synced: string = '';
   /** The last digest of this node's view that the peer acknowledged in this session, or an empty string. */

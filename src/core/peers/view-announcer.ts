@@ -70,6 +70,7 @@ export class ViewAnnouncer {
 
   private announce(peer: Peer): void {
     if (peer.session === null) return;
+    this.peers.announcementSent(peer);
     peer.outbox.sendControl({ kind: 'announce', digest: this.peers.digest, members: this.unsentRecords(peer) });
   }
 

@@ -34,6 +34,13 @@ interface AckRange {
   readonly fits: boolean;
 }
 
+/**
+ * Rule H3: returns true if this node has announced another view since the frame was sent. Another node may have led the channel
+ * in that view, even if the sender leads it again. A current leader repeats the frame after the next sync barrier.
+ */
+const isFromEarlierView = (peer: Peer, { seenViews }: Replicate | DropReplica): boolean =>
+  seenViews > 0 && seenViews < peer.announcementsSent;
+
 export class Replica {
   private readonly streams: StreamStore;
   private readonly pendingAcks = new Map<Peer, AckRange>();
@@ -49,6 +56,7 @@ export class Replica {
     const existing = this.streams.find(frame.channel);
     const fits =
       this.isLeader(peer, frame.channel, existing) &&
+      !isFromEarlierView(peer, frame) &&
       (frame.epochHistory.length > 0 ? this.applyFullSync(frame, existing) : this.applyAppend(frame, existing));
     this.queueAck(peer, frame.id, fits);
   }
@@ -127,9 +135,10 @@ export class Replica {
       stream.notifyOffset = laterNotifyOffset(stream.notifyOffset, notifyOffset);
   }
 
-  onDropReplica(peer: Peer, { channel, epoch }: DropReplica): void {
+  onDropReplica(peer: Peer, frame: DropReplica): void {
+    const { channel, epoch } = frame;
     const stream = this.streams.find(channel);
-    if (!this.isLeader(peer, channel, stream)) return;
+    if (!this.isLeader(peer, channel, stream) || isFromEarlierView(peer, frame)) return;
     if (stream !== undefined) {
       this.group.leadership.close(stream);
       this.streams.drop(stream);

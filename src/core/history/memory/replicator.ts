@@ -214,7 +214,7 @@ export class Replicator {
       // `onReplicateAck` schedules the drop again when the replicas have caught up.
       if (dropping.get(channel) === id || !this.isReplicated(stream, leaderState)) return;
       dropping.set(channel, id);
-      peer.outbox.sendUnsequenced({ kind: 'dropReplica', channel, epoch: id });
+      peer.outbox.sendUnsequenced({ kind: 'dropReplica', channel, epoch: id, seenViews: peer.announcementsReceived });
     } else if (leaderState.replicaIds.includes(peer.nodeId) && !this.isSyncing(leaderState, peer.nodeId))
       this.sendFullSync(stream, leaderState, peer);
   }
@@ -313,6 +313,7 @@ export class Replicator {
         notifyOffset,
         purgedOffset,
         logAgeMs: isFullSync ? logAgeOf(stream, this.context.clock.now()) : 0,
+        seenViews: isFullSync ? replica.peer.announcementsReceived : 0,
       });
       from += part.length;
     }

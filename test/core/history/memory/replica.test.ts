@@ -284,3 +284,25 @@ t.test('chunks: splits entries by size, preserves their order and returns at lea
   );
   t.strictSame(parts.flat(), all);
 });
+
+t.test(
+  'Replica: refuses the delayed full sync and drop request of a leader that has regained the channel',
+  async (t) => {
+    const { replica, streams, peerOf, store, acks } = setup();
+    const leader = Object.assign(peerOf('a')!, { announcementsSent: 3 });
+    const drop = (seenViews: number) =>
+      replica.onDropReplica(leader, { kind: 'dropReplica', channel: 'c', epoch: 'e-1', seenViews });
+    t.equal(store('a', 9, { epochHistory: [epoch('e-1'), epoch('f-1', 4)], seenViews: 3 }), '1 to 9');
+    t.equal(store('a', 5, { epochHistory: [epoch('e-1')], seenViews: 1 }), '1 to 9');
+    drop(1);
+    t.equal(streams.find('c')?.lastOffset, 9);
+    t.strictSame(acks(), ['a: 1 to 1 true', 'a: 2 to 2 false']);
+    t.equal(
+      store('a', 5, { epochHistory: [epoch('g-1')], seenViews: 0 }),
+      '1 to 5',
+      'an older release sends no number',
+    );
+    drop(3);
+    t.equal(streams.find('c'), undefined);
+  },
+);
