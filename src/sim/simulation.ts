@@ -212,6 +212,7 @@ export class Simulation {
     this.cluster.onEnd = (node) => {
       this.views.end(node);
       this.losses.ended(node, this.views.splits.streams);
+      this.presence?.model.ended(node, this.cluster.nodes, this.cluster.world.network);
       this.workload.end(node);
     };
     time.afterTurn = (host) => {

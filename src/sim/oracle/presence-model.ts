@@ -4,6 +4,7 @@
  */
 import type { PresenceOutcome } from '../../core/message.js';
 import type { PresenceEvent } from '../../core/presence/entry-codec.js';
+import type { Network } from '../world/network.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { DeliveryModel, Moment } from './delivery-model.js';
 
@@ -89,12 +90,14 @@ export class PresenceModel {
 
   /**
    * Records that a process exited. A node that is paused at this time may never receive what the process sent during
-   * the pause.
+   * the pause. The same applies to a node whose link is blocked.
    */
-  ended(node: SimNode, others: readonly SimNode[]): void {
+  ended(node: SimNode, others: readonly SimNode[], network: Network): void {
     const now = this.now();
     const receivedTimes = others.map(({ stalledFrom, stalledUntil }) => (stalledUntil > now ? stalledFrom : now));
-    this.receivedUntil.set(node, Math.min(now, ...receivedTimes));
+    const from = network.place(node.site.address);
+    const openTimes = others.map(({ site }) => network.openUntil(from, network.place(site.address), 'data'));
+    this.receivedUntil.set(node, Math.min(now, ...receivedTimes, ...openTimes));
   }
 
   /** Records that the node's hooks received these events. Call the returned function when the hooks finish. */

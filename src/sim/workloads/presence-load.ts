@@ -288,7 +288,6 @@ export class PresenceLoad {
     for (const watcher of this.watchers) if (watcher.subscriber?.node === node) this.rewatch(watcher);
   }
   end(node: SimNode): void {
-    this.model.ended(node, this.nodes());
     for (const subscriber of this.subscribersOf(node))
       for (const subscription of [...subscriber.subscriptions.values()]) this.oracle.ended(subscription);
     for (const person of this.people) if (person.connection?.node === node) this.disconnect(person);

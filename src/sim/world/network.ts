@@ -36,8 +36,8 @@ export class Network implements Connector, Routes {
   private readonly byAddress = new Map<string, Listening>();
   /** The addresses that are currently unreachable. */
   private readonly unreachable = new Set<string>();
-  /** The blocked lanes of each route. */
-  private readonly blockedLanes = new Set<number>();
+  /** The blocked lanes of each route, with the time at which each was blocked. */
+  private readonly blockedLanes = new Map<number, number>();
   /** The routes on which dials are blocked. Links that the other side opened still work. */
   private readonly walls = new Set<number>();
   /** The routes on which a firewall rejects dials, so that the port seems closed. */
@@ -105,7 +105,12 @@ export class Network implements Connector, Routes {
 
   /** Blocks traffic on these lanes. Each lane is a separate connection and can fail independently. */
   hold(from: SimAddress, to: SimAddress, lanes: readonly Lane[] = LANES): void {
-    for (const lane of lanes) this.blockedLanes.add(laneKey(from, to, lane));
+    for (const lane of lanes) this.blockedLanes.set(laneKey(from, to, lane), this.openUntil(from, to, lane));
+  }
+
+  /** Returns the time at which the lane was blocked, or the current time if it is open. */
+  openUntil(from: SimAddress, to: SimAddress, lane: Lane): number {
+    return this.blockedLanes.get(laneKey(from, to, lane)) ?? this.time.now;
   }
 
   release(from: SimAddress, to: Listening): void {
