@@ -182,7 +182,10 @@ const OVERRIDES: Readonly<Record<Exclude<SafetyRule, DurableRule | MapSafetyRule
       if (lead.replicaIds.length > 0) history!.memory.leader.commit(stream);
     });
   },
-  'history-fence': ({ history }) => override(history?.memory.replica, 'isLeader', alwaysTrue),
+  'history-fence': ({ history, peers }) => {
+    override(history?.memory.replica, 'isLeader', alwaysTrue);
+    override(peers, 'announcementSent', skip);
+  },
   'history-forget': ({ history }) => override(history?.memory.replicator, 'dropReplica', skip),
   'history-own-epoch': ({ history }) => override(history?.memory.leadership, 'appendEpoch', skip),
   'read-after-acknowledgement': ({ history }) => {
