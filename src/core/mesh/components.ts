@@ -348,8 +348,8 @@ export class MeshComponents implements HistoryHost {
     this.ports.clock.defer(() => this.mesh.raisePatternGap(channels));
   }
 
-  isLeftOut(nodeId: string): boolean {
-    return this.history?.durable.isLeftOut(nodeId) ?? false;
+  isConfirmedSilent(peer: Peer): boolean {
+    return this.history?.durable.silent.isConfirmedSilent(peer) ?? false;
   }
 
   termMissed(acceptedTerm: number): void {

@@ -33,8 +33,8 @@ const TIMED = 16;
 export interface RouterHost {
   readonly lookups: Lookups;
   readonly membership: Pick<Membership, 'stateOf' | 'probeNow'>;
-  /** Returns true if durable channels continue without the member, because it has stopped responding. */
-  isLeftOut(nodeId: string): boolean;
+  /** Returns true if the nodes with disks have agreed that the peer is silent, and it has sent nothing since. */
+  isConfirmedSilent(peer: Peer): boolean;
   /** Delivers a routed message to the local subscribers. */
   deliver(channel: ChannelState | undefined, message: Message): Delivered;
 }
@@ -174,7 +174,7 @@ export class Router implements Forwarding {
     if (open || peer.resumable) {
       // The message is also queued for a peer that is disconnected or silent, but the publisher does not wait for its
       // counts (rules 13 and 16).
-      const isAwaited = open && !((peer.outbox.isOverdue || this.node.isLeftOut(peer.nodeId)) && this.isSilent(peer));
+      const isAwaited = open && !(peer.outbox.isOverdue ? this.isSilent(peer) : this.node.isConfirmedSilent(peer));
       const taken = peer.outbox.publish(message, isAwaited ? pending : null, row);
       if (!taken) recordDrop(this.ports, 'peer_queue_full', { peer: peer.nodeId });
       if (taken && isAwaited) return;
@@ -226,10 +226,10 @@ export class Router implements Forwarding {
     }
   };
 
-  private isSilent({ nodeId, inbox }: Peer): boolean {
-    if (this.node.membership.stateOf(nodeId) !== 'suspect') return false;
-    const { minSilenceMs, silentPeerMs } = this.limits;
-    return this.ports.clock.now() - inbox.receivedAt >= (this.node.isLeftOut(nodeId) ? minSilenceMs : silentPeerMs);
+  private isSilent(peer: Peer): boolean {
+    if (this.node.membership.stateOf(peer.nodeId) !== 'suspect') return false;
+    const silentMs = this.ports.clock.now() - peer.inbox.receivedAt;
+    return silentMs >= this.limits.silentPeerMs || this.node.isConfirmedSilent(peer);
   }
 
   private flushPublishCount(): void {

@@ -59,7 +59,7 @@ function routing(count = 3, limits: object = {}) {
     { owns: () => state.owns, ownsAll: () => state.owns },
     {
       deliver: () => ({ success: 2, fail: 1 }),
-      isLeftOut: () => false,
+      isConfirmedSilent: () => false,
       membership: { stateOf: () => 'alive', probeNow: () => false },
       lookups: {
         publish: ({ name }) => (lookupCalls.push(name) > 3 ? { reason: 'overloaded', text: 'full' } : null),
