@@ -26,12 +26,17 @@ if (!(minutes > 0) || !Number.isInteger(firstSeed) || parts.length === 0)
 
 function simulate(args: string[]): Promise<void> {
   return new Promise((resolve) => {
-    execFile(process.execPath, [...V8_FLAGS, 'dist/main.js', 'sim', ...args], (error, stdout) => {
-      t.error(error, `lumesh sim ${args.join(' ')}`, {
-        report: stdout.match(/^(VIOLATION|to reproduce).*/gm) ?? stdout,
-      });
-      resolve();
-    });
+    execFile(
+      process.execPath,
+      [...V8_FLAGS, 'dist/main.js', 'sim', ...args],
+      { maxBuffer: 2 ** 28 },
+      (error, stdout) => {
+        t.error(error, `lumesh sim ${args.join(' ')}`, {
+          report: stdout.match(/^(VIOLATION|to reproduce).*/gm) ?? stdout,
+        });
+        resolve();
+      },
+    );
   });
 }
 

@@ -13,6 +13,10 @@ import type { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { VirtualTime } from '../world/time.js';
 
+const FAST_HOOK_MS = 50;
+/** The number of hook calls that can still be slow after the workload has stopped. */
+const MAX_SLOW_CALLS = 20;
+
 /** One connection of a presence client. */
 class PresenceConnection extends SimSubscriber {
   constructor(
@@ -57,6 +61,7 @@ export class PresenceLoad {
   readonly watchers: readonly Watcher[];
   private readonly people: readonly PresenceClient[];
   private connections = 0;
+  private callsSinceStop = 0;
 
   constructor(
     private readonly shape: PresenceShape,
@@ -305,7 +310,10 @@ export class PresenceLoad {
   /** Simulates the node's presence hooks, which finish after a random delay. */
   runHooks(node: SimNode, events: readonly PresenceEvent[], done: () => void): void {
     const finished = this.model.recordNotification(node, events);
-    this.time.at(this.time.now + this.random.between(0.1, this.shape.hookMs ?? 50), node, () => {
+    // A slow hook recovers like any other fault. Otherwise, its backlog could outlast the time for convergence.
+    const hasRecovered = this.stopped && ++this.callsSinceStop > MAX_SLOW_CALLS;
+    const maxMs = hasRecovered ? FAST_HOOK_MS : (this.shape.hookMs ?? FAST_HOOK_MS);
+    this.time.at(this.time.now + this.random.between(0.1, maxMs), node, () => {
       finished();
       done();
     });
