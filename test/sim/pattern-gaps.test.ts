@@ -73,6 +73,28 @@ t.test('Pattern subscribers: get every message and no gap during a graceful rest
   for (const seen of listeners) t.strictSame(seen, { messages: 100, gaps: [] });
 });
 
+t.test(
+  'Pattern subscribers: get a gap if a leader restarts gracefully but cannot hand over its channels',
+  async (t) => {
+    const { stage, replicas, gateway } = start();
+    const [leader, other, third] = replicas;
+    stage.crash(third).run(15_000);
+    const { gaps } = listen(stage, gateway);
+    other.disk.extraSyncMs = 700;
+    stage.send(gateway);
+    stage.run(50).cluster.leave(
+      leader,
+      () => {},
+      () => {},
+    );
+    while (leader.node.alive) stage.run(100);
+    other.disk.extraSyncMs = 0;
+    stage.boot(leader);
+    stage.run(10_000);
+    t.strictSame(gaps, [null]);
+  },
+);
+
 t.test('Pattern.overlaps: is true exactly if some name matches both patterns', async (t) => {
   for (const [a, b, expected] of [
     ['a.*', 'a.b.*', true],
