@@ -6,7 +6,7 @@ import { hadMessageAt } from '../../src/core/history/log/erasure.js';
 import { formatPosition } from '../../src/core/history/log/position.js';
 import { withDeadLetters } from './consumer-stage.js';
 import { watchDeletions } from './deletion-watch.js';
-import { bytes, HistoryStage, textOf } from './history-stage.js';
+import { bytes, HISTORY, HistoryStage, textOf } from './history-stage.js';
 
 function clientOf(call, channel: string) {
   return {
@@ -143,4 +143,27 @@ t.test('Erases: a message in memory stays erased when its log is compressed, and
   }
   stage.run(15_000);
   for (const { read } of rooms) t.strictSame(read(), ['delete']);
+});
+
+t.test('Erases: a position from before two resets in memory erases its message, also on a later leader', async (t) => {
+  const stage = new HistoryStage({ nodes: 3, history: { ...HISTORY, ttlMs: 3_600_000 } }).ready();
+  const leader = [0, 1, 2].find((index) => stage.node(index).nodeId === stage.node(0).mesh.replicasOf('h1')[0]);
+  const others = [0, 1, 2].filter((index) => index !== leader);
+  const [kept, discarded] = [leader, others[0]].map((index) => clientOf((act) => stage.call(index, act), 'h1'));
+  const positions = ['a', 'b'].map((text) => kept.publish(text));
+  let lost = '';
+  for (const text of ['c', 'd']) {
+    stage.partition([leader], others).run(30_000);
+    positions.push(kept.publish(text));
+    lost = discarded.publish('lost');
+    stage.heal().run(60_000);
+  }
+  t.strictSame(kept.read(), ['a', 'b', 'c', 'd']);
+  stage.sim.cluster.crash(stage.site(leader), false);
+  stage.run(15_000);
+  const erase = (...erases) =>
+    stage.call(others[0], (mesh, done) => mesh.publish('h1', bytes('x'), false, done, { erases }));
+  t.equal(erase(lost).reason, 'invalid_argument');
+  t.equal(erase(positions[1], positions[3]).kind, 'accepted');
+  t.strictSame(discarded.read(), ['a', 'c', 'x']);
 });

@@ -26,6 +26,13 @@ export interface DeadLetter extends Source {
   readonly error?: string;
 }
 
+/** The positions of one epoch, including both ends. */
+export interface EpochRange {
+  readonly epoch: string;
+  readonly from: number;
+  readonly to: number;
+}
+
 export interface Metadata {
   /** The client ID of a connection that must not receive the message. */
   readonly exclude?: string;
@@ -50,6 +57,8 @@ export interface Metadata {
   readonly firstPosition?: string;
   /** Marks the copy of a dead letter. If that copy becomes a dead letter too, it is not forwarded again. */
   readonly copiesDeadLetter?: true;
+  /** The epochs that ended with this message before resets renumbered a log in memory. */
+  readonly formerPositions?: readonly EpochRange[];
 }
 
 export type Audience = 'clients' | 'backends';
@@ -75,6 +84,7 @@ export const FIELDS = {
   retryOf: { audience: ['backends'], keptBy: [] },
   firstPosition: { audience: [], keptBy: ['retry'] },
   copiesDeadLetter: { audience: [], keptBy: ['deadLetter', 'retry'] },
+  formerPositions: { audience: [], keptBy: [] },
 } as const satisfies Record<keyof Metadata, FieldPolicy>;
 
 export const FIELD_NAMES = Object.keys(FIELDS) as readonly (keyof Metadata)[];

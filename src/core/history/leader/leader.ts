@@ -17,7 +17,7 @@ import { bytesOf } from '../../message.js';
 import type { Peer } from '../../peers/peer.js';
 import { endsAt } from '../log/condition.js';
 import { NO_DEDUP_KEY } from '../log/entry-log.js';
-import { hadMessageAt } from '../log/erasure.js';
+import { offsetsOf } from '../log/erasure.js';
 import {
   type AppendCallback,
   type AppendResult,
@@ -180,9 +180,10 @@ export class Leader {
     respond: AppendCallback,
   ): void {
     const targets = positions.flatMap((text) => parsePosition(text) ?? []);
-    const unknown = targets.find((target) => !hadMessageAt(stream, target));
+    const found = offsetsOf(stream, targets);
+    const unknown = targets.find((_, i) => found[i] === undefined);
     if (unknown !== undefined) return respond({ ...APPEND_REFUSED, outcome: 'unknown_position', ...unknown });
-    const offsets = targets.map(({ offset }) => offset);
+    const offsets = found.filter((offset) => offset !== undefined);
     this.add(stream, state, { ...entry, headers: withTargets(entry.headers, stream.lastOffset + 1, offsets) }, respond);
   }
 

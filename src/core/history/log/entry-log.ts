@@ -176,7 +176,7 @@ export class EntryLog {
   }
 
   /** Returns all entries without their payloads. */
-  private entriesWithoutData(): Entry[] {
+  entriesWithoutData(): Entry[] {
     if (this.length === 0) return [];
     this.expand();
     this.cursor.to(this.head);

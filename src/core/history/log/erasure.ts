@@ -1,5 +1,6 @@
 /** Validates the positions that a publish erases. */
 import type { Position } from '../../message.js';
+import { movedRangesOf } from './former-positions.js';
 import { untagged } from './lasting-id.js';
 import { epochIndex, parsePosition, positionAt, precedesEpochs } from './position.js';
 import type { AnyStream } from './stream.js';
@@ -20,4 +21,15 @@ export function hadMessageAt({ epochHistory, lastOffset }: AnyStream, { epoch, o
   if (offset < 1 || offset > lastOffset) return false;
   if (untagged(positionAt(epochHistory, offset).epoch) === untagged(epoch)) return true;
   return epochIndex(epochHistory, epoch) < 0 && precedesEpochs(epochHistory, offset);
+}
+
+/** Returns the current offset of the message at each position, or undefined for an unknown position. */
+export function offsetsOf(stream: AnyStream, targets: readonly Position[]): (number | undefined)[] {
+  const areCurrent = targets.every(({ epoch }) => epochIndex(stream.epochHistory, epoch) >= 0);
+  const moved = areCurrent ? [] : movedRangesOf(stream.log.entriesWithoutData?.() ?? []);
+  return targets.map(({ epoch, offset }) => {
+    const range = moved.find((one) => one.epoch === epoch && one.from <= offset && offset <= one.to);
+    if (range !== undefined) return offset + range.shift;
+    return hadMessageAt(stream, { epoch, offset }) ? offset : undefined;
+  });
 }

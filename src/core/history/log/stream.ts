@@ -36,6 +36,8 @@ export interface LogIndex {
   lastSeqByPublisher(): Map<number, number>;
   /** Hides the entries that those up to `committed` have erased. A log that stores tombstones does not need it. */
   withoutErased?(entries: readonly Entry[], committed: number): readonly Entry[];
+  /** Only a log in memory has this, because a reset renumbers no other (former-positions.ts). */
+  entriesWithoutData?(): readonly Entry[];
 }
 
 /** A peer's report, with the log's creation time on this node's clock. That time is null if the peer did not send it. */

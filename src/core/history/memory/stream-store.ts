@@ -15,6 +15,7 @@ import { Fifo } from '../../util/fifo.js';
 import { BlockAllocator } from '../log/block-allocator.js';
 import { BlockCursor } from '../log/block-cursor.js';
 import { EntryLog } from '../log/entry-log.js';
+import { withFormerPositions } from '../log/former-positions.js';
 import { canTrimOldest } from '../log/retention.js';
 import { type RetentionRule, Stream } from '../log/stream.js';
 import { IdleStreamPacker, type PackerDeps } from './idle-streams.js';
@@ -274,7 +275,7 @@ export class StreamStore {
    * age and idempotency keys, but get new positions.
    */
   rebase(stream: Stream, epoch: Epoch, purgedOffset: number): void {
-    const entries = stream.log.from(purgedOffset + 1);
+    const entries = stream.log.from(purgedOffset + 1).map((entry) => withFormerPositions(entry, stream));
     this.resetLog(stream, [epoch], 0, epoch.from);
     for (const entry of entries) stream.log.push(++stream.lastOffset, entry, entry.at);
     this.entries += entries.length;
