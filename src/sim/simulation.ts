@@ -359,13 +359,13 @@ export class Simulation {
     histories.checkFinal();
     histories.guarantees.check();
     history.purges.checkFinal(cluster.nodes, history.channels, this.views);
+    history.model.checkPatterns(this.swarm.lossless, this.views);
     if (this.swarm.lossless) this.checkGraceful();
     this.runUntil(time.now + FINAL_PUBLISH_MS);
   }
 
   /** Checks a graceful run: no history was reset, and no position was rejected as unknown. */
   private checkGraceful(): void {
-    this.history?.model.checkPatterns();
     if (this.history?.model.rejectedPositions.some(({ since, at }) => !this.views.hadNoReadyNode(since, at)))
       this.oracle.reportViolation('no history reset in graceful runs', 'a position was not recoverable');
     for (const node of this.cluster.nodes) {

@@ -1,9 +1,10 @@
-/** Pattern subscribers cannot recover, so they are notified when a durable leader may have left messages undelivered. */
+/** Pattern subscribers cannot recover, so they are notified when a leader may have left messages undelivered. */
 import t from 'tap';
 import { DEFAULTS } from '../../src/core/mesh-options.js';
 import { Pattern, patternName } from '../../src/core/pattern.js';
 import { statusOf } from '../../src/sim/durable/durable-cluster.js';
 import { DurableStage } from './durable-stage.js';
+import { HistoryStage } from './history-stage.js';
 
 function start() {
   const stage = new DurableStage({ tuning: DEFAULTS });
@@ -94,6 +95,39 @@ t.test(
     t.strictSame(gaps, [null]);
   },
 );
+
+t.test('Pattern subscribers: get a gap if a durable leader crashes while it shuts down', async (t) => {
+  const { stage, replicas, gateway } = start();
+  const { gaps } = listen(stage, gateway);
+  stage.turn(replicas[0], () =>
+    replicas[0].node.mesh.leave(
+      () => {},
+      () => {},
+    ),
+  );
+  stage.run(1000);
+  t.strictSame(gaps, []);
+  stage.crash(replicas[0]).run(15_000);
+  t.strictSame(gaps, [null]);
+});
+
+for (const [event, expected, act] of [
+  ['crashes and never returns', [null], (stage) => stage.sim.cluster.crash(stage.site(0), false)],
+  ['leaves, and its goodbye is lost', [null], (stage) => stage.hold(0, 1).left(0)],
+  ['leaves gracefully', [], (stage) => stage.left(0)],
+])
+  t.test(`Pattern subscribers: get ${expected.length} gaps if a leader in memory ${event}`, async (t) => {
+    const stage = new HistoryStage({ nodes: 3 }).ready();
+    const [affected, unaffected] = ['h*', 'news.*'].map((pattern) => {
+      const gaps = [];
+      const subscriber = { id: pattern, onMessage: () => true, gap: (channel) => gaps.push(channel) };
+      stage.call(1, (mesh, done) => mesh.subscribe(subscriber, patternName(pattern), done));
+      return gaps;
+    });
+    act(stage);
+    stage.run(15_000);
+    t.strictSame([affected, unaffected], [expected, []]);
+  });
 
 t.test('Pattern.overlaps: is true exactly if some name matches both patterns', async (t) => {
   for (const [a, b, expected] of [

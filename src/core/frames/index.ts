@@ -93,6 +93,8 @@ export interface Reject {
 export interface Goodbye {
   readonly kind: 'goodbye';
   readonly members: readonly MemberRecord[];
+  /** True if the sender could not hand over its channels, so pattern subscribers may miss its last messages. */
+  readonly hasUndelivered: boolean;
 }
 /** The response to GOODBYE. The last sequence number sent tells the leaving node which frames are still in flight. */
 export interface GoodbyeAck {

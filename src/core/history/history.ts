@@ -32,7 +32,7 @@ import type { MapWriter } from './leader/led-log.js';
 import type { ReadReply, ReadRequest } from './leader/read-handler.js';
 import { ClusterRules } from './log/cluster-rules.js';
 import type { AppendCallback } from './log/leader-state.js';
-import type { HistoryPolicies } from './log/policy.js';
+import { type HistoryPolicies, patternsOf } from './log/policy.js';
 import { runOf } from './log/runs.js';
 import type { AnyStream } from './log/stream.js';
 import { Maps } from './maps/maps.js';
@@ -268,6 +268,14 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     this.policies.update();
   }
 
+  /**
+   * Called when a member has gone without handing over its channels. The next leaders commit its last entries without
+   * delivering them. Unless the member was leaving, the next term reports this for durable channels (lost-leaders.ts).
+   */
+  leaderLost({ wasLeaving }: { readonly wasLeaving: boolean }): void {
+    this.host.raisePatternGap(patternsOf(this.policies.sets, ({ durable }) => wasLeaving || !durable));
+  }
+
   viewChanged(): void {
     this.producer.viewProgressed();
     this.policies.update();
@@ -349,6 +357,11 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
   handedOver(time = Number.POSITIVE_INFINITY): boolean {
     if (this.producer.hasPending(time)) return false;
     return !this.hasReplicas || (this.memory.handedOver() && this.durableHandedOver(time));
+  }
+
+  /** True if a leaving node may have accepted messages that neither it nor the next leader will deliver. */
+  get hasUndelivered(): boolean {
+    return this.hasReplicas && (!this.memory.handedOver() || this.durable.hasUndelivered);
   }
 
   durableHandedOver(time: number): boolean {

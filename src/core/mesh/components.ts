@@ -344,7 +344,7 @@ export class MeshComponents implements HistoryHost {
   }
 
   raisePatternGap(channels: readonly Pattern[]): void {
-    // A subscriber's callback must not run while a term is being activated.
+    // A subscriber's callback must not run while a term or a view is being installed.
     this.ports.clock.defer(() => this.mesh.raisePatternGap(channels));
   }
 

@@ -117,6 +117,7 @@ export class FrameDispatcher {
       case 'goodbye':
         to.membership.merge(frame.members);
         to.lostInstances.saidGoodbye(peer.record);
+        if (frame.hasUndelivered) to.history?.leaderLost({ wasLeaving: true });
         return to.flusher.answerGoodbye(peer);
       case 'goodbyeAck':
         this.deps.leave()?.onGoodbyeAck(peer, frame);

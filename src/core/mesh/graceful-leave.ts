@@ -163,9 +163,12 @@ export class GracefulLeave {
 
   private sayGoodbye(): void {
     const others = this.parts.peers.inView.filter((peer) => peer.session !== null);
+    const { membership, lookups, history } = this.parts;
+    const hasUndelivered = history !== null && (history.hasUndelivered || lookups.queued > 0);
     this.saidGoodbye = true;
-    this.parts.membership.left();
-    for (const peer of others) peer.outbox.sendControl({ kind: 'goodbye', members: [this.parts.membership.self()] });
+    membership.left();
+    for (const peer of others)
+      peer.outbox.sendControl({ kind: 'goodbye', members: [membership.self()], hasUndelivered });
     const isOver = (peer: Peer): boolean => peer.session === null || (this.hasAll(peer) && peer.outbox.frames === 0);
     this.wait('goodbye acknowledgements', () => others.every(isOver), this.gone);
   }

@@ -474,7 +474,7 @@ export class Mesh implements LinkEvents {
     this.recordGap(
       null,
       '',
-      'a leader of durable channels failed or was left out, and pattern subscriptions cannot recover',
+      'a leader of channels with history failed or was left out, and pattern subscriptions cannot recover',
     );
     for (const subscriber of this.parts.subscribers.gapListenersFor(isAffected)) subscriber.gap!(null);
   }

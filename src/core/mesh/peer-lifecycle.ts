@@ -94,7 +94,7 @@ export class PeerLifecycle {
     return peer;
   }
 
-  viewChanged({ view, gone, returned }: ViewChange): void {
+  viewChanged({ before: lastView, view, gone, returned }: ViewChange): void {
     const { peers, gate, lostInstances, interests, leases, lookups, flusher: turn } = this.parts;
     const before = new Map(gone.map(({ member }) => [member, peers.find(member.nodeId)]));
     const newcomers = [...peers.all()].filter((peer) => !peer.inView && !this.departed.has(peer));
@@ -105,6 +105,7 @@ export class PeerLifecycle {
     for (const { member, how } of gone) {
       // A member that left had already stopped publishing, so a node that was not yet ready missed nothing.
       if (how !== 'left' || gate.open) lostInstances.ended(member);
+      if (gate.open && !lastView.gateways.has(member.nodeId)) this.checkHandover(member, how);
       // The member's new process connected before the old one's removal was known.
       const successor = peers.find(member.nodeId);
       if (successor?.session && successor.record.boot !== member.boot) this.raiseGapIfReplaced(successor);
@@ -124,6 +125,18 @@ export class PeerLifecycle {
     this.parts.keyReplicas.rebalance();
     turn.checkSoon();
     this.announceSoon();
+  }
+
+  /** Reports a member whose goodbye is missing. A replaced member causes a gap when its successor connects. */
+  private checkHandover(member: MemberRecord, how: ViewChange['gone'][number]['how']): void {
+    const check = (): void => {
+      if (this.parts.lostInstances.hasSaidGoodbye(member)) return;
+      this.parts.history?.leaderLost({ wasLeaving: how === 'left' || member.role === 'leaving' });
+    };
+    if (how === 'dead') check();
+    // Gossip can overtake the goodbye.
+    else if (how === 'left' && !this.parts.lostInstances.hasSaidGoodbye(member))
+      this.ports.clock.after(this.limits.leaveStepMs, check);
   }
 
   /** Makes all members acknowledge the current view again. */

@@ -18,8 +18,9 @@ export class LostInstances {
   private readonly leftGracefully = new Map<string, number>();
 
   /** Records that a process has left the view or was reported dead. */
-  ended({ nodeId, boot }: Identity): void {
-    if (this.leftGracefully.get(nodeId) === boot) return;
+  ended(process: Identity): void {
+    if (this.hasSaidGoodbye(process)) return;
+    const { nodeId, boot } = process;
     const instances = this.lost.get(nodeId) ?? [];
     if (!instances.includes(boot)) setBounded(this.lost, nodeId, [...instances, boot].slice(-MAX_INSTANCES), MAX_NODES);
   }
@@ -30,6 +31,10 @@ export class LostInstances {
     if (instances.length > 0) this.lost.set(nodeId, instances);
     else this.lost.delete(nodeId);
     setBounded(this.leftGracefully, nodeId, boot, MAX_NODES);
+  }
+
+  hasSaidGoodbye({ nodeId, boot }: Identity): boolean {
+    return this.leftGracefully.get(nodeId) === boot;
   }
 
   /**

@@ -8,6 +8,7 @@ import type { Message, Position, RecoveryResult } from '../../core/message.js';
 import type { Trace } from '../trace.js';
 import type { SimNode } from '../world/sim-node.js';
 import { type DeliveryModel, type Moment, NEVER, type SimSubscriber, type Subscription } from './delivery-model.js';
+import type { ViewHistory } from './view-history.js';
 
 /** A message that was committed on all replicas. */
 export interface Accepted {
@@ -309,13 +310,19 @@ export class HistoryModel {
     }
   }
 
-  /** Checks that pattern subscribers received every accepted message. Applies only to graceful runs. */
-  checkPatterns(): void {
-    for (const { id, channel, position } of this.accepted) {
-      const missed = [...this.missing[id]].find(({ endedAt }) => endedAt === NEVER);
+  /** Checks that pattern subscribers received every accepted message. Unless the run is graceful, a gap suffices. */
+  checkPatterns(isGraceful: boolean, views: Pick<ViewHistory, 'wasPartitioned'>): void {
+    for (const { id, channel, position, doneAt } of this.accepted) {
+      const hasGap = (node: SimNode): boolean =>
+        this.oracle.gaps.some(
+          (gap) => gap.node === node && gap.at > this.publishedAt[id] && (gap.channel ?? channel) === channel,
+        );
+      const isAllowed = ({ subscriber: { node } }: Subscription): boolean =>
+        !isGraceful && (hasGap(node) || views.wasPartitioned(channel, this.publishedAt[id], doneAt));
+      const missed = [...this.missing[id]].find((one) => one.endedAt === NEVER && !isAllowed(one));
       if (missed === undefined) continue;
       const text = `h#${id}, accepted at ${position.epoch}:${position.offset}, was not delivered to ${missed.subscriber.id} through pattern ${missed.channel}`;
-      this.oracle.reportViolation('no loss in graceful runs', text, channel);
+      this.oracle.reportViolation(isGraceful ? 'no loss in graceful runs' : 'no silent loss', text, channel);
     }
   }
 }

@@ -151,6 +151,16 @@ export class DurableGroup implements ReplicationGroup {
     return transfer !== 'running' || (obstacle !== null && obstacle.reason !== 'unreachable');
   }
 
+  /** True if a leaving node has uncommitted entries that no other leader has taken over. */
+  get hasUndelivered(): boolean {
+    const { storage, term } = this;
+    if (storage === null) return false;
+    const isTakenOver = term !== null && (this.cluster.transfer === 'complete' || this.handover.isDone(term));
+    return [...storage.disk.cache.values()].some(({ leaderState, undelivered }) =>
+      leaderState === null ? undelivered > 0 && !isTakenOver : leaderState.uncommitted.length > 0,
+    );
+  }
+
   stop(): void {
     this.silent.stop();
     this.storage?.stop();

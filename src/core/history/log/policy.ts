@@ -38,6 +38,12 @@ export function areRuleSets(value: unknown): value is RuleSet[] {
 
 export const hasDurableRule = (rules: RuleSet): boolean => rules.some(({ durable }) => durable);
 
+/** Returns the channel patterns of the selected rules. It omits maps, which no pattern subscription matches. */
+export function patternsOf(sets: readonly RuleSet[], isSelected: (rule: HistoryRule) => boolean): Pattern[] {
+  const rules = sets.flat().filter((rule) => rule.size > 0 && !rule.map && isSelected(rule));
+  return rules.flatMap(({ channels }) => channels.map((text) => new Pattern(text)));
+}
+
 /**
  * Within a rule set, the first rule that matches a channel applies. If several sets match, the channel gets the highest
  * limits and all features of their rules, so that one outdated node cannot make the others discard messages.

@@ -2,11 +2,12 @@
 
 import type { CoreContext } from '../../../context.js';
 import type { GroupOwner } from '../../leader/group.js';
+import { patternsOf } from '../../log/policy.js';
 import { Placement } from '../model/placement.js';
 import { type Disk, nodeIdsOf, storingMembers } from '../model/roster.js';
 import type { RosterObstacle } from '../model/status.js';
 import type { ExclusionPolicy } from './exclusion-policy.js';
-import { durablePatternsOf, mayHaveLostLeader } from './lost-leaders.js';
+import { mayHaveLostLeader } from './lost-leaders.js';
 import type { RosterUpdate } from './roster-coordinator.js';
 import { type StorageView, storageViewOf } from './storage-view.js';
 
@@ -30,8 +31,6 @@ export class ClusterState {
   private mayHaveMissed = false;
   /** The leaders that were left out and may return soon, with their last placements. Their channels are not checked yet. */
   private readonly unchecked = new Map<string, Placement>();
-  /** The instance ID of each member that stored replicas when the last term began. */
-  private boots = new Map<string, number | undefined>();
   /** The last reason to wait that was logged, or an empty string. */
   private logged = '';
   private readonly startedAt: number;
@@ -67,21 +66,10 @@ export class ClusterState {
     if (changed === undefined || before === null) {
       if (hasMissedTerm) this.wasCutOff();
     } else if (hasMissedTerm || this.unchecked.size > 0) this.checkChanged(placement, new Set(changed));
-    const hasRestartedLeader = this.updateBoots(placement);
     if (before === null) return;
     this.checkLeftOut(before, placement);
-    if (hasRestartedLeader || mayHaveLostLeader(before, placement))
-      this.owner.host.raisePatternGap(durablePatternsOf(before));
-  }
-
-  /** Returns true if a leader has restarted without a term in between, in which it could have handed over its channels. */
-  private updateBoots({ roster }: Placement): boolean {
-    const bootOf = (nodeId: string): number | undefined => this.owner.host.peers.find(nodeId)?.record.boot;
-    const hasRestarted = [...this.boots].some(
-      ([nodeId, boot]) => boot !== undefined && (bootOf(nodeId) ?? boot) !== boot,
-    );
-    this.boots = new Map(storingMembers(roster).map(({ nodeId }) => [nodeId, bootOf(nodeId)]));
-    return hasRestarted;
+    if (mayHaveLostLeader(before, placement))
+      this.owner.host.raisePatternGap(patternsOf(before.durableRuleSets, ({ durable }) => durable === true));
   }
 
   /**

@@ -3,7 +3,6 @@
  * Channel subscribers fetch those entries, but pattern subscribers cannot, so they are notified of a gap.
  */
 
-import { Pattern } from '../../../pattern.js';
 import type { Placement } from '../model/placement.js';
 import { nodeIdsOf, openRosters, storingMembers } from '../model/roster.js';
 
@@ -19,9 +18,4 @@ export function mayHaveLostLeader(before: Placement, next: Placement): boolean {
       !next.hasParticipant(nodeId) ||
       (!next.participant(nodeId).isLeaving && memberLists.some((members) => !members.includes(nodeId))),
   );
-}
-
-export function durablePatternsOf({ durableRuleSets }: Placement): Pattern[] {
-  const texts = durableRuleSets.flat().flatMap(({ durable, map, channels }) => (durable && !map ? channels : []));
-  return texts.map((text) => new Pattern(text));
 }
