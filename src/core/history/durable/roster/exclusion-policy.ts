@@ -52,6 +52,10 @@ export class ExclusionPolicy {
     this.current = { nodeId, since: this.context.clock.now() };
   }
 
+  wasExcludedAfter(nodeId: string, time: number): boolean {
+    return this.current?.nodeId === nodeId && this.current.since > time;
+  }
+
   /** Called when a suspicion ends, because the member has refuted it or has been declared dead. */
   suspicionEnded(nodeId: string, isRefuted: boolean): void {
     if (this.current?.nodeId !== nodeId) return;

@@ -13,8 +13,6 @@ import type { ExclusionPolicy } from './exclusion-policy.js';
 export class SilentNodes {
   readonly nodeIds = new Set<string>();
   private readonly timers = new Map<string, Cancel>();
-  /** The member that was left out early, and the time of that decision. */
-  private confirmed: { readonly nodeId: string; readonly at: number } | null = null;
 
   constructor(
     private readonly context: Pick<CoreContext, 'clock' | 'timeouts' | 'meter'>,
@@ -51,13 +49,12 @@ export class SilentNodes {
     if (!this.timers.has(nodeId) || this.nodeIds.size > 0) return;
     this.context.meter.count('storage_exclusions_total');
     this.exclusions.excluded(nodeId);
-    this.confirmed = { nodeId, at: this.context.clock.now() };
     this.add(nodeId);
   }
 
   /** Any later frame ends the silence, because a running member's refutation can arrive much later. */
   isConfirmedSilent({ nodeId, inbox }: Peer): boolean {
-    return this.confirmed?.nodeId === nodeId && inbox.receivedAt < this.confirmed.at;
+    return this.exclusions.wasExcludedAfter(nodeId, inbox.receivedAt);
   }
 
   stop(): void {
@@ -74,7 +71,6 @@ export class SilentNodes {
     this.timers.get(nodeId)!();
     this.timers.delete(nodeId);
     this.nodeIds.delete(nodeId);
-    if (this.confirmed?.nodeId === nodeId) this.confirmed = null;
     this.exclusions.suspicionEnded(nodeId, this.host.membership.stateOf(nodeId) === 'alive');
   }
 }
