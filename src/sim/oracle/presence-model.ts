@@ -2,8 +2,10 @@
  * The oracle's record of presence. A watcher that applies every event to its list must have the actual members. So must
  * the hooks, which receive each event once.
  */
+
 import type { PresenceOutcome } from '../../core/message.js';
 import type { PresenceEvent } from '../../core/presence/entry-codec.js';
+import { presenceStreamOf } from '../../core/presence-stream-name.js';
 import type { Network } from '../world/network.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { DeliveryModel, Moment } from './delivery-model.js';
@@ -38,8 +40,8 @@ const REPLICATION_MS = 2000;
 export class PresenceModel {
   /** Keyed by channel and event ID. */
   private readonly notifications = new Map<string, Notification>();
-  /** For each exited process, the time up to which all other nodes received its frames. */
-  private readonly receivedUntil = new Map<SimNode, number>();
+  /** For each exited process, the time up to which the other nodes received its frames about a channel. */
+  private readonly receivedUntil = new Map<SimNode, (channel: string) => number>();
   /** The members of each channel according to the events that the hooks received. */
   readonly hookMembers = new Map<string, Map<string, Member>>();
   /** For each channel, the processes whose hooks received its events. */
@@ -90,14 +92,18 @@ export class PresenceModel {
 
   /**
    * Records that a process exited. A node that is paused at this time may never receive what the process sent during
-   * the pause. The same applies to a node whose link is blocked.
+   * the pause. The same applies to a replica whose link is blocked.
    */
   ended(node: SimNode, others: readonly SimNode[], network: Network): void {
     const now = this.now();
     const receivedTimes = others.map(({ stalledFrom, stalledUntil }) => (stalledUntil > now ? stalledFrom : now));
     const from = network.place(node.site.address);
     const openTimes = others.map(({ site }) => network.openUntil(from, network.place(site.address), 'data'));
-    this.receivedUntil.set(node, Math.min(now, ...receivedTimes, ...openTimes));
+    const nodeIds = others.map(({ nodeId }) => nodeId);
+    this.receivedUntil.set(node, (channel) => {
+      const replicas = node.mesh.replicasOf(presenceStreamOf(channel));
+      return Math.min(now, ...receivedTimes, ...openTimes.filter((_, i) => replicas.includes(nodeIds[i])));
+    });
   }
 
   /** Records that the node's hooks received these events. Call the returned function when the hooks finish. */
@@ -121,7 +127,7 @@ export class PresenceModel {
         );
       else if (
         before.doneAt !== null &&
-        before.doneAt < (this.receivedUntil.get(before.node) ?? this.now()) - REPLICATION_MS
+        before.doneAt < (this.receivedUntil.get(before.node)?.(channel) ?? this.now()) - REPLICATION_MS
       )
         this.anomaly(
           'presence hooks are notified once',
