@@ -61,6 +61,7 @@ const SUBSCRIBE_ERRORS: Readonly<Record<Refused, ErrorCode>> = {
 /** The maximum number of server-side subscribes that wait for one pending subscribe. */
 const MAX_WAITING = 64;
 
+/** The mean of a random delay, so that clients which were refused together do not retry together. */
 const NODE_LIMIT_RETRY_MS = 5000;
 
 export class Subscriptions {
@@ -239,7 +240,9 @@ export class Subscriptions {
   /** Clients subscribe again without a backoff, and would reach the node's limit again. Publications continue meanwhile. */
   private interruptLater(client: Client, subscription: Subscription): void {
     const { channel } = subscription;
-    subscription.cancelInterrupt = this.context.clock.after(NODE_LIMIT_RETRY_MS, () => this.interrupt(client, channel));
+    const { clock, random } = this.context;
+    const delayMs = NODE_LIMIT_RETRY_MS * (0.5 + random.fraction());
+    subscription.cancelInterrupt = clock.after(delayMs, () => this.interrupt(client, channel));
   }
 
   /** Returns the `expires` and `ttl` fields, or no fields if the client does not need to refresh. */
