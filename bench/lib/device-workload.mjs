@@ -2,6 +2,7 @@
 import { MAPS, protocolOf } from '../clients/device.mjs';
 import { DeviceFleet } from './device-fleet.mjs';
 import { quick } from './measure.mjs';
+import { killAll } from './process.mjs';
 
 export function positiveInteger(name, fallback) {
   const value = Number(process.env[name] ?? fallback);
@@ -48,7 +49,7 @@ export class DeviceWorkload {
     await workload.fleet.connect(variant.devices);
     console.log(`  ${Math.round(process.uptime())} s: ${variant.devices} devices are connected`);
     const result = await measure(workload);
-    await Promise.all(workload.cluster.servers.map((server) => server.stop('SIGKILL')));
+    await killAll(workload.cluster.servers);
     workload.fleet.close();
     return result;
   }

@@ -106,6 +106,17 @@ export async function publishDuring(writer, nextChannel, action) {
   return { failed: errors.length, slowest, p50: percentile(times, 0.5), p99: percentile(times, 0.99) };
 }
 
+/** Runs `action` while the node receives 100 publishes per second. */
+export async function publishingTo(system, node, channels, action) {
+  const writer = await system.writer(node % system.servers.length);
+  return publishDuring(writer, () => Math.floor(Math.random() * channels), action).finally(() => writer.close());
+}
+
+export async function awaitPublishes(system) {
+  const writer = await system.writer();
+  await untilAvailable(writer).finally(() => writer.close());
+}
+
 /** Returns a writer that repeats failed publishes, for scenarios that measure space rather than time. */
 export function retrying(writer) {
   const pending = new Map();

@@ -164,3 +164,11 @@ export async function accepts(port) {
   }
   throw new Error(`timed out waiting for port ${port} to accept connections`);
 }
+
+export const killAll = (servers) => Promise.all(servers.map((server) => server.stop('SIGKILL')));
+
+export async function freezeFor({ pid }, ms) {
+  process.kill(pid, 'SIGSTOP');
+  await new Promise((resolve) => setTimeout(resolve, ms));
+  process.kill(pid, 'SIGCONT');
+}

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { atRate, DEVICES, DeviceWorkload } from '../lib/device-workload.mjs';
 import { higher, lower, quick } from '../lib/measure.mjs';
-import { workersOf } from '../lib/process.mjs';
+import { killAll, workersOf } from '../lib/process.mjs';
 import { NODES, startCentrifugoCluster, startLumeshCluster } from '../systems/device-clusters.mjs';
 import { CENTRIFUGO } from '../systems/index.mjs';
 
@@ -66,7 +66,7 @@ async function restartMachines(workload) {
   const failures = await workload.failures();
   // The workers of a killed supervisor would continue to run while they drain.
   const workers = cluster.servers.flatMap(workersOf);
-  await Promise.all(cluster.servers.map((server) => server.stop('SIGKILL')));
+  await killAll(cluster.servers);
   for (const pid of workers) process.kill(pid, 'SIGKILL');
   return { compared, ready, ...failures };
 }

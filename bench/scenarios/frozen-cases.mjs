@@ -1,7 +1,8 @@
 /** Checks that the early exclusion of a silent node also helps, or at least does no harm, outside the simplest cluster. */
-import { CHANNELS, publishDuring, publishWhile, untilAvailable } from '../lib/durable-load.mjs';
+import { awaitPublishes, CHANNELS, publishingTo, publishWhile, untilAvailable } from '../lib/durable-load.mjs';
 import { sleep } from '../lib/fanout.mjs';
 import { higher, lower, quick } from '../lib/measure.mjs';
+import { freezeFor } from '../lib/process.mjs';
 import { using } from '../lib/workloads.mjs';
 import { LUMESH } from '../systems/index.mjs';
 import { buildRelease, selectedMain } from '../systems/release.mjs';
@@ -29,17 +30,9 @@ const CLUSTERS = {
 };
 
 async function freeze(system) {
-  const [{ pid }] = system.servers;
-  const writer = await system.writer(2);
-  const publishing = (action) => publishDuring(writer, () => Math.floor(Math.random() * CHANNELS), action);
-  await untilAvailable(writer);
-  await publishing(() => sleep(WARM_UP_MS));
-  return publishing(async () => {
-    process.kill(pid, 'SIGSTOP');
-    await sleep(FREEZE_MS);
-    process.kill(pid, 'SIGCONT');
-    await sleep(FREEZE_MS);
-  }).finally(() => writer.close());
+  await awaitPublishes(system);
+  await publishingTo(system, 2, CHANNELS, () => sleep(WARM_UP_MS));
+  return publishingTo(system, 2, CHANNELS, () => freezeFor(system.servers[0], FREEZE_MS).then(() => sleep(FREEZE_MS)));
 }
 
 async function saturate(system) {

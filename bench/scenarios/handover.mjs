@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { publishRequest } from '../clients/grpc.mjs';
 import { RawClient } from '../clients/websocket.mjs';
 import { lower, quick } from '../lib/measure.mjs';
-import { freePort } from '../lib/process.mjs';
+import { freePort, killAll } from '../lib/process.mjs';
 import { publishAll } from '../lib/publish-flood.mjs';
 import { LUMESH } from '../systems/index.mjs';
 import { startLumesh } from '../systems/lumesh.mjs';
@@ -143,7 +143,7 @@ async function run() {
   const { longestMs: leaveStallMs, failed, lost, duplicated } = traffic;
   const resets = await metricSum(apis, 'history_roots_total');
   // The last nodes have nowhere to transfer their history.
-  await Promise.all(nodes.map(({ server }) => server.stop('SIGKILL')));
+  await killAll(nodes.map(({ server }) => server));
   if (resets > 0) throw new Error(`${resets} channels had their history reset`);
   return { joinStallMs, leaveStallMs, failed, lost, duplicated, joinSeconds, leaveSeconds };
 }

@@ -6,7 +6,7 @@ import { RawClient } from '../clients/websocket.mjs';
 import { atRate, RATE } from '../lib/device-workload.mjs';
 import { sleep, until } from '../lib/fanout.mjs';
 import { lower, percentile, quick } from '../lib/measure.mjs';
-import { cpuOf } from '../lib/process.mjs';
+import { cpuOf, killAll } from '../lib/process.mjs';
 import { using } from '../lib/workloads.mjs';
 import { startCentrifugoCluster, startLumeshCluster } from '../systems/device-clusters.mjs';
 import { startJetStream } from '../systems/durable.mjs';
@@ -43,8 +43,6 @@ async function openCentrifugeDevice({ addresses, hasConsumers }, user, events) {
     send({ id: CONNECT, connect: { token: tokenOf(user) } });
   });
 }
-
-const killAll = (servers) => Promise.all(servers.map((server) => server.stop('SIGKILL')));
 
 const withCentrifugeDevices = (cluster) => ({
   servers: cluster.servers,

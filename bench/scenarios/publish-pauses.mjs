@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { smallPayload, untilAvailable } from '../lib/durable-load.mjs';
 import { lower, quick } from '../lib/measure.mjs';
+import { freezeFor, killAll } from '../lib/process.mjs';
 import { waitFor } from '../lib/wait.mjs';
 import { startJetStream } from '../systems/durable.mjs';
 import { LUMESH, NATS } from '../systems/index.mjs';
@@ -23,11 +24,7 @@ const aimAt = (limit) => ({ aim: { limit, of: 'lumesh 0.8.0' } });
 const FAULTS = {
   kill: (server) => server.stop('SIGKILL'),
   freeze: (server) => process.kill(server.pid, 'SIGSTOP'),
-  async pause(server) {
-    process.kill(server.pid, 'SIGSTOP');
-    await sleep(PAUSE_MS);
-    process.kill(server.pid, 'SIGCONT');
-  },
+  pause: (server) => freezeFor(server, PAUSE_MS),
   stop: (server, { stopSignal }) => server.stop(stopSignal, TIMEOUT_MS),
 };
 
@@ -82,7 +79,7 @@ async function measureFault(system, fault, round) {
   await untilAvailable(writer, CHANNELS);
   const [leader, follower] = await longestPauses(writer, channels, () => FAULTS[fault](system.servers[node], system));
   writer.close();
-  await Promise.all(system.servers.map((server) => server.stop('SIGKILL')));
+  await killAll(system.servers);
   await system.stop();
   return { [`${fault}Leader`]: leader, [`${fault}Follower`]: follower };
 }
@@ -121,7 +118,10 @@ export const publishPauses = {
       inReadme: true,
     }),
     pauseLeader: lower('Pause in ms, leader frozen for 1 s', aimAt(0.5)),
-    pauseFollower: lower('Pause in ms, follower frozen for 1 s', aimAt(0.5)),
+    pauseFollower: lower('Pause in ms, follower frozen for 1 s', {
+      ...aimAt(0.5),
+      headline: 'Follower frozen for 1 s: publish pause in ms',
+    }),
     stopLeader: lower('Pause in ms, stopped leader'),
     stopFollower: lower('Pause in ms, stopped follower'),
   },

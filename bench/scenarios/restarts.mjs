@@ -1,7 +1,8 @@
 /** The cost of a rolling restart and of a frozen node in a cluster with durable history. */
-import { CHANNELS, publishDuring, untilAvailable } from '../lib/durable-load.mjs';
+import { awaitPublishes, CHANNELS, publishingTo } from '../lib/durable-load.mjs';
 import { sleep } from '../lib/fanout.mjs';
 import { lower } from '../lib/measure.mjs';
+import { freezeFor } from '../lib/process.mjs';
 import { waitFor } from '../lib/wait.mjs';
 import { using } from '../lib/workloads.mjs';
 import { LUMESH } from '../systems/index.mjs';
@@ -15,18 +16,11 @@ const FREEZE_MS = 5000;
 const WARM_UP_MS = 10_000;
 
 const withCluster = (run, options) => () => using(() => startStored(options), run, LIMIT_MS);
-const randomOf = (channels) => () => Math.floor(Math.random() * channels);
 
 async function secondsOf(action) {
   const began = performance.now();
   await action();
   return (performance.now() - began) / 1000;
-}
-
-/** Runs `action` while the node receives 100 publishes per second. */
-async function publishingTo(system, node, channels, action) {
-  const writer = await system.writer(node % system.servers.length);
-  return publishDuring(writer, randomOf(channels), action).finally(() => writer.close());
 }
 
 /** Stops one node, and starts it again after two seconds. Returns the times, and the bytes that all nodes received. */
@@ -50,11 +44,6 @@ async function restartUnderLoad(system, node, channels) {
   const step = {};
   const run = async () => Object.assign(step, await restart(system, node));
   return Object.assign(step, await publishingTo(system, node + 1, channels, run));
-}
-
-async function awaitPublishes(system) {
-  const writer = await system.writer();
-  await untilAvailable(writer).finally(() => writer.close());
 }
 
 /** Restarts each node in turn. */
@@ -101,12 +90,10 @@ async function frozenNode(system) {
   await awaitPublishes(system);
   await publishingTo(system, 2, CHANNELS, () => sleep(scaled(WARM_UP_MS)));
   const steps = [];
-  for (const { pid } of system.servers.slice(0, 2)) {
+  for (const server of system.servers.slice(0, 2)) {
     const freeze = async () => {
       await sleep(1000);
-      process.kill(pid, 'SIGSTOP');
-      await sleep(FREEZE_MS);
-      process.kill(pid, 'SIGCONT');
+      await freezeFor(server, FREEZE_MS);
       await sleep(1000);
       await system.settled();
     };

@@ -3,7 +3,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { lower, median, quick } from '../lib/measure.mjs';
-import { accepts, freePorts, Server, workersOf } from '../lib/process.mjs';
+import { accepts, freePorts, killAll, Server, workersOf } from '../lib/process.mjs';
 import { waitFor } from '../lib/wait.mjs';
 import { LUMESH } from '../systems/index.mjs';
 import { launch, ready } from '../systems/lumesh.mjs';
@@ -44,7 +44,7 @@ function startPools(ports) {
       const states = await ask('report');
       return isDone(states) && states;
     });
-  return { ask, until, stop: () => Promise.all(servers.map((server) => server.stop('SIGKILL'))) };
+  return { ask, until, stop: () => killAll(servers) };
 }
 
 /** Publishes broadcast `number` and returns the time until its last delivery, in milliseconds. */

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startLedger } from '../lib/ledger.mjs';
 import { higher, lower, quick } from '../lib/measure.mjs';
-import { accepts, cpuOf, freePorts } from '../lib/process.mjs';
+import { accepts, cpuOf, freePorts, killAll } from '../lib/process.mjs';
 import { waitFor } from '../lib/wait.mjs';
 import { LUMESH } from '../systems/index.mjs';
 import { launch } from '../systems/lumesh.mjs';
@@ -100,7 +100,7 @@ async function run() {
   const idle = await measureIdle(nodes);
   const restart = await restartUnderTraffic(nodes);
   // The last nodes have nowhere to transfer their history.
-  await Promise.all(nodes.map(({ server }) => server.stop('SIGKILL')));
+  await killAll(nodes.map(({ server }) => server));
   return { convergeSeconds, ...idle, ...restart };
 }
 

@@ -5,7 +5,7 @@
 import { openRequester } from '../clients/jetstream.mjs';
 import { RawClient, textFrame } from '../clients/websocket.mjs';
 import { until } from '../lib/fanout.mjs';
-import { startScript, temporaryFolder } from '../lib/process.mjs';
+import { killAll, startScript, temporaryFolder } from '../lib/process.mjs';
 import { startLumesh } from './lumesh.mjs';
 import { startNats } from './nats.mjs';
 
@@ -23,7 +23,7 @@ export async function startDurableLumesh(size, historyBytes = 1e9) {
     directories,
     writer: () => openLumeshWriter(lumesh.apis[0]),
     // A graceful stop would first try to transfer the history to the remaining nodes.
-    stop: () => Promise.all(lumesh.servers.map((server) => server.stop('SIGKILL'))),
+    stop: () => killAll(lumesh.servers),
   };
 }
 

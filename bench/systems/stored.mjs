@@ -1,7 +1,7 @@
 /** Starts a cluster with default settings for the scenarios with more durable history than memory. */
 import { copyStores, fillStores } from '../lib/fill-stores.mjs';
 import { quick } from '../lib/measure.mjs';
-import { temporaryFolder } from '../lib/process.mjs';
+import { killAll, temporaryFolder } from '../lib/process.mjs';
 import { waitFor } from '../lib/wait.mjs';
 import { openLumeshWriter } from './durable.mjs';
 import { startLumesh } from './lumesh.mjs';
@@ -67,7 +67,7 @@ export async function startStored({
       return waitFor('the storage to settle', check, 250, TRANSFER_TIMEOUT_MS);
     },
     // A graceful stop would first try to transfer the history to the remaining nodes.
-    kill: () => Promise.all(lumesh.servers.map((server) => server.stop('SIGKILL'))),
+    kill: () => killAll(lumesh.servers),
     /** Kills the nodes and fills their stores. `channels` yields `[channel number, number of messages]`. */
     async fill(channels, options) {
       await system.settled();
