@@ -93,3 +93,7 @@ t.test('History: a cluster without history policies sends no history frames', as
   t.strictSame(simulation.run().violations, []);
   t.ok(frames > 1000, `${frames} frames were checked`);
 });
+
+t.test('History: a refused full sync of an empty log is repeated after the leader has packed it', async (t) => {
+  t.strictSame(runSeed(5000, { patterns: true, history: true }).violations, []);
+});

@@ -399,6 +399,7 @@ export class Replicator {
     const inFlight = this.inFlightOf(peer.session!);
     const { syncBytes, fullSyncs } = inFlight;
     inFlight.acknowledge(first, last, ({ stream, leaderState, replica, lastOffset, purgedOffset }, id) => {
+      if (!fits && stream.leaderState !== leaderState) return this.repeatIfPacked(stream.name, leaderState.epoch, peer);
       if (stream.leaderState !== leaderState || !leaderState.progress.includes(replica)) return;
       if (!fits) return this.scheduleFullSync(stream, leaderState, peer.nodeId);
       if (id >= replica.confirmId) replica.confirmId = 0;
@@ -409,6 +410,13 @@ export class Replicator {
       this.group.leader.commit(stream);
     });
     if (inFlight.fullSyncs < fullSyncs || inFlight.syncBytes < syncBytes || !fits) this.pump(peer.nodeId);
+  }
+
+  /** A stream without entries does not wait for its full syncs, so it can be packed before a replica refuses one. */
+  private repeatIfPacked(channel: string, epoch: string, { nodeId }: Peer): void {
+    const stream = this.group.streams.find(channel);
+    if (stream?.leaderState?.epoch === epoch && stream.leaderState.replicaIds.includes(nodeId))
+      this.scheduleFullSync(stream, stream.leaderState, nodeId);
   }
 
   /** Schedules a full sync of each stream that the peer replicates, because frames in flight may have been lost. */
