@@ -485,3 +485,16 @@ t.test('Exceptions: a replica that a new node replaces causes a partition only i
     t.equal(views.wasPartitioned(moved, 0, oracle.moment()), !hasHandedOver);
   }
 });
+
+t.test('Exceptions: a late retry may duplicate a message only if more than `size` messages follow it', async (t) => {
+  for (const [distance, ms, expected] of [
+    [11, 4200, []],
+    [9, 4200, ['deduplication']],
+    [11, 1000, ['deduplication']],
+  ]) {
+    const scene = new Scene({ historyRecent: 100, publishTimeoutMs: 2000 });
+    scene.model.duplicates.push({ text: '', channel: scene.channel('history'), distance, once: true, ms });
+    t.strictSame(scene.failures(), expected);
+  }
+  t.strictSame(runSeed(6237, { patterns: true, history: true }).violations, []);
+});

@@ -3,6 +3,7 @@
  * applies only the exceptions that the page lists for it, to the channel that they concern.
  */
 import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
+import { recentMsOf } from '../../core/timeouts.js';
 import type { HistoryShape } from '../scenario/workloads.js';
 import { type DeliveryModel, type Moment, NEVER } from './delivery-model.js';
 import { type Accepted, type HistoryModel, nameOf } from './history-model.js';
@@ -21,7 +22,7 @@ export class HistoryGuarantees {
     private readonly views: ViewHistory,
     private readonly losses: Losses,
     private readonly limits: Pick<HistoryShape, 'size' | 'ttlMs'> &
-      Pick<Tuning, 'historyRecent' | 'historyMetaTtlMs' | 'historyBytes'>,
+      Pick<Tuning, 'historyRecent' | 'historyMetaTtlMs' | 'historyBytes' | 'publishTimeoutMs'>,
   ) {}
 
   check(): void {
@@ -71,10 +72,11 @@ export class HistoryGuarantees {
   /** A retry creates a duplicate only if the original has already left the history. */
   private checkDuplicates(): void {
     const { size, ttlMs, historyRecent, historyBytes } = this.limits;
-    // Only `size` is guaranteed. A node keeps further recent messages while half of its memory for history is free.
+    // Only `size` is guaranteed. A node keeps further messages for a few seconds, while half of its memory for history is free.
     const recent = historyBytes < DEFAULTS.historyBytes ? 0 : historyRecent;
     for (const { text, channel, distance, once, ms } of this.model.duplicates) {
-      const wasTrimmed = distance >= (once ? Math.max(size, recent) : size);
+      const isRecent = once && ms < FASTEST_TIMER * recentMsOf(this.limits);
+      const wasTrimmed = distance >= (isRecent ? Math.max(size, recent) : size);
       if (wasTrimmed || ms >= FASTEST_TIMER * ttlMs || this.losses.wasEmptied(channel)) continue;
       this.oracle.reportViolation('deduplication', text, channel);
     }
