@@ -97,3 +97,7 @@ t.test('History: a cluster without history policies sends no history frames', as
 t.test('History: a refused full sync of an empty log is repeated after the leader has packed it', async (t) => {
   t.strictSame(runSeed(5000, { patterns: true, history: true }).violations, []);
 });
+
+t.test("History: a former leader's delayed position does not make its messages count twice", async (t) => {
+  t.strictSame(runSeed(170626538, { maps: true, history: true, profile: 'history-churn' }).violations, []);
+});

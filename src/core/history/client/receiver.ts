@@ -238,8 +238,8 @@ export class StreamReceiver {
   }
 
   private apply(response: ReadReply): void {
-    this.epochHistory = response.epochHistory;
     if (response.outcome !== 'ok') return this.reset(response);
+    this.adoptEpochs(response.epochHistory);
     const backfilled: (readonly [Message, Delivered])[] = [];
     for (const message of messagesOf(this.name, response))
       if (this.classify(message.position!) === 'next') backfilled.push([message, this.accept(message)]);
@@ -267,6 +267,7 @@ export class StreamReceiver {
 
   /** Handles a failed backfill by continuing from the buffered messages or from the leader's last offset. */
   private reset({ epochHistory, lastOffset, outcome }: ReadReply): void {
+    this.epochHistory = epochHistory;
     this.context.meter.count('history_received_total', 1, 'reset');
     const position = positionAt(epochHistory, Math.min(lastOffset, this.firstBufferedOffset(epochHistory) - 1));
     this.skipTo(position, `the history no longer contains the last delivered position (${outcome})`);
@@ -295,13 +296,20 @@ export class StreamReceiver {
    * Handles the position that a new leader announced, and backfills if this receiver is behind or on another branch.
    */
   onLeaderPosition(epochHistory: EpochHistory, lastOffset: number): void {
-    this.epochHistory = epochHistory;
+    this.adoptEpochs(epochHistory);
     this.uncheckedUpTo = Math.max(this.uncheckedUpTo, lastOffset);
     if (this.position === null) return;
     this.drain();
     if (!containsPosition({ epochHistory, lastOffset }, this.position) || this.position.offset < lastOffset)
       this.backfill();
     else this.forgetOldEpochs();
+  }
+
+  /** Ignores the delayed list of a former leader, with which that leader's duplicates would count as new messages. */
+  private adoptEpochs(epochHistory: EpochHistory): void {
+    const last = epochIndex(this.epochHistory, epochHistory.at(-1)?.epoch ?? '');
+    const isOutdated = last >= 0 && last < epochIndex(this.epochHistory, this.position?.epoch ?? '');
+    if (!isOutdated) this.epochHistory = epochHistory;
   }
 
   /**
