@@ -101,3 +101,7 @@ t.test('History: a refused full sync of an empty log is repeated after the leade
 t.test("History: a former leader's delayed position does not make its messages count twice", async (t) => {
   t.strictSame(runSeed(170626538, { maps: true, history: true, profile: 'history-churn' }).violations, []);
 });
+
+t.test('History: a duplicate has a position even if its original leaves the log during the takeover', async (t) => {
+  t.strictSame(runSeed(223123036, { maps: true, history: true, profile: 'history-churn' }).violations, []);
+});

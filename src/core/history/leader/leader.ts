@@ -162,11 +162,15 @@ export class Leader {
       return this.add(stream, leaderState, entry, respond);
     }
     const pending = leaderState.uncommitted.at(offset - leaderState.committed - 1);
-    if (pending !== undefined) pending.join(respond, isSame);
-    // This duplicates an entry inherited from the previous leader, which may not be on all replicas yet. Retry when the
-    // inherited log is fully replicated.
-    else if (!leaderState.ready) this.appendLater(stream, peer, request, respond);
-    else respond({ ...APPEND_REFUSED, outcome: 'known', ...positionAt(stream.epochHistory, offset) });
+    if (pending !== undefined) return pending.join(respond, isSame);
+    // An entry from the previous leader may not be on all replicas yet. It can leave the log while the response waits for that.
+    const position = positionAt(stream.epochHistory, offset);
+    const respondWhenReady = (): void => {
+      if (this.protocol.leadership.leaderStateOf(stream) !== leaderState) this.append(peer, request, respond);
+      else if (leaderState.ready) respond({ ...APPEND_REFUSED, outcome: 'known', ...position });
+      else this.park(stream, respondWhenReady, () => respond(APPEND_REFUSED));
+    };
+    respondWhenReady();
   }
 
   private mayErase(stream: AnyStream): boolean {
