@@ -344,6 +344,7 @@ t.test('Simulator: a leader may lack its log only if it has handed the log to a 
   scene.sim.historyChecker!.check();
   t.strictSame(scene.failures(), ['history is retained'], 'the copy of a follower is no exception');
   t.strictSame(runRecordedSeed(1080, { patterns: true, history: true, presence: true, zones: true }).violations, []);
+  t.strictSame(runSeed(770000212, { maps: true, history: true, profile: 'history-churn' }).violations, []);
 });
 
 t.test('Simulator: a discarded copy is a loss only if all of the new replicas have exited', async (t) => {

@@ -21,6 +21,8 @@ const SLACK_BYTES = 20_000;
 interface Holder {
   readonly node: SimNode;
   readonly epoch: string;
+  /** The epoch of the last committed message. */
+  readonly writtenIn: string;
   readonly publishTime: number;
 }
 
@@ -74,16 +76,19 @@ export class HistoryChecker {
     const holderOf = (node: SimNode): Holder[] => {
       const { copy, position } = node.mesh.explainHistory(channel)!;
       const publishTime = this.load.model.publishTimeAt(channel, position!) ?? 0;
-      return position!.offset >= copy!.first ? [{ node, epoch: copy!.lineage.at(-1)!.epoch, publishTime }] : [];
+      return position!.offset >= copy!.first
+        ? [{ node, epoch: copy!.lineage.at(-1)!.epoch, writtenIn: position!.epoch, publishTime }]
+        : [];
     };
     this.holders.set(channel, leads.flatMap(holderOf));
     if (this.losses.wasEmptied(channel)) return;
-    for (const { node, epoch, publishTime } of before) {
+    for (const holder of before) {
+      const { node, publishTime } = holder;
       if (this.cluster.world.time.now - publishTime >= FASTEST_TIMER * this.load.shape.ttlMs) continue;
       const isLeader = node.alive && node.mesh.explainHistory(channel)?.keepers[0] === node.nodeId;
       // The channel can move away and back between two checks. The node then waits for the log of its successor.
       const isAwaitingLog = (): boolean =>
-        this.cluster.nodes.some((other) => holds(other) && hasEpochAfter(other, channel, epoch));
+        this.cluster.nodes.some((other) => holds(other) && hasEpochAfter(other, channel, holder));
       if (isLeader && !holds(node) && (leads.length === 0 ? !isAwaitingLog() : leads.includes(node)))
         this.oracle.reportViolation('history is retained', `${node.name} lost all messages of ${channel}`, channel);
     }
@@ -147,10 +152,10 @@ export class HistoryChecker {
   }
 }
 
-/** Returns true if the node's log continues the epoch under a later leader. */
-function hasEpochAfter({ mesh }: SimNode, channel: string, epoch: string): boolean {
+/** Returns true if the node's log continues the holder's under a later leader, which removes an epoch without messages. */
+function hasEpochAfter({ mesh }: SimNode, channel: string, { epoch, writtenIn }: Holder): boolean {
   const lineage = mesh.explainHistory(channel)?.copy?.lineage ?? [];
-  return lineage.slice(0, -1).some((earlier) => earlier.epoch === epoch);
+  return lineage.at(-1)?.epoch !== epoch && lineage.slice(0, -1).some((earlier) => earlier.epoch === writtenIn);
 }
 
 /**
