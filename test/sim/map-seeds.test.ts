@@ -66,3 +66,7 @@ t.test(
     t.strictSame(runSeed(818218641, { maps: true, history: true, profile: 'history-churn' }).violations, []);
   },
 );
+
+t.test("Map seeds: a write in a subscriber's callback does not overtake a backfilled change", async (t) => {
+  t.strictSame(runSeed(770000366, { maps: true, history: true, profile: 'history-churn' }).violations, []);
+});

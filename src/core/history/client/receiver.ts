@@ -48,6 +48,8 @@ export class StreamReceiver {
   private recentBytes = 0;
   /** True until a message of the position's epoch has been delivered to all subscribers. */
   private isEpochNew = false;
+  /** True during the subscribers' callbacks. A message that they publish must wait until all have received the current one. */
+  private isDelivering = false;
   private reading = false;
   /** True if a check was requested after the read in flight had been sent. */
   private isCheckDue = false;
@@ -73,7 +75,7 @@ export class StreamReceiver {
    */
   receive(message: Message): Delivered {
     const order = this.classify(message.position!);
-    if (order === 'next') {
+    if (order === 'next' && !this.isDelivering) {
       const delivered = this.accept(message);
       this.drain();
       return delivered;
@@ -116,16 +118,23 @@ export class StreamReceiver {
     this.reads = 0;
     this.observer?.accepted(message);
     this.remember(message);
-    const { logConsumer, subscribers, channels } = this.history.host;
-    if (this.isInternal) logConsumer.delivering(message);
+    if (this.isInternal) this.history.host.logConsumer.delivering(message);
     const visible = this.isMap ? changeOf(message) : message;
-    const delivered = visible
-      ? subscribers.deliverToChannel(channels.find(this.name), this.announcing(visible))
-      : NOT_DELIVERED;
+    const delivered = visible ? this.deliver(this.announcing(visible)) : NOT_DELIVERED;
     if (delivered.fail > 0) this.history.host.deliveryFailed(this.name);
     if (this.isMap && isClear(message)) this.history.host.mapCleared(this.name);
     this.history.recoveries.positionChanged(this.name);
     return delivered;
+  }
+
+  private deliver(message: Message): Delivered {
+    const { subscribers, channels } = this.history.host;
+    this.isDelivering = true;
+    try {
+      return subscribers.deliverToChannel(channels.find(this.name), message);
+    } finally {
+      this.isDelivering = false;
+    }
   }
 
   private announcing(message: Message): Message {
@@ -200,7 +209,7 @@ export class StreamReceiver {
   /** Delivers the buffered messages that now follow without a gap. */
   private drain(): void {
     const { buffered } = this;
-    if (buffered.length === 0) return;
+    if (buffered.length === 0 || this.isDelivering) return;
     this.buffered = [];
     this.bufferedBytes = 0;
     for (const message of buffered) {
@@ -225,6 +234,7 @@ export class StreamReceiver {
   /** Reads the messages after the last delivered one from the leader and delivers them. */
   backfill(): void {
     if (this.reading || this.closed || this.position === null) return;
+    if (this.isDelivering) return this.context.clock.defer(() => this.backfill());
     this.reading = true;
     this.isCheckDue = false;
     this.reads++;
