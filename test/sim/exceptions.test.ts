@@ -410,7 +410,7 @@ t.test('Simulator: a missed delivery needs a gap unless one of its two ends has 
   t.strictSame(missed(crashOf(1)), ['no silent loss']);
 });
 
-t.test('Exceptions: a leaving replica causes a partition only if it is declared dead with its copy', async (t) => {
+t.test('Simulator: a leaving replica causes a partition only if it is declared dead with its copy', async (t) => {
   for (const isCutOff of [true, false]) {
     const scene = new Scene();
     const { cluster, views, oracle } = scene.sim;
@@ -427,7 +427,7 @@ t.test('Exceptions: a leaving replica causes a partition only if it is declared 
   }
 });
 
-t.test('Exceptions: a recent original beyond the size excuses a duplicate only if memory is scarce', async (t) => {
+t.test('Simulator: a recent original beyond the size excuses a duplicate only if memory is scarce', async (t) => {
   const failures = (distance, tuning) => {
     const scene = new Scene({ historyRecent: 100, ...tuning });
     duplicateAfter(distance)(scene, scene.channel('history'), () => {});
@@ -438,7 +438,7 @@ t.test('Exceptions: a recent original beyond the size excuses a duplicate only i
   t.strictSame(failures(10, {}), ['deduplication']);
 });
 
-t.test('Exceptions: a position from after a partition is rejected only if the logs are merged later', async (t) => {
+t.test('Simulator: a position from after a partition is rejected only if the logs are merged later', async (t) => {
   const failures = (isSplit, isMerged) => {
     const scene = new Scene();
     const channel = scene.channel('history', true);
@@ -454,7 +454,7 @@ t.test('Exceptions: a position from after a partition is rejected only if the lo
   t.strictSame(runRecordedSeed(873, { patterns: true, history: true, presence: true, zones: true }).violations, []);
 });
 
-t.test('Exceptions: a merge ends an unseen epoch only if it began before the partition healed', async (t) => {
+t.test('Simulator: a merge ends an unseen epoch only if it began before the partition healed', async (t) => {
   const failures = (beginsEarlier) => {
     const scene = new Scene();
     const { losses } = scene.sim;
@@ -469,7 +469,7 @@ t.test('Exceptions: a merge ends an unseen epoch only if it began before the par
   t.strictSame(runRecordedSeed(1603, { patterns: true, history: true, presence: true, zones: true }).violations, []);
 });
 
-t.test('Exceptions: a replica that a new node replaces causes a partition only if it still has its copy', async (t) => {
+t.test('Simulator: a replica that a new node replaces causes a partition only if it still has its copy', async (t) => {
   for (const hasHandedOver of [false, true]) {
     const scene = new Scene();
     const { cluster, views, oracle, history } = scene.sim;
@@ -487,7 +487,7 @@ t.test('Exceptions: a replica that a new node replaces causes a partition only i
   }
 });
 
-t.test('Exceptions: a late retry may duplicate a message only if more than `size` messages follow it', async (t) => {
+t.test('Simulator: a late retry may duplicate a message only if more than `size` messages follow it', async (t) => {
   for (const [distance, ms, expected] of [
     [11, 4200, []],
     [9, 4200, ['deduplication']],
@@ -498,4 +498,20 @@ t.test('Exceptions: a late retry may duplicate a message only if more than `size
     t.strictSame(scene.failures(), expected);
   }
   t.strictSame(runSeed(6237, { patterns: true, history: true }).violations, []);
+});
+
+t.test('Simulator: a counted client may lack a message only if it received nothing more before it left', async (t) => {
+  for (const hasReceived of [false, true]) {
+    const scene = new Scene();
+    const { model } = scene;
+    const channel = scene.channel('history');
+    const client = new ReconnectingClient('client', channel);
+    scene.request(channel).accept(1);
+    model.accepted[0].success = 1;
+    scene.run(3000);
+    if (hasReceived) model.got(client, scene.node(1), messageOf(channel, scene.request(channel).id, 2));
+    model.recordInterruption(client);
+    t.strictSame(scene.failures(), hasReceived ? ['success is a lower bound'] : []);
+  }
+  t.strictSame(runSeed(770000824, { maps: true, history: true, profile: 'history-churn' }).violations, []);
 });

@@ -10,8 +10,8 @@ import { type Accepted, type HistoryModel, nameOf } from './history-model.js';
 import type { Losses } from './losses.js';
 import type { ViewHistory } from './view-history.js';
 
-/** An upper bound on how long messages are buffered behind an offset gap. */
-const MAX_BUFFERED_MS = 1000;
+/** An upper bound on the time between a node's count and the publisher's result. */
+const RESULT_MS = 1000;
 /** The guarantees allow the rates of clocks to differ by 10%, so a node's timer can end after this share of its time. */
 export const FASTEST_TIMER = 0.9;
 
@@ -61,7 +61,8 @@ export class HistoryGuarantees {
         this.oracle.reportViolation('complete counts are exact', text, channel);
       }
       const got = deliveryCounts.get(nameOf(channel, position)) ?? 0;
-      const interrupted = left.get(channel)?.filter((at) => Math.abs(at - time) < MAX_BUFFERED_MS).length ?? 0;
+      const interrupted =
+        left.get(channel)?.filter(({ from, to }) => from - RESULT_MS < time && time < to + RESULT_MS).length ?? 0;
       if (success > got + interrupted) {
         const text = `h#${id} reported ${success} deliveries, actual count is ${got}`;
         this.oracle.reportViolation('success is a lower bound', text, channel);

@@ -53,6 +53,8 @@ export interface RejectedPosition {
 
 /** A client of one channel that reconnects to any node and resumes from its position. */
 export class ReconnectingClient {
+  /** The time of the last subscribe or message. */
+  progressedAt = 0;
   /** The subscriber of the current connection. */
   subscriber: SimSubscriber | null = null;
   subscription: Subscription | null = null;
@@ -79,8 +81,8 @@ export class HistoryModel {
   readonly deliveryCounts = new Map<string, number>();
   /** For each position, the node of each client that subscribed before the message was published and received it. */
   private readonly awaited = new Map<string, SimNode[]>();
-  /** For each channel, the times at which clients disconnected or were notified of a gap. */
-  readonly left = new Map<string, number[]>();
+  /** For each channel, the intervals without a delivery that ended in a client's disconnect or gap. */
+  readonly left = new Map<string, { readonly from: number; readonly to: number }[]>();
   readonly accepted: Accepted[] = [];
   readonly duplicates: Duplicate[] = [];
   readonly clients: ReconnectingClient[] = [];
@@ -261,10 +263,10 @@ export class HistoryModel {
    * Records that the client disconnected or was notified of a gap. It will not receive messages that are buffered
    * behind an offset gap.
    */
-  recordInterruption({ channel }: ReconnectingClient): void {
-    const left = this.left.get(channel);
-    if (left) left.push(this.now());
-    else this.left.set(channel, [this.now()]);
+  recordInterruption({ channel, progressedAt }: ReconnectingClient): void {
+    const left = this.left.get(channel) ?? [];
+    left.push({ from: progressedAt, to: this.now() });
+    this.left.set(channel, left);
   }
 
   /** Records a live or replayed message that the client received. */
@@ -294,6 +296,7 @@ export class HistoryModel {
     }
     if (before === null) client.since = this.oracle.moment();
     client.position = position;
+    client.progressedAt = this.now();
     client.got.set(id, position.offset);
   }
 

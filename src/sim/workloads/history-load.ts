@@ -180,6 +180,7 @@ export class HistoryLoad {
       this.purges.got(`${client.name} recovers`, channel, messages, subscription.requestedAt);
     });
     client.subscriber = subscriber;
+    client.progressedAt = this.time.now;
     const subscription = this.oracle.subscribing(subscriber, channel);
     const subscribe = (since: Position | null): void => {
       const hold = since !== null && this.shape.hasPartialReplies ? HOLD : undefined;
