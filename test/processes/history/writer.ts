@@ -15,6 +15,8 @@ interface Reply {
 const AGAIN_MS = 50;
 /** The publishes of one tick share the frames between nodes, so each one takes less CPU time. */
 const TICK_MS = 40;
+/** A writer slows down at this number of unfinished publishes, so that a slow machine builds no endless backlog. */
+const MAX_PENDING = 1000;
 
 export class Writer {
   /** Number of retried publishes. */
@@ -41,7 +43,7 @@ export class Writer {
     let lastAt = performance.now();
     this.timer = setInterval(() => {
       const now = performance.now();
-      due += ((now - lastAt) * perSecond) / 1000;
+      due = Math.min(due + ((now - lastAt) * perSecond) / 1000, MAX_PENDING - this.pending);
       lastAt = now;
       for (; due >= 1; due--) {
         const number = ++this.count;
