@@ -269,7 +269,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
   }
 
   /**
-   * Called when a member has gone without handing over its channels. The next leaders commit its last entries without
+   * Called when a member has left the view without handing over its channels. The next leaders commit its last entries without
    * delivering them. Unless the member was leaving, the next term reports this for durable channels (lost-leaders.ts).
    */
   leaderLost({ wasLeaving }: { readonly wasLeaving: boolean }): void {
