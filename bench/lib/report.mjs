@@ -56,8 +56,6 @@ function section(name, { title, description, caveat }, result, rows) {
   };
   const source = `\`${name}\`, release ${result.release}, ${result.rounds === 1 ? '1 round' : `${result.rounds} rounds`}`;
   const cells = rows.map((row) => [row.metric.label, ...systems.map((system) => cell(row, system))]);
-  if (result.machine)
-    heading.push(`**Another machine:** This scenario ran on ${result.machine}, with ${result.runtime}.`);
   return [...heading, table([source, ...systems], cells)].join('\n\n');
 }
 
