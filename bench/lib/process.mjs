@@ -4,6 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 
 /** Child processes and temporary folders are removed on exit. */
 const running = new Set();
@@ -87,7 +88,7 @@ export const cpuOf = (servers) => servers.reduce((sum, server) => sum + server.c
 export async function untilIdle(servers) {
   for (let tries = 0; tries < 100; tries++) {
     const before = cpuOf(servers);
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    await sleep(100);
     if (cpuOf(servers) - before < 10_000) return;
   }
 }
@@ -160,7 +161,7 @@ export async function accepts(port) {
       }).on('error', () => resolve(false));
     });
     if (open) return;
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await sleep(20);
   }
   throw new Error(`timed out waiting for port ${port} to accept connections`);
 }
@@ -169,6 +170,6 @@ export const killAll = (servers) => Promise.all(servers.map((server) => server.s
 
 export async function freezeFor({ pid }, ms) {
   process.kill(pid, 'SIGSTOP');
-  await new Promise((resolve) => setTimeout(resolve, ms));
+  await sleep(ms);
   process.kill(pid, 'SIGCONT');
 }
