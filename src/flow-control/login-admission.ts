@@ -3,6 +3,7 @@
  * while the cluster works on them. It does not count while the node waits for the client or for an authentication backend.
  */
 import type { Clock, Subscriber } from '../core/ports.js';
+import { isDrained } from '../core/send-buffer-poll.js';
 import { Fifo } from '../core/util/fifo.js';
 import { type AdmissionQueue, TICK_MS, type Waiter } from './admission-queue.js';
 import type { Operation } from './channel-window.js';
@@ -16,7 +17,6 @@ const RESERVATION_TICKS = 4;
 const FEW_LOGINS = 64;
 /** The subscribes of an older connection are not part of its login. */
 const LOGIN_SECONDS = 30;
-const UNREAD_BYTES = 16_384;
 
 /** Only client connections have an age. */
 type Client = Pick<Subscriber, 'hasRoom' | 'replayWindow'> & { readonly ageSeconds?: number };
@@ -77,7 +77,7 @@ export class LoginAdmission {
       }
       // A replay to a client that does not read waits for that client and not for the cluster.
       for (const [client, { slot }] of this.logins)
-        if (client.hasRoom?.(UNREAD_BYTES) === false || client.replayWindow?.isWaiting) this.release(client, slot);
+        if (!isDrained(client) || client.replayWindow?.isWaiting) this.release(client, slot);
       if (this.reservations.length + this.logins.size > 0) this.scheduleTick();
     });
   }

@@ -113,7 +113,8 @@ for (const roundTripMs of [1, 250])
   );
 
 t.test('Admission: silent clients, clients that do not read, and old connections hold no login slots', async (t) => {
-  for (const client of [null, { hasRoom: () => false }, { ageSeconds: 60 }]) {
+  const withUnread = (bytes) => ({ hasRoom: (maxBytes) => bytes <= maxBytes });
+  for (const client of [null, withUnread(4097), withUnread(500_000), { ageSeconds: 60 }]) {
     const { counts, pass, connect, subscribe } = setup(0.001);
     connect(5000, () => client && subscribe(client));
     pass(1000);

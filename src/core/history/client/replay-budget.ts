@@ -4,15 +4,13 @@
  * cannot block the others, and each holds only one page.
  */
 import type { Cancel, Clock, Subscriber } from '../../ports.js';
-import { pollSendBuffer } from '../../send-buffer-poll.js';
+import { isDrained, pollSendBuffer } from '../../send-buffer-poll.js';
 import { CHUNK_BYTES } from '../log/wire-entries.js';
 
 const BUDGET_BYTES = 8_388_608;
 /** A page takes at most this share of the free budget, unless it has the smallest size. */
 const SHARE = 1 / 8;
 export const MIN_PAGE_BYTES = 16_384;
-/** A send buffer counts as drained at this size, so that live messages on other channels do not hold up a replay. */
-const DRAINED_BYTES = 4096;
 const STALL_TIMEOUT_MS = 60_000;
 
 export class ReplayBudget {
@@ -44,8 +42,7 @@ export class ReplayBudget {
   /** Calls `done` later, when the subscriber's send buffer has drained, or with false if it stays full for too long. */
   whenDrained(subscriber: Subscriber, done: (isDrained: boolean) => void): Cancel {
     const deadline = this.clock.now() + STALL_TIMEOUT_MS;
-    const isDrained = (): boolean => subscriber.hasRoom?.(DRAINED_BYTES) ?? true;
-    const isOver = (): boolean => isDrained() || this.clock.now() >= deadline;
-    return pollSendBuffer(this.clock, isOver, () => done(isDrained()));
+    const isOver = (): boolean => isDrained(subscriber) || this.clock.now() >= deadline;
+    return pollSendBuffer(this.clock, isOver, () => done(isDrained(subscriber)));
   }
 }
