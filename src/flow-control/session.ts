@@ -32,7 +32,10 @@ export abstract class Session implements BufferedConnection {
 
   constructor(private readonly limit: SendLimit) {}
 
-  /** Bytes accepted for the client that have not been written to the kernel yet. */
+  /**
+   * Bytes accepted for the client that have not been written to the kernel yet. It must be 0 after a disconnect, which
+   * ends the polls of the send buffer.
+   */
   abstract readonly bufferedBytes: number;
   /** Counts and logs a drop, with the fields that identify the client. */
   abstract recordDrop(reason: string): void;

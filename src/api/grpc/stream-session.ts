@@ -28,7 +28,10 @@ export abstract class StreamSession<Context extends StreamContext = StreamContex
   ) {
     super(apiSendLimit(context.limits));
     this.writer = new FramedWriter(call, () => this.written());
-    call.on('cancelled', () => this.cancelled());
+    call.on('cancelled', () => {
+      this.writer.discard();
+      this.cancelled();
+    });
   }
 
   /** Ends the stream with an error status. */

@@ -53,7 +53,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     return 'websocket';
   }
   get bufferedBytes(): number {
-    return this.response.bufferedBytes;
+    return this.phase === 'over' ? 0 : this.response.bufferedBytes;
   }
   override get socketBufferedBytes(): number {
     return this.response.ownBytes;

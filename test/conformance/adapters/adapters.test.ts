@@ -5,7 +5,7 @@ import type { PublishResult } from '../../../src/core/message/outcome.js';
 import type { RunningNode } from '../../../src/node/running-node.js';
 import { Arrivals } from '../../arrivals.js';
 import { startMesh, startNode } from '../../node/cluster.js';
-import { until } from '../../until.js';
+import { repeatUntil, until } from '../../until.js';
 import { PROTOCOLS, type Protocol, SERVERS } from './protocols.js';
 
 const LIMIT = { maxBackpressureBytes: 262_144 };
@@ -119,6 +119,24 @@ for (const [index, protocol] of PROTOCOLS.entries()) {
     await until(() => subscribers(channel) === 0);
     t.strictSame(await publish(publisher, channel, 1), [0, 0]);
   });
+
+  // Redis clients cannot recover, so nothing waits for their send buffers.
+  if (name !== 'Redis')
+    t.test(`${name}: a wait for the send buffer ends when the client disconnects`, async (t) => {
+      const channel = `unread-${index}`;
+      const client = connect(t, protocol, node, channel);
+      await client.events.next();
+      const [subscriber] = node.mesh.subscribersTo(channel);
+      client.pause();
+      // One message can be buffered briefly on a free link, so the loop waits for a second one.
+      await repeatUntil(async () => {
+        await publish(publisher, channel, 0, 100_000);
+        return !subscriber.hasRoom!(120_000);
+      });
+      client.destroy();
+      await until(() => subscribers(channel) === 0);
+      t.equal(subscriber.hasRoom!(0), true);
+    });
 
   t.test(`${name}: a slow consumer is disconnected and counted once, and other subscribers lose nothing`, async (t) => {
     const channel = `slow-${index}`;
