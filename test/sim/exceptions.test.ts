@@ -515,3 +515,20 @@ t.test('Simulator: a counted client may lack a message only if it received nothi
   }
   t.strictSame(runSeed(770000824, { maps: true, history: true, profile: 'history-churn' }).violations, []);
 });
+
+t.test('Simulator: a pattern may miss a message without a gap only if the partition never heals', async (t) => {
+  for (const end of ['heals', 'crashes'] as const) {
+    const scene = new Scene();
+    const { oracle, views } = scene.sim;
+    const channel = scene.channel('history', true);
+    const { subscription } = scene.subscriber(channel);
+    oracle.expectedByPattern = () => [subscription!];
+    const publish = scene.request(channel);
+    scene.split(end);
+    publish.accept(1);
+    oracle.gaps.length = 0;
+    scene.model.checkPatterns(false, views);
+    const failures = oracle.violations.map(({ invariant }) => invariant);
+    t.strictSame(failures, end === 'heals' ? ['no silent loss'] : []);
+  }
+});

@@ -314,14 +314,14 @@ export class HistoryModel {
   }
 
   /** Checks that pattern subscribers received every accepted message. Unless the run is graceful, a gap suffices. */
-  checkPatterns(isGraceful: boolean, views: Pick<ViewHistory, 'wasPartitioned'>): void {
+  checkPatterns(isGraceful: boolean, views: Pick<ViewHistory, 'neverHealed'>): void {
     for (const { id, channel, position, doneAt } of this.accepted) {
       const hasGap = (node: SimNode): boolean =>
         this.oracle.gaps.some(
           (gap) => gap.node === node && gap.at > this.publishedAt[id] && (gap.channel ?? channel) === channel,
         );
       const isAllowed = ({ subscriber: { node } }: Subscription): boolean =>
-        !isGraceful && (hasGap(node) || views.wasPartitioned(channel, this.publishedAt[id], doneAt));
+        !isGraceful && (hasGap(node) || views.neverHealed(channel, this.publishedAt[id], doneAt));
       const missed = [...this.missing[id]].find((one) => one.endedAt === NEVER && !isAllowed(one));
       if (missed === undefined) continue;
       const text = `h#${id}, accepted at ${position.epoch}:${position.offset}, was not delivered to ${missed.subscriber.id} through pattern ${missed.channel}`;
