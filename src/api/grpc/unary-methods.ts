@@ -1,6 +1,7 @@
 /** Translates the unary gRPC calls to methods of the table. `Publish` keeps its payload as bytes, and is in server.ts. */
 import { depthProblem } from '../../core/util/bigint-json.js';
 import { ERRORS, type ErrorName, type MeshError, notExecuted } from '../../errors.js';
+import { isJson } from '../../wire/json-input.js';
 import { excerpt, invalid, isObject, RawJson, stringifyWithRaw } from '../json.js';
 import type { Fields } from '../methods/declaration.js';
 import { decodePayload, encodePayload, type Payload } from '../methods/payload.js';
@@ -62,17 +63,8 @@ function withPayload({ data, binary, ...request }: Fields): Fields | MeshError {
 /** The JSON transports have parsed the data as part of the request, but here it is still unchecked text. */
 function withJsonData(request: Fields): Fields | MeshError {
   const data = (request.data as string) || 'null';
-  const problem = depthProblem(data) ?? (isJson(data) ? null : `expected JSON text, not ${excerpt(data)}`);
-  return problem === null ? paramsOf(request) : notExecuted(invalid(`data: ${problem}`));
-}
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
+  if (isJson(data)) return paramsOf(request);
+  return notExecuted(invalid(`data: ${depthProblem(data) ?? `expected JSON text, not ${excerpt(data)}`}`));
 }
 
 function broadcastResult(result: ResultOf<'broadcast'>['results'][number]): object {

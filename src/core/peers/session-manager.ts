@@ -57,7 +57,7 @@ interface PendingHandshake {
   sentIdentity: Identity;
   /** Whether this node reported itself as ready in HELLO. */
   sentReady: boolean;
-  /** The membership change count of the records that the peer has from the handshake. */
+  /** The value of `Membership.changeCount` when this node sent HELLO. */
   sentChangeCount: number;
   /** Data frames that arrived before ACCEPT. */
   readonly early: DataFrame[];
@@ -224,8 +224,7 @@ export class SessionManager {
     const peer = this.events.adopt(hello.self);
     const number = this.nextNumber(nodeId < this.peers.selfId);
     this.ports.links.send(handshake.link, 'control', [{ kind: 'accept', ...this.handshakeFields(number, peer) }]);
-    handshake.sentChangeCount = this.membership.changeCount();
-    this.establish(peer, handshake, { ...hello, session: number });
+    this.establish(peer, handshake, { ...hello, session: number }, this.membership.changeCount());
   }
 
   /** Returns true if this node has dialed the peer and sent HELLO. */
@@ -261,7 +260,7 @@ export class SessionManager {
     const hasUnsentRecords = handshake.sentChangeCount !== this.membership.changeCount();
     this.merge(accept);
     // The peer needs no copy of the records that it has just sent.
-    if (!hasUnsentRecords) handshake.sentChangeCount = this.membership.changeCount();
+    const sentChangeCount = hasUnsentRecords ? handshake.sentChangeCount : this.membership.changeCount();
     if (!this.isMember(accept.self)) {
       this.reject(
         handshake,
@@ -276,7 +275,7 @@ export class SessionManager {
       );
       return;
     }
-    this.establish(this.events.adopt(accept.self), handshake, accept);
+    this.establish(this.events.adopt(accept.self), handshake, accept, sentChangeCount);
     this.events.dialEnded(handshake.dialed!, 'open', '');
   }
 
@@ -365,7 +364,12 @@ export class SessionManager {
     this.handshakes.delete(handshake.link);
   }
 
-  private establish(peer: Peer, handshake: PendingHandshake, remote: Omit<Accept, 'kind'>): void {
+  private establish(
+    peer: Peer,
+    handshake: PendingHandshake,
+    remote: Omit<Accept, 'kind'>,
+    sentChangeCount: number,
+  ): void {
     this.close(peer, 'replaced by a newer connection', 'ended');
     this.drop(handshake);
     const session = {
@@ -384,7 +388,7 @@ export class SessionManager {
       peer: peer.nodeId,
       address: handshake.dialed ?? peer.record.address,
     });
-    this.events.began(peer, handshake.sentChangeCount);
+    this.events.began(peer, sentChangeCount);
     if (handshake.early.length > 0) this.events.data(peer, handshake.early);
   }
 

@@ -175,17 +175,17 @@ export class PresenceReconciler {
     const { walkChannels } = this.limits;
     let left = Math.ceil(walkChannels / 4);
     this.budget = walkChannels;
-    // A channel whose write is refused is added to `pending` again, and must wait for the next step.
-    const refused = new Set<string>();
+    // A channel whose work is incomplete is added to `pending` again, and must wait for the next step.
+    const deferred = new Set<string>();
     for (const channel of this.pending) {
-      if (refused.has(channel)) continue;
+      if (deferred.has(channel)) continue;
       if (left-- === 0 || this.budget <= 0) break;
       this.pending.delete(channel);
       const presenceLog = this.logOf(channel);
       if (this.skipIfPaused(channel)) continue;
-      if (presenceLog !== null) this.reconcile(presenceLog);
-      else if (this.isReported(channel)) this.deps.logs.acquire(presenceLogOf(channel), () => this.schedule(channel));
-      if (presenceLog !== null && !this.logs.has(channel) && this.pending.has(channel)) refused.add(channel);
+      if (presenceLog === null) {
+        if (this.isReported(channel)) this.deps.logs.acquire(presenceLogOf(channel), () => this.schedule(channel));
+      } else if (!this.reconcile(presenceLog)) deferred.add(channel);
     }
     this.budget = Number.POSITIVE_INFINITY;
     if (this.pending.size > 0) this.stepSoon(0);
@@ -203,14 +203,16 @@ export class PresenceReconciler {
     return true;
   }
 
-  private reconcile(presenceLog: PresenceLog): void {
+  /** Returns false if a write was refused or the tick's budget is spent. The channel is then pending again. */
+  private reconcile(presenceLog: PresenceLog): boolean {
     const { channel } = presenceLog;
     const { isAlive, digest } = this.deps;
-    if (!this.clearDeadNodes(presenceLog)) return;
+    if (!this.clearDeadNodes(presenceLog)) return false;
     for (const [boot, report] of this.reports.all()) {
       if (report.digest !== digest() || !isAlive(boot)) continue;
-      if (!this.compare(presenceLog, boot, report, report.sums.get(channel) ?? null)) return;
+      if (!this.compare(presenceLog, boot, report, report.sums.get(channel) ?? null)) return false;
     }
+    return true;
   }
 
   private compare(presenceLog: PresenceLog, boot: number, report: NodeDigest, sum: number | null): boolean {
@@ -338,11 +340,8 @@ export class PresenceReconciler {
   members(channel: string, limit: number): Uint8Array | null {
     let presenceLog = this.logOf(channel);
     if (presenceLog === null) return null;
-    if (this.pending.delete(channel)) {
-      this.reconcile(presenceLog);
-      // After a refused write, the member set has a change that the log lacks, so it must be rebuilt.
-      if (this.pending.has(channel)) presenceLog = this.logOf(channel)!;
-    }
+    // After a refused write, the member set has a change that the log lacks, so it must be rebuilt.
+    if (this.pending.delete(channel) && !this.reconcile(presenceLog)) presenceLog = this.logOf(channel)!;
     // The log that remains after a partition can lack members that were confirmed since the partition healed.
     for (const [boot, { resyncing, digest }] of this.reports.all())
       if (resyncing.has(channel) && digest === this.deps.digest() && this.deps.isAlive(boot)) return null;
