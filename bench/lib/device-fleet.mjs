@@ -64,7 +64,7 @@ export class DeviceFleet {
     }
   }
 
-  /** Polls until the condition holds or the time is over. Resolves with the elapsed seconds. */
+  /** Polls until the condition holds or `maxSeconds` have elapsed. Resolves with the elapsed seconds. */
   async until(condition, maxSeconds) {
     const began = performance.now();
     for (; ; await sleep(250)) {

@@ -226,7 +226,7 @@ function parseKey(name: string, option: ListenerOption): VerificationKey {
   return key;
 }
 
-/** Returns null if subscription tokens have no secret of their own. */
+/** Returns null if subscription tokens have no separate secret. */
 function subscriptionKeysOf(options: ListenerOptions): Key[] | null {
   const current = options.get(SUBSCRIPTION_SECRET);
   const previous = options.get(PREVIOUS_SUBSCRIPTION_SECRET);

@@ -93,7 +93,7 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
 
   /**
    * Handles a live message that the script failed to format. The subscription of a consumer ends, because its next
-   * acknowledgement would cover the message. Any other client that tracks its position is told of a gap.
+   * acknowledgement would cover the message. Any other client that tracks its position receives a gap.
    */
   notFormatted(message: Message, name: string): void {
     const record = this.recordOf(name);

@@ -51,7 +51,7 @@ function isSendableCode(code: number): boolean {
   return code !== 1004 && code !== 1005 && code !== 1006 && code !== 1015 && !(code > 1015 && code < 3000);
 }
 
-/** The reasons that an engine reports for invalid input. uWebSockets.js defines the texts. */
+/** The reasons that an engine reports for invalid input. uWebSockets.js defines these strings. */
 export const ENGINE_CLOSE = {
   tooLarge: 'Received too big message',
   invalidUtf8: 'Received invalid UTF-8',

@@ -91,7 +91,7 @@ function drawDurableMix(seed: number, random: SeededRandom): DurableScenario {
     erasure: maybe(0.2),
     maps: maybe(0.25),
   });
-  // The `reverted` profile follows a script of its own.
+  // The `reverted` profile has a fixed sequence of faults.
   if (profile === 'reverted') return scenario;
   const faults = [...scenario.faults];
   for (let left = random.integer(0, MAX_ADDED_FAULTS); left > 0; left--)

@@ -63,7 +63,7 @@ t.test('Admission: silent clients, clients that do not read, and old connections
   }
 });
 
-t.test('Admission: a handshake whose client has gone is not started and is not an overload', async (t) => {
+t.test('Admission: a handshake whose client has disconnected is not started and is not an overload', async (t) => {
   const { counts, pass, connect } = setup(1);
   connect(130, ignore, { isCancelled: () => true });
   pass(1000);

@@ -83,7 +83,7 @@ for (const protocol of ['websocket', 'socket'] as const) {
 }
 
 for (const protocol of ['websocket', 'socket'] as const)
-  t.test(`TLS: a ${protocol} listener closes a connection at once if its client ends the handshake`, async (t) => {
+  t.test(`TLS: a ${protocol} listener closes a connection at once if its client aborts the handshake`, async (t) => {
     const { port } = await serveSecurely(t, protocol);
     // The timeouts of the listener must not be what closes the connections.
     t.capture(globalThis, 'setTimeout', (run, ms, ...args) =>

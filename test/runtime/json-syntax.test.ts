@@ -22,7 +22,7 @@ t.test('findJsonSyntaxError: gives the position and the cause without quoting th
     t.equal(findJsonSyntaxError(text)?.message, message);
 });
 
-t.test('findJsonSyntaxError: accepts the same texts as JSON.parse', async (t) => {
+t.test('findJsonSyntaxError: accepts the same input as JSON.parse', async (t) => {
   const inserted = fc.constantFrom('', ...'{}[]",:\\ \n0-.e');
   const edits = fc.property(fc.json(), fc.nat(), fc.nat(1), inserted, (json, place, removed, char) => {
     const at = place % (json.length + 1);

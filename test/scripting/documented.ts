@@ -1,4 +1,4 @@
-/** The functions and constants in docs/reference/lua.md. Each has a section of its own, or an item in a list. */
+/** The functions and constants in docs/reference/lua.md. Each has its own section, or an item in a list. */
 import { readFileSync } from 'node:fs';
 
 const reference = readFileSync(new URL('../../docs/reference/lua.md', import.meta.url), 'utf8');

@@ -40,7 +40,7 @@ export class ThrottledLink {
     return link;
   }
 
-  /** Stops forwarding for the current connections. Neither side is told, even when the other one closes. */
+  /** Stops forwarding for the current connections. Neither side is notified, even when the other one closes. */
   lose(): void {
     clearTimeout(this.timer);
     this.packets.length = this.queuedBytes = this.busyUntil = 0;

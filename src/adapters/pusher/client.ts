@@ -237,7 +237,7 @@ export class Client implements AdapterClient, AppClient {
     return name !== null && this.leave(name);
   }
 
-  /** The node ends a Pusher client's subscription only if its channel has become a map. */
+  /** The node unsubscribes a Pusher client only if its channel has become a map. */
   unsubscribed(channel: string): void {
     const name = this.service.app.nameOf(channel);
     if (name !== null) this.subscriptions.get(name)?.fail(errorOf('is_map'));

@@ -152,7 +152,7 @@ const TEXT_OPTION =
 
 const spellingOf = (value: unknown): unknown => (value instanceof NumberLiteral ? value.source : value);
 
-/** Returns one scalar or a list of them as a list of texts. A comma does not separate items. */
+/** Returns one scalar or a list of them as a list of strings. A comma does not separate items. */
 const textList = (value: unknown): unknown[] =>
   [value].flat().map((one) => (typeof one === 'boolean' || typeof one === 'number' ? String(one) : spellingOf(one)));
 

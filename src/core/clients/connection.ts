@@ -92,7 +92,7 @@ export interface AdapterClient {
   /** Returns false if the client was not subscribed to the channel. */
   unsubscribe(channel: string): boolean;
   unsubscribeAll(): void;
-  /** Tells the client that the node has ended a subscription. An adapter whose clients never subscribe omits it. */
+  /** Notifies the client that the node has unsubscribed it. An adapter whose clients never subscribe omits it. */
   unsubscribed?(channel: string, why: SubscriptionEnd): void;
 }
 

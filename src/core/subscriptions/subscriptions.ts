@@ -158,7 +158,7 @@ export class Subscriptions {
       if (kind === undefined || (kind === 'pattern') === isPatternName(name)) this.unsubscribe(subscriber, name);
   }
 
-  // ── subscriptions that the node ends ──
+  // ── subscriptions that the node removes ──
 
   /** Ends the channel's consumers because this node has missed messages, which a later acknowledgement would cover. */
   missed(name: string): void {

@@ -51,7 +51,7 @@ async function startOrderProxy(t, backend: string) {
   return proxy;
 }
 
-/** Starts three nodes with the example's settings. Their wall clocks stand still until `advance` moves them. */
+/** Starts three nodes with the example's settings. Their wall clocks are paused until `advance` moves them. */
 async function startCluster(t, orderService: string) {
   const folder = temporaryDirectory(t);
   const [entry, clock] = [join(folder, 'auction.lua'), join(folder, 'clock')];

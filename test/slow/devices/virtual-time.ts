@@ -1,6 +1,6 @@
 /**
  * Replaces the timers and clocks of this process, so that a real node and real clients go through minutes of timeouts in a
- * second. Sockets and the disk are real, and time stands still while other threads work.
+ * second. Sockets and the disk are real, and the clock is paused while other threads work.
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { LevelStore } from '../../../src/storage/level-store.js';

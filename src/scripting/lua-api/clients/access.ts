@@ -105,7 +105,7 @@ export function access(script: ScriptAccess, host: ScriptHost): ModuleFactory {
         },
         /**
          * allows(action, channel, user, client_id) returns whether the rules allow the action, or nil if the action has no rules.
-         * If a claim or a forwarding rule is the cause of a denial, the second result says so. `user` and `client_id` may be nil.
+         * If a claim or a forwarding rule is the cause of a denial, the second result explains it. `user` and `client_id` may be nil.
          */
         'mix.access.allows'(L) {
           const action = stack.checkText(L, 1);

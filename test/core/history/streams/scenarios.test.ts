@@ -55,7 +55,7 @@ t.test('Resumable streams: expired and deleted ones leave every disk without a r
   t.strictSame(sim.violations, []);
 });
 
-t.test('Resumable streams: the stores are told of a deletion, but not of an expiry', async (t) => {
+t.test('Resumable streams: the stores are notified of a deletion, but not of an expiry', async (t) => {
   const { sim, create, remove, stored } = stage();
   const told = watchDeletions(sim.cluster.sites);
   create('expired', 5);

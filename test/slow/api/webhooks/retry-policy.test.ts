@@ -31,7 +31,7 @@ t.test('Webhook retries: many good jobs per second pass retries that could occup
   atMost(t, delayOf(good), 100, 'delay');
 });
 
-t.test('Webhook retries: the retries of jobs that hang leave room for good ones', async (t) => {
+t.test('Webhook retries: the retries of jobs that hang leave room for other jobs', async (t) => {
   const hook = new WebhookStage();
   hook.publish(24, 'hang');
   await hook.run(60);

@@ -1,4 +1,4 @@
-/** A node without seeds restarts as a cluster of its own, and serves requests until the other members find it. */
+/** A node without seeds restarts as a separate cluster, and serves requests until the other members find it. */
 import t from 'tap';
 import type { HistoryOutcome, Position } from '../../../../src/core/message/message.js';
 import { textOf } from '../../../sim/stages/history-stage.js';

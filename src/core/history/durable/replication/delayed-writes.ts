@@ -6,7 +6,7 @@
 import type { Cancel, Clock } from '../../../ports.js';
 
 const MAX_DELAY_MS = 50;
-/** This many writes are worth a sync of their own, and more would slow down the publish that they join. */
+/** This many writes justify a separate sync, and more would slow down the publish that they join. */
 const MAX_WRITES = 16;
 
 export class DelayedWrites {

@@ -161,7 +161,7 @@ t.test('Full channel: with two replicas, the displaced message stays until the p
   t.strictSame(counts(stage.run(8000)), [2, 2]);
 });
 
-t.test('Full channel: beside an older node, the displaced message stays until the publish is committed', async (t) => {
+t.test('Full channel: with an older node, the displaced message stays until the publish is committed', async (t) => {
   const stage = fullStage(2);
   const [leader, older] = stage.replicas;
   stage.crash(older);
