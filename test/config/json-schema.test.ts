@@ -1,28 +1,12 @@
 /** Checks that lumesh.schema.json is current, and that a JSON Schema validator agrees with the loader. */
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { Ajv } from 'ajv';
+import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { parse } from 'yaml';
-import { loadConfig } from '../../src/config/load.js';
 import { configurationSchema } from '../../src/config/reference/json-schema.js';
 import { schema } from '../../src/config/schema.js';
+import { loads, validate } from './json-schema-setup.js';
 
 const read = (path: string): string => readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8');
-const validate = new Ajv({ strict: false }).compile(configurationSchema());
-const file = join(t.testdir(), 'lumesh.yaml');
-
-function loads(yaml: string): boolean {
-  // Some file systems flush a file that is overwritten, which is slow.
-  rmSync(file, { force: true });
-  writeFileSync(file, yaml);
-  try {
-    loadConfig({ file, env: { ONE: '1' } });
-    return true;
-  } catch {
-    return false;
-  }
-}
 
 t.test('JSON Schema: the committed file is current', async (t) => {
   const generated = JSON.stringify(configurationSchema());

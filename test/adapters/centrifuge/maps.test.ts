@@ -5,7 +5,8 @@
 import t, { type Test } from 'tap';
 import { extendDeadlines } from '../../support/long-timeouts.js';
 import { until } from '../../support/until.js';
-import { callApi, MapCopy } from './map-copy.js';
+import { mapCalls } from './map-calls.js';
+import { MapCopy } from './map-copy.js';
 import { CENTRIFUGO, startMapServers } from './map-servers.js';
 import { RawClient } from './proxy-backend.js';
 import { connect, connectBinary, next, sign } from './servers.js';
@@ -13,23 +14,9 @@ import { connect, connectBinary, next, sign } from './servers.js';
 t.after(extendDeadlines());
 
 const nodes = await startMapServers(t);
-const differs = <T>(lumesh: T, centrifugo: T): T => (CENTRIFUGO === undefined ? lumesh : centrifugo);
-
-const token = await sign({ sub: 'ann' });
-const url = (node: number): string => `ws://${nodes[node].clients[0]}/connection/websocket`;
-const client = (t: Test, node: number) => connect(t, url(node), { token });
-const call = (method: string, request: object | string) => callApi(nodes[0].api, method, request);
-const set = async (channel: string, key: string, data: unknown, more = {}) =>
-  (await call('map_publish', { channel, key, data, ...more })).result;
-const remove = async (channel: string, key: string) => (await call('map_remove', { channel, key })).result;
+const { token, url, client, call, set, remove, read, fill } = await mapCalls(nodes);
 const keysOf = ({ entries = [] }): string[] => entries.map(({ key }) => key);
-const read = async (channel: string, more = {}) =>
-  (await call('map_read_state', { channel, limit: -1, ...more })).result;
-const fill = (channel: string, count: number, data: unknown) =>
-  call('batch', {
-    commands: Array.from({ length: count }, (_, i) => ({ map_publish: { channel, key: `k${i}`, data } })),
-    parallel: true,
-  });
+const differs = <T>(lumesh: T, centrifugo: T): T => (CENTRIFUGO === undefined ? lumesh : centrifugo);
 
 async function raw(t: Test): Promise<RawClient> {
   const socket = await RawClient.open(url(1));

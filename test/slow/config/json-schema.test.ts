@@ -1,28 +1,8 @@
-/** Continues test/config/json-schema.test.ts with the tests that take too long for `npm test`. */
-import { rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { Ajv } from 'ajv';
 import t from 'tap';
 import { stringify } from 'yaml';
-import { loadConfig } from '../../../src/config/load.js';
 import { type Setting, settings } from '../../../src/config/reference/introspection.js';
-import { configurationSchema } from '../../../src/config/reference/json-schema.js';
 import { documentedPath } from '../../../src/config/sources/renamed.js';
-
-const validate = new Ajv({ strict: false }).compile(configurationSchema());
-const file = join(t.testdir(), 'lumesh.yaml');
-
-function loads(yaml: string): boolean {
-  // Some file systems flush a file that is overwritten, which is slow.
-  rmSync(file, { force: true });
-  writeFileSync(file, yaml);
-  try {
-    loadConfig({ file, env: { ONE: '1' } });
-    return true;
-  } catch {
-    return false;
-  }
-}
+import { loads, validate } from '../../config/json-schema-setup.js';
 
 const VARIABLE = ['$', '{ONE}'].join('');
 const SAMPLES = [

@@ -1,15 +1,7 @@
 import t from 'tap';
 import { OVERSIZED, ProtocolError, RespParser, splitInline } from '../../../../src/adapters/redis/resp/parser.js';
 import fc from '../../../support/property.js';
-
-const BOUNDS = { maxArguments: 1000, maxBulk: 10_000, maxRequest: 20_000 };
-
-function request(...words: readonly (string | Buffer)[]): Buffer {
-  const pieces: Buffer[] = [Buffer.from(`*${words.length}\r\n`)];
-  for (const word of words)
-    pieces.push(Buffer.from(`$${Buffer.byteLength(word)}\r\n`), Buffer.from(word), Buffer.from('\r\n'));
-  return Buffer.concat(pieces);
-}
+import { BOUNDS, request } from './requests.js';
 
 /** Parses all requests in the chunks, as latin1 text. */
 function readAll(pieces: readonly Buffer[], bounds = BOUNDS): string[][] {

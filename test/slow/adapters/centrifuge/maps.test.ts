@@ -1,28 +1,14 @@
 /** Continues test/adapters/centrifuge/maps.test.ts with the tests that take too long for `npm test`. */
-import t, { type Test } from 'tap';
-import { callApi, MapCopy } from '../../../adapters/centrifuge/map-copy.js';
+import t from 'tap';
+import { mapCalls } from '../../../adapters/centrifuge/map-calls.js';
+import { MapCopy } from '../../../adapters/centrifuge/map-copy.js';
 import { startMapServers } from '../../../adapters/centrifuge/map-servers.js';
-import { connect, sign } from '../../../adapters/centrifuge/servers.js';
 import { extendDeadlines } from '../../../support/long-timeouts.js';
 
 t.after(extendDeadlines());
 
 const nodes = await startMapServers(t);
-
-const token = await sign({ sub: 'ann' });
-const url = (node: number): string => `ws://${nodes[node].clients[0]}/connection/websocket`;
-const client = (t: Test, node: number) => connect(t, url(node), { token });
-const call = (method: string, request: object | string) => callApi(nodes[0].api, method, request);
-const set = async (channel: string, key: string, data: unknown, more = {}) =>
-  (await call('map_publish', { channel, key, data, ...more })).result;
-const remove = async (channel: string, key: string) => (await call('map_remove', { channel, key })).result;
-const read = async (channel: string, more = {}) =>
-  (await call('map_read_state', { channel, limit: -1, ...more })).result;
-const fill = (channel: string, count: number, data: unknown) =>
-  call('batch', {
-    commands: Array.from({ length: count }, (_, i) => ({ map_publish: { channel, key: `k${i}`, data } })),
-    parallel: true,
-  });
+const { client, set, remove, read, fill } = await mapCalls(nodes);
 
 t.test('Maps: clients that subscribe during writes end with the same map', async (t) => {
   const channel = 'board:race';

@@ -2,16 +2,8 @@
 import t from 'tap';
 import { ProtocolError, RespParser } from '../../../../../src/adapters/redis/resp/parser.js';
 import { parseReplies } from '../../../../adapters/redis/parse-replies.js';
+import { BOUNDS, request } from '../../../../adapters/redis/resp/requests.js';
 import fc from '../../../../support/property.js';
-
-const BOUNDS = { maxArguments: 1000, maxBulk: 10_000, maxRequest: 20_000 };
-
-function request(...words: readonly (string | Buffer)[]): Buffer {
-  const pieces: Buffer[] = [Buffer.from(`*${words.length}\r\n`)];
-  for (const word of words)
-    pieces.push(Buffer.from(`$${Buffer.byteLength(word)}\r\n`), Buffer.from(word), Buffer.from('\r\n'));
-  return Buffer.concat(pieces);
-}
 
 /** Parses the chunks with redis-parser, up to the first value that is not a request. */
 function readByOthers(pieces: readonly Buffer[]): string[][] {
