@@ -151,9 +151,12 @@ export class ViewHistory {
 
   /** Returns true if the log was partitioned during the interval, and one side may have lost it before that healed. */
   neverHealed(channel: string, from: Moment, to: Moment): boolean {
+    const lastHolders = [...this.lostWith].flatMap(([node, logs]) => (logs.includes(channel) ? [node] : []));
     const exitedUnmerged = (a: SimNode, b: SimNode): boolean =>
-      this.lostWith.get(a)?.includes(channel) === true && this.hadNotMerged(a, b, this.ended.get(a)!);
-    return this.splits.neverHealed(channel, from, to) || this.hadSeparateClusters(from, to, exitedUnmerged);
+      lastHolders.includes(a) && this.hadNotMerged(a, b, this.ended.get(a)!);
+    return (
+      this.splits.neverHealed(channel, from, to, lastHolders) || this.hadSeparateClusters(from, to, exitedUnmerged)
+    );
   }
 
   /**

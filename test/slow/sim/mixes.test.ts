@@ -12,6 +12,7 @@ const SEEDS = [
   ['a node that was declared dead while it joined may miss the subscribers of a later node', 533182846],
   ['a tab is not late on a channel that never got a message', 533184671],
   ['a member list omits no member whose leave was refused', 533182680],
+  ['a side of a partition may lose its only replica while its gateways keep running', 407488771],
 ];
 
 for (const [name, seed] of SEEDS)

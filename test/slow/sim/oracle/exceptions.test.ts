@@ -94,3 +94,28 @@ t.test('Simulator: a late retry may duplicate a message only if more than `size`
   }
   t.strictSame(runSeed(6237, { patterns: true, history: true }).violations, []);
 });
+
+t.test(
+  'Simulator: a side of a partition may lose a channel only if its last copy exits before the merge',
+  async (t) => {
+    for (const heals of [false, true]) {
+      const history = { ...HISTORY, channels: 30 };
+      const stage = new HistoryStage({ nodes: 2, history, tuning: { profile: 'local', replicas: 1 } }).ready();
+      const { cluster, oracle, views } = stage.sim;
+      const third = cluster.addSite();
+      const replicaOf = (channel) => stage.node(0).mesh.replicasOf(channel)[0];
+      const split = stage.sim.history.channels.filter((channel) => replicaOf(channel) === stage.site(1).nodeId);
+      stage.partition([0, 2], [1]).run(20_000);
+      const moment = oracle.moment();
+      for (const channel of split) stage.publishTexts(0, channel, 'one');
+      // The third node takes over some channels without ever having the other side in its view.
+      cluster.start(third, [stage.site(0)]);
+      stage.run(5000);
+      const [moved, kept] = [2, 0].map((i) => split.find((channel) => replicaOf(channel) === stage.site(i).nodeId));
+      if (heals) stage.heal().run(20_000);
+      cluster.crash(third, false);
+      t.equal(views.neverHealed(moved, moment, moment), !heals, `the partition heals first: ${heals}`);
+      t.notOk(views.neverHealed(kept, moment, moment), 'a channel that still has a copy has no exception');
+    }
+  },
+);
