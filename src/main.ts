@@ -33,7 +33,8 @@ if (process.argv[2] === 'start') {
   limitBufferPool();
 }
 
-const { run } = await import('./cli/program.js');
+const { handleOutputErrors, run } = await import('./cli/program.js');
+handleOutputErrors();
 const code = await run(process.argv.slice(2));
 process.exitCode = code;
 if (process.argv[2] === 'start') exitSoon(code);

@@ -41,14 +41,18 @@ const loadListCommands = () => import('./remote/list-commands.js');
 
 /** Runs one command line and returns its exit code. */
 export async function run(args: readonly string[]): Promise<number> {
-  process.stdout.on('error', onStdoutError);
-  process.stderr.on('error', () => undefined);
   try {
     await program().parseAsync(args, { from: 'user' });
     return EXIT.done;
   } catch (error) {
     return reportError(error);
   }
+}
+
+/** Handles write errors on standard output and standard error. Call it once per process. */
+export function handleOutputErrors(): void {
+  process.stdout.on('error', onStdoutError);
+  process.stderr.on('error', () => undefined);
 }
 
 /**
