@@ -81,14 +81,15 @@ export class HistoryGuarantees {
 
   /**
    * A client that received `recovered: true`, and has had no gap since, has every later message. The exception is a
-   * message from one side of a partition whose nodes crashed before it healed.
+   * message from one side of a partition whose replicas crashed before the logs were merged.
    */
   private checkRecoveredClients(): void {
     for (const client of this.model.clients) {
       if (client.since === null || client.subscription === null) continue;
       for (const { id, channel, requestedAt, doneAt, position } of this.model.accepted) {
         if (channel !== client.channel || requestedAt < client.since || client.got.has(id)) continue;
-        if (this.views.neverHealed(channel, requestedAt, doneAt)) continue;
+        // A retry with an idempotency key returns the position of the first attempt.
+        if (this.views.wasLostWithSide({ channel, position }, this.model.publishedAt[id], doneAt)) continue;
         const text = `${client.name} was reported complete since moment ${client.since} but lacks h#${id}, accepted at ${position.epoch}:${position.offset}`;
         this.oracle.reportViolation('recovered clients have every message', text, channel);
       }

@@ -91,7 +91,7 @@ export class HistoryModel {
   private readonly fates = new Map<number, 'refused' | 'stored'>();
   private readonly epochs = new Map<string, Moment>();
   /** Indexed by message ID. */
-  private readonly publishedAt: Moment[] = [];
+  readonly publishedAt: Moment[] = [];
   readonly publishTimes: number[] = [];
   /** The IDs of the messages that the workload does not retry. */
   private readonly once = new Set<number>();
@@ -303,11 +303,11 @@ export class HistoryModel {
   }
 
   /** Checks that pattern subscribers received every accepted message. Unless the run is graceful, a gap suffices. */
-  checkPatterns(isGraceful: boolean, views: Pick<ViewHistory, 'neverHealed'>): void {
+  checkPatterns(isGraceful: boolean, views: Pick<ViewHistory, 'wasLostWithSide'>): void {
     for (const { id, channel, position, doneAt } of this.accepted) {
       const hasGap = (node: SimNode): boolean => this.oracle.hasGapSince(node, channel, this.publishedAt[id]);
       const isAllowed = ({ subscriber: { node } }: Subscription): boolean =>
-        !isGraceful && (hasGap(node) || views.neverHealed(channel, this.publishedAt[id], doneAt));
+        !isGraceful && (hasGap(node) || views.wasLostWithSide({ channel, position }, this.publishedAt[id], doneAt));
       const missed = [...this.missing[id]].find((one) => one.endedAt === NEVER && !isAllowed(one));
       if (missed === undefined) continue;
       const text = `h#${id}, accepted at ${position.epoch}:${position.offset}, was not delivered to ${missed.subscriber.id} through pattern ${missed.channel}`;

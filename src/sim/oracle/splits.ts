@@ -97,15 +97,10 @@ export class Splits {
     return this.during(from, to).some(({ logs }) => logs.has(channel));
   }
 
-  /**
-   * Returns true if the log was split during the interval, and one of the two nodes exited before that healed. The exit
-   * of one of `lastHolders`, which had the last copy on their side, counts too.
-   */
-  neverHealed(channel: string, from: Moment, to: Moment, lastHolders: readonly SimNode[]): boolean {
-    const later = lastHolders.filter((node) => this.endOf(node) >= from);
+  /** Returns true if the log was split during the interval, and one of the two nodes exited before that healed. */
+  neverHealed(channel: string, from: Moment, to: Moment): boolean {
     return this.during(from, to).some(
-      ({ by, lost, logs, syncedAt }) =>
-        logs.has(channel) && [by, lost, ...later].some((node) => this.endOf(node) < syncedAt),
+      ({ by, lost, logs, syncedAt }) => logs.has(channel) && Math.min(this.endOf(by), this.endOf(lost)) < syncedAt,
     );
   }
 

@@ -3,6 +3,8 @@
  * use this to decide whether the delivery guarantee applied (docs/internals/routing.md).
  */
 import type { Frame } from '../../core/frames/index.js';
+import { containsPosition, type LogRange } from '../../core/history/log/position.js';
+import type { Position } from '../../core/message/message.js';
 import type { Cluster } from '../world/cluster.js';
 import type { SimNode } from '../world/sim-node.js';
 import { type DeliveryModel, type Moment, NEVER } from './delivery-model.js';
@@ -24,12 +26,20 @@ interface NodeViews {
   readonly apart: Set<SimNode>;
 }
 
+/** The copies of a log at the moment when a process with one of them exited. */
+interface LostCopy {
+  readonly channel: string;
+  readonly lost: LogRange;
+  readonly remaining: readonly LogRange[];
+}
+
 export class ViewHistory {
   readonly splits: Splits;
   private readonly viewsByNode = new Map<SimNode, NodeViews>();
   private readonly ended = new Map<SimNode, Moment>();
   /** For each process that has exited, the logs of which no other node of its own cluster had a copy. */
   private readonly lostWith = new Map<SimNode, readonly string[]>();
+  private readonly lostCopies: LostCopy[] = [];
   /** A removal counts from the start of its turn, because the results that it causes precede its observation. */
   private turnBeganAt: Moment = 0;
 
@@ -142,6 +152,11 @@ export class ViewHistory {
       (node.mesh.phase === 'left' || node.mesh.peekLog(channel) !== undefined) &&
       !side.some(({ mesh }) => mesh.peekLog(channel));
     this.lostWith.set(node, this.splits.logs.filter(isLost));
+    const others = this.cluster.nodes.filter((other) => other !== node);
+    for (const channel of this.splits.logs) {
+      const [lost] = copiesOf(channel, [node]);
+      if (lost !== undefined) this.lostCopies.push({ channel, lost, remaining: copiesOf(channel, others) });
+    }
   }
 
   /** Returns true if the log was split during the interval, or if two separate clusters each had their own. */
@@ -151,11 +166,25 @@ export class ViewHistory {
 
   /** Returns true if the log was partitioned during the interval, and one side may have lost it before that healed. */
   neverHealed(channel: string, from: Moment, to: Moment): boolean {
-    const lastHolders = [...this.lostWith].flatMap(([node, logs]) => (logs.includes(channel) ? [node] : []));
     const exitedUnmerged = (a: SimNode, b: SimNode): boolean =>
-      lastHolders.includes(a) && this.hadNotMerged(a, b, this.ended.get(a)!);
+      this.lostWith.get(a)?.includes(channel) === true && this.hadNotMerged(a, b, this.ended.get(a)!);
+    return this.splits.neverHealed(channel, from, to) || this.hadSeparateClusters(from, to, exitedUnmerged);
+  }
+
+  /**
+   * Returns true if a message that was published during the interval may be lost without a gap. That requires a partition,
+   * and the exit of the message's last copy while the other side's log, which lacks the message, still existed.
+   */
+  wasLostWithSide({ channel, position }: { channel: string; position: Position }, from: Moment, to: Moment): boolean {
+    const hasMessage = (log: LogRange): boolean => containsPosition(log, position);
+    const wasLastCopy = (copy: LostCopy): boolean =>
+      copy.channel === channel &&
+      hasMessage(copy.lost) &&
+      copy.remaining.length > 0 &&
+      !copy.remaining.some(hasMessage);
     return (
-      this.splits.neverHealed(channel, from, to, lastHolders) || this.hadSeparateClusters(from, to, exitedUnmerged)
+      this.neverHealed(channel, from, to) ||
+      (this.wasPartitioned(channel, from, to) && this.lostCopies.some(wasLastCopy))
     );
   }
 
@@ -211,4 +240,11 @@ export class ViewHistory {
     }
     return viewsOf;
   }
+}
+
+function copiesOf(channel: string, nodes: readonly SimNode[]): LogRange[] {
+  return nodes.flatMap(({ mesh }) => {
+    const log = mesh.peekLog(channel);
+    return log === undefined ? [] : [{ epochHistory: [...log.epochHistory], lastOffset: log.lastOffset }];
+  });
 }

@@ -13,6 +13,7 @@ const SEEDS = [
   ['a tab is not late on a channel that never got a message', 533184671],
   ['a member list omits no member whose leave was refused', 533182680],
   ['a side of a partition may lose its only replica while its gateways keep running', 407488771],
+  ['a side of a partition may lose its only replica between the reconnect and the merge', 716162984],
 ];
 
 for (const [name, seed] of SEEDS)

@@ -3,7 +3,7 @@ import t from 'tap';
 import { runSeed } from '../../../../src/sim/run-seeds.js';
 import { at, RECOVERABLE, rejectedPosition, Scene } from '../../../sim/oracle/exceptions-helpers.js';
 import { runRecordedSeed } from '../../../sim/recorded-seeds.js';
-import { HISTORY, HistoryStage } from '../../../sim/stages/history-stage.js';
+import { bytes, HISTORY, HistoryStage } from '../../../sim/stages/history-stage.js';
 
 t.test('Simulator: a separate cluster may lose a channel only if its last copy exits before the merge', async (t) => {
   for (const third of ['absent', 'merges the clusters', 'has a copy']) {
@@ -95,27 +95,31 @@ t.test('Simulator: a late retry may duplicate a message only if more than `size`
   t.strictSame(runSeed(6237, { patterns: true, history: true }).violations, []);
 });
 
-t.test(
-  'Simulator: a side of a partition may lose a channel only if its last copy exits before the merge',
-  async (t) => {
-    for (const heals of [false, true]) {
-      const history = { ...HISTORY, channels: 30 };
-      const stage = new HistoryStage({ nodes: 2, history, tuning: { profile: 'local', replicas: 1 } }).ready();
-      const { cluster, oracle, views } = stage.sim;
-      const third = cluster.addSite();
-      const replicaOf = (channel) => stage.node(0).mesh.replicasOf(channel)[0];
-      const split = stage.sim.history.channels.filter((channel) => replicaOf(channel) === stage.site(1).nodeId);
-      stage.partition([0, 2], [1]).run(20_000);
-      const moment = oracle.moment();
-      for (const channel of split) stage.publishTexts(0, channel, 'one');
-      // The third node takes over some channels without ever having the other side in its view.
-      cluster.start(third, [stage.site(0)]);
-      stage.run(5000);
-      const [moved, kept] = [2, 0].map((i) => split.find((channel) => replicaOf(channel) === stage.site(i).nodeId));
-      if (heals) stage.heal().run(20_000);
-      cluster.crash(third, false);
-      t.equal(views.neverHealed(moved, moment, moment), !heals, `the partition heals first: ${heals}`);
-      t.notOk(views.neverHealed(kept, moment, moment), 'a channel that still has a copy has no exception');
-    }
-  },
-);
+t.test('Simulator: a message may be lost silently only if its last copy exits before a merge', async (t) => {
+  for (const partition of ['remains', 'heals', 'is absent']) {
+    const history = { ...HISTORY, channels: 30 };
+    const stage = new HistoryStage({ nodes: 2, history, tuning: { profile: 'local', replicas: 1 } }).ready();
+    const { cluster, oracle, views } = stage.sim;
+    const third = cluster.addSite();
+    const replicaOf = (channel) => stage.node(0).mesh.replicasOf(channel)[0];
+    const split = stage.sim.history.channels.filter((channel) => replicaOf(channel) === stage.site(1).nodeId);
+    for (const channel of split) stage.publishTexts(0, channel, 'on both sides');
+    const before = oracle.moment();
+    if (partition !== 'is absent') stage.partition([0, 2], [1]).run(20_000);
+    const moment = oracle.moment();
+    const messages = split.map((channel) => {
+      const publish = (mesh, done) => mesh.publish({ channel, data: bytes('one'), binary: false }, {}, done);
+      return { channel, position: stage.call(0, publish).position };
+    });
+    // The third node takes over some channels, and has never removed the other side from its view.
+    cluster.start(third, [stage.site(0)]);
+    stage.run(5000);
+    const movedToThird = messages.filter(({ channel }) => replicaOf(channel) === third.nodeId);
+    if (partition === 'heals') stage.heal().run(20_000);
+    cluster.crash(third, false);
+    const excused = messages.filter((message) => views.wasLostWithSide(message, moment, moment));
+    t.ok(movedToThird.length > 0 && movedToThird.length < messages.length);
+    t.strictSame(excused, partition === 'remains' ? movedToThird : [], `the partition ${partition}`);
+    t.notOk(views.wasLostWithSide(movedToThird[0], before, before), 'earlier messages have no exception');
+  }
+});
