@@ -54,9 +54,13 @@ class PatternReceiver extends ChannelReceiver {
     return this.deliverToSubscribers(message);
   }
 
-  /** Leaders do not announce their epochs to patterns, so the next offset is accepted without a read of the new epoch. */
+  /**
+   * Leaders do not announce their epochs to patterns, so the next offset is accepted without a read of the new epoch. The
+   * epochs that are known from an earlier read precede that one, so their delayed messages are old.
+   */
   protected override classify(position: Position): 'next' | 'old' | 'ahead' {
-    return position.offset - 1 === this.position?.offset ? 'next' : super.classify(position);
+    if (this.position === null || position.offset === this.position.offset + 1) return 'next';
+    return position.offset <= this.position.offset && this.continuesFrom(position) ? 'old' : super.classify(position);
   }
 
   override close(): void {

@@ -142,3 +142,40 @@ t.test('Pattern order: a node forgets a channel after 20,000 others, and reports
     ['gap'],
   );
 });
+
+t.test('Pattern order: a message that arrives two leaders late is counted only once', async (t) => {
+  const stage = new HistoryStage({
+    nodes: 3,
+    tuning: { replicas: 1 },
+    roles: { gateways: [0], olderShare: 0 },
+  }).ready();
+  const { cluster, time } = stage.sim;
+  const first = stage.node(1);
+  const channels = Array.from({ length: 100 }, (_, i) => `h${i}`).filter(
+    (channel) => first.mesh.replicasOf(channel)[0] === first.nodeId,
+  );
+  const publishEverywhere = (text) => {
+    for (const channel of channels) stage.publishTexts(2, channel, text);
+  };
+  stage.join(0, stage.client(0), patternName('h*'));
+  publishEverywhere('starts the receivers');
+  cluster.hold(stage.site(1), stage.site(0), ['data']);
+  const counts = [];
+  time.turn(stage.node(2), () => {
+    for (const channel of channels)
+      stage.node(2).mesh.publish({ channel, data: bytes('late'), binary: false }, {}, (r) => counts.push(r.success));
+  });
+  stage.run(20);
+  cluster.leave(
+    stage.site(1),
+    () => {},
+    () => {},
+  );
+  stage.run(50);
+  publishEverywhere('causes a backfill');
+  cluster.start(cluster.addSite(), [stage.site(0)]);
+  stage.run(200);
+  publishEverywhere('begins an unknown epoch');
+  stage.heal().until('the publishes complete', () => counts.length === channels.length);
+  t.strictSame(new Set(counts), new Set([1]));
+});
