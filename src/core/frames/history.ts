@@ -146,7 +146,10 @@ export interface Replicate {
   readonly purgedOffset: number;
   /** At the start of a full sync, the same as `ReplicaStateEntry.logAgeMs`. Otherwise 0. */
   readonly logAgeMs: number;
-  /** At the start of a full sync, the same as `DropReplica.seenViews`. Otherwise 0. */
+  /**
+   * At the start of a full sync, the same as `DropReplica.seenViews`. Other frames have the next number, so they remain
+   * valid for one more view. Releases before 0.10.0 send 0 in those.
+   */
   readonly seenViews: number;
 }
 /** Tells a replica or a new leader that presence hooks have received all entries before `notifyOffset`. */

@@ -30,6 +30,12 @@ const NO_EPOCH_HISTORY: readonly Epoch[] = [];
 const IDLE_SYNC_BYTES = CHUNK_BYTES;
 
 /**
+ * The number of view changes at the replica that an append may outlast (rule H3). One change is harmless, and refusing it
+ * would pause every active channel. After two, the leader may have lost the channel and truncated these entries.
+ */
+const APPEND_VIEW_CHANGES = 1;
+
+/**
  * Returns the ID of a drop request. A node can receive the log again while a request is in transit, so each removal of
  * a replica has a different ID.
  */
@@ -320,7 +326,7 @@ export class Replicator {
         notifyOffset,
         purgedOffset,
         logAgeMs: isFullSync ? logAgeOf(channelLog, this.context.clock.now()) : 0,
-        seenViews: isFullSync ? replica.peer.announcementsReceived : 0,
+        seenViews: replica.peer.announcementsReceived + (isFullSync ? 0 : APPEND_VIEW_CHANGES),
       });
       from += part.length;
     }

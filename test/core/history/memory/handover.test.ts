@@ -84,3 +84,30 @@ t.test('Handover: a leaving node extends its step timeout while the transfer mak
   t.ok(stage.now - startedAt > 2 * 600, `the transfer took ${stage.now - startedAt} ms of virtual time`);
   t.strictSame(drains, [0]);
 });
+
+t.test('Handover: delayed appends from before a leader lost and regained its channels cause no reset', async (t) => {
+  const { stage, channels, join, leave } = setup(t, 60);
+  const { cluster, time } = stage.sim;
+  const [leader, replica] = [stage.site(2), stage.site(1)];
+  const ignore = () => {};
+  time.turn(leader.node, () => {
+    for (const channel of channels) leader.node.mesh.publish({ channel, data: bytes('m'), binary: false }, {}, ignore);
+    for (const site of [stage.site(0), replica]) cluster.hold(leader, site, ['data']);
+  });
+  join();
+  for (const site of [stage.site(0), replica]) cluster.hold(stage.site(JOINER), site, ['data']);
+  stage.run(30);
+  leave();
+  stage.run(30);
+  // The first replica gets the entries of the leader's new epoch, and the second one only those of its old epoch.
+  stage.release(2, 0).run(30);
+  // After another view change, the second replica refuses the full syncs that are queued behind the delayed appends.
+  cluster.start(cluster.addSite(), [stage.site(0)]);
+  stage.until('the replica sees the fifth node', () => replica.node.mesh.cluster.members().length === 4).run(5);
+  const appends = stage.frames('replicate');
+  stage.release(2, 1).until('the appends arrive', () => appends.some(({ from }) => from === 2));
+  cluster.hold(leader, replica, ['data']);
+  cluster.leave(leader, ignore, ignore);
+  stage.run(100).heal().run(5000);
+  for (const { counters } of cluster.nodes) t.notOk(counters.has('history_roots_total diverged'));
+});
