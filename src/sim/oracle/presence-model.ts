@@ -95,7 +95,7 @@ export class PresenceModel {
 
   /**
    * Records that a process exited. A node that is paused at this time may never receive what the process sent during
-   * the pause. The same applies to a replica whose link is blocked.
+   * the pause. The same applies to a replica whose link is blocked. If all nodes are leaving, no leader takes over a cursor.
    */
   ended(node: SimNode, others: readonly SimNode[], network: Network): void {
     const now = this.now();
@@ -105,6 +105,7 @@ export class PresenceModel {
     const nodeIds = others.map(({ nodeId }) => nodeId);
     this.receivedUntil.set(node, (channel) => {
       const replicas = node.mesh.replicasOf(presenceLogOf(channel));
+      if (replicas.length === 0) return Number.NEGATIVE_INFINITY;
       return Math.min(now, ...receivedTimes, ...openTimes.filter((_, i) => replicas.includes(nodeIds[i])));
     });
   }

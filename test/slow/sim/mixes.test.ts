@@ -14,6 +14,7 @@ const SEEDS = [
   ['a member list omits no member whose leave was refused', 533182680],
   ['a side of a partition may lose its only replica while its gateways keep running', 407488771],
   ['a side of a partition may lose its only replica between the reconnect and the merge', 716162984],
+  ['a presence event may be repeated after all nodes have left at once', 767336619],
 ];
 
 for (const [name, seed] of SEEDS)

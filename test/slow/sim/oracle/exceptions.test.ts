@@ -1,9 +1,10 @@
 /** Continues test/sim/oracle/exceptions.test.ts with the tests that take too long for `npm test`. */
 import t from 'tap';
+import { presenceLogOf } from '../../../../src/core/channels/presence-log-name.js';
 import { runSeed } from '../../../../src/sim/run-seeds.js';
 import { at, RECOVERABLE, rejectedPosition, Scene } from '../../../sim/oracle/exceptions-helpers.js';
 import { runRecordedSeed } from '../../../sim/recorded-seeds.js';
-import { bytes, HISTORY, HistoryStage } from '../../../sim/stages/history-stage.js';
+import { bytes, HISTORY, HistoryStage, PRESENCE } from '../../../sim/stages/history-stage.js';
 
 t.test('Simulator: a separate cluster may lose a channel only if its last copy exits before the merge', async (t) => {
   for (const third of ['absent', 'merges the clusters', 'has a copy']) {
@@ -121,5 +122,23 @@ t.test('Simulator: a message may be lost silently only if its last copy exits be
     t.ok(movedToThird.length > 0 && movedToThird.length < messages.length);
     t.strictSame(excused, partition === 'remains' ? movedToThird : [], `the partition ${partition}`);
     t.notOk(views.wasLostWithSide(movedToThird[0], before, before), 'earlier messages have no exception');
+  }
+});
+
+t.test('Simulator: a presence event may be repeated late only if its leader had no successor', async (t) => {
+  for (const isLast of [true, false]) {
+    const presence = { ...PRESENCE, channels: 1, hooks: true };
+    const stage = new HistoryStage({ nodes: 2, presence }).ready();
+    const { model } = stage.sim.presence;
+    stage.join(0, stage.client(0), 'p0', { presence: { user: 'ann', info: '' } });
+    const index = [0, 1].find((i) => stage.node(i).mesh.history.explain(presenceLogOf('p0'))?.leads);
+    const events = [{ channel: 'p0', id: 'made-up:2', event: 'join', client: 'c', user: '', info: '' }];
+    model.recordNotification(stage.node(index), events)();
+    stage.run(3000);
+    const ignore = () => {};
+    if (isLast) stage.sim.cluster.leave(stage.site(1 - index), ignore, ignore);
+    stage.left(index);
+    model.recordNotification(stage.node(1 - index), events);
+    t.equal(model.anomalies.length, isLast ? 0 : 1);
   }
 });
