@@ -92,7 +92,8 @@ export async function measureLatency(system, { node, warmUp, messages }) {
     const began = performance.now();
     for (let n = from; n < to; n++) {
       const due = began + (n - from) * everyMs;
-      if (due > performance.now()) await sleep(due - performance.now());
+      const waitMs = due - performance.now();
+      if (waitMs > 0) await sleep(waitMs);
       sentAt[n] = performance.now();
       publisher.publish('c', payload.number(n));
       publisher.flush();
