@@ -8,6 +8,7 @@ import { isMapEntry } from '../../message/map-headers.js';
 import type { Message, Position } from '../../message/message.js';
 import type { Delivered } from '../../ports.js';
 import type { LocalSubscribers } from '../../routing/channel-state.js';
+import { containsPosition } from '../log/position.js';
 import type { BackfillCounts } from './backfill-counts.js';
 import type { ClientParts } from './parts.js';
 import { ChannelReceiver, NOT_DELIVERED } from './receiver.js';
@@ -23,6 +24,8 @@ class PatternReceiver extends ChannelReceiver {
   first: Position | null = null;
   /** True once the receiver has skipped messages, so that those before `first` may already have been delivered. */
   private hasSkipped = false;
+  /** The offset of the last message that this receiver has delivered in an epoch that a read has reported. */
+  private lastKnownOffset = 0;
 
   /** False once those patterns have lost their subscribers. A later subscriber must not receive the messages in between. */
   get isWanted(): boolean {
@@ -34,12 +37,15 @@ class PatternReceiver extends ChannelReceiver {
   }
 
   protected override deliverToSubscribers(message: Message): Delivered {
+    if (this.isKnown(message.position!))
+      this.lastKnownOffset = Math.max(this.lastKnownOffset, message.position!.offset);
     return isMapEntry(message) ? NOT_DELIVERED : this.history.host.subscribers.deliverToPatterns(message);
   }
 
   /** A history that has expired or was evicted starts again at offset 0, which is not a loss for a live subscriber. */
   protected override raiseGap(reason: string, position?: Position | null): void {
     this.hasSkipped = true;
+    this.lastKnownOffset = 0;
     if (position !== undefined) this.first = position && { ...position, offset: position.offset + 1 };
     if (position?.offset !== 0) this.history.host.raisePatternGapOn(this.name, reason);
   }
@@ -55,12 +61,18 @@ class PatternReceiver extends ChannelReceiver {
   }
 
   /**
-   * Leaders do not announce their epochs to patterns, so the next offset is accepted without a read of the new epoch. The
-   * epochs that are known from an earlier read precede that one, so their delayed messages are old.
+   * Leaders do not announce their epochs to patterns, so the next offset is accepted without a read of the new epoch. That
+   * does not apply behind a buffered message, with which a new history may have begun. A delayed message of an epoch
+   * that is known from an earlier read is old if this receiver had reached it there.
    */
   protected override classify(position: Position): 'next' | 'old' | 'ahead' {
-    if (this.position === null || position.offset === this.position.offset + 1) return 'next';
-    return position.offset <= this.position.offset && this.continuesFrom(position) ? 'old' : super.classify(position);
+    if (this.position === null) return 'next';
+    if (position.offset === this.position.offset + 1 && this.buffered.length === 0) return 'next';
+    return position.offset <= this.lastKnownOffset && this.isKnown(position) ? 'old' : super.classify(position);
+  }
+
+  private isKnown(position: Position): boolean {
+    return containsPosition({ epochHistory: this.epochHistory, lastOffset: Number.POSITIVE_INFINITY }, position);
   }
 
   override close(): void {

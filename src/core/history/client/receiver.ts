@@ -42,7 +42,7 @@ export class ChannelReceiver {
   isMap: boolean;
   /** The leader's instance ID at the last view change. */
   leaderInstanceId = 0;
-  private epochHistory: EpochHistory = [];
+  protected epochHistory: EpochHistory = [];
   protected buffered: Message[] = [];
   private bufferedBytes = 0;
   private recentBytes = 0;

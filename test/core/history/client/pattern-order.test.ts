@@ -3,7 +3,7 @@ import t from 'tap';
 import { patternName } from '../../../../src/core/channels/pattern.js';
 import { DEFAULTS } from '../../../../src/core/mesh-options.js';
 import { DurableStage } from '../../../sim/stages/durable-stage.js';
-import { bytes, HistoryStage } from '../../../sim/stages/history-stage.js';
+import { bytes, HISTORY, HistoryStage } from '../../../sim/stages/history-stage.js';
 
 const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, i) => from + i);
 
@@ -178,4 +178,26 @@ t.test('Pattern order: a message that arrives two leaders late is counted only o
   publishEverywhere('begins an unknown epoch');
   stage.heal().until('the publishes complete', () => counts.length === channels.length);
   t.strictSame(new Set(counts), new Set([1]));
+});
+
+t.test('Pattern order: a history that starts again is delivered in order, even if an offset continues', async (t) => {
+  const stage = new HistoryStage({ nodes: 3, history: { ...HISTORY, ttlMs: 100 }, tuning: { historyMetaTtlMs: 200 } });
+  const { mesh } = stage.ready().node(0);
+  const other = [1, 2].find((i) => stage.node(i).nodeId !== mesh.replicasOf('h')[0]);
+  const subscriber = recorder();
+  stage.join(other, subscriber, patternName('h*'));
+  stage.publishTexts(0, 'h', 'expires').run(20_000);
+  stage.sim.time.turn(stage.node(0), () => {
+    for (let i = 0; i < 3; i++) mesh.publish({ channel: 'h', data: bytes('m'), binary: false }, {});
+  });
+  stage.run(1000);
+  t.strictSame(subscriber.seen, [1, 1, 2, 3]);
+});
+
+t.test('Pattern order: the first message of a history is delivered after one of an evicted history', async (t) => {
+  const { stage, seen, arrive } = startMemory();
+  arrive(9, 'h-empty', 'evicted-1');
+  arrive(1, 'h-empty', 'evicted-2');
+  stage.run(10).publishTexts(0, 'h-empty', 'first').run(1000);
+  t.strictSame(seen, [9, 1, 1]);
 });
