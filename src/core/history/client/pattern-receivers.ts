@@ -39,7 +39,8 @@ class PatternReceiver extends ChannelReceiver {
   protected override deliverToSubscribers(message: Message): Delivered {
     if (this.isKnown(message.position!))
       this.lastKnownOffset = Math.max(this.lastKnownOffset, message.position!.offset);
-    return isMapEntry(message) ? NOT_DELIVERED : this.history.host.subscribers.deliverToPatterns(message);
+    if (isMapEntry(message) || !this.isWanted) return NOT_DELIVERED;
+    return this.history.host.subscribers.deliverToPatterns(message);
   }
 
   /** A history that has expired or was evicted starts again at offset 0, which is not a loss for a live subscriber. */

@@ -201,3 +201,18 @@ t.test('Pattern order: the first message of a history is delivered after one of 
   stage.run(10).publishTexts(0, 'h-empty', 'first').run(1000);
   t.strictSame(seen, [9, 1, 1]);
 });
+
+t.test('Pattern order: a backfill for a removed pattern does not deliver to a later one', async (t) => {
+  const { stage, node, subscriber, arrive } = startMemory();
+  const later = { ...recorder(), id: 'later' };
+  arrive(1);
+  const position = { epoch: node.mesh.history.explain('h0').position.epoch, offset: 3 };
+  stage.sim.time.turn(node, () => {
+    node.mesh.components.deliver(undefined, { channel: 'h0', data: bytes('x'), position });
+    node.mesh.subscriptions.unsubscribeAll(subscriber);
+    node.mesh.subscriptions.subscribe(later, patternName('*0'), () => {});
+  });
+  stage.run(10);
+  arrive(4);
+  t.strictSame(later.seen, [4]);
+});
