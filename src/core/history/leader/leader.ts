@@ -27,6 +27,7 @@ import {
   UncommittedEntry,
 } from '../log/leader-state.js';
 import { parsePosition, positionAt } from '../log/position.js';
+import { CommittedRouter } from './committed-router.js';
 import type { GroupOwner } from './group.js';
 import type { LedLog, Unstored } from './led-log.js';
 import type { PageLoader } from './page-loader.js';
@@ -57,6 +58,7 @@ const MAX_UNCOMMITTED = 65_536;
 
 export class Leader {
   private readonly logs: ChannelLogs;
+  private readonly router: CommittedRouter;
   /** The size of the uncommitted entries of all logs. */
   private uncommittedBytes = 0;
 
@@ -66,6 +68,7 @@ export class Leader {
     private readonly protocol: Omit<ReplicationProtocol, 'leader'>,
   ) {
     this.logs = protocol.logs;
+    this.router = new CommittedRouter(owner, context.clock);
   }
 
   get pages(): PageLoader {
@@ -381,9 +384,8 @@ export class Leader {
       headers: entry.headers,
     };
     if (channelLog.isInternal && !this.owner.host.logConsumer.committed(message)) return respond(NOT_ROUTED);
-    const problem = this.owner.host.router.publish(withoutSnapshotData(message), respond);
-    // If the router refuses the message, the interested nodes detect the offset gap and backfill it.
-    if (problem !== null) respond({ success: 0, fail: 1, unconfirmed: [this.context.selfId] });
+    if (!this.router.route(withoutSnapshotData(message), respond))
+      respond({ success: 0, fail: 1, unconfirmed: [this.context.selfId] });
   }
 
   // ── purge ──
