@@ -43,7 +43,7 @@ const OTHER = 4;
 const HEADERS = KEY + OTHER;
 const KINDS = 8;
 
-/** The resolution of timestamps. */
+/** The resolution of timestamps. They are rounded up, so that nothing expires early. */
 const STEP_MS = 50;
 /** `offsetIndex` holds the address of every entry whose offset is a multiple of this value. */
 const INDEX_INTERVAL = 64;
@@ -83,7 +83,7 @@ export class EntryLog {
   get first(): number | undefined {
     return this.length === 0 ? undefined : this.firstOffset;
   }
-  /** The append time of the oldest entry, rounded to `STEP_MS`. */
+  /** The append time of the oldest entry, rounded up to `STEP_MS`. */
   get firstAt(): number {
     if (this.oldestAt === null) {
       const cursor = this.cursor.to(this.head);
@@ -99,7 +99,7 @@ export class EntryLog {
     this.expand();
     if (this.length === 0) {
       this.firstOffset = offset;
-      this.baseTime = Math.round(at);
+      this.baseTime = Math.ceil(at);
       this.author = by;
       this.oldestAt = this.baseTime;
       this.head = cursor.begin().address;
@@ -107,7 +107,7 @@ export class EntryLog {
     if (this.offsetIndex !== null && offset % INDEX_INTERVAL === 0) this.offsetIndex.push(cursor.address);
     const keyKind = key !== '' ? KEY : by === this.author ? 0 : OTHER;
     cursor.writeNumber(data.length * KINDS + (headers === '' ? keyKind : HEADERS) + (binary ? BINARY : 0));
-    cursor.writeNumber(Math.max(0, Math.round((at - this.baseTime) / STEP_MS)));
+    cursor.writeNumber(Math.max(0, Math.ceil((at - this.baseTime) / STEP_MS)));
     if (headers !== '') {
       cursor.writeText(headers);
       cursor.writeNumber(keyKind);

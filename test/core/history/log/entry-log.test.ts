@@ -118,3 +118,13 @@ t.test('BlockAllocator: reuses freed blocks, never allocates a block twice and r
   t.equal(blocks.size, 0);
   t.equal(pagesOf(take(2048)), 1, 'the blocks fit in the one retained page');
 });
+
+t.test('EntryLog: rounds timestamps up, so that no entry or map key expires early', async (t) => {
+  const log = new EntryLog(new BlockCursor(new BlockAllocator()));
+  const content = { key: '', by: 0, seq: 0, binary: false, data: new Uint8Array(1), headers: '' };
+  for (const [i, at] of [0.4, 21, 101].entries()) log.push(i + 1, content, at);
+  t.strictSame(
+    log.from(1).map(({ at }) => at),
+    [1, 51, 101],
+  );
+});
