@@ -29,6 +29,8 @@ export interface Anomaly {
 
 interface Notification {
   readonly node: SimNode;
+  /** The epoch in which the node led the log. A node that loses and regains it may repeat events, like any new leader. */
+  readonly epoch: string | undefined;
   readonly at: Moment;
   /**
    * The virtual time at which the hook finished. It is null while the hook is running, and stays null if the node was no
@@ -112,7 +114,8 @@ export class PresenceModel {
 
   /** Records that the node's hooks received these events. Call the returned function when the hooks finish. */
   recordNotification(node: SimNode, events: readonly PresenceEvent[]): () => void {
-    const notification: Notification = { node, at: this.oracle.moment(), doneAt: null };
+    const epoch = node.mesh.peekLog(presenceLogOf(events[0].channel))?.epochHistory.at(-1)?.epoch;
+    const notification: Notification = { node, epoch, at: this.oracle.moment(), doneAt: null };
     for (const event of events) {
       const { channel, id } = event;
       const key = `${channel} ${id}`;
@@ -123,7 +126,7 @@ export class PresenceModel {
         // A new log does not continue the previous one.
         if (id.endsWith(':1') || !this.hookMembers.has(channel)) this.hookMembers.set(channel, new Map());
         apply(this.hookMembers.get(channel)!, event);
-      } else if (before.node === node)
+      } else if (before.node === node && before.epoch === epoch)
         this.oracle.reportViolation(
           'presence hooks are notified once',
           `${node.name} delivered event ${id} twice`,

@@ -15,6 +15,7 @@ const SEEDS = [
   ['a side of a partition may lose its only replica while its gateways keep running', 407488771],
   ['a side of a partition may lose its only replica between the reconnect and the merge', 716162984],
   ['a presence event may be repeated after all nodes have left at once', 767336619],
+  ['a node that regains a presence log may repeat the events that it was delivering', 928031517],
 ];
 
 for (const [name, seed] of SEEDS)

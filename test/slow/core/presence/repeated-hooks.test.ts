@@ -9,7 +9,7 @@ function anomaliesIfBlockedAt(blockedAt: number, blocked = 'n2', leads = true): 
   const time = { now: 1000 };
   const network = new Network(time);
   const model = new PresenceModel({ moment: () => time.now }, () => time.now);
-  const mesh = { replicasOf: () => ['n1', 'n2'], history: { explain: () => ({ leads }) } };
+  const mesh = { replicasOf: () => ['n1', 'n2'], peekLog: () => undefined, history: { explain: () => ({ leads }) } };
   const [leader, replica, other] = ['n1', 'n2', 'n3'].map((name) => ({
     name,
     nodeId: name,

@@ -142,3 +142,11 @@ t.test('Simulator: a presence event may be repeated late only if its leader had 
     t.equal(model.anomalies.length, isLast ? 0 : 1);
   }
 });
+
+t.test('Simulator: a node must not repeat a presence event while it remains the leader', async (t) => {
+  const stage = new HistoryStage({ nodes: 1, presence: { ...PRESENCE, channels: 1, hooks: true } }).ready();
+  stage.join(0, stage.client(0), 'p0', { presence: { user: 'ann', info: '' } });
+  const events = [{ channel: 'p0', id: 'made-up:2', event: 'join', client: 'c', user: '', info: '' }];
+  for (let i = 0; i < 2; i++) stage.sim.presence.model.recordNotification(stage.node(0), events);
+  t.strictSame(stage.violations, ["presence hooks are notified once: n1'0 delivered event made-up:2 twice"]);
+});
