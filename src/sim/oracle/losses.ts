@@ -1,4 +1,5 @@
 /** Records the events after which docs/guarantees.md and docs/history.md allow a log to lack its earlier messages. */
+import { epochIndex } from '../../core/history/log/position.js';
 import type { Cluster } from '../world/cluster.js';
 import { override } from '../world/override.js';
 import type { SimNode } from '../world/sim-node.js';
@@ -12,6 +13,13 @@ import { type DeliveryModel, type Moment, NEVER } from './delivery-model.js';
 export type LossKind = 'lost' | 'evicted' | 'purged' | 'merged';
 
 const hasCopy = ({ mesh }: SimNode, channel: string): boolean => Boolean(mesh.history.explain(channel)?.copy);
+
+/** Returns true if `other` has only an empty log that it began in a partition, whereas the log of `node` has had messages. */
+function isEmptyBranch(other: SimNode, node: SimNode, channel: string): boolean {
+  const [branch, log] = [other, node].map(({ mesh }) => mesh.peekLog(channel));
+  if (branch?.lastOffset !== 0 || !log?.lastOffset) return false;
+  return branch.epochHistory.every(({ epoch }) => epochIndex(log.epochHistory, epoch) < 0);
+}
 
 export class Losses {
   private readonly events: { readonly kind: LossKind; readonly channel: string; readonly at: Moment }[] = [];
@@ -53,7 +61,7 @@ export class Losses {
   /** Records the logs that a process may have held when it exited, and of which the remaining nodes have no copy. */
   ended(node: SimNode, channels: readonly string[]): void {
     for (const channel of channels) {
-      if (this.isHeld(channel)) continue;
+      if (this.cluster.nodes.some((other) => hasCopy(other, channel) && !isEmptyBranch(other, node, channel))) continue;
       // A node that has left gracefully has already discarded its copies.
       const mayHaveHeld = node.mesh.phase === 'left' || node.mesh.replicasOf(channel).includes(node.nodeId);
       if (mayHaveHeld || hasCopy(node, channel)) this.record('lost', channel);

@@ -16,6 +16,7 @@ const SEEDS = [
   ['a side of a partition may lose its only replica between the reconnect and the merge', 716162984],
   ['a presence event may be repeated after all nodes have left at once', 767336619],
   ['a node that regains a presence log may repeat the events that it was delivering', 928031517],
+  ['a history is lost with its only replica, although gateways have an empty log from a partition', 928033104],
 ];
 
 for (const [name, seed] of SEEDS)

@@ -150,3 +150,17 @@ t.test('Simulator: a node must not repeat a presence event while it remains the 
   for (let i = 0; i < 2; i++) stage.sim.presence.model.recordNotification(stage.node(0), events);
   t.strictSame(stage.violations, ["presence hooks are notified once: n1'0 delivered event made-up:2 twice"]);
 });
+
+t.test('Simulator: an empty log prevents the loss of a history only if it belongs to that history', async (t) => {
+  for (const isRelated of [true, false]) {
+    const scene = new Scene({ replicas: 2 });
+    const { cluster, losses } = scene.publishTexts(0, 'h0', 'one').sim;
+    const replicas = scene.node(0).mesh.replicasOf('h0');
+    const [leader, follower] = replicas.map((id) => cluster.nodes.find(({ nodeId }) => nodeId === id));
+    const { logs } = follower.mesh.components.history.memory;
+    const log = logs.find('h0');
+    logs.resetLog(log, isRelated ? log.epochHistory : [{ epoch: 'other-1', from: 1, unverified: false }], 0, 1);
+    cluster.crash(leader.site, false);
+    t.equal(losses.was('lost', 'h0'), !isRelated);
+  }
+});
