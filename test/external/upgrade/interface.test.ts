@@ -46,12 +46,14 @@ async function run(t: Test, main: string, ...args: string[]): Promise<string> {
   const file = readdirSync(parts).find((name) => /^program-\w+\.js$/.test(name))!;
   const program: typeof Program = await import(pathToFileURL(join(parts, file)).href);
   const written = t.capture(process.stdout, 'write', () => true);
+  const streams = [process.stdout, process.stderr];
+  const listeners = new Set(streams.flatMap((stream) => stream.listeners('error')));
   const code = await program.run(args);
   const output = written().map(({ args: [text] }) => String(text));
   written.restore();
-  // Each run adds its own error listeners.
-  for (const stream of [process.stdout, process.stderr])
-    stream.off('error', stream.listeners('error').at(-1) as () => void);
+  // Releases before 0.10.0 add error listeners in each run.
+  for (const stream of streams)
+    for (const listener of stream.listeners('error')) if (!listeners.has(listener)) stream.off('error', listener);
   if (code !== 0) throw new Error(`lumesh ${args.join(' ')} exited with ${code}`);
   return output.join('');
 }
