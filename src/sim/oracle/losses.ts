@@ -1,5 +1,5 @@
 /** Records the events after which docs/guarantees.md and docs/history.md allow a log to lack its earlier messages. */
-import { epochIndex } from '../../core/history/log/position.js';
+import { areRelated } from '../../core/history/memory/branch-choice.js';
 import type { Cluster } from '../world/cluster.js';
 import { override } from '../world/override.js';
 import type { SimNode } from '../world/sim-node.js';
@@ -14,11 +14,14 @@ export type LossKind = 'lost' | 'evicted' | 'purged' | 'merged';
 
 const hasCopy = ({ mesh }: SimNode, channel: string): boolean => Boolean(mesh.history.explain(channel)?.copy);
 
-/** Returns true if `other` has only an empty log that it began in a partition, whereas the log of `node` has had messages. */
+/**
+ * Returns true if the log on `node` has had messages, and the log on `other` is empty and shares no epoch with it. A node can
+ * create such a log during a partition, and it is not a copy.
+ */
 function isEmptyBranch(other: SimNode, node: SimNode, channel: string): boolean {
   const [branch, log] = [other, node].map(({ mesh }) => mesh.peekLog(channel));
   if (branch?.lastOffset !== 0 || !log?.lastOffset) return false;
-  return branch.epochHistory.every(({ epoch }) => epochIndex(log.epochHistory, epoch) < 0);
+  return !areRelated(branch, log);
 }
 
 export class Losses {

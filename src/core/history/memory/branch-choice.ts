@@ -20,7 +20,8 @@ const REFUTATION_MS = 5000;
 export const isUnusedBeside = (log: LogRange, other: LogRange): boolean =>
   log.lastOffset === 0 && other.lastOffset > 0 && !log.epochHistory.some(({ unverified }) => unverified);
 
-const areRelated = (a: LogRange, b: LogRange): boolean =>
+/** Returns true if the logs have an epoch in common. */
+export const areRelated = (a: LogRange, b: LogRange): boolean =>
   a.epochHistory.some(({ epoch }) => epochIndex(b.epochHistory, epoch) >= 0);
 
 /** Returns the log's age for a frame, in which 0 means unknown. */
