@@ -125,7 +125,7 @@ export interface Subscriber {
    * channels with history are reported individually.
    */
   gap?(channel: string | null): void;
-  /** Reports that the node has removed a subscription that has no consumer. A consumer has `ConsumerOptions.notify`. */
+  /** Called when the node removes a subscription. Subscriptions of named consumers use `ConsumerOptions.notify` instead. */
   unsubscribed?(channel: string, why: SubscriptionEnd): void;
   /** Reports a refusal to operators. Only client connections have this method. */
   refused?(refusal: Refusal): void;

@@ -289,7 +289,8 @@ function scenariosFor(rule: SafetyRule): RuleScenarios {
     };
   }
   const profile = PROFILE_OF[rule] ?? 'races';
-  // Only patterns need rule 7 if all nodes run this release. The other rules' starting seeds were found without patterns.
+  // If all nodes run this release, disabling rule 7 affects only pattern subscriptions, so its search enables them. The
+  // starting seeds of the other rules are valid only without patterns.
   const patterns = rule === 'mismatched-announcements-included';
   const narrowed = { profile, patterns, ...(rule === 'history-barrier' ? { history: true } : {}) };
   const choice = isMapRule(rule) ? { maps: true } : narrowed;

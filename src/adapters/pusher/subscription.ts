@@ -25,7 +25,7 @@ export class Subscription implements Participant {
     readonly connection: FramedConnection,
     private readonly name: string,
     readonly member: PresenceIdentity | null,
-    /** Called with the result unless the client has left, and again with an error if the node unsubscribes it. */
+    /** Receives the result of the subscribe, unless the client has left. If the node later unsubscribes the client, it receives an error. */
     private readonly done: (error: SubscriptionError | null) => void,
   ) {
     this.channel = service.app.toMesh(name);

@@ -203,7 +203,7 @@ export class PresenceReconciler {
     return true;
   }
 
-  /** Returns false if a write was refused or the tick's budget is spent. The channel is then pending again. */
+  /** Returns false if a write was refused or this step has reached its limit of writes. The channel is then back in `pending`. */
   private reconcile(presenceLog: PresenceLog): boolean {
     const { channel } = presenceLog;
     const { isAlive, digest } = this.deps;

@@ -44,7 +44,7 @@ export class ScriptFiles {
     this.folder = resolve(dirname(entryPath));
   }
 
-  /** True for a bundled entry script. Compose mounts their folder, so it can also hold a user's scripts. */
+  /** True for a bundled entry script. The file name is checked too, because users of Compose add scripts to the same folder. */
   get isBundled(): boolean {
     return this.folder === BUNDLED_FOLDER && basename(this.entryPath).startsWith('entry.');
   }

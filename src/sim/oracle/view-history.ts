@@ -26,7 +26,7 @@ interface NodeViews {
   readonly apart: Set<SimNode>;
 }
 
-/** The copies of a log at the moment when a process with one of them exited. */
+/** The copy of a log that a process had when it exited, and the copies that other nodes had at that moment. */
 interface LostCopy {
   readonly channel: string;
   readonly lost: LogRange;
@@ -37,7 +37,7 @@ export class ViewHistory {
   readonly splits: Splits;
   private readonly viewsByNode = new Map<SimNode, NodeViews>();
   private readonly ended = new Map<SimNode, Moment>();
-  /** For each process that has exited, the logs of which no other node of its own cluster had a copy. */
+  /** For each process that has exited, the logs of which no other node in the same cluster had a copy. */
   private readonly lostWith = new Map<SimNode, readonly string[]>();
   private readonly lostCopies: LostCopy[] = [];
   /** A removal counts from the start of its turn, because the results that it causes precede its observation. */

@@ -24,7 +24,7 @@ class PatternReceiver extends ChannelReceiver {
   first: Position | null = null;
   /** True once the receiver has skipped messages, so that those before `first` may already have been delivered. */
   private hasSkipped = false;
-  /** The offset of the last message that this receiver has delivered in an epoch that a read has reported. */
+  /** The highest offset that this receiver has delivered from a known epoch, which is one in `epochHistory`. */
   private lastKnownOffset = 0;
 
   /** False once those patterns have lost their subscribers. A later subscriber must not receive the messages in between. */
@@ -62,9 +62,11 @@ class PatternReceiver extends ChannelReceiver {
   }
 
   /**
-   * Leaders do not announce their epochs to patterns, so the next offset is accepted without a read of the new epoch. That
-   * does not apply behind a buffered message, with which a new history may have begun. A delayed message of an epoch
-   * that is known from an earlier read is old if this receiver had reached it there.
+   * Leaders do not announce new epochs to patterns, so a message with the next offset is accepted in any epoch. If messages
+   * are buffered, the history may have restarted and the offset may match by chance, so the epoch must be checked.
+   *
+   * The current position can therefore be in an unknown epoch. A message from a known epoch is still recognized as a
+   * duplicate if its offset is at most `lastKnownOffset`.
    */
   protected override classify(position: Position): 'next' | 'old' | 'ahead' {
     if (this.position === null) return 'next';

@@ -10,7 +10,7 @@ import type { GroupOwner } from './group.js';
 const RETRY_MS = 50;
 
 export class CommittedRouter {
-  /** By channel, the last message if the router has refused it. */
+  /** The messages to retry, by channel name. A channel has an entry only if the router refused its latest message. */
   private readonly refused = new Map<string, Message>();
   private isRetryScheduled = false;
 

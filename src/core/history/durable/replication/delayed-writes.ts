@@ -6,7 +6,7 @@
 import type { Cancel, Clock } from '../../../ports.js';
 
 const MAX_DELAY_MS = 50;
-/** This many writes justify a separate sync, and more would slow down the publish that they join. */
+/** Maximum number of delayed writes. A larger batch would slow down the publish with which it is synced to disk. */
 const MAX_WRITES = 16;
 
 export class DelayedWrites {
