@@ -8,7 +8,6 @@ import { isMapEntry } from '../../message/map-headers.js';
 import type { Message, Position } from '../../message/message.js';
 import type { Delivered } from '../../ports.js';
 import type { LocalSubscribers } from '../../routing/channel-state.js';
-import { containsPosition } from '../log/position.js';
 import type { BackfillCounts } from './backfill-counts.js';
 import type { ClientParts } from './parts.js';
 import { ChannelReceiver, NOT_DELIVERED } from './receiver.js';
@@ -72,10 +71,6 @@ class PatternReceiver extends ChannelReceiver {
     if (this.position === null) return 'next';
     if (position.offset === this.position.offset + 1 && this.buffered.length === 0) return 'next';
     return position.offset <= this.lastKnownOffset && this.isKnown(position) ? 'old' : super.classify(position);
-  }
-
-  private isKnown(position: Position): boolean {
-    return containsPosition({ epochHistory: this.epochHistory, lastOffset: Number.POSITIVE_INFINITY }, position);
   }
 
   override close(): void {

@@ -123,10 +123,13 @@ export class ChannelReceiver {
     if (current < 0 || incoming < 0) return 'ahead';
     if (incoming < current) return 'old';
     const continues =
-      offset === position.offset + 1 &&
-      epochIndexAt(epochHistory, offset) === incoming &&
-      containsPosition({ epochHistory, lastOffset: Number.POSITIVE_INFINITY }, position);
+      offset === position.offset + 1 && epochIndexAt(epochHistory, offset) === incoming && this.isKnown(position);
     return continues ? 'next' : 'ahead';
+  }
+
+  /** Returns true if the position belongs to the known epoch history, whose last epoch has no end yet. */
+  protected isKnown(position: Position): boolean {
+    return containsPosition({ epochHistory: this.epochHistory, lastOffset: Number.POSITIVE_INFINITY }, position);
   }
 
   /** Returns true if the known epoch history assigns the offset to a different epoch. */
@@ -299,7 +302,7 @@ export class ChannelReceiver {
   private reset({ epochHistory, lastOffset, outcome }: ReadReply): void {
     this.epochHistory = epochHistory;
     this.context.meter.count('history_received_total', 1, 'reset');
-    const position = positionAt(epochHistory, Math.min(lastOffset, this.firstBufferedOffset(epochHistory) - 1));
+    const position = positionAt(epochHistory, Math.min(lastOffset, this.firstBufferedOffset() - 1));
     this.skipTo(position, `the history no longer contains the last delivered position (${outcome})`);
     this.reads = 0;
     this.history.recoveries.positionChanged(this.name);
@@ -308,12 +311,12 @@ export class ChannelReceiver {
     else this.expect(lastOffset);
   }
 
-  /** Returns the first offset of the last contiguous run of buffered messages that belong to this epoch history. */
-  private firstBufferedOffset(epochHistory: EpochHistory): number {
+  /** Returns the first offset of the last contiguous run of buffered messages that belong to the known epoch history. */
+  private firstBufferedOffset(): number {
     let first = Number.POSITIVE_INFINITY;
     let last = -1;
     for (const { position } of this.buffered) {
-      if (!containsPosition({ epochHistory, lastOffset: Number.POSITIVE_INFINITY }, position!)) continue;
+      if (!this.isKnown(position!)) continue;
       if (position!.offset !== last + 1) first = position!.offset;
       last = position!.offset;
     }
