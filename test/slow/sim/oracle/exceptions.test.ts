@@ -104,14 +104,16 @@ t.test('Simulator: a message may be lost silently only if its last copy exits be
     const third = cluster.addSite();
     const replicaOf = (channel) => stage.node(0).mesh.replicasOf(channel)[0];
     const split = stage.sim.history.channels.filter((channel) => replicaOf(channel) === stage.site(1).nodeId);
-    for (const channel of split) stage.publishTexts(0, channel, 'on both sides');
+    const publishAll = () =>
+      split.map((channel) => {
+        const publish = (mesh, done) => mesh.publish({ channel, data: bytes('one'), binary: false }, {}, done);
+        return { channel, position: stage.call(0, publish).position };
+      });
+    const earlier = publishAll();
     const before = oracle.moment();
     if (partition !== 'is absent') stage.partition([0, 2], [1]).run(20_000);
     const moment = oracle.moment();
-    const messages = split.map((channel) => {
-      const publish = (mesh, done) => mesh.publish({ channel, data: bytes('one'), binary: false }, {}, done);
-      return { channel, position: stage.call(0, publish).position };
-    });
+    const messages = publishAll();
     // The third node takes over some channels, and has never removed the other side from its view.
     cluster.start(third, [stage.site(0)]);
     stage.run(5000);
@@ -122,6 +124,9 @@ t.test('Simulator: a message may be lost silently only if its last copy exits be
     t.ok(movedToThird.length > 0 && movedToThird.length < messages.length);
     t.strictSame(excused, partition === 'remains' ? movedToThird : [], `the partition ${partition}`);
     t.notOk(views.wasLostWithSide(movedToThird[0], before, before), 'earlier messages have no exception');
+    if (partition !== 'remains') continue;
+    const retried = earlier.filter((message) => views.wasLostWithSide(message, before, moment));
+    t.strictSame(retried, [], 'a retry during the partition does not excuse a message that the other side has');
   }
 });
 
