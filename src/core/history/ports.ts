@@ -27,7 +27,7 @@ export interface HistoryHost {
   readonly rpc: PeerRpc;
   readonly channels: ChannelTable;
   readonly subscribers: Pick<SubscriptionRegistry, 'deliverToChannel' | 'deliverToPatterns'>;
-  readonly router: Pick<Router, 'publish'>;
+  readonly router: Pick<Router, 'publish' | 'abandon'>;
   readonly leaderKeys: RememberedKeys;
   readonly flusher: {
     /** Schedules a call of `History.check` at the end of the tick. */

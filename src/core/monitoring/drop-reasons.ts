@@ -262,6 +262,10 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     what: 'Messages to a peer were dropped because its queue reached `cluster.queueBytes` or `cluster.queueFrames`.',
     cure: 'Find the overloaded link or node with `lumesh members`.',
   },
+  lookup_queue_full: {
+    what: 'A stored message was not forwarded, because too many publishes were waiting for this node to find their subscribers. Other nodes fetch it from the history, and their pattern subscribers get a gap.',
+    cure: 'Find the overloaded link or node with `lumesh members`.',
+  },
   peer_denied: {
     what: 'A peer connection was rejected because of a mismatched cluster name, secret or protocol, an untrusted certificate, or a duplicate `node.id`.',
     cure: 'Compare the `cluster` settings and `node.id` of both nodes.',

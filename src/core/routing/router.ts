@@ -81,6 +81,16 @@ export class Router implements Forwarding {
     return null;
   }
 
+  /**
+   * Delivers a stored message that `publish` has refused to the local subscribers only. The peers are notified of the drop,
+   * so that they fetch the message from the history.
+   */
+  abandon(message: Message): void {
+    recordDrop(this.ports, 'lookup_queue_full', { channel: message.channel });
+    this.giveUp({ message, pending: null, allNodes: false });
+    this.node.deliver(this.channels.find(message.channel), message);
+  }
+
   /** Counts a publish that entered at this node, including one that goes to a history leader instead of this router. */
   entered(): void {
     this.published++;

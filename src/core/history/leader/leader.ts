@@ -68,7 +68,7 @@ export class Leader {
     private readonly protocol: Omit<ReplicationProtocol, 'leader'>,
   ) {
     this.logs = protocol.logs;
-    this.router = new CommittedRouter(owner, context.clock);
+    this.router = new CommittedRouter(owner, context);
   }
 
   get pages(): PageLoader {
