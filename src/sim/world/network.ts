@@ -28,6 +28,8 @@ export interface LatencyShape {
 const LANES: readonly Lane[] = ['control', 'data'];
 const DIAL_TIMEOUT_MS = 3000;
 const DIAL_RETRY_MS = 250;
+/** The longest time that two nodes need to reconnect after an outage: one redial delay and one handshake. */
+const RECONNECT_MS = 4000;
 
 export class Network implements Connector, Routes {
   readonly places: Listening[] = [];
@@ -38,6 +40,8 @@ export class Network implements Connector, Routes {
   private readonly unreachable = new Set<string>();
   /** The blocked lanes of each route, with the time at which each was blocked. */
   private readonly blockedLanes = new Map<number, number>();
+  /** The last outage of each lane that has been unblocked. */
+  private readonly outages = new Map<number, { readonly from: number; readonly until: number }>();
   /** The routes on which dials are blocked. Links that the other side opened still work. */
   private readonly walls = new Set<number>();
   /** The routes on which a firewall rejects dials, so that the port seems closed. */
@@ -108,13 +112,26 @@ export class Network implements Connector, Routes {
     for (const lane of lanes) this.blockedLanes.set(laneKey(from, to, lane), this.openUntil(from, to, lane));
   }
 
-  /** Returns the time at which the lane was blocked, or the current time if it is open. */
+  /**
+   * Returns the time at which the lane was blocked, or the current time if it is open. A lane counts as blocked until the
+   * nodes have had time to reconnect.
+   */
   openUntil(from: SimAddress, to: SimAddress, lane: Lane): number {
-    return this.blockedLanes.get(laneKey(from, to, lane)) ?? this.time.now;
+    const key = laneKey(from, to, lane);
+    const outage = this.outages.get(key);
+    const isReconnecting = outage !== undefined && this.time.now < outage.until + RECONNECT_MS;
+    return this.blockedLanes.get(key) ?? (isReconnecting ? outage.from : this.time.now);
+  }
+
+  /** Returns false if the lane was not blocked. */
+  private unblock(key: number): boolean {
+    const from = this.blockedLanes.get(key);
+    if (from !== undefined) this.outages.set(key, { from, until: this.time.now });
+    return this.blockedLanes.delete(key);
   }
 
   release(from: SimAddress, to: Listening): void {
-    const held = LANES.filter((lane) => this.blockedLanes.delete(laneKey(from, to, lane)));
+    const held = LANES.filter((lane) => this.unblock(laneKey(from, to, lane)));
     if (!to.up) return;
     for (const link of to.endpoint?.simLinks ?? []) {
       for (const pipe of link.pipes) {

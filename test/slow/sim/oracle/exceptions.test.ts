@@ -148,6 +148,23 @@ t.test('Simulator: a presence event may be repeated late only if its leader had 
   }
 });
 
+t.test('Simulator: an outage excuses a repeated presence event only until the nodes can reconnect', async (t) => {
+  for (const openMs of [20, 5000]) {
+    const presence = { ...PRESENCE, channels: 1, hooks: true };
+    const stage = new HistoryStage({ nodes: 2, presence }).ready();
+    const { model } = stage.sim.presence;
+    stage.join(0, stage.client(0), 'p0', { presence: { user: 'ann', info: '' } });
+    const index = [0, 1].find((i) => stage.node(i).mesh.history.explain(presenceLogOf('p0'))?.leads);
+    const events = [{ channel: 'p0', id: 'made-up:2', event: 'join', client: 'c', user: '', info: '' }];
+    stage.hold(index, 1 - index);
+    model.recordNotification(stage.node(index), events)();
+    stage.run(2100).release(index, 1 - index);
+    stage.run(openMs).sim.cluster.crash(stage.site(index), false);
+    model.recordNotification(stage.node(1 - index), events);
+    t.equal(model.anomalies.length, openMs === 20 ? 0 : 1);
+  }
+});
+
 t.test('Simulator: a node must not repeat a presence event while it remains the leader', async (t) => {
   const stage = new HistoryStage({ nodes: 1, presence: { ...PRESENCE, channels: 1, hooks: true } }).ready();
   stage.join(0, stage.client(0), 'p0', { presence: { user: 'ann', info: '' } });
