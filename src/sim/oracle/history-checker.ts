@@ -9,7 +9,7 @@ import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
 import type { HistoryLoad } from '../workloads/history-load.js';
 import type { Cluster } from '../world/cluster.js';
 import type { SimNode } from '../world/sim-node.js';
-import type { DeliveryModel } from './delivery-model.js';
+import type { DeliveryModel, Moment } from './delivery-model.js';
 import { FASTEST_TIMER, HistoryGuarantees } from './history-guarantees.js';
 import type { Losses } from './losses.js';
 import { hasSyncBarrier } from './splits.js';
@@ -25,6 +25,7 @@ interface Holder {
   /** The epoch of the last committed message. */
   readonly writtenIn: string;
   readonly publishTime: number;
+  readonly checkedAt: Moment;
 }
 
 export class HistoryChecker {
@@ -74,18 +75,19 @@ export class HistoryChecker {
   }
 
   /**
-   * A leader that had messages at the last check must still have some, unless they may have expired, been removed or been evicted.
-   * Neither the metadata TTL nor the end of a partition may empty a history.
+   * A leader that had messages at the last check must still have some, unless they may have expired, been removed, been evicted or
+   * been lost with all replicas. Neither the metadata TTL nor the end of a partition may empty a history.
    */
   private checkRetention(channel: string, leads: readonly SimNode[]): void {
     const before = this.holders.get(channel) ?? [];
     const holds = ({ mesh }: SimNode): boolean => (mesh.history.explain(channel)?.entries ?? 0) > 0;
+    const checkedAt = this.oracle.moment();
     // Entries that are not yet replicated may be discarded, so only committed ones count.
     const holderOf = (node: SimNode): Holder[] => {
       const { copy, position } = node.mesh.history.explain(channel)!;
       const publishTime = this.load.model.publishTimeAt(channel, position!) ?? 0;
       return position!.offset >= copy!.first
-        ? [{ node, epoch: copy!.lineage.at(-1)!.epoch, writtenIn: position!.epoch, publishTime }]
+        ? [{ node, epoch: copy!.lineage.at(-1)!.epoch, writtenIn: position!.epoch, publishTime, checkedAt }]
         : [];
     };
     this.holders.set(channel, leads.flatMap(holderOf));
@@ -93,6 +95,7 @@ export class HistoryChecker {
     for (const holder of before) {
       const { node, publishTime } = holder;
       if (this.cluster.world.time.now - publishTime >= FASTEST_TIMER * this.load.shape.ttlMs) continue;
+      if (this.losses.was('lost', channel, holder.checkedAt)) continue;
       const isLeader = node.alive && node.mesh.history.explain(channel)?.keepers[0] === node.nodeId;
       // The channel can move away and back between two checks. The node then waits for the log of its successor.
       const isAwaitingLog = (): boolean =>

@@ -18,6 +18,7 @@ const SEEDS = [
   ['a node that regains a presence log may repeat the events that it was delivering', 928031517],
   ['a history is lost with its only replica, although gateways have an empty log from a partition', 928033104],
   ['a presence event may be repeated if its leader exits before it has reconnected to a replica', 879274873],
+  ['a channel may move to its only replica, be lost with it and return between two checks', 879276700],
 ];
 
 for (const [name, seed] of SEEDS)

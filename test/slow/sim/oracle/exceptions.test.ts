@@ -36,6 +36,21 @@ t.test('Simulator: a leader may lack its log only if it has handed the log to a 
   t.strictSame(runSeed(770000212, { maps: true, history: true, profile: 'history-churn' }).violations, []);
 });
 
+t.test('Simulator: the loss of all replicas excuses an empty log only if it follows the last check', async (t) => {
+  for (const isRecent of [true, false]) {
+    const scene = new Scene({ replicas: 2 });
+    const { losses, historyChecker, cluster, history, time } = scene.sim;
+    losses.record('lost', 'h0');
+    time.turn(scene.node(0), () => history.publish(scene.node(0), 'h0'));
+    scene.run(500);
+    const { logs } = cluster.nodes.find(({ mesh }) => mesh.history.explain('h0')?.leads).mesh.components.history.memory;
+    if (isRecent) losses.record('lost', 'h0');
+    logs.drop(logs.find('h0'));
+    historyChecker.check();
+    t.strictSame(scene.failures(), isRecent ? [] : ['history is retained']);
+  }
+});
+
 t.test('Simulator: a discarded copy is a loss only if all of the new replicas have exited', async (t) => {
   for (const hasFollower of [true, false]) {
     const scene = new Scene({ replicas: 2 });
