@@ -44,10 +44,11 @@ export function isValidHistoryFrame(frame: ReplicaState | HistoryDataFrame): boo
     case 'replicaState':
       return frame.entries.every((report) => report.epochHistory.length > 0 && isLogRange(report));
     case 'replicate':
+      // Releases up to 0.9.0 repeat `base` in the later frames of a full sync, where it has no meaning.
       return (
         isOffset(frame.from) &&
         isEpochHistory(frame.epochHistory) &&
-        (frame.base === 0 || frame.from === frame.base + 1)
+        (frame.epochHistory.length === 0 || frame.base === 0 || frame.from === frame.base + 1)
       );
     case 'fetchLogResponse':
       return isOffset(frame.firstOffset) && isLogRange(frame);

@@ -27,6 +27,7 @@ t.test('isValidHistoryFrame: accepts valid frames and rejects frames that would 
   const valid: (ReplicaState | HistoryDataFrame)[] = [
     replicate,
     { ...replicate, epochHistory: [], base: 0, from: 1 },
+    { ...replicate, epochHistory: [], from: 9 },
     fetched,
     { ...fetched, epochHistory: [], lastOffset: 0, firstOffset: 1 },
     response,

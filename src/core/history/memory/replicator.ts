@@ -320,7 +320,7 @@ export class Replicator {
         from,
         entries: part,
         epochHistory: frameEpochs,
-        base,
+        base: isFullSync ? base : 0,
         size,
         ttlMs,
         notifyOffset,
