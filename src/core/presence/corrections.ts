@@ -78,8 +78,20 @@ export class Corrections {
       if (entry !== null && 'event' in entry)
         members.push({ client: entry.client, user: entry.user, info: entry.info });
     }
+    this.remember(channel, members, positionAt(channelLog.epochHistory, leaderState.committed));
+  }
+
+  /**
+   * Called when this node has written corrections for members that another node reported. It becomes responsible for them,
+   * because another partition can discard the log before the hooks have received those corrections.
+   */
+  written({ channel, led: { channelLog } }: PresenceLog, members: readonly PresenceMember[]): void {
+    this.remember(channel, members, positionAt(channelLog.epochHistory, channelLog.lastOffset));
+  }
+
+  private remember(channel: string, members: readonly PresenceMember[], position: Position): void {
     if (members.length === 0) return;
-    const reported = this.advance(channel, positionAt(channelLog.epochHistory, leaderState.committed));
+    const reported = this.advance(channel, position);
     for (const member of members) reported.members.set(member.client, member);
   }
 

@@ -10,7 +10,14 @@ import type { InternalLogs, LedChannelLog } from '../history/memory/internal-log
 import type { Position } from '../message/message.js';
 import type { Meter } from '../ports.js';
 import type { Corrections } from './corrections.js';
-import { type Counts, type PresenceEvent, presenceEvent, readCorrection, readEntry } from './entry-codec.js';
+import {
+  type Counts,
+  type PresenceEvent,
+  type PresenceMember,
+  presenceEvent,
+  readCorrection,
+  readEntry,
+} from './entry-codec.js';
 import type { PresenceLog } from './presence-log.js';
 
 export interface PresenceSink {
@@ -27,7 +34,7 @@ export interface PresenceSink {
 export interface NotifierDeps {
   readonly meter: Pick<Meter, 'count'>;
   readonly logs: Pick<InternalLogs, 'ledChannelLog' | 'setCursor' | 'advanceCursor'>;
-  readonly corrections: Pick<Corrections, 'opened' | 'delivering'>;
+  readonly corrections: Pick<Corrections, 'opened' | 'written' | 'delivering'>;
   /** Receives the events of occupancy logs instead of the presence hooks. */
   readonly occupancy: PresenceSink;
   defer(fn: () => void): void;
@@ -63,6 +70,11 @@ export class PresenceNotifier {
     if (!isActive) return;
     this.deps.corrections.opened(presenceLog);
     this.committed(channel, channelLog.notifyOffset);
+  }
+
+  /** Called when the leader has written the corrections for these members. */
+  corrected(presenceLog: PresenceLog, members: readonly PresenceMember[]): void {
+    if (this.sinkOf(presenceLog.channel).isActive()) this.deps.corrections.written(presenceLog, members);
   }
 
   /** Called when an entry is committed. */

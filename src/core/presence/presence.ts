@@ -165,6 +165,7 @@ export class Presence {
         isAlive: (process) => this.isAlive(process),
         requestResync: (process, channel) => this.requestResync(process, channel),
         opened: (presenceLog) => this.notifier.opened(presenceLog),
+        corrected: (presenceLog, members) => this.notifier.corrected(presenceLog, members),
       },
       tuning,
     );

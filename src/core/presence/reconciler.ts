@@ -31,6 +31,8 @@ export interface ReconcilerDeps {
   requestResync(boot: number, channel: string): void;
   /** Called when this node has rebuilt a presence log that it leads. */
   opened(presenceLog: PresenceLog): void;
+  /** Called when this node has written the corrections for these members. */
+  corrected(presenceLog: PresenceLog, members: readonly PresenceMember[]): void;
 }
 
 /** Each tick of reconciliation writes at most `walkChannels` changes and visits a quarter as many channels. */
@@ -310,9 +312,12 @@ export class PresenceReconciler {
     const written =
       members.every((member) => memberSet.find(member.client) !== undefined || presenceLog.correct('leave', member)) &&
       (!last || [...memberSet.all()].every((member) => presenceLog.correct('join', member)));
-    if (written) return presenceLog.whenReplicated((replicated) => respond(replicated ? 'proceed' : 'retry'));
-    this.discard(presenceLog);
-    respond('retry');
+    if (!written) {
+      this.discard(presenceLog);
+      return respond('retry');
+    }
+    this.deps.corrected(presenceLog, members);
+    presenceLog.whenReplicated((replicated) => respond(replicated ? 'proceed' : 'retry'));
   }
 
   // ── results ──
