@@ -14,6 +14,7 @@ import { DeliveryChecker } from './oracle/delivery-checker.js';
 import { DeliveryModel, type Violation } from './oracle/delivery-model.js';
 import { DirectoryChecker } from './oracle/directory-checker.js';
 import { HistoryChecker } from './oracle/history-checker.js';
+import { reportInvalidFrames } from './oracle/invalid-frames.js';
 import { LeaseChecker } from './oracle/lease-checker.js';
 import { LimitChecker } from './oracle/limit-checker.js';
 import { Losses } from './oracle/losses.js';
@@ -205,6 +206,7 @@ export class Simulation {
       if (this.swarm.checksRules ?? this.cluster.world.without === undefined) rules.started(node);
       this.byEndpoint.set(node.endpoint, node);
       this.losses.observe(node);
+      reportInvalidFrames(node, (invariant, text) => this.oracle.reportViolation(invariant, text));
       this.history?.watchBuffers(node);
       this.limitChecker.begin(node);
       this.maps?.started(node);

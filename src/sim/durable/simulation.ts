@@ -10,6 +10,7 @@ import { InvariantError } from '../../errors.js';
 import { mapRulesOf } from '../maps/shape.js';
 import type { MapWorkload } from '../maps/workload.js';
 import type { Violation } from '../oracle/delivery-model.js';
+import { reportInvalidFrames } from '../oracle/invalid-frames.js';
 import type { SafetyRule } from '../safety-rules.js';
 import { Trace } from '../trace.js';
 import { NameService } from '../world/dns.js';
@@ -173,6 +174,7 @@ export class DurableSimulation {
     const { cluster, trace, time } = this;
     cluster.onStart = (node) => {
       watchSkippedChannels(node, cluster, this.report);
+      reportInvalidFrames(node, this.report);
       this.rules?.started(node);
       this.maps?.started(node);
       this.rooms?.started(node);

@@ -13,7 +13,7 @@ import { planAsOwner, planFromLookup } from '../../core/routing/recipients.js';
 import { disableDurableRule } from '../durable/overrides.js';
 import { MAP_OVERRIDES } from '../maps/overrides.js';
 import { type DurableRule, isDurableRule, isMapRule, type MapSafetyRule, type SafetyRule } from '../safety-rules.js';
-import { before, override } from './override.js';
+import { override } from './override.js';
 
 export class SimMesh extends Mesh {
   constructor(options: MeshOptions, ports: Ports, disabledRule?: SafetyRule) {
@@ -21,11 +21,6 @@ export class SimMesh extends Mesh {
     if (isDurableRule(disabledRule)) disableDurableRule(disabledRule, this.parts);
     else if (isMapRule(disabledRule)) MAP_OVERRIDES[disabledRule](this.parts.needHistory());
     else if (disabledRule !== undefined) OVERRIDES[disabledRule](this.parts);
-    // A node resets its session after a frame that violates the protocol. The reconnect would hide the sender's bug.
-    before(this.parts.sessions, 'close', (peer, reason, end) => {
-      if (end === 'reset')
-        throw new Error(`${this.parts.peers.selfId} reset its session with ${peer.nodeId}: ${reason}`);
-    });
     // The simulator passes frames unencoded, so this override stands in for a decoder that does not know the fields.
     const { zone, configuredRole } = this.cluster.self();
     const unknown = { ...(zone === '' && { zone }), ...(configuredRole === '' && { configuredRole }) };

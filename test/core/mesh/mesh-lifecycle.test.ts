@@ -178,6 +178,7 @@ t.test('Mesh: resets the session after an out-of-sequence frame, then reconnects
     mesh.received(endpoint.openLinks()[0].link, 'data', [publish]);
     t.notOk(isLinked(), 'sequence number 9 is rejected as the first frame');
   });
+  t.match(stage.sim.oracle.violations.pop(), { invariant: 'frames are valid' }, 'the simulator reports the frame');
   stage.until('there is another one', isLinked);
 });
 

@@ -1,0 +1,9 @@
+/** A node resets its session after a frame that violates the protocol. The reconnect would hide the sender's bug. */
+import { before } from '../world/override.js';
+import type { SimNode } from '../world/sim-node.js';
+
+export function reportInvalidFrames(node: SimNode, report: (invariant: string, text: string) => void): void {
+  before(node.mesh.components.sessions, 'close', (peer, reason, end) => {
+    if (end === 'reset') report('frames are valid', `${node.name} reset its session with ${peer.nodeId}: ${reason}`);
+  });
+}
