@@ -20,6 +20,8 @@ interface Removal {
   syncedAt: Moment;
   /** The logs that `lost` held, or of which it was a replica in the view of any node before that moment. */
   readonly logs: Set<string>;
+  /** False if `lost` was leaving and had no copies, so that the removal concerns only its own clients. */
+  readonly splitsLogs: boolean;
 }
 
 /** Returns true if `a` has a sync barrier from `b` for its current view. */
@@ -42,16 +44,16 @@ export class Splits {
   ) {}
 
   /** Records a removal. Call it before `viewChanged`, so that the view before the removal counts. */
-  removed(by: SimNode, lost: SimNode, absence: Absence): void {
-    const removal = { by, lost, absence, syncedAt: NEVER, logs: new Set(this.heldBy(lost)) };
+  removed(by: SimNode, lost: SimNode, absence: Absence, splitsLogs = true): void {
+    const removal = { by, lost, absence, syncedAt: NEVER, logs: new Set(this.heldBy(lost)), splitsLogs };
     this.removals.push(removal);
     this.unsynced.add(removal);
     for (const [node, replicas] of this.replicas) if (node.alive) addStreams(removal, replicas);
   }
 
-  /** A leaving node is no longer on the ring, so its removal matters only if it still has a copy. */
+  /** A leaving node is no longer on the ring, so its removal splits logs only if it still has a copy. */
   removedWhileLeaving(by: SimNode, lost: SimNode, absence: Absence): void {
-    if (this.heldBy(lost).length > 0) this.removed(by, lost, absence);
+    this.removed(by, lost, absence, this.heldBy(lost).length > 0);
   }
 
   /** A node remains a replica of a channel until it has handed over its copy, even if the ring has moved the channel. */
@@ -65,7 +67,7 @@ export class Splits {
    */
   inherit(exited: SimNode, successor: SimNode, view: ReadonlySet<SimNode>): void {
     const lostBy = (node: SimNode): SimNode[] =>
-      [...this.unsynced].flatMap(({ by, lost }) => (by === node ? [lost] : []));
+      [...this.unsynced].flatMap(({ by, lost, splitsLogs }) => (by === node && splitsLogs ? [lost] : []));
     for (const lost of lostBy(exited)) {
       if (!lost.alive || view.has(lost) || lostBy(successor).includes(lost)) continue;
       const now = this.oracle.moment();
@@ -117,6 +119,7 @@ export class Splits {
   }
 }
 
-function addStreams({ lost, logs }: Removal, replicas: ReadonlyMap<string, readonly string[]>): void {
+function addStreams({ lost, logs, splitsLogs }: Removal, replicas: ReadonlyMap<string, readonly string[]>): void {
+  if (!splitsLogs) return;
   for (const [channel, nodeIds] of replicas) if (nodeIds.includes(lost.nodeId)) logs.add(channel);
 }

@@ -296,6 +296,23 @@ t.test('Simulator: a leaving replica causes a partition only if it is declared d
   }
 });
 
+t.test(
+  'Simulator: the clients of a leaving node without copies may be omitted only if it is declared dead',
+  async (t) => {
+    for (const isCutOff of [true, false]) {
+      const scene = new Scene();
+      const { cluster, views, oracle } = scene.sim;
+      const node = scene.node(VICTIM);
+      const ignore = () => {};
+      cluster.leave(scene.site(VICTIM), ignore, ignore);
+      if (isCutOff) scene.split();
+      scene.run(5000);
+      t.equal(views.splits.wasDeclaredDead([node], 0, oracle.moment()), isCutOff);
+      t.notOk(views.wasPartitioned(scene.channel('history', true), 0, oracle.moment()));
+    }
+  },
+);
+
 t.test('Simulator: a recent original beyond the size excuses a duplicate only if memory is scarce', async (t) => {
   const failures = (distance, tuning) => {
     const scene = new Scene({ historyRecent: 100, ...tuning });

@@ -19,6 +19,7 @@ const SEEDS = [
   ['a history is lost with its only replica, although gateways have an empty log from a partition', 928033104],
   ['a presence event may be repeated if its leader exits before it has reconnected to a replica', 879274873],
   ['a channel may move to its only replica, be lost with it and return between two checks', 879276700],
+  ['a member list may omit the clients of a leaving node that was declared dead', 316148579],
 ];
 
 for (const [name, seed] of SEEDS)
