@@ -395,7 +395,8 @@ export class Membership {
       },
     );
     this.deps.meter.count('refutations_total', 1, 'death');
-    this.updateSelf({ ...this.me, gen, incarnation: 0 });
+    // The incarnation is kept, because 0 tells other nodes that this process has never owned channels.
+    this.updateSelf({ ...this.me, gen });
   }
 
   private updateSelf(me: MemberRecord): void {

@@ -168,11 +168,11 @@ export class PeerTable {
     return this.cachedViewAcked;
   }
 
-  /** Returns true if every member that is not joining has acknowledged this view and sent its sync barrier. */
+  /** Returns true if every member that may have stored data has acknowledged this view and sent its sync barrier. */
   isViewSynced(): boolean {
     const { digest } = this;
     this.cachedViewSynced ??= this.inView.every(
-      (peer) => peer.isJoining || (peer.acked === digest && peer.synced === digest),
+      (peer) => (peer.isJoining && !peer.session!.mayHaveOwned) || (peer.acked === digest && peer.synced === digest),
     );
     return this.cachedViewSynced;
   }

@@ -18,6 +18,11 @@ export interface Session {
    * True if both nodes had passed their join gates, which means that two meshes merged or a partition healed (rule 12).
    */
   readonly bothReady: boolean;
+  /**
+   * True if the peer had changed its record before the session began. It may then have owned channels and begun to leave
+   * without ever passing its join gate, which looks the same as joining.
+   */
+  readonly mayHaveOwned: boolean;
 }
 
 /** The work to do for a peer at the end of the event-loop iteration. Only flush-scheduler.ts modifies it. */
@@ -77,7 +82,7 @@ export class Peer {
   get isRoutable(): boolean {
     return this.inView && this.wasSeenReady;
   }
-  /** True if the peer has only been seen joining, so it has no clients and stores no data. */
+  /** True if the peer has only been seen joining, so it has no clients. It stores no data unless `session.mayHaveOwned` is true. */
   get isJoining(): boolean {
     return this.session !== null && !this.wasSeenReady;
   }

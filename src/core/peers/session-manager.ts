@@ -377,6 +377,7 @@ export class SessionManager {
       relayedBy: this.events.relayOf(handshake.link),
       peerReady: remote.ready,
       bothReady: remote.ready && this.events.isReady(),
+      mayHaveOwned: remote.self.incarnation > 0,
     };
     const features = this.settings.features.filter((feature) => remote.features.includes(feature));
     // Frames queued between two sessions were built for the features of the previous session. A session through an

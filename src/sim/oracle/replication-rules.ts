@@ -75,9 +75,9 @@ export class ReplicationRules {
 
   private checkTakeover({ name, mesh }: SimNode, channelLog: ChannelLog): void {
     const { inView, digest } = mesh.components.peers;
-    for (const { record, synced, isJoining } of inView) {
+    for (const { record, synced } of inView) {
       const other = this.cluster.ofBoot(record.boot);
-      if (synced !== digest && !isJoining && other?.alive && other.mesh.peekLog(channelLog.name))
+      if (synced !== digest && other?.alive && other.mesh.peekLog(channelLog.name))
         this.report('rule H1', `${name} takes over without the report of ${other.name}`, channelLog.name);
     }
   }
