@@ -202,10 +202,10 @@ export class ChannelReceiver {
   /** Returns true if this receiver's position is known to be on the same branch of the log as `position`. */
   continuesFrom(position: Position): boolean {
     const { position: current, epochHistory } = this;
-    return (
-      current !== null &&
-      (current.epoch === position.epoch || containsPosition({ epochHistory, lastOffset: current.offset }, position))
-    );
+    if (current === null) return false;
+    if (current.epoch === position.epoch) return true;
+    // A new leader's epoch history is adopted before the backfill that checks the current position.
+    return this.isKnown(current) && containsPosition({ epochHistory, lastOffset: current.offset }, position);
   }
 
   startRecent(): void {

@@ -356,3 +356,9 @@ t.test(
     t.strictSame([offsets(delivered), gaps, requested], [[1, 2, 3, 4], [], []]);
   },
 );
+
+t.test('ChannelReceiver: does not continue an announced history that lacks its own position', async (t) => {
+  const { receiver } = setup();
+  receiver.onLeaderPosition([epoch('b-1')], 0);
+  t.notOk(receiver.continuesFrom({ epoch: 'b-1', offset: 1 }));
+});
