@@ -73,11 +73,14 @@ export class ReplicationRules {
     });
   }
 
-  private checkTakeover({ name, mesh }: SimNode, channelLog: ChannelLog): void {
+  private checkTakeover(node: SimNode, channelLog: ChannelLog): void {
+    const { name, mesh } = node;
     const { inView, digest } = mesh.components.peers;
-    for (const { record, synced } of inView) {
+    for (const { record, synced, isJoining } of inView) {
       const other = this.cluster.ofBoot(record.boot);
-      if (synced !== digest && other?.alive && other.mesh.peekLog(channelLog.name))
+      if (synced === digest || !other?.alive || !other.mesh.peekLog(channelLog.name)) continue;
+      // A member can finish joining on the other side of a partition, where this node does not see it.
+      if (!isJoining || !this.views.wereSeparated(node, other, 0, NEVER))
         this.report('rule H1', `${name} takes over without the report of ${other.name}`, channelLog.name);
     }
   }
