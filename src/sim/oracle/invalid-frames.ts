@@ -4,6 +4,8 @@ import type { SimNode } from '../world/sim-node.js';
 
 export function reportInvalidFrames(node: SimNode, report: (invariant: string, text: string) => void): void {
   before(node.mesh.components.sessions, 'close', (peer, reason, end) => {
-    if (end === 'reset') report('frames are valid', `${node.name} reset its session with ${peer.nodeId}: ${reason}`);
+    // Relay frames do not name their link, so a relayed session can receive the frames of its predecessor.
+    if (end === 'reset' && peer.session?.relayedBy === null)
+      report('frames are valid', `${node.name} reset its session with ${peer.nodeId}: ${reason}`);
   });
 }

@@ -21,6 +21,7 @@ const SEEDS = [
   ['a channel may move to its only replica, be lost with it and return between two checks', 879276700],
   ['a member list may omit the clients of a leaving node that was declared dead', 316148579],
   ['a leader may miss the log of a member that finished joining during a partition', 336738707],
+  ['a relayed session may be reset by a frame of its predecessor', 933375118],
 ];
 
 for (const [name, seed] of SEEDS)
