@@ -288,7 +288,7 @@ export class HistoryModel {
     this.missing[id]?.delete(subscription);
     const { subscriber } = subscription;
     const key = `${subscriber.id} ${subscription.requestedAt} ${channel}`;
-    const { order, at } = this.patternOrders.get(key) ?? { order: new PatternOrder(), at: NEVER };
+    const { order, at } = this.patternOrders.get(key) ?? { order: new PatternOrder(), at: subscription.requestedAt };
     this.patternOrders.set(key, { order, at: this.oracle.moment() });
     const problem = order.receive(position!, { hadGap: this.oracle.hasGapSince(subscriber.node, channel, at) });
     if (problem !== null) this.oracle.reportViolation('order of patterns', `${subscriber.id} ${problem}`, channel);

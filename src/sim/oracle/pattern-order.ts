@@ -9,8 +9,10 @@ const follows = (before: Position, next: Position): boolean =>
 export class PatternOrder {
   /** The positions that the next message may follow. A message after a gap can be a late one, so it only adds a choice. */
   private ends: Position[] = [];
+  /** True while every message has followed a gap. They may all be late, and older than the start of the subscription. */
+  private mayAllBeLate = true;
 
-  /** Returns a description of the violation, or null. `hadGap` tells whether a gap followed the previous message. */
+  /** Returns a description of the violation, or null. `hadGap` tells whether a gap followed the previous message or the subscribe. */
   receive(position: Position, { hadGap }: { readonly hadGap: boolean }): string | null {
     const ends = this.ends;
     if (hadGap) {
@@ -18,7 +20,9 @@ export class PatternOrder {
       return null;
     }
     this.ends = [position];
-    if (ends.length === 0 || ends.some((end) => follows(end, position))) return null;
+    const mayBeFirst = this.mayAllBeLate && ends.every(({ offset }) => offset < position.offset);
+    this.mayAllBeLate = false;
+    if (mayBeFirst || ends.some((end) => follows(end, position))) return null;
     return `received ${formatPosition(position)} after ${formatPosition(ends.at(-1)!)}`;
   }
 }

@@ -15,3 +15,9 @@ t.test('Simulator: a pattern receives consecutive offsets, except directly after
   for (const sequence of ['a4 a4', 'b5 a4', 'a4 a6', 'a4 a1', 'a4 b2', 'b5 gap a3 a2'])
     t.notOk(accepts(sequence), sequence);
 });
+
+t.test('Simulator: a pattern may skip offsets once if it has received only late messages', async (t) => {
+  t.ok(accepts('gap a4 gap a5 b9 b10'));
+  for (const sequence of ['gap a4 a4', 'gap a4 a3', 'gap a4 b9 b11', 'a3 gap a4 b9'])
+    t.notOk(accepts(sequence), sequence);
+});

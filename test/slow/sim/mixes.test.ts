@@ -22,6 +22,7 @@ const SEEDS = [
   ['a member list may omit the clients of a leaving node that was declared dead', 316148579],
   ['a leader may miss the log of a member that finished joining during a partition', 336738707],
   ['a relayed session may be reset by a frame of its predecessor', 933375118],
+  ['a new pattern subscription may begin with the late messages of a former leader', 765239031],
 ];
 
 for (const [name, seed] of SEEDS)
