@@ -67,6 +67,12 @@ export interface StreamDeps extends PackerDeps {
   isInternal(name: string): boolean;
 }
 
+/**
+ * Returns true while other nodes' reports of the log are unprocessed. Dropping such a log would cancel its takeover and
+ * free no memory, because the reports keep it in the store.
+ */
+const isBeingTransferred = ({ replicaReports }: ChannelLog): boolean => replicaReports !== null;
+
 export class LogStore {
   /** The number of entries in all logs. */
   entries = 0;
@@ -405,7 +411,7 @@ export class LogStore {
       this.meter.count('history_evictions_total');
       this.meter.count('drops_total', 1, 'history_bytes');
     }
-    if (shouldDrop) this.drop(channelLog);
+    if (shouldDrop && !isBeingTransferred(channelLog)) this.drop(channelLog);
     else this.empty(channelLog);
   }
 
@@ -472,7 +478,7 @@ export class LogStore {
       // The metadata TTL applies only to an empty log, so it never shortens the TTL of the messages.
       const isEmpty = channelLog.log.length === 0 && !channelLog.leaderState?.uncommitted.length;
       const isOld = isEmpty && channelLog.touchedAt <= now - historyMetaTtlMs && channelLog.ttlMs !== FOREVER;
-      if (isOld && !this.deps.hasSubscribers(name)) this.drop(channelLog);
+      if (isOld && !this.deps.hasSubscribers(name) && !isBeingTransferred(channelLog)) this.drop(channelLog);
       // Keep a log that has subscribers. Otherwise the next message would reset it and report a false gap.
       else if (isOld) channelLog.touchedAt = now;
       else if (channelLog.touchedAt <= now - historyAwakeMs) {

@@ -209,6 +209,17 @@ t.test('LogStore: limits the memory of names, and drops unused logs before those
   t.equal(stored('written'), 'nothing');
 });
 
+t.test('LogStore: drops no log that waits for a takeover, at a memory limit or after the metadata TTL', async (t) => {
+  for (const limits of [{ historyBytes: 20_000 }, { subscriptionBytes: 40_000 }, { historyMetaTtlMs: 1000 }]) {
+    const { logs, add, dropped, run } = setup(limits);
+    logs.get('reported').replicaReports = new Map();
+    for (let i = 0; i < 300; i++) add(`c${i}`.padEnd(200, 'x'), i % 2);
+    run(10_000);
+    t.ok(dropped.length > 0);
+    t.notOk(dropped.includes('reported'), Object.keys(limits)[0]);
+  }
+});
+
 t.test('LogStore: limits the internal logs without members, and keeps those that are still needed', async (t) => {
   const { logs, add, stored } = setup({ subscriptionBytes: 800_000 });
   for (const name of ['messages', 'presence occupied', 'presence undelivered']) add(name, 2);
