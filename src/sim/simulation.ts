@@ -206,6 +206,7 @@ export class Simulation {
       if (this.swarm.checksRules ?? this.cluster.world.without === undefined) rules.started(node);
       this.byEndpoint.set(node.endpoint, node);
       this.losses.observe(node);
+      node.mesh.onEviction('drop', (channel) => this.views.losingCopy(node, channel));
       reportInvalidFrames(node, (invariant, text) => this.oracle.reportViolation(invariant, text));
       this.history?.watchBuffers(node);
       this.limitChecker.begin(node);

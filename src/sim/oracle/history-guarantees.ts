@@ -81,7 +81,7 @@ export class HistoryGuarantees {
 
   /**
    * A client that received `recovered: true`, and has had no gap since, has every later message. The exception is a
-   * message from one side of a partition whose replicas crashed before the logs were merged.
+   * message from one side of a partition whose replicas crashed or evicted it before the logs were merged.
    */
   private checkRecoveredClients(): void {
     for (const client of this.model.clients) {

@@ -35,7 +35,7 @@ export class Losses {
 
   /** Records the evictions, merges, epochs and discarded copies of a node that has just started. */
   observe({ mesh }: SimNode): void {
-    mesh.onEviction((channel) => this.record('evicted', channel));
+    mesh.onEviction('empty', (channel) => this.record('evicted', channel));
     override(mesh.components.history?.memory.leadership, 'openEpoch', (open) => (channel, reset, lastOffset) => {
       if (reset === 'diverged') this.record('merged', channel.name);
       open(channel, reset, lastOffset);

@@ -26,7 +26,7 @@ interface NodeViews {
   readonly apart: Set<SimNode>;
 }
 
-/** The copy of a log that a process had when it exited, and the copies that other nodes had at that moment. */
+/** The copy of a log that a process had when it exited or evicted it, and the copies that other nodes had at that moment. */
 interface LostCopy {
   readonly channel: string;
   readonly lost: LogRange;
@@ -152,11 +152,14 @@ export class ViewHistory {
       (node.mesh.phase === 'left' || node.mesh.peekLog(channel) !== undefined) &&
       !side.some(({ mesh }) => mesh.peekLog(channel));
     this.lostWith.set(node, this.splits.logs.filter(isLost));
+    for (const channel of this.splits.logs) this.losingCopy(node, channel);
+  }
+
+  /** Records that the node is about to lose its copy of a log, because it exits or evicts the log. */
+  losingCopy(node: SimNode, channel: string): void {
+    const [lost] = copiesOf(channel, [node]);
     const others = this.cluster.nodes.filter((other) => other !== node);
-    for (const channel of this.splits.logs) {
-      const [lost] = copiesOf(channel, [node]);
-      if (lost !== undefined) this.lostCopies.push({ channel, lost, remaining: copiesOf(channel, others) });
-    }
+    if (lost !== undefined) this.lostCopies.push({ channel, lost, remaining: copiesOf(channel, others) });
   }
 
   /** Returns true if the log was split during the interval, or if two separate clusters each had their own. */
@@ -173,7 +176,7 @@ export class ViewHistory {
 
   /**
    * Returns true if a message that was published during the interval may be lost without a gap. That requires a partition,
-   * and the exit of the message's last copy while the other side's log, which lacks the message, still existed.
+   * and the loss of the message's last copy while the other side's log, which lacks the message, still existed.
    */
   wasLostWithSide({ channel, position }: { channel: string; position: Position }, from: Moment, to: Moment): boolean {
     const hasMessage = (log: LogRange): boolean => containsPosition(log, position);

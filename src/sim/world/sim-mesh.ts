@@ -54,8 +54,8 @@ export class SimMesh extends Mesh {
     return copy;
   }
 
-  /** Reports each log that this node empties while its history exceeds `historyBytes`. */
-  onEviction(evicted: (channel: string) => void): void {
+  /** Reports each log just before this node empties it, or drops it with its positions, to stay within `historyBytes`. */
+  onEviction(step: 'empty' | 'drop', evicted: (channel: string) => void): void {
     const { history, tuning } = this.parts;
     const logs = history?.memory.logs as unknown as EvictingStore | undefined;
     let isOverLimit = false;
@@ -64,9 +64,9 @@ export class SimMesh extends Mesh {
       evict();
       isOverLimit = false;
     });
-    override(logs, 'empty', (empty) => (channelLog) => {
+    override(logs, step, (remove) => (channelLog) => {
       if (isOverLimit) evicted(channelLog.name);
-      empty(channelLog);
+      remove(channelLog);
     });
   }
 }
@@ -76,6 +76,7 @@ interface EvictingStore {
   readonly bytes: number;
   evict(): void;
   empty(channelLog: { readonly name: string }): void;
+  drop(channelLog: { readonly name: string }): void;
 }
 
 /** Overwrites fields of all member records in a frame, including those in relayed frames. */

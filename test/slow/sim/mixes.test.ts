@@ -23,6 +23,7 @@ const SEEDS = [
   ['a leader may miss the log of a member that finished joining during a partition', 336738707],
   ['a relayed session may be reset by a frame of its predecessor', 933375118],
   ['a new pattern subscription may begin with the late messages of a former leader', 765239031],
+  ['a side of a partition may evict its log before the merge', 127216614],
 ];
 
 for (const [name, seed] of SEEDS)

@@ -145,6 +145,28 @@ t.test('Simulator: a message may be lost silently only if its last copy exits be
   }
 });
 
+t.test(
+  'Simulator: an eviction excuses a silent loss only during a partition, and only for the last copy',
+  async (t) => {
+    for (const isPartitioned of [true, false]) {
+      const history = { ...HISTORY, channels: 1 };
+      const stage = new HistoryStage({ nodes: 3, history, tuning: { profile: 'local' } }).ready();
+      const { oracle, views } = stage.publishTexts(0, 'h0', 'on both sides').sim;
+      if (isPartitioned) stage.partition([0, 1], [2]).run(20_000);
+      const moment = oracle.moment();
+      const publish = (mesh, done) => mesh.publish({ channel: 'h0', data: bytes('one'), binary: false }, {}, done);
+      const message = { channel: 'h0', position: stage.call(0, publish).position };
+      const excused = [0, 1].map((index) => {
+        const { history, tuning } = stage.node(index).mesh.components;
+        tuning.historyBytes = 0;
+        history.memory.logs.evict();
+        return views.wasLostWithSide(message, moment, moment);
+      });
+      t.strictSame(excused, [false, isPartitioned]);
+    }
+  },
+);
+
 t.test('Simulator: a presence event may be repeated late only if its leader had no successor', async (t) => {
   for (const isLast of [true, false]) {
     const presence = { ...PRESENCE, channels: 1, hooks: true };
