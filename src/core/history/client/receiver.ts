@@ -379,8 +379,9 @@ export class ChannelReceiver {
 
   /** Sets the initial position if no message has arrived yet. */
   begin(epochHistory: EpochHistory, lastOffset: number): void {
+    // A receiver that began with a live message needs the earlier epochs too, to recognize a former leader's messages.
+    if (this.position === null || this.epochHistory.length === 0) this.epochHistory = epochHistory;
     if (this.position !== null) return this.expect(lastOffset);
-    this.epochHistory = epochHistory;
     this.position = positionAt(epochHistory, lastOffset);
     this.observer?.began();
     this.forgetOldEpochs();

@@ -362,3 +362,10 @@ t.test('ChannelReceiver: does not continue an announced history that lacks its o
   receiver.onLeaderPosition([epoch('b-1')], 0);
   t.notOk(receiver.continuesFrom({ epoch: 'b-1', offset: 1 }));
 });
+
+t.test("ChannelReceiver: does not count a former leader's message that precedes its first live one", async (t) => {
+  const { receiver, requested } = setup();
+  receiver.begin([epoch('z-1'), epoch('a-1')], 1);
+  t.strictSame(receiver.receive({ ...message(1), position: { epoch: 'z-1', offset: 1 } }), { success: 0, fail: 0 });
+  t.strictSame(requested, []);
+});
