@@ -46,6 +46,19 @@ t.test('Pattern subscribers: get a gap when a leader crashes and never returns',
   t.strictSame(gaps, [null]);
 });
 
+t.test('Pattern subscribers: get a gap on a node that has not learned the term before a lost leader', async (t) => {
+  for (const isLost of [true, false]) {
+    const { stage, replicas, gateway } = start();
+    const { gaps } = listen(stage, gateway);
+    gateway.node.mesh.components.history.durable.cluster.lastPlacement = null;
+    const ignore = () => {};
+    if (isLost) stage.crash(replicas[0]);
+    else stage.cluster.leave(replicas[0], ignore, ignore);
+    stage.run(15_000);
+    t.strictSame(gaps, isLost ? [null] : []);
+  }
+});
+
 t.test('Pattern subscribers: get a gap on a frozen leader that has missed a term', async (t) => {
   const { stage, replicas } = start();
   const { gaps } = listen(stage, replicas[0]);

@@ -67,7 +67,7 @@ export class ClusterState {
     if (changed === undefined || before === null) {
       if (hasMissedTerm) this.wasCutOff();
     } else if (hasMissedTerm || this.unchecked.size > 0) this.checkChanged(placement, new Set(changed));
-    if (before === null) return;
+    if (before === null) return this.lostLeaders.firstTermBegan(placement);
     this.checkLeftOut(before, placement);
     this.lostLeaders.termBegan(before, placement, changed);
   }

@@ -10,7 +10,7 @@ import type { GroupOwner } from '../../leader/group.js';
 import { patternsOf } from '../../log/policy.js';
 import { mayBeOfTerm } from '../model/epoch-names.js';
 import type { Placement } from '../model/placement.js';
-import { nodeIdsOf, openRosters, storingMembers } from '../model/roster.js';
+import { nodeIdsOf, openRosters, type Roster, storingMembers } from '../model/roster.js';
 
 export class LostLeaders {
   /** While a gap is postponed, the last placement before a leader was lost. */
@@ -21,10 +21,17 @@ export class LostLeaders {
     private readonly owner: Pick<GroupOwner, 'host' | 'checkPatterns'>,
   ) {}
 
+  /** Called for the first term that this node learns of. It may have had pattern subscribers during the earlier ones. */
+  firstTermBegan(next: Placement): void {
+    const [oldest] = openRosters(next.definition.log);
+    const isKnown = oldest !== undefined && oldest.number < next.number;
+    if (isKnown ? mayHaveLostLeader(oldest, next) : next.number > 1) this.notify(next);
+  }
+
   /** `changed` is the list of the term `next`, if it has one. */
   termBegan(before: Placement, next: Placement, changed: readonly string[] | undefined): void {
     const { clock, timeouts } = this.context;
-    if (this.pending === null && mayHaveLostLeader(before, next))
+    if (this.pending === null && mayHaveLostLeader(before.roster, next))
       this.pending = { before, cancel: clock.after(timeouts.briefExclusionMs, () => this.raiseGap()) };
     if (this.pending === null) return;
     const since = this.pending.before;
@@ -38,8 +45,12 @@ export class LostLeaders {
   /** Raises the postponed gap, if there is one. */
   raiseGap(): void {
     if (this.pending === null) return;
-    const { durableRuleSets } = this.pending.before;
+    const { before } = this.pending;
     this.clear();
+    this.notify(before);
+  }
+
+  private notify({ durableRuleSets }: Placement): void {
     this.owner.host.raisePatternGap(patternsOf(durableRuleSets, ({ durable }) => durable === true));
   }
 
@@ -60,13 +71,13 @@ function isOfTermAfter(epoch: string, first: number, last: number): boolean {
 }
 
 /** Returns true if a term after `before`, up to `next`, may have begun without a leader that had not handed over its channels. */
-function mayHaveLostLeader(before: Placement, next: Placement): boolean {
+function mayHaveLostLeader(before: Roster, next: Placement): boolean {
   const { log } = next.definition;
   // The rosters before a settled one are no longer known.
   if ((log.settled?.number ?? 0) > before.number) return true;
   const missed = openRosters(log).filter(({ number }) => number > before.number && number < next.number);
   const memberLists = missed.map((roster) => nodeIdsOf(storingMembers(roster)));
-  return nodeIdsOf(storingMembers(before.roster)).some(
+  return nodeIdsOf(storingMembers(before)).some(
     (nodeId) =>
       !next.hasParticipant(nodeId) ||
       (!next.participant(nodeId).isLeaving && memberLists.some((members) => !members.includes(nodeId))),
