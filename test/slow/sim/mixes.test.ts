@@ -24,6 +24,7 @@ const SEEDS = [
   ['a relayed session may be reset by a frame of its predecessor', 933375118],
   ['a new pattern subscription may begin with the late messages of a former leader', 765239031],
   ['a side of a partition may evict its log before the merge', 127216614],
+  ['a position from after a reconnect may be lost with its side before the merge', 25052079],
 ];
 
 for (const [name, seed] of SEEDS)
