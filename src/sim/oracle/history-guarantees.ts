@@ -106,8 +106,6 @@ export class HistoryGuarantees {
       const start = Math.min(since, model.epochSeenAt(channel, position), losses.startOf(position.epoch));
       // The leader receives the other side's log after the nodes have reconnected, and its epoch continues until then.
       if (losses.was('merged', channel, start, at) && this.views.wasPartitioned(channel, start, at)) continue;
-      // The replicas of its side can also crash before then, while the other side's log remains.
-      if (this.views.wasLostWithSide({ channel, position }, start, at)) continue;
       // The loss of all replicas ends the whole epoch, and a node can still report a position of it afterwards.
       if (losses.was('lost', channel, start, at)) continue;
       if (losses.was('evicted', channel, 0, at) || this.mayHaveExpired(channel, time, from, at)) continue;

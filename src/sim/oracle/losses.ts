@@ -1,4 +1,5 @@
 /** Records the events after which docs/guarantees.md and docs/history.md allow a log to lack its earlier messages. */
+import { containsPosition, positionAt } from '../../core/history/log/position.js';
 import { areRelated } from '../../core/history/memory/branch-choice.js';
 import type { Cluster } from '../world/cluster.js';
 import { override } from '../world/override.js';
@@ -8,7 +9,7 @@ import { type DeliveryModel, type Moment, NEVER } from './delivery-model.js';
 /**
  * `lost` means that all replicas have exited and no copy remains. `evicted` means that a node emptied the log to stay within
  * `historyBytes`. `purged` means that a client requested the removal of its messages. `merged` means that a leader
- * chose one of two diverged logs.
+ * chose one of two diverged logs, or that one of them was lost with its last copy before a leader could choose.
  */
 export type LossKind = 'lost' | 'evicted' | 'purged' | 'merged';
 
@@ -22,6 +23,15 @@ function isEmptyBranch(other: SimNode, node: SimNode, channel: string): boolean 
   const [branch, log] = [other, node].map(({ mesh }) => mesh.peekLog(channel));
   if (branch?.lastOffset !== 0 || !log?.lastOffset) return false;
   return !areRelated(branch, log);
+}
+
+/** Returns true if other nodes have copies of the log, but none has the last entry that `node` knows to be committed. */
+function isLastOfBranch(node: SimNode, others: readonly SimNode[], channel: string): boolean {
+  const log = node.mesh.peekLog(channel);
+  if (log === undefined) return false;
+  const last = positionAt(log.epochHistory, log.leaderState?.committed ?? log.lastOffset);
+  const copies = others.flatMap((other) => (other === node ? [] : (other.mesh.peekLog(channel) ?? [])));
+  return last.offset > 0 && copies.length > 0 && !copies.some((copy) => containsPosition(copy, last));
 }
 
 export class Losses {
@@ -64,6 +74,7 @@ export class Losses {
   /** Records the logs that a process may have held when it exited, and of which the remaining nodes have no copy. */
   ended(node: SimNode, channels: readonly string[]): void {
     for (const channel of channels) {
+      if (isLastOfBranch(node, this.cluster.nodes, channel)) this.record('merged', channel);
       if (this.cluster.nodes.some((other) => hasCopy(other, channel) && !isEmptyBranch(other, node, channel))) continue;
       // A node that has left gracefully has already discarded its copies.
       const mayHaveHeld = node.mesh.phase === 'left' || node.mesh.replicasOf(channel).includes(node.nodeId);

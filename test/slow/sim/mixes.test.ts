@@ -25,6 +25,7 @@ const SEEDS = [
   ['a new pattern subscription may begin with the late messages of a former leader', 765239031],
   ['a side of a partition may evict its log before the merge', 127216614],
   ['a position from after a reconnect may be lost with its side before the merge', 25052079],
+  ['the writes to a map after a reconnect may be lost with their side before the merge', 25054724],
 ];
 
 for (const [name, seed] of SEEDS)

@@ -223,3 +223,18 @@ t.test('Simulator: an empty log prevents the loss of a history only if it belong
     t.equal(losses.was('lost', 'h0'), !isRelated);
   }
 });
+
+t.test('Simulator: a crash ends a branch only if no other node has its last message', async (t) => {
+  for (const isPartitioned of [true, false]) {
+    const history = { ...HISTORY, channels: 1 };
+    const stage = new HistoryStage({ nodes: 3, history, tuning: { profile: 'local' } }).ready();
+    const { cluster, losses } = stage.publishTexts(0, 'h0', 'on both sides').sim;
+    if (isPartitioned) stage.partition([0, 1], [2]).run(20_000);
+    stage.publishTexts(0, 'h0', 'one');
+    const hasEnded = [0, 1].map((index) => {
+      cluster.crash(stage.site(index), false);
+      return losses.was('merged', 'h0');
+    });
+    t.strictSame(hasEnded, [false, isPartitioned]);
+  }
+});
