@@ -4,6 +4,7 @@
  */
 
 import { presenceLogOf } from '../../core/channels/presence-log-name.js';
+import { isSessionCurrent } from '../../core/history/log/leader-state.js';
 import type { PresenceOutcome } from '../../core/message/message.js';
 import type { PresenceEvent } from '../../core/presence/entry-codec.js';
 import type { Network } from '../world/network.js';
@@ -97,7 +98,8 @@ export class PresenceModel {
 
   /**
    * Records that a process exited. A node that is paused at this time may never receive what the process sent during
-   * the pause. The same applies to a replica whose link is blocked. If all nodes are leaving, no leader takes over a cursor.
+   * the pause. The same applies to a replica whose link is blocked, or that has not been synced since it lost its session.
+   * If all nodes are leaving, no leader takes over a cursor.
    */
   ended(node: SimNode, others: readonly SimNode[], network: Network): void {
     const now = this.now();
@@ -105,9 +107,10 @@ export class PresenceModel {
     const from = network.place(node.site.address);
     const openTimes = others.map(({ site }) => network.openUntil(from, network.place(site.address), 'data'));
     const nodeIds = others.map(({ nodeId }) => nodeId);
+    const unsynced = new Set([...this.notifiers.keys()].filter((channel) => hasUnsyncedReplica(node, channel)));
     this.receivedUntil.set(node, (channel) => {
       const replicas = node.mesh.replicasOf(presenceLogOf(channel));
-      if (replicas.length === 0) return Number.NEGATIVE_INFINITY;
+      if (replicas.length === 0 || unsynced.has(channel)) return Number.NEGATIVE_INFINITY;
       return Math.min(now, ...receivedTimes, ...openTimes.filter((_, i) => replicas.includes(nodeIds[i])));
     });
   }
@@ -147,6 +150,13 @@ export class PresenceModel {
       if (node.mesh.history.explain(presenceLogOf(events[0].channel))?.leads) notification.doneAt = this.now();
     };
   }
+}
+
+/** Returns true if the node leads the channel's log, and a replica has not confirmed a sync in its current session. */
+function hasUnsyncedReplica({ mesh }: SimNode, channel: string): boolean {
+  const state = mesh.peekLog(presenceLogOf(channel))?.leaderState;
+  if (!state) return false;
+  return state.progress.filter((one) => isSessionCurrent(one) && one.acked > 0).length < state.replicaIds.length;
 }
 
 export function apply(members: Map<string, Member>, { event, client, user, info }: PresenceEvent): void {

@@ -238,3 +238,19 @@ t.test('Simulator: a crash ends a branch only if no other node has its last mess
     t.strictSame(hasEnded, [false, isPartitioned]);
   }
 });
+
+t.test('Simulator: a lost session excuses a repeated presence event only until the replica is synced', async (t) => {
+  for (const waitMs of [0, 3000]) {
+    const stage = new HistoryStage({ nodes: 2, presence: { ...PRESENCE, channels: 1, hooks: true } }).ready();
+    const { model } = stage.sim.presence;
+    stage.join(0, stage.client(0), 'p0', { presence: { user: 'ann', info: '' } });
+    const index = [0, 1].find((i) => stage.node(i).mesh.history.explain(presenceLogOf('p0'))?.leads);
+    const events = [{ channel: 'p0', id: 'made-up:2', event: 'join', client: 'c', user: '', info: '' }];
+    model.recordNotification(stage.node(index), events)();
+    stage.run(3000).sim.cluster.reset(stage.site(0), stage.site(1));
+    stage.until('the session is lost', () => stage.node(index).mesh.components.peers.inView[0].session === null);
+    stage.run(waitMs).sim.cluster.crash(stage.site(index), false);
+    model.recordNotification(stage.node(1 - index), events);
+    t.equal(model.anomalies.length, waitMs === 0 ? 0 : 1);
+  }
+});
