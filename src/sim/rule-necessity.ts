@@ -93,7 +93,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'hold-while-reading': 1,
   'presence-roll': 17,
   'presence-of-the-dead': 1,
-  'list-after-keepers': 135,
+  'list-after-keepers': 145,
   'told-to-keepers': 10,
   'presence-before-confirmation': 4,
   'presence-corrections': 80,
