@@ -27,6 +27,8 @@ interface View {
   changed: Set<string> | null;
   /** True once a subscribe has been confirmed. The node observes every later event. */
   isLive: boolean;
+  /** If the last list was incomplete, its length. The list is requested again once the channel is that small. */
+  listLimit: number | null;
 }
 
 const RETRY_MS = 1000;
@@ -48,6 +50,7 @@ export class LocalViews {
       stale: new Set(),
       changed: null,
       isLive: false,
+      listLimit: null,
     };
     view.subscribers.set(subscriber, (view.subscribers.get(subscriber) ?? 0) + 1);
     if (known !== undefined) return;
@@ -88,6 +91,10 @@ export class LocalViews {
     view.changed?.add(client);
     if (event.event === 'leave') view.members.delete(client);
     else view.members.set(client, { client, user, info });
+    if (view.listLimit === null || event.clients > view.listLimit) return;
+    view.listLimit = null;
+    // The subscribers must receive this event before any repair.
+    this.clock.after(0, () => this.refresh(message.channel, view));
   }
 
   gap(name: string): void {
@@ -101,6 +108,7 @@ export class LocalViews {
   private refresh(name: string, view: View): void {
     const changed = new Set<string>();
     view.changed = changed;
+    view.listLimit = null;
     const isCurrent = (): boolean => this.views.get(name) === view && view.changed === changed;
     const request = (): void => {
       if (!isCurrent()) return;
@@ -115,11 +123,13 @@ export class LocalViews {
 
   private apply(name: string, view: View, list: PresenceOutcome & { ok: true }, changed: ReadonlySet<string>): void {
     const { members, stale } = view;
+    view.changed = null;
+    if (!list.complete) {
+      view.listLimit = list.members.length;
+      return;
+    }
     const recipients = [...stale];
     stale.clear();
-    view.changed = null;
-    // Events are withheld on a channel that is too large to list, so there is no view to repair.
-    if (!list.complete) return;
     const { clients, users, position } = list;
     const emit = (event: PresenceChangeEntry['event'], member: PresenceMember): void => {
       if (event === 'leave') members.delete(member.client);

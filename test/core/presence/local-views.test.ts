@@ -38,3 +38,28 @@ for (const recovers of [true, false]) {
     t.strictSame(events, ['leave ann']);
   });
 }
+
+t.test('LocalViews: repairs a list once the channel is small enough again', async (t) => {
+  const stage = new HistoryStage({ nodes: 2, tuning: { replicas: 1, presenceChangesUpTo: 1 } }).ready().run(100);
+  const leader = stage.node(0).mesh.history.explain('presence p').keepers[0] === 'n1' ? 0 : 1;
+  const node = stage.node(1 - leader);
+  const listed = new Set();
+  const onMessage = (message) => {
+    const change = presenceEvent(message);
+    if (change !== null) listed[change.event === 'leave' ? 'delete' : 'add'](change.user);
+    return true;
+  };
+  const member = (index, user) => stage.client(index, { presence: { user, info: '' } });
+  stage.join(1 - leader, stage.client(1 - leader, { onMessage }), 'presence p');
+  stage.join(leader, member(leader, 'ann'), 'p');
+  stage.run(100).sim.cluster.crash(stage.site(leader), false);
+  const [bob, cat] = [member(1 - leader, 'bob'), member(1 - leader, 'cat')];
+  stage.sim.time.turn(node, () => {
+    for (const client of [bob, cat]) node.mesh.subscriptions.subscribe(client, 'p', () => {});
+  });
+  stage.run(8000);
+  t.ok(listed.has('ann'), 'the channel is too large for a repair');
+  stage.sim.time.turn(node, () => node.mesh.subscriptions.unsubscribe(cat, 'p'));
+  stage.run(8000);
+  t.strictSame([...listed], ['bob']);
+});
