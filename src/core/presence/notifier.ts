@@ -54,8 +54,9 @@ export class PresenceNotifier {
 
   constructor(private readonly deps: NotifierDeps) {}
 
+  /** The number of batches in flight, plus the channels that may start one at the end of the tick. */
   get busy(): number {
-    return this.inFlight.size;
+    return this.inFlight.size + this.pending.size;
   }
 
   /**

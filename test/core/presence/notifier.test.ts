@@ -100,3 +100,19 @@ t.test("PresenceNotifier: resumes from the previous leader's offset in batches o
   other.turn('after');
   t.strictSame(other.received, ['after']);
 });
+
+t.test('PresenceNotifier: stays busy between two batches', async (t) => {
+  const { notifier, channelLog, presenceLog, write, turn } = setup();
+  const running = [];
+  notifier.sink = { isActive: () => true, deliver: (_events, done) => running.push(done) };
+  for (let i = 1; i <= 150; i++) write(`${i}`);
+  channelLog.notifyOffset = 1;
+  notifier.opened(presenceLog);
+  turn();
+  running.shift()();
+  t.equal(notifier.busy, 1);
+  turn();
+  running.shift()();
+  turn();
+  t.equal(notifier.busy, 0);
+});
