@@ -80,7 +80,9 @@ export class ReplicationRules {
       const other = this.cluster.ofBoot(record.boot);
       if (synced === digest || !other?.alive || !other.mesh.peekLog(channelLog.name)) continue;
       // A member can finish joining on the other side of a partition, where this node does not see it.
-      if (!isJoining || !this.views.wereSeparated(node, other, 0, NEVER))
+      const wasHidden = (): boolean =>
+        this.views.wereSeparated(node, other, 0, NEVER) || this.views.wasPartitioned(channelLog.name, 0, NEVER);
+      if (!isJoining || !wasHidden())
         this.report('rule H1', `${name} takes over without the report of ${other.name}`, channelLog.name);
     }
   }

@@ -27,6 +27,7 @@ const SEEDS = [
   ['a position from after a reconnect may be lost with its side before the merge', 25052079],
   ['the writes to a map after a reconnect may be lost with their side before the merge', 25054724],
   ['a presence event may be repeated if its leader exits before it has synced a busy replica', 820778060],
+  ['a joining leader may miss the log of another joining node across a partition', 801804082],
 ];
 
 for (const [name, seed] of SEEDS)
