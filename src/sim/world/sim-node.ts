@@ -91,6 +91,8 @@ export interface World {
 /** The occupancy settings of all nodes, and a factory for each node's sink. */
 export type SimOccupancy = NonNullable<MeshOptions['occupancy']> & { sink(node: SimNode): OccupancySink };
 
+const MAX_TURNS_AT_ONCE = 100_000;
+
 export class SimNode implements Host {
   alive = true;
   stalledUntil = 0;
@@ -147,7 +149,9 @@ export class SimNode implements Host {
    */
   endTurn(): void {
     const { time, turns } = this.world;
-    while (this.clock.open && !this.inTurn) {
+    for (let count = 0; this.clock.open && !this.inTurn; count++) {
+      // Virtual time stands still meanwhile, so a busy loop would never end.
+      if (count > MAX_TURNS_AT_ONCE) throw new Error(`${this.name} keeps deferring work without waiting for anything`);
       if (turns.longShare === 0 || !this.chance.chance(turns.longShare)) this.clock.endTurn();
       else {
         this.inTurn = true;

@@ -28,6 +28,7 @@ const SEEDS = [
   ['the writes to a map after a reconnect may be lost with their side before the merge', 25054724],
   ['a presence event may be repeated if its leader exits before it has synced a busy replica', 820778060],
   ['a joining leader may miss the log of another joining node across a partition', 801804082],
+  ['a subscribe on the leader waits for a receiver that is still on a lost branch', 725367650],
 ];
 
 for (const [name, seed] of SEEDS)

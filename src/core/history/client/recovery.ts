@@ -34,6 +34,7 @@ const CLOSED: SubscribeOutcome = { ok: false, reason: 'closed' };
 const BEGINNING: Since = { epoch: '', offset: 0 };
 /** A subscriber with a smaller replay window still gets pages of this size, which saves reads. */
 const MIN_STREAMED_PAGE_BYTES = 65_536;
+const READ_AGAIN_MS = 20;
 
 /** Provides the map from which a subscription to a map starts. Its later changes are then recovered like messages. */
 export interface SnapshotSource {
@@ -79,6 +80,8 @@ interface Recovery {
   cancelTimer: Cancel;
   /** The offset at which the replay ends, or null while it is still being read. */
   lastOffset: number | null;
+  /** The highest `lastOffset` that the receiver did not continue, or -1. */
+  unjoinedOffset: number;
   epochHistory: EpochHistory;
   cancelRead: Cancel;
   cancelSend: Cancel;
@@ -145,6 +148,7 @@ export class RecoveryCoordinator {
       isWaiting: false,
       cancelTimer: () => {},
       lastOffset: null,
+      unjoinedOffset: -1,
       epochHistory: [],
       cancelRead: () => {},
       cancelSend: () => {},
@@ -418,7 +422,7 @@ export class RecoveryCoordinator {
    * will arrive live.
    */
   join(recovery: Recovery): void {
-    const { name, lastOffset, replay } = recovery;
+    const { name, lastOffset } = recovery;
     const receiver = this.history.receivers.find(name);
     if (lastOffset === null || recovery.finished || !receiver?.recent || !receiver.position) return;
     if (receiver.position.offset < lastOffset) return;
@@ -429,11 +433,23 @@ export class RecoveryCoordinator {
     if (!isContiguous) {
       // The log was reset, and either the receiver or the node that served the read has not seen that yet.
       if (!isSame) receiver.backfill();
-      recovery.lastOffset = null;
-      return this.readMore(recovery, replay.at(-1)?.position ?? recovery.streamedTo ?? recovery.since);
+      return this.readAgain(recovery, lastOffset);
     }
     const live = newer.map(decodeExclusion).filter((message) => !isExcluded(recovery.subscriber, message));
     this.complete(recovery, receiver.position, [...replayOf(recovery), ...live]);
+  }
+
+  /**
+   * Continues reading if the receiver does not continue a replay that ends at `lastOffset`. Without progress, the read is delayed, because
+   * it would otherwise repeat in a busy loop until the receiver's backfill has finished.
+   */
+  private readAgain(recovery: Recovery, lastOffset: number): void {
+    const after = recovery.replay.at(-1)?.position ?? recovery.streamedTo ?? recovery.since;
+    const hasProgress = lastOffset > recovery.unjoinedOffset;
+    recovery.unjoinedOffset = Math.max(recovery.unjoinedOffset, lastOffset);
+    recovery.lastOffset = null;
+    if (hasProgress) this.readMore(recovery, after);
+    else recovery.cancelRead = this.context.clock.after(READ_AGAIN_MS, () => this.readMore(recovery, after));
   }
 
   /** Reports a successful recovery with the messages up to `position`. */

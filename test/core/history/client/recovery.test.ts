@@ -262,6 +262,18 @@ t.test('RecoveryCoordinator: fails if the stream is reset during the recovery', 
   t.strictSame(results(), [[7, false, 'unknown_epoch', []]]);
 });
 
+t.test('RecoveryCoordinator: delays its reads while the receiver is still on another branch', async (t) => {
+  const { receiver, reads, subscribe, acknowledge, respond, run } = setup();
+  receiver.begin([epoch('lost-1')], 7);
+  subscribe(at(7));
+  acknowledge();
+  respond(8, 0, 7);
+  respond(8, 0, 7);
+  t.equal(reads.length, 0);
+  run(20);
+  t.equal(reads.length, 1);
+});
+
 t.test('RecoveryCoordinator: does not replay messages from before a reset as part of the new stream', async (t) => {
   const { receiver, backfills, reads, subscribe, acknowledge, live, results } = setup();
   receiver.begin(EPOCH_HISTORY, 5);
