@@ -29,6 +29,7 @@ const SEEDS = [
   ['a presence event may be repeated if its leader exits before it has synced a busy replica', 820778060],
   ['a joining leader may miss the log of another joining node across a partition', 801804082],
   ['a subscribe on the leader waits for a receiver that is still on a lost branch', 725367650],
+  ['a durable leader recognizes the retry of a publish whose key has expired', 854110394],
 ];
 
 for (const [name, seed] of SEEDS)

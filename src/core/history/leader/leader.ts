@@ -373,8 +373,11 @@ export class Leader {
     const { epoch } = position;
     if (entry.key !== '' && !isInternalChannel(channelLog.name) && !this.owner.ruleFor(channelLog.name)?.map)
       this.owner.host.leaderKeys.committed(channelLog.name, entry.key, position);
-    const respond = ({ success, fail, unconfirmed }: DeliveryCounts): void =>
+    if (entry.key !== '') leaderState.unansweredKeys++;
+    const respond = ({ success, fail, unconfirmed }: DeliveryCounts): void => {
+      if (entry.key !== '') leaderState.unansweredKeys--;
       pending.respondToPublisher({ outcome: 'accepted', epoch, offset, success, fail, unconfirmed });
+    };
     if (pending.isShared) pending.respondToDuplicates({ ...APPEND_REFUSED, outcome: 'known', epoch, offset });
     const message = {
       channel: channelLog.name,

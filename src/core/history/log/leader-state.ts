@@ -96,6 +96,11 @@ export class LeaderState {
    * The last sequence number of each publishing node, by instance ID. Built from the inherited log when first needed.
    */
   lastSeqs: Map<number, number> | null = null;
+  /**
+   * The number of committed entries with an idempotency key whose publisher still waits for the delivery counts. The log has
+   * no sequence numbers for them, so only `lastSeqs` recognizes their retries once the key has expired.
+   */
+  unansweredKeys = 0;
   /** True if some entries have not been sent to all replicas. */
   isDirty = false;
   /** True while entries are being delivered. Prevents reentrant commits. */

@@ -126,5 +126,5 @@ export class ReplicaCache {
 function isIdle(replica: ChannelReplica): boolean {
   const { pins, undelivered, waitingForLeader, leaderState, lastOffset } = replica;
   if (pins > 0 || undelivered > 0 || waitingForLeader !== null || replica.hasUnsyncedChanges) return false;
-  return leaderState?.isIdle(lastOffset) ?? true;
+  return leaderState === null || (leaderState.isIdle(lastOffset) && leaderState.unansweredKeys === 0);
 }
