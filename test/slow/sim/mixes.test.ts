@@ -30,6 +30,7 @@ const SEEDS = [
   ['a joining leader may miss the log of another joining node across a partition', 801804082],
   ['a subscribe on the leader waits for a receiver that is still on a lost branch', 725367650],
   ['a durable leader recognizes the retry of a publish whose key has expired', 854110394],
+  ['each end of a relayed session may cause a failed proposal and a term', 978939297],
 ];
 
 for (const [name, seed] of SEEDS)

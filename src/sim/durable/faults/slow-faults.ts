@@ -6,8 +6,8 @@ import type { DurableSite } from '../site.js';
 import type { Report } from '../workloads/workload.js';
 import type { FaultTimers } from './fault-timers.js';
 
-/** The relayed session starts a term at each end, and a proposal between the two can fail. */
-const MAX_RELAY_TERMS = 3;
+/** The relayed session starts a term at each end, and the first proposal for each of them can fail. */
+const MAX_RELAY_TERMS = 4;
 /** A member can still be left out for this long after its repair, because its latency is measured with a delay. */
 const SLOW_AFTER_REPAIR_MS = 3000;
 
