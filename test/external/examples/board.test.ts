@@ -78,7 +78,9 @@ t.test('Board example', { skip: browserPath === null && 'Chromium is not install
     await until(() => ann.mouse.move(560, 200).then(() => cursor.isVisible()));
     await isAt(cursor, 560, 200);
     if (process.env.SCREENSHOT) await bob.screenshot({ path: process.env.SCREENSHOT });
-    t.equal(await ann.locator('.cursor:visible').count(), 0, 'a user does not see their own cursor');
+    // Bob's cursor may be visible, because the browser can send pointer events to a page that the test does not touch.
+    const own = ann.locator('.cursor:visible', { hasText: 'Ann' });
+    t.equal(await own.count(), 0, 'a user does not see their own cursor');
   });
 
   await t.test('removes a note, and the cursor of a user who has left', async (t) => {
