@@ -150,7 +150,7 @@ export class SimNode implements Host {
   endTurn(): void {
     const { time, turns } = this.world;
     for (let count = 0; this.clock.open && !this.inTurn; count++) {
-      // Virtual time stands still meanwhile, so a busy loop would never end.
+      // Virtual time does not advance in this loop, so a busy loop would never end.
       if (count > MAX_TURNS_AT_ONCE) throw new Error(`${this.name} keeps deferring work without waiting for anything`);
       if (turns.longShare === 0 || !this.chance.chance(turns.longShare)) this.clock.endTurn();
       else {
