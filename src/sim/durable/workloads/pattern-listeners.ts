@@ -29,6 +29,8 @@ export class PatternListeners {
     const orders = new Map<string, PatternOrder>();
     /** The channels that have had no gap since their last message. */
     const continuous = new Set<string>();
+    /** The channels for which a gap was reported. Null stands for all channels. */
+    const gaps = new Set<string | null>();
     const restart = (channel: string | null): void => {
       listener.completeSince = cluster.world.time.elapsed;
       if (channel === null) continuous.clear();
@@ -36,7 +38,8 @@ export class PatternListeners {
     };
     const onMessage = ({ channel, data, position }: Message): boolean => {
       const order = orders.get(channel) ?? new PatternOrder();
-      const problem = position && order.receive(position, { hadGap: !continuous.has(channel) });
+      const hadGap = orders.has(channel) ? !continuous.has(channel) : gaps.has(channel) || gaps.has(null);
+      const problem = position && order.receive(position, { hadGap });
       if (problem) this.stage.report('order of patterns', `the pattern subscriber on ${node.name} ${problem}`, channel);
       orders.set(channel, order);
       continuous.add(channel);
@@ -44,14 +47,14 @@ export class PatternListeners {
       cluster.count('messages received through a pattern');
       return true;
     };
-    node.mesh.subscriptions.subscribe(
-      { id: node.name, onMessage, gap: restart },
-      patternName(`${PREFIX}*.*`),
-      ({ ok }) => {
-        restart(null);
-        if (ok) this.listeners.push(listener);
-      },
-    );
+    const gap = (channel: string | null): void => {
+      gaps.add(channel);
+      restart(channel);
+    };
+    node.mesh.subscriptions.subscribe({ id: node.name, onMessage, gap }, patternName(`${PREFIX}*.*`), ({ ok }) => {
+      restart(null);
+      if (ok) this.listeners.push(listener);
+    });
   }
 
   convergenceBlocker(): string | null {
