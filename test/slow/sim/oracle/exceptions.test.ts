@@ -167,14 +167,19 @@ t.test(
   },
 );
 
+/** Starts two nodes with one member on `p0`. `index` is the node that leads its presence log. */
+function withPresenceLeader() {
+  const stage = new HistoryStage({ nodes: 2, presence: { ...PRESENCE, channels: 1, hooks: true } }).ready();
+  const { model } = stage.sim.presence;
+  stage.join(0, stage.client(0), 'p0', { presence: { user: 'ann', info: '' } });
+  const index = [0, 1].find((i) => stage.node(i).mesh.history.explain(presenceLogOf('p0'))?.leads);
+  const events = [{ channel: 'p0', id: 'made-up:2', event: 'join', client: 'c', user: '', info: '' }];
+  return { stage, model, index, events };
+}
+
 t.test('Simulator: a presence event may be repeated late only if its leader had no successor', async (t) => {
   for (const isLast of [true, false]) {
-    const presence = { ...PRESENCE, channels: 1, hooks: true };
-    const stage = new HistoryStage({ nodes: 2, presence }).ready();
-    const { model } = stage.sim.presence;
-    stage.join(0, stage.client(0), 'p0', { presence: { user: 'ann', info: '' } });
-    const index = [0, 1].find((i) => stage.node(i).mesh.history.explain(presenceLogOf('p0'))?.leads);
-    const events = [{ channel: 'p0', id: 'made-up:2', event: 'join', client: 'c', user: '', info: '' }];
+    const { stage, model, index, events } = withPresenceLeader();
     model.recordNotification(stage.node(index), events)();
     stage.run(3000);
     const ignore = () => {};
@@ -187,12 +192,7 @@ t.test('Simulator: a presence event may be repeated late only if its leader had 
 
 t.test('Simulator: an outage excuses a repeated presence event only until the nodes can reconnect', async (t) => {
   for (const openMs of [20, 5000]) {
-    const presence = { ...PRESENCE, channels: 1, hooks: true };
-    const stage = new HistoryStage({ nodes: 2, presence }).ready();
-    const { model } = stage.sim.presence;
-    stage.join(0, stage.client(0), 'p0', { presence: { user: 'ann', info: '' } });
-    const index = [0, 1].find((i) => stage.node(i).mesh.history.explain(presenceLogOf('p0'))?.leads);
-    const events = [{ channel: 'p0', id: 'made-up:2', event: 'join', client: 'c', user: '', info: '' }];
+    const { stage, model, index, events } = withPresenceLeader();
     stage.hold(index, 1 - index);
     model.recordNotification(stage.node(index), events)();
     stage.run(2100).release(index, 1 - index);
@@ -241,11 +241,7 @@ t.test('Simulator: a crash ends a branch only if no other node has its last mess
 
 t.test('Simulator: a lost session excuses a repeated presence event only until the replica is synced', async (t) => {
   for (const waitMs of [0, 3000]) {
-    const stage = new HistoryStage({ nodes: 2, presence: { ...PRESENCE, channels: 1, hooks: true } }).ready();
-    const { model } = stage.sim.presence;
-    stage.join(0, stage.client(0), 'p0', { presence: { user: 'ann', info: '' } });
-    const index = [0, 1].find((i) => stage.node(i).mesh.history.explain(presenceLogOf('p0'))?.leads);
-    const events = [{ channel: 'p0', id: 'made-up:2', event: 'join', client: 'c', user: '', info: '' }];
+    const { stage, model, index, events } = withPresenceLeader();
     model.recordNotification(stage.node(index), events)();
     stage.run(3000).sim.cluster.reset(stage.site(0), stage.site(1));
     stage.until('the session is lost', () => stage.node(index).mesh.components.peers.inView[0].session === null);
