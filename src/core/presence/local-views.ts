@@ -93,7 +93,7 @@ export class LocalViews {
     else view.members.set(client, { client, user, info });
     if (view.listLimit === null || event.clients > view.listLimit) return;
     view.listLimit = null;
-    // The subscribers must receive this event before any repair.
+    // Defer the request, so that the subscribers receive this event before the corrections from the new list.
     this.clock.after(0, () => this.refresh(message.channel, view));
   }
 

@@ -1,4 +1,4 @@
-/** A node resets its session after a frame that violates the protocol. The reconnect would hide the sender's bug. */
+/** Fails the run if a node receives an invalid frame. The node itself only reconnects, which would hide the sender's bug. */
 import { before } from '../world/override.js';
 import type { SimNode } from '../world/sim-node.js';
 

@@ -12,7 +12,10 @@ export class PatternOrder {
   /** True while every message has followed a gap. They may all be late, and older than the start of the subscription. */
   private mayAllBeLate = true;
 
-  /** Returns a description of the violation, or null. `hadGap` tells whether a gap followed the previous message or the subscribe. */
+  /**
+   * Returns a description of the violation, or null. `hadGap` is true if a gap was reported since the previous message or,
+   * for the first message, since the subscribe.
+   */
   receive(position: Position, { hadGap }: { readonly hadGap: boolean }): string | null {
     const ends = this.ends;
     if (hadGap) {

@@ -51,7 +51,7 @@ export class Splits {
     for (const [node, replicas] of this.replicas) if (node.alive) addStreams(removal, replicas);
   }
 
-  /** A leaving node is no longer on the ring, so its removal splits logs only if it still has a copy. */
+  /** Records the removal of a leaving node. That node owns no channels, so this is a partition only if it still has a log. */
   removedWhileLeaving(by: SimNode, lost: SimNode, absence: Absence): void {
     this.removed(by, lost, absence, this.heldBy(lost).length > 0);
   }

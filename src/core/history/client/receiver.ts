@@ -379,7 +379,8 @@ export class ChannelReceiver {
 
   /** Sets the initial position if no message has arrived yet. */
   begin(epochHistory: EpochHistory, lastOffset: number): void {
-    // A receiver that began with a live message needs the earlier epochs too, to recognize a former leader's messages.
+    // If a live message has set the position, the epoch history is still empty. The receiver needs that history to
+    // recognize the delayed messages of a former leader.
     if (this.position === null || this.epochHistory.length === 0) this.epochHistory = epochHistory;
     if (this.position !== null) return this.expect(lastOffset);
     this.position = positionAt(epochHistory, lastOffset);

@@ -80,7 +80,7 @@ interface Recovery {
   cancelTimer: Cancel;
   /** The offset at which the replay ends, or null while it is still being read. */
   lastOffset: number | null;
-  /** The highest `lastOffset` that the receiver did not continue, or -1. */
+  /** The highest offset at which the replay ended but could not switch to live delivery, or -1. */
   unjoinedOffset: number;
   epochHistory: EpochHistory;
   cancelRead: Cancel;
@@ -440,8 +440,8 @@ export class RecoveryCoordinator {
   }
 
   /**
-   * Continues reading if the receiver does not continue a replay that ends at `lastOffset`. Without progress, the read is delayed, because
-   * it would otherwise repeat in a busy loop until the receiver's backfill has finished.
+   * Reads from the leader again, because the live messages do not directly follow the replay, which ends at `lastOffset`.
+   * If the replay has not grown since the last attempt, the read is delayed to prevent a busy loop.
    */
   private readAgain(recovery: Recovery, lastOffset: number): void {
     const after = recovery.replay.at(-1)?.position ?? recovery.streamedTo ?? recovery.since;
