@@ -31,6 +31,7 @@ const SEEDS = [
   ['a subscribe on the leader waits for a receiver that is still on a lost branch', 725367650],
   ['a durable leader recognizes the retry of a publish whose key has expired', 854110394],
   ['each end of a relayed session may cause a failed proposal and a term', 978939297],
+  ['a new disk that was cut off is not ready when it finds the cluster', 154066126],
 ];
 
 for (const [name, seed] of SEEDS)

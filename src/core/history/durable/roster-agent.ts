@@ -59,7 +59,7 @@ export class RosterAgent implements RosterParticipant {
     const { host } = owner;
     const planner = new RosterPlanner(context.tuning.replicas, () => randomId(host.ports.random));
     this.coordinator = new RosterCoordinator(context, host, planner, this);
-    this.readiness = new Readiness(disk.identity, host.gate);
+    this.readiness = new Readiness(disk.identity, host.gate, host.peers);
     this.absences = new Absences(context.clock, { ...STORAGE_DEFAULTS, ...host.options.storage }.restartGraceMs);
     this.startedAt = context.clock.now();
   }
@@ -237,7 +237,7 @@ export class RosterAgent implements RosterParticipant {
     } else if (term?.number === update.term) this.advance(term, transfer);
     else if (obstacle !== null && !term?.isActive) {
       cluster.follow(update);
-      if (obstacle.reason !== 'unreachable') readiness.clusterWaits();
+      if (obstacle.reason !== 'unreachable') readiness.obstacleReported();
     }
     // A graceful leave may be waiting for this update.
     this.owner.host.flusher.checkSoon();

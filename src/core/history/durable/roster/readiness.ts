@@ -4,6 +4,7 @@
  */
 
 import type { JoinGate } from '../../../membership/join-gate.js';
+import type { PeerTable } from '../../../peers/peer-table.js';
 import type { DiskIdentity } from '../disk/disk-identity.js';
 import { diskIdsOf, openRosters, type Roster, type RosterLog } from '../model/roster.js';
 
@@ -24,6 +25,7 @@ export class Readiness {
   constructor(
     private readonly identity: Pick<DiskIdentity, 'record'>,
     private readonly gate: Pick<JoinGate, 'hasSilentSeeds'>,
+    private readonly peers: Pick<PeerTable, 'inView'>,
   ) {}
 
   get isCatchingUp(): boolean {
@@ -52,6 +54,15 @@ export class Readiness {
   /** A waiting cluster needs its nodes to start, and a rollout that waits for readiness would not start them. */
   clusterWaits(): void {
     this.isStarting = false;
+  }
+
+  /**
+   * Called when the coordinator cannot form a roster. A new node ignores that while there may be nodes that it has not
+   * contacted. It would otherwise be ready from the moment it finds them until their coordinator reports the cluster.
+   */
+  obstacleReported(): void {
+    const mayBeCutOff = this.gate.hasSilentSeeds() || this.peers.inView.some(({ features }) => features === null);
+    if (!this.isNew || !mayBeCutOff) this.clusterWaits();
   }
 
   /** Called before the node records a roster. A new cluster has nothing to copy, so its nodes stay ready. */

@@ -62,16 +62,28 @@ t.test('Readiness: a new disk is not ready until it has synced that the copy is 
   t.ok(rosters.settled.members.some((member) => member.diskId === diskId));
 });
 
-t.test('Readiness: a new disk that starts alone is not ready while its seeds are unreachable', async (t) => {
-  const stage = new DurableStage();
-  const [site] = stage.cluster.sites;
-  stage.cluster.loseDisk(site, 'wipe');
-  stage.cluster.split([site]);
-  t.equal(wasEverReady(stage.boot(site), site), false);
-  t.equal(site.node.mesh.phase, 'ready', 'it serves clients');
-  stage.cluster.heal();
-  t.equal(wasEverReady(stage, site), true);
-});
+for (const via of ['directly', 'through a gateway'])
+  t.test(`Readiness: a new disk that was cut off is not ready when it finds the cluster ${via}`, async (t) => {
+    const stage = new DurableStage();
+    const { cluster } = stage;
+    const [site, other] = cluster.sites;
+    const [gateway] = cluster.gateways;
+    cluster.start(gateway, [other]);
+    stage.run(2000).publish(site);
+    cluster.loseDisk(site, 'wipe');
+    cluster.split([site]);
+    t.equal(wasEverReady(stage.boot(site), site), false);
+    t.equal(site.node.mesh.phase, 'ready', 'it serves clients');
+    if (via === 'directly') cluster.heal();
+    else {
+      const [a, b] = [site, gateway].map((one) => cluster.place(one));
+      cluster.world.network.release(a, b);
+      cluster.world.network.release(b, a);
+    }
+    for (let ms = 0; ms < 20_000 && !isReady(site); ms++) stage.run(1);
+    t.ok(isReady(site));
+    t.equal(site.disk.logs.get('orders')?.entries.size, 1, 'it becomes ready only with its copy');
+  });
 
 t.test('Readiness: the first node of a new cluster is ready if its seeds refuse the connection', async (t) => {
   const stage = new DurableStage();
