@@ -11,6 +11,13 @@ export interface Absence {
   to: Moment;
 }
 
+export interface KnownMembers {
+  /** The processes in the node's current view. */
+  readonly view: ReadonlySet<SimNode>;
+  /** The moment at which each process first entered the view. */
+  readonly first: ReadonlyMap<SimNode, Moment>;
+}
+
 /** The removal of a member that was running and had not finished leaving. */
 interface Removal {
   readonly by: SimNode;
@@ -27,6 +34,10 @@ interface Removal {
 /** Returns true if `a` has a sync barrier from `b` for its current view. */
 export function hasSyncBarrier(a: SimNode, b: SimNode): boolean {
   return a.mesh.cluster.members().some(({ boot, synced }) => boot === b.mesh.boot && synced);
+}
+
+export function haveSynced(a: SimNode, b: SimNode): boolean {
+  return hasSyncBarrier(a, b) && hasSyncBarrier(b, a);
 }
 
 export class Splits {
@@ -62,14 +73,15 @@ export class Splits {
   }
 
   /**
-   * Continues the partitions of a process that has exited. `successor` was on its side, and has `view`. It may have joined
-   * during the partition, in which case it never had the other side's nodes in its view and has not removed them itself.
+   * Continues the partitions of a process that has exited. `successor` was on its side, and may have joined during the
+   * partition. It has then not removed the other side's nodes itself, and is cut off from each until the two have synced.
    */
-  inherit(exited: SimNode, successor: SimNode, view: ReadonlySet<SimNode>): void {
-    const lostBy = (node: SimNode): SimNode[] =>
-      [...this.unsynced].flatMap(({ by, lost, splitsLogs }) => (by === node && splitsLogs ? [lost] : []));
-    for (const lost of lostBy(exited)) {
-      if (!lost.alive || view.has(lost) || lostBy(successor).includes(lost)) continue;
+  inherit(exited: SimNode, successor: SimNode, { view, first }: KnownMembers): void {
+    const removalsBy = (node: SimNode): Removal[] =>
+      [...this.unsynced].filter(({ by, splitsLogs }) => by === node && splitsLogs);
+    for (const { lost, absence } of removalsBy(exited)) {
+      if (!lost.alive || lost === successor || removalsBy(successor).some((own) => own.lost === lost)) continue;
+      if (view.has(lost) && (first.get(lost)! < absence.from || haveSynced(successor, lost))) continue;
       const now = this.oracle.moment();
       this.removed(successor, lost, { from: now, to: now });
     }
@@ -85,7 +97,7 @@ export class Splits {
     for (const removal of this.unsynced) {
       const { by, lost, absence } = removal;
       if (absence.to === NEVER || (by !== node && lost !== node)) continue;
-      if (by.alive && lost.alive && !(hasSyncBarrier(by, lost) && hasSyncBarrier(lost, by))) continue;
+      if (by.alive && lost.alive && !haveSynced(by, lost)) continue;
       removal.syncedAt = this.oracle.moment();
       this.unsynced.delete(removal);
     }

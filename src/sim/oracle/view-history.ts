@@ -142,8 +142,8 @@ export class ViewHistory {
   }
 
   end(node: SimNode): void {
-    for (const [other, { first, view }] of this.viewsByNode)
-      if (other !== node && other.alive && first.has(node)) this.splits.inherit(node, other, view);
+    for (const [other, known] of this.viewsByNode)
+      if (other !== node && other.alive && known.first.has(node)) this.splits.inherit(node, other, known);
     this.ended.set(node, this.oracle.moment());
     const { view, apart } = this.viewsOf(node);
     const side = [...view].filter((other) => other.alive && !apart.has(other));

@@ -32,6 +32,7 @@ const SEEDS = [
   ['a durable leader recognizes the retry of a publish whose key has expired', 854110394],
   ['each end of a relayed session may cause a failed proposal and a term', 978939297],
   ['a new disk that was cut off is not ready when it finds the cluster', 154066126],
+  ['a node that joined during a partition may crash before it has synced with the other side', 154065618],
 ];
 
 for (const [name, seed] of SEEDS)

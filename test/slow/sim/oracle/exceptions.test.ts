@@ -1,6 +1,7 @@
 /** Continues test/sim/oracle/exceptions.test.ts with the tests that take too long for `npm test`. */
 import t from 'tap';
 import { presenceLogOf } from '../../../../src/core/channels/presence-log-name.js';
+import { haveSynced } from '../../../../src/sim/oracle/splits.js';
 import { runSeed } from '../../../../src/sim/run-seeds.js';
 import { at, RECOVERABLE, rejectedPosition, Scene } from '../../../sim/oracle/exceptions-helpers.js';
 import { runRecordedSeed } from '../../../sim/recorded-seeds.js';
@@ -142,6 +143,24 @@ t.test('Simulator: a message may be lost silently only if its last copy exits be
     if (partition !== 'remains') continue;
     const retried = earlier.filter((message) => views.wasLostWithSide(message, before, moment));
     t.strictSame(retried, [], 'a retry during the partition does not excuse a message that the other side has');
+  }
+});
+
+t.test('Simulator: a node that joined during a partition is cut off only until it has synced', async (t) => {
+  for (const hasSynced of [false, true]) {
+    const history = { ...HISTORY, channels: 1 };
+    const stage = new HistoryStage({ nodes: 2, history, tuning: { profile: 'local' } }).ready();
+    const { cluster, oracle, views } = stage.publishTexts(0, 'h0', 'on both sides').sim;
+    const third = cluster.addSite();
+    stage.partition([0, 2], [1]).run(20_000);
+    cluster.start(third, [stage.site(0), stage.site(1)]);
+    stage.run(10_000).release(2, 1).release(1, 2);
+    const peer = () => third.node.mesh.cluster.members().find(({ nodeId }) => nodeId === stage.site(1).nodeId);
+    stage.until('the sides have met', () => peer() !== undefined);
+    if (hasSynced) stage.until('the sides have synced', () => haveSynced(third.node, stage.node(1)));
+    cluster.crash(stage.site(0), false);
+    const moment = oracle.moment();
+    t.equal(views.wasPartitioned('h0', moment, moment), !hasSynced);
   }
 });
 
