@@ -5,6 +5,7 @@
 import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
 import { recentMsOf } from '../../core/timeouts.js';
 import type { HistoryShape } from '../scenario/workloads.js';
+import type { SimNode } from '../world/sim-node.js';
 import { type DeliveryModel, type Moment, NEVER } from './delivery-model.js';
 import type { Accepted, HistoryModel } from './history-model.js';
 import type { Losses } from './losses.js';
@@ -52,8 +53,13 @@ export class HistoryGuarantees {
    */
   private checkCounts(): void {
     const { accepted, counts } = this.model;
-    for (const { id, channel, position, success, awaited, requestedAt, doneAt } of accepted) {
-      const required = awaited.filter((node) => !this.views.splits.wasDeclaredDead([node], requestedAt, doneAt));
+    const { views } = this;
+    for (const { id, channel, position, node: publisher, success, awaited, requestedAt, doneAt } of accepted) {
+      // In a partition, a replica can deliver the message and crash without the knowledge of the leader that counts it.
+      const isOmitted = (node: SimNode): boolean =>
+        views.splits.wasDeclaredDead([node], requestedAt, doneAt) ||
+        (views.wereSeparated(publisher, node, doneAt, doneAt) && views.wasPartitioned(channel, requestedAt, doneAt));
+      const required = awaited.filter((node) => !isOmitted(node));
       if (success < required.length) {
         const text = `h#${id} reported ${success} deliveries, but ${required.length} clients had received it`;
         this.oracle.reportViolation('complete counts are exact', text, channel);

@@ -115,6 +115,11 @@ const afterwards =
     mistake(scene, channel, () => undefined);
   };
 
+function removesSubscriber(scene) {
+  scene.sim.cluster.crash(scene.site(1), false);
+  scene.until('the node is removed', () => scene.node(0).mesh.cluster.members().length === 3).run(1);
+}
+
 const COMPLETE = 'recovered clients have every message';
 const LISTED = 'a confirmed subscriber is listed';
 const HOOKS = 'presence hooks converge';
@@ -124,6 +129,11 @@ const CASES: Readonly<Record<string, readonly (readonly [string, Situation, ...S
   order: [['a partition', [wrongOrder, heals], [wrongOrder, heals, false], [afterwards(wrongOrder), heals]]],
   'complete counts are exact': [
     ['a subscriber’s node that was declared dead', [uncountedOn(VICTIM), heals], [uncountedOn(1), heals]],
+    [
+      'a subscriber’s node that crashed after a partition',
+      [uncountedOn(1), (scene) => removesSubscriber(scene.split())],
+      [uncountedOn(1), removesSubscriber],
+    ],
   ],
   deduplication: [
     ['an original beyond the size', [duplicateAfter(10), nothing], [duplicateAfter(9), nothing]],

@@ -33,6 +33,7 @@ const SEEDS = [
   ['each end of a relayed session may cause a failed proposal and a term', 978939297],
   ['a new disk that was cut off is not ready when it finds the cluster', 154066126],
   ['a node that joined during a partition may crash before it has synced with the other side', 154065618],
+  ['a count may omit a replica that delivered the message during a partition and crashed', 416548338],
 ];
 
 for (const [name, seed] of SEEDS)
