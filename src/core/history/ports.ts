@@ -100,6 +100,8 @@ export interface LogConsumer {
   owns(name: string): boolean;
   /** Returns the retention of the log until its first entry, or null if the log is not enabled or not owned. */
   ruleFor(name: string, policies: Pick<HistoryPolicies, 'match'>): HistoryRule | null;
+  /** Returns the TTL of a log that ends with this entry, or that is empty. */
+  ttlAfter(data: Uint8Array | undefined): number;
 
   /** Called on the leader once all replicas have the log that it inherited. */
   leadershipBegan(name: string): void;

@@ -6,8 +6,10 @@ import type { LogConsumer } from '../history/ports.js';
 import type { HistoryRule } from '../mesh-options.js';
 import type { Message, SubscribeOutcome } from '../message/message.js';
 import type { Subscriber } from '../ports.js';
+import { readEntry } from './entry-codec.js';
 import type { LocalViews } from './local-views.js';
 import type { PresenceNotifier } from './notifier.js';
+import { ttlFor } from './presence-log.js';
 import type { PresenceReconciler } from './reconciler.js';
 
 /** The policy of a presence log until its leader sets the retention (presence-log.ts). */
@@ -27,6 +29,10 @@ export class PresenceConsumer implements LogConsumer {
   ruleFor(name: string, policies: Pick<HistoryPolicies, 'match'>): HistoryRule | null {
     const channel = channelOfPresenceLog(name);
     return channel !== null && policies.match(channel)?.presence ? INITIAL_POLICY : null;
+  }
+
+  ttlAfter(data: Uint8Array | undefined): number {
+    return ttlFor((data && readEntry(data)?.clients) ?? 0);
   }
 
   leadershipBegan(name: string): void {

@@ -32,6 +32,9 @@ const OLD_EPOCHS = MAX_EPOCHS / 2;
 /** The maximum number of entries retained for hooks that are lagging. Older notifications are dropped. */
 const MAX_UNNOTIFIED = 10_000;
 
+/** Returns the TTL of a log with this many members. The log is the only record of them, so it is kept while it has any. */
+export const ttlFor = (clients: number): number => (clients > 0 ? FOREVER : EMPTY_TTL_MS);
+
 export class PresenceLog {
   memberSet = new MemberSet();
   /** The first offset needed to rebuild the member list. It advances only to committed snapshots. */
@@ -120,7 +123,7 @@ export class PresenceLog {
     const notifyFrom = channelLog.notifyOffset === 0 ? next : Math.max(channelLog.notifyOffset, next - MAX_UNNOTIFIED);
     // The notifier also reads the entry before `notifyFrom`.
     const size = Math.max(MIN_ENTRIES, next + 1 - Math.min(this.floor, Math.max(1, notifyFrom - 1)));
-    return this.logs.write(this.led, data, { size, ttlMs: this.memberSet.clients > 0 ? FOREVER : EMPTY_TTL_MS });
+    return this.logs.write(this.led, data, { size, ttlMs: ttlFor(this.memberSet.clients) });
   }
 
   /** Writes a snapshot of all members. */

@@ -380,8 +380,11 @@ export class Leadership {
     channelLog.leaderState = null;
     this.leading--;
     this.group.leader.refuse(leaderState);
-    if (channelLog.lastOffset > leaderState.committed)
-      this.logs.resetLog(channelLog, channelLog.epochHistory, leaderState.committed, leaderState.committed + 1);
+    if (channelLog.lastOffset <= leaderState.committed) return;
+    this.logs.resetLog(channelLog, channelLog.epochHistory, leaderState.committed, leaderState.committed + 1);
+    // Each entry of an internal log sets its TTL. That of a discarded entry could let a log with members be evicted.
+    if (channelLog.isInternal)
+      channelLog.ttlMs = this.group.host.logConsumer.ttlAfter(channelLog.log.from(channelLog.lastOffset)[0]?.data);
   }
 
   // ── replica reports ──
