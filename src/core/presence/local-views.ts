@@ -7,6 +7,7 @@
 import { channelOfPresenceLog } from '../channels/presence-log-name.js';
 import type { Message, PresenceOutcome, SubscribeOutcome } from '../message/message.js';
 import type { Clock, Subscriber } from '../ports.js';
+import { setBounded } from '../util/bounded-map.js';
 import { type PresenceChangeEntry, type PresenceMember, presenceEvent, writeChange } from './entry-codec.js';
 
 export interface ViewSource {
@@ -18,6 +19,8 @@ interface View {
   /** The number of subscriptions per subscriber, which is briefly 2 when a recovery ends. */
   readonly subscribers: Map<Subscriber, number>;
   readonly members: Map<string, PresenceMember>;
+  /** The members that are not in `members`, but that a subscriber may know from a list that it requested itself. */
+  readonly listedOnly: Map<string, PresenceMember>;
   /** The subscribers that experienced a gap and have not been sent the difference. */
   readonly stale: Set<Subscriber>;
   /**
@@ -40,6 +43,8 @@ export class LocalViews {
   constructor(
     private readonly clock: Pick<Clock, 'after'>,
     private readonly source: ViewSource,
+    /** Larger channels have no join and leave events. */
+    private readonly maxMembers: number,
   ) {}
 
   joined(name: string, subscriber: Subscriber): void {
@@ -47,6 +52,7 @@ export class LocalViews {
     const view: View = known ?? {
       subscribers: new Map(),
       members: new Map(),
+      listedOnly: new Map(),
       stale: new Set(),
       changed: null,
       isLive: false,
@@ -70,6 +76,14 @@ export class LocalViews {
     view.isLive = true;
   }
 
+  /** Called with each list that this node returns. It can be newer than the view, or arrive before the view's own list. */
+  listed(name: string, list: PresenceOutcome): void {
+    const view = this.views.get(name);
+    if (view === undefined || !list.ok || list.clients > this.maxMembers) return;
+    for (const member of list.members)
+      if (!view.members.has(member.client)) setBounded(view.listedOnly, member.client, member, this.maxMembers);
+  }
+
   left(name: string, subscriber: Subscriber): void {
     const view = this.views.get(name);
     const count = view?.subscribers.get(subscriber);
@@ -89,6 +103,7 @@ export class LocalViews {
     if (view === undefined || event === null) return;
     const { client, user, info } = event;
     view.changed?.add(client);
+    view.listedOnly.delete(client);
     if (event.event === 'leave') view.members.delete(client);
     else view.members.set(client, { client, user, info });
     if (view.listLimit === null || event.clients > view.listLimit) return;
@@ -144,8 +159,9 @@ export class LocalViews {
       for (const subscriber of recipients) if (view.subscribers.has(subscriber)) subscriber.onMessage(message);
     };
     const listed = new Set(list.members.map(({ client }) => client));
-    for (const member of [...members.values()])
-      if (!listed.has(member.client) && !changed.has(member.client)) emit('leave', member);
+    const earlier = [...members.values(), ...view.listedOnly.values()];
+    view.listedOnly.clear();
+    for (const member of earlier) if (!listed.has(member.client) && !changed.has(member.client)) emit('leave', member);
     for (const member of list.members) {
       const known = members.get(member.client);
       if (changed.has(member.client) || (known?.user === member.user && known.info === member.info)) continue;

@@ -30,7 +30,7 @@ import { Confirmations } from './confirmations.js';
 import { type CorrectionRequest, type CorrectionResponse, Corrections } from './corrections.js';
 import { type PresenceChangeEntry, type PresenceMember, readEntry } from './entry-codec.js';
 import { LocalPresence } from './local-presence.js';
-import { LocalViews } from './local-views.js';
+import { LocalViews, type ViewSource } from './local-views.js';
 import { PresenceConsumer } from './log-consumer.js';
 import { PresenceNotifier } from './notifier.js';
 import { Occupancy } from './occupancy.js';
@@ -131,10 +131,11 @@ export class Presence {
       isLeader: (channel) => this.leaderOf(channel) === peers.selfId,
       send: (request, done) => this.requestCorrection(request, done),
     });
-    this.views = new LocalViews(clock, {
-      list: (channel, done) => this.list(channel, tuning.presenceChangesUpTo, done),
+    const source: ViewSource = {
+      list: (channel, done) => this.sharedList(channel, tuning.presenceChangesUpTo, done),
       isSubscribed: subscriptions.isSubscribed,
-    });
+    };
+    this.views = new LocalViews(clock, source, tuning.presenceChangesUpTo);
     this.recordedRequest = new PeerRequest(rpc, ofFeature(PRESENCE_SYNC, 'recorded'), ({ channel, clients }, respond) =>
       this.whenLeading(channel, () => this.reconciler.recorded(channel, clients, respond)),
     );
@@ -267,6 +268,14 @@ export class Presence {
   }
 
   list(channel: string, limit = Number.POSITIVE_INFINITY, done: (outcome: PresenceOutcome) => void): void {
+    this.sharedList(channel, limit, (outcome) => {
+      // The caller may subscribe to the changes at once, which creates the view.
+      done(outcome);
+      this.views.listed(presenceLogOf(channel), outcome);
+    });
+  }
+
+  private sharedList(channel: string, limit: number, done: (outcome: PresenceOutcome) => void): void {
     const max = Math.min(limit, this.tuning.presenceListed);
     // The counts cost too little to wait for other reads.
     if (max === 0) return this.readList(channel, 0, done);

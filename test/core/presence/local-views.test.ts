@@ -63,3 +63,29 @@ t.test('LocalViews: repairs a list once the channel is small enough again', asyn
   stage.run(8000);
   t.strictSame([...listed], ['bob']);
 });
+
+t.test(
+  'LocalViews: after a gap, reports the leave of a member that was only in the subscriber’s own list',
+  async (t) => {
+    const stage = new HistoryStage({ nodes: 2, tuning: { replicas: 1 } }).ready().run(100);
+    const leader = stage.node(0).mesh.history.explain('presence p').keepers[0] === 'n1' ? 0 : 1;
+    const events = [];
+    const onMessage = (message) => {
+      const change = presenceEvent(message);
+      if (change !== null) events.push(`${change.event} ${change.user}`);
+      return true;
+    };
+    stage.join(leader, stage.client(leader, { presence: { user: 'ann', info: '' } }), 'p');
+    // The node's own first request for the list times out, and the gap precedes its retry.
+    const { source } = stage.node(1 - leader).mesh.components.presence.views;
+    const failing = t.capture(source, 'list', (_, done) => done({ ok: false, reason: 'unavailable' }));
+    stage.join(1 - leader, stage.client(1 - leader, { onMessage }), 'presence p');
+    failing.restore();
+    const list = stage.call(1 - leader, (mesh, done) => mesh.presence.list('p', {}, done));
+    t.match(list.members, [{ user: 'ann' }]);
+    t.strictSame(events, []);
+    stage.sim.cluster.crash(stage.site(leader), false);
+    stage.run(5000);
+    t.strictSame(events, ['leave ann']);
+  },
+);
