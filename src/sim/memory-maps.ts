@@ -63,7 +63,7 @@ export function hostOf(sim: Simulation): MapHost {
       const wasLost = losses.was('lost', channel, moment) || losses.was('evicted', channel);
       // The leader receives the other side's log after the nodes have reconnected, and accepts writes until then.
       const since = losses.was('merged', channel, moment) ? losses.last('merged', channel, moment) : moment;
-      return wasLost || views.wasPartitioned(channel, since, NEVER);
+      return wasLost || views.wasPartitioned(channel, Math.min(since, losses.divergedAt(channel)), NEVER);
     },
     mayBeIncomplete: (channel) => losses.was('evicted', channel),
     isInCluster: () => true,

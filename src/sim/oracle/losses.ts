@@ -1,5 +1,5 @@
 /** Records the events after which docs/guarantees.md and docs/history.md allow a log to lack its earlier messages. */
-import { containsPosition, positionAt } from '../../core/history/log/position.js';
+import { containsPosition, isPrefix, type LogRange, positionAt } from '../../core/history/log/position.js';
 import { areRelated } from '../../core/history/memory/branch-choice.js';
 import type { Cluster } from '../world/cluster.js';
 import { override } from '../world/override.js';
@@ -69,6 +69,16 @@ export class Losses {
   /** Returns the moment at which a leader began the epoch, which can be long before a client sees it. */
   startOf(epoch: string): Moment {
     return this.epochStarts.get(epoch) ?? NEVER;
+  }
+
+  /** Returns the moment since which the running nodes have had two branches of the log, or NEVER if they have one. */
+  divergedAt(channel: string): Moment {
+    const copies = this.cluster.nodes.flatMap(({ mesh }) => mesh.peekLog(channel) ?? []);
+    const beginning = ({ epochHistory }: LogRange): Moment => this.startOf(epochHistory.at(-1)!.epoch);
+    const moments = copies.flatMap((a) =>
+      copies.filter((b) => !isPrefix(a, b) && !isPrefix(b, a)).map((b) => Math.max(beginning(a), beginning(b))),
+    );
+    return Math.min(NEVER, ...moments);
   }
 
   /** Records the logs that a process may have held when it exited, and of which the remaining nodes have no copy. */

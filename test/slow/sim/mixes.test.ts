@@ -34,6 +34,9 @@ const SEEDS = [
   ['a new disk that was cut off is not ready when it finds the cluster', 154066126],
   ['a node that joined during a partition may crash before it has synced with the other side', 154065618],
   ['a count may omit a replica that delivered the message during a partition and crashed', 416548338],
+  ['a map may return to the other branch of a partition before the two are merged', 416549400],
+  ['a presence log is not evicted after the leave of its last member was discarded', 416549733],
+  ['a member list is repaired after a gap that precedes the node’s own first list', 416550553],
 ];
 
 for (const [name, seed] of SEEDS)

@@ -1,6 +1,7 @@
 /** Continues test/sim/oracle/exceptions.test.ts with the tests that take too long for `npm test`. */
 import t from 'tap';
 import { presenceLogOf } from '../../../../src/core/channels/presence-log-name.js';
+import { hostOf } from '../../../../src/sim/memory-maps.js';
 import { haveSynced } from '../../../../src/sim/oracle/splits.js';
 import { runSeed } from '../../../../src/sim/run-seeds.js';
 import { at, RECOVERABLE, rejectedPosition, Scene } from '../../../sim/oracle/exceptions-helpers.js';
@@ -256,6 +257,24 @@ t.test('Simulator: a crash ends a branch only if no other node has its last mess
     });
     t.strictSame(hasEnded, [false, isPartitioned]);
   }
+});
+
+t.test('Simulator: a map may still have two branches after a partition only until they are merged', async (t) => {
+  const history = { ...HISTORY, channels: 1 };
+  const stage = new HistoryStage({ nodes: 2, history, tuning: { profile: 'local', replicas: 1 } }).ready();
+  const { sim } = stage.partition([0], [1]).run(20_000).publishTexts(0, 'h0', 'one').publishTexts(1, 'h0', 'two');
+  const mayHaveForked = () => hostOf(sim).mayHaveForked('h0', sim.oracle.moment());
+  // The nodes sync, but the leader does not receive the other side's log.
+  const groups = sim.cluster.nodes.map(({ mesh }) => mesh.components.history.memory);
+  for (const { leadership } of groups) leadership.onReplicaState = () => {};
+  stage.heal().run(20_000);
+  const now = sim.oracle.moment();
+  t.notOk(sim.views.wasPartitioned('h0', now, now), 'the partition has healed');
+  t.ok(mayHaveForked());
+  for (const { leadership } of groups) delete leadership.onReplicaState;
+  sim.cluster.reset(stage.site(0), stage.site(1));
+  stage.run(5000);
+  t.notOk(mayHaveForked());
 });
 
 t.test('Simulator: a lost session excuses a repeated presence event only until the replica is synced', async (t) => {
