@@ -165,6 +165,7 @@ export class MeshComponents implements HistoryHost {
       mesh.gaps.raise(channel, peer, why),
     );
     this.dispatcher = new FrameDispatcher(this, {
+      log,
       now: () => clock.now(),
       leave: () => this.lifecycle.leaving,
       gap: (channel, peer, why) => mesh.gaps.raise(channel, peer, why),

@@ -11,6 +11,7 @@ import type { RelayedLinks } from '../peers/relay.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { SessionManager } from '../peers/session-manager.js';
 import type { ViewAnnouncer } from '../peers/view-announcer.js';
+import type { Log } from '../ports.js';
 import type { Presence } from '../presence/presence.js';
 import type { Directory } from '../routing/directory.js';
 import type { Interests } from '../routing/interest.js';
@@ -40,6 +41,7 @@ export interface DispatchTargets {
 }
 
 export interface FrameDispatcherDeps {
+  readonly log: Pick<Log, 'warn'>;
   now(): number;
   /** Returns the graceful leave in progress, if any. */
   leave(): GracefulLeave | null;
@@ -224,6 +226,7 @@ export class FrameDispatcher {
 
   /** Resets the session, because an unexpected frame means that the two sides disagree about its state. */
   private resetOnUnexpected(peer: Peer, frame: Frame): void {
+    this.deps.log.warn('another node sent an unexpected frame; reconnecting', { peer: peer.nodeId, frame: frame.kind });
     this.to.sessions.close(peer, `unexpected ${frame.kind}`, 'reset');
   }
 }
