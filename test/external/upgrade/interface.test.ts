@@ -13,6 +13,9 @@ import { Cluster } from '../../processes/cluster.js';
 import { MAIN, NODE, RELEASED_MAIN } from '../../support/program.js';
 import { baselineMissing, buildBaseline, CHECKOUT, luaReferenceOf, RELEASES, type Release } from './baseline.js';
 
+// Each build that this process imports adds an exit listener.
+process.setMaxListeners(process.getMaxListeners() + RELEASES.length);
+
 interface Baseline {
   readonly release: Release;
   readonly main: string;
