@@ -110,8 +110,8 @@ export class Simulation {
       },
     );
     this.cluster = new Cluster(this.world(without), stream('cluster'), swarm.slowestClock, swarm.fastestClock);
-    this.views = new ViewHistory(this.cluster, this.oracle);
     this.losses = new Losses(this.cluster, this.oracle);
+    this.views = new ViewHistory(this.cluster, this.oracle, this.losses);
     this.deliveryChecker = new DeliveryChecker(this.oracle, this.views, swarm.lossless);
     this.workload = new Workload(load, this.time, this.oracle, stream, swarm.nodes);
     this.nemesis = new Nemesis(swarm, this.cluster, this.workload, this.time, stream('faults'));
@@ -206,7 +206,6 @@ export class Simulation {
       if (this.swarm.checksRules ?? this.cluster.world.without === undefined) rules.started(node);
       this.byEndpoint.set(node.endpoint, node);
       this.losses.observe(node);
-      node.mesh.onEviction('drop', (channel) => this.views.losingCopy(node, channel));
       reportInvalidFrames(node, (invariant, text) => this.oracle.reportViolation(invariant, text));
       this.history?.watchBuffers(node);
       this.limitChecker.begin(node);

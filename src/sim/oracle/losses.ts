@@ -1,6 +1,7 @@
 /** Records the events after which docs/guarantees.md and docs/history.md allow a log to lack its earlier messages. */
 import { containsPosition, isPrefix, type LogRange, positionAt } from '../../core/history/log/position.js';
 import { areRelated } from '../../core/history/memory/branch-choice.js';
+import type { Position } from '../../core/message/message.js';
 import type { Cluster } from '../world/cluster.js';
 import { override } from '../world/override.js';
 import type { SimNode } from '../world/sim-node.js';
@@ -25,18 +26,37 @@ function isEmptyBranch(other: SimNode, node: SimNode, channel: string): boolean 
   return !areRelated(branch, log);
 }
 
-/** Returns true if other nodes have copies of the log, but none has the last entry that `node` knows to be committed. */
-function isLastOfBranch(node: SimNode, others: readonly SimNode[], channel: string): boolean {
-  const log = node.mesh.peekLog(channel);
-  if (log === undefined) return false;
-  const last = positionAt(log.epochHistory, log.leaderState?.committed ?? log.lastOffset);
-  const copies = others.flatMap((other) => (other === node ? [] : (other.mesh.peekLog(channel) ?? [])));
-  return last.offset > 0 && copies.length > 0 && !copies.some((copy) => containsPosition(copy, last));
+/** The copy of a log that a process had when it exited or evicted it, and the copies that other nodes had at that moment. */
+interface LostCopy {
+  readonly channel: string;
+  readonly lost: LogRange;
+  readonly remaining: readonly LogRange[];
+}
+
+/** Returns true if other nodes had copies of the log, but only the lost one had the property. */
+const wasUnique = ({ lost, remaining }: LostCopy, has: (log: LogRange) => boolean): boolean =>
+  has(lost) && remaining.length > 0 && !remaining.some(has);
+
+/** Returns true if no remaining copy has the last entry that `node` knows to be committed. */
+function endsBranch(node: SimNode, copy: LostCopy): boolean {
+  const { epochHistory, leaderState, lastOffset } = node.mesh.peekLog(copy.channel)!;
+  const last = positionAt(epochHistory, leaderState?.committed ?? lastOffset);
+  return last.offset > 0 && wasUnique(copy, (log) => containsPosition(log, last));
+}
+
+function copiesOf(channel: string, nodes: readonly SimNode[]): LogRange[] {
+  return nodes.flatMap(({ mesh }) => {
+    const log = mesh.peekLog(channel);
+    return log === undefined ? [] : [{ epochHistory: [...log.epochHistory], lastOffset: log.lastOffset }];
+  });
 }
 
 export class Losses {
   private readonly events: { readonly kind: LossKind; readonly channel: string; readonly at: Moment }[] = [];
   private readonly epochStarts = new Map<string, Moment>();
+  /** The epochs with which a leader replaced two diverged logs. */
+  private readonly mergeEpochs = new Set<string>();
+  private readonly lostCopies: LostCopy[] = [];
 
   constructor(
     private readonly cluster: Cluster,
@@ -44,12 +64,16 @@ export class Losses {
   ) {}
 
   /** Records the evictions, merges, epochs and discarded copies of a node that has just started. */
-  observe({ mesh }: SimNode): void {
+  observe(node: SimNode): void {
+    const { mesh } = node;
+    mesh.onEviction('drop', (channel) => this.recordLostCopy(node, channel));
     mesh.onEviction('empty', (channel) => this.record('evicted', channel));
     override(mesh.components.history?.memory.leadership, 'openEpoch', (open) => (channel, reset, lastOffset) => {
       if (reset === 'diverged') this.record('merged', channel.name);
       open(channel, reset, lastOffset);
-      this.recordEpoch(channel.epochHistory.at(-1)!.epoch);
+      const { epoch } = channel.epochHistory.at(-1)!;
+      this.recordEpoch(epoch);
+      if (reset === 'diverged') this.mergeEpochs.add(epoch);
     });
     override(mesh.components.history?.memory.replica, 'onDropReplica', (drop) => (peer, frame) => {
       drop(peer, frame);
@@ -73,7 +97,7 @@ export class Losses {
 
   /** Returns the moment since which the running nodes have had two branches of the log, or NEVER if they have one. */
   divergedAt(channel: string): Moment {
-    const copies = this.cluster.nodes.flatMap(({ mesh }) => mesh.peekLog(channel) ?? []);
+    const copies = copiesOf(channel, this.cluster.nodes);
     const beginning = ({ epochHistory }: LogRange): Moment => this.startOf(epochHistory.at(-1)!.epoch);
     const moments = copies.flatMap((a) =>
       copies.filter((b) => !isPrefix(a, b) && !isPrefix(b, a)).map((b) => Math.max(beginning(a), beginning(b))),
@@ -84,12 +108,35 @@ export class Losses {
   /** Records the logs that a process may have held when it exited, and of which the remaining nodes have no copy. */
   ended(node: SimNode, channels: readonly string[]): void {
     for (const channel of channels) {
-      if (isLastOfBranch(node, this.cluster.nodes, channel)) this.record('merged', channel);
+      const copy = this.recordLostCopy(node, channel);
+      if (copy !== null && endsBranch(node, copy)) this.record('merged', channel);
       if (this.cluster.nodes.some((other) => hasCopy(other, channel) && !isEmptyBranch(other, node, channel))) continue;
       // A node that has left gracefully has already discarded its copies.
       const mayHaveHeld = node.mesh.phase === 'left' || node.mesh.replicasOf(channel).includes(node.nodeId);
       if (mayHaveHeld || hasCopy(node, channel)) this.record('lost', channel);
     }
+  }
+
+  /** Records that the node is about to lose its copy of a log, because it exits or evicts the log. */
+  private recordLostCopy(node: SimNode, channel: string): LostCopy | null {
+    const [lost] = copiesOf(channel, [node]);
+    if (lost === undefined) return null;
+    const others = this.cluster.nodes.filter((other) => other !== node);
+    const copy = { channel, lost, remaining: copiesOf(channel, others) };
+    this.lostCopies.push(copy);
+    return copy;
+  }
+
+  /**
+   * Returns true if the last copy of a message was lost while another log of the channel still existed. The result of a merge
+   * after `publishedAt` counts as a copy, because it has either the message or the reset that reports its loss.
+   */
+  lostLastCopy(channel: string, position: Position, publishedAt: Moment): boolean {
+    const accountsForMessage = (log: LogRange): boolean => {
+      const { epoch } = log.epochHistory[0];
+      return containsPosition(log, position) || (this.mergeEpochs.has(epoch) && this.startOf(epoch) > publishedAt);
+    };
+    return this.lostCopies.some((copy) => copy.channel === channel && wasUnique(copy, accountsForMessage));
   }
 
   /** A leader's request to discard a former replica's copy can arrive after the leader and all its replicas have exited. */

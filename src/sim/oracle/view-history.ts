@@ -3,11 +3,11 @@
  * use this to decide whether the delivery guarantee applied (docs/internals/routing.md).
  */
 import type { Frame } from '../../core/frames/index.js';
-import { containsPosition, type LogRange } from '../../core/history/log/position.js';
 import type { Position } from '../../core/message/message.js';
 import type { Cluster } from '../world/cluster.js';
 import type { SimNode } from '../world/sim-node.js';
 import { type DeliveryModel, type Moment, NEVER } from './delivery-model.js';
+import type { Losses } from './losses.js';
 import { type Absence, Splits } from './splits.js';
 
 /** The view history of one node. */
@@ -26,26 +26,19 @@ interface NodeViews {
   readonly apart: Set<SimNode>;
 }
 
-/** The copy of a log that a process had when it exited or evicted it, and the copies that other nodes had at that moment. */
-interface LostCopy {
-  readonly channel: string;
-  readonly lost: LogRange;
-  readonly remaining: readonly LogRange[];
-}
-
 export class ViewHistory {
   readonly splits: Splits;
   private readonly viewsByNode = new Map<SimNode, NodeViews>();
   private readonly ended = new Map<SimNode, Moment>();
   /** For each process that has exited, the logs of which no other node in the same cluster had a copy. */
   private readonly lostWith = new Map<SimNode, readonly string[]>();
-  private readonly lostCopies: LostCopy[] = [];
   /** A removal counts from the start of its turn, because the results that it causes precede its observation. */
   private turnBeganAt: Moment = 0;
 
   constructor(
     private readonly cluster: Cluster,
     private readonly oracle: DeliveryModel,
+    private readonly losses: Losses,
   ) {
     this.splits = new Splits(oracle, (node) => this.ended.get(node) ?? NEVER);
   }
@@ -152,14 +145,6 @@ export class ViewHistory {
       (node.mesh.phase === 'left' || node.mesh.peekLog(channel) !== undefined) &&
       !side.some(({ mesh }) => mesh.peekLog(channel));
     this.lostWith.set(node, this.splits.logs.filter(isLost));
-    for (const channel of this.splits.logs) this.losingCopy(node, channel);
-  }
-
-  /** Records that the node is about to lose its copy of a log, because it exits or evicts the log. */
-  losingCopy(node: SimNode, channel: string): void {
-    const [lost] = copiesOf(channel, [node]);
-    const others = this.cluster.nodes.filter((other) => other !== node);
-    if (lost !== undefined) this.lostCopies.push({ channel, lost, remaining: copiesOf(channel, others) });
   }
 
   /** Returns true if the log was split during the interval, or if two separate clusters each had their own. */
@@ -179,15 +164,9 @@ export class ViewHistory {
    * and the loss of the message's last copy while the other side's log, which lacks the message, still existed.
    */
   wasLostWithSide({ channel, position }: { channel: string; position: Position }, from: Moment, to: Moment): boolean {
-    const hasMessage = (log: LogRange): boolean => containsPosition(log, position);
-    const wasLastCopy = (copy: LostCopy): boolean =>
-      copy.channel === channel &&
-      hasMessage(copy.lost) &&
-      copy.remaining.length > 0 &&
-      !copy.remaining.some(hasMessage);
     return (
       this.neverHealed(channel, from, to) ||
-      (this.wasPartitioned(channel, from, to) && this.lostCopies.some(wasLastCopy))
+      (this.wasPartitioned(channel, from, to) && this.losses.lostLastCopy(channel, position, from))
     );
   }
 
@@ -243,11 +222,4 @@ export class ViewHistory {
     }
     return viewsOf;
   }
-}
-
-function copiesOf(channel: string, nodes: readonly SimNode[]): LogRange[] {
-  return nodes.flatMap(({ mesh }) => {
-    const log = mesh.peekLog(channel);
-    return log === undefined ? [] : [{ epochHistory: [...log.epochHistory], lastOffset: log.lastOffset }];
-  });
 }

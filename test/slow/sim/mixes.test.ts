@@ -37,6 +37,7 @@ const SEEDS = [
   ['a map may return to the other branch of a partition before the two are merged', 416549400],
   ['a presence log is not evicted after the leave of its last member was discarded', 416549733],
   ['a member list is repaired after a gap that precedes the node’s own first list', 416550553],
+  ['two sides of a partition may merge, and lose the result before a third side returns', 502568559],
 ];
 
 for (const [name, seed] of SEEDS)

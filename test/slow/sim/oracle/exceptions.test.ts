@@ -147,6 +147,23 @@ t.test('Simulator: a message may be lost silently only if its last copy exits be
   }
 });
 
+t.test('Simulator: a merge of two sides excuses a silent loss only if a third side outlives its result', async (t) => {
+  const history = { ...HISTORY, channels: 1 };
+  const stage = new HistoryStage({ nodes: 3, history, tuning: { profile: 'local' } }).ready();
+  const { cluster, oracle, losses } = stage.publishTexts(0, 'h0', 'on all sides').sim;
+  stage.partition([0], [1, 2]).partition([1], [2]).run(20_000);
+  const from = oracle.moment();
+  const publish = (mesh, done) => mesh.publish({ channel: 'h0', data: bytes('one'), binary: false }, {}, done);
+  const positions = [0, 1].map((index) => stage.call(index, publish).position);
+  stage.release(0, 1).release(1, 0).run(20_000);
+  const lost = [0, 1].map((index) => {
+    cluster.crash(stage.site(index), false);
+    return positions.map((position) => losses.lostLastCopy('h0', position, from));
+  });
+  t.strictSame(lost.flat(), [false, false, true, true]);
+  t.notOk(losses.lostLastCopy('h0', positions[0], oracle.moment()), 'an earlier merge is no exception');
+});
+
 t.test('Simulator: a node that joined during a partition is cut off only until it has synced', async (t) => {
   for (const hasSynced of [false, true]) {
     const history = { ...HISTORY, channels: 1 };
