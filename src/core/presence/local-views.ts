@@ -43,7 +43,7 @@ export class LocalViews {
   constructor(
     private readonly clock: Pick<Clock, 'after'>,
     private readonly source: ViewSource,
-    /** Larger channels have no join and leave events. */
+    /** The size of the largest channel that has join and leave events. */
     private readonly maxMembers: number,
   ) {}
 
@@ -76,7 +76,7 @@ export class LocalViews {
     view.isLive = true;
   }
 
-  /** Called with each list that this node returns. It can be newer than the view, or arrive before the view's own list. */
+  /** Called with the result of each presence query on this node, which can name members that the view does not have yet. */
   listed(name: string, list: PresenceOutcome): void {
     const view = this.views.get(name);
     if (view === undefined || !list.ok || list.clients > this.maxMembers) return;

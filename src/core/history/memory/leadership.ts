@@ -382,7 +382,7 @@ export class Leadership {
     this.group.leader.refuse(leaderState);
     if (channelLog.lastOffset <= leaderState.committed) return;
     this.logs.resetLog(channelLog, channelLog.epochHistory, leaderState.committed, leaderState.committed + 1);
-    // Each entry of an internal log sets its TTL. That of a discarded entry could let a log with members be evicted.
+    // Each entry sets the TTL of an internal log. A discarded leave must not make a log with members evictable.
     if (channelLog.isInternal)
       channelLog.ttlMs = this.group.host.logConsumer.ttlAfter(channelLog.log.from(channelLog.lastOffset)[0]?.data);
   }

@@ -57,8 +57,8 @@ export class Readiness {
   }
 
   /**
-   * Called when the coordinator cannot form a roster. A new node ignores that while there may be nodes that it has not
-   * contacted. It would otherwise be ready from the moment it finds them until their coordinator reports the cluster.
+   * Called when the coordinator cannot form a roster. A new node ignores the report until it has contacted all seeds and
+   * members. Otherwise, a node that was cut off would be ready between finding the cluster and receiving its first update.
    */
   obstacleReported(): void {
     const mayBeCutOff = this.gate.hasSilentSeeds() || this.peers.inView.some(({ features }) => features === null);
