@@ -189,7 +189,7 @@ export class Presence {
 
   private checkRecorded(channel: string, clients: string[], done: (recorded: readonly string[]) => void): void {
     const leaderId = this.leaderOf(channel);
-    if (leaderId === undefined) return done(clients);
+    if (leaderId === undefined) return done([]);
     if (this.deps.peers.find(leaderId)?.features?.has(PRESENCE_SYNC) !== false)
       return this.recordedRequest.send(leaderId, { channel, clients }, (recorded) => done(recorded ?? []));
     // A leader without PRESENCE_SYNC is sent a read instead. It responds only after replicating the changes that
@@ -250,9 +250,12 @@ export class Presence {
     this.views.left(name, subscriber);
   }
 
-  /** Returns false while the leader may not have recorded the subscriber, so that a presence query could miss it. */
+  /**
+   * Returns false while the leader may not have recorded the subscriber, so that a presence query could miss it. There is no
+   * leader while all nodes are leaving or joining, and every query fails until there is one.
+   */
   isListed(channel: string, { id }: Subscriber): boolean {
-    return !this.confirmations.isPending(channel, id);
+    return !this.confirmations.isPending(channel, id) || this.leaderOf(channel) === undefined;
   }
 
   /**

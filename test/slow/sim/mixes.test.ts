@@ -38,6 +38,7 @@ const SEEDS = [
   ['a presence log is not evicted after the leave of its last member was discarded', 416549733],
   ['a member list is repaired after a gap that precedes the node’s own first list', 416550553],
   ['two sides of a partition may merge, and lose the result before a third side returns', 502568559],
+  ['a subscribe that began without a presence leader waits for the next one', 287227958],
 ];
 
 for (const [name, seed] of SEEDS)
