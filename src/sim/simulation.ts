@@ -42,6 +42,8 @@ const CONVERGENCE_MS = 60_000;
 const WAN_CONVERGENCE_MS = 240_000;
 /** The time allowed for the final publishes to complete. */
 const FINAL_PUBLISH_MS = 2500;
+/** A publish with history waits for the leader, the replicas, the lookup of subscribers and their delivery counts. */
+const PUBLISH_ROUND_TRIPS = 4;
 
 export interface SimResult {
   readonly violations: readonly Violation[];
@@ -358,7 +360,8 @@ export class Simulation {
       !this.awaitConvergence(() => historyChecker.convergenceBlocker())
     )
       return;
-    if (this.isFastNetwork() && history.model.failed > failed)
+    const { publishTimeoutMs } = { ...DEFAULTS, ...this.swarm.tuning };
+    if (this.isFastNetwork(publishTimeoutMs / PUBLISH_ROUND_TRIPS) && history.model.failed > failed)
       oracle.reportViolation(
         'publishes succeed after convergence',
         `${history.model.failed - failed} publishes were not accepted`,
@@ -402,12 +405,12 @@ export class Simulation {
     });
   }
 
-  /** Returns true if latency alone cannot make a lookup or a probe time out. */
-  private isFastNetwork(): boolean {
+  /** Returns true if latency alone cannot make a lookup or a probe time out, or a round trip exceed `limitMs`. */
+  private isFastNetwork(limitMs = Number.POSITIVE_INFINITY): boolean {
     const { latency, tuning } = this.swarm;
     const { lookupGiveUpMs, profile } = { ...DEFAULTS, ...tuning };
     const roundTripMs = 2 * latency.spread * (latency.minMs + 10 * latency.jitterMs);
-    return latency.slowShare === 0 && roundTripMs < Math.min(lookupGiveUpMs, PROFILES[profile].probeTimeoutMs);
+    return latency.slowShare === 0 && roundTripMs < Math.min(limitMs, lookupGiveUpMs, PROFILES[profile].probeTimeoutMs);
   }
 
   outcome(): SimResult {

@@ -5,6 +5,7 @@ import { drawMix } from '../../../src/sim/mix.js';
 import { runMixedSeed } from '../../../src/sim/run-mixes.js';
 import { Simulation } from '../../../src/sim/simulation.js';
 import { DurableStage } from '../../sim/stages/durable-stage.js';
+import { HISTORY, HistoryStage } from '../../sim/stages/history-stage.js';
 
 const SEEDS = [
   ['a joining node learns of a member that joined during its handshake', 698599554],
@@ -39,6 +40,7 @@ const SEEDS = [
   ['a member list is repaired after a gap that precedes the node’s own first list', 416550553],
   ['two sides of a partition may merge, and lose the result before a third side returns', 502568559],
   ['a subscribe that began without a presence leader waits for the next one', 287227958],
+  ['a publish may time out after convergence if its round trips take longer than its timeout', 156435781],
 ];
 
 for (const [name, seed] of SEEDS)
@@ -63,4 +65,12 @@ t.test('Mixes: a tab at offset 0 is still late once the channel has a message', 
   t.equal(device.convergenceBlocker(), null);
   stage.publish(site);
   t.match(device.convergenceBlocker(), /is at offset 0 of/);
+});
+
+t.test('Mixes: a publish that fails after convergence is still a violation on a fast network', async (t) => {
+  const stage = new HistoryStage({ nodes: 2, history: { ...HISTORY, channels: 1 } }).ready();
+  const { history } = stage.sim;
+  t.capture(history, 'publish', () => history.model.failed++);
+  stage.sim.checkHistories();
+  t.strictSame(stage.violations, ['publishes succeed after convergence: 2 publishes were not accepted']);
 });
