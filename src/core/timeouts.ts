@@ -80,7 +80,7 @@ export interface Timeouts {
   readonly briefExclusionMs: number;
 }
 
-/** Entries and delivery counts are kept at least this long, for the publishes that are still waiting for a result. */
+/** Entries are kept at least this long, for the publishes that are still waiting for a result. */
 export const recentMsOf = ({ publishTimeoutMs }: Pick<RequestTimings, 'publishTimeoutMs'>): number =>
   2 * publishTimeoutMs;
 

@@ -41,6 +41,7 @@ const SEEDS = [
   ['two sides of a partition may merge, and lose the result before a third side returns', 502568559],
   ['a subscribe that began without a presence leader waits for the next one', 287227958],
   ['a publish may time out after convergence if its round trips take longer than its timeout', 156435781],
+  ['a publish that a failover has delayed counts the subscribers that fetched its message', 610482783],
 ];
 
 for (const [name, seed] of SEEDS)

@@ -5,7 +5,6 @@
 import type { CoreContext } from '../../context.js';
 import type { Message } from '../../message/message.js';
 import type { Delivered } from '../../ports.js';
-import { recentMsOf } from '../../timeouts.js';
 import { formatPosition } from '../log/position.js';
 
 /** The maximum number of messages, on all channels together. */
@@ -18,9 +17,10 @@ export class BackfillCounts {
 
   constructor(private readonly context: CoreContext) {}
 
-  /** The time after which the leader has certainly stopped waiting for the count of a message. */
+  /** The time after which no publisher waits for the count of a message, even if a failover has delayed its commit. */
   get retentionMs(): number {
-    return recentMsOf(this.context.tuning);
+    const { failoverAppendMs, countsMs } = this.context.timeouts;
+    return failoverAppendMs + countsMs;
   }
 
   /** Returns how long the channel's counts may still be needed. */

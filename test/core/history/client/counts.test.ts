@@ -5,7 +5,7 @@ import { bytes, HistoryStage } from '../../../sim/stages/history-stage.js';
 
 const CHANNEL = 'h';
 
-for (const afterwards of ['stays', 'leaves', 'is replaced by another'] as const) {
+for (const afterwards of ['stays', 'leaves', 'is replaced by another', 'leaves during a long failover']) {
   t.test(`History: a backfilled message is counted if its subscriber ${afterwards}`, async (t) => {
     const stage = new HistoryStage({ nodes: 2, tuning: { profile: 'local', replicas: 1, lingerMs: 1 } }).ready();
     const leaderIndex = stage.owners(CHANNEL)[0];
@@ -30,6 +30,10 @@ for (const afterwards of ['stays', 'leaves', 'is replaced by another'] as const)
 
     if (afterwards !== 'stays') stage.sim.time.turn(node, () => node.mesh.subscriptions.unsubscribeAll(client));
     stage.run(100);
+    for (let second = 0; afterwards.endsWith('failover') && second < 7; second++) {
+      leader.mesh.components.history.extendPublishTimeouts();
+      stage.run(1000);
+    }
     if (afterwards === 'is replaced by another') stage.join(node.site.index, stage.client(node.site.index), CHANNEL);
     stage.sim.time.turn(leader, routeNow);
     stage.until('the publish completes', () => results.length > 0);
