@@ -405,7 +405,7 @@ export class Simulation {
     });
   }
 
-  /** Returns true if latency alone cannot make a lookup or a probe time out, or a round trip exceed `limitMs`. */
+  /** Returns true if every round trip is shorter than `limitMs`, and than the timeouts of lookups and probes. */
   private isFastNetwork(limitMs = Number.POSITIVE_INFINITY): boolean {
     const { latency, tuning } = this.swarm;
     const { lookupGiveUpMs, profile } = { ...DEFAULTS, ...tuning };

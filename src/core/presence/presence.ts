@@ -272,7 +272,7 @@ export class Presence {
 
   list(channel: string, limit = Number.POSITIVE_INFINITY, done: (outcome: PresenceOutcome) => void): void {
     this.sharedList(channel, limit, (outcome) => {
-      // The caller may subscribe to the changes at once, which creates the view.
+      // Call `done` first. If it subscribes to join and leave events, it creates the view that must record this list.
       done(outcome);
       this.views.listed(presenceLogOf(channel), outcome);
     });

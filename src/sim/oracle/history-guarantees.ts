@@ -55,7 +55,7 @@ export class HistoryGuarantees {
     const { accepted, counts } = this.model;
     const { views } = this;
     for (const { id, channel, position, node: publisher, success, awaited, requestedAt, doneAt } of accepted) {
-      // In a partition, a replica can deliver the message and crash without the knowledge of the leader that counts it.
+      // A replica on the other side of a partition can deliver the message and then crash, so the leader never gets its count.
       const isOmitted = (node: SimNode): boolean =>
         views.splits.wasDeclaredDead([node], requestedAt, doneAt) ||
         (views.wereSeparated(publisher, node, doneAt, doneAt) && views.wasPartitioned(channel, requestedAt, doneAt));

@@ -33,7 +33,7 @@ interface LostCopy {
   readonly remaining: readonly LogRange[];
 }
 
-/** Returns true if other nodes had copies of the log, but only the lost one had the property. */
+/** Returns true if `has` is true for the lost copy and false for every remaining one. At least one copy must remain. */
 const wasUnique = ({ lost, remaining }: LostCopy, has: (log: LogRange) => boolean): boolean =>
   has(lost) && remaining.length > 0 && !remaining.some(has);
 
@@ -54,7 +54,7 @@ function copiesOf(channel: string, nodes: readonly SimNode[]): LogRange[] {
 export class Losses {
   private readonly events: { readonly kind: LossKind; readonly channel: string; readonly at: Moment }[] = [];
   private readonly epochStarts = new Map<string, Moment>();
-  /** The epochs with which a leader replaced two diverged logs. */
+  /** The epochs that leaders started when they merged diverged logs. */
   private readonly mergeEpochs = new Set<string>();
   private readonly lostCopies: LostCopy[] = [];
 
@@ -95,7 +95,7 @@ export class Losses {
     return this.epochStarts.get(epoch) ?? NEVER;
   }
 
-  /** Returns the moment since which the running nodes have had two branches of the log, or NEVER if they have one. */
+  /** Returns the moment at which the copies on the running nodes diverged, or NEVER if they agree. */
   divergedAt(channel: string): Moment {
     const copies = copiesOf(channel, this.cluster.nodes);
     const beginning = ({ epochHistory }: LogRange): Moment => this.startOf(epochHistory.at(-1)!.epoch);

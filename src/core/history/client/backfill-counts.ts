@@ -17,7 +17,7 @@ export class BackfillCounts {
 
   constructor(private readonly context: CoreContext) {}
 
-  /** The time after which no publisher waits for the count of a message, even if a failover has delayed its commit. */
+  /** The longest time for which a publisher waits for the delivery counts, including a failover. */
   get retentionMs(): number {
     const { failoverAppendMs, countsMs } = this.context.timeouts;
     return failoverAppendMs + countsMs;

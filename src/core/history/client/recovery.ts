@@ -80,7 +80,7 @@ interface Recovery {
   cancelTimer: Cancel;
   /** The offset at which the replay ends, or null while it is still being read. */
   lastOffset: number | null;
-  /** The highest offset at which the replay ended but could not switch to live delivery, or -1. */
+  /** The highest value of `lastOffset` at which the switch to live delivery has failed, or -1 if it has never failed. */
   unjoinedOffset: number;
   epochHistory: EpochHistory;
   cancelRead: Cancel;

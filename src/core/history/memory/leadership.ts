@@ -382,7 +382,8 @@ export class Leadership {
     this.group.leader.refuse(leaderState);
     if (channelLog.lastOffset <= leaderState.committed) return;
     this.logs.resetLog(channelLog, channelLog.epochHistory, leaderState.committed, leaderState.committed + 1);
-    // Each entry sets the TTL of an internal log. A discarded leave must not make a log with members evictable.
+    // The last entry determines the TTL of an internal log, so the truncation can change it. For example, a presence log
+    // that has a member again must not be evicted.
     if (channelLog.isInternal)
       channelLog.ttlMs = this.group.host.logConsumer.ttlAfter(channelLog.log.from(channelLog.lastOffset)[0]?.data);
   }
