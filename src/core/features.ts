@@ -49,51 +49,74 @@ export const STREAMS = 'streams';
 export const WHEN_FULL = 'when-full';
 export const ZONES = 'zones';
 
-export const FEATURES: readonly string[] = [
-  // One line per feature, with a comment that states what the feature adds.
-  ACK_NOTICES, // A shared subscription can ask to be told when its consumer's position advances.
-  BADGES, // An eraser can be an edit, a purge sends notices, and requests create a consumer or query its position.
-  'centrifuge-override', // A subscribe command from Centrifugo's server API can carry `override`.
-  CLIENT_ACTIVITY, // The requests that list refusals, and that start, read and stop traces.
-  CONSUMERS, // The requests that use and list named consumers, and that end their subscriptions.
-  CONDITIONAL_PUBLISH, // The headers of an `Append` can begin with a condition, and its outcome can be `conflict`.
-  CRASH_GUARD, // The request with which a node asks for permission to exit after an uncaught exception.
-  DEAD_LETTER_RETRY, // The consumer request `retried`, and messages that only one worker pool receives.
-  DELETION_MARKS, // Segments and reports of durable channels say which removals were requested.
-  DURABLE, // Roster requests, `DurableBatch` and the `durable` flag. Only a node with a data directory lists it.
-  DURABLE_AWAY, // A roster can have members that are away, and a term can leave out a member that is silent.
-  DURABLE_DISPLACE, // An uncommitted append can remove the entry that it displaces, and a takeover that loses it keeps the entry.
-  DURABLE_INCREMENTAL, // Durable channels are taken over on demand and copied in pages, and members may lack a data directory.
-  DURABLE_LATENCY, // The request with which the nodes with disks compare their sync and response times.
-  DURABLE_SILENCE, // The requests with which the members agree that a replica is silent, before a probe has failed.
-  ERASE, // An entry can erase earlier ones, and the outcome of an `Append` can be `unknown_position`.
-  EARLY_SUBSCRIBE, // The requests that let a node confirm a durable subscribe without a silent member.
-  EXCLUDE, // The headers of a message can name a connection that must not receive it.
-  FORWARD, // The leader of a durable channel applies the `forward` entries of its history rule.
-  GATEWAY_ROLE, // Member records carry `node.role`, and gateways own no part of the ring. Older nodes ignore the field.
-  IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
-  JOINT_LEAVE, // The request with which a leaving node waits for the history transfer of another.
-  LEADER_KEYS, // A leader checks the idempotency keys that have left its log, so a publisher need not reserve them.
-  'log-age', // Reports and full syncs of a log in memory carry its age. Older nodes ignore the field.
-  LOGIN_QUEUE, // The request for the number of waiting logins, by which a leaving node paces its drain.
-  MAP_ADMIN, // The request that lists maps, and the `compacts` flag of the request that reads one.
-  MAP_WRITE_OPTIONS, // A write to a map can carry a position as its condition, and the client that made it.
-  MAPS, // The request that reads a map, an `Append` that writes to one, and the outcomes of such a write.
-  OCCUPANCY, // Presence reports and streams under occupancy keys (presence-log-name.ts).
-  PAGE_BYTES, // A `Read` can limit the size of its response.
-  PAGED_REPORTS, // Replica reports can follow the sync barrier (ReportProgress and ReportRequest).
-  PRESENCE_SYNC, // The requests that confirm presence members and correct reported events, and correction entries in presence logs.
-  PUSHER, // The request that counts the subscribers of Pusher channels.
-  READ_WITHOUT_DATA, // A `Read` can ask for entries without their payloads.
-  SHARED_CONSUMERS, // The request that opens a consumer's subscription can carry `shared`, and a leader announces new consumers.
-  SHARED_RULES, // `HistoryRules` carries the rules themselves, and every member applies the rules of all members.
-  PUSHER_CONNECTIONS, // The request that counts the connections of a Pusher app.
-  REBALANCE, // The request that counts a node's clients and closes some of them.
-  REVOCATIONS, // The requests that distribute and compare token revocations.
-  SESSION_REVOCATIONS, // The same requests for revoked sessions and tokens, and the question whether a node has the lists.
-  STORAGE_ADMIN, // The requests that list stored channels and read a backup.
-  STORAGE_REPORT, // The request that returns a node's storage status for the admin API.
-  STREAMS, // The request for resumable streams, and channel names that begin with `stream `.
-  WHEN_FULL, // The outcome of an `Append` can be `full`.
-  ZONES, // Member records carry a zone, and replicas are placed by zone. Older nodes ignore the field.
-];
+/**
+ * The features, by the release that introduced them. If a release required a minimum version of its peers, it could remove the
+ * checks for the features of that version and of all earlier ones, except `durable`, which also depends on the node's settings.
+ */
+export const FEATURES_BY_RELEASE: Readonly<Record<string, readonly string[]>> = {
+  '0.2.0': [
+    'centrifuge-override', // A subscribe command from Centrifugo's server API can carry `override`.
+    EXCLUDE, // The headers of a message can name a connection that must not receive it.
+    IDEMPOTENCY, // The requests that reserve, release and commit idempotency keys.
+    OCCUPANCY, // Presence reports and streams under occupancy keys (presence-log-name.ts).
+    PRESENCE_SYNC, // The requests that confirm presence members and correct reported events, and correction entries in presence logs.
+    PUSHER, // The request that counts the subscribers of Pusher channels.
+  ],
+  '0.3.0': [
+    DURABLE, // Roster requests, `DurableBatch` and the `durable` flag. Only a node with a data directory lists it.
+    PAGED_REPORTS, // Replica reports can follow the sync barrier (ReportProgress and ReportRequest).
+    STORAGE_REPORT, // The request that returns a node's storage status for the admin API.
+    ZONES, // Member records carry a zone, and replicas are placed by zone. Older nodes ignore the field.
+  ],
+  '0.4.0': [
+    JOINT_LEAVE, // The request with which a leaving node waits for the history transfer of another.
+  ],
+  '0.5.0': [
+    CLIENT_ACTIVITY, // The requests that list refusals, and that start, read and stop traces.
+    CONSUMERS, // The requests that use and list named consumers, and that end their subscriptions.
+    CONDITIONAL_PUBLISH, // The headers of an `Append` can begin with a condition, and its outcome can be `conflict`.
+    DURABLE_INCREMENTAL, // Durable channels are taken over on demand and copied in pages, and members may lack a data directory.
+    PAGE_BYTES, // A `Read` can limit the size of its response.
+    SHARED_RULES, // `HistoryRules` carries the rules themselves, and every member applies the rules of all members.
+    PUSHER_CONNECTIONS, // The request that counts the connections of a Pusher app.
+    REVOCATIONS, // The requests that distribute and compare token revocations.
+    STORAGE_ADMIN, // The requests that list stored channels and read a backup.
+    STREAMS, // The request for resumable streams, and channel names that begin with `stream `.
+  ],
+  '0.6.0': [
+    CRASH_GUARD, // The request with which a node asks for permission to exit after an uncaught exception.
+    DURABLE_AWAY, // A roster can have members that are away, and a term can leave out a member that is silent.
+    DURABLE_DISPLACE, // An uncommitted append can remove the entry that it displaces, and a takeover that loses it keeps the entry.
+    MAPS, // The request that reads a map, an `Append` that writes to one, and the outcomes of such a write.
+    SHARED_CONSUMERS, // The request that opens a consumer's subscription can carry `shared`, and a leader announces new consumers.
+    SESSION_REVOCATIONS, // The same requests for revoked sessions and tokens, and the question whether a node has the lists.
+    WHEN_FULL, // The outcome of an `Append` can be `full`.
+  ],
+  '0.7.0': [
+    ACK_NOTICES, // A shared subscription can ask to be told when its consumer's position advances.
+    DEAD_LETTER_RETRY, // The consumer request `retried`, and messages that only one worker pool receives.
+    FORWARD, // The leader of a durable channel applies the `forward` entries of its history rule.
+    LEADER_KEYS, // A leader checks the idempotency keys that have left its log, so a publisher need not reserve them.
+    LOGIN_QUEUE, // The request for the number of waiting logins, by which a leaving node paces its drain.
+    MAP_ADMIN, // The request that lists maps, and the `compacts` flag of the request that reads one.
+    MAP_WRITE_OPTIONS, // A write to a map can carry a position as its condition, and the client that made it.
+  ],
+  '0.8.0': [
+    DELETION_MARKS, // Segments and reports of durable channels say which removals were requested.
+    DURABLE_LATENCY, // The request with which the nodes with disks compare their sync and response times.
+    ERASE, // An entry can erase earlier ones, and the outcome of an `Append` can be `unknown_position`.
+    EARLY_SUBSCRIBE, // The requests that let a node confirm a durable subscribe without a silent member.
+    GATEWAY_ROLE, // Member records carry `node.role`, and gateways own no part of the ring. Older nodes ignore the field.
+    REBALANCE, // The request that counts a node's clients and closes some of them.
+  ],
+  '0.9.0': [
+    BADGES, // An eraser can be an edit, a purge sends notices, and requests create a consumer or query its position.
+    DURABLE_SILENCE, // The requests with which the members agree that a replica is silent, before a probe has failed.
+    'log-age', // Reports and full syncs of a log in memory carry its age. Older nodes ignore the field.
+  ],
+  '0.10.0': [
+    READ_WITHOUT_DATA, // A `Read` can ask for entries without their payloads.
+  ],
+};
+
+export const FEATURES: readonly string[] = Object.values(FEATURES_BY_RELEASE).flat();

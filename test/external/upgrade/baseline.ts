@@ -18,6 +18,7 @@ export const COMMITS = {
   '0.7.0': '060a7550b004051a4e844e0855b52797954e6b6c',
   '0.8.0': 'c24fada3a793cff765c7bfe9bd72fa7421cccc5c',
   '0.9.0': '8b69ecca17c6c023c24703d844a803b1d7634686',
+  '0.10.0': '4d0fdd6bbdffa5e8872e47cb90b487c4c088c421',
 };
 
 export type Release = keyof typeof COMMITS;
