@@ -30,6 +30,11 @@ export interface IdleTracked {
   readonly isOpen: boolean;
   /** Called after half the idle timeout. */
   ping(): void;
+  /**
+   * Pings a client that has been sent much output, even if it is never idle. Without the pong, a lost connection would
+   * count as still downloading, and would keep its user at `clients.maxConnectionsPerUser`.
+   */
+  checkReading?(now: number): void;
   /** Called when the idle timeout expires. */
   expire(): void;
 }
@@ -66,7 +71,9 @@ export function sweepIdle(
   let cancel: Cancel;
   const sweep = () => {
     begin(++tick);
+    const now = clock.now();
     for (const connection of connections()) {
+      if (tick % PING_AFTER === 0) connection.checkReading?.(now);
       if (timeout === 0 && connection.isOpen) continue;
       const idleSweeps = tick - connection.lastActivityTick;
       if (idleSweeps === PING_AFTER) connection.ping();

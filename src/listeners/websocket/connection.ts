@@ -29,6 +29,7 @@ import { InboundBuffer } from '../inbound-buffer.js';
 import type { ListenerContext } from '../listener-context.js';
 import type { ThrottledSocket } from '../read-throttle.js';
 import type { Compression } from './compression.js';
+import { decodePong, encodePing } from './ping-payload.js';
 
 /** Reading stops when this many messages or bytes are buffered. */
 const PAUSE_AT_MESSAGES = 64;
@@ -65,6 +66,8 @@ export class WebSocketConnection
   /** Bytes sent to the client since its last activity, excluding topic messages. */
   bytesSinceActivity = 0;
   bytesBeforePing = 0;
+  /** All other bytes that were sent to the client. */
+  private earlierBytes = 0;
   /** The time at which a client at `minBytesPerSecond` has read the output that `bytesSinceActivity` does not cover. */
   private readBy = 0;
   /** The time at which the answer to a probe is due, or 0 if no probe is unanswered. */
@@ -202,7 +205,7 @@ export class WebSocketConnection
     const { batcher } = this.shared;
     if (this.topics > 0 && batcher.place > 0) batcher.flush();
     else this.flush();
-    if (this.isOpen) this.ws!.ping(String(id));
+    if (this.isOpen) this.sendPing(id);
     this.suspendWindowIfStopped();
   }
 
@@ -332,11 +335,15 @@ export class WebSocketConnection
   }
 
   private recordActivity(): void {
-    if (this.lastActivityTick !== this.shared.tick) this.controls = 0;
-    this.lastActivityTick = this.shared.tick;
+    this.recordAlive();
     // A client can send requests while it is still downloading.
     if (this.bytesSinceActivity > 0) this.expectReading(this.bytesSinceActivity, this.shared.clock.now());
     this.bytesSinceActivity = 0;
+  }
+
+  private recordAlive(): void {
+    if (this.lastActivityTick !== this.shared.tick) this.controls = 0;
+    this.lastActivityTick = this.shared.tick;
     this.answerDueAt = 0;
   }
 
@@ -346,6 +353,18 @@ export class WebSocketConnection
     // Without this limit, the estimate for a fast client would grow for as long as it is connected.
     const latest = now + (1000 * maxBufferedBytes) / config.minBytesPerSecond;
     this.readBy = Math.min(latest, this.timeAfterReading(bytes, now));
+    this.earlierBytes += bytes;
+  }
+
+  /** Removes the first `readBytes` of the output from the estimate, because a pong shows that the client has read them. */
+  private confirmReading(readBytes: number): void {
+    const { clock, config } = this.shared;
+    const sentBytes = this.earlierBytes + this.bytesSinceActivity;
+    const unreadBytes = Math.max(0, sentBytes - readBytes);
+    this.bytesSinceActivity = Math.min(this.bytesSinceActivity, unreadBytes);
+    this.earlierBytes = sentBytes - this.bytesSinceActivity;
+    const readingMs = (1000 * (unreadBytes - this.bytesSinceActivity)) / config.minBytesPerSecond;
+    this.readBy = Math.min(this.readBy, clock.now() + readingMs);
   }
 
   private timeAfterReading(bytes: number, now: number): number {
@@ -431,17 +450,24 @@ export class WebSocketConnection
 
   /** Handles a ping, which the engine has already answered. Unread pongs count toward the send buffer limit. */
   pinged(): void {
+    this.recordActivity();
     this.countControlFrame();
     if (this.isOpen && !this.fits(0)) this.closeSlow();
   }
 
   ponged(payload: Uint8Array): void {
-    if (this.window?.confirm(Number(Buffer.from(payload).toString())) || this.isSilent) this.recordActivity();
-    else this.countControlFrame();
+    const ping = decodePong(payload);
+    const isReceipt = ping?.replayReceipt !== undefined && this.window?.confirm(ping.replayReceipt);
+    const isRequested = isReceipt || this.isSilent;
+    if (ping === null) this.recordActivity();
+    else {
+      this.recordAlive();
+      this.confirmReading(ping.sentBytes);
+    }
+    if (!isRequested) this.countControlFrame();
   }
 
   private countControlFrame(): void {
-    this.recordActivity();
     if (++this.controls <= MAX_CONTROL_FRAMES || !this.isOpen) return;
     this.shared.recordClientDrop('control_frames', this);
     this.end(TOO_MANY_PINGS);
@@ -453,7 +479,7 @@ export class WebSocketConnection
     if (!this.isOpen || this.stopped) return false;
     // A repeated probe keeps the first deadline, so that further messages cannot keep a lost connection open.
     this.answerDueAt ||= this.timeAfterReading(this.bytesSinceActivity, this.shared.clock.now()) + ROUND_TRIP_MS;
-    this.ws!.ping();
+    this.sendPing();
     return true;
   }
 
@@ -467,7 +493,16 @@ export class WebSocketConnection
 
   ping(): void {
     this.bytesBeforePing = this.bytesSinceActivity;
-    this.ws?.ping();
+    this.sendPing();
+  }
+
+  checkReading(now: number): void {
+    if (this.isOpen && this.timeAfterReading(this.bytesSinceActivity, now) > now + ROUND_TRIP_MS) this.sendPing();
+  }
+
+  private sendPing(replayReceipt?: number): void {
+    const sentBytes = this.earlierBytes + this.bytesSinceActivity - this.queuedBytes;
+    this.ws?.ping(encodePing({ sentBytes, replayReceipt }));
   }
 
   expire(): void {

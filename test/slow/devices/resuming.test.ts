@@ -214,6 +214,29 @@ t.test('maxConnectionsPerUser: a lost connection makes room once it has had the 
   await stage.time.wait(second.ready(), 30_000);
 });
 
+for (const [what, others, sendsRequests] of [
+  ['its own messages', 0, false],
+  ['the messages of a channel with many subscribers', 8, false],
+  ['its messages, and was never idle', 0, true],
+] as const)
+  t.test(`maxConnectionsPerUser: a lost connection makes room at once if it had read ${what}`, async (t) => {
+    const stage = await startStage(t, { clients: { maxConnectionsPerUser: 1 } });
+    const { time } = stage;
+    const link = await stage.openLink(100_000);
+    const subscribe = [{ op: 'subscribe', channel: 'news' }];
+    const phone = open(t, link, subscribe);
+    const crowd = range(others).map((i) => open(t, stage, subscribe, { token: tokenFor(3600, { sub: `user-${i}` }) }));
+    await time.until(() => [phone, ...crowd].every(({ frames }) => frames.length > 0));
+    for (const _ of range(4)) await stage.publish('news', 25, 10_000);
+    for (const _ of range(4)) {
+      if (sendsRequests) phone.send({ op: 'ping' });
+      await time.pass(9000);
+    }
+    link.lose();
+    await time.wait(once(open(t, stage, []).socket, 'open'), 5000);
+    t.equal(phone.frames.filter(({ text }) => text).length, 100);
+  });
+
 t.test('maxConnectionsPerUser: clients retry if a connection cannot be probed', async (t) => {
   const stage = await startStage(t, { clients: { maxConnectionsPerUser: 1 } });
   const url = `http://${stage.address}/sse?channel=c&token=${tokenFor()}`;

@@ -1,0 +1,22 @@
+/**
+ * The payload of the node's pings. A pong repeats it, which tells the node how much output the client has read. A client
+ * that invents a payload affects only its own connection.
+ */
+
+export interface PingPayload {
+  /** The total number of bytes that were sent before the ping. */
+  readonly sentBytes: number;
+  /** The receipt that a replay waits for (core/clients/replay-window.ts). */
+  readonly replayReceipt?: number;
+}
+
+const FORMAT = /^(\d{1,16}):(\d{1,16})?$/;
+
+export const encodePing = ({ sentBytes, replayReceipt }: PingPayload): string => `${sentBytes}:${replayReceipt ?? ''}`;
+
+/** Returns null for a pong that answers none of these pings, such as a client's heartbeat. */
+export function decodePong(payload: Uint8Array): PingPayload | null {
+  const match = FORMAT.exec(Buffer.from(payload).toString('latin1'));
+  if (match === null) return null;
+  return { sentBytes: Number(match[1]), replayReceipt: match[2] === undefined ? undefined : Number(match[2]) };
+}
