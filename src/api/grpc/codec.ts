@@ -76,6 +76,7 @@ const DEAD_LETTER = 0x52;
 const SENDER = 0x5a;
 const SOURCE = 0x62;
 const RETRY_OF = 0x6a;
+const HEARTBEAT = 0x70;
 const REPLY_POSITION = 0x32;
 const RECOVERED = 0x10;
 const UNREAD = 0x20;
@@ -234,6 +235,8 @@ export function encodeGap(channel: string | null, pattern: string | null): Buffe
   const texts = [field(CHANNEL, Buffer.from(channel ?? '')), field(PATTERN, Buffer.from(pattern ?? ''))];
   return Buffer.concat([...texts, Buffer.from([GAP, 1])]);
 }
+
+export const HEARTBEAT_MESSAGE = Buffer.from([HEARTBEAT, 1]);
 
 function encodeError(error: MeshError): Buffer {
   const parts = [number(SUCCESS, error.code), field(DATA, Buffer.from(error.message))];

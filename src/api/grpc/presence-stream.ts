@@ -7,10 +7,11 @@ import type { MeshError } from '../../errors.js';
 import type { FollowOutcome } from '../backplane.js';
 import { presenceError } from '../handlers/reading.js';
 import { invalid } from '../json.js';
-import { type StreamContext, StreamOutput } from './stream-output.js';
+import { type StreamContext, StreamOutput, validateHeartbeat } from './stream-output.js';
 
 export interface FollowPresenceRequest {
   readonly channel: string;
+  readonly heartbeat_seconds: number;
 }
 
 export interface GrpcPresenceDeps extends StreamContext {
@@ -25,22 +26,24 @@ export class GrpcPresence extends StreamOutput<GrpcPresenceDeps> {
     this.end(null);
   }
 
-  begin({ channel }: FollowPresenceRequest): void {
-    const problem = validateChannelName(channel);
+  begin(request: FollowPresenceRequest): void {
+    const { channel } = request;
+    const problem = validateChannelName(channel) ?? validateHeartbeat(request.heartbeat_seconds);
     if (problem !== null) return this.close(invalid(problem));
     const cancel = this.context.backplane.followPresence(
       channel,
       (change) => this.changed(change),
-      (outcome) => this.began(channel, outcome),
+      (outcome) => this.began(request, outcome),
     );
     // The stream may have ended synchronously during the call.
     if (this.finished) cancel();
     else this.cancel = cancel;
   }
 
-  private began(channel: string, outcome: FollowOutcome): void {
+  private began({ channel, heartbeat_seconds }: FollowPresenceRequest, outcome: FollowOutcome): void {
     if (!outcome.ok) return this.close(presenceError(channel, outcome.reason));
     this.send({ list: { ...outcome, position: formatPosition(outcome.position) } });
+    this.startHeartbeats(heartbeat_seconds, this.context.encode({ heartbeat: true }));
   }
 
   private changed({ event, client, user, info, clients, users }: PresenceChangeEntry): void {

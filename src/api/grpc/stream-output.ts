@@ -15,9 +15,18 @@ export interface StreamContext {
   readonly outbound: SharedBudget;
 }
 
+const MAX_HEARTBEAT_SECONDS = 3600;
+
+/** Returns an error message if the `heartbeat_seconds` of a request is out of range, or null. */
+export function validateHeartbeat(seconds: number): string | null {
+  if (seconds <= MAX_HEARTBEAT_SECONDS) return null;
+  return `heartbeat_seconds must be at most ${MAX_HEARTBEAT_SECONDS}, but it is ${seconds}`;
+}
+
 export abstract class StreamOutput<Context extends StreamContext = StreamContext> extends ClientOutput {
   protected readonly writer: FramedWriter;
   protected finished = false;
+  private heartbeats: NodeJS.Timeout | undefined;
 
   constructor(
     protected readonly call: ServerWritableStream<unknown, unknown>,
@@ -29,6 +38,7 @@ export abstract class StreamOutput<Context extends StreamContext = StreamContext
     super(apiSendLimit(context.limits));
     this.writer = new FramedWriter(call, () => this.written());
     call.on('cancelled', () => {
+      clearInterval(this.heartbeats);
       this.writer.discard();
       this.cancelled();
     });
@@ -46,6 +56,15 @@ export abstract class StreamOutput<Context extends StreamContext = StreamContext
 
   recordDrop(reason: string): void {
     recordDrop(this.context.backplane, reason, this.logFields);
+  }
+
+  /** Sends `heartbeat` every `seconds`, unless that is 0. It is skipped while other messages are waiting. */
+  protected startHeartbeats(seconds: number, heartbeat: Buffer): void {
+    if (seconds === 0 || this.finished) return;
+    this.heartbeats = setInterval(() => {
+      if (this.finished) clearInterval(this.heartbeats);
+      else if (this.writer.isIdle) this.writer.add(heartbeat);
+    }, seconds * 1000).unref();
   }
 
   protected write(encoded: Framed): void {

@@ -9,8 +9,9 @@ import {
   type StartingPoint,
   type SubscribePositions,
 } from '../backend-subscriptions.js';
-import { encodeBeginning, encodeGap, encodeMessage } from './codec.js';
-import { StreamOutput } from './stream-output.js';
+import { invalid } from '../json.js';
+import { encodeBeginning, encodeGap, encodeMessage, HEARTBEAT_MESSAGE } from './codec.js';
+import { StreamOutput, validateHeartbeat } from './stream-output.js';
 
 export interface SubscribeRequest {
   readonly channels: readonly string[];
@@ -22,6 +23,9 @@ export interface SubscribeRequest {
   readonly start: string;
   readonly shared: boolean;
   readonly replay?: boolean | null;
+  /** Whether to report the starting position of every channel with history. */
+  readonly positions: boolean;
+  readonly heartbeat_seconds: number;
 }
 
 export class GrpcSubscription extends StreamOutput implements MessageSink {
@@ -41,7 +45,10 @@ export class GrpcSubscription extends StreamOutput implements MessageSink {
     this.ended(null);
   }
 
-  begin({ channels, patterns, since, consumer, start, shared, replay }: SubscribeRequest): void {
+  begin(request: SubscribeRequest): void {
+    const { channels, patterns, since, consumer, start, shared, replay, positions, heartbeat_seconds } = request;
+    const problem = validateHeartbeat(heartbeat_seconds);
+    if (problem !== null) return this.close(invalid(problem));
     if ((consumer || shared || typeof replay === 'boolean') && patterns.length > 0)
       return this.close(new MeshError('invalid_argument', 'consumer cannot be combined with patterns'));
     const from = {
@@ -60,9 +67,12 @@ export class GrpcSubscription extends StreamOutput implements MessageSink {
       if (this.finished) return;
       if (error !== null) return this.close(error);
       for (const [channel, beginning] of began)
-        if (beginning.recovered !== null || beginning.unread !== undefined)
+        if (positions || beginning.recovered !== null || beginning.unread !== undefined)
           this.writer.add(encodeBeginning(channel, beginning));
-      if (--waiting === 0) this.call.sendMetadata(new grpc.Metadata());
+      waiting--;
+      if (waiting > 0) return;
+      this.call.sendMetadata(new grpc.Metadata());
+      this.startHeartbeats(heartbeat_seconds, HEARTBEAT_MESSAGE);
     };
     for (const [kind, texts, from] of lists) this.subscriptions.subscribe(kind, texts, onConfirmed, from);
   }
