@@ -1,4 +1,5 @@
 /** Authenticates gRPC calls from their `authorization` metadata, and maps errors to gRPC statuses. */
+import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import grpc, { type Metadata, type ServerInterceptor, type StatusObject } from '@grpc/grpc-js';
 import { ERRORS, type MeshError } from '../../errors.js';
 import { remoteEndpoint } from '../../net/address.js';
@@ -21,18 +22,27 @@ export function callerOf(callers: Callers, metadata: Metadata): CallerInfo {
   return callers.get(metadata) ?? UNKNOWN_CALLER;
 }
 
+/** Returns the client address of a request that bypasses grpc-js. */
+export function addressOf(guard: RequestGuard, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): string {
+  return guard.clients.of(remoteEndpoint(stream.session?.socket ?? {}), () => ({
+    xForwardedFor: String(headers['x-forwarded-for'] ?? ''),
+    forwarded: String(headers.forwarded ?? ''),
+  }));
+}
+
 /**
  * Creates the interceptor that authenticates each call and completes its status. `beforeHealth` runs before each health check to
  * refresh the status. Reflection needs no role, because it only describes the public API.
  */
 export function loginInterceptor(guard: RequestGuard, callers: Callers, beforeHealth: () => void): ServerInterceptor {
+  const isReady = (): boolean => guard.notReadyReasons().length === 0;
   return (method, call) => {
     const isHealth = method.path.startsWith(HEALTH_PATH);
     if (isHealth) beforeHealth();
     let request: Metadata | undefined;
     const intercepted: grpc.ServerInterceptingCall = new grpc.ServerInterceptingCall(call, {
       sendStatus(status, next) {
-        if (status.metadata && request) addRetryPushback(status.metadata, request);
+        if (status.metadata && request) addRetryPushback(status.metadata, request, isReady);
         next(status);
       },
       start(next) {
@@ -60,6 +70,11 @@ export function loginInterceptor(guard: RequestGuard, callers: Callers, beforeHe
     });
     return intercepted;
   };
+}
+
+/** Returns true if grpc-js has refused a request for its size. That response does not pass the interceptor. */
+export function isRejectedAsTooLarge({ sentHeaders }: ServerHttp2Stream): boolean {
+  return sentHeaders?.['grpc-status'] === grpc.status.RESOURCE_EXHAUSTED && !('lumesh-error' in sentHeaders);
 }
 
 /** Converts an API error to a gRPC status. */

@@ -1,6 +1,6 @@
 /**
- * The API's two uses of grpc-js internals. The package is pinned to an exact version because of this file, and
- * test/api/grpc/grpc-js-internals.test.ts fails if the version or either assumption changes.
+ * The API's uses of grpc-js internals. The package is pinned to an exact version because of this file, and
+ * test/api/grpc/grpc-js-internals.test.ts fails if the version or an assumption changes.
  */
 import type { EventEmitter } from 'node:events';
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
@@ -22,6 +22,12 @@ export function detachStreamHandler(server: Server): { http2: EventEmitter; hand
   const [handler] = http2.listeners('stream') as StreamHandler[];
   http2.removeAllListeners('stream');
   return { http2, handler };
+}
+
+/** Sets options of Node.js's HTTP/2 server that grpc-js does not expose. Call it before creating the connection injector. */
+export function setHttp2Options(server: Server, options: object): void {
+  // biome-ignore lint/complexity/useLiteralKeys: brackets reach a private member, and the compiler still checks its name
+  Object.assign(server['commonServerOptions'], options);
 }
 
 /**

@@ -5,7 +5,7 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Endpoint } from '../../net/address.js';
-import { openServer } from '../../net/listen.js';
+import { KEEP_ALIVE_MS, openServer } from '../../net/listen.js';
 import type { ClientAddressResolver } from '../auth/client-address.js';
 import type { TlsContext } from '../tls-context.js';
 
@@ -20,6 +20,8 @@ export interface GrpcPortOptions {
   /** Connections beyond this limit are closed and reported to `refused`. */
   readonly maxConnections: number;
   refused(address: string): void;
+  /** Reports a connection that was closed because it sent no request. */
+  timedOut(address: string): void;
   readonly http2: ConnectionHandler;
   readonly http1: ConnectionHandler;
 }
@@ -37,7 +39,7 @@ export class GrpcPort {
   private readonly sockets = new Set<Socket>();
 
   constructor(private readonly options: GrpcPortOptions) {
-    this.server = createServer((raw) =>
+    this.server = createServer({ keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }, (raw) =>
       options.clients.accept(raw, (client) => {
         const socket = options.certificate.secured(raw, [HTTP2, 'http/1.1']);
         this.track(socket);
@@ -75,7 +77,10 @@ export class GrpcPort {
       socket.unshift(seen);
       this.handOver(socket, client, isPreface);
     };
-    const onTimeout = (): void => void socket.destroy();
+    const onTimeout = (): void => {
+      this.options.timedOut(socket.remoteAddress ?? '');
+      socket.destroy();
+    };
     socket.on('data', read).on('timeout', onTimeout).setTimeout(DETECT_TIMEOUT_MS).resume();
   }
 

@@ -12,13 +12,17 @@ const MAX_DOUBLINGS = 3;
  * Adds the delay to the trailers of a failed call. It replaces the client's own backoff and jitter, so it grows with the attempts
  * and is random. Otherwise, calls that were refused together would return together.
  */
-export function addRetryPushback(trailers: Metadata, request: Metadata): void {
+export function addRetryPushback(trailers: Metadata, request: Metadata, isNodeReady: () => boolean): void {
+  const [kind] = trailers.get('lumesh-error');
   // This error shares its status with `overloaded`, which policies retry.
-  if (trailers.get('lumesh-error')[0] === 'too_large') return trailers.set(PUSHBACK, NEVER);
+  if (kind === 'too_large') return trailers.set(PUSHBACK, NEVER);
   const [retryAfter] = trailers.get('retry-after');
   if (retryAfter === undefined) return;
   const attempts = Number(request.get('grpc-previous-rpc-attempts')[0]);
   const doublings = attempts > 0 ? Math.min(attempts, MAX_DOUBLINGS) : 0;
+  // The next attempt goes to another node, so the client's own backoff applies. Only a repeated refusal by a ready node
+  // suggests that the whole cluster needs time, as it does while a channel changes its leader.
+  if (kind === 'not_ready' && (doublings === 0 || !isNodeReady())) return;
   const delayMs = Math.max(Number(retryAfter) * 1000, MIN_DELAY_MS) * 2 ** doublings;
   trailers.set(PUSHBACK, String(Math.ceil(delayMs * (1 + Math.random()))));
 }

@@ -1,9 +1,8 @@
 /** The gRPC API (proto/lumesh.proto), together with the standard health and reflection services. */
 
-import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
+import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import grpc, { type ServerUnaryCall, type ServerWritableStream, type sendUnaryData } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import type { HealthImplementation } from 'grpc-health-check';
 import type { ApiConfig } from '../../config/schema.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import { recordDrop } from '../../core/monitoring/drop-reasons.js';
@@ -14,11 +13,9 @@ import { admitRequest } from '../../flow-control/admission.js';
 import type { ClientOutput } from '../../flow-control/client-output.js';
 import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
-import { remoteEndpoint } from '../../net/address.js';
 import { settingError } from '../../net/listen.js';
-import { lazy, lazyPackage } from '../../runtime/lazy.js';
+import { lazy } from '../../runtime/lazy.js';
 import { packagePath } from '../../runtime/package-path.js';
-import { setSharedInterval } from '../../runtime/timers.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
 import { readStrictly } from '../../wire/text-encoding.js';
 import { type ChannelScope, NO_CHANNELS, type Principal, type Roles } from '../auth/authenticator.js';
@@ -33,10 +30,21 @@ import { METHODS } from '../methods/table.js';
 import { type Published, tracedBackplane, validateAndPublish } from '../publisher.js';
 import type { TlsContext } from '../tls-context.js';
 import type { GrpcAdapter } from './adapter.js';
-import { type Callers, callerOf, HEALTH_PATH, loginInterceptor, statusOf } from './auth-interceptor.js';
+import {
+  addressOf,
+  type Callers,
+  callerOf,
+  HEALTH_PATH,
+  isRejectedAsTooLarge,
+  loginInterceptor,
+  statusOf,
+} from './auth-interceptor.js';
 import { validatePayload } from './codec.js';
+import { GrpcConnections, MAX_CALLS_PER_CONNECTION, NGHTTP2_RESET_LIMIT } from './connections.js';
 import { GrpcFrameDecoder } from './frame-decoder.js';
-import { type StreamHandler, serializeBatch } from './grpc-js-internals.js';
+import { type StreamHandler, serializeBatch, setHttp2Options } from './grpc-js-internals.js';
+import { GrpcHealth, healthCheck } from './health.js';
+import { httpProbes } from './http-probes.js';
 import { type ConnectionHandler, GrpcPort } from './listener.js';
 import { type FollowPresenceRequest, GrpcPresence } from './presence-stream.js';
 import { PublishStream } from './publish-stream.js';
@@ -58,6 +66,7 @@ export interface GrpcDeps {
   /** Takes over connections that use HTTP/1.1. */
   readonly http1: ConnectionHandler;
   readonly adapters: readonly GrpcAdapter[];
+  now(): number;
 }
 
 /** A deserialized request, or the error to respond with if the message is malformed or too large. */
@@ -87,8 +96,6 @@ interface UnaryPublish {
 /** The roles of which a caller needs one, and the channels of the call. */
 type Permission = readonly [Roles, ChannelScope];
 
-const healthCheck = lazyPackage<typeof import('grpc-health-check')>('grpc-health-check');
-
 /** `keepCase` makes reflection report the field names exactly as in the .proto file. */
 const definition = lazy(() =>
   loadSync([packagePath('proto/lumesh.proto'), healthCheck().protoPath], {
@@ -101,19 +108,13 @@ const definition = lazy(() =>
 const SERVICE = 'lumesh.v1.Lumesh';
 /** Frequent calls whose responses are too small to count toward the limit for send buffers. */
 const UNCOUNTED_PATHS: readonly string[] = ['Publish', 'PublishWithKey', 'Send'].map((name) => `/${SERVICE}/${name}`);
-const HEALTH_INTERVAL_MS = 500;
-const MAX_STREAMS_PER_CONNECTION = 1000;
 
 export class GrpcApi {
   private readonly server: grpc.Server;
   private readonly listener: GrpcPort;
-  /** Open HTTP/2 connections. */
-  private readonly sessions: ReadonlySet<Http2Session>;
+  private readonly connections: GrpcConnections;
   private readonly callers: Callers = new WeakMap();
-  /** Null until the first call. */
-  private health: HealthImplementation | null = null;
-  private isServing = false;
-  private readonly stopHealthTimer: () => void;
+  private readonly health: GrpcHealth;
   private open = 0;
   private encodePresence: (event: object) => Buffer = () => Buffer.alloc(0);
   /** Open server-streaming calls, each with the roles that it needs and a function that ends it. */
@@ -126,15 +127,16 @@ export class GrpcApi {
 
   constructor(private readonly deps: GrpcDeps) {
     const { limits, guard } = deps;
+    this.connections = new GrpcConnections(deps);
+    this.health = new GrpcHealth(guard, ['', SERVICE]);
     this.server = new grpc.Server({
       // The API itself rejects messages of up to twice maxBodyBytes. grpc-js rejects larger ones with the same status
       // code.
       'grpc.max_receive_message_length': limits.maxBodyBytes * 2,
-      'grpc.max_concurrent_streams': MAX_STREAMS_PER_CONNECTION,
-      'grpc.keepalive_time_ms': limits.grpcKeepAliveSeconds * 1000,
-      'grpc.keepalive_timeout_ms': limits.grpcKeepAliveTimeoutSeconds * 1000,
-      interceptors: [loginInterceptor(guard, this.callers, () => this.updateHealth())],
+      'grpc.max_concurrent_streams': MAX_CALLS_PER_CONNECTION,
+      interceptors: [loginInterceptor(guard, this.callers, () => this.health.update())],
     });
+    setHttp2Options(this.server, NGHTTP2_RESET_LIMIT);
     this.buffers = new StreamBuffers(deps.outbound, () =>
       recordDrop(deps.backplane, 'waiting_bytes', { transport: 'grpc' }),
     );
@@ -144,14 +146,18 @@ export class GrpcApi {
       const path = headers[':path'] ?? '';
       services().notePath(path);
       if (!UNCOUNTED_PATHS.includes(path)) this.buffers.opened(stream, headers);
+      stream.on('close', () => {
+        if (isRejectedAsTooLarge(stream)) guard.failed(tooLarge(limits.maxBodyBytes));
+      });
     };
     // The listener terminates TLS, so grpc-js needs no credentials.
-    const connections = this.server.createConnectionInjector(grpc.ServerCredentials.createInsecure());
+    const injector = this.server.createConnectionInjector(grpc.ServerCredentials.createInsecure());
     const publishStream: StreamHandler = (stream, headers) => this.publishStream(stream, headers);
-    this.sessions = interceptStreams(
+    interceptStreams(
       this.server,
+      this.connections,
       deps.scheduler,
-      new Map([[`/${SERVICE}/PublishStream`, publishStream]]),
+      new Map([[`/${SERVICE}/PublishStream`, publishStream], ...httpProbes(guard)]),
       beforeCall,
     );
     this.listener = new GrpcPort({
@@ -161,10 +167,10 @@ export class GrpcApi {
       clients: guard.clients,
       maxConnections: limits.maxConnections,
       refused: (address) => recordDrop(deps.backplane, 'connection_limit', { address, limit: 'api.maxConnections' }),
+      timedOut: (address) => recordDrop(deps.backplane, 'silent_back_end', { address, transport: 'grpc' }),
       http1: deps.http1,
-      http2: (socket) => connections.injectConnection(socket),
+      http2: (socket) => injector.injectConnection(socket),
     });
-    this.stopHealthTimer = setSharedInterval(HEALTH_INTERVAL_MS, () => this.updateHealth());
   }
 
   /** Number of open streaming calls. */
@@ -204,34 +210,22 @@ export class GrpcApi {
    * `close`.
    */
   drain(): void {
-    this.updateHealth();
+    this.health.drain();
     for (const { close } of [...this.subscribed.values()]) close(drainingError());
     for (const stream of this.publishing) stream.close(drainingError());
     // Close the sessions directly. grpc-js's own drain would abort them after a timeout and not wait for them at
     // shutdown.
-    for (const session of this.sessions) session.close();
+    for (const session of this.connections.sessions) session.close();
   }
 
   /** Waits up to `graceMs` for in-flight calls and aborts the rest. */
   async close(graceMs: number): Promise<void> {
     this.drain();
-    this.stopHealthTimer();
+    this.health.stop();
     this.listener.close();
-    const ends = [...this.sessions].map((session) => new Promise<void>((ended) => session.once('close', ended)));
+    const ends = this.connections.sessions.map((session) => new Promise<void>((ended) => session.once('close', ended)));
     await withTimeout(graceMs, (done) => void Promise.all(ends).then(done));
     this.server.forceShutdown();
-  }
-
-  /**
-   * Updates the health status only if it changed, because every `setStatus` writes to watchers that may not be reading.
-   */
-  private updateHealth(): void {
-    const ready = this.deps.guard.notReadyReasons().length === 0;
-    if (this.health === null || ready === this.isServing) return;
-    this.isServing = ready;
-    const status = ready ? 'SERVING' : 'NOT_SERVING';
-    this.health.setStatus('', status);
-    this.health.setStatus(SERVICE, status);
   }
 
   /** Registers the services. Returns the reflection hook, which must see each request path first. */
@@ -252,9 +246,7 @@ export class GrpcApi {
       ...Object.fromEntries(Object.entries(UNARY_METHODS).map(([name, method]) => [name, this.unary(method)])),
     });
     for (const adapter of this.deps.adapters) this.addAdapter(adapter);
-    this.health = new (healthCheck().HealthImplementation)({ '': 'NOT_SERVING', [SERVICE]: 'NOT_SERVING' });
-    this.health.addToServer(this.server);
-    this.updateHealth();
+    this.health.addTo(this.server);
     return { notePath: reflectionOf(this.server, definition(), [SERVICE, HEALTH_PATH.split('/')[1]]) };
   }
 
@@ -392,10 +384,7 @@ export class GrpcApi {
     this.open++;
     stream.once('close', () => this.open--);
     const call = new GrpcCall(stream, headers);
-    const address = guard.clients.of(remoteEndpoint(stream.session?.socket ?? {}), () => ({
-      xForwardedFor: String(headers['x-forwarded-for'] ?? ''),
-      forwarded: String(headers.forwarded ?? ''),
-    }));
+    const address = addressOf(guard, stream, headers);
     guard.access.login(headers.authorization ?? '', address, (error, caller) => {
       const denied =
         error ??

@@ -7,6 +7,7 @@ import type { Server } from '@grpc/grpc-js';
 import { Fifo } from '../../core/util/fifo.js';
 import type { FairScheduler, Schedulable } from '../../flow-control/fair-scheduler.js';
 import { CHUNK_OVERHEAD_BYTES, type InboundSource } from '../../flow-control/inbound-budget.js';
+import type { GrpcConnections } from './connections.js';
 import { detachStreamHandler, type StreamHandler } from './grpc-js-internals.js';
 import { dropLongDeadline } from './raw-call.js';
 
@@ -41,36 +42,34 @@ function watch(stream: ServerHttp2Stream, scheduler: FairScheduler): void {
 }
 
 /**
- * Routes the paths in `own` to their handlers, and passes other calls to `before` and then to grpc-js. Call this after
- * creating the connection injector and before the first connection. Returns the live set of HTTP/2 sessions.
+ * Routes the requests in `own` to their handlers, and passes other calls to `before` and then to grpc-js. A key of `own` is
+ * the path of a gRPC method, or the method and path of another request. Call this after creating the connection injector
+ * and before the first connection.
  */
 export function interceptStreams(
   server: Server,
+  connections: GrpcConnections,
   scheduler: FairScheduler,
   own: ReadonlyMap<string, StreamHandler>,
   before: StreamHandler,
-): ReadonlySet<Http2Session> {
-  const sessions = new Set<Http2Session>();
-  const connections = new WeakMap<object, Calls>();
+): void {
+  const queues = new WeakMap<Http2Session, Calls>();
   const { http2, handler } = detachStreamHandler(server);
-  http2.on('session', (session: Http2Session) => {
-    sessions.add(session);
-    session.once('close', () => sessions.delete(session));
-  });
+  http2.on('session', (session: Http2Session) => connections.add(session));
   http2.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
     // Attach the error listener first: a stream can emit an error even if its session has already ended.
     stream.on('error', ignore);
     const { session } = stream;
-    if (session === undefined) return;
-    let calls = connections.get(session);
+    if (session === undefined || !connections.admit(session, stream, headers)) return;
+    let calls = queues.get(session);
     if (calls === undefined) {
       calls = new Calls();
-      connections.set(session, calls);
+      queues.set(session, calls);
       session.once('close', () => scheduler.forget(calls as Calls));
     }
     const isGrpc = headers['content-type']?.startsWith('application/grpc') && headers[':method'] === 'POST';
     dropLongDeadline(headers);
-    const begin = isGrpc ? own.get(headers[':path'] ?? '') : undefined;
+    const begin = own.get(isGrpc ? `${headers[':path']}` : `${headers[':method']} ${headers[':path']}`);
     calls.waiting.push(() => {
       // A stream that closed without an error stays in memory until it is read or destroyed.
       if (stream.closed) stream.destroy();
@@ -83,7 +82,6 @@ export function interceptStreams(
     });
     scheduler.wake(calls);
   });
-  return sessions;
 }
 
 function ignore(): void {

@@ -91,6 +91,10 @@ export const api = z.strictObject({
     'Time to wait for the response to a gRPC keepalive ping before closing the connection.',
     { default: 10, min: 1, max: 3600, unit: 's' },
   ),
+  grpcMaxConnectionAgeSeconds: integer(
+    'Age at which the node asks a gRPC client to reconnect, so that the client resolves its DNS name again and finds new nodes. Open calls continue. 0 disables it.',
+    { default: 300, min: 0, max: 86400, unit: 's' },
+  ),
   http: apiHttp.prefault({}),
   maxBackpressureBytes: integer(
     'Maximum number of bytes buffered for one backend. A backend that exceeds it is disconnected.',

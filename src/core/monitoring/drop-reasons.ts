@@ -91,6 +91,18 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     what: 'A backend was disconnected because it did not answer pings or did not finish a request.',
     cure: 'Check the backend’s process and network.',
   },
+  grpc_resets: {
+    what: 'A gRPC connection accepts no more calls because its client canceled calls too fast. Its open calls continue, and the client reconnects.',
+    cure: 'Cancel fewer calls, or use more connections. The limit is 30 times higher on Node.js 22.10 and later.',
+  },
+  grpc_streams: {
+    what: 'A gRPC connection has 1,000 streaming or waiting calls, which is the limit, so its client delays all further calls.',
+    cure: 'Subscribe to several channels in one call, or use more connections.',
+  },
+  grpc_protocol: {
+    what: 'A gRPC connection was closed because its client sent invalid or too many HTTP/2 frames.',
+    cure: 'The field `problem` has the cause. Check the client and any proxy in front of the node.',
+  },
   unanswered: {
     what: 'A client was disconnected because its unprocessed input exceeded `maxBackpressureBytes` (1 MB for Centrifugo over HTTP) or 40,000 messages.',
     cure: 'Make the client wait for replies before it sends more.',

@@ -8,6 +8,7 @@ import { addRetryPushback } from '../../../src/api/grpc/retry-pushback.js';
 import { UNARY_METHODS } from '../../../src/api/grpc/unary-methods.js';
 import { METHODS } from '../../../src/api/methods/table.js';
 import { startNode } from '../../node/cluster.js';
+import { live } from '../live.js';
 import { lumeshClient } from './lumesh-client.js';
 
 const PUSHBACK = 'grpc-retry-pushback-ms';
@@ -68,10 +69,28 @@ t.test('gRPC pushback: the delay doubles with each attempt, within limits', asyn
     ['1', '999999', 8000],
   ] as const) {
     const trailers = grpc.Metadata.fromHttp2Headers({ 'retry-after': retryAfter });
-    addRetryPushback(trailers, grpc.Metadata.fromHttp2Headers({ 'grpc-previous-rpc-attempts': attempts }));
+    addRetryPushback(trailers, grpc.Metadata.fromHttp2Headers({ 'grpc-previous-rpc-attempts': attempts }), () => true);
     const delayMs = Number(trailers.get(PUSHBACK)[0]);
     t.ok(delayMs >= leastMs && delayMs <= 2 * leastMs, `${delayMs} ms after "${attempts}" attempts`);
   }
+});
+
+t.test('gRPC pushback: not_ready sets no delay while another node may serve the call', async (t) => {
+  const { api, mesh } = await live(t);
+  const client = lumeshClient(`127.0.0.1:${api.grpcPort}`);
+  t.teardown(() => client.close());
+  mesh.historyOutcome = { ok: false, reason: 'unavailable' };
+  const isDelayed = async (attempts: string): Promise<boolean> => {
+    const metadata = grpc.Metadata.fromHttp2Headers({ 'grpc-previous-rpc-attempts': attempts });
+    const error = await new Promise<grpc.ServiceError>((resolve) =>
+      client.History({ channel: 'a' }, metadata, resolve),
+    );
+    t.hasStrict(error.metadata.getMap(), { 'lumesh-error': 'not_ready', 'retry-after': '1' });
+    return error.metadata.get(PUSHBACK).length > 0;
+  };
+  t.strictSame([await isDelayed(''), await isDelayed('1')], [false, true], 'a ready node delays only later attempts');
+  mesh.reasons = ['joining'];
+  t.strictSame([await isDelayed(''), await isDelayed('3')], [false, false], 'a joining node delays no attempt');
 });
 
 t.test('gRPC reflection: needs credentials, but no role', async (t) => {
