@@ -25,6 +25,13 @@
 ---@field headers? table<string, string>
 ---@field data? any The data of the connect command.
 
+---@class lumesh.SseOptions: lumesh.TokenOptions
+---@field channels string[]
+---@field node? integer The node's number, starting at 1.
+---@field token? string A token to send instead of a generated one.
+---@field query? table<string, string> Other parameters of the URL, such as `since`.
+---@field headers? table<string, string>
+
 ---@class lumesh.FakeRequest
 ---@field method string
 ---@field url string The URL, including the query.
@@ -50,6 +57,13 @@ function t:connect(options) end
 ---@return string? err
 ---@return integer? code
 function t:centrifuge(options) end
+
+---Requests server-sent events, and waits for the event `ready`.
+---@param options lumesh.SseOptions
+---@return lumesh.SseClient? client
+---@return string? err
+---@return integer? status
+function t:sse(options) end
 
 ---Calls a method of the API, as `mix.api.call` does.
 ---@param method string
@@ -147,6 +161,16 @@ function client:expect_close(code) end
 function client:close() end
 
 ---A centrifuge-js client. `expect` reads its events, such as `{ event = "publication", channel = …, data = … }`.
+---@class lumesh.SseClient: lumesh.TestClient
+---@field receive fun(self: lumesh.SseClient): data: string, event: string, id: string?
+local sse = {}
+
+---Asserts the data and the name of the next event.
+---@param expected string|table
+---@param event? string The default is "message".
+---@return any
+function sse:expect(expected, event) end
+
 ---@class lumesh.CentrifugeClient: lumesh.TestClient
 ---@field client_id string
 ---@field data any The data of the connect reply.

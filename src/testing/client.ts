@@ -8,7 +8,10 @@ const MAX_UNREAD_BYTES = 64 * 1024 * 1024;
 
 export interface Received {
   readonly data: Buffer;
-  readonly type?: 'text' | 'binary';
+  /** `text` or `binary` for a WebSocket message, or the name of a server-sent event. */
+  readonly type?: string;
+  /** The event ID with which a browser would reconnect. */
+  readonly id?: string;
 }
 
 export abstract class TestClient {

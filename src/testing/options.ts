@@ -15,6 +15,10 @@ export const CENTRIFUGE = CONNECT.omit({ path: true, protocols: true }).extend({
   listener: position.unwrap().optional(),
   data: z.unknown().optional(),
 });
+export const SSE = CONNECT.omit({ path: true, protocols: true }).extend({
+  channels: z.array(z.string()).min(1),
+  query: z.record(z.string(), z.string()).optional(),
+});
 export const SUBSCRIBE = z
   .strictObject({ token: z.string(), data: z.unknown(), map: z.boolean(), join_leave: z.boolean() })
   .partial();

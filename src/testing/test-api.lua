@@ -110,6 +110,7 @@ end
 
 local function receive(self, length, wanted)
   local result = call("receive", { id = self.id, length = length })
+  if result.id then return result.data, result.type, result.id end
   if result.data then return result.data, result.type end
   local unread = result.unread and "; the unread bytes start with " .. show(result.unread) or ""
   if result.closed then fail("expected %s, but the connection was closed (%s)%s", wanted, describe_close(result.closed), unread) end
@@ -122,19 +123,29 @@ function client:receive(length)
   return receive(self, length, "a message")
 end
 
-function client:expect(expected)
+-- Checks the next message. `event` is the required name of a server-sent event.
+local function expect(self, expected, event)
+  local function next_data(length)
+    local data, name = receive(self, length, show(expected))
+    if event and name ~= event then fail("expected the event %s, got the event %s with %s", show(event), show(name), show(data)) end
+    return data
+  end
   if type(expected) == "string" then
-    local data = receive(self, #expected, show(expected))
+    local data = next_data(#expected)
     if data ~= expected then fail("expected %s, got %s", show(expected), show(data)) end
     return data
   end
   if type(expected) ~= "table" then fail("expected a string or a table to compare with, got %s", type(expected)) end
-  local data = receive(self, nil, show(expected))
+  local data = next_data()
   local message, err = decode(data)
   if err then fail("expected %s, got a message that is not JSON: %s", show(expected), show(data)) end
   local found = difference(message, expected, true, "")
   if found then fail("%s in the message %s", found, show(data)) end
   return message
+end
+
+function client:expect(expected)
+  return expect(self, expected)
 end
 
 function client:expect_nothing()
@@ -199,7 +210,23 @@ function centrifuge:rpc(method, data)
 end
 
 local Centrifuge = class("client", centrifuge)
+
+local sse = {}
+for name, method in pairs(client) do sse[name] = method end
+
+function sse:expect(expected, event)
+  return expect(self, expected, checked(event or "message", "event"))
+end
+
+local Sse = class("client", sse)
 local context = {}
+
+function context:sse(options)
+  local connected, err, status = request("sse", { options = options })
+  if not connected then return nil, err, status end
+  connected.context = self
+  return setmetatable(connected, Sse)
+end
 
 function context:centrifuge(options)
   local connected, err, code = request("centrifuge", { options = options })

@@ -14,7 +14,8 @@ import { CentrifugeClient, type Refusal } from './centrifuge-client.js';
 import { TcpClient, type TestClient, WebSocketClient } from './client.js';
 import { LOOPBACK, TestCluster } from './cluster.js';
 import { createResponse, type FakeReply, requestTable } from './fake-http.js';
-import { CALL, CALL_SCRIPT, CENTRIFUGE, CONNECT, PUBLISH, parseOptions, TOKEN } from './options.js';
+import { CALL, CALL_SCRIPT, CENTRIFUGE, CONNECT, PUBLISH, parseOptions, SSE, TOKEN } from './options.js';
+import { SseClient } from './sse-client.js';
 
 /**
  * The number of consecutive round trips without activity after which nothing is in flight. The longest path of a message is
@@ -30,7 +31,7 @@ const DEADLINE_RETRY = /^(\S+:\d+: )?the deadline .* failed and will be retried:
 type Outcome = { readonly json: string } | { readonly message?: string; readonly code?: number | string };
 
 const closeOf = ({ closed }: TestClient): Outcome | undefined =>
-  closed === null ? undefined : { message: closed.reason, code: closed.code };
+  closed === null ? undefined : { message: closed.reason, code: closed.code ?? closed.status };
 const pathOf = ({ options }: ServerConfig): string => String(options.find(({ name }) => name === 'path')?.value ?? '/');
 const centrifugePathOf = (server: ServerConfig): string => `${pathOf(server).replace(/\/$/, '')}/connection/websocket`;
 const servesCentrifuge = ({ protocol, centrifuge }: ServerConfig): boolean => protocol === 'centrifuge' || centrifuge;
@@ -101,6 +102,19 @@ export class TestCase {
       client.isOpen ? { id, isTcp: client instanceof TcpClient } : (client.closed ?? undefined),
     );
     return outcome ?? { reason: `no response within ${this.timeoutSeconds} s` };
+  }
+
+  /** Requests server-sent events, and waits for the event `ready`. The result has the new client's index. */
+  async connectSse(given: unknown): Promise<Outcome> {
+    const { node, channels, query, headers, ...login } = parseOptions(SSE, given);
+    const port = this.portOf(node, login.listener);
+    const token = await this.tokenFor(login);
+    const params = new URLSearchParams({ ...query, ...(token === undefined ? {} : { token }) });
+    for (const channel of channels) params.append('channel', channel);
+    const client = new SseClient(`http://${LOOPBACK}:${port}/sse?${params}`, headers, () => this.wake());
+    this.nodeOfClient.set(client, node);
+    const id = this.clients.push(client) - 1;
+    return this.response(() => (client.isOpen ? { json: JSON.stringify({ id }) } : closeOf(client)));
   }
 
   /** Connects centrifuge-js. The result has the new client's index. */

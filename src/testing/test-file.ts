@@ -61,6 +61,7 @@ const OPERATIONS: Readonly<Record<string, (test: TestCase, call: Call, data: Buf
   reload: (test, { node }) => test.reload(node),
   stop: (test, { node }) => test.stopNode(node!, 'graceful'),
   kill: (test, { node }) => test.stopNode(node!, 'crash'),
+  sse: (test, { options }) => test.connectSse(options),
   centrifuge: (test, { options }) => test.connectCentrifuge(options),
   subscribe: (test, { id, channel, options }) =>
     test.command(id, (client) => client.subscribe(channel, parseOptions(SUBSCRIBE, options))),

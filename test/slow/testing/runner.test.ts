@@ -26,6 +26,10 @@ t.test('lumesh test: runs centrifuge-js clients, API calls and durable channels'
   t.notOk(existsSync(`${directory}/unused`), 'the configured data directory is not used');
 });
 
+t.test('lumesh test: runs SSE clients', async (t) => {
+  t.match(lumesh(app, 'test', 'sse', '--timeout', '30'), { status: 0, stdout: '# 3 passed, 0 failed' });
+});
+
 t.test('lumesh test: advances time, reloads scripts and stops nodes, and deadlines survive that', async (t) => {
   t.match(lumesh(`${app}../deadline-app`, 'test', '--timeout', '30'), { status: 0, stdout: '# 6 passed, 0 failed' });
 });
