@@ -1,7 +1,14 @@
 /** The subset of Lua's `os` library that scripts can use: time, date, clock and difftime. */
 import { LUA_TYPE, ScriptError, type Stack } from '../vm/stack.js';
-import { fromWallClock, isDaylightSaving, utcOffset, utcSeconds, zoneAbbreviation } from './local-time.js';
-import type { ModuleFactory } from './module.js';
+import {
+  fromWallClock,
+  ignoresZoneFile,
+  isDaylightSaving,
+  utcOffset,
+  utcSeconds,
+  zoneAbbreviation,
+} from './local-time.js';
+import type { HostFunction, ModuleFactory, ModuleHost } from './module.js';
 
 const DAYS = ['Sunday', 'Monday', 'Tuesday', 'Wednesday', 'Thursday', 'Friday', 'Saturday'];
 const MONTHS = [
@@ -24,9 +31,25 @@ interface DateFields {
   readonly utc: boolean;
 }
 
-export const os: ModuleFactory = ({ stack, now }) => ({
-  functions: {
+let isZoneChecked = false;
+
+/** Warns once per process, at the first use of local time, if that time is not the one that the machine uses. */
+function checkZone({ log, where }: ModuleHost, L: number): void {
+  if (isZoneChecked) return;
+  isZoneChecked = true;
+  if (ignoresZoneFile())
+    log.warn(
+      `${where(L) || 'a script'}: os.date and os.time use UTC, because Node.js cannot identify the time zone in /etc/localtime; set the variable TZ, such as TZ=Europe/Berlin`,
+    );
+}
+
+export const os: ModuleFactory = (module) => ({ functions: osFunctions(module) });
+
+function osFunctions(module: ModuleHost): Record<string, HostFunction> {
+  const { stack, now } = module;
+  return {
     'os.time'(L) {
+      if (!stack.isNil(L, 1)) checkZone(module, L);
       stack.pushCount(L, stack.isNil(L, 1) ? Math.floor(now() / 1000) : timeOf(stack, L));
       return 1;
     },
@@ -42,6 +65,7 @@ export const os: ModuleFactory = ({ stack, now }) => ({
       const requested = stack.optText(L, 1) ?? '%c';
       const seconds = Math.floor(stack.optNumber(L, 2) ?? now() / 1000);
       const utc = requested.startsWith('!');
+      if (!utc) checkZone(module, L);
       const date = dateFieldsOf(seconds, utc);
       const format = utc ? requested.slice(1) : requested;
       if (format.length > MAX_FORMAT_LENGTH) throw new ScriptError("bad argument #1 to 'date' (format too long)");
@@ -51,8 +75,8 @@ export const os: ModuleFactory = ({ stack, now }) => ({
       } else stack.pushText(L, formatted(format, date, seconds));
       return 1;
     },
-  },
-});
+  };
+}
 
 function dateFieldsOf(seconds: number, utc: boolean): DateFields {
   const at = new Date(seconds * 1000);
