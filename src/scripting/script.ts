@@ -76,7 +76,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
   stack.onInvalidUtf8 = (L) => errors.warnOfInvalidUtf8(vm.where(L));
   const deadlines = new Deadlines(host, scheduler, errors, moduleHost.now);
   const modules: LuaModule[] = [
-    ...library(options, host, access, deadlines),
+    ...library(options, host, access, deadlines, () => scheduler.running),
     connectionLookups(options.protocol === 'socket' ? 'socket' : 'websocket', current, connections, host),
     timers.module,
   ].map((make) => make(moduleHost));
@@ -86,7 +86,12 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     environments: new Environments(vm, modules),
     dispatchFunctions: dispatchFunctions(stack, connections, host, {
       canContinue: ({ connection }) => script.canContinue(connection),
-      review: (name, L, results) => script.review({ name, L, owner: current() }, { results, error: null }, 'none'),
+      review: (name, L, results) =>
+        script.review(
+          { name, L, owner: current(), publishError: scheduler.running?.publishError },
+          { results, error: null },
+          'none',
+        ),
     }),
     requireHost: requireFunctions(vm, () => reloader.files),
   };

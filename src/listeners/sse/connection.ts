@@ -9,6 +9,7 @@ import { recordDrop } from '../../core/monitoring/drop-reasons.js';
 import type { CloseReason } from '../close-reasons.js';
 import type { HttpResponse } from '../engine/types.js';
 import type { WebSocketHandler } from '../handlers.js';
+import type { HeaderList } from '../http/response-headers.js';
 import { StreamConnection } from '../http/stream-connection.js';
 import type { ListenerContext } from '../listener-context.js';
 import { COMMENT, eventText, formatEventId, type MessageEvents, OVERSIZED_ID } from './encoding.js';
@@ -18,13 +19,14 @@ import type { EventRequest } from './request.js';
 export class SseConnection extends StreamConnection {
   protected readonly filler = COMMENT;
   private readonly positions: (Position | null)[];
-  private head: readonly (readonly [string, string])[] = [];
+  private isDecided = false;
 
   constructor(
     id: string,
     remoteAddress: string,
     readonly request: EventRequest,
     private readonly maxIdLength: number,
+    private readonly head: HeaderList,
     res: HttpResponse,
     shared: ListenerContext<WebSocketHandler>,
     private readonly events: MessageEvents,
@@ -35,10 +37,29 @@ export class SseConnection extends StreamConnection {
     this.positions = Array.isArray(places) ? [...places] : channels.map(() => null);
   }
 
-  /** Marks the request as authorized. */
-  accepted(head: readonly (readonly [string, string])[]): void {
-    this.head = head;
+  override get isPending(): boolean {
+    return !this.isDecided && this.phase !== 'over';
+  }
+
+  /**
+   * Starts to buffer the events that the script sends. The request's channels stay unsubscribed until the script
+   * accepts it, and a refusal discards the buffer.
+   */
+  openEarly(): void {
+    if (this.phase !== 'asked') return;
     this.phase = 'joining';
+    this.reportConnect();
+  }
+
+  willResume(channel: string): boolean {
+    const { channels, places } = this.request;
+    return !this.isDecided && Array.isArray(places) && Boolean(places[channels.indexOf(channel)]);
+  }
+
+  /** Marks the request as authorized. */
+  accepted(): void {
+    this.isDecided = true;
+    this.openEarly();
   }
 
   /**

@@ -61,6 +61,7 @@ export class SseHandler {
       remoteAddress,
       eventRequest,
       maxIdLength,
+      [...SSE_HEADERS, ...cors],
       res,
       this.shared,
       this.events,
@@ -71,8 +72,10 @@ export class SseHandler {
     const decide = (decision: HandshakeOutcome): void => {
       if (!stream.isPending) return;
       if (decision.accept) return this.subscribe(stream, cors, res);
-      stream.cleanUp();
       this.shared.refused(stream.remoteAddress, decision, stream);
+      // The response has started if a replay that the script requested did not fit in the buffer.
+      if (stream.hasStarted) return stream.close(1008, 'refused by on_sse');
+      stream.cleanUp();
       if (decision.status === 503 || (decision.status === 429 && stopsAfterError)) retryLater(decision.body);
       else this.shared.responder.refuse(res, decision.status, decision.body, cors);
     };
@@ -82,9 +85,7 @@ export class SseHandler {
   }
 
   private subscribe(stream: SseConnection, cors: HeaderList, res: HttpResponse): void {
-    const head = [...SSE_HEADERS, ...cors];
-    stream.accepted(head);
-    stream.reportConnect();
+    stream.accepted();
     const { channels, positions, places } = stream.request;
     let waiting = channels.length;
     for (const [i, channel] of channels.entries()) {

@@ -11,7 +11,7 @@ import { JsonEncoder } from '../lua-api/data/json-encode.js';
 import { REGISTRY } from '../vm/stack.js';
 import { pushJson } from '../vm/values.js';
 import type { CallbackDeps } from './callbacks.js';
-import { readValues, showValue, type Value } from './returned-values.js';
+import { isFailedPublish, readValues, showValue, type Value } from './returned-values.js';
 import type { Outcome, Thread } from './scheduler.js';
 
 export const ON_CALL = 'on_call';
@@ -83,7 +83,7 @@ export class BackendCalls {
   private start(call: BackendCall): MeshError | null {
     const { vm, scheduler } = this.deps;
     const finish = (thread: Thread<ConnectionState>, outcome: Outcome): void =>
-      this.running.get(call)?.(this.resultOf(thread.L, outcome));
+      this.running.get(call)?.(this.resultOf(thread, outcome));
     const thread = scheduler.take(null, ON_CALL, finish);
     if (thread === null) return overloaded(NO_MEMORY);
     let refusal = overloaded(NO_MEMORY) as MeshError | null;
@@ -137,15 +137,14 @@ export class BackendCalls {
     });
   }
 
-  private resultOf(L: number, { results, error }: Outcome): string | MeshError {
+  private resultOf({ L, publishError }: Thread<ConnectionState>, { results, error }: Outcome): string | MeshError {
     if (error !== null) return this.failure(error);
     const { stack } = this.deps.vm;
     const values = readValues(stack, L, results);
-    const [first = null, second, third] = values;
+    const [first = null, second] = values;
     const returned = (): string => `on_call returned ${values.map(showValue).join(', ')}`;
     if (first === false || (first === null && typeof second === 'number')) return this.refusal(values, returned);
-    // Most functions report a failure as `nil, err`, and `mix.mesh.publish` as `0, 0, err`.
-    if (first === null ? values.length > 0 : first === 0 && typeof third === 'string') return this.failure(returned());
+    if (first === null ? values.length > 0 : isFailedPublish(values, publishError)) return this.failure(returned());
     stack.setTop(L, 1);
     let problem = 'not enough memory (lua.memoryLimitMb)' as string | null;
     this.deps.vm.attempt(() => {

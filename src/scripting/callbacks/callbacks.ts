@@ -26,7 +26,9 @@ import { checkResults, type ResultUse } from './returned-values.js';
 import type { Outcome, Scheduler, Thread } from './scheduler.js';
 
 /** A callback that has finished or failed to start. If there was no error, its results are on the stack of `L`. */
-type FinishedCallback = Pick<Thread<ConnectionState>, 'owner' | 'name' | 'L'>;
+type FinishedCallback = Pick<Thread<ConnectionState>, 'owner' | 'name' | 'L'> & {
+  readonly publishError?: string | null;
+};
 /** Runs after a callback has finished and its error, if any, has been reported. */
 type OnFinished = (finished: FinishedCallback, outcome: Outcome) => void;
 
@@ -115,8 +117,14 @@ export class Callbacks {
     done: (decision: HandshakeDecision) => void,
   ): void {
     const state = this.deps.connections.add(connection);
-    if (this.defines('on_sse'))
-      return this.runHandshake(state, request, channels, (decision) => this.decide(state, decision, done));
+    if (this.defines('on_sse')) {
+      state.acceptEarly = () => connection.openEarly?.();
+      return this.runHandshake(state, request, channels, (decision) => {
+        state.acceptEarly = null;
+        if (!decision.accept) state.closeCallback = null;
+        this.decide(state, decision, done);
+      });
+    }
     this.releaseUnopened(state);
     done({
       accept: false,
@@ -404,7 +412,7 @@ export class Callbacks {
   }
 
   private readonly onMessageFinished = (finished: FinishedCallback, outcome: Outcome): void => {
-    if (outcome.error !== null || outcome.results > 1) this.review(finished, outcome, 'none');
+    if (outcome.error !== null || outcome.results > 1 || finished.publishError) this.review(finished, outcome, 'none');
     this.startNext(finished);
   };
 
@@ -487,8 +495,8 @@ export class Callbacks {
 
   /** Logs a callback's error, or a problem with its results. A returned failure becomes the outcome's error. */
   review(finished: FinishedCallback, outcome: Outcome, use: ResultUse): Outcome {
-    const { L, name, owner } = finished;
-    const problem = checkResults(this.deps.vm.stack, L, outcome.results, name, use);
+    const { name, owner } = finished;
+    const problem = checkResults(this.deps.vm.stack, finished, outcome.results, use);
     if (problem?.isFailure === false) this.deps.errors.warn(name, problem.text, owner?.connection.id);
     const reviewed = problem?.isFailure ? { results: 0, error: problem.text } : outcome;
     if (reviewed.error !== null) this.report(finished, reviewed.error);

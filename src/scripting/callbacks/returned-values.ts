@@ -17,28 +17,49 @@ export interface ResultProblem {
   readonly isFailure: boolean;
 }
 
-/** Checks the top `count` values of the stack. */
+/**
+ * Returns true if a callback has returned the results of a failed publish: the `0, 0, err` of `mix.mesh.publish`, or
+ * the `err` of `mix.mesh.publish_nowait`. The latter is recognized by comparing it with `publishError`, the error of
+ * the callback's last such call.
+ */
+export function isFailedPublish([first, second, third]: readonly Value[], publishError: string | null): boolean {
+  if (typeof first === 'string') return first === publishError;
+  return first === 0 && typeof second === 'number' && typeof third === 'string';
+}
+
+/** Checks the top `count` values of a finished callback's stack. */
 export function checkResults(
   stack: Stack,
-  L: number,
+  {
+    L,
+    name,
+    publishError = null,
+  }: { readonly L: number; readonly name: string; readonly publishError?: string | null },
   count: number,
-  name: string,
   use: ResultUse,
 ): ResultProblem | null {
   if (count === 0) return null;
-  const first = stack.getTop(L) - count + 1;
-  if ((use === 'bytes' || use === 'reply') && stack.type(L, first) === LUA_TYPE.string) return null;
+  const isPayload =
+    (use === 'bytes' || use === 'reply') && stack.type(L, stack.getTop(L) - count + 1) === LUA_TYPE.string;
+  if (isPayload && publishError === null) return null;
   const values = readValues(stack, L, count);
   if (values.length === 0) return null;
+  const returned = (): string => `${name} returned ${values.map(showValue).join(', ')}`;
+  if (isFailedPublish(values, publishError)) {
+    // Existing scripts end with `return mix.mesh.publish(…)` to announce a client, so this must not refuse the client.
+    const allows = use === 'decision' || use === 'handshake';
+    return {
+      text: `${returned()}, the result of a failed publish${allows ? ', which allows the request; return nil, err to fail it' : ''}`,
+      isFailure: use === 'reply' || use === 'bytes',
+    };
+  }
+  if (isPayload) return null;
   const isHook = use === 'decision' || use === 'reply';
   // By Lua convention, `nil, err` means that a call failed. A hook may also refuse with `nil, code`.
   const hasFailed = values[0] === null && !(isHook && typeof values[1] === 'number');
   const advice = hasFailed ? '' : adviceFor(values, name, use);
   if (advice === null) return null;
-  return {
-    text: `${name} returned ${values.map(showValue).join(', ')}${advice}`,
-    isFailure: hasFailed && (isHook || use === 'handshake'),
-  };
+  return { text: returned() + advice, isFailure: hasFailed && (isHook || use === 'handshake') };
 }
 
 /** Reads the first few of the top `count` values, without trailing nils. */

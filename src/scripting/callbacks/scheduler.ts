@@ -46,6 +46,8 @@ export interface Thread<Owner> {
   mayWait: boolean;
   /** The script version that the callback belongs to. */
   generation: number;
+  /** The error of the callback's last failed `mix.mesh.publish_nowait`, which is an ordinary string to Lua. */
+  publishError: string | null;
 }
 
 export interface SchedulerCounts {
@@ -92,6 +94,7 @@ export class Scheduler<Owner> {
     thread.name = name;
     thread.done = done;
     thread.mayWait = true;
+    thread.publishError = null;
     thread.generation = this.generation;
     return thread;
   }
@@ -343,6 +346,7 @@ export class Scheduler<Owner> {
         ticket: 0,
         waiting: false,
         mayWait: true,
+        publishError: null,
         generation,
       };
     }

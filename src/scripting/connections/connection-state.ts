@@ -27,7 +27,7 @@ export class ConnectionState implements InboundSource {
   /** The callback to run when the connection closes. Null for an adapter client that was never accepted. */
   closeCallback: 'on_close' | 'on_disconnect' | null = 'on_close';
   /**
-   * Set while on_handshake runs. Accepts the client early if the script does something that needs an open connection.
+   * Set while on_handshake or on_sse runs. Opens the connection early if the script does something that needs it.
    */
   acceptEarly: (() => void) | null = null;
   queue: QueuedEvent[] | null = null;

@@ -9,7 +9,7 @@ import { access } from './clients/access.js';
 import { api } from './cluster/api.js';
 import { map } from './cluster/map.js';
 import { mapUpdate } from './cluster/map-update.js';
-import { mesh } from './cluster/mesh.js';
+import { mesh, type RunningCallback } from './cluster/mesh.js';
 import { presence } from './cluster/presence.js';
 import { queue } from './cluster/queue.js';
 import { json } from './data/json.js';
@@ -32,6 +32,7 @@ export function library(
   host: ScriptHost,
   scriptAccess: ScriptAccess,
   deadlines: Deadlines,
+  running: RunningCallback,
 ): ModuleFactory[] {
   const writer = withoutRepeatedWrites(host, deadlines.current);
   return [
@@ -49,7 +50,7 @@ export function library(
     redis(options.redis),
     server(options, scriptAccess),
     access(scriptAccess, host),
-    mesh(writer, deadlines.notePublishError),
+    mesh(writer, running, deadlines.notePublishError),
     map(writer, scriptAccess.listener),
     mapUpdate(host),
     presence(host),

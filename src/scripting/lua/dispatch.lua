@@ -53,7 +53,9 @@ local function events(client_id, headers, server, channels)
     channels = channels, headers = setmetatable(headers, case_insensitive),
     uri = server.RequestUri, host = server.Host, remote_addr = server.RemoteAddr,
   })
-  if accepted then return type(accepted) == "string" and accepted or true end
+  -- A string or a number accepts the client too, but may be the result of a failed publish, which the host logs.
+  if type(accepted) == "string" or type(accepted) == "number" then return accepted, status, body end
+  if accepted then return true end
   if accepted == nil and status ~= nil and type(status) ~= "number" then return nil, status end
   return false, status, body
 end
@@ -84,6 +86,11 @@ local function reviewed(callback, result, err)
   return result
 end
 
+local function review_message(...)
+  local result, err, publish_err = ...
+  if (err ~= nil and not result) or publish_err ~= nil or type(result) == "string" then host.review("on_message", ...) end
+end
+
 -- Handles packets until the buffer holds no complete one.
 local function frame(buf)
   local input = rawget(env, "protocol_input")
@@ -95,7 +102,7 @@ local function frame(buf)
     if decode ~= nil then packet = reviewed("protocol_decode", decode(packet, legacy_decode(decode) and connection() or nil)) end
     if packet ~= nil then
       local handler = rawget(env, "on_message")
-      if handler ~= nil then reviewed("on_message", handler(packet, legacy_packet(handler) and connection() or nil)) end
+      if handler ~= nil then review_message(handler(packet, legacy_packet(handler) and connection() or nil)) end
     end
   end
 end

@@ -7,6 +7,7 @@ import { until } from '../../support/until.js';
 
 const RUN = 'local function run(code) return assert(load("return " .. code))() end';
 const CENTRIFUGO = `${RUN}
+function on_call(request) return run(request.method) end
 function on_rpc(request) return run(request.method) end
 function on_publish(request) return run(mix.json_decode(request.data)) end`;
 const WEBSOCKET = `${RUN}
@@ -18,7 +19,10 @@ const TCP = `
 function on_connect() return false end
 function protocol_input() return 1 end
 function protocol_decode(packet) if packet == "a" then return nil, "bad packet" end return packet end
-function on_message() return nil, "bad command" end`;
+function on_message(packet)
+  if packet == "b" then return nil, "bad command" end
+  return mix.mesh[packet == "c" and "publish" or "publish_nowait"]("no spaces", "x")
+end`;
 
 const lines: { level: string; message: string; fields?: unknown }[] = [];
 const servers = [
@@ -81,8 +85,45 @@ t.test('WebSocket callbacks: failures and malformed refusals are logged', async 
 });
 
 t.test('TCP callbacks: failures and an ignored refusal are logged', async (t) => {
-  const socket = connectTcp(Number(node.addresses.clients[2].split(':')[1]), '127.0.0.1').end('ab');
+  const socket = connectTcp(Number(node.addresses.clients[2].split(':')[1]), '127.0.0.1').end('cdab');
   t.teardown(() => socket.destroy());
   await logged('bad command');
-  t.match(problems(), [/on_connect .*conn:close/, /protocol_decode .*bad packet/, /on_message .*bad command/]);
+  t.match(problems(), [
+    /on_connect .*conn:close/,
+    /on_message .*failed publish/,
+    /on_message .*failed publish/,
+    /protocol_decode .*bad packet/,
+    /on_message .*bad command/,
+  ]);
+});
+
+const call = async (method) => {
+  const body = JSON.stringify({ method });
+  const headers = { 'content-type': 'application/json' };
+  return (await fetch(`http://${node.addresses.api}/v2/scripts.call`, { method: 'POST', headers, body })).json();
+};
+
+for (const name of ['publish', 'publish_nowait']) {
+  const code = `mix.mesh.${name}("no spaces", "x")`;
+
+  t.test(`A failed ${name} fails a call and an RPC, and its error is not sent`, async (t) => {
+    t.match(await call(code), { error: { code: 'script_failed' } });
+    const client = connect(t, urlOf(node), { timeout: 60_000 });
+    t.match(await client.rpc(code, {}).catch((error) => error), { code: 100 });
+    t.match(problems(), [/^error: on_call returned .*channel/, /^error: on_rpc returned .*failed publish/]);
+  });
+
+  t.test(`A failed ${name} is logged, but does not refuse a client`, async (t) => {
+    const client = await Client.open(node.addresses.clients[1], `/?code=${encodeURIComponent(code)}`);
+    await client.request(`(function() mix.connection():send("{}") return ${code} end)()`);
+    t.match(problems(), [/^warn: on_handshake .*failed publish, which allows/, /^warn: on_message .*failed publish$/]);
+    client.close();
+    await logged('not saved');
+  });
+}
+
+t.test('A string is the result of a call unless it is the error of the same callback', async (t) => {
+  const { data } = await call('{ mix.mesh.publish_nowait("no spaces", "x") }');
+  t.match(await call(JSON.stringify(data[0])), { data: data[0] });
+  t.match(await call('mix.mesh.publish_nowait("no spaces", "x") and "queued"'), { data: 'queued' });
 });

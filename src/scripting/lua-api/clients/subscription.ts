@@ -208,7 +208,11 @@ export function subscriptionMethods(
           if (prepared.length > 0) queueMicrotask(() => resume(push));
           else resume(push);
         };
-        for (const name of names) host.subscribe(state.connection, name, onSubscribed, delivery);
+        for (const name of names) {
+          // An existing subscription would be kept, so the client would lose its replay.
+          if (state.connection.willResume?.(name)) onSubscribed({ ok: true, degraded: false });
+          else host.subscribe(state.connection, name, onSubscribed, delivery);
+        }
         if (left > 0 && options?.readAhead) prepared = queuedChannels(state, access);
         for (const name of prepared) host.prepareSubscribe(name);
       });

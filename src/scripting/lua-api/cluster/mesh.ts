@@ -46,12 +46,15 @@ const messageOf = ({ to, payload, binary }: SendArguments): Outgoing => ({ chann
 const mustWait = (host: ScriptHost, { to, ifPosition, erases }: PublishArguments): boolean =>
   (ifPosition ?? erases) !== undefined || host.rules?.isDurable(to) === true;
 
+/** Returns the running callback, which records the errors of `mix.mesh.publish_nowait` (returned-values.ts). */
+export type RunningCallback = () => { publishError: string | null } | null;
+
 /** `onNowaitError` receives each error that `mix.mesh.publish_nowait` returns, which looks like any other string to Lua. */
-export function mesh(host: ScriptHost, onNowaitError: (L: number, problem: string) => void): ModuleFactory {
-  const pushNowaitResult = (stack: Stack, L: number, problem: string | null): 1 => {
-    if (problem !== null) onNowaitError(L, problem);
-    return stack.pushTextOrNil(L, problem);
-  };
+export function mesh(
+  host: ScriptHost,
+  running: RunningCallback,
+  onNowaitError: (L: number, problem: string) => void,
+): ModuleFactory {
   return ({ stack, wait, connection }) => ({
     functions: {
       'mix.mesh.publish'(L) {
@@ -68,11 +71,17 @@ export function mesh(host: ScriptHost, onNowaitError: (L: number, problem: strin
         });
       },
       'mix.mesh.publish_nowait'(L) {
+        const callback = running();
+        const pushError = (L: number, problem: string | null): 1 => {
+          if (problem !== null) onNowaitError(L, problem);
+          if (problem !== null && callback !== null) callback.publishError = problem;
+          return stack.pushTextOrNil(L, problem);
+        };
         const args = readPublish(stack, L, connection());
-        if (typeof args === 'string') return pushNowaitResult(stack, L, args);
-        if (!mustWait(host, args)) return pushNowaitResult(stack, L, host.publish(messageOf(args), args)?.text ?? null);
+        if (typeof args === 'string') return pushError(L, args);
+        if (!mustWait(host, args)) return pushError(L, host.publish(messageOf(args), args)?.text ?? null);
         return wait(L, (resume) => {
-          const finish = (problem: string | null): void => resume((L) => pushNowaitResult(stack, L, problem));
+          const finish = (problem: string | null): void => resume((L) => pushError(L, problem));
           const refused = host.publish(messageOf(args), args, (result) =>
             finish(isSuccess(result) ? null : result.problem),
           );
