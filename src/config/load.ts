@@ -98,6 +98,7 @@ export function loadConfig(origins: Origins): Loaded {
   else layers.addSettings(origins.settings ?? {});
   layers.addEnvironment();
   for (const flag of origins.flags ?? []) layers.addFlag(flag);
+  layers.dropAddressOnlyListeners();
 
   const { tree, sources, problems, secretPaths } = layers;
   const sourceOf = (path: string) =>
@@ -223,6 +224,26 @@ class Layers {
     if (unknown !== null) this.problems.push({ path: dotted, source, text: unknownKey(unknown, known) });
     else if (other === spelling) this.set(path, flag.slice(cut + 1), source);
     else this.problems.push({ path: dotted, source, text: `both ${other} and ${spelling} are set; set only one` });
+  }
+
+  /**
+   * The Compose files set the addresses of both default listeners. If `servers` has fewer items, such an address must not
+   * add a listener, which would have the default port and script.
+   */
+  dropAddressOnlyListeners(): void {
+    const { servers } = this.tree;
+    if (!Array.isArray(servers)) return;
+    for (let i = servers.length - 1; i >= 0; i--) {
+      const path = `servers.${i}`;
+      if (this.sources.has(path) || Object.keys(servers[i] ?? {}).join() !== 'bind') return;
+      const source = this.sources.get(`${path}.bind`);
+      const setting = source === '--set' ? `--set ${path}.bind` : source;
+      this.warnings.push(
+        `${setting} has no effect, because ${path} does not exist; to add a listener, also set its port`,
+      );
+      this.sources.delete(`${path}.bind`);
+      servers.pop();
+    }
   }
 
   /**

@@ -56,6 +56,13 @@ const IMPLICIT_INDEX = 1;
 const RESTRICTING_OPTIONS = [...KEY_OPTIONS, 'subscribe'];
 
 /**
+ * Returns true if the configuration asks for the second listener. Its `bind` does not count, because the Compose files
+ * set that address whether or not the application has Centrifugo clients.
+ */
+export const isSecondListenerExplicit = (sources: Loaded['sources']): boolean =>
+  [...sources.keys()].some((path) => /^servers($|\.1($|\.))/.test(path) && path !== 'servers.1.bind');
+
+/**
  * Returns a function that takes a listener index and describes the checks that the listener would bypass, or returns
  * null if the listener may open. If the WebSocket script is edited after the implicit listener has opened, the implicit
  * listener denies all subscribes and publishes.
@@ -64,8 +71,7 @@ export function guardImplicitListener(
   { config, sources }: Loaded,
   scripts: readonly Script[],
 ): (index: number) => string | null {
-  const isConfigured = [...sources.keys()].some((path) => /^servers($|\.1($|\.))/.test(path));
-  if (isConfigured || scripts.length <= IMPLICIT_INDEX) return () => null;
+  if (isSecondListenerExplicit(sources) || scripts.length <= IMPLICIT_INDEX) return () => null;
   const [main, implicit] = scripts;
   // A user who wrote a script for this listener has decided who may use it.
   if (!isBundledCentrifugeScript(implicit.access.usage)) return () => null;

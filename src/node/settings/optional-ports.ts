@@ -2,6 +2,7 @@
 import type { Loaded } from '../../config/load.js';
 import type { Log } from '../../core/ports.js';
 import { PortInUseError } from '../../net/listen.js';
+import { isSecondListenerExplicit } from './implicit-listener.js';
 
 /** The optional ports, keyed by setting. `off` is the configuration change that disables the port and its warning. */
 const OPTIONAL_PORTS: Readonly<Record<string, { readonly name: string; readonly off: string }>> = {
@@ -14,11 +15,8 @@ const OPTIONAL_PORTS: Readonly<Record<string, { readonly name: string; readonly 
 export type PortOpener = (setting: string, listen: () => Promise<unknown>) => Promise<void>;
 
 export function createPortOpener({ sources }: Loaded, log: Log): PortOpener {
-  // A listener is optional only if `servers` has its default value and none of the listener's settings is configured.
   const isConfigured = (setting: string): boolean =>
-    setting.startsWith('servers.')
-      ? [...sources.keys()].some((path) => path === 'servers' || path.startsWith('servers.1.'))
-      : sources.has(setting);
+    setting.startsWith('servers.') ? isSecondListenerExplicit(sources) : sources.has(setting);
   return async (setting, listen) => {
     try {
       await listen();
