@@ -40,7 +40,8 @@ end
 local function search_files(name)
   local path, err = find(name, type(package.path) == "string" and package.path or nil)
   if path == nil then return err end
-  return run_file, path
+  -- A script can call the loader itself, so the path must not come from the loader's arguments.
+  return function() return run_file(name, path) end, path
 end
 
 package.searchers = { search_preload, search_files }

@@ -38,6 +38,20 @@ t.test('require: asks the functions of package.searchers in order', async (t) =>
   t.match(run('return require "other"'), /module 'other' not found: .*\n\tno virtual module/);
 });
 
+t.test('require: the loader of a module runs only that module, whatever its arguments', async (t) => {
+  const outside = await loadScript(t, { 'entry.lua': RUN_ENTRY, ...modules('other.lua'), key: '0123abcdef' });
+  const { run, folder } = await loadScript(t, { 'entry.lua': RUN_ENTRY, ...modules('a.lua'), key: '0123abcdef' });
+  for (const path of [`${outside.folder}/other.lua`, `${outside.folder}/key`, `${folder}/key`])
+    t.equal(run(`return package.searchers[2]("a")("x", "${path}")`), 'a.lua', path);
+  t.equal(run('return package.searchers[2]("a")()'), 'a.lua');
+});
+
+t.test('require: no other function of Lua opens a file', async (t) => {
+  const { run } = await loadScript(t, RUN_ENTRY);
+  const names = 'dofile loadfile io.open io.lines io.input package.loadlib package.searchpath debug.getupvalue';
+  for (const name of names.split(' ')) t.equal(run(`return type(${name})`), 'nil', name);
+});
+
 const PENLIGHT = '/usr/share/lua/5.4/pl';
 /** These modules need the native library LuaFileSystem. */
 const NEEDS_FILES = ['app', 'dir', 'file', 'path', 'test'];
