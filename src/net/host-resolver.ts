@@ -7,7 +7,8 @@
  *
  * - Concurrent lookups of one name share a thread.
  * - Names whose last lookup timed out take turns on a single thread.
- * - If both threads are still busy, a connection uses the addresses from the name's previous lookup.
+ * - If a lookup is slow or has no thread, connections use the addresses from the name's previous lookup. Otherwise, one
+ *   lost packet would delay every connection that shares the lookup.
  */
 import dns, { type LookupAddress } from 'node:dns';
 import type { LookupFunction } from 'node:net';
@@ -17,9 +18,14 @@ import { hasAddrconfigHint } from '../runtime/platform.js';
 const THREADS = Math.max(1, Math.ceil((Number(process.env.UV_THREADPOOL_SIZE) || 4) / 2));
 /** A lookup that fails after this long has timed out. It is the shortest timeout that resolv.conf allows, less a margin. */
 const TIMED_OUT_MS = 900;
-/** How long a connection waits for a free thread before it uses the previous addresses. */
+/** How long a connection waits for a lookup before it uses the previous addresses. */
 const FALLBACK_AFTER_MS = 250;
 const MAX_FALLBACK_AGE_MS = 3_600_000;
+/**
+ * The same limit for the connection that starts a lookup. It is lower, so that a name which is rarely used gets its
+ * current addresses even from a name server that is always slow.
+ */
+const MAX_FIRST_FALLBACK_AGE_MS = 30_000;
 /** A queued lookup is dropped if it has not been requested for this long, because its callers have timed out. */
 const MAX_QUEUED_MS = 60_000;
 /** Limits both the queue and the remembered results, because a script can request any name. */
@@ -70,15 +76,16 @@ export class HostResolver {
     return lookup.result;
   }
 
-  /** Like `resolve`, but returns the previous addresses if other names keep the lookup from starting. */
+  /** Like `resolve`, but returns the previous addresses if the lookup is slow or cannot start. */
   resolveForConnection(name: string, { hints = CONNECT_HINTS } = {}): Promise<LookupAddress[]> {
     const key = keyOf(name, hints);
+    const wasRunning = this.running.has(key);
     const result = this.resolve(name, { hints });
+    const maxAge = wasRunning || this.queued.has(key) ? MAX_FALLBACK_AGE_MS : MAX_FIRST_FALLBACK_AGE_MS;
     const previous = this.previous.get(key);
-    if (!this.queued.has(key) || previous === undefined || this.now() - previous.at > MAX_FALLBACK_AGE_MS)
-      return result;
+    if (previous === undefined || this.now() - previous.at > maxAge) return result;
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => this.queued.has(key) && resolve(previous.addresses), FALLBACK_AFTER_MS);
+      const timer = setTimeout(() => resolve(previous.addresses), FALLBACK_AFTER_MS);
       result.then(resolve, reject).finally(() => clearTimeout(timer));
     });
   }

@@ -56,7 +56,7 @@ t.test('HostResolver: names that have timed out take turns on one thread until t
   t.strictSame(running(), ['b', 'a']);
 });
 
-t.test('HostResolver: a connection uses recent addresses only while other names hold both threads', async (t) => {
+t.test('HostResolver: a connection uses recent addresses while other names hold both threads', async (t) => {
   const { resolver, ask, end, running, clock } = setUp();
   for (const name of ['old', 'known', 'deleted']) {
     ask(name);
@@ -75,6 +75,21 @@ t.test('HostResolver: a connection uses recent addresses only while other names 
   t.strictSame(await requests[2], ADDRESSES);
   t.strictSame(resolved, ['known']);
   t.strictSame(running(), ['a', 'b']);
+});
+
+t.test('HostResolver: connections use the previous addresses while the lookup of their name is slow', async (t) => {
+  const { resolver, ask, end, running, clock } = setUp();
+  for (const name of ['old', 'recent']) {
+    ask(name);
+    await end(name);
+    if (name === 'old') clock.now += 60_000;
+  }
+  const first = resolver.resolveForConnection('old').catch((error) => error.code);
+  const others = ['old', 'old', 'recent', 'recent'].map((name) => resolver.resolveForConnection(name));
+  t.strictSame(await Promise.all(others), Array(4).fill(ADDRESSES));
+  t.strictSame(running(), ['old', 'recent']);
+  await end('old', 'ENOTFOUND');
+  t.equal(await first, 'ENOTFOUND', 'the first connection in a minute waits for the current record');
 });
 
 t.test('HostResolver: limits its queue, and drops lookups whose callers have gone', async (t) => {
