@@ -45,3 +45,18 @@ t.test("Secrets: a script's flags stay booleans, and a secret may consist of dig
   ] as const)
     t.equal(load(withOption(option)).servers[0].options[0].value, expected, option);
 });
+
+t.test("Secrets: a script's flag is recognized in every naming style", async (t) => {
+  const names = 'requirePassword RequirePassword REQUIRE_PASSWORD require-password requirepassword useApiKey isSecret';
+  for (const name of `${names} showPassword enable_api_key roomNeedsPassword auth.require.password`.split(' '))
+    for (const value of [true, false])
+      t.equal(load(withOption(`${name}: ${value}`)).servers[0].options[0].value, value, `${name}: ${value}`);
+  t.equal(load(withOption('requirePassword: off')).servers[0].options[0].value, 'off');
+});
+
+t.test('Secrets: a name that only resembles a flag still refuses a placeholder', async (t) => {
+  for (const name of ['userSecret', 'hashSecret', 'notifySecret', 'issuer_secret', 'deviceSecret', 'nodeHmacKey'])
+    t.match(errorOf(withOption(`${name}: false`)).message, /If the option is a flag/, name);
+  for (const value of ['"false"', 'off', '0'])
+    t.match(errorOf(withOption(`webhook_verify_secret: ${value}`)).message, REFUSAL, value);
+});
