@@ -93,6 +93,7 @@ export function expectedOf(type: z.ZodType): string {
   const node = unwrap(type);
   if (isNumber(node)) return `${node.format === 'safeint' ? 'integer' : 'number'} ${node.minValue} to ${node.maxValue}`;
   if (isEnum(node)) return `one of ${node.options.map((value) => metaOf(type).shownAs?.[value] ?? value).join(', ')}`;
+  if (metaOf(node).keepsText) return 'text, or list of text';
   if (isArray(node)) return `list of ${expectedOf(node.element as z.ZodType)}`;
   if (isObject(node)) return `settings ${documentedNames(node).join(', ')}`;
   if (node.def.type === 'boolean') return 'true or false';
@@ -118,9 +119,10 @@ const WRAPPER_TYPES: readonly string[] = ['default', 'prefault', 'optional'];
 /** The documented name of each renamed setting, by its schema node. */
 const DOCUMENTED = new Map([...DOCUMENTED_NAMES].map(([path, name]) => [schemaAt(path.split('.')).type, name]));
 
-/** Removes the default and optional wrappers from a type. */
+/** Removes the default and optional wrappers from a type. For `textOrList`, it returns the list. */
 export function unwrap(type: z.ZodType): z.ZodType {
-  const def = type.def as { type: string; innerType?: z.ZodType };
+  const def = type.def as { type: string; innerType?: z.ZodType; options?: z.ZodType[] };
+  if (def.type === 'union') return def.options?.find(isArray) ?? type;
   return WRAPPER_TYPES.includes(def.type) && def.innerType ? unwrap(def.innerType) : type;
 }
 

@@ -12,6 +12,8 @@ export interface SettingDoc {
   readonly secret?: boolean;
   /** The documented spelling of enum values that are stored under another one. Both spellings are accepted. */
   readonly shownAs?: Readonly<Record<string, string>>;
+  /** The list may also be given as one text, which is never split or parsed. */
+  readonly keepsText?: boolean;
 }
 
 interface Default<Value> {
@@ -33,6 +35,12 @@ export const secret = (doc: string, { live = false } = {}) =>
     .string()
     .default('')
     .meta({ doc, secret: true, ...(live ? { live } : {}) });
+/** Declares a text setting that also accepts a list. A comma or a bracket in the text has no special meaning. */
+export const textOrList = (doc: string) =>
+  z
+    .union([z.string(), z.array(z.string().min(1)).min(1).meta({ keepsText: true })])
+    .default('')
+    .meta({ doc });
 export const flag = (doc: string, options: Default<boolean>) => z.boolean().default(options.default).meta({ doc });
 export const port = (doc: string, options: Default<number>) =>
   integer(`${doc} 0 selects a free port.`, { ...options, min: 0, max: 65535 });
