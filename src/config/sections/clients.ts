@@ -1,6 +1,6 @@
 /** The `clients` section: authentication and channel rules for every client listener. */
 import * as z from 'zod';
-import { integer, liveFile, SECRET_FILE, secret } from './fields.js';
+import { integer, liveFile, SECRET_FILE, secret, textOrList } from './fields.js';
 
 /** An empty key is refused rather than treated as unset, because that would turn authentication off. */
 const key = (doc: string, { isSecret = false } = {}) =>
@@ -38,7 +38,9 @@ const token = z.strictObject({
   jwksUrl: key('URL of a JSON Web Key Set that contains the public keys.', { isSecret: true }),
   jwksUrlFile: liveFile('A file that contains `jwksUrl`, for a URL that includes credentials.'),
   issuer: claim('Required value of the `iss` claim. Empty: any.'),
-  audience: claim('Required value of the `aud` claim. Empty: any.'),
+  audience: textOrList(
+    'Required value of the `aud` claim, or a list of accepted values. Text is always one value, so variables give a list by index, as in `LUMESH_CLIENTS_TOKEN_AUDIENCE_0`. Empty: any.',
+  ),
   requiredClaims: z.array(requiredClaim).default([]),
   userClaim: claim(
     'Claim that contains the user ID, such as `uid` or `account.id`. Connection tokens without it are refused. Empty: `sub`, and a token without it is anonymous.',
