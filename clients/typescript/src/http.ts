@@ -43,10 +43,19 @@ export function createPost(url: string, headers: HeaderValues, customFetch: Fetc
   const prefersNodeHttp = 'Deno' in globalThis ? isDirect && url.startsWith('http:') : globalThis.process?.versions?.uv;
   // Unlike an import, `getBuiltinModule` does not disturb bundlers for other runtimes. Node.js has it from 20.16.
   const hasNodeHttp = prefersNodeHttp && typeof globalThis.process?.getBuiltinModule === 'function';
-  const withFetch = postWithFetch(url, headers, (address, init) => fetch(address, init));
+  const withFetch = postWithFetch(url, headers, fetchOnce);
   if (!hasNodeHttp) return withFetch;
   const withNode = postWithNode(new URL(url), { ...FETCH_HEADERS, ...headers }, isDirect);
   return (path, body) => (globalThis.fetch === BUILT_IN_FETCH ? withNode : withFetch)(path, body);
+}
+
+/**
+ * Deno's `fetch` resends a request whose connection was lost, although the node may have executed it. It cannot resend
+ * a Blob, which it streams. A replacement for `fetch` still gets text, because a mock usually parses the body.
+ */
+function fetchOnce(url: string, init: RequestInit): Promise<Response> {
+  const resends = 'Deno' in globalThis && globalThis.fetch === BUILT_IN_FETCH;
+  return fetch(url, resends ? { ...init, body: new Blob([init.body as string]) } : init);
 }
 
 function postWithFetch(url: string, headers: HeaderValues, fetch: Fetch): Post {
