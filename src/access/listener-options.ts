@@ -2,6 +2,7 @@
 
 import type { ServerConfig } from '../config/schema.js';
 import type { ClientsConfig } from '../config/sections/clients.js';
+import { joinItems, splitItems } from '../config/sources/option-list.js';
 import { MeshError } from '../errors.js';
 
 export interface ListenerOption {
@@ -76,10 +77,20 @@ export function mergeOptions(
   return merged;
 }
 
-/** Options are scalars, so a list becomes JSON. Returns undefined for an empty setting. */
+/** Options are scalars, so a list becomes text. Returns undefined for an empty setting. */
 function optionValue(value: ClientsConfig['token'][TokenSetting]): ListenerOption['value'] | undefined {
-  if (Array.isArray(value)) return value.length === 0 ? undefined : JSON.stringify(value);
-  return value === '' ? undefined : value;
+  if (!Array.isArray(value)) return value === '' ? undefined : value;
+  if (value.length === 0) return undefined;
+  return value.every((item) => typeof item === 'string') ? joinItems(value) : JSON.stringify(value);
+}
+
+/** Returns the items of an option that is text or a list, or undefined if it is empty. Throws for an empty item. */
+export function listOption(options: ListenerOptions, name: string): string[] | undefined {
+  const option = options.get(name);
+  if (option === undefined || option.value === '') return undefined;
+  const items = splitItems(String(option.value));
+  if (items.includes('')) throw invalidOption(option, 'an item of the list is empty; give it a value, or remove it');
+  return items;
 }
 
 export function booleanOption(options: ListenerOptions, name: string): boolean | undefined {

@@ -2,6 +2,7 @@
 import * as z from 'zod';
 import { requiredClaim } from '../config/sections/clients.js';
 import { parseJsonOrNull } from '../core/util/json.js';
+import type { ClaimMismatch } from '../jwt/verification-key.js';
 import { type Claims, claimAt } from './claims.js';
 import { invalidOption, type ListenerOptions } from './listener-options.js';
 
@@ -20,16 +21,16 @@ export function requiredClaimsOf(options: ListenerOptions): RequiredClaim[] {
 }
 
 /** Describes the first requirement that the claims do not meet, or returns null. */
-export function unmetRequirement(claims: Claims, required: readonly RequiredClaim[]): string | null {
+export function unmetRequirement(claims: Claims, required: readonly RequiredClaim[]): ClaimMismatch | null {
   for (const { name, value: accepted } of required) {
     const claim = claimAt(claims, name) ?? null;
-    if (claim === null) return `the token has no ${name}`;
+    if (claim === null) return { claim: name, expected: accepted, actual: undefined };
     const partsOf = (text: string): string[] => (SPACE_SEPARATED.includes(name) ? text.trim().split(/ +/) : [text]);
     const items = typeof claim === 'string' ? partsOf(claim) : [claim].flat();
     const has = (value: string): boolean =>
       items.some((item) => typeof item !== 'object' && item !== '' && String(item) === value);
     if (!accepted.some((value) => has(value) || partsOf(value).every(has)))
-      return `the token's ${name} does not have the expected value`;
+      return { claim: name, expected: accepted, actual: claim };
   }
   return null;
 }

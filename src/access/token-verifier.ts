@@ -4,7 +4,7 @@ import { nearest } from '../config/errors.js';
 import { MAX_CLOCK_SKEW_SECONDS } from '../config/sections/clients.js';
 import { depthProblem, parseBigIntJson, stringifyBigIntJson } from '../core/util/bigint-json.js';
 import type { RemoteKeySet } from '../jwt/jwks.js';
-import { type FoundKeys, importKey, Rejected, type VerificationKey } from '../jwt/verification-key.js';
+import { type FoundKeys, importKey, Rejected, type VerificationKey, WrongClaim } from '../jwt/verification-key.js';
 import { type TokenOptions, verifyWith } from '../jwt/verify.js';
 import { claimAt, idOf } from './claims.js';
 import {
@@ -13,6 +13,7 @@ import {
   KEY_OPTIONS,
   type ListenerOption,
   type ListenerOptions,
+  listOption,
   PREVIOUS_SUBSCRIPTION_SECRET,
   SUBSCRIPTION_CLAIMS,
   SUBSCRIPTION_SECRET,
@@ -92,7 +93,7 @@ export class TokenVerifier {
       if (option !== undefined && option.value !== '' && !hasKey)
         throw invalidOption(option, 'has no effect without a token key; set clients.token.hmacSecret or another key');
     }
-    const list = (name: string): string[] | undefined => (text(name) === '' ? undefined : [text(name)]);
+    const list = (name: string): string[] | undefined => listOption(options, name);
     const earlySeconds = parseSkew(options.get('token_clock_skew_seconds'));
     const checks = { issuer: list('token_issuer'), audience: list('token_audience'), earlySeconds };
     const names = identityClaimsOf(options);
@@ -151,8 +152,9 @@ export class TokenVerifier {
     const payload = await this.verifySignature(token, kind);
     if (!(payload instanceof Rejected)) {
       const verified = readClaims(payload, kind);
-      const problem = verified instanceof Rejected ? null : unmetRequirement(verified.claims, kind.required);
-      return problem === null ? verified : new Rejected(problem, 'invalid', verified.user);
+      if (verified instanceof Rejected) return verified;
+      const mismatch = unmetRequirement(verified.claims, kind.required);
+      return mismatch === null ? verified : new WrongClaim(mismatch, verified.user);
     }
     if (payload.reason !== 'expired') return payload;
     // An expired token has a valid signature, so the rejection can name its user.
@@ -176,6 +178,8 @@ export class TokenVerifier {
     for (const key of published === undefined ? fitting : [published]) {
       const result = await verifyWith(token, key, checks);
       if (!(result instanceof Rejected) || result.reason !== 'invalid' || result.bug !== undefined) return result;
+      // This key has verified the signature, so its rejection is more useful than that of another key.
+      if (result instanceof WrongClaim) rejected = result;
       rejected ??= result;
     }
     return rejected ?? new Rejected(`no key is configured for ${algorithm.slice(0, 20)}`);

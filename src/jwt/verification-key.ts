@@ -48,6 +48,26 @@ export class Rejected {
   }
 }
 
+export interface ClaimMismatch {
+  readonly claim: string;
+  readonly expected: readonly string[];
+  /** Undefined if the token lacks the claim. */
+  readonly actual: unknown;
+}
+
+/** A token with a valid signature and a wrong claim. The client receives `error`, so only the log shows the values. */
+export class WrongClaim extends Rejected {
+  constructor(
+    readonly mismatch: ClaimMismatch,
+    user?: string,
+  ) {
+    const { claim, actual } = mismatch;
+    const text =
+      actual === undefined ? `the token has no ${claim}` : `the token's ${claim} does not have the expected value`;
+    super(text, 'invalid', user);
+  }
+}
+
 const HMAC = ['HS256', 'HS384', 'HS512'];
 const RSA = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512'];
 const CURVES: Readonly<Record<string, string>> = { prime256v1: 'ES256', secp384r1: 'ES384', secp521r1: 'ES512' };

@@ -2,7 +2,7 @@
 import { base64url, errors, type JWTClaimVerificationOptions, jwtVerify, UnsecuredJWT } from 'jose';
 import { payloadIfSigned } from './hmac.js';
 import { KeysUnavailable } from './jwks.js';
-import { type FoundKeys, importKey, Rejected, type VerificationKey } from './verification-key.js';
+import { type FoundKeys, importKey, Rejected, type VerificationKey, WrongClaim } from './verification-key.js';
 
 export interface TokenOptions {
   readonly issuer?: readonly string[];
@@ -50,6 +50,10 @@ export async function verifyWith(
     // jose reports an RSA key of fewer than 2,048 bits as a TypeError.
     const isWeakKey = error instanceof TypeError && error.message.includes('modulusLength');
     if (!(error instanceof errors.JOSEError) && !isWeakKey) return Rejected.unexpected(error);
+    if (error instanceof errors.JWTClaimValidationFailed && (error.claim === 'iss' || error.claim === 'aud')) {
+      const expected = (error.claim === 'iss' ? options.issuer : options.audience) ?? [];
+      return new WrongClaim({ claim: error.claim, expected, actual: error.payload[error.claim] });
+    }
     const isEarly =
       error instanceof errors.JWTClaimValidationFailed && error.claim === 'nbf' && error.reason !== 'invalid';
     return new Rejected(explain(error), isEarly || error instanceof errors.JWTExpired ? 'expired' : 'invalid');

@@ -22,6 +22,7 @@ const AMOUNT = '[0-9][0-9_]*(\\.[0-9_]+)?\\s*';
 const NUMBER = '[-+]?[0-9_.]+([eE][-+]?[0-9]+)?|0[xXoObB][0-9a-fA-F_]+';
 const TIME_UNITS = anyCase('ms|msecs?|milliseconds?|s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?');
 
+const AUDIENCE_OPTION = { type: ['string', 'number', 'boolean', 'object', 'array'] };
 const DEFINITIONS = {
   variable: { type: 'string', pattern: '\\$\\{' },
   number: textOf(NUMBER),
@@ -33,7 +34,11 @@ const DEFINITIONS = {
   /** Listener options written as `name: value`. */
   optionMap: {
     type: 'object',
-    properties: { token_required_claims: { type: ['object', 'string'] } },
+    properties: {
+      token_required_claims: { type: ['object', 'string'] },
+      token_audience: AUDIENCE_OPTION,
+      subscription_token_audience: AUDIENCE_OPTION,
+    },
     additionalProperties: {
       type: ['string', 'number', 'boolean', 'object'],
       properties: {

@@ -7,6 +7,7 @@ import type { z } from 'zod';
 import { isArray, isEnum, isObject, metaOf, schemaKey, unwrap } from '../reference/introspection.js';
 import { blankError, blankWarning } from '../validation/blank-settings.js';
 import { isTokenKey } from '../validation/token-keys.js';
+import { joinItems } from './option-list.js';
 import { AMBIGUOUS_NUMBER, isAmbiguousNumber, parseBoolean, parseNumber } from './scalars.js';
 import { NumberLiteral, parseYaml } from './yaml.js';
 
@@ -52,6 +53,7 @@ export function fromText(node: z.ZodType, text: string): unknown {
     // A script option may be a secret, so `0123` and `1e5` stay text.
     return /^[-.0-9]+$/.test(text) && String(Number(text)) === text ? Number(text) : text;
   }
+  if (metaOf(node).keepsText) return text;
   const isStructure = isArray(node) && (isObject(unwrap(node.element as z.ZodType)) ? /^\s*[[{]/ : /^\s*\[/).test(text);
   if (!isObject(node) && !isStructure) return text;
   try {
@@ -64,7 +66,7 @@ export function fromText(node: z.ZodType, text: string): unknown {
 
 function convert(type: z.ZodType, value: unknown, path: readonly string[], context: NormalizeContext): unknown {
   const node = unwrap(type);
-  const kind = node.def.type;
+  const kind = metaOf(node).keepsText && !Array.isArray(value) ? 'string' : node.def.type;
   if (value === null) {
     const warning = blankWarning(path);
     if (warning !== undefined) context.warn?.(path, warning);
@@ -75,7 +77,7 @@ function convert(type: z.ZodType, value: unknown, path: readonly string[], conte
   const mayBeBlank = (kind === 'string' && !isTokenKey(path)) || isArray(node) || isObject(node);
   if (value === undefined || (value === null && mayBeBlank)) return undefined;
   if (isObject(node) && isTree(value)) return convertGroup(node, value, path, context);
-  if (isArray(node)) {
+  if (isArray(node) && kind === 'array') {
     const element = node.element as z.ZodType;
     const items = itemsOf(element, value);
     return items?.map((item, i) => normalize(element, item, [...path, String(i)], context) ?? null) ?? value;
@@ -170,6 +172,11 @@ function keepText(option: unknown): unknown {
     const patterns = value.map(spellingOf);
     const isList = patterns.every((pattern) => typeof pattern === 'string' || typeof pattern === 'number');
     return isList ? { ...option, value: patterns.join(' ') } : option;
+  }
+  if (Array.isArray(value) && (name === 'token_audience' || name === 'subscription_token_audience')) {
+    const items = textList(value);
+    const isList = items.length > 0 && items.every((item) => typeof item === 'string');
+    return isList ? { ...option, value: joinItems(items) } : option;
   }
   if (name === 'token_required_claims' && isTree(value)) {
     const claims = Object.entries(value).map(([claim, values]) => ({ name: claim, value: textList(values) }));

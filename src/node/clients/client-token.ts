@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { SignJWT } from 'jose';
 import { claimAt } from '../../access/claims.js';
-import { KEY_OPTIONS, mergeOptions } from '../../access/listener-options.js';
+import { KEY_OPTIONS, listOption, mergeOptions } from '../../access/listener-options.js';
 import { requiredClaimsOf } from '../../access/required-claims.js';
 import type { Config } from '../../config/schema.js';
 import { MeshError } from '../../errors.js';
@@ -37,7 +37,7 @@ export async function signClientToken({ servers, clients }: Config, request: Tok
   const now = Math.floor(Date.now() / 1000);
   const claims = {
     iss: option('token_issuer'),
-    aud: option('token_audience'),
+    aud: listOption(options, 'token_audience')?.[0],
     iat: now,
     exp: now + request.ttlSeconds,
     ...request.claims,
