@@ -6,7 +6,7 @@ import { listSamples } from './samples.js';
 
 const stats = z.object({
   uptimeSeconds: number('Uptime. All counters cover this period.'),
-  publishes: count('Publishes that entered the cluster at this node.'),
+  publishes: count('Publishes and map writes that entered the cluster at this node.'),
   deliveries: count('Messages delivered to subscribers on this node.'),
   received: count('Messages received from clients.'),
   drops: z.record(z.string(), z.int()).describe('Dropped messages and connections, by reason.'),

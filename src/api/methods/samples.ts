@@ -8,7 +8,7 @@ const sample = z
     ageSeconds: number('Time since the end of the interval.'),
     durationSeconds: number('Length of the interval, which is about 10 seconds unless the node was stalled.'),
     connections: count('Number of client connections at the end of the interval.'),
-    publishes: count('Publishes that entered the cluster at this node during the interval.'),
+    publishes: count('Publishes and map writes that entered the cluster at this node during the interval.'),
     deliveries: count('Messages delivered to subscribers on this node during the interval.'),
     drops: count('Messages and connections dropped during the interval.'),
   })

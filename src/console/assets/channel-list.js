@@ -1,6 +1,7 @@
 // @ts-check
 /** Merges the channels that have subscribers with the stored channels and the maps in memory, as one paginated list. */
 import { call } from './api.js';
+import { pageSize } from './pager.js';
 
 /**
  * @typedef {{ channel: string, kind: string, subscribers: number, nodes: number, messages?: number }} Row
@@ -42,9 +43,10 @@ export async function listChannels(search, after) {
   const rows = [...byName.values()]
     .filter(({ channel }) => nextCursor === null || channel <= nextCursor)
     .sort((a, b) => (a.channel < b.channel ? -1 : 1));
+  const size = pageSize(PAGE);
   return {
-    rows: rows.slice(0, PAGE),
-    nextCursor: rows.length > PAGE ? rows[PAGE - 1].channel : nextCursor,
+    rows: rows.slice(0, size),
+    nextCursor: rows.length > size ? rows[size - 1].channel : nextCursor,
     matching: subscribed.matching,
   };
 }

@@ -5,13 +5,14 @@ import { call } from './api.js';
 import { card, draw, element, filterForm, table } from './dom.js';
 import { age, bytes, count, plural } from './format.js';
 import { traceLink } from './links.js';
+import { Pager, pageSize } from './pager.js';
 
 const PAGE = 100;
 const FIELDS = { user: 'User', channel: 'Channel', address: 'Address, like 10.0.*', node: 'Node' };
 const ADAPTERS = { centrifuge: 'Centrifugo', pusher: 'Pusher' };
 const TRANSPORTS = { websocket: 'WebSocket', tcp: 'TCP', socket: 'TCP', sse: 'SSE', http_stream: 'HTTP stream' };
 const filters = { user: '', channel: '', address: '', node: '' };
-let after = '';
+const pager = new Pager();
 let statusText = '';
 /** The close target that is awaiting confirmation. */
 let confirming = '';
@@ -23,11 +24,11 @@ export async function connections(root, preset, isNew) {
   if (isNew && preset !== '') {
     const [name, value] = preset.split(/=(.*)/s);
     for (const key of Object.keys(filters)) filters[key] = key === name ? value : '';
-    after = '';
+    pager.reset();
     for (const input of root.querySelectorAll('input')) input.value = filters[input.name];
   }
   const query = { ...filters };
-  const list = await call('connections.list', { ...query, cursor: after, limit: PAGE });
+  const list = await call('connections.list', { ...query, cursor: pager.after, limit: pageSize(PAGE) });
   if (Object.keys(query).some((key) => query[key] !== filters[key])) return;
   const all = Object.values(list.matching).reduce((sum, number) => sum + (number ?? 0), 0);
   const narrow = filters.user + filters.channel + filters.address !== '';
@@ -44,7 +45,7 @@ export async function connections(root, preset, isNew) {
         list.connections.map(row),
         'No matching connections.',
       ),
-      list.nextCursor === null && after === '' ? null : pager(list.nextCursor),
+      pager.draw(list.nextCursor),
     ),
   );
 }
@@ -82,35 +83,25 @@ const closeButton = (what, text) =>
     confirming === what ? 'Confirm' : text,
   );
 
-function pager(next) {
-  const turn = (text, to, off) => element('button', { type: 'button', 'data-turn': to, disabled: off }, text);
-  return element(
-    'nav',
-    { class: 'pager' },
-    turn('First page', '', after === ''),
-    turn('Next', next ?? '', next === null),
-  );
-}
-
 function listen(root) {
   const refresh = () => connections(root, '').catch(() => {});
   root.onsubmit ??= (event) => event.preventDefault();
   root.oninput ??= ({ target }) => {
     filters[target.name] = target.value.trim();
-    after = '';
+    pager.reset();
     confirming = '';
     refresh();
   };
   root.onclick ??= async ({ target, detail }) => {
-    const { close, turn } = target.dataset;
+    const { close } = target.dataset;
     // A double click must not count as confirmation.
     if (close !== undefined && detail > 1) return;
-    if (turn !== undefined) after = turn;
+    const isTurned = pager.turn(target);
     // The second click confirms.
     if (close !== undefined && confirming === close)
       statusText = await closeConnections(close === 'all' ? filters : { client: close });
     confirming = close === confirming ? '' : (close ?? '');
-    if (turn !== undefined || close !== undefined) refresh();
+    if (isTurned || close !== undefined) refresh();
   };
 }
 

@@ -90,10 +90,16 @@ function warnings(events) {
   const byText = new Map();
   for (const one of events.toSorted((a, b) => (b.level === 'error') - (a.level === 'error'))) {
     if (one.level === 'info' || MEMBERSHIP_EVENTS.includes(one.event) || isStartupWait(one)) continue;
-    const { at = one.at, nodes = [] } = byText.get(one.text) ?? {};
-    byText.set(one.text, { at, nodes: [...new Set([...nodes, ...one.nodes])] });
+    const text = describe(one);
+    const { at = one.at, nodes = [] } = byText.get(text) ?? {};
+    byText.set(text, { at, nodes: [...new Set([...nodes, ...one.nodes])] });
   }
   return [...byText].map(([text, { at, nodes }]) => ({ at, text: `${nodes.join(', ')}: ${text.replace(/\.$/, '')}.` }));
+}
+
+/** Adds the callback and the error, without which events such as `script error` do not say what has failed. */
+function describe({ text, fields: { callback, error } }) {
+  return `${text.replace(/\.$/, '')}${callback ? ` in ${callback}` : ''}${typeof error === 'string' ? `: ${error}` : ''}`;
 }
 
 const isStartupWait = (one) => one.event === 'storage_waiting' && isDuringStartup(one);

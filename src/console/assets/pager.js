@@ -2,6 +2,11 @@
 import { element } from './dom.js';
 import { count } from './format.js';
 
+const PHONE_ROWS = 15;
+
+/** Returns the number of rows to request. A phone shows each row as a tall block, so it gets shorter pages. */
+export const pageSize = (rows) => (matchMedia('(max-width: 40rem)').matches ? PHONE_ROWS : rows);
+
 export class Pager {
   /** The cursor of the current page, and those of the previous pages. */
   after = '';

@@ -2,7 +2,7 @@
 import { call } from './api.js';
 import { card, element, table } from './dom.js';
 import { age, bytes, count, plural } from './format.js';
-import { Pager } from './pager.js';
+import { Pager, pageSize } from './pager.js';
 
 const PAGE = 50;
 const COLUMNS = [
@@ -28,7 +28,7 @@ const pager = new Pager();
 const streamPager = new Pager();
 
 const isStream = (name) => name?.startsWith(STREAM_PREFIX) ?? false;
-const list = (after) => call('storage.channels', { cursor: after, limit: PAGE });
+const list = (after) => call('storage.channels', { cursor: after, limit: pageSize(PAGE) });
 
 /** Resolves with the cards, or with null if the user has turned a page meanwhile. `redraw` loads the page again. */
 export async function storedChannels(root, redraw) {

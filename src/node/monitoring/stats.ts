@@ -37,7 +37,7 @@ export function collectStats(
       const { user, system } = process.cpuUsage();
       return {
         seconds: (performance.now() - startedAt) / 1000,
-        publishes: sum('publishes_total'),
+        publishes: sum('publishes_total') + sum('map_writes_total'),
         deliveries: sum('deliveries_total'),
         received: sum('messages_received_total'),
         drops: Object.fromEntries(metrics.sums('drops_total')),

@@ -1,7 +1,7 @@
-/** Tests that the Links card and the menu fit a phone. Set SCREENSHOTS to a directory to save the pages. */
+/** Tests that the Links card, the menu and long lists fit a phone. Set SCREENSHOTS to a directory to save the pages. */
 import type { Page } from 'playwright-core';
 import t from 'tap';
-import { startNode } from '../../node/cluster.js';
+import { Client, startNode } from '../../node/cluster.js';
 import { browserPath, startBrowser } from './browser.js';
 
 const skip = browserPath === null && 'no Chromium';
@@ -76,3 +76,19 @@ t.test(
     }
   },
 );
+
+t.test('Console: a phone shows connections in short pages', { skip }, async (t) => {
+  const [browser, node] = await Promise.all([startBrowser(), startNode('node-1')]);
+  t.teardown(() => Promise.all([browser.close(), node.close()]));
+  for (let i = 0; i < 20; i++) await Client.open(node.addresses.clients[0]);
+  const page = await browser.newPage({ viewport: { width: 390, height: 800 } });
+  await page.goto(`http://${node.addresses.api}/#connections`);
+  const rows = page.locator('#connections tbody tr');
+  await page.getByText('20 connections').waitFor();
+  t.equal(await rows.count(), 15);
+  t.ok((await page.evaluate(() => document.body.scrollHeight)) < 4000);
+  await page.getByRole('button', { name: 'Next' }).click();
+  await page.getByText('Page 2').waitFor();
+  t.equal(await rows.count(), 5);
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/phone.png`, fullPage: true });
+});

@@ -1,6 +1,7 @@
 /** Tests the charts and the health banner of the Overview page. Set SCREENSHOTS to a directory to save the page. */
 import t from 'tap';
-import { startNode } from '../../node/cluster.js';
+import { scripted } from '../../adapters/centrifuge/servers.js';
+import { Client, startNode } from '../../node/cluster.js';
 import { startNodeWithClock } from '../../support/manual-clock.js';
 import { browserPath, startBrowser } from './browser.js';
 
@@ -52,5 +53,29 @@ t.test(
     await page.getByText('2 nodes, all healthy.').waitFor();
     t.match(await page.locator('#overview .who').allInnerTexts(), [/node-1\s*this node$/, /node-2\s*gateway$/]);
     t.match(await (await fetch(`${url}/v2/nodes.samples`)).json(), { nodes: [{ node: 'node-1' }, { node: 'node-2' }] });
+  },
+);
+
+t.test(
+  'Console: the Overview counts map writes, and names the error of a script',
+  { skip: browserPath === null && 'no Chromium' },
+  async (t) => {
+    const script = `function on_handshake()
+      for i = 1, 300 do assert(mix.map.set("board", "key", tostring(i))) end
+      error("no <b>lot</b>")
+    end`;
+    const { node, clock } = await startNodeWithClock(t, {
+      servers: [scripted(t, script, { protocol: 'websocket' })],
+      history: [{ channels: ['board'], map: {} }],
+    });
+    await t.rejects(Client.open(node.addresses.clients[0]), /500/);
+    await clock.advance(60_000);
+    const browser = await startBrowser();
+    t.teardown(() => browser.close());
+    const page = await browser.newPage({ viewport: { width: 1280, height: 600 } });
+    await page.goto(`http://${node.addresses.api}`);
+    t.match(await page.locator('.tile', { hasText: 'Publishes/s' }).innerText(), /max 30\s/);
+    t.match(await page.locator('.past').innerText(), /script error in on_handshake: .*:3: no <b>lot<\/b>/);
+    if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/script-error.png` });
   },
 );
