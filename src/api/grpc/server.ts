@@ -256,7 +256,8 @@ export class GrpcApi {
         if (call.request instanceof MeshError) return this.refuse(callback, call.request);
         try {
           const authorize = (roles: Roles, scope: ChannelScope) => this.refusal(call, roles, scope);
-          const { caller } = callerOf(this.callers, call.metadata);
+          const { caller, address } = callerOf(this.callers, call.metadata);
+          authorize.address = address;
           authorize.clientScope = caller.clientScope;
           authorize.user = caller.name;
           adapter.call(name, call.request as object, authorize, (response) => callback(null, response));
