@@ -6,6 +6,7 @@ import type { Backplane } from '../api/backplane.js';
 import type { HttpAdapter } from '../api/http/adapter.js';
 import type { WebhookBudget } from '../api/webhooks/budget.js';
 import type { Config, ServerConfig } from '../config/schema.js';
+import type { ClientObserver } from '../core/clients/client-observer.js';
 import type { Connection } from '../core/clients/connection.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { GaugeName } from '../core/monitoring/metrics.js';
@@ -28,6 +29,8 @@ export interface NodeContext {
   admitsScope(scope: ClientScope, connection: Connection, channels: readonly string[]): boolean;
   /** Returns the API's authentication for a client listener. Calls are counted under the given transport name. */
   apiHost(transport: string): AdapterHost;
+  /** Records refusals that do not belong to a client connection. */
+  readonly observer: Pick<ClientObserver, 'refused'>;
   readonly budgets: HeapBudgets;
   readonly clock: Clock;
   readonly log: Log;

@@ -47,6 +47,7 @@ export interface Principal {
 /** Counts a caller's request, and returns an error if the caller lacks the roles or channels or exceeds its rate limit. */
 export interface Authorize extends Pick<Principal, 'clientScope'> {
   readonly user?: string;
+  readonly address?: string;
   (roles: Roles, scope: ChannelScope): MeshError | null;
 }
 

@@ -33,6 +33,7 @@ function post(guard: RequestGuard, maxBodyBytes: number, adapter: HttpAdapter, e
       guard.refusal('http', caller, exchange.address, roles, scope);
     authorize.clientScope = caller.clientScope;
     authorize.user = caller.name;
+    authorize.address = exchange.address;
     try {
       adapter.serve(exchange.request.path, body, authorize, (json, status = 200) =>
         exchange.respond({ status, type: 'application/json', body: json }),

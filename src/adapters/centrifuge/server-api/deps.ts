@@ -4,6 +4,7 @@ import type { Mesh } from '../../../core/mesh/mesh.js';
 import type { Admission } from '../../../flow-control/admission.js';
 import type { HeapBudget } from '../../../flow-control/heap-budget.js';
 import type { ControlCommand } from './control-commands.js';
+import type { FailureReporter } from './failure-reporter.js';
 
 interface Node {
   readonly nodeId: string;
@@ -24,6 +25,7 @@ interface ChannelPage {
 export interface ServerDeps extends Pick<Mesh, 'publish' | 'rules' | 'history' | 'maps' | 'presence' | 'cluster'> {
   readonly admission?: Admission;
   readonly requestBudget: HeapBudget;
+  readonly failures: Pick<FailureReporter, 'report'>;
   /** The value of `api.centrifugoBroadcastChannels`. */
   readonly maxBroadcastChannels: number;
   /** Lists the channels that match `pattern`, or all channels if it is empty. */

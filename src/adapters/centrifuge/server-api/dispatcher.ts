@@ -8,6 +8,7 @@ import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import { badRequest, ERRORS, type ErrorCode, limitExceeded, notAvailable } from '../codes.js';
 import { type Fields, Malformed, type Shape } from '../wire/frames.js';
 import type { ServerDeps } from './deps.js';
+import type { Failure } from './failure-reporter.js';
 import { BATCH_SIZE, SERVER_METHODS } from './methods.js';
 import { type Done, type Request, unsupportedField } from './request.js';
 
@@ -29,11 +30,23 @@ const CALL_BYTES = 1024;
 export class MethodDispatcher {
   constructor(private readonly mesh: ServerDeps) {}
 
-  run({ method, read }: Call, authorize: Authorize, done: Done, { isAdmitted = false } = {}): void {
+  run({ method, read }: Call, authorize: Authorize, respond: Done, { isAdmitted = false } = {}): void {
     const definition = Object.hasOwn(SERVER_METHODS, method) ? SERVER_METHODS[method] : undefined;
-    if (definition === undefined) return done(ERRORS.methodNotFound, {});
+    if (definition === undefined) {
+      this.mesh.failures.report(authorize, { method: 'unknown', error: ERRORS.methodNotFound });
+      return respond(ERRORS.methodNotFound, {});
+    }
     const request = decode(read, definition.shape);
     const isMalformed = request instanceof Malformed;
+    const done: Done = (error, result) => {
+      if (error !== null)
+        this.mesh.failures.report(authorize, { method, error, channel: isMalformed ? '' : request.channel });
+      else if (method === 'broadcast' && !isMalformed) {
+        const failure = firstFailure(request, result);
+        if (failure !== null) this.mesh.failures.report(authorize, failure);
+      }
+      respond(error, result);
+    };
     const refused = authorize(definition.roles, isMalformed ? NO_CHANNELS : (definition.channels?.(request) ?? null));
     if (refused !== null) return done(refusalOf(refused), {});
     if (isMalformed) return done(badRequest(request.text), {});
@@ -56,7 +69,11 @@ export class MethodDispatcher {
     done: (outcomes: readonly CallResult[]) => void,
   ): void {
     if (calls.length === 0) return done([]);
-    const refuseAll = (cause: string): void => done(Array<CallResult>(calls.length).fill([limitExceeded(cause), {}]));
+    const refuseAll = (cause: string): void => {
+      const error = limitExceeded(cause);
+      this.mesh.failures.report(authorize, { method: 'batch', error });
+      done(Array<CallResult>(calls.length).fill([error, {}]));
+    };
     if (calls.length > MAX_BATCH) return refuseAll(`a batch may have at most ${MAX_BATCH} calls`);
     const callBytes = calls.length * CALL_BYTES;
     const reservation = this.mesh.requestBudget.reserve(callBytes < SMALL_REQUEST_BYTES ? 0 : callBytes);
@@ -81,6 +98,7 @@ export class MethodDispatcher {
         outcomes[at] = isRead && error === null ? admit(result) : [error, result];
         if (--remaining === 0) {
           reservation.release();
+          if (overflow !== null) this.mesh.failures.report(authorize, { method: 'batch', error: overflow });
           return done(outcomes);
         }
         if (parallel) return;
@@ -96,6 +114,13 @@ export class MethodDispatcher {
     if (parallel) forEachBatched(calls.keys(), run, undefined, BATCH_SIZE);
     else run(0);
   }
+}
+
+/** A broadcast succeeds as a whole even if some of its channels fail. */
+function firstFailure({ channels }: Request, result: Fields): Failure | null {
+  const responses = result.responses as readonly { readonly error?: ErrorCode }[];
+  const at = responses.findIndex(({ error }) => error !== undefined);
+  return at < 0 ? null : { method: 'broadcast', error: responses[at].error as ErrorCode, channel: channels[at] };
 }
 
 function decode(read: Call['read'], shape: Shape): Request | Malformed {

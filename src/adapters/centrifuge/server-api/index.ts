@@ -8,6 +8,7 @@ import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import type { NodeContext } from '../../adapter.js';
 import { applyCommand, type ControlCommand, matchesTarget } from './control-commands.js';
 import { MethodDispatcher } from './dispatcher.js';
+import { FailureReporter } from './failure-reporter.js';
 import { ServerGrpc } from './grpc.js';
 import { ServerApi } from './http.js';
 
@@ -23,6 +24,9 @@ export function createServerApi({
   listeners,
   subscribing,
   admitsScope,
+  observer,
+  clock,
+  log,
 }: NodeContext): ServerApi {
   const commands = mesh.cluster.defineRequest<ControlCommand, ControlResult>({ op: 'centrifuge' }, (order, respond) => {
     let problem: string | null = null;
@@ -51,6 +55,7 @@ export function createServerApi({
     cluster: mesh.cluster,
     admission: backplane.admission,
     requestBudget: budgets.requests,
+    failures: new FailureReporter({ observer, clock, log }),
     maxBroadcastChannels: config.api.centrifugoBroadcastChannels,
     channels: (match, limit, done) =>
       backplane.admin['channels.list'](

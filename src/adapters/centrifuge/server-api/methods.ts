@@ -157,11 +157,10 @@ function broadcast(mesh: ServerDeps, request: Request, done: Done): void {
   const { channels } = request;
   if (channels.length === 0) return done(badRequest('channels must not be empty'), {});
   const max = mesh.maxBroadcastChannels;
-  if (channels.length > max)
-    return done(
-      badRequest(`at most ${max} channels at once (api.centrifugoBroadcastChannels), not ${channels.length}`),
-      {},
-    );
+  if (channels.length > max) {
+    const text = `at most ${max} channels at once (api.centrifugoBroadcastChannels), not ${channels.length}`;
+    return done({ ...badRequest(text), isLimit: true }, {});
+  }
   const responses: Fields[] = [];
   let remaining = channels.length;
   const publishOne = ([i, channel]: readonly [number, string]): void =>

@@ -8,8 +8,13 @@ import type { Fields, Shape } from '../wire/frames.js';
 import { Payload } from '../wire/payload.js';
 import type { ServerDeps } from './deps.js';
 
+export interface MethodError extends ErrorCode {
+  /** True if a limit is the cause, although the code is not 106. */
+  readonly isLimit?: boolean;
+}
+
 /** Receives either an error or a result. */
-export type Done = (error: ErrorCode | null, result: Fields) => void;
+export type Done = (error: MethodError | null, result: Fields) => void;
 
 export interface ServerMethod {
   /** The caller needs one of these roles. */
