@@ -2,10 +2,12 @@
 --   connect_proxy, refresh_proxy, subscribe_proxy, sub_refresh_proxy, publish_proxy, rpc_proxy    one URL each
 --   proxy_http_headers             request headers of the client to forward, such as "Cookie, Authorization"
 --   proxy_emulated_headers         headers from the client's connect command to forward
+--   proxy_static_headers           headers to send with every request, as one "Name: value" per line
 --   proxy_include_connection_meta  true sends the connection's `meta` with every request after connect
 --   proxy_timeout                  request timeout in seconds (default 1)
 --   proxy_allow_empty_response     true lets the response `{}` allow a subscribe, publish or RPC, as Centrifugo does
 --   proxy_refresh_grace            seconds to extend an expiry while a refresh proxy is unavailable (default 0; Centrifugo uses 60)
+-- The options for headers, meta and the timeout also exist for each proxy. For example, rpc_proxy_timeout replaces proxy_timeout.
 -- A failed request or a malformed response refuses the client's command. Payloads are passed on as JSON text and never re-encoded.
 
 local option = mix.server.option
@@ -14,24 +16,75 @@ local INTERNAL, NOT_AVAILABLE, EXPIRED, BAD_REQUEST = 100, 108, 110, 3501
 -- Keys in the connection's context.
 local HEADERS, TRANSPORT, META = "proxy_http_headers", "proxy_transport", "proxy_meta"
 
-local timeout = tonumber(option("proxy_timeout") or 1)
-if not timeout or timeout <= 0 then error("option proxy_timeout: expected a positive number of seconds") end
-
-local include_meta, allow_empty = option("proxy_include_connection_meta"), option("proxy_allow_empty_response")
+local allow_empty = option("proxy_allow_empty_response")
 
 local refresh_grace = math.tointeger(tonumber(option("proxy_refresh_grace") or 0) or -1)
 if not refresh_grace or refresh_grace < 0 then
   error("option proxy_refresh_grace: expected a whole number of seconds")
 end
 
+local function has(proxy) return (option(proxy .. "_proxy") or "") ~= "" end
+
 local function header_names(name)
   local names = {}
   for header in tostring(option(name) or ""):gmatch("[^%s,]+") do names[header:lower()] = true end
   return names
 end
-local http_headers, emulated_headers = header_names("proxy_http_headers"), header_names("proxy_emulated_headers")
 
-local function has(proxy) return (option(proxy .. "_proxy") or "") ~= "" end
+local BODY_HEADERS = { ["content-type"] = true, ["content-length"] = true, ["transfer-encoding"] = true }
+
+-- The errors do not quote the text, because it usually contains credentials.
+local function static_headers(name)
+  local headers, number = {}, 0
+  for line in (tostring(option(name) or "") .. "\n"):gmatch("(.-)\r?\n") do
+    number = number + 1
+    local header, value = line:match("^%s*([%w!#$%%&'*+.^_`|~-]+):[ \t]*(%C-)[ \t]*$")
+    local where = "option " .. name .. ", line " .. number
+    if header then
+      header = header:lower()
+      if BODY_HEADERS[header] then error(where .. ": lumesh sets " .. header .. " itself; remove this line") end
+      if headers[header] then error(where .. ": an earlier line has the same header name") end
+      headers[header] = value
+    elseif line:find("%S") then
+      error(where .. ': expected "Name: value"')
+    end
+  end
+  return headers
+end
+
+-- Returns the settings of one proxy, or the shared settings if `proxy` is nil.
+local function read_settings(proxy)
+  local function name_of(setting)
+    local own = proxy and proxy .. "_proxy_" .. setting
+    return own and option(own) ~= nil and own or "proxy_" .. setting
+  end
+  local timeout = tonumber(option(name_of("timeout")) or 1)
+  if not timeout or timeout <= 0 then
+    error("option " .. name_of("timeout") .. ": expected a positive number of seconds")
+  end
+  local http, emulated = name_of("http_headers"), name_of("emulated_headers")
+  local shares_headers = http == "proxy_http_headers" and emulated == "proxy_emulated_headers"
+  return {
+    timeout = timeout,
+    include_meta = option(name_of("include_connection_meta")),
+    static_headers = static_headers(name_of("static_headers")),
+    http_headers = header_names(http),
+    emulated_headers = header_names(emulated),
+    headers_key = shares_headers and HEADERS or HEADERS .. ":" .. proxy,
+  }
+end
+
+local shared, own_settings = read_settings(nil), {}
+local keeps_meta = shared.include_meta
+-- The settings that select the headers to forward, by the key under which a connection stores those headers.
+local header_lists = { [HEADERS] = shared }
+for _, proxy in ipairs(KINDS) do
+  if has(proxy) then
+    local settings = read_settings(proxy)
+    own_settings[proxy], header_lists[settings.headers_key] = settings, settings
+    keeps_meta = keeps_meta or settings.include_meta
+  end
+end
 
 local function is_http_url(text)
   local authority = text:lower():match("^%s*https?://([^/?#]*)")
@@ -208,15 +261,18 @@ local function warn(proxy, cause) mix.log(mix.WARN, proxy .. "_proxy failed: " .
 
 -- Returns the response as read_response does. After a failure it returns nil, and true if the backend was unavailable.
 local function call(proxy, request, data)
-  local conn = mix.connection()
+  local conn, settings = mix.connection(), own_settings[proxy] or shared
   request.client = conn:client_id()
   for name, value in pairs(conn:context_value(TRANSPORT) or {}) do request[name] = value end
-  local meta = include_meta and proxy ~= "connect" and conn:context_value(META)
+  local meta = settings.include_meta and proxy ~= "connect" and conn:context_value(META)
   local body = mix.json_encode(request):sub(1, -2) .. data_field(data) .. (meta and ',"meta":' .. meta or "") .. "}"
   local headers = {}
-  for name, value in pairs(conn:context_value(HEADERS) or {}) do headers[name:lower()] = value end
+  -- As in Centrifugo, a forwarded header overrides a static one.
+  for name, value in pairs(settings.static_headers) do headers[name] = value end
+  for name, value in pairs(conn:context_value(settings.headers_key) or {}) do headers[name:lower()] = value end
   headers["content-type"] = "application/json"
-  local resp, err = mix.http.request("POST", option(proxy .. "_proxy"), { headers = headers, body = body, timeout = timeout })
+  local url = option(proxy .. "_proxy")
+  local resp, err = mix.http.request("POST", url, { headers = headers, body = body, timeout = settings.timeout })
   if err or resp.status_code ~= 200 then
     warn(proxy, err and tostring(err) or "expected status 200, got " .. resp.status_code)
     return nil, err ~= nil or resp.status_code >= 500 or resp.status_code == 429
@@ -262,7 +318,7 @@ end
 
 -- Replaces the connection's `meta`, which is JSON text. Nil keeps the current value.
 local function keep_meta(meta)
-  if include_meta and meta then mix.connection():set_context_value(META, meta) end
+  if keeps_meta and meta then mix.connection():set_context_value(META, meta) end
 end
 
 -- Returns the name of a field in a publish result that lumesh cannot apply, or nil.
@@ -307,14 +363,16 @@ end
 
 -- Stores the headers to forward. A request header overrides an emulated header of the same name.
 local function keep_headers(headers, client_headers)
-  local forwarded = {}
-  for name, value in pairs(client_headers or {}) do
-    if emulated_headers[name:lower()] then forwarded[name:lower()] = value end
+  for key, lists in pairs(header_lists) do
+    local forwarded = {}
+    for name, value in pairs(client_headers or {}) do
+      if lists.emulated_headers[name:lower()] then forwarded[name:lower()] = value end
+    end
+    for name, value in pairs(headers) do
+      if lists.http_headers[name:lower()] then forwarded[name:lower()] = value end
+    end
+    if next(forwarded) then mix.connection():set_context_value(key, forwarded) end
   end
-  for name, value in pairs(headers) do
-    if http_headers[name:lower()] then forwarded[name:lower()] = value end
-  end
-  if next(forwarded) then mix.connection():set_context_value(HEADERS, forwarded) end
 end
 
 -- Stores the parts of an on_connect request that every later proxy request needs.

@@ -1,7 +1,7 @@
 /** Recognizes secrets that the schema cannot mark: those in script options and in URLs. */
 
 const SECRET_NAME =
-  /secret|passw(or)?d|passphrase|credential|authorization|(?<!public[_-]?)key$|(token|pass|jwt|sig|signature)$/i;
+  /secret|passw(or)?d|passphrase|credential|authorization|(?<!public[_-]?)key$|(token|pass|jwt|sig|signature|static_headers)$/i;
 
 /** Returns true if a script option, environment variable or query parameter of this name probably holds a secret. */
 export function isSecretName(name: string): boolean {
