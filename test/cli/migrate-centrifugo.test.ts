@@ -2,9 +2,11 @@
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { parse } from 'yaml';
+import { ADVICE, NOTES } from '../../src/cli/migrate/centrifugo-messages.js';
 import { migrate } from '../../src/cli/migrate/migrate.js';
 import { connect, next, sign, urlOf } from '../adapters/centrifuge/servers.js';
 import { startMesh } from '../node/cluster.js';
+import { ADVICE_SCENARIOS, adviceOf } from './centrifugo/advice.js';
 
 async function convert(t: Test, config: object) {
   const file = join(t.testdir({ 'config.json': JSON.stringify(config, null, '\t') }), 'config.json');
@@ -53,7 +55,7 @@ t.test('Migrate: converts Centrifugo tokens, namespaces and proxies, and lists t
   t.strictSame(settings.clients, {
     token: { hmacSecret: token.hmac_secret_key },
     subscribe: ['chat:*', 'me:*#{user}'],
-    publish: ['chat:*'],
+    publish: ['chat:*', '$chat:*'],
     maxConnectionsPerUser: 5,
   });
   t.strictSame(settings.history, [
@@ -65,8 +67,8 @@ t.test('Migrate: converts Centrifugo tokens, namespaces and proxies, and lists t
     proxy_http_headers: 'Cookie',
     proxy_timeout: 1.5,
     client_publish: true,
-    delta: 'doc:*',
-    cache_recovery: 'doc:*',
+    delta: 'doc:* $doc:*',
+    cache_recovery: 'doc:* $doc:*',
     allow_anonymous_connect_without_token: true,
   });
   t.match(settings.servers, [{ port: 9000, bind: '0.0.0.0', origins: ['https://app.example.com'] }]);
@@ -275,4 +277,65 @@ t.test('Migrate: reports a disabled feature that lumesh cannot disable', async (
   const { report } = await convert(t, { client: { token }, channel: { namespaces } });
   t.match(report, /force_recovery.*always enabled/);
   t.match(report, /Clients recover missed publications on every channel with history/);
+});
+
+t.test('Migrate: every piece of advice has a scenario, and a note gives no advice', async (t) => {
+  t.strictSame(new Set(Object.keys(ADVICE_SCENARIOS).map(adviceOf)), new Set(Object.keys(ADVICE)));
+  const instruction = /(^|[;,.] |you )(add|begin|check|copy|define|give|list|move|remove|return|set|use|write) /i;
+  for (const [name, note] of Object.entries(NOTES))
+    t.notMatch((note as (...details: string[]) => string)('x', 'x', 'x'), instruction, name);
+});
+
+t.test('Migrate: raises the limits that Centrifugo does not have, and reports that', async (t) => {
+  const { settings, report } = await convert(t, {
+    client: { proxy: { connect: { enabled: true, endpoint: 'http://backend/connect' } } },
+    channel: { without_namespace: { presence: true, join_leave: true, history_size: 1, history_ttl: '1m' } },
+  });
+  t.has(settings, {
+    api: { centrifugoBroadcastChannels: 1_000_000, maxBodyBytes: 8_388_608 },
+    presence: { maxMembersForEvents: 1_000_000, maxListSize: 1_000_000, maxInfoBytes: 65_536 },
+    lua: { http: { connections: 1000 } },
+    historyMetaTtlSeconds: 2_592_000,
+  });
+  t.match(report, /centrifugoBroadcastChannels.*maxMembersForEvents.*so the output raises them/);
+});
+
+t.test('Migrate: reports a value that it changes, and a permission that it narrows', async (t) => {
+  const map = (name: string, stream_size: number) => ({ name, subscription_type: 'map', map: { stream_size } });
+  const { report } = await convert(t, {
+    client: { token },
+    channel: {
+      namespaces: [
+        { ...map('small', 2), allow_subscribe_for_client: true },
+        { ...map('large', 100_001), allow_subscribe_for_client: true, allow_subscribe_for_anonymous: true },
+        map('usual', 100),
+      ],
+    },
+  });
+  t.match(report, '0.map.stream_size: 2 becomes 100, which is the minimum');
+  t.match(report, '1.map.stream_size: 100001 becomes 100000, which is the maximum');
+  t.match(report, '1.allow_subscribe_for_anonymous: it would also apply');
+  t.notMatch(report, 'namespaces.2.');
+});
+
+t.test('Migrate: keeps the settings of each proxy, and never reports the value of a static header', async (t) => {
+  const config = (value: string) => ({
+    client: {
+      proxy: {
+        connect: { enabled: true, endpoint: 'http://a/', timeout: '3s', http: { static_headers: { 'X-Key': value } } },
+        refresh: { enabled: true, endpoint: 'http://b/', include_connection_meta: true },
+      },
+    },
+  });
+  const { options, report } = await convert(t, config(`hunter2 \${CENTRIFUGO_VAR_KEY}`));
+  t.strictSame(options, {
+    connect_proxy: 'http://a/',
+    refresh_proxy: 'http://b/',
+    connect_proxy_static_headers: `X-Key: hunter2 \${CENTRIFUGO_VAR_KEY}`,
+    connect_proxy_timeout: 3,
+    refresh_proxy_timeout: 1,
+    refresh_proxy_include_connection_meta: true,
+  });
+  t.notMatch(report, /hunter2|static_headers/);
+  await t.rejects(convert(t, config('a\nX-Other: b')), { code: 1, message: /static_headers\.X-Key;/ });
 });

@@ -1,17 +1,8 @@
 /** Converts a Centrifugo namespace of the type `map` to a history rule, for `lumesh migrate`. */
 import { MAX_MEMORY_SIZE } from '../../config/sections/history.js';
 import { MIN_MAP_SIZE } from '../../config/validation/map-validation.js';
-
-/** The Centrifugo configuration. `take`, `seconds` and `oneOf` mark a setting as converted, and `peek` does not. */
-export interface Source {
-  peek(path: string): unknown;
-  take(path: string): unknown;
-  seconds(path: string): number | undefined;
-  oneOf(path: string, choices: readonly string[]): string | undefined;
-  drop(path: string, reason: string): void;
-  reject(path: string, reason: string): void;
-  warn(text: string): void;
-}
+import { message } from './centrifugo-messages.js';
+import type { Source } from './centrifugo-source.js';
 
 const CLIENT_KEYS: Readonly<Record<string, string>> = { client_id: 'client', user_id: 'user' };
 
@@ -22,59 +13,47 @@ export function convertMap(source: Source, path: string): { size: number; durabl
   const isPersistent = source.oneOf(`${at}mode`, ['ephemeral', 'recoverable', 'persistent']) === 'persistent';
   const isDurable = isPersistent && /^(redis|postgres)$/.test(String(source.peek('map_broker.type')));
   const keyTtlSeconds = isPersistent ? undefined : source.seconds(`${at}key_ttl`);
-  const changes = Math.max(MIN_MAP_SIZE, Number(source.take(`${at}stream_size`) ?? 0));
-  if (changes > MAX_MEMORY_SIZE) source.drop(`${at}stream_size`, `lowered to ${MAX_MEMORY_SIZE}`);
+  const changes = Number(source.take(`${at}stream_size`) ?? MIN_MAP_SIZE);
+  const size = Math.min(Math.max(changes, MIN_MAP_SIZE), MAX_MEMORY_SIZE);
+  if (size !== changes)
+    source.drop(`${at}stream_size`, message('changed', changes, size, size > changes ? 'minimum' : 'maximum'));
 
   const givenKey = source.take(`${at}client_key`);
   const clientKey = givenKey === undefined ? undefined : CLIENT_KEYS[String(givenKey)];
   const isKeyKnown = givenKey === undefined || clientKey !== undefined;
-  if (!isKeyKnown) source.reject(`${at}client_key`, 'expected client_id or user_id, so clients cannot write');
+  if (!isKeyKnown)
+    source.reject(`${at}client_key`, message('invalid', 'client_id or user_id, so clients cannot write'));
   const clients = isKeyKnown ? clientWrites(source, at) : [];
   const leaves = source.take(`${at}remove_client_on_unsubscribe`);
   const removeOnLeave = leaves && keyTtlSeconds && clientKey !== 'user';
-  if (leaves && !removeOnLeave)
-    source.drop(`${at}remove_client_on_unsubscribe`, 'it requires keys that expire and that are not user IDs');
+  if (leaves && !removeOnLeave) source.drop(`${at}remove_client_on_unsubscribe`, message('mapRemoval'));
 
-  source.warn(
-    'Maps start empty, and each is limited by map.maxKeys and map.maxBytes (10,000 keys and 1 MiB by default).',
-  );
+  source.warn(message('mapLimits'));
   const map = {
     ...(keyTtlSeconds ? { keyTtlSeconds } : {}),
     ...(clients.length > 0 ? { clients, ...(clientKey ? { clientKey } : {}) } : {}),
     ...(removeOnLeave ? { removeOnLeave: true } : {}),
   };
-  return { size: Math.min(changes, MAX_MEMORY_SIZE), ...(isDurable ? { durable: true } : {}), map };
+  return { size, ...(isDurable ? { durable: true } : {}), map };
 }
 
 function clientWrites(source: Source, at: string): string[] {
   const proxies = ['publish', 'remove']
     .map((action) => `${at}${action}_proxy_enabled`)
     .filter((path) => source.peek(path));
-  for (const path of proxies)
-    source.drop(
-      path,
-      'map proxies are not supported, so clients cannot write; set map.clients and check the writes in the publish proxy or in on_publish',
-    );
+  for (const path of proxies) source.drop(path, message('mapProxy'));
   const isAllowed = (action: string): boolean => {
     const [forClient, forSubscriber, forAnonymous] = ['client', 'subscriber', 'anonymous'].map(
       (who) => `${at}allow_${action}_for_${who}`,
     );
     const granted = [forClient, forSubscriber].filter((path) => source.take(path));
     const isWider = !source.take(forAnonymous) && source.peek('client.allow_anonymous_connect_without_token');
-    const obstacle =
-      proxies.length > 0
-        ? 'the namespace has a map proxy'
-        : isWider
-          ? 'the rule would also apply to anonymous clients'
-          : null;
+    const obstacle = proxies.length > 0 ? message('mapHasProxy') : isWider ? message('widerForAnonymous') : null;
     if (proxies.length === 0 && source.peek('client.insecure')) return true;
     if (obstacle !== null) for (const path of granted) source.drop(path, obstacle);
     return obstacle === null && granted.length > 0;
   };
   const writes = [...(isAllowed('publish') ? ['set'] : []), ...(isAllowed('remove') ? ['remove'] : [])];
-  if (writes.length > 0)
-    source.warn(
-      'map.clients applies only to clients that are subscribed to the map, and can include those with an empty user ID.',
-    );
+  if (writes.length > 0) source.warn(message('mapClients'));
   return writes;
 }

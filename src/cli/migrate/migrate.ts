@@ -103,9 +103,9 @@ function migrateCentrifugo(file: string, leaves: readonly Leaf[], print: Print, 
   check(sections, file);
   const report = [
     ...(dropped.size > 0 ? ['Not converted:'] : []),
-    ...[...dropped].map(([path, why]) => `  ${path}: ${why}`),
+    ...[...dropped].map(([path, { text }]) => `  ${path}: ${text}`),
     'Review before you start lumesh:',
-    ...warnings.map((warning) => `  ${warning}`),
+    ...warnings.map(({ text }) => `  ${text}`),
     '  Settings from CENTRIFUGO_* environment variables and command-line flags are not converted.',
   ];
   const document = new Document(settings);

@@ -1,0 +1,116 @@
+/** Reads a Centrifugo 6 configuration for `lumesh migrate`, and records which settings were converted and which were not. */
+import { type Message, message } from './centrifugo-messages.js';
+
+/** Maps the dotted path of each setting to its scalar or list of scalars. */
+export type Values = ReadonlyMap<string, unknown>;
+
+export interface Namespace {
+  /** The dotted path of the namespace's options, with a trailing dot. */
+  readonly path: string;
+  /** The namespace's channel prefix, such as "chat:". Null for channels without a namespace. */
+  readonly name: string | null;
+}
+
+/** Centrifugo also reads quoted booleans. */
+const TRUE = /^(true|t|1)$/i;
+export const FALSE = /^(false|f|0|)$/i;
+export const FLAG =
+  /[._](enabled|insecure|presence|join_leave|compression|auto_cache_recover|include_connection_meta|allow_\w+)$/;
+
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
+
+/** Returns the patterns for all channels of a namespace. A private channel has "$" before its namespace. */
+export const patternsOf = ({ name }: Namespace): string[] => (name === null ? ['*'] : [`${name}*`, `$${name}*`]);
+
+/** `peek` only reads a setting. The other methods that read one also mark it as converted. */
+export class Source {
+  readonly used = new Set<string>();
+  readonly reasons = new Map<string, Message>();
+  /** The paths with an unknown name or an invalid value. */
+  readonly unknown = new Set<string>();
+  readonly warnings: Message[] = [];
+  /** The options of the converted listener. */
+  readonly options = new Map<string, unknown>();
+  /** The last item stands for the channels without a namespace. */
+  readonly namespaces: Namespace[] = [];
+
+  constructor(readonly values: Values) {
+    for (let i = 0; values.has(`channel.namespaces.${i}.name`); i++) {
+      const path = `channel.namespaces.${i}.`;
+      this.namespaces.push({ path, name: `${this.take(`${path}name`)}${this.namespaceBoundary()}` });
+    }
+    this.namespaces.push({ path: 'channel.without_namespace.', name: null });
+  }
+
+  namespaceBoundary(): string {
+    return String(this.take('channel.namespace_boundary') ?? ':');
+  }
+
+  /**
+   * Returns channel patterns for the namespaces that pass `test`. Channels without a namespace are covered only if every
+   * namespace passes, because a pattern cannot select just those channels. `target` names the lumesh setting.
+   */
+  patterns(setting: string, target: string, test: (path: string) => unknown): string[] {
+    const matching = this.namespaces.filter(({ path }) => test(path));
+    if (matching.length === this.namespaces.length) return ['*'];
+    if (matching.at(-1)?.name === null) this.warn(message('withoutNamespace', setting, target));
+    return matching.filter(({ name }) => name !== null).flatMap(patternsOf);
+  }
+
+  /** Sets a listener option to the patterns of the namespaces that pass `test`, or that enable `setting`. */
+  patternOption(name: string, setting = name, test = (path: string): unknown => this.take(path + setting)): void {
+    this.option(name, this.patterns(setting, `the listener option ${name}`, test).join(' '));
+  }
+
+  option(name: string, value: unknown): void {
+    if (value) this.options.set(name, value);
+  }
+
+  drop(path: string, reason: Message): void {
+    this.reasons.set(path, reason);
+  }
+
+  /** Drops a setting whose value is invalid, which makes the migration fail. */
+  reject(path: string, reason: Message): void {
+    this.drop(path, reason);
+    this.unknown.add(path);
+  }
+
+  warn(warning: Message): void {
+    if (!this.warnings.some(({ text }) => text === warning.text)) this.warnings.push(warning);
+  }
+
+  /** Parses a Go duration such as "1h30m". */
+  seconds(path: string): number | undefined {
+    const text = this.take(path);
+    if (text === undefined) return undefined;
+    const parts = [...String(text).matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g)];
+    if (parts.map(([part]) => part).join('') === text)
+      return parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNIT_MS[unit], 0) / 1000;
+    this.reject(path, message('invalid', 'a duration such as "300s"'));
+    return undefined;
+  }
+
+  oneOf(path: string, choices: readonly string[]): string | undefined {
+    const value = this.take(path);
+    const choice = choices.find((one) => one === value);
+    if (choice !== value) this.reject(path, message('invalid', choices.join(' or ')));
+    return choice;
+  }
+
+  list(path: string): string[] {
+    return [this.take(path) ?? []].flat().map(String);
+  }
+
+  take(path: string): unknown {
+    this.used.add(path);
+    return this.peek(path);
+  }
+
+  /** Returns undefined for zero values, which Centrifugo treats as unset. */
+  peek(path: string): unknown {
+    const value = this.values.get(path);
+    if (FLAG.test(path)) return TRUE.test(String(value)) || undefined;
+    return (Array.isArray(value) && value.length === 0) || value === '0s' ? undefined : value || undefined;
+  }
+}
