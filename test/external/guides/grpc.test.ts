@@ -1,12 +1,14 @@
-/** Generates, builds and runs the programs of docs/guides/grpc.md, while each node shuts down and then crashes. */
+/** Generates, builds and runs the programs of docs/guides/grpc.md, while nodes shut down, crash and go silent. */
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
 import { copyFileSync, existsSync, symlinkSync } from 'node:fs';
+import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { Lumesh } from 'lumesh-client';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import type { Running } from '../../cli/running.js';
 import { missing } from '../../support/missing.js';
 import { until } from '../../support/until.js';
@@ -22,9 +24,34 @@ const skip =
   missing('python3', '-c', 'import grpc_tools') ||
   (!existsSync(join(PLUGINS, 'protoc-gen-go-grpc')) && 'test/external/guides/grpc/install.sh has not run');
 
-/** Finds the plugins, and lets the test supply the order numbers. */
+/** Finds the plugins, lets the test supply the order numbers, and makes the nodes replace connections every second. */
 const rewrite = (text: string): string =>
-  text.replace(/^protoc /m, `env PATH="${PLUGINS}:$PATH" protoc `).replace(/^seq \d+ \d+ \| /gm, '');
+  text
+    .replace(/^protoc /m, `env PATH="${PLUGINS}:$PATH" protoc `)
+    .replace(/^seq \d+ \d+ \| /gm, '')
+    .replace(/^storage:/m, 'api: { grpcMaxConnectionAgeSeconds: 1 }\n$&');
+
+/** A TCP relay in front of one node. While it is silent, it discards all data, as if the node's machine were lost. */
+async function startRelay(t: Test) {
+  const relay = { port: 0, target: 0, isSilent: false, clients: new Set<Socket>() };
+  const server = createServer((client) => {
+    const node = connect(relay.target, '127.0.0.1');
+    relay.clients.add(client);
+    client.once('close', () => relay.clients.delete(client));
+    for (const [from, to] of [
+      [client, node],
+      [node, client],
+    ]) {
+      from.setNoDelay().on('error', () => {});
+      from.on('data', (bytes) => relay.isSilent || to.write(bytes));
+      from.once('close', () => (relay.isSilent && from === node) || to.destroy());
+    }
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => void server.close());
+  relay.port = (server.address() as AddressInfo).port;
+  return relay;
+}
 
 /** Sends a program its next order whenever it has confirmed one, so that a call is nearly always in flight. */
 class Publisher {
@@ -72,8 +99,14 @@ async function buildPrograms(guide: Guide): Promise<void> {
   await promisify(execFile)(command, args);
 }
 
-t.test('Guide grpc: no publish fails and no order is stored twice while nodes restart', { skip }, async (t) => {
-  const guide = await openGuide(t, 'grpc', { rewrite });
+t.test('Guide grpc: no publish fails and no order is stored twice while nodes fail', { skip }, async (t) => {
+  const relay = await startRelay(t);
+  const throughRelay = (text: string): string => {
+    const [, port] = /"ipv4:127\.0\.0\.1:(\d+)/.exec(text)!;
+    relay.target = Number(port);
+    return text.replaceAll(`127.0.0.1:${port}`, `127.0.0.1:${relay.port}`);
+  };
+  const guide = await openGuide(t, 'grpc', { rewrite: (text) => throughRelay(rewrite(text)) });
   await buildPrograms(guide);
   const demo = await guide.startDemo();
   const publishers = [
@@ -82,6 +115,13 @@ t.test('Guide grpc: no publish fails and no order is stored twice while nodes re
   ];
   const progress = () => Promise.all(publishers.map((publisher) => publisher.publishesMore()));
   await progress();
+  await until(() => relay.clients.size >= 2, 'both programs connect to the first node');
+  relay.isSilent = true;
+  const stalled = [...relay.clients];
+  await until(() => stalled.every((client) => client.destroyed), 'both programs close their silent connections');
+  await progress();
+  relay.isSilent = false;
+  for (const client of relay.clients) client.destroy();
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
     for (const node of [1, 2, 3]) {
       await guide.restartNode(demo, node, signal, progress);
