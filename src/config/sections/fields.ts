@@ -12,7 +12,7 @@ export interface SettingDoc {
   readonly secret?: boolean;
   /** The documented spelling of enum values that are stored under another one. Both spellings are accepted. */
   readonly shownAs?: Readonly<Record<string, string>>;
-  /** The list may also be given as one text, which is never split or parsed. */
+  /** The list may also be given as one string, which is never split or parsed. */
   readonly keepsText?: boolean;
 }
 
@@ -35,7 +35,7 @@ export const secret = (doc: string, { live = false } = {}) =>
     .string()
     .default('')
     .meta({ doc, secret: true, ...(live ? { live } : {}) });
-/** Declares a text setting that also accepts a list. A comma or a bracket in the text has no special meaning. */
+/** Declares a setting that is a string or a list. A comma or a bracket in the string has no special meaning. */
 export const textOrList = (doc: string) =>
   z
     .union([z.string(), z.array(z.string().min(1)).min(1).meta({ keepsText: true })])
