@@ -28,6 +28,9 @@ export function parseEventId(text: string, channels: number): ChannelPositions |
  */
 export const COMMENT = Buffer.from(':\n');
 
+/** Pages cannot see comments, so a client that wants to detect a lost connection asks for events of this name. */
+export const HEARTBEAT_EVENT = 'heartbeat';
+
 /** Replaces an event ID that would not fit into the client's next request. A client that reconnects with it receives `reset`. */
 export const OVERSIZED_ID = 'too-long';
 
