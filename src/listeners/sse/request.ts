@@ -3,13 +3,16 @@
 import { validateChannelName } from '../../core/channels/channel-name.js';
 import { retainedText } from '../../runtime/retained.js';
 import { percentDecoded } from '../../wire/text-encoding.js';
-import { type ChannelPositions, OVERSIZED_ID, parseEventId } from './encoding.js';
-import { validateEventName } from './event-name.js';
+import { type ChannelPositions, HEARTBEAT_EVENT, OVERSIZED_ID, parseEventId } from './encoding.js';
+import { eventNameOf, validateEventName } from './event-name.js';
 
 export const EVENTS_PATH = '/sse';
 
 /** Options of a subscribe on other interfaces. Any other parameter is left to the script. */
 const UNSUPPORTED = ['consumer', 'shared', 'acks', 'replay', 'start', 'map', 'channels', 'patterns'];
+
+const MIN_HEARTBEAT_SECONDS = 5;
+const MAX_HEARTBEAT_SECONDS = 3600;
 
 export interface EventRequest {
   readonly channels: readonly string[];
@@ -17,6 +20,8 @@ export interface EventRequest {
   readonly positions: boolean;
   /** The name of the events that carry messages. It may contain the placeholder `{channel}`. */
   readonly event: string | undefined;
+  /** The interval of `heartbeat` events, or 0 for none. */
+  readonly heartbeatSeconds: number;
   /** The positions to resume from, null if there is no event ID, or the reason why the ID is unusable. */
   readonly places: ChannelPositions | null | 'malformed' | 'id_too_long';
 }
@@ -43,13 +48,26 @@ export function readEventRequest(query: string, lastEventId: string, maxChannels
   if (otherEvents.length > 0) return 'event may be given only once; use event={channel} for one name per channel';
   const invalidEvent = event === undefined ? null : validateEventName(event, channels);
   if (invalidEvent !== null) return invalidEvent;
+  const heartbeatSeconds = readHeartbeat(params.get('heartbeatSeconds'), event, channels);
+  if (typeof heartbeatSeconds === 'string') return heartbeatSeconds;
   const since = params.get('since');
   if (since && parseEventId(since, channels.length) === null)
     return `since must have one position for each channel, separated by commas, such as 1k2f9x-3:57 or -20`;
   const last = lastEventId || params.get('lastEventId') || since || '';
   const unusable = last === OVERSIZED_ID ? 'id_too_long' : 'malformed';
   const places = last === '' ? null : (parseEventId(last, channels.length) ?? unusable);
-  return { channels, positions: positions === 'true', event, places };
+  return { channels, positions: positions === 'true', event, heartbeatSeconds, places };
+}
+
+/** Returns the interval in seconds, or an error message. */
+function readHeartbeat(text: string | null, event: string | undefined, channels: readonly string[]): number | string {
+  if (text === null) return 0;
+  const seconds = Number(text);
+  if (!/^\d+$/.test(text) || seconds < MIN_HEARTBEAT_SECONDS || seconds > MAX_HEARTBEAT_SECONDS)
+    return `heartbeatSeconds must be an integer from ${MIN_HEARTBEAT_SECONDS} to ${MAX_HEARTBEAT_SECONDS}`;
+  if (channels.some((channel) => eventNameOf(event, channel) === HEARTBEAT_EVENT))
+    return `heartbeatSeconds reserves the event name ${HEARTBEAT_EVENT}; add a prefix, as in event=app-${event}`;
+  return seconds;
 }
 
 const ID_HEADER_BYTES = 'last-event-id: \r\n'.length;
