@@ -6,20 +6,24 @@
 import type { SendOutcome } from '../../core/clients/connection.js';
 import type { Message, Position, SubscriptionEnd } from '../../core/message/message.js';
 import { recordDrop } from '../../core/monitoring/drop-reasons.js';
+import type { Cancel } from '../../core/ports.js';
 import type { CloseReason } from '../close-reasons.js';
 import type { HttpResponse } from '../engine/types.js';
 import type { WebSocketHandler } from '../handlers.js';
 import type { HeaderList } from '../http/response-headers.js';
 import { StreamConnection } from '../http/stream-connection.js';
 import type { ListenerContext } from '../listener-context.js';
-import { COMMENT, eventText, formatEventId, type MessageEvents, OVERSIZED_ID } from './encoding.js';
+import { COMMENT, eventText, formatEventId, HEARTBEAT_EVENT, type MessageEvents, OVERSIZED_ID } from './encoding.js';
 import { eventNameOf } from './event-name.js';
 import type { EventRequest } from './request.js';
+
+const HEARTBEAT = eventText({ event: HEARTBEAT_EVENT, data: '{}' });
 
 export class SseConnection extends StreamConnection {
   protected readonly filler = COMMENT;
   private readonly positions: (Position | null)[];
   private isDecided = false;
+  private cancelHeartbeat: Cancel | null = null;
 
   constructor(
     id: string,
@@ -90,6 +94,20 @@ export class SseConnection extends StreamConnection {
     if (this.phase !== 'joining') return;
     this.phase = 'open';
     this.response.begin(this.head);
+    if (this.request.heartbeatSeconds > 0) this.scheduleHeartbeat();
+  }
+
+  private scheduleHeartbeat(): void {
+    this.cancelHeartbeat = this.shared.clock.after(this.request.heartbeatSeconds * 1000, () => {
+      this.scheduleHeartbeat();
+      // A client with buffered events is about to receive those instead.
+      if (this.isOpen && this.bufferedBytes === 0) this.response.add(HEARTBEAT);
+    });
+  }
+
+  override cleanUp(): void {
+    this.cancelHeartbeat?.();
+    super.cleanUp();
   }
 
   /** If a replay has to wait for the client, the response starts early, because the client has nothing to read otherwise. */

@@ -201,6 +201,44 @@ t.test(
   },
 );
 
+t.test('SSE: sends heartbeat events at the requested interval until the stream ends', async (t) => {
+  const { open, clock } = await listening(t);
+  const { reader, connection } = await open('channel=a&heartbeatSeconds=10', [subscribed()]);
+  const plain = await open('channel=a', [subscribed()]);
+  await reader.until('data: {}\n\n');
+  await clock.advance(9000);
+  connection.onMessage(message('a', 'first'));
+  t.equal(await reader.until('\n\n'), 'data: first\n\n');
+  for (const ms of [1000, 10_000]) {
+    await clock.advance(ms);
+    t.equal(await reader.until('\n\n'), 'event: heartbeat\ndata: {}\n\n');
+  }
+  plain.connection.onMessage(message('a', 'last'));
+  t.notMatch(await plain.reader.until('last'), /heartbeat/);
+  connection.close(1000, 'done');
+  await reader.ended;
+  const after = t.capture(clock, 'after', clock.after);
+  await clock.advance(20_000);
+  t.notOk(
+    after().some(({ args }) => args[0] === 10_000),
+    'the timer has stopped',
+  );
+});
+
+t.test('SSE: refuses an invalid heartbeatSeconds, and messages that would be named like the heartbeat', async (t) => {
+  const { port, open } = await listening(t);
+  const refusalOf = async (query: string) => {
+    const response = await fetch(`http://127.0.0.1:${port}/sse?channel=heartbeat&${query}`);
+    return `${response.status} ${await response.text()}`;
+  };
+  for (const value of ['', '4', '3601', '5.5', '1e1', 'true'])
+    t.equal(await refusalOf(`heartbeatSeconds=${value}`), '400 heartbeatSeconds must be an integer from 5 to 3600\n');
+  for (const event of ['heartbeat', '{channel}'])
+    t.match(await refusalOf(`heartbeatSeconds=5&event=${event}`), /^400 heartbeatSeconds reserves the event name/);
+  const { reader } = await open('channel=a&event=heartbeat', [subscribed()]);
+  t.equal(reader.response.statusCode, 200, 'the name stays available without the parameter');
+});
+
 t.test('SSE: sends keep-alives, closes a slow consumer, and lets a replay exceed the buffer limit', async (t) => {
   const { open, counts, clock, listeners } = await listening(t, { maxBackpressureBytes: 100_000, onSlow: 'drop' });
   const long = 'x'.repeat(50_000);
