@@ -4,6 +4,7 @@
  */
 
 import { validateChannelName } from '../../core/channels/channel-name.js';
+import { isPatternName } from '../../core/channels/pattern.js';
 import { presenceLogOf } from '../../core/channels/presence-log-name.js';
 import { SUBSCRIBE_ERRORS as REASONS } from '../../core/clients/subscription-kind.js';
 import type { HoldOptions, Message, Since, SubscribeOptions, SubscribeOutcome } from '../../core/message/message.js';
@@ -38,6 +39,8 @@ import {
 } from './subscription.js';
 import type { Fields } from './wire/frames.js';
 import { withCurrentRun } from './wire/publication.js';
+
+const NO_PATTERNS = 'Centrifugo clients cannot subscribe to patterns; subscribe the client to each channel instead';
 
 const SUBSCRIBE_ERRORS: Readonly<Record<Refused, ErrorCode>> = {
   // Clients retry after an internal error.
@@ -281,8 +284,9 @@ export class Subscriptions {
         isCancelled ? done(CLOSED) : this.add(client, channel, done, params),
       );
     }
-    // The protocol has no pattern subscriptions.
-    if (validateChannelName(channel) !== null) return done({ ok: false, reason: 'pattern_limit' });
+    // The protocol has no pattern subscriptions, so its limit for patterns is zero.
+    const problem = isPatternName(channel) ? NO_PATTERNS : validateChannelName(channel);
+    if (problem !== null) return done({ ok: false, reason: 'pattern_limit', problem });
     this.join(client, new Subscription(channel, false), params, (enter, outcome) => {
       if (outcome.ok && client.phase !== 'in') {
         client.initialSubscriptions.set(channel, enter);

@@ -24,7 +24,11 @@ import { socketIdOf } from './socket-id.js';
 import { errorOf, Subscription } from './subscription.js';
 
 const PONG = frame('pusher:pong');
-const REFUSED: SubscribeOutcome = { ok: false, reason: 'closed' };
+const REFUSED: SubscribeOutcome = {
+  ok: false,
+  reason: 'closed',
+  problem: 'the server cannot subscribe a Pusher client; the client must subscribe itself',
+};
 
 export class Client implements AdapterClient, AppClient {
   readonly socketId: string;

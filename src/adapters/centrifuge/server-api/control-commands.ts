@@ -62,7 +62,7 @@ export function applyCommand<Connection extends Connected>(
   switch (command.act) {
     case 'subscribe': {
       const onSubscribed = (outcome: SubscribeOutcome): void =>
-        done(outcome.ok ? null : SUBSCRIBE_ERRORS[outcome.reason]);
+        done(outcome.ok ? null : (outcome.problem ?? SUBSCRIBE_ERRORS[outcome.reason]));
       if (client !== null) client.subscribe(command.channel, onSubscribed, readGrant(command.grant));
       else subscribing.subscribe(connection, command.channel, onSubscribed);
       return;
