@@ -186,9 +186,15 @@ t.test('Pusher: messages cross between Pusher and other protocols', async (t) =>
   await client.subscribe('mixed');
   await post(nodes[1], '/v1/mesh/publish', { c: 'two.mixed', d: 'hello' });
   t.strictSame(await client.next(), { event: 'message', channel: 'mixed', data: 'hello' });
-  const headers = '{"tags":{"pusher_event":"pusher:error","pusher_json":"1"}}';
-  nodes[1].mesh.publish({ channel: 'two.mixed', data: Buffer.from([255, 0]), binary: true }, { headers });
-  t.strictSame(await client.next(), { event: 'message', channel: 'mixed', data: '/wA=' });
+  for (const [name, event] of [
+    ['named', 'named'],
+    ['pusher:error', 'message'],
+    ['pusher_internal:member_added', 'message'],
+  ]) {
+    const metadata = { tags: { pusher_event: name, pusher_json: '1' } };
+    nodes[1].mesh.publish({ channel: 'two.mixed', data: Buffer.from([255, 0]), binary: true }, { metadata });
+    t.strictSame(await client.next(), { event, channel: 'mixed', data: '/wA=' }, `the tag ${name}`);
+  }
 
   const centrifugo = await Client.open(node.addresses.clients[1], '/connection/websocket');
   t.teardown(() => centrifugo.close());
