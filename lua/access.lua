@@ -91,13 +91,14 @@ function access.refusal(conn, action, channel)
   if needs_token and not conn:context_value("logged_in") then
     return access.report(action, channel, "log in first", "unauthenticated"), "token_missing"
   end
-  local allowed, cause = mix.access.allows(action, channel, conn:user(), conn:client_id())
+  local allowed, cause, origin = mix.access.allows(action, channel, conn:user(), conn:client_id())
   if allowed == false or (allowed == nil and action == "publish" and not is_local) then
     local text = "clients may not " .. action .. " to " .. channel .. (cause and ", because " .. cause or "") .. " (docs/authentication.md)"
     return access.report(action, channel, text, "rule"), "forbidden"
   end
   if action ~= "publish" then return end
-  if allowed == nil and conn:context_value("foreign_page") then
+  -- The listener knows the origin of a WebSocket client. On a TCP listener, only access.handshake sees it.
+  if allowed == nil and (is_cross_site(origin) or conn:context_value("foreign_page")) then
     local text = "pages of other sites may not publish: set clients.publish to allow it (docs/authentication.md)"
     return access.report(action, channel, text, "origin"), "forbidden"
   end

@@ -171,6 +171,10 @@ function conn:set_user(user) end
 ---@return string?
 function conn:user() end
 
+---Returns a copy of the claims of the latest token that the listener has verified for this client, or `nil` if there is none.
+---@return table<string, any>?
+function conn:claims() end
+
 ---Sets the client's identity on presence channels, including those that it has already joined. `user` has the same effect as
 ---`conn:set_user`, and is unchanged if you omit it. `info` is any JSON value of up to 1 KB, and is cleared if you omit it.
 ---@param identity { user?: string, info?: any }

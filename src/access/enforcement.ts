@@ -22,6 +22,8 @@ export interface ScriptUsage {
   readonly optionsRead: ReadonlySet<string>;
   /** Whether the script loaded the current version of lua/access.lua. */
   readonly usesAccessModule: boolean;
+  /** The names of the callbacks that the script defined. */
+  readonly callbacks: readonly string[];
 }
 
 const SHARED_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, ...RULE_OPTIONS];
@@ -94,7 +96,39 @@ export function checkEnforcement(
       `option ${name} is not used by this listener; did you mean ${suggestion}?`,
     );
   }
+  if (protocol === 'centrifuge') errors.push(...unaskedProxies(options, usage, code));
+  if (protocol === 'websocket') errors.push(...keysOnlyForSse(options, usage, code));
   return { errors, warnings: [...warnings, ...commaWarnings(options)] };
+}
+
+/**
+ * Loading proxies.lua reads the options of all proxies, but only a callback can ask one. `publish_proxy` needs no check,
+ * because clients cannot publish without `on_publish`.
+ */
+function unaskedProxies(options: ListenerOptions, { callbacks, optionsRead }: ScriptUsage, code: string): string[] {
+  const isSet = (kind: string): boolean => Boolean(options.get(`${kind}_proxy`)?.value);
+  const isRead = (kind: string): boolean => optionsRead.has(`${kind}_proxy`) || code.includes(kind);
+  const unasked = ['connect', 'refresh', 'subscribe', 'sub_refresh']
+    .filter((kind) => isSet(kind) && !callbacks.includes(`on_${kind}`))
+    .map(
+      (kind) =>
+        `option ${kind}_proxy is not enforced on this listener, because the script does not define on_${kind}. Copy that function from the bundled entry.centrifuge.lua, or remove the option`,
+    );
+  const unsupported = ['map_publish', 'map_remove']
+    .filter((kind) => isSet(kind) && !(callbacks.includes('on_publish') && isRead(kind)))
+    .map((kind) => `option ${kind}_proxy is not supported; set publish_proxy, which also receives writes to maps`);
+  return [...unasked, ...unsupported];
+}
+
+/** `access.sse` counts as a use of the keys, but it does not authenticate the WebSocket clients that `on_message` serves. */
+function keysOnlyForSse(options: ListenerOptions, { callbacks }: ScriptUsage, code: string): string[] {
+  const key = KEY_OPTIONS.map((name) => options.get(name)).find((option) => option?.value);
+  const servesAnyone = callbacks.includes('on_message') && !callbacks.includes('on_handshake');
+  const checksOnlySse = /\.\s*sse\b/.test(code) && !/\.\s*(login|refusal|map_refusal|verify|jwt_verify)\b/.test(code);
+  if (key === undefined || !servesAnyone || !checksOnlySse) return [];
+  return [
+    `${key.label} is enforced only for server-sent events, so WebSocket clients need no token. Define on_handshake, and call access.handshake in it to require one`,
+  ];
 }
 
 /** `news,chat` is one pattern. Centrifugo's user channels, such as `dialog#1,2`, need their comma. */

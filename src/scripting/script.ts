@@ -6,6 +6,7 @@
 import { CALLBACKS_WITH_CLAIMS } from '../access/claims.js';
 import { ClientAccess } from '../access/client-access.js';
 import { booleanOption, mergeOptions } from '../access/listener-options.js';
+import { isLoopback } from '../config/validation/cross-validation.js';
 import { MeshError } from '../errors.js';
 import { setSharedInterval } from '../runtime/timers.js';
 import { BackendCalls } from './callbacks/backend-calls.js';
@@ -22,6 +23,7 @@ import type { ScriptConnection, ScriptHost } from './host.js';
 import { Environments } from './loading/environment.js';
 import { Reloader } from './loading/reloader.js';
 import { requireFunctions, type VersionDeps } from './loading/script-version.js';
+import { claimsMethod } from './lua-api/clients/claims.js';
 import { connectionLookups, connectionMethods } from './lua-api/clients/connection.js';
 import { library } from './lua-api/index.js';
 import type { LuaModule, ModuleHost } from './lua-api/module.js';
@@ -103,7 +105,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
   connections.onConsumerEvent = (...args) => script.consumerEvent(...args);
   access.onForbidden = (clientId, channel) => script.consumerEvent(clientId, channel, 'forbidden');
   access.listener.keepsAllClaims = () =>
-    script.readsClaims && CALLBACKS_WITH_CLAIMS.some((name) => script.defines(name));
+    access.callsClaims || (script.readsClaims && CALLBACKS_WITH_CLAIMS.some((name) => script.defines(name)));
   const problem = reloader.start();
   if (problem !== null) throw new MeshError('invalid_argument', `script ${options.entry} does not load: ${problem}`);
   return script;
@@ -149,6 +151,17 @@ export class Script extends Callbacks {
   /** True if the script's callbacks get the claims of a connection's token with each request. */
   get readsClaims(): boolean {
     return this.deps.options.protocol === 'centrifuge' && this.deps.reloader.digest !== DEFAULT_CENTRIFUGE_VERSION;
+  }
+
+  override handshake(...args: Parameters<Callbacks['handshake']>): void {
+    const [connection, { headers }] = args;
+    const { usage, listener, origins } = this.access;
+    // On such a listener, access.lua allows publishes without a rule, except from pages of other sites.
+    if (usage.usesAccessModule && isLoopback(this.deps.options.bind) && !listener.policy.tokens.enabled) {
+      const origin = headers.find(([name]) => name === 'origin');
+      if (origin !== undefined) origins.set(connection, origin[1]);
+    }
+    super.handshake(...args);
   }
 
   /** Returns true if the connection is a client of this script's listener and protocol. */
@@ -238,7 +251,7 @@ function makeMethods(
   connections: Connections,
   moduleHost: ModuleHost,
   host: ScriptHost,
-  { listener, logins }: ScriptAccess,
+  access: ScriptAccess,
   contextBytes: number,
 ): Methods {
   const { L, stack } = vm;
@@ -246,7 +259,10 @@ function makeMethods(
   vm.pushFunctions(L, contextFunctions(moduleHost, connections));
   stack.pushCount(L, contextBytes);
   stack.setField(L, 'max_bytes');
-  vm.pushFunctions(L, connectionMethods(moduleHost, connections, host, listener, logins));
+  vm.pushFunctions(L, {
+    ...connectionMethods(moduleHost, connections, host, access.listener, access.logins),
+    claims: claimsMethod(stack, connections, access),
+  });
   stack.pushValue(L, -1);
   const connectionMethodsRef = stack.ref(L);
   vm.call(L, 2, 2);

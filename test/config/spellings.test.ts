@@ -83,7 +83,16 @@ t.test('loadConfig: every boolean listener option accepts the same spellings', a
     'proxy_include_connection_meta',
     'proxy_allow_empty_response',
   ];
-  const patterns = ['delta', 'cache_recovery', 'auto_cache_recover', 'force_push_join_leave'];
+  const patterns = [
+    'delta',
+    'cache_recovery',
+    'auto_cache_recover',
+    'force_push_join_leave',
+    'allow_history_for_client',
+    'allow_history_for_anonymous',
+    'allow_presence_for_client',
+    'allow_presence_for_anonymous',
+  ];
   for (const name of [...booleans, ...patterns]) {
     t.strictSame(
       ['TRUE', 'yes', 'On', 1].map((value) => read(name, value)),

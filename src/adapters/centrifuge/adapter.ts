@@ -63,6 +63,7 @@ export class CentrifugeAdapter {
       ...deps,
       tokens: new Tokens(access, deps.logins),
       timers: new TimerWheel(deps.clock),
+      channelOptions: readChannelOptions(options),
       pingSeconds,
       hasRefreshProxy: hasProxy('refresh'),
       hasSubRefreshProxy: hasProxy('sub_refresh'),
@@ -71,7 +72,7 @@ export class CentrifugeAdapter {
       schedule: (client) => expiry.schedule(client),
     };
     this.eventClients = new SseAuthorizer(this.context);
-    const subscriptions = new Subscriptions(this.context, readChannelOptions(options));
+    const subscriptions = new Subscriptions(this.context, this.context.channelOptions);
     const expiry = new Expiry(this.context, subscriptions);
     const commands = createCommandTable(this.context, subscriptions);
     this.clientDeps = {

@@ -1,4 +1,7 @@
-/** Authorizes subscriptions: first the subscription token, then the channel rules, then `on_subscribe`. */
+/**
+ * Authorizes subscriptions: first the subscription token, then the channel rules, then `on_subscribe`. Also applies the
+ * listener's settings to publishes and to queries of history and presence.
+ */
 import type { ChannelAction, RuleName } from '../../access/client-access.js';
 import { booleanOption } from '../../access/listener-options.js';
 import { Rejected } from '../../jwt/verification-key.js';
@@ -62,6 +65,36 @@ export function publishError(context: AdapterContext, { user, socket }: Client, 
   return ERRORS.tooManyRequests;
 }
 
+/**
+ * Returns why Centrifugo's naming conventions deny a channel to a user without a subscription token, or null. The bundled
+ * `on_subscribe` makes the same check.
+ */
+function conventionDenial(channel: string, user: string): string | null {
+  if (channel.startsWith('$')) return 'a channel that starts with "$" requires a subscription token';
+  const listAt = channel.lastIndexOf('#') + 1;
+  if (listAt === 0 || (user !== '' && channel.slice(listAt).split(',').includes(user))) return null;
+  return 'the user is not listed after the "#" in the channel name';
+}
+
+type Query = 'history' | 'presence';
+
+/** Returns the error for a query that the client may not make, or null. A subscriber may make every query. */
+export function queryError(context: AdapterContext, client: Client, query: Query, channel: string): ErrorCode | null {
+  if (client.subscriptions.has(channel)) return null;
+  const { user, socket } = client;
+  const denied = (text: string): ErrorCode =>
+    refuse(socket, 'subscribe', channel, `cannot read ${query} without a subscription: ${text}`);
+  for (const who of user === '' ? (['client', 'anonymous'] as const) : (['client'] as const)) {
+    const option = `allow_${query}_for_${who}` as const;
+    if (!context.channelOptions[option](channel)) return denied(`the option ${option} does not include the channel`);
+  }
+  const { access } = context.tokens;
+  if (access.allows('subscribe', channel, socket) === false)
+    return denied(access.explain('subscribe', channel, socket));
+  const reserved = conventionDenial(channel, user);
+  return reserved === null ? null : denied(reserved);
+}
+
 /** Returns true if the listener has an option that restricts writes to maps and that only `on_publish` enforces. */
 export function needsPublishHook({ access: { options } }: AdapterContext['tokens']): boolean {
   return Boolean(options.get('publish_proxy')?.value) || booleanOption(options, 'client_publish') === false;
@@ -121,7 +154,11 @@ function runSubscribeHook(
     // The token or the rules may have changed while the script was deciding.
     const allowed = isAllowed();
     if (allowed === false) return denyByRule();
-    if (decision === null) return done(granted ?? (open || allowed ? PLAIN : denied(NO_RULE)));
+    if (decision === null) {
+      if (granted !== null) return done(granted);
+      const denial = conventionDenial(channel, event.user) ?? (open || allowed ? null : NO_RULE);
+      return done(denial === null ? PLAIN : denied(denial));
+    }
     if (!decision.yes) return done(decision);
     const { info, data, expireAt } = granted ?? PLAIN;
     done({

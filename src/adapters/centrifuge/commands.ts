@@ -7,7 +7,7 @@ import type { PublishOptions } from '../../core/message/message.js';
 import type { Tags } from '../../core/message/metadata.js';
 import { NO_COUNTS, type PublishResult, refusedResult } from '../../core/message/outcome.js';
 import { parseJsonObject } from '../../wire/json-input.js';
-import { authorizeSubscribe, needsPublishHook, publishError, refuse } from './authorize.js';
+import { authorizeSubscribe, needsPublishHook, publishError, queryError, refuse } from './authorize.js';
 import { ACK_METHOD, type Client } from './client.js';
 import { badRequest, DISCONNECTS, ERRORS, type ErrorCode } from './codes.js';
 import { acknowledge } from './consumers.js';
@@ -195,7 +195,7 @@ export class Commands {
   }
 
   /**
-   * Runs a history or presence query for a subscriber of the channel. The reply may exceed the send buffer limit, so
+   * Runs a history or presence query. The reply may exceed the send buffer limit, so
    * the query waits until the buffer has room, and later commands wait for the reply.
    */
   private query<Request extends { readonly channel: string }>(
@@ -213,8 +213,9 @@ export class Commands {
       release();
     };
     this.whenBufferHasRoom(client, () => {
-      if (client.subscriptions.has(request.channel)) read(this.context.mesh, request, done);
-      else done(ERRORS.permissionDenied, {});
+      const error = queryError(this.context, client, method === 'history' ? method : 'presence', request.channel);
+      if (error === null) read(this.context.mesh, request, done);
+      else done(error, {});
     });
   }
 

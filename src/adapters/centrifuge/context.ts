@@ -1,5 +1,6 @@
 /** State shared by the components of one Centrifugo listener. */
 
+import type { ChannelOptions } from './channel-options.js';
 import type { Client } from './client.js';
 import type { AdapterDeps } from './deps.js';
 import type { TimerWheel } from './timer-wheel.js';
@@ -8,6 +9,7 @@ import type { Tokens } from './tokens.js';
 export interface AdapterContext extends AdapterDeps {
   readonly tokens: Tokens;
   readonly timers: TimerWheel;
+  readonly channelOptions: ChannelOptions;
   /** The ping interval. */
   readonly pingSeconds: number;
   /** The `refresh_proxy` option is set and the script handles it, so the server refreshes connections instead of the client. */
@@ -16,7 +18,7 @@ export interface AdapterContext extends AdapterDeps {
   hasSubRefreshProxy(): boolean;
   /** The server version in the connect reply. */
   readonly version: string;
-  /** Allows all subscriptions if the script does not define `on_subscribe`. */
+  /** Subscriptions need no channel rule if the script does not define `on_subscribe`. */
   readonly allowsAllSubscriptions: boolean;
   /** Reschedules a client's timer after it connects or one of its expiry times changes. */
   schedule(client: Client): void;

@@ -1,6 +1,6 @@
 /** Connects a script to its listener's access policy, and records which security settings each version of the script uses. */
 import type { ClientAccess } from '../../access/client-access.js';
-import { checkEnforcement, type ScriptUsage } from '../../access/enforcement.js';
+import { checkEnforcement, type ScriptUsage, withoutComments } from '../../access/enforcement.js';
 import type { ListenerOptions } from '../../access/listener-options.js';
 import { identityClaimsOf, readClaims } from '../../access/token-verifier.js';
 import type { ServerConfig } from '../../config/schema.js';
@@ -11,16 +11,20 @@ import type { ScriptLogins } from './script-logins.js';
 
 export class ScriptAccess {
   /** The sources and access settings that the running version uses. */
-  usage: ScriptUsage = { sources: new Map(), optionsRead: new Set(), usesAccessModule: false };
+  usage: ScriptUsage = { sources: new Map(), optionsRead: new Set(), usesAccessModule: false, callbacks: [] };
   /** Collects the access settings that a version uses while it loads. Null at all other times. */
   loading: { readonly optionsRead: Set<string>; usesAccessModule: boolean } | null = null;
   /** Tells the script that a subscription has ended because a renewed token does not allow its channel. */
   onForbidden: (clientId: string, channel: string) => void = () => {};
+  /** True if the running version uses `conn:claims`. */
+  callsClaims = false;
+  /** The Origin headers of WebSocket clients on a loopback listener, for scripts that do not call `access.handshake`. */
+  readonly origins = new WeakMap<ScriptConnection, string>();
 
   constructor(
     readonly listener: ClientAccess,
     readonly logins: ScriptLogins,
-    private readonly protocol: ServerConfig['protocol'],
+    readonly protocol: ServerConfig['protocol'],
     private readonly log: Log,
   ) {}
 
@@ -29,18 +33,18 @@ export class ScriptAccess {
   }
 
   /**
-   * Finishes a load and returns the reason to reject the version, or null. `sources` is null if the version failed to
-   * load.
+   * Finishes a load and returns the reason to reject the version, or null. `version` is null if it failed to load.
    */
-  endLoad(sources: ReadonlyMap<string, string> | null): string | null {
+  endLoad(version: Pick<ScriptUsage, 'sources' | 'callbacks'> | null): string | null {
     const { loading } = this;
     this.loading = null;
-    if (loading === null || sources === null) return null;
-    const usage = { ...loading, sources: new Map(sources) };
+    if (loading === null || version === null) return null;
+    const usage = { ...loading, ...version };
     const { errors, warnings } = checkEnforcement(this.protocol, this.listener.options, usage);
     if (errors.length > 0) return errors[0];
     for (const warning of warnings) this.log.warn(warning);
     this.usage = usage;
+    this.callsClaims = [...usage.sources.values()].some((text) => /:\s*claims\s*\(/.test(withoutComments(text)));
     return null;
   }
 

@@ -148,7 +148,9 @@ export class Reloader {
       if ((error as Error).name !== 'Error') recordInternalError(this.deps.vm, 'the loading of a script', error);
       loaded = (error as Error).message;
     }
-    const unenforced = this.access.endLoad(typeof loaded === 'string' ? null : files.sources);
+    const unenforced = this.access.endLoad(
+      typeof loaded === 'string' ? null : { sources: new Map(files.sources), callbacks: loaded.callbacks() },
+    );
     if (unenforced !== null && typeof loaded !== 'string') loaded.release();
     return unenforced ?? loaded;
   }

@@ -40,11 +40,12 @@ function report(stack: Stack, L: number, client: ScriptConnection | null): 0 {
   return 0;
 }
 
-/** Returns the client that the arguments of `allows` describe. Without a client ID, it is the current connection. */
-function subjectOf(stack: Stack, L: number, host: ScriptHost, current: ScriptConnection | null): Subject {
-  const user = stack.optText(L, 3) ?? '';
-  const id = stack.optText(L, 4);
-  const client = id === undefined || id === current?.id ? current : host.connection(id);
+/** Returns the client with the given ID. Without an ID, it is the current connection. */
+function clientOf(host: ScriptHost, id: string | undefined, current: ScriptConnection | null): ScriptConnection | null {
+  return id === undefined || id === current?.id ? current : (host.connection(id) ?? null);
+}
+
+function subjectOf(user: string, client: ScriptConnection | null): Subject {
   return { user, claims: client?.user === user ? client.claims : undefined };
 }
 
@@ -105,13 +106,18 @@ export function access(script: ScriptAccess, host: ScriptHost): ModuleFactory {
         },
         /**
          * allows(action, channel, user, client_id) returns whether the rules allow the action, or nil if the action has no rules.
-         * If a claim or a forwarding rule is the cause of a denial, the second result explains it. `user` and `client_id` may be nil.
+         * If a claim or a forwarding rule is the cause of a denial, the second result explains it. If there are no rules,
+         * the third result is the Origin header of a client on a loopback listener. `user` and `client_id` may be nil.
          */
         'mix.access.allows'(L) {
           const action = stack.checkText(L, 1);
           if (action !== 'subscribe' && action !== 'publish') return pushFlag(stack, L, null);
-          const [channel, subject] = [stack.checkText(L, 2), subjectOf(stack, L, host, connection())];
+          const client = clientOf(host, stack.optText(L, 4), connection());
+          const [channel, subject] = [stack.checkText(L, 2), subjectOf(stack.optText(L, 3) ?? '', client)];
           const allowed = listener.allows(action, channel, subject);
+          const origin = allowed === null && client !== null ? script.origins.get(client) : undefined;
+          if (origin !== undefined)
+            return pushFlag(stack, L, null) + stack.pushTextOrNil(L, null) + stack.pushTextOrNil(L, origin);
           const cause =
             allowed === false &&
             (listener.isBackendOnly(channel) ? BACKEND_ONLY : listener.policy[action]?.explain(channel, subject));
