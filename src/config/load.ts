@@ -85,6 +85,10 @@ const BOOLEAN_OR_PATTERN_OPTIONS: ReadonlySet<unknown> = new Set([
   'cache_recovery',
   'auto_cache_recover',
   'force_push_join_leave',
+  'allow_history_for_client',
+  'allow_history_for_anonymous',
+  'allow_presence_for_client',
+  'allow_presence_for_anonymous',
 ]);
 
 /** Loads and validates the configuration. Throws a ConfigError that lists every problem. */
