@@ -144,6 +144,7 @@ t.test('Lua reference: lists exactly the functions that scripts can use', async 
         .matchAll(/^function methods\.(\w+)/gm),
     ].map(([, name]) => `conn:${name}`),
     ...Object.keys(bufferMethods(stack, {} as Connections)).map((name) => `buf:${name}`),
+    'conn:claims',
     'redis:command',
   ];
   t.strictSame(DOCUMENTED.map(({ name }) => name).sort(), [...new Set(globals), ...methods].sort());

@@ -45,8 +45,24 @@ function clientOf(host: ScriptHost, id: string | undefined, current: ScriptConne
   return id === undefined || id === current?.id ? current : (host.connection(id) ?? null);
 }
 
-function subjectOf(user: string, client: ScriptConnection | null): Subject {
-  return { user, claims: client?.user === user ? client.claims : undefined };
+/**
+ * allows(action, channel, user, client_id) returns whether the rules allow the action, or nil if the action has no rules.
+ * If a claim or a forwarding rule is the cause of a denial, the second result explains it. If there are no rules, the
+ * third result is the Origin header of a client on a loopback listener. `user` and `client_id` may be nil.
+ */
+function allows(stack: Stack, L: number, { listener, origins }: ScriptAccess, client: ScriptConnection | null): number {
+  const action = stack.checkText(L, 1);
+  if (action !== 'subscribe' && action !== 'publish') return pushFlag(stack, L, null);
+  const [channel, user] = [stack.checkText(L, 2), stack.optText(L, 3) ?? ''];
+  const subject: Subject = { user, claims: client?.user === user ? client.claims : undefined };
+  const allowed = listener.allows(action, channel, subject);
+  const origin = allowed === null && client !== null ? origins.get(client) : undefined;
+  if (origin !== undefined)
+    return pushFlag(stack, L, null) + stack.pushTextOrNil(L, null) + stack.pushTextOrNil(L, origin);
+  const cause =
+    allowed === false &&
+    (listener.isBackendOnly(channel) ? BACKEND_ONLY : listener.policy[action]?.explain(channel, subject));
+  return pushFlag(stack, L, allowed) + (cause ? stack.pushTextOrNil(L, cause) : 0);
 }
 
 /** Stores the claims of a connection's token, and ends the subscriptions that only its previous claims allowed. */
@@ -104,25 +120,7 @@ export function access(script: ScriptAccess, host: ScriptHost): ModuleFactory {
             );
           });
         },
-        /**
-         * allows(action, channel, user, client_id) returns whether the rules allow the action, or nil if the action has no rules.
-         * If a claim or a forwarding rule is the cause of a denial, the second result explains it. If there are no rules,
-         * the third result is the Origin header of a client on a loopback listener. `user` and `client_id` may be nil.
-         */
-        'mix.access.allows'(L) {
-          const action = stack.checkText(L, 1);
-          if (action !== 'subscribe' && action !== 'publish') return pushFlag(stack, L, null);
-          const client = clientOf(host, stack.optText(L, 4), connection());
-          const [channel, subject] = [stack.checkText(L, 2), subjectOf(stack.optText(L, 3) ?? '', client)];
-          const allowed = listener.allows(action, channel, subject);
-          const origin = allowed === null && client !== null ? script.origins.get(client) : undefined;
-          if (origin !== undefined)
-            return pushFlag(stack, L, null) + stack.pushTextOrNil(L, null) + stack.pushTextOrNil(L, origin);
-          const cause =
-            allowed === false &&
-            (listener.isBackendOnly(channel) ? BACKEND_ONLY : listener.policy[action]?.explain(channel, subject));
-          return pushFlag(stack, L, allowed) + (cause ? stack.pushTextOrNil(L, cause) : 0);
-        },
+        'mix.access.allows': (L) => allows(stack, L, script, clientOf(host, stack.optText(L, 4), connection())),
         'mix.access.report': (L) => report(stack, L, connection()),
         /** exceeded_rate(user or nil, client_id) returns the rate limit if this publish exceeds it, or nil. */
         'mix.access.exceeded_rate'(L) {
