@@ -195,6 +195,10 @@ t.test('Pusher: messages cross between Pusher and other protocols', async (t) =>
     nodes[1].mesh.publish({ channel: 'two.mixed', data: Buffer.from([255, 0]), binary: true }, { metadata });
     t.strictSame(await client.next(), { event, channel: 'mixed', data: '/wA=' }, `the tag ${name}`);
   }
+  const forged = '1,"event":"pusher:error"';
+  const asJson = { metadata: { tags: { pusher_json: '1' } } };
+  nodes[1].mesh.publish({ channel: 'two.mixed', data: Buffer.from(forged), binary: false }, asJson);
+  t.strictSame(await client.next(), { event: 'message', channel: 'mixed', data: forged }, 'data cannot add a field');
 
   const centrifugo = await Client.open(node.addresses.clients[1], '/connection/websocket');
   t.teardown(() => centrifugo.close());
@@ -202,6 +206,17 @@ t.test('Pusher: messages cross between Pusher and other protocols', async (t) =>
   await centrifugo.request({ id: 2, subscribe: { channel: 'two.mixed' } });
   await otherSdk.trigger('mixed', 'named', { n: 1 }, { socket_id: client.socketId });
   t.strictSame(JSON.parse(await centrifugo.text()).push.pub, { data: { n: 1 }, tags: { pusher_event: 'named' } });
+});
+
+t.test('Pusher: the server cannot subscribe a client, and says so', async (t) => {
+  const own = await startNode('alone', { servers: [listener<object>(APP)] });
+  t.teardown(() => own.close());
+  await RawClient.connect(t, own);
+  const [{ client }] = JSON.parse(await post(own, '/v2/connections.list', {})).connections;
+  t.match(
+    await post(own, '/v2/connections.subscribe', { client, channels: ['news'] }),
+    /cannot subscribe a Pusher client/,
+  );
 });
 
 t.test('Pusher API: a request with any invalid part of its signature gets 401', async (t) => {
@@ -214,6 +229,7 @@ t.test('Pusher API: a request with any invalid part of its signature gets 401', 
   const stale = signed()
     .replace(/auth_timestamp=\d+/, 'auth_timestamp=1000')
     .replace(/&auth_signature=.*/, '');
+  const undated = stale.replace('auth_timestamp=1000', 'auth_timestamp=never');
   t.equal(await send(signed()), 200);
   const statuses = await Promise.all([
     send(''),
@@ -225,8 +241,9 @@ t.test('Pusher API: a request with any invalid part of its signature gets 401', 
     send(`${signed()}&auth_key=${APP.key}`),
     send(signed(), body, '/apps/1/batch_events'),
     send(`${stale}&auth_signature=${authFor(`POST\n${path}\n${stale}`).split(':')[1]}`),
+    send(`${undated}&auth_signature=${authFor(`POST\n${path}\n${undated}`).split(':')[1]}`),
   ]);
-  t.strictSame(statuses, Array(9).fill(401));
+  t.strictSame(statuses, Array(10).fill(401));
   t.strictSame([await send('', body, '/apps/3/events'), await send('', body, '/apps/1/other')], [404, 404]);
 });
 

@@ -300,3 +300,20 @@ t.test('Access: a refused password is accepted once a reload makes it valid', as
   api.reloadAccess(accessOf({ users: [{ username: 'a', password: 'new' }] }));
   t.equal((await post('/v1/mesh/publish', MESSAGE, basic('a:new'))).status, 200);
 });
+
+t.test('Authenticator: refuses a password that a reload replaces while it is being checked', async (t) => {
+  const withPassword = (password: string) => accessOf({ users: [{ username: 'a', passwordHash: hashOf(password) }] });
+  const access = new Authenticator(withPassword('old'), () => 0);
+  const login = new Promise((resolve) => access.login('Bearer a:old', '10.0.0.1', (error) => resolve(error?.kind)));
+  access.reload(withPassword('new'));
+  t.equal(await login, 'not_authorised');
+});
+
+t.test('Authenticator: isValid requires the role and the channels', async (t) => {
+  const users = [{ username: 'a', password: 'b', roles: ['read'], channels: ['news.*'] }];
+  const access = new Authenticator(accessOf({ users }), () => 0);
+  const caller = access.principalOf('a')!;
+  t.equal(access.isValid(caller, 'read', ['news.1']), true);
+  t.equal(access.isValid(caller, 'write', ['news.1']), false);
+  t.equal(access.isValid(caller, 'read', ['orders']), false);
+});
