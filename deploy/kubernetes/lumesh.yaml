@@ -119,7 +119,7 @@ spec:
     type: RollingUpdate
   template:
     metadata:
-      labels: { app: lumesh }
+      labels: { app: lumesh, lumesh/cluster: lumesh } # the alerts compare the nodes of one cluster
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "6789"

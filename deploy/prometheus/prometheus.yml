@@ -15,6 +15,8 @@ scrape_configs:
     static_configs:
       # The three nodes that `npm start` runs.
       - targets: ["127.0.0.1:6789", "127.0.0.1:6799", "127.0.0.1:6809"]
+      # If this job scrapes several clusters, give each its own label, or they look like one partitioned cluster:
+      # - { targets: ["10.0.1.1:6789"], labels: { lumesh_cluster: staging } }
     # In Kubernetes, replace static_configs with DNS discovery through the headless Service in deploy/kubernetes:
     # dns_sd_configs:
     #   - names: ["lumesh-nodes.default.svc.cluster.local"]

@@ -3,6 +3,8 @@
  * every message, so they are plain maps that are copied to prom-client on each scrape.
  */
 import { Counter, collectDefaultMetrics, Gauge, type Metric, Registry } from 'prom-client';
+import { REFUSAL_REASONS } from '../core/clients/client-refusal.js';
+import type { RecoveryFailure } from '../core/message/message.js';
 import { DROPS } from '../core/monitoring/drop-reasons.js';
 import {
   type CounterName,
@@ -22,6 +24,19 @@ import { FastHistogram } from './histogram.js';
  */
 const MAX_LABEL_VALUES = 1000;
 
+const RECOVERY_OUTCOMES: readonly ('recovered' | RecoveryFailure)[] = [
+  'recovered',
+  'no_history',
+  'too_old',
+  'unknown_epoch',
+  'future',
+  'rules_differ',
+  'not_sent',
+  'held_too_much',
+  'unavailable',
+  'subscribed',
+];
+
 /**
  * Label values that are exported as 0 from the start. Prometheus sees no increase in a series that first appears with a
  * nonzero value, so the first burst of errors would otherwise trigger no alert.
@@ -30,9 +45,16 @@ const INITIAL_LABELS: Partial<Readonly<Record<string, readonly string[]>>> = {
   drops_total: Object.keys(DROPS),
   api_errors_total: Object.keys(ERRORS),
   refutations_total: ['suspicion', 'death'],
-  history_roots_total: ['diverged', 'rules'],
+  refusals_total: REFUSAL_REASONS,
+  tokens_rejected_total: ['missing', 'invalid', 'expired', 'mismatch', 'revoked', 'keys_unavailable'],
+  idempotency_keys_total: ['new', 'duplicate', 'failed', 'evicted'],
+  map_writes_total: ['applied', 'suppressed', 'limit', 'failed', 'expired'],
+  stream_changes_total: ['created', 'appended', 'closed', 'abandoned', 'deleted', 'expired'],
+  presence_changes_total: ['join', 'update', 'leave'],
+  history_recoveries_total: RECOVERY_OUTCOMES,
+  history_roots_total: ['diverged', 'rules', 'forgotten'],
   history_received_total: ['healed', 'doubles', 'reset'],
-  webhook_requests_total: ['failed', 'given_up'],
+  webhook_requests_total: ['delivered', 'failed', 'given_up'],
 };
 
 /** A gauge value: one number, or one number per label value. */

@@ -31,7 +31,14 @@ t.test('Metrics: exports error counters as 0 before the first error', async (t) 
   const counted = (metric: string) => text.match(new RegExp(`^lumesh_${metric}\\{.* 0$`, 'gm'))?.length;
   t.equal(counted('drops_total'), Object.keys(DROPS).length);
   t.equal(counted('api_errors_total'), Object.keys(ERRORS).length);
-  t.equal(counted('history_roots_total'), 2);
+  t.equal(counted('history_roots_total'), 3);
+  // The label values of these counters depend on the configuration, or they increase from the start.
+  const exempt = /^(pusher_|lua_|peer_|forwarded_|messages_received_|api_requests_|stream_responses_)/;
+  const counters = Object.keys(METRICS).filter((name) => name.endsWith('_total') && !exempt.test(name));
+  t.strictSame(
+    counters.filter((name) => !new RegExp(`^lumesh_${name}\\b.* 0$`, 'm').test(text)),
+    [],
+  );
 });
 
 t.test('Metrics: counts excess label values as "other"', async (t) => {

@@ -31,7 +31,7 @@ spec:
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
   template:
     metadata:
-      labels: { app: {{ $name }} }
+      labels: { app: {{ $name }}, lumesh/cluster: {{ .Release.Name }} }
       annotations:
         {{- include "lumesh.podAnnotations" . | nindent 8 }}
         checksum/settings: {{ include "lumesh.gatewaySettings" . | sha256sum }}

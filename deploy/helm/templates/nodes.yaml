@@ -13,7 +13,7 @@ spec:
     type: RollingUpdate
   template:
     metadata:
-      labels: { app: {{ .Release.Name }} }
+      labels: { app: {{ .Release.Name }}, lumesh/cluster: {{ .Release.Name }} }
       annotations:
         {{- include "lumesh.podAnnotations" . | nindent 8 }}
         checksum/settings: {{ include "lumesh.checksum" . }}

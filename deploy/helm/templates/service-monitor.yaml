@@ -11,6 +11,8 @@ spec:
     matchLabels: { app: {{ .Release.Name }}, lumesh/service: nodes }
   # The bundled alerts expect the job name `lumesh`.
   jobLabel: lumesh/job
+  # This becomes the label `lumesh_cluster`, by which the alerts tell the releases in one namespace apart.
+  podTargetLabels: [lumesh/cluster]
   endpoints:
     - port: api
       path: /metrics

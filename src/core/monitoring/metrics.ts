@@ -26,6 +26,11 @@ export const METRICS = {
     help: 'Other members, by state: alive, suspect or detour (reachable only through a relay).',
     label: 'state',
   },
+  peer_dead: {
+    type: 'gauge',
+    help: 'Whether a peer was declared dead in the last hour and has not returned (1), or is a member (0).',
+    label: 'peer',
+  },
   peer_queue_bytes: { type: 'gauge', help: 'Bytes waiting to be sent to a peer.', label: 'peer' },
   peer_sent_bytes_total: { type: 'counter', help: 'Bytes of frames sent to peers, by lane.', label: 'lane' },
   peer_received_bytes_total: { type: 'counter', help: 'Bytes of frames received from peers, by lane.', label: 'lane' },
@@ -35,6 +40,7 @@ export const METRICS = {
   drops_total: { type: 'counter', help: 'Dropped messages, requests and connections, by reason.', label: 'reason' },
   internal_errors_total: { type: 'counter', help: 'Unexpected exceptions, each of which is a bug in lumesh.' },
   restart_needed: { type: 'gauge', help: 'Whether the node keeps running after an uncaught exception (1) or not (0).' },
+  time_seconds: { type: 'gauge', help: 'System time of the node, in seconds since the Unix epoch.' },
   tokens_rejected_total: { type: 'counter', help: 'Client tokens that were rejected, by reason.', label: 'reason' },
   refusals_total: {
     type: 'counter',

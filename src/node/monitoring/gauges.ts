@@ -1,6 +1,6 @@
 /** Connects the gauges of /metrics to the components that provide their values. */
 import type { NodeComponents } from '../build.js';
-import { registerScriptGauges } from './script-health.js';
+import { initializeScriptCounters, registerScriptGauges } from './script-health.js';
 
 export function registerGauges(components: NodeComponents): void {
   const { metrics, mesh, listeners, scripts, api, budgets } = components;
@@ -10,13 +10,21 @@ export function registerGauges(components: NodeComponents): void {
   metrics.gauge('channels', () => mesh.counts().channels);
   metrics.gauge('patterns', () => mesh.counts().patterns);
   metrics.gauge('peers', () => {
-    const states = new Map<string, number>();
+    const states = new Map(['alive', 'suspect', 'detour'].map((state) => [state, 0]));
     for (const { state, relayedBy } of mesh.cluster.members()) {
       const name = relayedBy === null ? state : 'detour';
       states.set(name, (states.get(name) ?? 0) + 1);
     }
     return states;
   });
+  metrics.gauge('peer_dead', () => {
+    const dead = mesh.cluster.departedMembers().filter(({ member }) => member.state === 'dead');
+    return new Map([
+      ...mesh.cluster.members().map(({ nodeId }) => [nodeId, 0] as const),
+      ...dead.map(({ member }) => [member.nodeId, 1] as const),
+    ]);
+  });
+  metrics.gauge('time_seconds', () => Date.now() / 1000);
   metrics.gauge(
     'peer_queue_bytes',
     () => new Map(mesh.cluster.members().map((peer) => [peer.nodeId, peer.queueBytes])),
@@ -57,6 +65,7 @@ export function registerGauges(components: NodeComponents): void {
   metrics.gauge('lua_waiting', () => new Map(scripts.map((script, i) => [String(i), script.stats().waiting])));
   metrics.gauge('lua_memory_bytes', () => new Map(scripts.map((script, i) => [String(i), script.stats().memoryBytes])));
   registerScriptGauges(metrics, scripts);
+  initializeScriptCounters(metrics, components.config);
   metrics.gauge('api_connections', () => api.connections());
   metrics.gauge('queue_depth', () => api.queue.depths());
   metrics.gauge('queue_unacknowledged', () => api.queue.unacknowledged());

@@ -1,5 +1,8 @@
 /** Reports refused scripts and overdue deadlines, as metrics and as warnings of the node. */
+import type { Config } from '../../config/schema.js';
+import { scriptSlots } from '../../config/script-slots.js';
 import type { Metrics } from '../../observability/prometheus.js';
+import { callbacksOf } from '../../scripting/callbacks/callback-names.js';
 import type { ScheduleStatus } from '../../scripting/deadlines/schedule.js';
 import type { Script } from '../../scripting/script.js';
 
@@ -33,6 +36,15 @@ export function registerScriptGauges(metrics: Pick<Metrics, 'gauge'>, scripts: r
     'lua_deadline_overdue_seconds',
     byMap(({ oldest }) => oldest?.overdueSeconds ?? 0),
   );
+}
+
+/** Exports the counters of every callback as 0 before its first run, because Prometheus needs that value to see an increase. */
+export function initializeScriptCounters(metrics: Pick<Metrics, 'count'>, config: Pick<Config, 'servers'>): void {
+  const callbacks = scriptSlots(config).flatMap(({ server }) => [...callbacksOf(server.protocol), 'timer']);
+  for (const callback of callbacks) {
+    metrics.count('lua_callbacks_total', 0, callback);
+    metrics.count('lua_errors_total', 0, callback);
+  }
 }
 
 /** Returns a warning for each script whose files do not load. */

@@ -22,6 +22,7 @@ const FAILURE_METRICS = [
   'suspicions_total',
   'refutations_total',
   'peer_dropped',
+  'peer_dead',
   'publishes_waiting',
   'subscribes_waiting',
   'history_publishes_failed_total',
@@ -144,3 +145,17 @@ for (const [bootstrap, state] of [
       [0, 0, 0],
     );
   });
+
+t.test('Metrics: a new node without peers exports its peer counts and script errors as 0', async (t) => {
+  const [node] = await startMesh(1);
+  t.teardown(() => node.close());
+  const lines = (await (await fetch(`http://${node.addresses.api}/metrics`)).text()).split('\n');
+  const expected = [
+    ...['alive', 'suspect', 'detour'].map((state) => `lumesh_peers{state="${state}"} 0`),
+    ...['on_message', 'on_call', 'timer'].map((name) => `lumesh_lua_errors_total{callback="${name}"} 0`),
+  ];
+  t.strictSame(
+    expected.filter((line) => !lines.includes(line)),
+    [],
+  );
+});
