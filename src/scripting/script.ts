@@ -5,7 +5,7 @@
 
 import { CALLBACKS_WITH_CLAIMS } from '../access/claims.js';
 import { ClientAccess } from '../access/client-access.js';
-import { booleanOption, mergeOptions } from '../access/listener-options.js';
+import { booleanOption, KEY_OPTIONS, mergeOptions } from '../access/listener-options.js';
 import { isLoopback } from '../config/validation/cross-validation.js';
 import { MeshError } from '../errors.js';
 import { setSharedInterval } from '../runtime/timers.js';
@@ -156,10 +156,11 @@ export class Script extends Callbacks {
   override handshake(...args: Parameters<Callbacks['handshake']>): void {
     const [connection, { headers }] = args;
     const { usage, listener, origins } = this.access;
-    // On such a listener, access.lua allows publishes without a rule, except from pages of other sites.
-    if (usage.usesAccessModule && isLoopback(this.deps.options.bind) && !listener.policy.tokens.enabled) {
+    // On a loopback listener without a key, access.lua allows publishes without a rule, except from pages of other sites.
+    if (usage.usesAccessModule && isLoopback(this.deps.options.bind)) {
       const origin = headers.find(([name]) => name === 'origin');
-      if (origin !== undefined) origins.set(connection, origin[1]);
+      if (origin !== undefined && !KEY_OPTIONS.some((name) => listener.options.get(name)?.value))
+        origins.set(connection, origin[1]);
     }
     super.handshake(...args);
   }

@@ -9,6 +9,7 @@ import { version } from '../../runtime/version.js';
 import type { Script } from '../../scripting/script.js';
 import type { AccessMode, Adapter, NodeContext } from '../adapter.js';
 import { CentrifugeAdapter } from './adapter.js';
+import { readChannelOptions } from './channel-options.js';
 import type { Logins, Script as ScriptHooks } from './deps.js';
 import { Emulation } from './emulation.js';
 import { createServerApi } from './server-api/index.js';
@@ -19,8 +20,11 @@ export const centrifuge: Adapter = {
     centrifuge: {
       listen: (node, server, script) => node.listeners.listenWebSocket(server, centrifugeHandler(node, server, script)),
       accessMode,
-      // Reading the policy parses the keys and channel rules.
-      validate: (_server, script) => void script.access.listener.policy,
+      validate(server, script) {
+        readChannelOptions(server.options);
+        // Reading the policy parses the keys and channel rules.
+        void script.access.listener.policy;
+      },
     },
   },
   httpApi: createServerApi,

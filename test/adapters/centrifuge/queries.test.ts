@@ -1,6 +1,7 @@
 /** History and presence queries of clients that are not subscribed to the channel. */
 import t, { type Test } from 'tap';
-import { post, startNode } from '../../node/cluster.js';
+import { checkScripts } from '../../../src/node/checks/check-script.js';
+import { loadSettings, post, startNode } from '../../node/cluster.js';
 import { RawClient } from './proxy-backend.js';
 import { connect, SECRET, shipped, sign, urlOf } from './servers.js';
 
@@ -67,6 +68,13 @@ t.test('Centrifugo queries: centrifuge-js reads history without a subscription',
     publications.map(({ data }) => data),
     [{ text: 'hi' }],
   );
+});
+
+t.test('config check: reports a channel option with an invalid value', async (t) => {
+  const { problems } = await checkScripts(
+    loadSettings('a', { servers: [shipped({ allow_history_for_client: 'a'.repeat(2000) })] }),
+  );
+  t.match(problems, [{ text: /allow_history_for_client must be true, false or/ }]);
 });
 
 t.test('Centrifugo clients: a pattern subscription is refused as unsupported', async (t) => {
