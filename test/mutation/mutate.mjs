@@ -1,9 +1,9 @@
 /**
  * Mutation testing: `npm run mutate -- src/core/routing [--count 50] [--seed 1] [--minutes 10]`.
  *
- * Applies one mutation at a time (a swapped operator, a negated condition, a removed call or an off-by-one number) and
- * checks whether a test fails. A surviving mutant is printed with its location. It indicates a missing test or dead
- * code.
+ * Applies one mutation at a time (a swapped operator, a negated condition, a removed guard or call, or an
+ * off-by-one number) and checks whether a test fails. A surviving mutant is printed with its location. It indicates a
+ * missing test or dead code.
  *
  * Each mutant runs in one process, which runs the related test files, closest first, and stops at the first failure.
  * The seed selects the mutations, so a run can be repeated. `--count all` tries every mutation, and `--minutes` limits
@@ -72,6 +72,11 @@ const isNamedLimit = (node) =>
 const isCoveredBySwap = (node) =>
   ts.isPrefixUnaryExpression(node) || (ts.isBinaryExpression(node) && /^[!=]==$/.test(node.operatorToken.getText()));
 
+const exits = (statement) =>
+  ts.isBlock(statement)
+    ? statement.statements.some(exits)
+    : ts.isReturnStatement(statement) || ts.isThrowStatement(statement);
+
 /** Returns every possible mutation of a file as { file, start, end, text }. */
 function mutationsOf(file) {
   const source = readFileSync(file, 'utf8');
@@ -98,6 +103,9 @@ function mutationsOf(file) {
     if (ts.isNumericLiteral(node) && !isNamedLimit(node)) add(node, `(${node.getText(tree)} + 1)`);
     if (ts.isIfStatement(node) && !isCoveredBySwap(node.expression))
       add(node.expression, `!(${node.expression.getText(tree)})`);
+    // A negated guard also breaks valid requests. Only its removal shows whether a test sends an invalid one.
+    if (ts.isIfStatement(node) && exits(node.thenStatement)) add(node.expression, 'false');
+    if (ts.isConditionalExpression(node)) add(node.condition, 'false');
     if (
       ts.isExpressionStatement(node) &&
       ts.isCallExpression(node.expression) &&
