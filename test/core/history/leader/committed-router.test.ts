@@ -1,5 +1,6 @@
 import t from 'tap';
 import { CommittedRouter } from '../../../../src/core/history/leader/committed-router.js';
+import { withTargets } from '../../../../src/core/message/erasure.js';
 import { testClock } from '../../test-clock.js';
 
 /** Creates a `CommittedRouter` whose router refuses the channels for which `state.isFull` returns true. */
@@ -17,7 +18,8 @@ function refusing(historyQueueBytes = 1e9) {
   };
   const tuning = { historyQueueBytes, publishTimeoutMs: 1000 };
   const committed = new CommittedRouter({ host: { router } }, { clock, tuning });
-  const route = (channel) => committed.route({ channel, data: new Uint8Array(800), binary: true }, () => {});
+  const route = (channel, fields = {}) =>
+    committed.route({ channel, data: new Uint8Array(800), binary: true, ...fields }, () => {});
   return { state, route, pass };
 }
 
@@ -34,13 +36,13 @@ t.test('CommittedRouter: abandons a message after twice the publish timeout, and
 });
 
 t.test('CommittedRouter: abandons new messages while the waiting ones exceed the byte limit', async (t) => {
-  const { state, route, pass } = refusing(1500);
-  for (const channel of 'aabbc') route(channel);
-  t.strictSame(state.abandoned, ['c'], 'a later message replaces the earlier one of its channel');
+  const { state, route, pass } = refusing(2500);
+  for (const channel of 'aaaabc') route(channel);
+  t.strictSame(state.abandoned, ['c'], 'a channel keeps only two messages');
   state.isFull = (channel) => channel === 'd';
   pass(60);
   route('d');
-  t.strictSame(state.routed, ['a', 'b']);
+  t.strictSame(state.routed, ['a', 'a', 'b']);
   t.strictSame(state.abandoned, ['c'], 'the routed messages have freed their bytes');
 });
 
@@ -54,4 +56,14 @@ t.test('CommittedRouter: a round of retries ends early if the queue is full for 
   state.isFull = (channel) => channel === 'c0';
   pass(50);
   t.strictSame(state.routed, channels.slice(1), 'one full channel does not delay the others');
+});
+
+t.test('CommittedRouter: does not retry a message after an erasure', async (t) => {
+  const { state, route, pass } = refusing();
+  route('a');
+  route('a', { position: { epoch: 'e', offset: 2 }, headers: withTargets('', 2, [1]) });
+  t.strictSame(state.abandoned, ['a']);
+  state.isFull = () => false;
+  pass(60);
+  t.strictSame(state.routed, ['a'], 'only the erasure is retried');
 });

@@ -3,7 +3,7 @@ import { patternName } from '../../../../src/core/channels/pattern.js';
 import { bytes, HistoryStage } from '../../../sim/stages/history-stage.js';
 
 /** Creates a cluster in which the leader of `h` floods one more message and needs a lookup for all later ones. */
-function withoutFloods(limits) {
+function withoutFloods(limits, { isNew = false } = {}) {
   const tuning = { replicas: 1, replicateAllUpTo: 0, floodBurst: 1, floodsPerSecond: 0.01, ...limits };
   const stage = new HistoryStage({ nodes: 3, tuning }).ready();
   const leader = [0, 1, 2].find((i) => stage.node(i).nodeId === stage.node(0).mesh.replicasOf('h')[0]);
@@ -17,7 +17,7 @@ function withoutFloods(limits) {
     stage.join(index, client, name);
     return client;
   });
-  stage.publishTexts(leader, 'h', '0');
+  if (!isNew) stage.publishTexts(leader, 'h', '0');
   // The leader needs floods while its view is unconfirmed.
   const { mesh } = stage.node(leader);
   stage.sim.cluster.start(stage.sim.cluster.addSite(), [stage.site(leader)]);
@@ -51,3 +51,13 @@ t.test('Leader: subscribers fetch a message or get a gap if the lookup queue sta
     ['0 1 2 3 4 5', '0 1 2 3 4 5', '0 1 gap on h'],
   );
 });
+
+t.test(
+  'Leader: a pattern subscriber receives the first messages of a new channel although they were refused',
+  async (t) => {
+    const { stage, clients, wasRefused } = withoutFloods({ lookupQueue: 0, floodBurst: 0 }, { isNew: true });
+    stage.run(4000);
+    t.ok(wasRefused());
+    for (const { got } of clients) t.equal(got.join(''), '12345');
+  },
+);
