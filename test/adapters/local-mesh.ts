@@ -1,5 +1,6 @@
 /** The subscriptions of a single node, for adapter tests that decide when the cluster confirms each subscribe. */
-import type { Mesh } from '../../src/core/mesh/mesh.js';
+
+import type { MeshSubscriptions } from '../../src/core/mesh/mesh-subscriptions.js';
 import { DEFAULTS } from '../../src/core/mesh-options.js';
 import type { Message, SubscribeOutcome } from '../../src/core/message/message.js';
 import type { Subscriber } from '../../src/core/ports.js';
@@ -42,11 +43,12 @@ export class LocalMesh {
     );
   }
 
-  readonly subscribe: Mesh['subscribe'] = (subscriber, name, done, options = {}) =>
+  readonly subscribe: MeshSubscriptions['subscribe'] = (subscriber, name, done, options = {}) =>
     this.registry.subscribe(subscriber, name, options, (outcome) => done(this.outcome ?? outcome));
-  readonly release: Mesh['release'] = (subscriber, name) => this.registry.release(subscriber, name);
-  readonly unsubscribe: Mesh['unsubscribe'] = (subscriber, name) => this.registry.unsubscribe(subscriber, name);
-  readonly unsubscribeAll: Mesh['unsubscribeAll'] = (subscriber) => {
+  readonly release: MeshSubscriptions['release'] = (subscriber, name) => this.registry.release(subscriber, name);
+  readonly unsubscribe: MeshSubscriptions['unsubscribe'] = (subscriber, name) =>
+    this.registry.unsubscribe(subscriber, name);
+  readonly unsubscribeAll: MeshSubscriptions['unsubscribeAll'] = (subscriber) => {
     for (const name of this.registry.channelsOf(subscriber)) this.registry.unsubscribe(subscriber, name);
   };
 

@@ -37,8 +37,8 @@ export interface LogIndex {
   /** Hides the entries that those up to `committed` have erased. A log that stores tombstones does not need it. */
   withoutErased?(entries: readonly Entry[], committed: number): readonly Entry[];
   /**
-   * Only a log in memory implements this, because a reset renumbers only the entries of such a log
-   * (former-positions.ts).
+   * Returns all entries without their payloads. Their headers record the positions that they had before a reset renumbered
+   * them (former-positions.ts). Durable logs are never renumbered, so they omit this method.
    */
   entriesWithoutData?(): readonly Entry[];
 }

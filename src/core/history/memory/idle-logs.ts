@@ -98,7 +98,10 @@ export class IdleLogPacker {
     return { wakeAt: cursor.readSigned(), entries: cursor.readNumber(), replicaSet: cursor.readNumber() };
   }
 
-  /** Returns true if another node leads the packed log, or if it was packed with the current view and sessions. */
+  /**
+   * Returns true if a packed log needs no work after a change of the cluster. A follower's log needs none unless this node has
+   * become its leader. A leader's log needs none if its replicas and their sessions are the same as when it was packed.
+   */
   isUpToDate(name: string, address: number): boolean {
     const { replicaSet } = this.peek(address);
     const replicas = this.deps.replicas(name);

@@ -79,7 +79,10 @@ export class Leadership {
   /** The logs that remain to be checked after a view or session change, in reverse. Null until the scan starts. */
   private unchecked: string[] | null = [];
   private uncheckedActive: ChannelLog[] = [];
-  /** The channels that another node has led meanwhile, and whose position must therefore be announced again. */
+  /**
+   * The channels that had a second leader during a partition. That leader's subscribers have missed this node's messages, so
+   * this node must announce each channel's position to them.
+   */
   private readonly unannounced = new Set<string>();
   private readonly discarded = new DiscardedLogs();
   private readonly branches: BranchChoice;
