@@ -5,14 +5,20 @@
 local deadlines = {}
 
 ---Creates or moves a deadline. The options and results are those of `mix.map.set`.
+---`started` is true if an attempt of the previous deadline had begun.
 ---@param name string
 ---@param seconds number
 ---@param data? any
----@param options? { only?: "new"|"exists" }
----@return { applied: boolean, reason: string? }? result
+---@param options? { only?: "new"|"exists"|"waiting" }
+---@return { applied: boolean, started: boolean, reason: string? }? result
 ---@return string? err
 ---@return string? code
 function deadlines.set(name, seconds, data, options) end
+
+---Declares a deadline that is due once per interval in the whole cluster. Call it at the top level of the script.
+---@param name string
+---@param seconds number
+function deadlines.every(name, seconds) end
 
 ---Returns a deadline, or nil if it does not exist.
 ---@param name string
@@ -21,9 +27,9 @@ function deadlines.set(name, seconds, data, options) end
 ---@return string? code
 function deadlines.get(name) end
 
----Removes a deadline. The results are those of `mix.map.remove`.
+---Removes a deadline. The results are those of `mix.map.remove`. `started` is true if an attempt had begun.
 ---@param name string
----@return { applied: boolean, reason: string? }? result
+---@return { applied: boolean, started: boolean, reason: string? }? result
 ---@return string? err
 ---@return string? code
 function deadlines.cancel(name) end
@@ -31,5 +37,6 @@ function deadlines.cancel(name) end
 ---Runs the handler for the due deadlines of a map. Call it at the top level of the script.
 ---@param channel string
 ---@param handler fun(name: string, data: any, key: string): ...
+---@param options? { concurrency?: integer, attempt_seconds?: number }
 ---@return lumesh.Deadlines
-return function(channel, handler) end
+return function(channel, handler, options) end

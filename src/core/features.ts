@@ -46,6 +46,7 @@ export const SESSION_REVOCATIONS = 'session-revocations';
 export const STORAGE_ADMIN = 'storage-admin';
 export const STORAGE_REPORT = 'storage-report';
 export const STREAMS = 'streams';
+export const WALL_CLOCK = 'wall-clock';
 export const WHEN_FULL = 'when-full';
 export const ZONES = 'zones';
 
@@ -116,6 +117,9 @@ export const FEATURES_BY_RELEASE: Readonly<Record<string, readonly string[]>> = 
   ],
   '0.10.0': [
     READ_WITHOUT_DATA, // A `Read` can ask for entries without their payloads.
+  ],
+  '0.11.0': [
+    WALL_CLOCK, // The request that reads a node's wall clock.
   ],
 };
 

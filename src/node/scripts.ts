@@ -13,6 +13,7 @@ import { createScript, type Script } from '../scripting/script.js';
 import { namedChannelsOf, reachesBackendOnly } from './clients/client-permissions.js';
 import type { ClientRouter } from './clients/client-router.js';
 import type { SubscriptionDispatch } from './clients/subscription-dispatch.js';
+import { ClusterClock } from './cluster-clock.js';
 import type { CleanupStack } from './lifecycle/cleanup-stack.js';
 
 /** Returns the scripts in the order of `scriptSlots`. Throws a MeshError if a script is missing or invalid. */
@@ -80,6 +81,7 @@ export function createScriptHost(
     rules: mesh.rules,
     history: mesh.history,
     maps: mesh.maps,
+    clusterClock: new ClusterClock(mesh.cluster, passThrough.log),
     presence: mesh.presence,
     shown: (connection) => mesh.presence.set(connection, { user: connection.user, info: connection.info }),
     unsubscribe: (connection, channel) => void subscriptions.unsubscribe(connection, channel),

@@ -66,6 +66,8 @@ export interface ScriptHost {
   readonly acknowledge?: Mesh['subscriptions']['acknowledge'];
   /** A host without a cluster omits it. */
   readonly maps?: Pick<Mesh['maps'], 'ruleOf' | 'read' | 'write' | 'writeAsClient'>;
+  /** Compares the node's wall clock with the other members' (node/cluster-clock.ts). A host without a cluster omits it. */
+  readonly clusterClock?: { errorMs(): number; check(done: () => void): void };
   /** Returns the node's API, or undefined until the node has created it. A host without a node omits it. */
   api?(): ScriptApi | undefined;
   /** The node-wide limit on unprocessed client input. If absent, only per-connection limits apply. */

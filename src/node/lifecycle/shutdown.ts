@@ -1,7 +1,8 @@
 /**
  * Graceful shutdown. The readiness check fails immediately, but the node continues to accept clients for a while,
  * because load balancers react with a delay. The node then leaves the cluster (rule 18 in docs/internals/routing.md),
- * closes its clients and waits for their `on_close` callbacks.
+ * closes its clients and waits for their `on_close` callbacks. It claims no further deadlines, and finishes the running
+ * ones.
  */
 import type { NodeComponents } from '../build.js';
 
@@ -21,17 +22,33 @@ export async function leave(components: NodeComponents, workersStopped: Promise<
   // If another node took this node's ID or its disk failed, this node has already left the cluster and its clients
   // receive nothing, so skip the drain.
   const isDone = (): boolean => mesh.phase === 'left';
+  const deadlinesFinished = finishDeadlines(components, isDone);
   if (state.open) await waitUntil(() => config.acceptWhileDrainingSeconds, isDone);
   api.drain();
   const closeClients = async (seconds: number): Promise<void> => {
     const extension = { maxSeconds: config.drainExtensionSeconds, countWaiting: mesh.countWaitingLogins.bind(mesh) };
     await Promise.all([listeners.drain(seconds, api.stopAdapters(), extension), workersStopped]);
-    await waitForCloseCallbacks(components);
+    await Promise.all([waitForCloseCallbacks(components), deadlinesFinished]);
   };
   if (isDone()) await closeClients(0);
   else
     await new Promise<void>((resolve) =>
       mesh.leave((drained) => void closeClients(config.drainSeconds).then(drained), resolve),
+    );
+}
+
+/** The handlers may use the whole time that the settings allow for the shutdown, even if the clients leave sooner. */
+async function finishDeadlines({ config, log, scripts }: NodeComponents, hasLeft: () => boolean): Promise<void> {
+  for (const script of scripts) script.attempts.stop();
+  const running = () => scripts.reduce((sum, script) => sum + script.attempts.unfinished, 0);
+  await waitUntil(
+    () => config.acceptWhileDrainingSeconds + config.drainSeconds + config.lua.farewellSeconds,
+    () => running() === 0 || hasLeft(),
+  );
+  if (running() > 0)
+    log.warn(
+      'the shutdown does not wait any longer for the handlers of some deadlines, so they may run again; raise lua.shutdownGraceSeconds to wait longer',
+      { deadlines: running() },
     );
 }
 

@@ -2,12 +2,11 @@
  * One attempt to run a deadline. A node claims a due deadline by postponing it with a conditional write, runs the
  * handler, and then removes the key. If the handler or its node fails, the deadline becomes due again.
  */
-import { randomUUID } from 'node:crypto';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { MapWrite } from '../../core/message/map.js';
 import { CompletedWrites } from './completed-writes.js';
 import type { DueDeadline, Maps } from './schedule.js';
-import { decodeDeadline, encodeDeadline, postponed, type StoredDeadline } from './stored-deadline.js';
+import { decodeDeadline, encodeDeadline, newDeadline, retryDelayMs, type StoredDeadline } from './stored-deadline.js';
 
 /** Maximum number of writes that conflict with the claims of other attempts. */
 const MAX_CONFLICTS = 100;
@@ -17,12 +16,21 @@ type Done = (problem: string | null) => void;
 /** The new value of a deadline, or null to remove it. */
 type Change = { readonly stored: StoredDeadline; readonly writes?: CompletedWrites } | null;
 
+interface Timing {
+  readonly now: number;
+  readonly attemptMs: number;
+  /** A random number from 0 to 1. */
+  readonly jitter: number;
+}
+
 export class Attempt {
   readonly writes = new CompletedWrites();
   /** The error of the handler's last failed `mix.mesh.publish_nowait`. */
   publishError: string | null = null;
+  isFinished = false;
   private current: DueDeadline;
-  private isFinished = false;
+  /** The time of the next attempt if this one fails. */
+  private retryAt = 0;
 
   constructor(
     private readonly maps: Maps,
@@ -33,9 +41,14 @@ export class Attempt {
     this.writes.merge(deadline.headers);
   }
 
-  /** `isClaimed` is false if another node was first, or if the deadline has been moved or canceled. */
-  claim(now: number, done: (isClaimed: boolean, problem: string | null) => void): void {
-    const stored = postponed(this.current.stored, now);
+  /**
+   * Postpones the deadline by its retry delay, or by `attemptMs` if that is longer. `isClaimed` is false if another node was
+   * first, or if the deadline has been moved or canceled.
+   */
+  claim({ now, attemptMs, jitter }: Timing, done: (isClaimed: boolean, problem: string | null) => void): void {
+    const { key, attempts, json } = this.current.stored;
+    this.retryAt = now + retryDelayMs(attempts, jitter);
+    const stored = { at: Math.max(this.retryAt, now + attemptMs), key, attempts: attempts + 1, json };
     this.maps.write(this.channel, this.writeOf({ stored, writes: this.writes }), (outcome) => {
       if (!outcome.ok) return done(false, outcome.problem);
       if (outcome.suppressed === null)
@@ -47,18 +60,29 @@ export class Attempt {
   /** Removes the deadline, or repeats it with a new key at the time `againAt`. */
   finish(againAt: number | undefined, done: Done): void {
     const change = ({ json }: StoredDeadline): Change =>
-      againAt === undefined ? null : { stored: { at: againAt, key: randomUUID(), attempts: 0, json } };
+      againAt === undefined ? null : { stored: newDeadline(againAt, json) };
     this.update(change, (problem) => {
       this.isFinished = problem === null;
       done(problem);
     });
   }
 
-  /** Ends the attempt. Unless the deadline has finished, this stores the completed writes for the next attempt. */
+  /**
+   * Ends the attempt. Unless the deadline has finished, this stores the completed writes for the next attempt, and
+   * shortens a claim that lasts longer than the retry delay.
+   */
   close(done: Done): void {
-    const { writes } = this;
+    const { writes, retryAt, deadline } = this;
     if (this.isFinished) return done(null);
-    writes.whenIdle(() => (writes.hasChanged ? this.update((stored) => ({ stored, writes }), done) : done(null)));
+    // The claim of a later attempt must keep its time.
+    const isOwnClaim = ({ attempts }: StoredDeadline): boolean => attempts === deadline.stored.attempts + 1;
+    const change = (stored: StoredDeadline): Change => ({
+      stored: isOwnClaim(stored) ? { ...stored, at: retryAt } : stored,
+      writes,
+    });
+    writes.whenIdle(() =>
+      writes.hasChanged || this.current.stored.at > retryAt ? this.update(change, done) : done(null),
+    );
   }
 
   /** Changes the deadline, unless it has been moved or canceled while the handler ran. */

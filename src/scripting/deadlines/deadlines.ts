@@ -1,65 +1,89 @@
 /** `mix.deadlines`: the host functions behind lua/deadlines.lua, and the status of a script's deadlines. */
-import { randomUUID } from 'node:crypto';
-import { notAMap } from '../../core/message/map.js';
+import { notAMap, validateMapKey } from '../../core/message/map.js';
 import type { Scheduler } from '../callbacks/scheduler.js';
 import type { ConnectionState } from '../connections/connection-state.js';
 import type { ScriptHost } from '../host.js';
 import type { HostFunction, ModuleFactory, ModuleHost } from '../lua-api/module.js';
+import { Options } from '../lua-api/tables.js';
 import type { ScriptErrors } from '../script-errors.js';
-import { ScriptError } from '../vm/stack.js';
+import { ScriptError, type Stack } from '../vm/stack.js';
 import { Attempt } from './attempt.js';
-import { type DueDeadline, type Maps, Schedule, type ScheduleStatus } from './schedule.js';
-import { decodeDeadline, encodeDeadline } from './stored-deadline.js';
+import type { AttemptResult } from './due-queue.js';
+import { type DeadlineClock, type MapSettings, PolledMap } from './polled-map.js';
+import { Recurrence } from './recurring.js';
+import type { Maps, ScheduleStatus } from './schedule.js';
+import { decodeDeadline, encodeDeadline, FIRST_RETRY_MS, newDeadline } from './stored-deadline.js';
 
 /** The name of a handler's callback in logs and metrics. */
 const CALLBACK = 'deadline';
-const MAX_STARTS_PER_POLL = 500;
+const MAX_ATTEMPT_SECONDS = 86_400;
 
-const NO_MAPS: Pick<Maps, 'read'> = { read: (channel, _query, done) => done(notAMap(channel)) };
+const NO_MAPS: Pick<Maps, 'read' | 'write'> = {
+  read: (channel, _query, done) => done(notAMap(channel)),
+  write: (channel, _write, done) => done({ ...notAMap(channel), kind: 'refused' }),
+};
 
-interface PolledMap {
-  readonly schedule: Schedule;
-  /** The script versions that use the map. A reload keeps the schedule. */
-  readonly generations: Set<number>;
-  /** The deadlines that the last poll found and that no callback has taken yet, with the oldest last. */
-  due: DueDeadline[];
-  isPolling: boolean;
-  loggedProblem: string | null;
+/** An attempt whose handler is running. */
+interface Running {
+  readonly attempt: Attempt;
+  readonly map: PolledMap;
+  readonly startedAt: number;
 }
 
 export class Deadlines {
+  /** The number of attempts between the start of their claim and the end of their last write. */
+  unfinished = 0;
+  private isStopped = false;
   private readonly maps = new Map<string, PolledMap>();
-  /** The attempts in progress, by the Lua thread of their callback. */
-  private readonly attempts = new Map<number | undefined, Attempt>();
+  /** The running handlers, by the Lua thread of their callback. */
+  private readonly handlers = new Map<number | undefined, Running>();
+  private readonly clock: DeadlineClock;
 
   constructor(
-    private readonly host: Pick<ScriptHost, 'maps' | 'meter'>,
+    private readonly host: Pick<ScriptHost, 'maps' | 'meter' | 'clusterClock' | 'fakes'>,
     private readonly scheduler: Pick<Scheduler<ConnectionState>, 'running' | 'generation'>,
     private readonly errors: ScriptErrors,
-    private readonly now: () => number,
-  ) {}
+    now: () => number,
+  ) {
+    const { clusterClock = { errorMs: () => 0, check: (done) => done() } } = host;
+    this.clock = {
+      now: () => Math.floor(now() - clusterClock.errorMs()),
+      isWrong: () => clusterClock.errorMs() !== 0,
+      check: (done) => clusterClock.check(done),
+    };
+  }
+
+  /** Claims no further deadlines. The running attempts continue. */
+  stop(): void {
+    this.isStopped = true;
+  }
 
   /** Returns the attempt that the running callback belongs to, if any. */
-  readonly current = (): Attempt | undefined => this.attempts.get(this.scheduler.running?.L);
+  readonly current = (): Attempt | undefined => this.handlers.get(this.scheduler.running?.L)?.attempt;
 
   /** Remembers an error that was returned to the Lua thread `L`, in case a handler returns it as its only result. */
   readonly notePublishError = (L: number, problem: string): void => {
-    const attempt = this.attempts.get(L);
+    const attempt = this.handlers.get(L)?.attempt;
     if (attempt !== undefined) attempt.publishError = problem;
   };
 
   status(): ScheduleStatus[] {
     this.dropUnusedMaps();
-    return [...this.maps.values()].map(({ schedule }) => schedule.status(this.now()));
+    return [...this.maps.values()].map((map) => map.schedule.status(this.clock.now(), this.settingsOf(map)!.attemptMs));
   }
 
   /** Forgets the maps that only a replaced or refused version has opened. */
   private dropUnusedMaps(): void {
     const { generation: running } = this.scheduler;
-    for (const [channel, { generations }] of this.maps) {
-      if (!generations.has(running)) this.maps.delete(channel);
-      for (const generation of generations) if (generation !== running) generations.delete(generation);
+    for (const [channel, { versions }] of this.maps) {
+      if (!versions.has(running)) this.maps.delete(channel);
+      for (const generation of versions.keys()) if (generation !== running) versions.delete(generation);
     }
+  }
+
+  /** Returns undefined if the running version does not use the map. */
+  private settingsOf(map: PolledMap | undefined): MapSettings | undefined {
+    return map?.versions.get(this.scheduler.generation);
   }
 
   readonly module: ModuleFactory = (module) => ({
@@ -67,16 +91,24 @@ export class Deadlines {
   });
 
   private timeAfter(seconds: number): number {
-    return Math.floor(this.now()) + Math.ceil(seconds * 1000);
+    return this.clock.now() + Math.ceil(seconds * 1000);
   }
 
-  private valueFunctions({ stack }: ModuleHost): Record<string, HostFunction> {
+  private valueFunctions({ stack, wait }: ModuleHost): Record<string, HostFunction> {
     return {
+      /** check_clock() waits until `encode` can tell whether the node's clock is wrong. */
+      'mix.deadlines.check_clock': (L) => {
+        if (this.scheduler.running?.mayWait === false)
+          throw new ScriptError(
+            'deadlines: set and cancel are not possible at the top level of a script or in protocol_encode; to declare a recurring job, call every(name, seconds)',
+          );
+        return wait(L, (resume) => this.clock.check(() => resume(() => 0)));
+      },
       /** encode(seconds, json) returns the value of a new deadline. */
       'mix.deadlines.encode': (L) => {
         const at = this.timeAfter(stack.checkNumber(L, 1));
         const json = stack.checkBytes(L, 2).toString('latin1');
-        stack.pushBytes(L, encodeDeadline({ at, key: randomUUID(), attempts: 0, json }));
+        stack.pushBytes(L, encodeDeadline(newDeadline(at, json)));
         return 1;
       },
       /** decode(value) returns the time, the number of attempts and the data, or nothing. */
@@ -93,54 +125,55 @@ export class Deadlines {
 
   private pollFunctions({ stack, wait }: ModuleHost): Record<string, HostFunction> {
     return {
-      /** open(channel) registers a map. */
+      /** open(channel [, options]) registers a map. */
       'mix.deadlines.open': (L) => {
-        this.open(stack.checkText(L, 1), this.scheduler.running!.generation);
+        const settings = readSettings(stack, L);
+        this.open(stack.checkText(L, 1)).versions.set(this.scheduler.running!.generation, settings);
         return 0;
       },
-      /** poll(channel) returns the number of callbacks to start. */
-      'mix.deadlines.poll': (L) => {
-        const channel = stack.checkText(L, 1);
-        return wait(L, (resume) =>
-          this.poll(channel, (count) =>
-            resume((L) => {
-              stack.pushCount(L, count);
-              return 1;
-            }),
-          ),
-        );
+      /** every(channel, name, seconds) declares a recurring deadline. */
+      'mix.deadlines.every': (L) => {
+        const name = stack.checkText(L, 2);
+        const problem = validateMapKey(name, 'the name');
+        if (problem !== null) throw new ScriptError(`deadlines: ${problem}`);
+        const recurrence = new Recurrence(name, Math.round(stack.checkNumber(L, 3) * 1000), this.clock.now());
+        const settings = this.maps.get(stack.checkText(L, 1))?.versions.get(this.scheduler.running!.generation);
+        settings?.recurrences.set(name, recurrence);
+        return 0;
       },
+      /** poll(channel) updates the due deadlines, and returns the number of callbacks to start. */
+      'mix.deadlines.poll': (L) => {
+        const map = this.maps.get(stack.checkText(L, 1));
+        return wait(L, (resume) => this.poll(map, (count) => resume((L) => pushCount(stack, L, count))));
+      },
+      /** startable(channel) returns the number of due deadlines that the limits now allow to start. */
+      'mix.deadlines.startable': (L) => pushCount(stack, L, this.countStartable(this.maps.get(stack.checkText(L, 1)))),
     };
   }
 
-  private open(channel: string, generation: number): void {
-    const known = this.maps.get(channel);
-    if (known !== undefined) return void known.generations.add(generation);
-    const schedule = new Schedule(channel, this.host.maps ?? NO_MAPS);
-    this.maps.set(channel, {
-      schedule,
-      generations: new Set([generation]),
-      due: [],
-      isPolling: false,
-      loggedProblem: null,
-    });
+  private open(channel: string): PolledMap {
+    const map = this.maps.get(channel) ?? new PolledMap(channel, this.host.maps ?? NO_MAPS, this.clock);
+    this.maps.set(channel, map);
     // Start the error counter at 0, or Prometheus would miss its first increase.
     this.host.meter.count('lua_errors_total', 0, CALLBACK);
+    return map;
   }
 
-  private poll(channel: string, done: (count: number) => void): void {
-    const map = this.maps.get(channel);
-    if (map === undefined || map.isPolling) return done(0);
-    const { schedule } = map;
-    map.isPolling = true;
-    schedule.refresh((failure) => {
-      map.isPolling = false;
+  private poll(map: PolledMap | undefined, done: (count: number) => void): void {
+    const settings = this.settingsOf(map);
+    if (map === undefined || settings === undefined || map.isPolling) return done(0);
+    map.poll(settings, (failure) => {
       // A map is unavailable while its node starts or its leader changes, which the node reports itself.
       if (failure === null) map.loggedProblem = null;
       else if (failure.reason !== 'unavailable') this.reportProblem(map, failure.problem);
-      map.due = failure === null ? schedule.due(this.now(), MAX_STARTS_PER_POLL).reverse() : [];
-      done(map.due.length);
+      done(this.countStartable(map));
     });
+  }
+
+  private countStartable(map: PolledMap | undefined): number {
+    const settings = this.settingsOf(map);
+    if (map === undefined || settings === undefined || this.isStopped || this.clock.isWrong()) return 0;
+    return map.queue.countStartable(settings.concurrency);
   }
 
   /** Counts each failed poll, so that an alert keeps firing, but logs a problem only once. */
@@ -159,26 +192,18 @@ export class Deadlines {
     return {
       /** claim(channel) takes the next due deadline, and returns its name, data and key unless another node is first. */
       'mix.deadlines.claim': (L) => {
-        const channel = stack.checkText(L, 1);
-        const deadline = this.maps.get(channel)?.due.pop();
-        if (deadline === undefined) return 0;
-        const attempt = new Attempt(this.host.maps!, channel, deadline);
-        const pushClaimed = (L: number): number => {
-          stack.pushText(L, deadline.name);
-          stack.pushBytes(L, Buffer.from(deadline.stored.json, 'latin1'));
-          stack.pushText(L, deadline.stored.key);
-          return 3;
-        };
-        const thread = this.scheduler.running!;
+        const map = this.maps.get(stack.checkText(L, 1));
+        if (map === undefined) return 0;
         return wait(L, (resume) =>
-          attempt.claim(Math.floor(this.now()), (isClaimed, problem) => {
-            if (problem !== null) this.warn(attempt, `could not be started and will be retried: ${problem}`);
-            if (!isClaimed) return resume(() => 0);
-            thread.name = CALLBACK;
-            this.host.meter.count('lua_callbacks_total', 1, CALLBACK);
-            this.attempts.set(thread.L, attempt);
-            resume(pushClaimed);
-          }),
+          this.claim(map, (attempt) =>
+            resume((L) => {
+              if (attempt === null) return 0;
+              stack.pushText(L, attempt.deadline.name);
+              stack.pushBytes(L, Buffer.from(attempt.deadline.stored.json, 'latin1'));
+              stack.pushText(L, attempt.deadline.stored.key);
+              return 3;
+            }),
+          ),
         );
       },
       /** publish_error() returns the error of the handler's last failed `mix.mesh.publish_nowait`. */
@@ -186,26 +211,86 @@ export class Deadlines {
       /** finish([again]) removes or repeats the deadline, and returns an error or nil. */
       'mix.deadlines.finish': (L) => {
         const again = stack.optNumber(L, 1);
-        const againAt = again === undefined ? undefined : this.timeAfter(again);
         const attempt = running();
         return wait(L, (resume) =>
-          attempt.finish(againAt, (problem) => resume((L) => stack.pushTextOrNil(L, problem))),
+          this.finish(attempt, again, (problem) => resume((L) => stack.pushTextOrNil(L, problem))),
         );
       },
       /** close() ends the attempt. It is a `__close` metamethod, so it also runs after an error or a CPU limit. */
       'mix.deadlines.close': (L) => {
-        const attempt = this.attempts.get(L);
-        this.attempts.delete(L);
-        attempt?.close((problem) => {
-          if (problem !== null)
-            this.warn(attempt, `may repeat its publishes, because they could not be recorded: ${problem}`);
-        });
+        const handler = this.handlers.get(L);
+        this.handlers.delete(L);
+        if (handler !== undefined) this.close(handler);
         return 0;
       },
     };
   }
 
+  private claim(map: PolledMap, done: (attempt: Attempt | null) => void): void {
+    if (this.countStartable(map) === 0) return done(null);
+    const { concurrency, attemptMs } = this.settingsOf(map)!;
+    const attempt = new Attempt(this.host.maps!, map.schedule.channel, map.queue.take(concurrency)!);
+    const thread = this.scheduler.running!;
+    // The tests of a script must be able to predict each retry.
+    const jitter = this.host.fakes === undefined ? Math.random() : 0;
+    this.unfinished++;
+    attempt.claim({ now: this.clock.now(), attemptMs, jitter }, (isClaimed, problem) => {
+      if (problem !== null) this.warn(attempt, `could not be started and will be retried: ${problem}`);
+      if (!isClaimed) {
+        map.queue.release(attempt.deadline, null);
+        this.unfinished--;
+        return done(null);
+      }
+      thread.name = CALLBACK;
+      this.host.meter.count('lua_callbacks_total', 1, CALLBACK);
+      this.handlers.set(thread.L, { attempt, map, startedAt: performance.now() });
+      done(attempt);
+    });
+  }
+
+  private finish(attempt: Attempt, again: number | undefined, done: (problem: string | null) => void): void {
+    const { clock } = this;
+    if (again !== undefined) return clock.check(() => attempt.finish(this.timeAfter(again), done));
+    const { name, stored } = attempt.deadline;
+    const recurrence = this.settingsOf(this.maps.get(attempt.channel))?.recurrences.get(name);
+    if (recurrence === undefined) return attempt.finish(undefined, done);
+    clock.check(() => attempt.finish(recurrence.timeAfter(Math.max(clock.now(), stored.at)), done));
+  }
+
+  private close({ attempt, map, startedAt }: Running): void {
+    const result: AttemptResult = { isSuccess: attempt.isFinished, durationMs: performance.now() - startedAt };
+    map.queue.release(attempt.deadline, result);
+    attempt.close((problem) => {
+      this.unfinished--;
+      if (problem !== null)
+        this.warn(
+          attempt,
+          `may be retried late or repeat its publishes, because its failure was not stored: ${problem}`,
+        );
+    });
+  }
+
   private warn({ channel, deadline }: Attempt, text: string): void {
     this.errors.warn(CALLBACK, `the deadline ${deadline.name} of ${channel} ${text}`, undefined);
   }
+}
+
+function pushCount(stack: Stack, L: number, count: number): 1 {
+  stack.pushCount(L, count);
+  return 1;
+}
+
+/** Reads the options of `require("deadlines")`, which are the second argument. */
+function readSettings(stack: Stack, L: number): MapSettings {
+  const options = new Options(stack, L, 2, 'deadlines').only('concurrency', 'attempt_seconds');
+  const concurrency = options.number('concurrency');
+  if (concurrency !== undefined && !(Number.isInteger(concurrency) && concurrency > 0))
+    throw new ScriptError(`deadlines: concurrency must be a positive integer, not ${concurrency}`);
+  const minSeconds = FIRST_RETRY_MS / 1000;
+  const seconds = options.number('attempt_seconds') ?? minSeconds;
+  if (!(seconds >= minSeconds && seconds <= MAX_ATTEMPT_SECONDS))
+    throw new ScriptError(
+      `deadlines: attempt_seconds must be from ${minSeconds} to ${MAX_ATTEMPT_SECONDS}, not ${seconds}`,
+    );
+  return { concurrency, attemptMs: Math.ceil(seconds * 1000), recurrences: new Map() };
 }

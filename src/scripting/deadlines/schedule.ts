@@ -8,8 +8,8 @@ import { decodeDeadline, firstDueAt, type StoredDeadline } from './stored-deadli
 
 export type Maps = NonNullable<ScriptHost['maps']>;
 
-/** A deadline that has not finished this long after its time counts as overdue. */
-const OVERDUE_MS = 30_000;
+/** A deadline counts as overdue if it has not finished this long after the time that its first attempt may take. */
+const OVERDUE_MS = 20_000;
 
 export interface DueDeadline {
   readonly name: string;
@@ -84,18 +84,29 @@ export class Schedule {
     return true;
   }
 
-  /** Returns up to `limit` due deadlines, with the oldest first. */
-  due(now: number, limit: number): DueDeadline[] {
-    if (now < this.earliest || this.position === undefined) return [];
+  /** Returns up to `limit` due deadlines of each kind, with the oldest first. */
+  due(now: number, limit: number): { firstAttempts: DueDeadline[]; retries: DueDeadline[] } | null {
+    if (now < this.earliest || this.position === undefined) return null;
     const position = formatPosition(this.position);
-    return this.items
+    const due = this.items
       .filter(({ stored }) => stored !== null && stored.at <= now)
-      .sort((a, b) => a.stored!.at - b.stored!.at)
-      .slice(0, limit)
-      .map(({ key, stored, headers }) => ({ name: key, stored: stored!, headers, position }));
+      .sort((a, b) => a.stored!.at - b.stored!.at);
+    const [firstAttempts, retries]: DueDeadline[][] = [[], []];
+    for (const { key, stored, headers } of due) {
+      const list = stored!.attempts === 0 ? firstAttempts : retries;
+      if (list.length < limit) list.push({ name: key, stored: stored!, headers, position });
+    }
+    return { firstAttempts, retries };
   }
 
-  status(now: number): ScheduleStatus {
+  find(name: string): DueDeadline | undefined {
+    const item = this.items.findLast(({ key }) => key === name);
+    if (!item?.stored || this.position === undefined) return undefined;
+    return { name, stored: item.stored, headers: item.headers, position: formatPosition(this.position) };
+  }
+
+  /** `attemptMs` is how long a handler may run. */
+  status(now: number, attemptMs: number): ScheduleStatus {
     let total = 0;
     let overdue = 0;
     let oldest: ScheduleStatus['oldest'] = null;
@@ -104,7 +115,7 @@ export class Schedule {
       if (stored === null) continue;
       total++;
       const lateMs = now - firstDueAt(stored);
-      if (lateMs < OVERDUE_MS) continue;
+      if (lateMs < attemptMs + OVERDUE_MS) continue;
       overdue++;
       if (lateMs <= longestMs) continue;
       longestMs = lateMs;

@@ -26,7 +26,8 @@ export interface ClockAgreement {
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;
-const TOLERANCE_MS = MINUTE_MS;
+/** Wall clocks that are further apart count as different. */
+export const TOLERANCE_MS = MINUTE_MS;
 /** A shorter outage counts at once. A longer one counts after the delay, in which an operator can correct the clocks. */
 const SHORT_OUTAGE_MS = 5 * MINUTE_MS;
 const CONFIRMATION_DELAY_MS = 30 * MINUTE_MS;

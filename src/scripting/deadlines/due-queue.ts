@@ -1,0 +1,67 @@
+/** The due deadlines of one map that this node has not claimed yet, and the limits on its running attempts. */
+import type { DueDeadline } from './schedule.js';
+
+/** The number of retries that a node runs at once at first, unless the script sets `concurrency`. */
+const MIN_RETRIES = 8;
+const MAX_RETRIES = 500;
+/** A handler that takes longer may be waiting for an overloaded service. */
+const FAST_MS = 1000;
+
+export interface AttemptResult {
+  readonly isSuccess: boolean;
+  readonly durationMs: number;
+}
+
+export class DueQueue {
+  /** Both lists have the oldest deadline last. */
+  private firstAttempts: DueDeadline[] = [];
+  private retries: DueDeadline[] = [];
+  private running = 0;
+  private runningRetries = 0;
+  /**
+   * Keeps the retries from overloading the service that made their first attempts fail. Like the congestion window of
+   * TCP, it grows quickly while retries end fast, grows slowly while they succeed late, and shrinks if they fail late.
+   */
+  private retryLimit = MIN_RETRIES;
+
+  /** Replaces the waiting deadlines. Both lists must have the oldest first. */
+  fill(firstAttempts: DueDeadline[], retries: DueDeadline[]): void {
+    this.firstAttempts = firstAttempts.reverse();
+    this.retries = retries.reverse();
+    if (retries.length + this.runningRetries === 0) this.retryLimit = MIN_RETRIES;
+  }
+
+  /** Returns the number of deadlines that `take` would return in a row. */
+  countStartable(concurrency: number | undefined): number {
+    const { firstAttempts, retries } = this;
+    if (concurrency === undefined) return firstAttempts.length + Math.min(retries.length, this.freeRetries);
+    return Math.min(firstAttempts.length + retries.length, Math.max(0, concurrency - this.running));
+  }
+
+  /** Returns the oldest deadline that the limits allow. It counts as running until it is passed to `release`. */
+  take(concurrency: number | undefined): DueDeadline | undefined {
+    if (this.countStartable(concurrency) === 0) return undefined;
+    const first = this.firstAttempts.at(-1);
+    const retry = concurrency !== undefined || this.freeRetries > 0 ? this.retries.at(-1) : undefined;
+    this.running++;
+    if (retry === undefined || (first !== undefined && first.stored.at <= retry.stored.at))
+      return this.firstAttempts.pop();
+    this.runningRetries++;
+    return this.retries.pop();
+  }
+
+  /** `result` is null if the handler has not run. */
+  release({ stored }: DueDeadline, result: AttemptResult | null): void {
+    this.running--;
+    if (stored.attempts === 0) return;
+    this.runningRetries--;
+    if (result === null) return;
+    const slowStep = result.isSuccess ? 1 / this.retryLimit : -1;
+    const limit = this.retryLimit + (result.durationMs < FAST_MS ? 1 : slowStep);
+    this.retryLimit = Math.min(MAX_RETRIES, Math.max(MIN_RETRIES, limit));
+  }
+
+  private get freeRetries(): number {
+    return Math.max(0, Math.floor(this.retryLimit) - this.runningRetries);
+  }
+}
