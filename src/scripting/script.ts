@@ -223,6 +223,11 @@ export class Script extends Callbacks {
     return this.components.deadlines.status();
   }
 
+  /** The attempts of this script's deadlines, which a shutdown stops and waits for. */
+  get attempts(): Pick<Deadlines, 'stop' | 'unfinished'> {
+    return this.components.deadlines;
+  }
+
   close(): void {
     if (!this.loaded) return;
     this.loaded = false;
