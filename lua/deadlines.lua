@@ -106,7 +106,7 @@ return function(channel, handler, settings)
   end
   -- An attempt that ends frees its own place, and can raise the limit for retries by one.
   local successors = setmetatable({}, { __close = function() start(math.min(host.startable(channel), 2)) end })
-  function run()
+  run = function()
     local _ <close> = successors
     run_next(channel, handler)
   end

@@ -23,7 +23,12 @@ export async function leave(components: NodeComponents, workersStopped: Promise<
   // receive nothing, so skip the drain.
   const isDone = (): boolean => mesh.phase === 'left';
   const deadlinesFinished = finishDeadlines(components, isDone);
-  if (state.open) await waitUntil(() => config.acceptWhileDrainingSeconds, isDone);
+  // A handler cannot record its end once the last node has begun to leave, and all nodes may be stopping together.
+  const mayLeave = (): boolean => isDone() || countAttempts(components) === 0;
+  await Promise.all([
+    state.open && waitUntil(() => config.acceptWhileDrainingSeconds, isDone),
+    mesh.cluster.members().length === 0 ? deadlinesFinished : waitUntil(() => config.lua.farewellSeconds, mayLeave),
+  ]);
   api.drain();
   const closeClients = async (seconds: number): Promise<void> => {
     const extension = { maxSeconds: config.drainExtensionSeconds, countWaiting: mesh.countWaitingLogins.bind(mesh) };
@@ -37,10 +42,14 @@ export async function leave(components: NodeComponents, workersStopped: Promise<
     );
 }
 
+const countAttempts = ({ scripts }: NodeComponents): number =>
+  scripts.reduce((sum, script) => sum + script.attempts.unfinished, 0);
+
 /** The handlers may use the whole time that the settings allow for the shutdown, even if the clients leave sooner. */
-async function finishDeadlines({ config, log, scripts }: NodeComponents, hasLeft: () => boolean): Promise<void> {
+async function finishDeadlines(components: NodeComponents, hasLeft: () => boolean): Promise<void> {
+  const { config, log, scripts } = components;
   for (const script of scripts) script.attempts.stop();
-  const running = () => scripts.reduce((sum, script) => sum + script.attempts.unfinished, 0);
+  const running = () => countAttempts(components);
   await waitUntil(
     () => config.acceptWhileDrainingSeconds + config.drainSeconds + config.lua.farewellSeconds,
     () => running() === 0 || hasLeft(),

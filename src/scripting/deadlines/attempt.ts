@@ -25,8 +25,6 @@ interface Timing {
 
 export class Attempt {
   readonly writes = new CompletedWrites();
-  /** The error of the handler's last failed `mix.mesh.publish_nowait`. */
-  publishError: string | null = null;
   isFinished = false;
   private current: DueDeadline;
   /** The time of the next attempt if this one fails. */

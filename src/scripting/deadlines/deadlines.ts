@@ -61,12 +61,6 @@ export class Deadlines {
   /** Returns the attempt that the running callback belongs to, if any. */
   readonly current = (): Attempt | undefined => this.handlers.get(this.scheduler.running?.L)?.attempt;
 
-  /** Remembers an error that was returned to the Lua thread `L`, in case a handler returns it as its only result. */
-  readonly notePublishError = (L: number, problem: string): void => {
-    const attempt = this.handlers.get(L)?.attempt;
-    if (attempt !== undefined) attempt.publishError = problem;
-  };
-
   status(): ScheduleStatus[] {
     this.dropUnusedMaps();
     return [...this.maps.values()].map((map) => map.schedule.status(this.clock.now(), this.settingsOf(map)!.attemptMs));
@@ -184,11 +178,6 @@ export class Deadlines {
   }
 
   private attemptFunctions({ stack, wait }: ModuleHost): Record<string, HostFunction> {
-    const running = (): Attempt => {
-      const attempt = this.current();
-      if (attempt === undefined) throw new ScriptError('this callback has not claimed a deadline');
-      return attempt;
-    };
     return {
       /** claim(channel) takes the next due deadline, and returns its name, data and key unless another node is first. */
       'mix.deadlines.claim': (L) => {
@@ -207,11 +196,12 @@ export class Deadlines {
         );
       },
       /** publish_error() returns the error of the handler's last failed `mix.mesh.publish_nowait`. */
-      'mix.deadlines.publish_error': (L) => stack.pushTextOrNil(L, running().publishError),
+      'mix.deadlines.publish_error': (L) => stack.pushTextOrNil(L, this.scheduler.running?.publishError ?? null),
       /** finish([again]) removes or repeats the deadline, and returns an error or nil. */
       'mix.deadlines.finish': (L) => {
         const again = stack.optNumber(L, 1);
-        const attempt = running();
+        const attempt = this.current();
+        if (attempt === undefined) throw new ScriptError('this callback has not claimed a deadline');
         return wait(L, (resume) =>
           this.finish(attempt, again, (problem) => resume((L) => stack.pushTextOrNil(L, problem))),
         );

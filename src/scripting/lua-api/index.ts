@@ -50,7 +50,7 @@ export function library(
     redis(options.redis),
     server(options, scriptAccess),
     access(scriptAccess, host),
-    mesh(writer, running, deadlines.notePublishError),
+    mesh(writer, running),
     map(writer, scriptAccess.listener),
     mapUpdate(host),
     presence(host),

@@ -1,61 +1,9 @@
 /** The deadlines module on a real node. test/testing/deadline-app covers reloads, crashes and moved deadlines. */
 import { writeFileSync } from 'node:fs';
-import t, { type Test } from 'tap';
-import { build } from '../../../src/node/build.js';
+import t from 'tap';
 import { checkScripts } from '../../../src/node/checks/check-script.js';
-import { CleanupStack } from '../../../src/node/lifecycle/cleanup-stack.js';
-import { run } from '../../../src/node/lifecycle/run.js';
-import { scripted } from '../../adapters/centrifuge/servers.js';
-import { TestClock } from '../../listeners/harness.js';
-import { Client, loadSettings, post, quietLog } from '../../node/cluster.js';
-import { advanceUntil } from '../../support/manual-clock.js';
-import { until } from '../../support/until.js';
-
-/** Each message is Lua code. A deadline's data is the code of its handler. */
-const SCRIPT = `
-deadlines = require("deadlines")("deadlines", function(name, code, key)
-  return assert(load("local name, key = ...; " .. code))(name, key)
-end)
-function on_message(msg) mix.connection():send(mix.json_encode { (assert(load(msg.data))()) }) end`;
-
-const HISTORY = [{ channels: ['deadlines', 'board'], map: {} }, { channels: ['log'] }];
-
-async function start(t: Test, settings = {}) {
-  const server = scripted(t, SCRIPT, { protocol: 'websocket' });
-  const lines: { level: string; message: string; fields?: unknown }[] = [];
-  const options = { log: quietLog(lines), clock: new TestClock() };
-  const cleanup = new CleanupStack();
-  const all = { history: HISTORY, idempotency: { windowSeconds: 1 }, servers: [server], ...settings };
-  const components = await build(loadSettings('node-1', all), options, cleanup);
-  const node = run(components, cleanup, options);
-  t.teardown(() => advanceUntil(options.clock, node.close()));
-  await advanceUntil(options.clock, node.ready);
-  const [script] = components.scripts;
-  const client = await Client.open(node.addresses.clients[0]);
-  const lua = async (code: string) => (await client.request(code))[0];
-  const idle = () =>
-    until(() => script.stats().waiting === 0 && script.stats().timers === 1, 'the handlers have ended');
-  return {
-    lua,
-    script,
-    lines,
-    server,
-    mesh: node.mesh,
-    call: async (method: string) => JSON.parse(await post(node, `/v2/${method}`, {})),
-    set: (name: string, handler: string) => lua(`return deadlines.set("${name}", 1000, [[${handler}]])`),
-    /** Also lets the node forget its idempotency keys. */
-    async advance(seconds: number) {
-      await idle();
-      await options.clock.advance(2000);
-      script.advance(seconds * 1000);
-      await idle();
-    },
-    async metric(series: string) {
-      const lines = (await components.metrics.text()).split('\n');
-      return Number(lines.find((line) => line.startsWith(`lumesh_${series}`))?.replace(/.* /, ''));
-    },
-  };
-}
+import { loadSettings } from '../../node/cluster.js';
+import { HISTORY, start } from './harness.js';
 
 t.test('Deadlines: a handler that returns the results of a failed call is retried and counted', async (t) => {
   const { lua, set, advance, metric, script } = await start(t);
@@ -81,9 +29,9 @@ t.test('Deadlines: one that keeps failing is overdue until it succeeds', async (
   const { lua, set, advance, metric, call } = await start(t);
   await set('order', 'if not is_up then return nil, "down" end');
   await lua('deadlines.set("later", 100000)');
-  for (const seconds of [1000, 10]) await advance(seconds);
+  for (const seconds of [1000, 15]) await advance(seconds);
   t.equal(await metric('lua_deadlines_overdue{'), 0);
-  for (const seconds of [20, 40, 80, 160, 160]) await advance(seconds);
+  for (const seconds of [30, 60, 120, 160, 160]) await advance(seconds);
   const [{ oldest, ...counts }] = (await call('scripts.list')).scripts[0].deadlines;
   t.strictSame(counts, { map: 'deadlines', total: 2, overdue: 1, problem: null });
   t.equal(oldest.name, 'order');
@@ -127,7 +75,7 @@ t.test('Deadlines: a poll reads only the values that have changed, and notices r
   const original = mesh.maps.read.bind(mesh.maps);
   mesh.maps.read = (channel, query, done) =>
     original(channel, query, (outcome) => {
-      if (outcome.ok) read.push(...outcome.state.entries.map(({ key }) => key));
+      if (outcome.ok && query.key === undefined) read.push(...outcome.state.entries.map(({ key }) => key));
       done(outcome);
     });
   await set('7', 'ran = name');

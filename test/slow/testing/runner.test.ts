@@ -81,7 +81,7 @@ t.test('lumesh test: the examples in docs/scripting.md pass', async (t) => {
 
   const messages = t.testdir({
     'lumesh.yaml': block('entry: messages.lua'),
-    'messages.lua': block('deadlines:messages'),
+    'messages.lua': block('deadlines:messages') + block('deadlines:jobs'),
     test: {
       'messages_test.lua': `
         local test = require "lumesh.test"
@@ -96,8 +96,23 @@ t.test('lumesh test: the examples in docs/scripting.md pass', async (t) => {
           t:equal(t:call("history", { channel = "log:a" }).messages, {})
           t:advance(1)
           t:equal(t:call("history", { channel = "log:a" }).messages[1].data, "a")
+        end)
+        test("a message whose attempt has begun cannot be moved or canceled", { clock = "manual" }, function(t)
+          local message = { id = "a", seconds = 1, channel = "deadlines:refuses-publishes", text = "a" }
+          t:equal(t:call_script("schedule", message), { applied = true, started = false })
+          t:advance(1)
+          for _, method in ipairs { "move", "cancel" } do
+            t:equal(t:call_script(method, message), { applied = false, started = true })
+          end
+        end)
+        test("the job runs once per hour on three nodes", { clock = "manual", nodes = 3 }, function(t)
+          for hour = 1, 3 do
+            t:advance(3600)
+            t:reload()
+            t:equal(#t:call("history", { channel = "log:jobs" }).messages, hour)
+          end
         end)`,
     },
   });
-  t.match(lumesh(messages, 'test', '--timeout', '30'), { status: 0, stdout: '# 2 passed' });
+  t.match(lumesh(messages, 'test', '--timeout', '30'), { status: 0, stdout: '# 4 passed' });
 });

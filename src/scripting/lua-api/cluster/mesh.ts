@@ -49,12 +49,7 @@ const mustWait = (host: ScriptHost, { to, ifPosition, erases }: PublishArguments
 /** Returns the running callback, which records the errors of `mix.mesh.publish_nowait` (returned-values.ts). */
 export type RunningCallback = () => { publishError: string | null } | null;
 
-/** `onNowaitError` receives each error that `mix.mesh.publish_nowait` returns, which looks like any other string to Lua. */
-export function mesh(
-  host: ScriptHost,
-  running: RunningCallback,
-  onNowaitError: (L: number, problem: string) => void,
-): ModuleFactory {
+export function mesh(host: ScriptHost, running: RunningCallback): ModuleFactory {
   return ({ stack, wait, connection }) => ({
     functions: {
       'mix.mesh.publish'(L) {
@@ -73,7 +68,6 @@ export function mesh(
       'mix.mesh.publish_nowait'(L) {
         const callback = running();
         const pushError = (L: number, problem: string | null): 1 => {
-          if (problem !== null) onNowaitError(L, problem);
           if (problem !== null && callback !== null) callback.publishError = problem;
           return stack.pushTextOrNil(L, problem);
         };

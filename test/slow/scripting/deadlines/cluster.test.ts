@@ -1,0 +1,85 @@
+/** Durable deadlines on real processes, with a wrong clock and during a shutdown. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t, { type Test } from 'tap';
+import { Client } from '../../../node/cluster.js';
+import { DurableCluster } from '../../../processes/durable-cluster.js';
+import { startService } from '../../../scripting/deadlines/harness.js';
+import { temporaryDirectory } from '../../../support/directories.js';
+import { until } from '../../../support/until.js';
+
+const HOUR_MS = 3_600_000;
+
+/** Each message is Lua code. A deadline's data is the code of its handler. `polls` counts the seconds of a node. */
+const SCRIPT = `
+polls = 0
+mix.timer.every(1, function() polls = polls + 1 end)
+deadlines = require("deadlines")("deadlines", function(name, code)
+  return assert(load("local name = ...; " .. (type(code) == "string" and code or "")))(name)
+end)
+function on_message(msg) mix.connection():send(mix.json_encode { (assert(load(msg.data))()) }) end`;
+
+async function start(t: Test, count: number) {
+  const folder = temporaryDirectory(t);
+  const [entry, error] = [join(folder, 'app.lua'), join(folder, 'error')];
+  writeFileSync(entry, SCRIPT);
+  writeFileSync(error, '');
+  const cluster = new DurableCluster(t, [
+    `storage.bootstrap=${count}`,
+    'lua.shutdownGraceSeconds=60',
+    'history=[{channels: [deadlines], durable: true, map: {}}]',
+    `servers=[{port: 0, bind: 127.0.0.1, entry: ${JSON.stringify(entry)}}]`,
+  ]);
+  const nodes = await cluster.add(count);
+  // The size of a file is the error of the first node's clock in hours.
+  nodes[0].preload = `import { statSync } from 'node:fs'; const { now } = Date; Date.now = () => now() + ${HOUR_MS} * statSync('${error}').size;`;
+  const lua = async (node: number, code: string) => {
+    const client = await Client.open(nodes[node].addresses.clients[0]);
+    const result = (await client.request(code))[0];
+    client.close();
+    return result;
+  };
+  const boot = async () => {
+    await cluster.start();
+    await cluster.settled();
+    await until(() => lua(0, 'return mix.map.get("deadlines") ~= nil'), 'the map is available');
+  };
+  await boot();
+  return { cluster, nodes, lua, boot, setError: (hours: number) => writeFileSync(error, ' '.repeat(hours)) };
+}
+
+t.test('Deadlines: a node whose clock is two hours ahead runs none and stores the right time', async (t) => {
+  const { nodes, lua, setError } = await start(t, 3);
+  const afterTwoPolls = async () => {
+    const polls = await lua(0, 'return polls');
+    await until(async () => (await lua(0, 'return polls')) >= polls + 2);
+  };
+  await lua(1, 'assert(deadlines.set("early", 3600))');
+  await afterTwoPolls();
+  setError(2);
+  await lua(0, 'assert(deadlines.set("skewed", 1800))');
+  await afterTwoPolls();
+  t.has(await lua(1, 'return deadlines.get("early")'), { attempts: 0 });
+  t.ok((await lua(1, 'return deadlines.get("skewed").at')) < Date.now() + HOUR_MS);
+  t.equal(nodes[0].logged('runs no deadlines').length, 1);
+
+  await lua(0, 'assert(deadlines.set("due", 0))');
+  await until(() => lua(1, 'return deadlines.get("due") == nil'), 'another node has run a due deadline');
+  setError(0);
+  await until(() => nodes[0].logged('runs deadlines again').length === 1);
+});
+
+for (const count of [1, 3])
+  t.test(`Deadlines: a handler finishes while a whole cluster of ${count} shuts down`, async (t) => {
+    const service = await startService(t);
+    const { nodes, lua, boot } = await start(t, count);
+    await lua(0, `assert(deadlines.set("a", 0, [[${service.handler}]]))`);
+    await service.received(1);
+    const ended = Promise.all(nodes.map((node) => node.end('SIGTERM')));
+    await until(() => nodes.every((node) => node.logged('leaving the cluster').length > 0));
+    service.respond();
+    await ended;
+    await boot();
+    t.equal(await lua(0, 'return deadlines.get("a")'), undefined);
+    t.strictSame(service.names, ['a']);
+  });
