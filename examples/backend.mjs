@@ -8,11 +8,14 @@ const DEFAULT_URL = 'http://127.0.0.1:6789';
 
 /** The client. It is replaced when run.mjs reports the node's address. */
 export let lumesh = new Lumesh({ url: DEFAULT_URL });
+/** The host and port of the node's first client listener. */
+export let clientAddress = '127.0.0.1:6790';
 const ready = [];
 
 process.on('message', (report) => {
   if (report.kind !== 'lumesh') return;
   lumesh = new Lumesh({ url: report.url });
+  clientAddress = report.clients ?? clientAddress;
   for (const callback of ready.splice(0)) callback(report.url);
 });
 process.once('SIGTERM', () => process.exit(0));
@@ -26,21 +29,26 @@ export function whenLumeshIsUp(fn) {
   else fn(DEFAULT_URL);
 }
 
-/** Serves `routes`, which maps a key such as "POST /login" to `(body, url) => [status, responseBody]`. */
+/**
+ * Serves `routes`, which maps a key such as "POST /login" to `(body, url) => [status, responseBody, contentType]`.
+ * Without a content type, the response is encoded as JSON.
+ */
 export function serve(defaultPort, routes) {
   const server = createServer(async (request, response) => {
     const url = new URL(request.url, 'http://localhost');
-    let [status, result] = [404, { error: 'not found' }];
+    let [status, result, type] = [404, { error: 'not found' }];
     try {
       const chunks = [];
       for await (const chunk of request) chunks.push(chunk);
       const body = chunks.length > 0 ? JSON.parse(Buffer.concat(chunks).toString()) : {};
       const route = routes[`${request.method} ${url.pathname}`];
-      if (route) [status, result] = await route(body, url);
+      if (route) [status, result, type] = await route(body, url);
     } catch (error) {
       [status, result] = [error instanceof SyntaxError ? 400 : 502, { error: error.message }];
     }
-    response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(result));
+    response
+      .writeHead(status, { 'content-type': type ?? 'application/json' })
+      .end(type ? result : JSON.stringify(result));
   });
   server.listen(Number(process.env.PORT ?? defaultPort), '127.0.0.1', () => {
     const { port } = server.address();

@@ -62,13 +62,9 @@ export async function startExample(name, { free = false } = {}) {
     const args = ['start', '--config', join(folder, 'lumesh.yaml'), ...set.flatMap((flag) => ['--set', flag])];
     const node = await started(children, 'lumesh', main, args, { LUMESH_LOGGING_LEVEL: 'warn' });
     const lumesh = `http://${node.addresses.api}`;
-    children[0].send({ kind: 'lumesh', url: lumesh });
-    return {
-      backend: `http://127.0.0.1:${backend.port}`,
-      lumesh,
-      clients: node.addresses.clients[0].replace(/^.*:/, '127.0.0.1:'),
-      stop,
-    };
+    const clients = node.addresses.clients[0].replace(/^.*:/, '127.0.0.1:');
+    children[0].send({ kind: 'lumesh', url: lumesh, clients });
+    return { backend: `http://127.0.0.1:${backend.port}`, lumesh, clients, stop };
   } catch (error) {
     await stop();
     throw error;

@@ -52,7 +52,7 @@ local closings = require("deadlines")("deadlines:lots", function(id, initial)
   end
   lot.status = lot.bidder and "sold" or "unsold"
   return update(id, function() return lot end)
-end)
+end, { concurrency = 10 })
 
 local function try_again(err)
   mix.log(mix.WARN, "an auction request failed: " .. err)

@@ -1,6 +1,15 @@
-/** Opens and closes lots, signs tokens, and acts as the order service. A real backend authenticates all these routes. */
+/**
+ * Serves the page, opens and closes lots, signs tokens, and acts as the order service. A real backend authenticates all
+ * these routes.
+ */
+import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { buildSync } from 'esbuild';
 import { signToken } from 'lumesh-client';
-import { lumesh, serve, TOKEN_SECRET } from '../backend.mjs';
+import { clientAddress, lumesh, serve, TOKEN_SECRET } from '../backend.mjs';
+
+const pathOf = (name) => fileURLToPath(new URL(name, import.meta.url));
+const bundle = () => buildSync({ entryPoints: [pathOf('app.js')], bundle: true, format: 'esm', write: false });
 
 /** Stands in for a database table with a unique index on the lot. */
 const orders = new Map();
@@ -15,7 +24,12 @@ async function callScript(method, data) {
 }
 
 serve(8080, {
-  'POST /login': async ({ user }) => [200, { token: await signToken({ secret: TOKEN_SECRET, user }) }],
+  'GET /': () => [200, readFileSync(pathOf('index.html')), 'text/html; charset=utf-8'],
+  'GET /app.js': () => [200, bundle().outputFiles[0].text, 'text/javascript; charset=utf-8'],
+  'POST /login': async ({ user }) => {
+    const token = await signToken({ secret: TOKEN_SECRET, user });
+    return [200, { token, websocket: `ws://${clientAddress}/connection/websocket`, now: Date.now() }];
+  },
   'POST /lots': (lot) => callScript('open', lot),
   'POST /lots/close': (lot) => callScript('close', lot),
   // The script repeats an order until it gets a response, so a repetition must succeed without a second order.

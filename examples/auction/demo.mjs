@@ -38,4 +38,5 @@ export async function demo({ backend, clients }, print) {
   for (const order of await (await fetch(`${backend}/orders`)).json())
     print(`order: ${order.user} pays ${order.price} for the ${order.lot}`);
   for (const client of Object.values(bidders)) client.disconnect();
+  print(`To bid in a browser, open ${backend}/`);
 }

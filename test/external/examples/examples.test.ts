@@ -52,6 +52,7 @@ const EXPECTED: Readonly<Record<string, readonly (string | RegExp)[]>> = {
     'Ann bids 250 (rejected: the lot is not open)',
     'Ann sees the vase sold to Bob for 200',
     'order: Bob pays 200 for the vase',
+    /^To bid in a browser, open http:\/\/127\.0\.0\.1:\d+\/$/,
   ],
   'market-data': [
     /^visitor: BTC-USD is at [1-9][0-9.]*$/,

@@ -2,7 +2,7 @@
 import { fork, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, copyFileSync, readFileSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { createServer, type ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { Centrifuge } from 'centrifuge';
@@ -16,6 +16,7 @@ import { missing } from '../../support/missing.js';
 import { NODE } from '../../support/program.js';
 import { until } from '../../support/until.js';
 import { lumesh } from '../../testing/run-command.js';
+import { browserPath, startBrowser } from '../console/browser.js';
 
 const example = packagePath('examples/auction');
 const read = (path: string): string => readFileSync(join(example, path), 'utf8');
@@ -27,11 +28,14 @@ async function post(url: string, body: object) {
   return (await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) })).json();
 }
 
-async function startBackend(t) {
-  const child = fork(join(example, 'backend.mjs'), { execPath: NODE, execArgv: [], env: { PORT: '0' } });
+async function startBackend(t, execArgv: string[] = []) {
+  const child = fork(join(example, 'backend.mjs'), { execPath: NODE, execArgv, env: { PORT: '0' } });
   t.teardown(() => child.kill('SIGKILL'));
   const [{ port }] = await once(child, 'message');
-  return { url: `http://127.0.0.1:${port}`, use: (url: string) => child.send({ kind: 'lumesh', url }) };
+  return {
+    url: `http://127.0.0.1:${port}`,
+    use: (url: string, clients?: string) => child.send({ kind: 'lumesh', url, clients }),
+  };
 }
 
 /** Stands between the nodes and the order service. Each node calls it under its own ID, as in `/node-1/orders`. */
@@ -51,14 +55,31 @@ async function startOrderProxy(t, backend: string) {
   return proxy;
 }
 
-/** Starts three nodes with the example's settings. Their wall clocks are paused until `advance` moves them. */
-async function startCluster(t, orderService: string) {
+/** An order service that completes 20 requests per second in the order of their arrival, even if the sender has gone. */
+async function startSlowService(t) {
+  const lots: string[] = [];
+  const queue: ServerResponse[] = [];
+  const server = createServer(async (request, response) => {
+    lots.push(JSON.parse(await text(request)).lot);
+    queue.push(response);
+  });
+  const worker = setInterval(() => queue.shift()?.writeHead(201).end(), 50);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => {
+    clearInterval(worker);
+    server.close().closeAllConnections();
+  });
+  return { lots, url: `http://127.0.0.1:${server.address().port}` };
+}
+
+/** Starts three nodes with the example's settings. `advance` moves their wall clocks, which can otherwise be paused. */
+async function startCluster(t, orderService: string, { isPaused = true } = {}) {
   const folder = temporaryDirectory(t);
   const [entry, clock] = [join(folder, 'auction.lua'), join(folder, 'clock')];
   copyFileSync(join(example, 'auction.lua'), entry);
   // The clock is the size of a file in seconds, which changes atomically and for all nodes at once.
   writeFileSync(clock, '');
-  const preload = `import { statSync } from 'node:fs'; Date.now = () => ${Date.now()} + 1000 * statSync('${clock}').size;`;
+  const preload = `import { statSync } from 'node:fs'; const { now } = Date; Date.now = () => ${isPaused ? Date.now() : 'now()'} + 1000 * statSync('${clock}').size;`;
   const { servers, clients, lua, history } = parse(read('lumesh.yaml'));
   const settings = Object.entries({ clients, history, lua: { ...lua, reloadSeconds: 0.1 } });
   const cluster = new DurableCluster(
@@ -74,7 +95,14 @@ async function startCluster(t, orderService: string) {
   await cluster.settled();
   const running = () => cluster.nodes.filter(({ isUp }) => isUp);
   const api = (method: string, params = {}) => post(`http://${running()[0].addresses.api}/v2/${method}`, params);
-  return { cluster, running, api, entry, advance: (seconds: number) => appendFileSync(clock, ' '.repeat(seconds)) };
+  return {
+    cluster,
+    running,
+    api,
+    entry,
+    preload,
+    advance: (seconds: number) => appendFileSync(clock, ' '.repeat(seconds)),
+  };
 }
 
 /** Returns the value of every `lumesh_lua_` series of the nodes, with the label `instance` that Prometheus adds. */
@@ -146,7 +174,6 @@ t.test('Example auction: stores one order through a reload, an outage and a kill
   const scrapes = [];
   const overdueSeconds = (samples) =>
     [...samples].filter(([name]) => name.includes('deadline_overdue_seconds')).map(([, value]) => Number(value));
-  // Every retry delay is a multiple of 10 seconds, so each attempt begins on time.
   for (let second = 0; second <= OUTAGE_MINUTES * 60; second += 10) {
     if (second > 0) advance(10);
     const now = ends_at + 20_000 + second * 1000;
@@ -178,3 +205,77 @@ t.test('Example auction: stores one order through a reload, an outage and a kill
     checkAlert(t, scrapes, (minute) => minute >= 3 && minute <= OUTAGE_MINUTES),
   );
 });
+
+t.test(
+  'Example auction: sends each of 600 orders once if the lots end together during a rolling restart',
+  async (t) => {
+    const service = await startSlowService(t);
+    const { cluster, running, api, advance } = await startCluster(t, service.url, { isPaused: false });
+    const lots = Array.from({ length: 600 }, (_, i) => `lot-${i}`);
+    const open = async (lot: string) => {
+      const data = { lot, price: 100, seconds: 600 };
+      await until(async () => !(await api('scripts.call', { method: 'open', data })).error, `${lot} is open`);
+      // The write stands in for a bid, because each user may bid only 10 times per second.
+      const state = JSON.stringify({ status: 'open', bidder: 'ann', price: 150, ends_at: Date.now() });
+      await until(async () => (await api('map.set', { channel: `lot:${lot}`, key: 'state', data: state })).applied);
+    };
+    for (let i = 0; i < lots.length; i += 50) await Promise.all(lots.slice(i, i + 50).map(open));
+    advance(600);
+
+    for (const node of cluster.nodes) {
+      const sent = service.lots.length;
+      await until(() => service.lots.length >= Math.min(sent + 60, lots.length), 'the nodes are sending orders');
+      t.comment(`${node.id} restarts after ${service.lots.length} orders`);
+      t.equal(await node.end('SIGTERM'), 0);
+      await cluster.start([node]);
+      await cluster.settled();
+    }
+    await until(
+      async () => (await api('map.get', { channel: 'deadlines:lots' })).keys === 0,
+      'all deadlines have finished',
+    );
+    t.strictSame(service.lots.toSorted(), lots.toSorted());
+    t.strictSame(
+      running().flatMap((node) => node.logged('script_failed')),
+      [],
+    );
+  },
+);
+
+t.test(
+  'Example auction: two browsers bid, and see the countdown extend',
+  { skip: browserPath === null && 'Chromium is not installed' },
+  async (t) => {
+    const { cluster, advance, preload } = await startCluster(t, (await startSlowService(t)).url);
+    const backend = await startBackend(t, ['--import', `data:text/javascript,${preload}`]);
+    const { api, clients } = cluster.nodes[0].addresses;
+    backend.use(`http://${api}`, clients[0]);
+    const browser = await startBrowser();
+    t.teardown(() => browser.close());
+    const [ann, bob] = [await browser.newPage(), await browser.newPage({ viewport: { width: 360, height: 640 } })];
+    const bothShow = (text: string) =>
+      Promise.all([ann, bob].map((page) => page.getByText(text, { exact: true }).waitFor()));
+    // The clocks of the browsers are decades behind, and are paused like those of the nodes.
+    for (const page of [ann, bob]) await page.clock.setFixedTime(0);
+    await ann.goto(backend.url);
+    await bob.goto(backend.url + (await ann.getByText('Bid as Bob').getAttribute('href')));
+    await bothShow('This lot has not been opened yet.');
+    await ann.getByText('Start the auction').click();
+    await bothShow('Nobody has bid yet.');
+    await ann.getByRole('button', { name: 'Bid' }).click();
+    await bob.getByText('Ann has the highest bid.').waitFor();
+
+    advance(15);
+    for (const page of [ann, bob]) await page.clock.setFixedTime(15_000);
+    await bothShow('0:25');
+    await bob.getByRole('spinbutton').fill('20.10');
+    await bob.getByRole('button', { name: 'Bid' }).click();
+    await bothShow('$20.10');
+    await bothShow('The bid added 5 s to the countdown.');
+    await bothShow('0:30');
+    t.equal(await bob.evaluate('document.documentElement.scrollWidth'), 360);
+    advance(30);
+    await Promise.all([ann.getByText('Sold to Bob.').waitFor(), bob.getByText('You have won the lot.').waitFor()]);
+    t.equal(await ann.getByText('Next lot').getAttribute('href'), '?lot=lot-2&user=Ann');
+  },
+);
