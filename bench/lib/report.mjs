@@ -124,18 +124,31 @@ function renderPage(template, scenarios, results, rows) {
   return read(`../${template}.template.md`).replace(/\{\{(\w+)\}\}/g, (_, field) => fields[field]);
 }
 
+/** The headings of the groups in the README's table. The first row needs none. */
+const README_GROUPS = {
+  main: null,
+  clients: 'Many clients',
+  history: 'History',
+  failures: 'Failures',
+  other: 'Other',
+};
+
 /** Returns the README's table: the metrics that are marked for it, and the largest loss whichever metric has it. */
 function renderReadme(rows) {
   const [largestLoss] = worstFirst(rows.filter(isLoss));
   const shown = mergeHeadlines(rows.filter((row) => row.metric.inReadme || row === largestLoss));
   const setups = [...new Set(shown.map(({ setup }) => setup))].sort((a, b) => a.label.localeCompare(b.label));
   const isMixed = setups.length > 1;
-  const cells = shown.map((row) => {
+  const cellsOf = (row) => {
     const { title, metric, comparison } = row;
     const rival = comparison && !README_SYSTEMS.includes(comparison.system) ? ` (${comparison.system})` : '';
     const verdict = comparison ? `${describeComparison(comparison)}${rival}` : '';
     const medians = README_SYSTEMS.map((system) => medianCell(row, system));
     return [metric.headline ?? `${title}: ${metric.label}`, ...medians, verdict, ...(isMixed ? [row.setup.label] : [])];
+  };
+  const cells = Object.entries(README_GROUPS).flatMap(([group, heading]) => {
+    const members = shown.filter(({ metric }) => (metric.inReadme ?? 'other') === group).map(cellsOf);
+    return heading === null || members.length === 0 ? members : [[`**${heading}**`], ...members];
   });
   const describe = ({ release, machine }) => `lumesh ${release} on ${machine}`;
   const source = isMixed

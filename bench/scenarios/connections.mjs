@@ -41,7 +41,7 @@ export const CONNECTIONS = {
       }),
       'MB after': lower('Memory with connections, MB', {
         headline: '10,000 connections: memory of all servers, MB',
-        inReadme: true,
+        inReadme: 'clients',
       }),
     },
     rounds: CPU_AIM_ROUNDS,

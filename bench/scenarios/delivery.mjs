@@ -42,7 +42,7 @@ export const DELIVERY = {
       batched: lower('CPU µs per delivery, batched', {
         aim: { limit: 0.4, of: NATS.name },
         headline: 'Fan-out to 500: CPU µs per delivery, 512 in flight',
-        inReadme: true,
+        inReadme: 'clients',
       }),
       single: lower('CPU µs per delivery, one at a time', {
         aim: { limit: 0.75, of: NATS.name },
@@ -76,7 +76,8 @@ export const DELIVERY = {
     metrics: {
       [COST]: lower('CPU µs per message', {
         aim: { limit: 0.7, of: NATS.name },
-        headline: '5,000 channels: CPU µs per message, 512 in flight',
+        headline: 'One channel per user, no history: CPU µs per message, 512 in flight',
+        inReadme: 'main',
       }),
     },
     rounds: CPU_AIM_ROUNDS,
@@ -93,7 +94,7 @@ export const DELIVERY = {
       'p99 ms': lower('p99 ms', {
         aim: { limit: 1, of: NATS.name },
         headline: 'Latency across nodes: p99 ms',
-        inReadme: true,
+        inReadme: 'clients',
       }),
       'p99.9 ms': lower('p99.9 ms', { aim: { limit: 1, of: NATS.name }, headline: 'Latency across nodes: p99.9 ms' }),
     },

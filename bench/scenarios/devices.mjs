@@ -160,7 +160,7 @@ const RECOVERY = {
   seconds: lower('Seconds until all devices are back', {
     ...aim(30),
     headline: 'Killed node, 20,000 devices: seconds to recover',
-    inReadme: true,
+    inReadme: 'failures',
   }),
   out: lower('Devices that did not return within 120 seconds', aim(0)),
   timeouts: lower('Timeouts per device', aim(0.5)),

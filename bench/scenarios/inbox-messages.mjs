@@ -96,12 +96,14 @@ async function measure(system) {
   return result;
 }
 
-/** Centrifugo always keeps its history in memory and has no acknowledgements, so one measurement serves both comparisons. */
+/** Centrifugo always keeps its history in memory and has no acknowledgements, so one measurement serves all comparisons. */
 async function run(start, name) {
   const result = await using(start, measure);
   if (name === NATS.name) return result;
-  const inMemory = name === CENTRIFUGO.name ? result : await using(() => start({ isInMemory: true }), measure);
-  return { ...result, memoryCpu: inMemory.cpu, memoryP99: inMemory.p99 };
+  const inMemory = (replicas) =>
+    name === CENTRIFUGO.name ? result : using(() => start({ isInMemory: true, replicas }), measure);
+  const [three, one] = [await inMemory(3), await inMemory(1)];
+  return { ...result, memoryCpu: three.cpu, memoryP99: three.p99, oneCopyCpu: one.cpu, oneCopyP99: one.p99 };
 }
 
 export const inboxMessages = {
@@ -109,20 +111,24 @@ export const inboxMessages = {
   description:
     'Three nodes serve 1,000 devices over WebSocket, each with its own inbox. A backend sends 200 messages per second to the first node, one per request and each with an idempotency key. After 15 seconds of warm-up, 5 seconds are measured, including the idle CPU time of the servers. Every message must reach its device exactly once.',
   caveat:
-    'lumesh and NATS store each message on three disks, and confirm the acknowledgement that the device sends for it. NATS runs JetStream with `sync_interval: always`, one stream, and a push consumer with three replicas for each user; its backend uses a WebSocket instead of HTTP. **Centrifugo does less work:** it keeps the messages in the memory of one Redis server, and has no acknowledgements. For the rows without disks and acknowledgements, lumesh runs again with its history in memory and without consumers, and the figures of Centrifugo are repeated. lumesh then still sends each message between nodes: to the leader of its channel, to two more replicas, and to the node of the device.',
+    'lumesh and NATS store each message on three disks, and confirm the acknowledgement that the device sends for it. NATS runs JetStream with `sync_interval: always`, one stream, and a push consumer with three replicas for each user; its backend uses a WebSocket instead of HTTP. **Centrifugo does less work:** it keeps the messages in the memory of one Redis server, and has no acknowledgements. For the rows without disks and acknowledgements, lumesh runs again with its history in memory and without consumers, and the figures of Centrifugo are repeated. lumesh then still sends each message between nodes: to the leader of its channel, to two more replicas, and to the node of the device. The rows with one copy also set `cluster.ring.replicas: 1`, which gives the same guarantee as Centrifugo.',
   systems: [
     { ...LUMESH, start: (variant) => startLumeshCluster({ protocols: [], ...variant }).then(withCentrifugeDevices) },
     { ...NATS, start: startJetStreamInboxes },
     { ...CENTRIFUGO, start: () => startCentrifugoCluster().then(withCentrifugeDevices) },
   ],
   metrics: {
-    cpu: lower('CPU ms per message', { headline: 'Inbox message: CPU ms', inReadme: true }),
-    p99: lower('Delivery p99, ms', { headline: 'Inbox message: delivery p99 ms', inReadme: true }),
+    cpu: lower('CPU ms per message', { headline: 'Inbox message: CPU ms', inReadme: 'history' }),
+    p99: lower('Delivery p99, ms', { headline: 'Inbox message: delivery p99 ms', inReadme: 'history' }),
     memoryCpu: lower('CPU ms per message, without disks and acknowledgements', {
       headline: 'Inbox message in memory, unacknowledged: CPU ms',
-      inReadme: true,
     }),
     memoryP99: lower('Delivery p99 in ms, without disks and acknowledgements'),
+    oneCopyCpu: lower('CPU ms per message, with one copy in memory', {
+      headline: 'Inbox message, one copy in memory: CPU ms',
+      inReadme: 'history',
+    }),
+    oneCopyP99: lower('Delivery p99 in ms, with one copy in memory'),
   },
   run,
 };

@@ -45,14 +45,14 @@ function historyRules({ hasMaps, hasForwarding, hasBusyChannels, isInMemory }) {
 
 export async function startLumeshCluster(variant) {
   const main = selectedMain();
-  const { workers = 1, isInMemory = false } = variant;
+  const { workers = 1, isInMemory = false, replicas = 3 } = variant;
   const { Lumesh } = await import('lumesh-client');
   const [peers, apis, grpcs, redis, ports, pusherPorts] = await freePorts(6, NODES.length);
   const folder = temporaryFolder();
   const pusher = { protocol: 'pusher', apps: [{ id: '1', key: PUSHER_KEY, secret: SECRET, channelPrefix: 'app.' }] };
   const configOf = (node) => ({
     node: { id: `bench-${node + 1}` },
-    cluster: { port: peers[node], seeds: peers.map((port) => `127.0.0.1:${port}`) },
+    cluster: { port: peers[node], seeds: peers.map((port) => `127.0.0.1:${port}`), ring: { replicas } },
     api: { port: apis[node], grpcPort: grpcs[node], redisPort: redis[node] },
     servers: [
       { port: ports[node], bind: '127.0.0.1', centrifuge: true },

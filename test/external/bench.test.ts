@@ -59,9 +59,9 @@ t.test(
   'bench report: shows medians, ranges and aims, calls overlapping ranges a tie, and has the largest loss in the README',
   async (t) => {
     const metrics = {
-      cost: lower('Cost', { aim: { limit: 0.5, of: 'NATS' }, headline: 'Headline cost', inReadme: true }),
+      cost: lower('Cost', { aim: { limit: 0.5, of: 'NATS' }, headline: 'Headline cost', inReadme: 'history' }),
       rate: higher('Rate', { aim: { limit: 2, of: 'NATS' } }),
-      delay: lower('Delay', { inReadme: true }),
+      delay: lower('Delay', { inReadme: 'main' }),
       size: lower('Size'),
       failures: lower('Failures', { aim: { limit: 0 } }),
     };
@@ -103,16 +103,20 @@ t.test(
     t.match(files['README.md'], '| Headline cost | **2** | 5 | 9 | 2.50× better |');
     t.match(files['README.md'], '| Sample: Rate | 20 | **40** |  | 2.00× worse |');
     t.match(files['README.md'], '| Sample: Delay | 2 | 6 |  | tie |');
+    t.match(
+      files['README.md'],
+      /Delay.*\n\| \*\*History\*\* \|\n\| Headline cost.*\n\| \*\*Other\*\* \|\n\| Sample: Rate/,
+    );
     t.notMatch(files['README.md'], /performance aims|Sample: Size/);
   },
 );
 
 t.test('bench report: names the setup of each figure, and merges the rows that share a headline', async (t) => {
-  const pause = lower('Pause', { headline: 'Pause', inReadme: true });
+  const pause = lower('Pause', { headline: 'Pause', inReadme: 'main' });
   const files = renderReport(
     {
       old: { title: 'Old', description: '', metrics: { short: pause, long: pause } },
-      new: { title: 'New', description: '', metrics: { cost: lower('Cost', { inReadme: true }) } },
+      new: { title: 'New', description: '', metrics: { cost: lower('Cost', { inReadme: 'main' }) } },
     },
     {
       scenarios: {
