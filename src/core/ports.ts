@@ -109,6 +109,10 @@ export interface Subscriber {
   records?: ReadonlyMap<string, SubscriptionRecord>;
   /** Filters messages. Rejected messages count neither as delivered nor as failed. */
   wants?(message: Message): boolean;
+  /** Returns true if `clients.latestOnly` has a rule for the channel. Only client connections have this method. */
+  isLatestOnly?(channel: string): boolean;
+  /** Like `wants`, but also returns false if the script's `on_publish` skips the message for the subscription `name`. */
+  accepts?(message: Message, name: string): boolean;
   /** Called instead of `onMessage` for a message that excludes this subscriber. It is not called for WebSocket topics. */
   skipped?(message: Message): void;
   /** Returns false while the send buffer exceeds its limit or `maxBytes`, which postpones replays. Defaults to true. */

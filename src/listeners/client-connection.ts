@@ -10,6 +10,14 @@ import { type CloseReason, requestedClose, SLOW_CONSUMER } from './close-reasons
 import type { ServerScript } from './handlers.js';
 import type { ListenerContext } from './listener-context.js';
 
+/** The latest-only messages that wait for a slow client. latest-only/backlog.ts implements it. */
+export interface ClientBacklog {
+  /** Returns true if the caller must send the message now. Otherwise, the backlog sends it or a later one. */
+  admit(name: string, message: Message, intervalMs: number): boolean;
+  /** Sends the waiting messages of one subscription, or of all, whether or not the client is ready. */
+  flush(name?: string): void;
+}
+
 export abstract class ClientConnection<Script extends ServerScript> extends ClientOutput {
   scriptState: unknown = null;
   adapter: AdapterClient | null = null;
@@ -21,6 +29,8 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
   protected closeReason: CloseReason | null = null;
   private readonly connectedAt: number;
   records: ReadonlyMap<string, SubscriptionRecord> | undefined = undefined;
+  /** Null until the client receives a message of a latest-only channel. */
+  backlog: ClientBacklog | null = null;
 
   constructor(
     readonly id: string,
@@ -89,6 +99,15 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
 
   wants(message: Message): boolean {
     return this.viewOf(message.channel)?.wants(message) ?? true;
+  }
+
+  accepts(message: Message, name: string): boolean {
+    if (this.recordOf(name).format !== 'script') return this.wants(message);
+    return this.shared.publishHook.published(message) !== null || !this.shared.isSkipped(message);
+  }
+
+  isLatestOnly(channel: string): boolean {
+    return this.shared.isLatestOnly(channel);
   }
 
   /**

@@ -7,7 +7,8 @@ import type { ClientObserver, Miss } from '../core/clients/client-observer.js';
 import type { Message } from '../core/message/message.js';
 import type { ChannelSubscribers, Delivered, LocalDelivery, Meter, Subscriber } from '../core/ports.js';
 import { ClientConnection } from './client-connection.js';
-import { deliverEach, TopicFanout } from './topic-fanout.js';
+import { LatestOnlyDelivery, type LatestOnlyDeps } from './latest-only/delivery.js';
+import { deliverEach, TopicFanout, without } from './topic-fanout.js';
 import type { WriteBatcher } from './write-batcher.js';
 
 /**
@@ -22,26 +23,48 @@ const INDIVIDUAL_US = 5;
 const TOPIC_US = 0.15;
 const BYTE_US = 0.001;
 
+export interface FanoutDeps extends Omit<LatestOnlyDeps, 'send'> {
+  readonly observer: ClientObserver;
+  readonly ids: () => Iterable<string>;
+}
+
+const NOBODY: ReadonlySet<Subscriber> = new Set();
+
 export class Fanout implements LocalDelivery {
-  constructor(
-    private readonly batcher: WriteBatcher,
-    private readonly meter: Meter,
-    private readonly observer: ClientObserver,
-    readonly ids: () => Iterable<string>,
-    private readonly connection: (id: string) => Subscriber | undefined,
-  ) {}
+  readonly latestOnly: LatestOnlyDelivery;
+  readonly ids: FanoutDeps['ids'];
+  private readonly batcher: WriteBatcher;
+  private readonly meter: Meter;
+  private readonly observer: ClientObserver;
+  private readonly connection: FanoutDeps['connection'];
+
+  constructor(deps: FanoutDeps) {
+    this.latestOnly = new LatestOnlyDelivery({ ...deps, send: (...args) => this.send(...args) });
+    this.ids = deps.ids;
+    this.batcher = deps.batcher;
+    this.meter = deps.meter;
+    this.observer = deps.observer;
+    this.connection = deps.connection;
+  }
 
   deliver(local: ChannelSubscribers, message: Message): Delivered {
+    const intervalMs = this.latestOnly.intervalOf(message.channel);
+    return intervalMs === null ? this.send(local, message) : this.latestOnly.deliver(local, message, intervalMs);
+  }
+
+  private send(local: ChannelSubscribers, message: Message, except = NOBODY): Delivered {
     const topics = local.fanoutState as TopicFanout | null;
     const excluded = topics === null || message.exclude === undefined ? undefined : this.connection(message.exclude);
     const { tracer } = this.observer;
     const misses = tracer === null ? undefined : new Map<Subscriber, Miss>();
     const counts =
       topics === null
-        ? deliverEach(local.subscribers, message, local.channel, misses)
-        : topics.deliver(message, excluded, misses);
-    if (misses !== undefined)
-      tracer?.delivered({ ...counts, message, name: local.channel, subscribers: local.subscribers, misses });
+        ? deliverEach(without(local.subscribers, except), message, local.channel, misses)
+        : topics.deliver(message, excluded, misses, except);
+    if (misses !== undefined) {
+      const subscribers = { has: (one: Subscriber) => local.subscribers.has(one) && !except.has(one) };
+      tracer?.delivered({ ...counts, message, name: local.channel, subscribers, misses });
+    }
     if (counts.success > 0) {
       this.meter.count('deliveries_total', counts.success);
       this.batcher.addCost(
@@ -55,11 +78,13 @@ export class Fanout implements LocalDelivery {
     const topics = local.fanoutState as TopicFanout | null;
     if (topics !== null) topics.add(subscriber);
     else if (local.subscribers.size >= TOPIC_THRESHOLD) local.fanoutState = new TopicFanout(local, this.batcher);
+    this.latestOnly.joined(local, subscriber);
     if (subscriber instanceof ClientConnection) this.observer.tracer?.subscribed(subscriber, local.channel);
   }
 
   left(local: ChannelSubscribers, subscriber: Subscriber): void {
     this.remove(local, subscriber);
+    this.latestOnly.left(local, subscriber);
     if (subscriber instanceof ClientConnection) this.observer.tracer?.unsubscribed(subscriber, local.channel);
   }
 

@@ -66,6 +66,7 @@ export interface ServerOptions<Script> {
   /** Proxies that are trusted to report the client's address. */
   readonly proxies: TrustedProxies;
   readonly isReady: () => boolean;
+  readonly isLatestOnly: (channel: string) => boolean;
   readonly newClientId: () => string;
   readonly random: Random;
   readonly subscribe: Subscribe;
@@ -103,6 +104,7 @@ export class ListenerContext<Script extends ServerScript> {
   readonly requests: HeapBudget;
   /** Removes a closing or closed connection from all channels. Idempotent. */
   readonly unsubscribe: (subscriber: Subscriber) => void;
+  readonly isLatestOnly: (channel: string) => boolean;
   /** Number of the current idle sweep, which connections record as their last activity. */
   tick = 0;
   /** Handshakes that are waiting for the handler's decision. */
@@ -141,6 +143,7 @@ export class ListenerContext<Script extends ServerScript> {
       requests,
       admission,
       unsubscribe,
+      isLatestOnly,
     }: ServerOptions<Script>,
     private readonly protocol: 'websocket' | 'socket',
   ) {
@@ -167,6 +170,7 @@ export class ListenerContext<Script extends ServerScript> {
     this.requests = requests;
     this.admission = admission;
     this.unsubscribe = unsubscribe;
+    this.isLatestOnly = isLatestOnly;
   }
 
   /**

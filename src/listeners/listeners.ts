@@ -15,6 +15,7 @@ import { type Closable, closeGradually, type Quota } from './drain.js';
 import { Fanout } from './fanout.js';
 import type { Subscribe, TcpHandler, WebSocketHandler } from './handlers.js';
 import { InputThrottle } from './input-throttle.js';
+import type { ReadRules } from './latest-only/rules.js';
 import type { ServerOptions } from './listener-context.js';
 import { OutputPacer } from './output-pacer.js';
 import { ReadThrottle } from './read-throttle.js';
@@ -56,6 +57,8 @@ export interface ListenersOptions {
   readonly requests?: HeapBudget;
   /** Without it, every handshake starts at once. */
   readonly admission?: Admission;
+  /** Returns the current value of `clients.latestOnly`. */
+  readonly latestOnly?: ReadRules;
 }
 
 /** The connections of one transport. */
@@ -114,15 +117,19 @@ export class Listeners {
         maxHeaderBytes,
       });
     this.outflow = batcher;
-    this.sockets = new Fanout(
-      batcher,
-      options.meter,
-      observer,
-      () => this.ids(),
-      (id) => this.connection(id),
-    );
     this.outbound = new OutboundBudget(waitingBytes, clock);
     this.outbound.track(() => this.connections());
+    const fanout = new Fanout({
+      clock,
+      batcher,
+      meter: options.meter,
+      observer,
+      budget: this.outbound,
+      rules: options.latestOnly ?? (() => undefined),
+      ids: () => this.ids(),
+      connection: (id) => this.connection(id),
+    });
+    this.sockets = fanout;
     const readThrottle = new ReadThrottle(clock, batcher, () => sources(this.servers));
     const proxies = new TrustedProxies(options.trustedProxies ?? []);
     this.shared = {
@@ -140,6 +147,7 @@ export class Listeners {
       waitingBytes,
       proxies,
       isReady: () => this.isReady(),
+      isLatestOnly: (channel) => fanout.latestOnly.intervalOf(channel) !== null,
     };
   }
 

@@ -32,6 +32,13 @@ const LARGE = 16 * 1024;
 /** Collects the subscribers that did not receive a message. It is given only while a trace is running. */
 type Misses = Map<Subscriber, Miss> | undefined;
 
+/** The subscribers that a delivery leaves out, and that count neither as a success nor as a failure. */
+type Except = ReadonlySet<Subscriber>;
+
+export function without(subscribers: Iterable<Subscriber>, except: Except): Iterable<Subscriber> {
+  return except.size === 0 ? subscribers : [...subscribers].filter((subscriber) => !except.has(subscriber));
+}
+
 /** Delivers a message to each subscriber individually. */
 export function deliverEach(
   subscribers: Iterable<Subscriber>,
@@ -107,14 +114,30 @@ class NativeTopic {
   }
 
   /** Returns the number of successful deliveries. */
-  deliver(message: Message, batcher: WriteBatcher, excluded: WebSocketConnection | null, misses: Misses): number {
-    if (this.checkedInTick !== batcher.number) this.checkBuffers(batcher.number);
+  deliver(
+    message: Message,
+    batcher: WriteBatcher,
+    excluded: WebSocketConnection | null,
+    misses: Misses,
+    except: Except,
+  ): number {
+    if (this.checkedInTick !== batcher.number) this.checkBuffers(batcher.number, except);
+    for (const subscriber of except) this.setAside(subscriber as WebSocketConnection, batcher);
     let success = this.deliverToMembers(message, batcher, excluded, misses);
     for (const connection of this.slow) {
+      if (except.has(connection)) continue;
       if (connection !== excluded && connection.onMessage(message, this.channel)) success++;
       else misses?.set(connection, 'failed');
     }
     return success;
+  }
+
+  /** Moves a member off the topic, after it has received the queued messages. */
+  private setAside(connection: WebSocketConnection, batcher: WriteBatcher): void {
+    if (!this.members.has(connection)) return;
+    batcher.flush();
+    this.leave(connection);
+    this.slow.add(connection);
   }
 
   private deliverToMembers(
@@ -175,11 +198,11 @@ class NativeTopic {
   /**
    * Moves lagging sockets off the topic and recovered sockets back. No message of this channel is queued at this point.
    */
-  private checkBuffers(turnNumber: number): void {
+  private checkBuffers(turnNumber: number, except: Except): void {
     this.checkedInTick = turnNumber;
     const { maxBufferedBytes } = this.shared;
     for (const connection of this.slow) {
-      if (connection.bufferedBytes > maxBufferedBytes * REJOIN_AT) continue;
+      if (except.has(connection) || connection.bufferedBytes > maxBufferedBytes * REJOIN_AT) continue;
       this.slow.delete(connection);
       this.add(connection);
     }
@@ -246,12 +269,14 @@ export class TopicFanout {
   }
 
   /** `excluded` is the connection that `message.exclude` names, if it is on this node. */
-  deliver(message: Message, excluded: Subscriber | undefined, misses: Misses): Delivered {
-    const others = deliverEach(this.others, message, this.local.channel, misses);
-    const skipped = excluded instanceof WebSocketConnection && this.topicOf(excluded)?.has(excluded) ? excluded : null;
-    const sockets = this.local.subscribers.size - this.others.size - (skipped === null ? 0 : 1);
+  deliver(message: Message, excluded: Subscriber | undefined, misses: Misses, except: Except): Delivered {
+    const others = deliverEach(without(this.others, except), message, this.local.channel, misses);
+    const isOnTopic = excluded instanceof WebSocketConnection && this.topicOf(excluded)?.has(excluded);
+    const skipped = isOnTopic && !except.has(excluded) ? excluded : null;
+    let sockets = this.local.subscribers.size - this.others.size - (skipped === null ? 0 : 1);
+    for (const subscriber of except) if (!this.others.has(subscriber)) sockets--;
     let success = 0;
-    for (const topic of this.topics) success += topic.deliver(message, this.batcher, skipped, misses);
+    for (const topic of this.topics) success += topic.deliver(message, this.batcher, skipped, misses, except);
     if (skipped !== null) misses?.set(skipped, 'excluded');
     return { success: success + others.success, fail: sockets - success + others.fail };
   }

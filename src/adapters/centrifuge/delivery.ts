@@ -43,7 +43,7 @@ export function planDelivery(
   format: ProtocolCodec,
   channel: string,
   { grant: { override }, since: requested, presence, request }: SubscribeParams,
-  hasConsumer = false,
+  { hasConsumer, isLatestOnly }: { readonly hasConsumer: boolean; readonly isLatestOnly: boolean },
 ): Delivery | ErrorCode {
   const problem = overrideProblem(mesh.rules, channel, override);
   if (problem !== null) return notAvailable(problem);
@@ -74,7 +74,9 @@ export function planDelivery(
   if (hasConsumer && (!recovers || automatic || options.cache_recovery(channel)))
     return badRequest('a consumer cannot be used on a channel with cache recovery or without recovery');
   const newest = { epoch: '', offset: filter === null ? -1 : -CACHE_SEARCH_LIMIT };
-  const since = !recovers ? undefined : cacheMode ? newest : requested;
+  // Without `since`, the mesh starts a subscription to a latest-only channel with the latest message.
+  const startsAtLatest = isLatestOnly && !hasConsumer && mesh.rules.hasHistory(channel);
+  const since = !recovers || startsAtLatest ? undefined : cacheMode ? newest : requested;
   return {
     ...filtered,
     since,
@@ -83,13 +85,19 @@ export function planDelivery(
     view: delta ?? filtered.view,
     result({ history }) {
       let selected = history && filter !== null ? { ...history, replay: history.replay.filter(filter) } : history;
-      if (selected && since === newest) selected = recoverFromCache(selected, requested);
+      if (selected && (since === newest || startsAtLatest)) selected = recoverFromCache(selected, requested);
+      // Clients read the publications of a server-side subscription only if the result reports a recovery.
+      const recoversLatest = startsAtLatest && (requested !== undefined || selected?.recovered === true);
       const fields = recoveryFields(
-        isPositioned ? selected : undefined,
-        since !== undefined || (hasConsumer && history?.recovered !== null),
+        isPositioned || recoversLatest ? selected : undefined,
+        since !== undefined || recoversLatest || (hasConsumer && history?.recovered !== null),
         delta ? (messages) => delta.encodeAll(messages) : undefined,
       );
-      return { ...fields, ...(recovers ? {} : { recoverable: undefined }), ...(delta ? { delta: true } : {}) };
+      const withheld = {
+        ...(!recovers && { recoverable: undefined }),
+        ...(!isPositioned && { positioned: undefined }),
+      };
+      return { ...fields, ...withheld, ...(delta ? { delta: true } : {}) };
     },
   };
 }

@@ -1,5 +1,8 @@
 /** Validates the history rules of maps (docs/maps.md). */
+import { Pattern } from '../../core/channels/pattern.js';
+import { covers } from '../channel-patterns.js';
 import type { Config } from '../schema.js';
+import type { LatestOnlyRule } from '../sections/latest-only.js';
 
 type Reporter = (path: string, text: string) => void;
 
@@ -10,10 +13,11 @@ const frameBytesFor = (maxBytes: number): number => 2 * maxBytes + 4096;
 
 /** `isSet` returns true if a setting was given, even with its default value. */
 export function validateMaps(
-  { history = [], cluster }: Config,
+  { history = [], cluster, clients }: Config,
   isSet: (path: string) => boolean,
   report: Reporter,
 ): void {
+  refuseLatestOnlyMaps(clients.latestOnly ?? [], history, report);
   history.forEach(({ map, size, durable, whenFull }, i) => {
     if (map === undefined) return;
     const refuse = (name: string, text: string): void => report(`history.${i}.${name}`, text);
@@ -36,4 +40,26 @@ export function validateMaps(
         `requires a cluster.maxFrameBytes of at least ${frameBytesFor(map.maxBytes)}; lower it or raise that limit`,
       );
   });
+}
+
+/** A client that skipped a change of a map would keep a wrong value for that key. */
+function refuseLatestOnlyMaps(
+  rules: readonly LatestOnlyRule[],
+  history: NonNullable<Config['history']>,
+  report: Reporter,
+): void {
+  const patterns = history.flatMap(({ channels, map }, index) => channels.map((text) => ({ text, map, index })));
+  for (const [i, { channels }] of rules.entries()) {
+    for (const text of channels) {
+      // The first matching history rule applies, so later ones are irrelevant once a rule covers all the channels.
+      const first = patterns.find((other) =>
+        other.map === undefined ? covers(other.text, text) : new Pattern(other.text).overlaps(new Pattern(text)),
+      );
+      if (first?.map === undefined) continue;
+      report(
+        `clients.latestOnly.${i}.channels`,
+        `"${text}" can match the maps "${first.text}" of history.${first.index}, whose clients need every change; use a pattern that excludes them`,
+      );
+    }
+  }
 }

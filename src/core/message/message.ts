@@ -31,6 +31,11 @@ export function bytesOf({ data, headers }: Pick<Message, 'data' | 'headers'>): n
   return headers ? data.length + headers.length : data.length;
 }
 
+/** Returns the message to send instead of `skipped` on a latest-only channel. The announcement of an epoch is not lost. */
+export function replacing(skipped: Message | null, message: Message): Message {
+  return skipped?.announcesEpoch ? { ...message, announcesEpoch: true } : message;
+}
+
 /** A position on a channel with history. It covers all messages up to and including `offset`. */
 export interface Position {
   /** The leader's instance ID and a counter. Empty for a position relative to the start or end of the channel. */
@@ -61,6 +66,8 @@ export interface SubscribeOptions {
   readonly allowDegraded?: boolean;
   /** On a channel with history, first replay the messages after this position (`SubscribeOutcome.history`). */
   readonly since?: Since;
+  /** Reduces the replay to its last message. Only subscriptions/latest.ts sets this field. */
+  readonly isLatest?: true;
   /**
    * If the channel cannot report its position or replay its messages, subscribe to its later messages instead of failing.
    * This is for clients that do not track positions, most of which never retry a subscribe.

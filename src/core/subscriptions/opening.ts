@@ -6,12 +6,14 @@ import type { ConsumerSubscription } from '../history/consumers/client/subscript
 import type {
   Message,
   RecoveryResult,
+  Since,
   SubscribeOptions,
   SubscribeOutcome,
   SubscribeSuccess,
 } from '../message/message.js';
 import type { Cancel, ReplaySubscriber } from '../ports.js';
 import { kindRefusal, type Plan } from './decision.js';
+import { LAST_MESSAGES, lastVisible } from './latest.js';
 import { recordsOf } from './records.js';
 import type { Subscription } from './subscription.js';
 
@@ -61,6 +63,7 @@ export class Opening implements ReplayTarget {
       if (!owner.registry.mayHaveMore(subscriber, name, replayed)) return;
       this.setReserved(channelOfPresenceLog(name) === null);
     }
+    if (options.isLatest) return this.readLatest(options.since!);
     if (plan.action === 'resume' || plan.start === 'position')
       return owner.history.recoveries.start(this, options.since, null, replayed);
     if (plan.start === 'map') return owner.history.maps.replay(this, rule!.map!, replayed);
@@ -117,13 +120,30 @@ export class Opening implements ReplayTarget {
     this.finish({ ok: false, reason: subscriber.isOpen === false ? 'closed' : reason });
   }
 
+  private readLatest(since: Since): void {
+    const { subscriber, name, options } = this;
+    this.subscription.owner.history.recoveries.start(this, since, null, (outcome) => {
+      if (!outcome.ok || this.isOver) return this.finish(outcome);
+      const { position, reason, replay } = outcome.history!;
+      if (reason === 'unavailable' && !options.isPositionOptional) return this.finish({ ok: false, reason: 'timeout' });
+      // The subscriber's filter is part of the format, which takes effect here.
+      this.accept();
+      const latest = lastVisible(subscriber, name, replay);
+      if (latest === undefined && replay.length > 0 && since !== LAST_MESSAGES) return this.readLatest(LAST_MESSAGES);
+      // The subscriber has named no position, so there is no recovery to report.
+      const history = { position, recovered: null, reason: null, replay: latest === undefined ? [] : [latest] };
+      this.endReplay({ ...outcome, history });
+    });
+  }
+
   private endReplay(outcome: SubscribeSuccess): void {
     if (this.isOver) return;
-    const { hold, firstMessages } = this.options;
+    const { hold, firstMessages, isLatest } = this.options;
     const history = outcome.history!;
     this.accept();
     if (!history.partial) this.subscription.endReplay(hold);
     if (firstMessages) this.send(firstMessages(this.name, outcome));
+    else if (isLatest && hold === undefined) this.send(history.replay);
     this.finish(
       this.hasSkipped ? { ...outcome, history: { ...history, recovered: false, reason: 'not_sent' } } : outcome,
     );

@@ -14,6 +14,7 @@ import type {
 import { type Format, PLAIN, type Start, type SubscriptionRecord } from '../message/subscription-record.js';
 import type { ReplaySubscriber } from '../ports.js';
 import { decide } from './decision.js';
+import { startingAtLatest } from './latest.js';
 import { Opening, type Request } from './opening.js';
 import { type Phase, transition } from './phase.js';
 import { setRecord, sharedRecord } from './records.js';
@@ -70,9 +71,13 @@ export class Subscription implements SubscriptionRecord {
   }
 
   private open(request: Request): void {
-    const plan = decide(this.name, this.owner.kindOf(this.name), this, request.options);
+    const { subscriber, name } = this;
+    const kind = this.owner.kindOf(name);
+    const options =
+      this.phase === 'opening' ? startingAtLatest(subscriber, name, kind, request.options) : request.options;
+    const plan = decide(name, kind, this, options);
     if ('ok' in plan) return this.refuse(request, plan);
-    this.opening = new Opening(this, request, plan);
+    this.opening = new Opening(this, { ...request, options }, plan);
     this.opening.run();
   }
 

@@ -10,11 +10,12 @@ import { failure, type Outcome } from '../history/consumers/protocol.js';
 import type { History } from '../history/history.js';
 import type { HistoryHost } from '../history/ports.js';
 import type { HistoryRule } from '../mesh-options.js';
-import type { Message, Position, SubscribeOptions } from '../message/message.js';
+import { type Message, type Position, replacing, type SubscribeOptions } from '../message/message.js';
 import { PLAIN } from '../message/subscription-record.js';
 import type { Subscriber } from '../ports.js';
 import type { SubscriptionRegistry } from '../routing/subscription-registry.js';
 import { allowsStart } from './decision.js';
+import { maySkip } from './latest.js';
 import type { Opening, Request } from './opening.js';
 import { setRecord, sharedRecord } from './records.js';
 import { Subscription } from './subscription.js';
@@ -98,6 +99,7 @@ export class Subscriptions {
       return true;
     }
     // Any other request must finish within this call, so that no later request overlaps with it.
+    if (rule !== null && subscriber.isLatestOnly?.(name)) return false;
     if (this.host.hasPresence(name) || !allowsStart(kindOf(rule), 'now') || !registry.confirmsNew(subscriber, name))
       return false;
     const position = rule && this.history.receivers.find(name)?.position;
@@ -116,8 +118,11 @@ export class Subscriptions {
 
   release(subscriber: Subscriber, name: string): readonly Message[] | null {
     const held = this.registry.release(subscriber, name);
-    if (held !== null) this.find(subscriber, name)?.released();
-    return held;
+    if (held === null) return null;
+    this.find(subscriber, name)?.released();
+    if (held.length < 2 || !maySkip(subscriber, name) || !subscriber.isLatestOnly?.(name)) return held;
+    this.host.context.meter.count('latest_only_skipped_total', held.length - 1);
+    return [held.reduce(replacing)];
   }
 
   acknowledge(
@@ -149,6 +154,8 @@ export class Subscriptions {
       subscription.unsubscribe();
       return true;
     }
+    // A subscriber can get a waiting message when its delivery stops, and needs its format for that.
+    if (subscriber.records?.has(name)) this.registry.pause(subscriber, name);
     setRecord(subscriber, name, PLAIN);
     return this.registry.unsubscribe(subscriber, name);
   }

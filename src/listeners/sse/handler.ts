@@ -13,12 +13,19 @@ import type { ListenerContext, ServerOptions } from '../listener-context.js';
 import { type HttpRejection, headerSizeRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
 import { SseConnection } from './connection.js';
 import { MessageEvents } from './encoding.js';
-import { eventIdAllowance, readEventRequest } from './request.js';
+import { type EventRequest, eventIdAllowance, readEventRequest } from './request.js';
 
 /** Minimum reconnect delay. Random jitter of up to the same amount spreads out reconnects. */
 const RETRY_MS = 500;
 
 const SSE_HEADERS: HeaderList = [['content-type', 'text/event-stream; charset=utf-8'], ...STREAM_HEADERS];
+
+/** On a latest-only channel, the latest message replaces the recovery from an event ID. A count such as -20 is honored. */
+function placesFor(stream: SseConnection, channel: string): EventRequest['places'] {
+  const { channels, places, hasEventId } = stream.request;
+  if (!hasEventId || !stream.isLatestOnly(channel)) return places;
+  return Array.isArray(places) && (places[channels.indexOf(channel)]?.offset ?? 0) < 0 ? places : null;
+}
 
 export class SseHandler {
   readonly protocol = 'sse';
@@ -86,9 +93,10 @@ export class SseHandler {
 
   private subscribe(stream: SseConnection, cors: HeaderList, res: HttpResponse): void {
     stream.accepted();
-    const { channels, positions, places } = stream.request;
+    const { channels, positions } = stream.request;
     let waiting = channels.length;
     for (const [i, channel] of channels.entries()) {
+      const places = placesFor(stream, channel);
       const since = Array.isArray(places) ? (places[i] ?? undefined) : undefined;
       const ended = (outcome: SubscribeOutcome): void => {
         if (!stream.isOpen) return;
@@ -108,7 +116,7 @@ export class SseHandler {
 
   /** Records the channel's position after the replay, and sends `reset` if recovery failed. */
   private joined(stream: SseConnection, channel: string, { history }: Extract<SubscribeOutcome, { ok: true }>): void {
-    const { places } = stream.request;
+    const places = placesFor(stream, channel);
     if (typeof places === 'string') stream.sendControl('reset', channel, places);
     if (history === undefined) return;
     stream.setPosition(channel, history.position);

@@ -24,6 +24,8 @@ export interface EventRequest {
   readonly heartbeatSeconds: number;
   /** The positions to resume from, null if there is no event ID, or the reason why the ID is unusable. */
   readonly places: ChannelPositions | null | 'malformed' | 'id_too_long';
+  /** True if `places` comes from an event ID, and not from the `since` parameter. */
+  readonly hasEventId: boolean;
 }
 
 /**
@@ -53,10 +55,11 @@ export function readEventRequest(query: string, lastEventId: string, maxChannels
   const since = params.get('since');
   if (since && parseEventId(since, channels.length) === null)
     return `since must have one position for each channel, separated by commas, such as 1k2f9x-3:57 or -20`;
-  const last = lastEventId || params.get('lastEventId') || since || '';
+  const eventId = lastEventId || params.get('lastEventId');
+  const last = eventId || since || '';
   const unusable = last === OVERSIZED_ID ? 'id_too_long' : 'malformed';
   const places = last === '' ? null : (parseEventId(last, channels.length) ?? unusable);
-  return { channels, positions: positions === 'true', event, heartbeatSeconds, places };
+  return { channels, positions: positions === 'true', event, heartbeatSeconds, places, hasEventId: Boolean(eventId) };
 }
 
 /** Returns the interval in seconds, or an error message. */

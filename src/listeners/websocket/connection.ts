@@ -26,6 +26,7 @@ import {
 import type { EngineSocket, FrameReceiver, SocketPauser, Topics } from '../engine/types.js';
 import type { Codec, MessageEncoder, WebSocketHandler } from '../handlers.js';
 import { InboundBuffer } from '../inbound-buffer.js';
+import type { ReceiptWindow } from '../latest-only/receipt-window.js';
 import type { ListenerContext } from '../listener-context.js';
 import type { ThrottledSocket } from '../read-throttle.js';
 import type { Compression } from './compression.js';
@@ -93,6 +94,7 @@ export class WebSocketConnection
   private last: Queued | null = null;
   private queuedBytes = 0;
   private window: ReplayWindow | null = null;
+  latestWindow: ReceiptWindow | null = null;
 
   constructor(
     id: string,
@@ -458,7 +460,8 @@ export class WebSocketConnection
   ponged(payload: Uint8Array): void {
     const ping = decodePong(payload);
     const isReceipt = ping?.replayReceipt !== undefined && this.window?.confirm(ping.replayReceipt);
-    const isRequested = isReceipt || this.isSilent;
+    const isLatestReceipt = ping?.latestReceipt !== undefined && this.latestWindow?.confirm(ping.latestReceipt);
+    const isRequested = isReceipt || isLatestReceipt || this.isSilent;
     if (ping === null) this.recordActivity();
     else {
       this.recordAlive();
@@ -500,9 +503,9 @@ export class WebSocketConnection
     if (this.isOpen && this.timeAfterReading(this.bytesSinceActivity, now) > now + ROUND_TRIP_MS) this.sendPing();
   }
 
-  private sendPing(replayReceipt?: number): void {
+  sendPing(replayReceipt?: number): void {
     const sentBytes = this.earlierBytes + this.bytesSinceActivity - this.queuedBytes;
-    this.ws?.ping(encodePing({ sentBytes, replayReceipt }));
+    this.ws?.ping(encodePing({ sentBytes, replayReceipt, latestReceipt: this.latestWindow?.requested }));
   }
 
   expire(): void {

@@ -8,15 +8,19 @@ export interface PingPayload {
   readonly sentBytes: number;
   /** The receipt that a replay waits for (core/clients/replay-window.ts). */
   readonly replayReceipt?: number;
+  /** The last receipt that latest-only messages have requested (latest-only/receipt-window.ts). */
+  readonly latestReceipt?: number;
 }
 
-const FORMAT = /^(\d{1,16}):(\d{1,16})?$/;
+const FORMAT = /^(\d{1,16}):(\d{1,16})?:(\d{1,16})?$/;
 
-export const encodePing = ({ sentBytes, replayReceipt }: PingPayload): string => `${sentBytes}:${replayReceipt ?? ''}`;
+export const encodePing = ({ sentBytes, replayReceipt, latestReceipt }: PingPayload): string =>
+  `${sentBytes}:${replayReceipt ?? ''}:${latestReceipt ?? ''}`;
 
 /** Returns null for a pong that answers none of these pings, such as a client's heartbeat. */
 export function decodePong(payload: Uint8Array): PingPayload | null {
   const match = FORMAT.exec(Buffer.from(payload).toString('latin1'));
   if (match === null) return null;
-  return { sentBytes: Number(match[1]), replayReceipt: match[2] === undefined ? undefined : Number(match[2]) };
+  const [replayReceipt, latestReceipt] = match.slice(2).map((id) => (id === undefined ? undefined : Number(id)));
+  return { sentBytes: Number(match[1]), replayReceipt, latestReceipt };
 }

@@ -26,6 +26,7 @@ t.test('SSE request: parses channels and positions, and describes invalid input'
     positions: false,
     event: undefined,
     places: null,
+    hasEventId: false,
   });
   t.match(readEventRequest('channel=a&lastEventId=b-1:3&positions=true', '', 9), {
     positions: true,

@@ -535,7 +535,8 @@ function replayOf({ subscriber, since, replay }: Recovery): readonly Message[] {
   return replay.filter((message) => !(since.offset < 0 ? message.isErased : isExcluded(subscriber, message)));
 }
 
-function takesPages(subscriber: ReplaySubscriber, { hold, since, consumer }: SubscribeOptions): boolean {
+function takesPages(subscriber: ReplaySubscriber, { hold, since, consumer, isLatest }: SubscribeOptions): boolean {
+  if (isLatest) return false;
   if (hold === undefined) return subscriber.replay !== undefined;
   // A caller that asked for the newest messages may select among them, so it cannot use a partial replay.
   return (since?.offset ?? 0) >= 0 || consumer !== undefined;

@@ -1,0 +1,206 @@
+/**
+ * The latest-only messages that wait for one slow client: at most one for each channel of each subscription. The channels
+ * take turns, so a busy one cannot starve the others.
+ */
+import { isPatternName } from '../../core/channels/pattern.js';
+import { frameBytesOf } from '../../core/clients/replay-window.js';
+import { pollSendBuffer } from '../../core/clients/send-buffer-poll.js';
+import { bytesOf, type Message, replacing } from '../../core/message/message.js';
+import { SetQueue } from '../../core/util/set-queue.js';
+import type { BufferedConnection } from '../../flow-control/outbound-budget.js';
+import { retainedBytes } from '../../runtime/retained.js';
+import type { ClientBacklog } from '../client-connection.js';
+import { WebSocketConnection } from '../websocket/connection.js';
+import type { Client } from './audience.js';
+import type { IntervalTimers } from './interval-timers.js';
+import { ReceiptWindow } from './receipt-window.js';
+
+/** The approximate memory of a slot, apart from its payload. */
+const SLOT_BYTES = 300;
+
+export interface BacklogHost {
+  readonly timers: IntervalTimers;
+  /** The backlogs that have slots. */
+  readonly backlogs: Set<Backlog>;
+  sendTo(client: Client, name: string, message: Message): void;
+  /** Returns true if the end of the running interval will bring the client a message of the channel. */
+  hasWaiting(client: Client, name: string, channel: string): boolean;
+  countSkipped(count: number): void;
+}
+
+/**
+ * One channel of one subscription. A slot is either in the queue, or is resting for one interval after it was sent,
+ * because that send did not coincide with the intervals of the other clients.
+ */
+interface Slot {
+  readonly name: string;
+  readonly channel: string;
+  readonly intervalMs: number;
+  message: Message | null;
+}
+
+const keyOf = (name: string, channel: string): string => (name === channel ? name : `${name} ${channel}`);
+
+let lastRetained: { readonly original: Message; readonly copy: Message } | null = null;
+
+/** Returns a message that keeps no larger buffer in memory. Consecutive calls share one copy. */
+export function retainedMessage(message: Message): Message {
+  if (lastRetained?.original === message) return lastRetained.copy;
+  const data = retainedBytes(message.data);
+  if (data === message.data) return message;
+  lastRetained = { original: message, copy: { ...message, data } };
+  return lastRetained.copy;
+}
+
+export class Backlog implements ClientBacklog, BufferedConnection {
+  /** Null if the transport has no pings. */
+  private readonly window: ReceiptWindow | null = null;
+  /** Null while the client keeps up, to save memory. */
+  private waiting: { readonly slots: Map<string, Slot>; readonly queue: SetQueue<Slot> } | null = null;
+  private payloadBytes = 0;
+  private isPolling = false;
+
+  constructor(
+    private readonly client: Client,
+    private readonly host: BacklogHost,
+  ) {
+    if (!(client instanceof WebSocketConnection)) return;
+    this.window = new ReceiptWindow(client, client.shared, () => this.drain());
+    client.latestWindow = this.window;
+  }
+
+  /** Returns false if the node cannot tell when the client is slow. Only the interval then limits its messages. */
+  static isUsefulFor(client: Client): boolean {
+    return client instanceof WebSocketConnection || client.dropsMessages;
+  }
+
+  /** With `slowConsumerPolicy: drop`, a message also waits for the send buffer, which could drop the last one. */
+  private get isBufferFull(): boolean {
+    const { client } = this;
+    return client.dropsMessages && !client.hasRoom(client.shared.maxBufferedBytes / 2);
+  }
+
+  private get isReady(): boolean {
+    return this.window?.isOpen !== false && !this.isBufferFull;
+  }
+
+  admit(name: string, message: Message, intervalMs: number): boolean {
+    const { waiting } = this;
+    const isNext = waiting === null || (waiting.queue.size === 0 && !waiting.slots.has(keyOf(name, message.channel)));
+    if (!isNext || !this.isReady) {
+      this.store(name, retainedMessage(message), intervalMs);
+      return false;
+    }
+    this.charge(name, message);
+    return true;
+  }
+
+  private charge(name: string, message: Message): void {
+    const { client, window } = this;
+    // The result of `on_publish` can be much larger than the message.
+    const formatted = client.usesPublishHook(name) ? client.shared.publishHook.published(message) : null;
+    window?.charge(frameBytesOf(formatted ?? message));
+  }
+
+  private store(name: string, message: Message, intervalMs: number): void {
+    if (this.waiting === null) {
+      this.waiting = { slots: new Map(), queue: new SetQueue() };
+      this.host.backlogs.add(this);
+    }
+    const { slots, queue } = this.waiting;
+    const key = keyOf(name, message.channel);
+    const slot = slots.get(key) ?? { name, channel: message.channel, intervalMs, message: null };
+    if (!slots.has(key)) queue.add(slot);
+    slots.set(key, slot);
+    const previous = this.take(slot);
+    if (previous !== null) this.host.countSkipped(1);
+    slot.message = replacing(previous, message);
+    this.payloadBytes += bytesOf(message);
+    this.drain();
+    this.client.shared.outboundBudget.recordWrite(SLOT_BYTES + bytesOf(message));
+  }
+
+  private take(slot: Slot): Message | null {
+    const { message } = slot;
+    slot.message = null;
+    if (message !== null) this.payloadBytes -= bytesOf(message);
+    return message;
+  }
+
+  /** Messages above the client's limit move to its send buffer, where the policy for slow clients applies. */
+  private get isOverLimit(): boolean {
+    const count = this.waiting!.queue.size;
+    return count > 1 && this.payloadBytes + count * SLOT_BYTES > this.client.shared.maxBufferedBytes;
+  }
+
+  private drain(): void {
+    while (this.waiting?.queue.size && (this.isReady || this.isOverLimit)) {
+      const slot = this.waiting.queue.shift()!;
+      const message = this.take(slot)!;
+      if (slot.intervalMs === 0) this.remove(slot);
+      else this.host.timers.after(slot.intervalMs, () => this.endRest(slot));
+      this.send(slot.name, message);
+    }
+    if (this.isPolling || !this.waiting?.queue.size || !this.isBufferFull) return;
+    this.isPolling = true;
+    const resume = (): void => {
+      this.isPolling = false;
+      this.drain();
+    };
+    pollSendBuffer(this.client.shared.clock, () => !this.isBufferFull, resume);
+  }
+
+  private send(name: string, message: Message): void {
+    if (!this.client.isOpen) return;
+    this.charge(name, message);
+    this.host.sendTo(this.client, name, message);
+  }
+
+  private endRest(slot: Slot): void {
+    const { name, channel, message } = slot;
+    if (this.waiting?.slots.get(keyOf(name, channel)) !== slot) return;
+    if (message === null) return this.remove(slot);
+    // Waiting for the newer message returns the client to the shared intervals, which are cheaper.
+    if (!message.announcesEpoch && this.host.hasWaiting(this.client, name, channel)) {
+      this.host.countSkipped(1);
+      return this.remove(slot);
+    }
+    this.waiting.queue.add(slot);
+    this.drain();
+  }
+
+  private remove(slot: Slot): void {
+    const { slots, queue } = this.waiting!;
+    this.take(slot);
+    queue.delete(slot);
+    slots.delete(keyOf(slot.name, slot.channel));
+    if (slots.size > 0) return;
+    this.waiting = null;
+    this.host.backlogs.delete(this);
+  }
+
+  flush(name?: string): void {
+    const slots = this.waiting?.slots;
+    if (slots === undefined) return;
+    const ofChannel = name === undefined || isPatternName(name) ? null : [slots.get(name) ?? []].flat();
+    const selected = ofChannel ?? [...slots.values()].filter((slot) => name === undefined || slot.name === name);
+    const messages = selected.map((slot) => slot.message);
+    for (const slot of selected) this.remove(slot);
+    for (const [i, message] of messages.entries()) if (message !== null) this.send(selected[i].name, message);
+  }
+
+  get socketBufferedBytes(): number {
+    let sum = 0;
+    for (const { message } of this.waiting?.slots.values() ?? []) sum += SLOT_BYTES + (message?.headers?.length ?? 0);
+    return sum;
+  }
+
+  get sharedBuffers(): readonly Uint8Array[] {
+    return [...(this.waiting?.slots.values() ?? [])].flatMap(({ message }) => (message === null ? [] : [message.data]));
+  }
+
+  evict(): void {
+    this.client.evict();
+    this.flush();
+  }
+}
