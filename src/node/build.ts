@@ -270,6 +270,7 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
     waitingBytes: limits.waitingBytes,
     unfinished,
     requests: budgets.requests,
+    latestOnly: () => config.clients.latestOnly,
     admission,
   });
   // The listeners open only after the node has joined, so fail now if their engine cannot serve them.

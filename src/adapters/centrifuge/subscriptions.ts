@@ -85,7 +85,10 @@ export class Subscriptions {
     const { channel } = subscription;
     const { grant } = params;
     const consumer = consumerOf(client, channel, params, (code) => this.take(client, channel, code));
-    const delivery = planDelivery(this.context.mesh, this.options, client.format, channel, params, !!consumer);
+    const delivery = planDelivery(this.context.mesh, this.options, client.format, channel, params, {
+      hasConsumer: !!consumer,
+      isLatestOnly: client.socket.isLatestOnly?.(channel) ?? false,
+    });
     const refuse = (error: ErrorCode, reason: Refused): void => {
       // The protocol has no error reply for one channel of a connect command.
       const { code } = error.code === ERRORS.notAvailable.code ? DISCONNECTS.notAvailable : DISCONNECTS.badRequest;

@@ -1,6 +1,7 @@
 /** The `clients` section: authentication and channel rules for every client listener. */
 import * as z from 'zod';
 import { integer, liveFile, SECRET_FILE, secret, textOrList } from './fields.js';
+import { latestOnly } from './latest-only.js';
 
 /** An empty key is refused rather than treated as unset, because that would turn authentication off. */
 const key = (doc: string, { isSecret = false } = {}) =>
@@ -91,6 +92,7 @@ export const clients = z
       doc: 'Maximum number of connections of one user on all listeners of this node. Further connections are rejected. Anonymous clients and Pusher clients are not counted. Unset: no limit.',
       unit: 'connections',
     }),
+    latestOnly,
     revocations: revocations.prefault({}),
   })
   .prefault({})

@@ -37,6 +37,10 @@ export const METRICS = {
   messages_received_total: { type: 'counter', help: 'Messages received from clients.', label: 'protocol' },
   publishes_total: { type: 'counter', help: 'Publishes that entered the cluster at this node.' },
   deliveries_total: { type: 'counter', help: 'Messages delivered to local subscribers.' },
+  latest_only_skipped_total: {
+    type: 'counter',
+    help: 'Messages that a client skipped because a later one replaced them (clients.latestOnly).',
+  },
   drops_total: { type: 'counter', help: 'Dropped messages, requests and connections, by reason.', label: 'reason' },
   internal_errors_total: { type: 'counter', help: 'Unexpected exceptions, each of which is a bug in lumesh.' },
   restart_needed: { type: 'gauge', help: 'Whether the node keeps running after an uncaught exception (1) or not (0).' },
