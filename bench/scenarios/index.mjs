@@ -28,6 +28,7 @@ import { inboxCosts } from './inbox-costs.mjs';
 import { inboxMessages } from './inbox-messages.mjs';
 import { INBOXES } from './inboxes.mjs';
 import { isolation } from './isolation.mjs';
+import { latestOnly } from './latest-only.mjs';
 import { maps } from './maps.mjs';
 import { oneNode } from './one-node.mjs';
 import { publishPauses } from './publish-pauses.mjs';
@@ -43,6 +44,7 @@ export const SCENARIOS = {
   ...DELIVERY,
   ...CONNECTIONS,
   compression,
+  'latest-only': latestOnly,
   'http-publish': httpPublish,
   ...API_COST,
   'backend-clients': backendClients,

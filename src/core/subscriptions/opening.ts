@@ -24,6 +24,9 @@ export interface Request {
 
 const NO_HISTORY: RecoveryResult = { position: null, recovered: false, reason: 'no_history', replay: [] };
 
+/** The read of the latest message is repeated this often if newer messages have removed it from history meanwhile. */
+const LATEST_RETRIES = 3;
+
 export class Opening implements ReplayTarget {
   readonly subscriber: ReplaySubscriber;
   readonly name: string;
@@ -120,12 +123,13 @@ export class Opening implements ReplayTarget {
     this.finish({ ok: false, reason: subscriber.isOpen === false ? 'closed' : reason });
   }
 
-  private readLatest(since: Since): void {
+  private readLatest(since: Since, retries = LATEST_RETRIES): void {
     const { subscriber, name, options } = this;
     this.subscription.owner.history.recoveries.start(this, since, null, (outcome) => {
       if (!outcome.ok || this.isOver) return this.finish(outcome);
       const { position, reason, replay } = outcome.history!;
       if (reason === 'unavailable' && !options.isPositionOptional) return this.finish({ ok: false, reason: 'timeout' });
+      if (reason === 'too_old' && retries > 0) return this.readLatest(since, retries - 1);
       // The subscriber's filter is part of the format, which takes effect here.
       this.accept();
       const latest = lastVisible(subscriber, name, replay);

@@ -368,8 +368,9 @@ export class RecoveryCoordinator {
     }
     if (isTooLarge) return this.fail(recovery, 'held_too_much', response);
     // The leader answers a `newest` read without verifying the log, so follow it with an `after` read from the
-    // last returned position, which the leader does verify.
-    if (hasMore || after.offset < 0) return this.readMore(recovery, reached);
+    // last returned position, which the leader does verify. A subscriber that wants only the latest message has
+    // no position to verify, and the second read would fail on a busy channel with a short history.
+    if (hasMore || (after.offset < 0 && !recovery.options.isLatest)) return this.readMore(recovery, reached);
     this.reachedEnd(recovery, response);
   }
 
