@@ -19,3 +19,11 @@ export function covers(pattern: string, other: string): boolean {
   const parts = pattern.split(/\*+/).map((part) => part.replace(/[\\^$.+?()[\]{}|/]/g, String.raw`\$&`));
   return new RegExp(`^${parts.join('.*')}$`, 'u').test(other);
 }
+
+/** Returns true if some channel matches both patterns. */
+export function overlaps(a: string, b: string): boolean {
+  if (!a.includes('*') || !b.includes('*')) return covers(a, b) || covers(b, a);
+  const [startA, startB] = [a, b].map((pattern) => pattern.slice(0, pattern.indexOf('*')));
+  const [endA, endB] = [a, b].map((pattern) => pattern.slice(pattern.lastIndexOf('*') + 1));
+  return (startA.startsWith(startB) || startB.startsWith(startA)) && (endA.endsWith(endB) || endB.endsWith(endA));
+}

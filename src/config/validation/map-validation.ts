@@ -1,6 +1,5 @@
 /** Validates the history rules of maps (docs/maps.md). */
-import { Pattern } from '../../core/channels/pattern.js';
-import { covers } from '../channel-patterns.js';
+import { covers, overlaps } from '../channel-patterns.js';
 import type { Config } from '../schema.js';
 import type { LatestOnlyRule } from '../sections/latest-only.js';
 
@@ -53,7 +52,7 @@ function refuseLatestOnlyMaps(
     for (const text of channels) {
       // The first matching history rule applies, so later ones are irrelevant once a rule covers all the channels.
       const first = patterns.find((other) =>
-        other.map === undefined ? covers(other.text, text) : new Pattern(other.text).overlaps(new Pattern(text)),
+        other.map === undefined ? covers(other.text, text) : overlaps(other.text, text),
       );
       if (first?.map === undefined) continue;
       report(

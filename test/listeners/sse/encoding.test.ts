@@ -25,6 +25,7 @@ t.test('SSE request: parses channels and positions, and describes invalid input'
     channels: ['a', 'ü'],
     positions: false,
     event: undefined,
+    heartbeatSeconds: 0,
     places: null,
     hasEventId: false,
   });
