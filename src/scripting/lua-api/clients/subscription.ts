@@ -167,6 +167,18 @@ function ackMethod({ stack, wait }: ModuleHost, connections: Connections, host: 
   };
 }
 
+/** Skips a channel that an SSE client is about to resume, because an existing subscription would prevent its replay. */
+function subscribeOne(
+  host: ScriptHost,
+  { connection }: ConnectionState,
+  name: string,
+  done: (outcome: SubscribeOutcome) => void,
+  delivery: ClientSubscribeOptions | undefined,
+): void {
+  if (connection.willResume?.(name)) done({ ok: true, degraded: false });
+  else host.subscribe(connection, name, done, delivery);
+}
+
 export function subscriptionMethods(
   module: ModuleHost,
   connections: Connections,
@@ -208,11 +220,7 @@ export function subscriptionMethods(
           if (prepared.length > 0) queueMicrotask(() => resume(push));
           else resume(push);
         };
-        for (const name of names) {
-          // An existing subscription would be kept, so the client would lose its replay.
-          if (state.connection.willResume?.(name)) onSubscribed({ ok: true, degraded: false });
-          else host.subscribe(state.connection, name, onSubscribed, delivery);
-        }
+        for (const name of names) subscribeOne(host, state, name, onSubscribed, delivery);
         if (left > 0 && options?.readAhead) prepared = queuedChannels(state, access);
         for (const name of prepared) host.prepareSubscribe(name);
       });
