@@ -12,6 +12,12 @@ const snakeCase = (name) =>
   PYTHON_KEYWORDS.includes(name) ? `${name}_` : name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
 const distinct = (values) => [...new Set(values)];
 
+/** The API accepts null for an omitted parameter, but the clients have their own way to omit one. */
+function withoutNull({ anyOf, type, ...schema }) {
+  if (anyOf) return { ...schema, anyOf: anyOf.filter((member) => member.type !== 'null') };
+  return { ...schema, type: Array.isArray(type) ? type[0] : type };
+}
+
 /** The named types of the API. Each is a list of fields, and comes after the types that it uses. */
 class Model {
   objects = new Map();
@@ -57,7 +63,7 @@ class Model {
         ? this.objectOf(schema, name)
         : { record: this.typeOf(values?.type || values?.anyOf ? values : {}, `${name}Value`) };
     }
-    if (schema.allOf || schema.not) throw new Error(`cannot generate ${name}: allOf and not are not supported`);
+    if (schema.allOf) throw new Error(`cannot generate ${name}: allOf is not supported`);
     return { primitive: schema.type ?? 'any' };
   }
 
@@ -65,7 +71,7 @@ class Model {
     const prefix = name.replace(/(Params|Result)$/, (suffix) => (suffix === 'Params' ? suffix : ''));
     const fields = Object.entries(properties).map(([key, schema]) => ({
       key,
-      type: this.typeOf(schema, prefix + pascalCase(key)),
+      type: this.typeOf(name.endsWith('Params') ? withoutNull(schema) : schema, prefix + pascalCase(key)),
       isRequired: required.includes(key),
       description: schema.description,
     }));

@@ -2,6 +2,7 @@
 import * as z from 'zod';
 import { PUBLISHERS } from '../auth/authenticator.js';
 import { isObject } from '../json.js';
+import { filled, none, refusing } from './combinations.js';
 import { validateCloseCode, validateCloseReason, validateContext } from './connection-arguments.js';
 import { count, countByNode, EXAMPLE_CLIENT, method, nextCursor, noResult, text, texts } from './declaration.js';
 import {
@@ -16,7 +17,7 @@ import {
   patterns,
   textFilter,
 } from './params.js';
-import { onePayload, payloadParams, withDataAsText } from './payload.js';
+import { NOT_ONE_PAYLOAD, onePayload, payloadParams, withDataAsText } from './payload.js';
 
 /** The WebSocket close code for a normal closure. */
 const NORMAL_CLOSURE = 1000;
@@ -30,8 +31,15 @@ const filter = {
   address: patternFilter('Matches client addresses. `*` matches any characters, as in `10.0.*`.'),
 };
 
+const CLOSE_CODES = [
+  [1000, 1001],
+  [1003, 1003],
+  [1008, 1013],
+  [3000, 4999],
+].map(([minimum, maximum]) => ({ type: 'integer', minimum, maximum }));
+
 const closing = {
-  code: checked<number>(validateCloseCode, { type: 'integer', minimum: 1000, maximum: 4999 })
+  code: checked<number>(validateCloseCode, { anyOf: CLOSE_CODES })
     .default(NORMAL_CLOSURE)
     .describe('The WebSocket close code: 1000, 1001, 1003, 1008 to 1013, or 3000 to 4999.'),
   reason: checked<string>(validateCloseReason, { type: 'string', maxLength: 123 })
@@ -93,7 +101,10 @@ export const CLIENT_METHODS = {
     allowsScripts: true,
     kind: 'write',
     effect: 'send',
-    params: z.strictObject({ client: clientId, ...payloadParams }).check(onePayload),
+    params: z
+      .strictObject({ client: clientId, ...payloadParams })
+      .check(onePayload)
+      .meta(refusing(...NOT_ONE_PAYLOAD)),
     keepSource: withDataAsText,
     result: noResult,
     errors: { send_failed: 'The client has disconnected, or its send buffer is full.' },
@@ -224,7 +235,8 @@ export const CONNECTION_METHODS = {
       .refine(
         ({ client, user, channel, address }) => client + user + channel + address !== '',
         'a filter is required: client, user, channel or address',
-      ),
+      )
+      .meta(refusing(none(...['client', 'user', 'channel', 'address'].map(filled)))),
     result: z.object({
       closed: count('Number of closed connections.'),
       unconfirmed: texts('Nodes that did not respond in time. They may still have closed connections.'),

@@ -8,6 +8,7 @@ import { parsePosition } from '../../core/history/log/position.js';
 import type { Position } from '../../core/message/message.js';
 import { PUBLISHERS, READERS } from '../auth/authenticator.js';
 import { excerpt } from '../json.js';
+import { given, notExactlyOne, refusing } from './combinations.js';
 import {
   count,
   EXAMPLE_POSITION,
@@ -19,7 +20,17 @@ import {
   texts,
   unconfirmed,
 } from './declaration.js';
-import { channelFilter, channelName, expected, integer, limit, option, shortText, validatedBy } from './params.js';
+import {
+  channelFilter,
+  channelName,
+  expected,
+  integer,
+  limit,
+  option,
+  POSITION_PATTERN,
+  shortText,
+  validatedBy,
+} from './params.js';
 import { payloadFields, position as positionField, provenanceFields } from './payload.js';
 import { CONSUMER_ROLES, consumerName, consumerStart } from './subscriptions.js';
 
@@ -36,7 +47,11 @@ export function parseMessagePosition(value: string): Position | null {
 export const notAPosition = (value: unknown): string =>
   `expected the position of a message, such as "1k2f9x-3:57", not ${excerpt(value)}`;
 
-const position = z.string({ error: ({ input }) => notAPosition(input) });
+const position = z.string({ error: ({ input }) => notAPosition(input) }).meta({ pattern: `^${POSITION_PATTERN}$` });
+const leaseParam = z
+  .string(expected('the lease of a pulled message'))
+  .meta({ pattern: `^${POSITION_PATTERN}\\.[1-9a-z][0-9a-z]{0,9}$` });
+const userId = shortText.check(validatedBy(validateConsumerUser)).meta({ maxLength: 255 });
 const seconds = (min: number, max: number) =>
   z
     .number(expected(`a number from ${min} to ${max}`))
@@ -49,15 +64,12 @@ const backendConsumer = {
 };
 const anyConsumer = {
   ...backendConsumer,
-  user: shortText
-    .check(validatedBy(validateConsumerUser))
-    .default('')
-    .describe("The user ID of a client's consumer. Omit it for a backend's consumer."),
+  user: userId.default('').describe("The user ID of a client's consumer. Omit it for a backend's consumer."),
 };
 /** The two ways to name pulled messages. */
 const pulledMessages = {
   leases: z
-    .array(z.string(expected('the lease of a pulled message')), expected(`a list of at most ${MAX_BATCH} leases`))
+    .array(leaseParam, expected(`a list of at most ${MAX_BATCH} leases`))
     .max(MAX_BATCH)
     .optional()
     .describe('The `lease` of each message.'),
@@ -70,6 +82,7 @@ const pulledMessages = {
     ),
 };
 const isOne = (...values: readonly unknown[]): boolean => values.filter((value) => value !== undefined).length === 1;
+const oneOf = (...names: string[]) => refusing(notExactlyOne(...names.map(given)));
 const LEASES_OR_POSITIONS = 'either leases or positions is required';
 const leaseSeconds = seconds(0.1, MAX_LEASE_SECONDS).default(30);
 
@@ -219,7 +232,8 @@ export const CONSUMER_METHODS = {
       .refine(
         ({ leases, positions, position }) => isOne(leases, positions, position),
         'either positions or leases (for pulled messages) or position (for a subscription) is required',
-      ),
+      )
+      .meta(oneOf('leases', 'positions', 'position')),
     result: noResult,
     example: { params: batchExample, result: {} },
   }),
@@ -244,7 +258,8 @@ export const CONSUMER_METHODS = {
             'If false, the delivery does not count as an attempt. Use it to give back a job that you did not try.',
           ),
       })
-      .refine(({ leases, positions }) => isOne(leases, positions), LEASES_OR_POSITIONS),
+      .refine(({ leases, positions }) => isOne(leases, positions), LEASES_OR_POSITIONS)
+      .meta(oneOf('leases', 'positions')),
     result: leaseChange,
     example: { params: batchExample, result: { leased: 1, refused: [] } },
   }),
@@ -258,7 +273,8 @@ export const CONSUMER_METHODS = {
         ...pulledMessages,
         leaseSeconds: leaseSeconds.describe('The leases end this long from now.'),
       })
-      .refine(({ leases, positions }) => isOne(leases, positions), LEASES_OR_POSITIONS),
+      .refine(({ leases, positions }) => isOne(leases, positions), LEASES_OR_POSITIONS)
+      .meta(oneOf('leases', 'positions')),
     result: leaseChange,
     example: { params: { ...batchExample, leaseSeconds: 60 }, result: { leased: 1, refused: [] } },
   }),
@@ -289,8 +305,7 @@ export const CONSUMER_METHODS = {
       prefix: channelFilter(
         'Matches the consumers of the channels that begin with this text, such as `user:1001:`. Without `channel` or `prefix`, a search for a user reads every stored channel.',
       ),
-      user: shortText
-        .check(validatedBy(validateConsumerUser))
+      user: userId
         .optional()
         .describe('Matches the consumers of this user. An empty string matches those of backends.'),
       type: z
@@ -371,7 +386,9 @@ export const CONSUMER_METHODS = {
     details: 'Its leases, attempt counts and subscription end.',
     params: z.strictObject({
       ...anyConsumer,
-      position: position.describe('The consumer continues after this position, or at `"oldest"` or `"new"`.'),
+      position: position
+        .meta({ pattern: `^(oldest|new|${POSITION_PATTERN})$` })
+        .describe('The consumer continues after this position, or at `"oldest"` or `"new"`.'),
     }),
     result: z.object({ position: text('The new position.') }),
     errors: { invalid_argument: NO_POSITION, no_such_consumer: NO_CONSUMER },

@@ -5,14 +5,25 @@ import { validateMapCondition } from '../../core/history/log/condition.js';
 import { validateMapKey } from '../../core/message/map.js';
 import { PUBLISHERS, READERS } from '../auth/authenticator.js';
 import { excerpt } from '../json.js';
+import { all, given, none, refusing } from './combinations.js';
 import { count, countByNode, EXAMPLE_POSITION, flag, method, nextCursor, noResult, text } from './declaration.js';
-import { channelName, checked, expected, integer, pageByName, patternFilter, textFilter } from './params.js';
-import { asString, onePayload, payloadFields, payloadParams, withTypedData } from './payload.js';
+import {
+  channelName,
+  checked,
+  expected,
+  integer,
+  POSITION_PATTERN,
+  pageByName,
+  patternFilter,
+  textFilter,
+} from './params.js';
+import { asString, NOT_ONE_PAYLOAD, onePayload, payloadFields, payloadParams, withTypedData } from './payload.js';
 
 const MAX_LIMIT = 1_000_000;
 const SHORT_TEXT = { type: 'string', minLength: 1, maxLength: 255 };
+const KEY = { ...SHORT_TEXT, pattern: '^[^\\u0000-\\u001f\\u007f-\\u009f]+$' };
 
-const key = checked<string>((value) => validateMapKey(value, 'a key'), { ...SHORT_TEXT, description: 'The key.' });
+const key = checked<string>((value) => validateMapKey(value, 'a key'), { ...KEY, description: 'The key.' });
 
 const idempotencyKey = checked<string>((value) => validateKey(value, 'an idempotency key'), {
   ...SHORT_TEXT,
@@ -22,7 +33,7 @@ const idempotencyKey = checked<string>((value) => validateKey(value, 'an idempot
 
 const ifUnchangedSince = checked<string>(validateMapCondition, {
   type: 'string',
-  pattern: '^[0-9a-z]{1,16}-[0-9a-z]{1,16}:[0-9]{1,15}$',
+  pattern: `^${POSITION_PATTERN}$`,
   description:
     'Writes only if the key exists and has not been written after this `position`, which a read or a write returned.',
 }).optional();
@@ -92,13 +103,14 @@ export const MAP_METHODS = {
           description: "Writes only if this is higher than the key's version. Pass a string if it is 2^53 or more.",
         }).optional(),
         versionEpoch: checked<string>((value) => validateMapKey(value, 'a version epoch'), {
-          ...SHORT_TEXT,
+          ...KEY,
           description: "If this differs from the epoch of the key's version, any `version` is accepted.",
         }).optional(),
         ifUnchangedSince,
         idempotencyKey,
       })
-      .check(onePayload),
+      .check(onePayload)
+      .meta(refusing(...NOT_ONE_PAYLOAD, all(given('versionEpoch'), none(given('version'))))),
     keepSource: withTypedData,
     errors: { ...writing.errors, map_full: 'The write would exceed a [limit of the map](limits.md#maps).' },
     example: { params: { channel: 'orders:1001', key: '17', data: { status: 'shipped' } as never }, result: applied },

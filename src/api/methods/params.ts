@@ -33,8 +33,12 @@ export const noParams = z.strictObject({});
 export const shortText = z.string(expected(`text of at most ${MAX_TEXT_LENGTH} characters`)).max(MAX_TEXT_LENGTH);
 export const option = z.boolean(expected('true or false'));
 
-const NAME = { type: 'string', minLength: 1, maxLength: 1024, pattern: '^[^\\s\\u0000-\\u001f\\u007f-\\u009f]+$' };
+const NAME_CHARACTER = '[^\\s\\u0000-\\u001f\\u007f-\\u009f]';
+const NAME = { type: 'string', minLength: 1, maxLength: 1024, pattern: `^${NAME_CHARACTER}+$` };
 const NAMES = { type: 'array', items: NAME, minItems: 1, maxItems: MAX_NAMES_PER_CALL };
+
+/** The pattern of a message's position, without anchors. */
+export const POSITION_PATTERN = '[0-9a-z]{1,16}-[0-9a-z]{1,16}:[0-9]{1,15}';
 
 /** Validates a list of channels or patterns. Returns an error message, or null. */
 export function validateList({ kind, problem }: SubscriptionKind, list: unknown): string | null {
@@ -53,7 +57,9 @@ export const channelNames = checked<string[]>((list) => validateList(CHANNELS, l
 export const patterns = checked<string[]>((list) => validateList(PATTERNS, list), NAMES);
 
 const unlessEmpty = (validate: (value: string) => string | null) =>
-  shortText.check(validatedBy((value: string) => (value === '' ? null : validate(value))));
+  shortText
+    .check(validatedBy((value: string) => (value === '' ? null : validate(value))))
+    .meta({ pattern: `^${NAME_CHARACTER}*$` });
 
 export const textFilter = (description: string) => shortText.default('').describe(description);
 export const patternFilter = (description: string) => unlessEmpty(validatePattern).default('').describe(description);

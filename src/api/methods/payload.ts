@@ -3,6 +3,7 @@ import * as z from 'zod';
 import type { WriterMetadata } from '../../core/message/metadata.js';
 import { memberText } from '../../core/util/raw-json.js';
 import { isBase64 } from '../../wire/text-encoding.js';
+import { all, given, none, present } from './combinations.js';
 import { count, type Fields, text } from './declaration.js';
 import { checked, option } from './params.js';
 
@@ -44,6 +45,9 @@ const SCALAR = /^[ \t\r\n]*(?:true|false|null|-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?
 
 /** Returns true if the text is valid JSON, but not an object, an array or a string. */
 export const readsAsScalar = (text: string): boolean => SCALAR.test(text);
+
+/** Describes the parameters that `onePayload` refuses. A `data` of null is a message, unless `base64` is given. */
+export const NOT_ONE_PAYLOAD = [all(given('data'), given('base64')), none(present('data'), given('base64'))];
 
 export const onePayload = ({ value, issues }: z.core.ParsePayload<Payload>): void => {
   if ((value.data === undefined) !== (value.base64 === undefined)) return;

@@ -9,11 +9,28 @@ import { validateExclude } from '../../core/message/exclusion.js';
 import { itemTexts, memberText } from '../../core/util/raw-json.js';
 import { PUBLISHERS, type Role } from '../auth/authenticator.js';
 import { isObject } from '../json.js';
+import { all, equals, given, none, refusing } from './combinations.js';
 import { count, EXAMPLE_POSITION, type Fields, flag, type Infer, method, number, text, texts } from './declaration.js';
 import { apiError } from './error.js';
-import { channelName, channelNames, checked, expected, MAX_NAMES_PER_CALL, option } from './params.js';
+import {
+  channelName,
+  channelNames,
+  checked,
+  expected,
+  MAX_NAMES_PER_CALL,
+  option,
+  POSITION_PATTERN,
+} from './params.js';
 import { withoutNulls } from './parse.js';
-import { asString, onePayload, payloadParams, validateData, withDataAsText, withTypedData } from './payload.js';
+import {
+  asString,
+  NOT_ONE_PAYLOAD,
+  onePayload,
+  payloadParams,
+  validateData,
+  withDataAsText,
+  withTypedData,
+} from './payload.js';
 
 const validateIdempotencyKey = (key: unknown): string | null => validateKey(key, 'an idempotency key');
 
@@ -28,7 +45,7 @@ const options = {
   }).optional(),
   exclude: checked<string>(validateExclude, {
     type: 'string',
-    pattern: '^[1-9][0-9]{0,18}$',
+    pattern: '^[1-9][0-9]{9,18}$',
     description:
       'The client ID of a connection that [does not receive the message](../guarantees.md#excluding-a-connection).',
   }).optional(),
@@ -47,13 +64,13 @@ const publication = z
       ...options,
       ifPosition: checked<string>(validateCondition, {
         type: 'string',
-        pattern: '^(0|[0-9a-z]{1,16}-[0-9a-z]{1,16}:[0-9]{1,15})$',
+        pattern: `^(0|${POSITION_PATTERN})$`,
         description:
           '[Publishes only if](../history.md#conditional-publishes) this is the last position of the channel. `"0"` means that it never had a message.',
       }).optional(),
       erases: checked<string[]>(validateErases, {
         type: 'array',
-        items: { type: 'string', pattern: '^[0-9a-z]{1,16}-[0-9a-z]{1,16}:[0-9]{1,15}$' },
+        items: { type: 'string', pattern: `^${POSITION_PATTERN}$` },
         minItems: 1,
         maxItems: MAX_ERASES,
         description:
@@ -66,7 +83,7 @@ const publication = z
     expected('an object'),
   )
   .check(onePayload)
-  .meta({ title: 'PublishParams' });
+  .meta({ title: 'PublishParams', ...refusing(...NOT_ONE_PAYLOAD, all(equals('edit', true), none(given('erases')))) });
 export type Publication = z.output<typeof publication>;
 
 /** Accepts a text message with valid options. A test checks that the schema gives the same result. */
@@ -167,7 +184,8 @@ export const PUBLISH_METHODS = {
         ...payloadParams,
         ...options,
       })
-      .check(onePayload),
+      .check(onePayload)
+      .meta(refusing(...NOT_ONE_PAYLOAD)),
     keepSource: withTypedData,
     result: results,
     example: {

@@ -4,11 +4,12 @@ import { MAX_READ, validateBefore } from '../../core/history/client/query.js';
 import { validatePosition } from '../../core/history/log/position.js';
 import { READERS } from '../auth/authenticator.js';
 import { stringifyWithRaw } from '../json.js';
+import { all, given, refusing } from './combinations.js';
 import { count, EXAMPLE_CLIENT, EXAMPLE_POSITION, flag, method, noResult, text, time } from './declaration.js';
-import { channelName, checked, expected, integer, option } from './params.js';
+import { channelName, checked, expected, integer, option, POSITION_PATTERN } from './params.js';
 import { payloadFields, position, provenanceFields } from './payload.js';
 
-export const SINCE = { type: 'string', pattern: '^(0|-[1-9][0-9]{0,4}|[0-9a-z]{1,16}-[0-9a-z]{1,16}:[0-9]{1,15})$' };
+export const SINCE = { type: 'string', pattern: `^(0|-[1-9][0-9]{0,4}|${POSITION_PATTERN})$` };
 
 export const recoveryReason = text('[Why recovery failed](errors.md#recovery-reasons).').optional();
 
@@ -65,23 +66,25 @@ export const READ_METHODS = {
     allowsScripts: true,
     channels: ({ channel }) => [channel],
     kind: 'read',
-    params: z.strictObject({
-      channel: channelName,
-      since: checked<string>(validatePosition, SINCE)
-        .optional()
-        .describe('Reads after this position. `"0"` is the beginning, and `"-20"` is 20 messages before the end.'),
-      before: checked<string>(validateBefore, {
-        type: 'string',
-        pattern: '^([1-9][0-9]{0,14}|[0-9a-z]{1,16}-[0-9a-z]{1,16}:[0-9]{1,15})$',
+    params: z
+      .strictObject({
+        channel: channelName,
+        since: checked<string>(validatePosition, SINCE)
+          .optional()
+          .describe('Reads after this position. `"0"` is the beginning, and `"-20"` is 20 messages before the end.'),
+        before: checked<string>(validateBefore, {
+          type: 'string',
+          pattern: `^([1-9][0-9]{0,14}|${POSITION_PATTERN})$`,
+        })
+          .optional()
+          .describe(
+            'Reads the last messages before the one at this position, or at an offset such as `"57"`. It cannot be combined with `since`.',
+          ),
+        limit: integer(0, MAX_READ).default(100).describe('Maximum number of messages.'),
+        reverse: option.default(false).describe('Returns the newest message first.'),
+        withTimes: option.default(false).describe('Adds `at` to each message.'),
       })
-        .optional()
-        .describe(
-          'Reads the last messages before the one at this position, or at an offset such as `"57"`. It cannot be combined with `since`.',
-        ),
-      limit: integer(0, MAX_READ).default(100).describe('Maximum number of messages.'),
-      reverse: option.default(false).describe('Returns the newest message first.'),
-      withTimes: option.default(false).describe('Adds `at` to each message.'),
-    }),
+      .meta(refusing(all(given('since'), given('before')))),
     result: z.object({
       position: text('The latest position of the channel.'),
       recovered: flag(

@@ -1,6 +1,7 @@
 /** The methods that revoke tokens. */
 import * as z from 'zod';
 import { MAX_REVOCATION_SECONDS } from '../../config/sections/clients.js';
+import { all, given, none, refusing } from './combinations.js';
 import { count, EXAMPLE_TIME, flag, method, nextCursor, text, texts, time } from './declaration.js';
 import { expected, integer, pageByName, shortText, textFilter } from './params.js';
 
@@ -22,6 +23,8 @@ const target = {
   ),
   jti: id('a token ID', 'Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`.'),
 };
+
+const oneTarget = refusing(none(...Object.keys(target).map(given)), all(given('sid'), given('jti')));
 
 const revocation = z.object({
   user: text('The user ID. It is empty if a session or token was revoked without one.'),
@@ -61,14 +64,16 @@ export const TOKEN_METHODS = {
       "Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim. With `sid` or `jti`, it does so for one session or token.",
     details:
       'Repeating the call also revokes the tokens that were issued in between. It never shortens a revocation that is in effect. The revocation is in effect on every member, and saved on those with a data directory, only if `unconfirmed` and `unsupported` are empty. [Logging a user out](../authentication.md#logging-a-user-out) explains what a revocation covers.',
-    params: z.strictObject({
-      ...target,
-      ttlSeconds: integer(1, MAX_REVOCATION_SECONDS)
-        .optional()
-        .describe(
-          'How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. Unless you give a shorter time than that, the revocation also lasts until the tokens that the nodes have seen expire.',
-        ),
-    }),
+    params: z
+      .strictObject({
+        ...target,
+        ttlSeconds: integer(1, MAX_REVOCATION_SECONDS)
+          .optional()
+          .describe(
+            'How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. Unless you give a shorter time than that, the revocation also lasts until the tokens that the nodes have seen expire.',
+          ),
+      })
+      .meta(oneTarget),
     result: revoked,
     errors: {
       not_ready: JOINING,
@@ -85,7 +90,7 @@ export const TOKEN_METHODS = {
     summary:
       'Undoes the revocation that was made with the same `user`, `sid` and `jti`, so that its tokens are accepted again.',
     details: 'If only a node in `unconfirmed` has a newer revocation, that revocation stays in effect.',
-    params: z.strictObject(target),
+    params: z.strictObject(target).meta(oneTarget),
     result: restored,
     errors: { not_ready: JOINING },
     example: { params: { user: '1001' }, result: { restored: true, unconfirmed: [], unsupported: [] } },

@@ -1,5 +1,6 @@
 /** The methods that trace one user, client or channel on all nodes. */
 import * as z from 'zod';
+import { filled, notExactlyOne, refusing } from './combinations.js';
 import { count, EXAMPLE_CLIENT, EXAMPLE_TIME, type Infer, method, text, time, unconfirmed } from './declaration.js';
 import { channelFilter, clientIdFilter, cursorOf, expected, integer, textFilter } from './params.js';
 
@@ -54,7 +55,8 @@ export const TRACE_METHODS = {
       .refine(
         ({ user, client, channel }) => [user, client, channel].filter((value) => value !== '').length === 1,
         'exactly one of user, client and channel is required',
-      ),
+      )
+      .meta(refusing(notExactlyOne(...['user', 'client', 'channel'].map(filled)))),
     result: z.object({ id: text('Identifies the trace.'), remainingSeconds, unconfirmed }),
     errors: { overloaded: 'Eight traces are already running.' },
     example: {

@@ -33,6 +33,21 @@ function describeNullable(schema: Schema): Schema {
   return { anyOf: [value, ...others], description };
 }
 
+/** Lets each optional field of an object be null, which the API treats as omitted. */
+export function withNullableOptions(schema: Schema): Schema {
+  const { properties, required = [] } = schema;
+  if (properties === undefined) return schema;
+  const fields = Object.entries(properties).map(([name, one]) => [name, required.includes(name) ? one : nullable(one)]);
+  return { ...schema, properties: Object.fromEntries(fields) };
+}
+
+function nullable(schema: Schema): Schema {
+  if (schema.anyOf) return { ...schema, anyOf: [...schema.anyOf, { type: 'null' }] };
+  if (schema.type === undefined) return schema;
+  const choices = Array.isArray(schema.enum) && { enum: [...schema.enum, null] };
+  return { ...schema, type: [schema.type, 'null'].flat(), ...choices };
+}
+
 /** Applies `change` to every schema in a tree, from the leaves to the root. */
 export function mapSchemas(schema: Schema, change: (schema: Schema) => Schema): Schema {
   const inner = (child: Schema): Schema => mapSchemas(child, change);

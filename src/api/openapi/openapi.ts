@@ -4,7 +4,7 @@ import { quoteRoles } from '../auth/authenticator.js';
 import { apiError } from '../methods/error.js';
 import { METHODS, type Method } from '../methods/table.js';
 import { jsonContent, preamble, SECURITY_SCHEMES } from './common.js';
-import { fromZod, mapSchemas, type Schema, withoutLinks } from './json-schema.js';
+import { fromZod, mapSchemas, type Schema, withNullableOptions, withoutLinks } from './json-schema.js';
 
 /** The statuses that no named error uses. */
 const PROTOCOL_ERRORS = { 421: 'The Host header is not allowed (`api.hosts`).' };
@@ -40,7 +40,7 @@ export function openApi(version: string): object {
   return {
     ...preamble(
       version,
-      'Publishes to clients, and inspects a lumesh cluster. A parameter that is null counts as omitted.',
+      'Publishes to clients, and inspects a lumesh cluster. A parameter that is null counts as omitted. The maximum lengths of names, keys and IDs are in bytes of UTF-8.',
     ),
     tags: [...new Set(methods.map(tagOf))].sort().map((name) => ({ name, description: `The methods for ${name}.` })),
     paths: Object.fromEntries(paths),
@@ -81,7 +81,10 @@ function operationsOf(method: Method, components: Components): object {
       ...Object.fromEntries(errors),
     },
   };
-  const body = jsonContent(components.refer({ ...params, title: `${title}Params` }), example.params);
+  const body = jsonContent(
+    components.refer({ ...mapSchemas(params, withNullableOptions), title: `${title}Params` }),
+    example.params,
+  );
   const post = { operationId: name, ...common, requestBody: { required: params.required !== undefined, ...body } };
   if (kind !== 'read') return { post };
   const parameters = Object.entries(params.properties ?? {}).map(([field, property]) => {

@@ -1,8 +1,10 @@
 /** Describes the methods of version 1 for its OpenAPI description. Those of admin.ts derive from the method table. */
 
+import type * as z from 'zod';
 import { CONNECTION_CALLS } from '../backplane.js';
 import { lookUp, type Names, namesOf } from '../former-names.js';
 import { channelName, MAX_NAMES_PER_CALL } from '../methods/params.js';
+import { METHODS } from '../methods/table.js';
 import { fromZod, mapSchemas, type Schema, withoutLinks } from '../openapi/json-schema.js';
 import { ADMIN_ROUTES, type AdminRoute, parameterNames } from './admin.js';
 import type { Version1Method } from './translation.js';
@@ -15,6 +17,13 @@ function object(properties: Record<string, Schema>, required = Object.keys(prope
 }
 
 export const CHANNEL = fromZod(channelName);
+
+/** Describes a parameter that accepts the same values as one in version 2. */
+function like({ params }: { readonly params: z.ZodObject }, name: string, description: string): Schema {
+  const { default: _, ...schema } = fromZod(params.shape[name]);
+  return { ...schema, description };
+}
+const orNull = (schema: Schema): Schema => ({ ...schema, type: [schema.type as string, 'null'] });
 
 export interface MethodDescription {
   readonly summary: string;
@@ -47,28 +56,33 @@ const wait: Schema = {
   description: 'If false, responds as soon as the message is accepted, with zero counts and "a":false.',
 };
 
-const key: Schema = {
-  type: ['string', 'null'],
-  description:
+const key = orNull(
+  like(
+    METHODS.publish,
+    'idempotencyKey',
     'Idempotency key of 1 to 255 bytes, valid on any channel. A repeated publish with the same key is not delivered again.',
-};
+  ),
+);
 
-const exclude: Schema = {
-  type: ['string', 'null'],
-  description: 'Client ID of a connection, on any node, that does not receive the message and is not counted.',
-};
+const exclude = orNull(
+  like(
+    METHODS.publish,
+    'exclude',
+    'Client ID of a connection, on any node, that does not receive the message and is not counted.',
+  ),
+);
 
-const ifPosition: Schema = {
-  type: ['string', 'null'],
-  description:
+const ifPosition = orNull(
+  like(
+    METHODS.publish,
+    'ifPosition',
     'Publish only if this is the last position of the channel, or "0" if it never had a message. Otherwise the status is 409.',
-};
+  ),
+);
 
-const erases: Schema = {
-  type: ['array', 'null'],
-  items: { type: 'string' },
-  description: 'Positions of earlier messages of the channel to erase. It requires the write role.',
-};
+const erases = orNull(
+  like(METHODS.publish, 'erases', 'Positions of earlier messages of the channel to erase. It requires the write role.'),
+);
 
 export const PUBLISH_REQUEST: Schema = {
   ...object(
@@ -229,14 +243,13 @@ const MESSAGING_METHODS: Readonly<Record<string, MethodDescription>> = {
   history: {
     summary: 'Read the history of a channel.',
     query: {
-      limit: {
-        type: 'integer',
-        description: 'Maximum number of messages. The default is 100 and the limit is 10,000.',
-      },
-      since: text(
+      limit: like(METHODS.history, 'limit', 'Maximum number of messages. The default is 100.'),
+      since: like(
+        METHODS.history,
+        'since',
         'Returns messages after this position. "0" is the start of the channel, and "-20" is 20 messages before the end.',
       ),
-      before: text('Returns the last messages before the one at this position.'),
+      before: like(METHODS.history, 'before', 'Returns the last messages before the one at this position.'),
       reverse: { type: 'boolean', description: 'Newest first.' },
       times: { type: 'boolean', description: 'Adds `at` to each message.' },
     },
@@ -245,7 +258,7 @@ const MESSAGING_METHODS: Readonly<Record<string, MethodDescription>> = {
   presence: {
     summary: 'List the members of a presence channel.',
     query: {
-      limit: { type: 'integer', description: 'Maximum number of members, up to 10,000. 0 returns only the counts.' },
+      limit: like(METHODS.presence, 'limit', 'Maximum number of members, up to 10,000. 0 returns only the counts.'),
     },
     result: presenceResult,
   },

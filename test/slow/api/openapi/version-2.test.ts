@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import t from 'tap';
+import { parseParams } from '../../../../src/api/methods/parse.js';
 import { METHODS } from '../../../../src/api/methods/table.js';
 import { startStreamNodes } from '../../../adapters/durable-streams/nodes.js';
 import { Client } from '../../../node/cluster.js';
@@ -53,8 +54,11 @@ function arbitraryOf(reference, name: string, example?: unknown): fc.Arbitrary<u
 }
 
 function generate(schema, example): fc.Arbitrary<unknown> {
-  const { type, minimum: min, maximum: max, properties, required = [] } = schema;
-  if (schema.enum) return fc.constantFrom(...schema.enum);
+  const { minimum: min, maximum: max, properties, required = [] } = schema;
+  const [type] = [schema.type].flat();
+  if (schema.enum) return fc.constantFrom(...schema.enum.filter((value) => value !== null));
+  if (schema.anyOf) return fc.oneof(...schema.anyOf.map((one) => generate(one, example)));
+  if (type === 'null') return fc.constant(null);
   if (type === 'boolean') return fc.boolean();
   if (type === 'integer') return fc.integer({ min, max });
   if (type === 'number') return fc.double({ min, max, noNaN: true });
@@ -116,7 +120,8 @@ t.test('OpenAPI: every response to a generated request matches the description',
       damage,
       fc.boolean(),
       async (valid, damaged, prefersGet) => {
-        const isDamaged = damaged !== null && damaged[0] !== 'waitSeconds' && damaged[1] !== null;
+        const isDamaged =
+          damaged !== null && damaged[0] !== 'waitSeconds' && (damaged[0] !== 'unknown' || damaged[1] !== null);
         const params = isDamaged ? { ...valid, [damaged[0]]: damaged[1] } : valid;
         const operation = get && prefersGet && !isDamaged ? get : post;
         const response = await (operation === get
@@ -156,4 +161,44 @@ t.test('OpenAPI: every response to a generated request matches the description',
     [],
     'each method succeeded at least once',
   );
+});
+
+const POSITION = '1k2f9x-3:57';
+const TEXTS = ['', 'x', '0', '-20', '7', 'a b', 'a\u0001', 'x'.repeat(256), POSITION];
+const SAMPLES = [undefined, null, true, -1, 0, 1, 1002, 1005, 2000, {}, [], ['x'], [POSITION], ...TEXTS];
+/** The refusals that depend on the state of the cluster, which no schema can describe. */
+const DEPENDS_ON_STATE =
+  /durable|is not a (position of|map|script)|has no (history|presence)|matches no rule|no node (with|has)|cannot (back up|remove)/;
+
+t.test('OpenAPI: the description allows the same parameters as the node', async (t) => {
+  const [differences, tried] = [new Set<string>(), new Set<string>()];
+  for (const path of paths) {
+    const name = path.slice('/v2/'.length);
+    const { schema, example } = document.paths[path].post.requestBody.content['application/json'];
+    const usual = 'waitSeconds' in example ? { ...example, waitSeconds: 0 } : example;
+    const fields = Object.keys(resolve(schema).properties ?? {}).filter((field) => field !== 'waitSeconds');
+    const variants = fields.flatMap((field) => {
+      // Many methods share a parameter, so only its first use gets all samples.
+      const declaration = JSON.stringify([field, resolve(schema).properties[field]]);
+      const samples = tried.has(declaration) ? [undefined, null, 'x'] : SAMPLES;
+      tried.add(declaration);
+      return samples.map((value) => ({ ...usual, [field]: value }));
+    });
+    if (name === 'batch')
+      variants.push({ publishes: [{ channel: 'a', data: 1, wait: null }] }, { publishes: [{ channel: 'a' }] });
+    for (const text of new Set([{}, ...variants].map((params) => JSON.stringify(params)))) {
+      const params = JSON.parse(text);
+      const isAllowed = problemOf(schema, params) === null;
+      const method = METHODS[name];
+      // Most invalid parameters need no request.
+      if (!isAllowed && parseParams(method, method.keepSource?.(params, () => text) ?? params) instanceof Error)
+        continue;
+      const { error } = await call(name, params);
+      const isRefused = error?.code === 'invalid_argument';
+      if (isAllowed && isRefused && !DEPENDS_ON_STATE.test(error.message))
+        differences.add(`${name} refuses ${text.slice(0, 200)}: ${error.message}`);
+      if (!isAllowed && error === undefined) differences.add(`${name} accepts ${text.slice(0, 200)}`);
+    }
+  }
+  t.strictSame([...differences], []);
 });
