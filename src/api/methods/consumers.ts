@@ -47,7 +47,8 @@ export function parseMessagePosition(value: string): Position | null {
 export const notAPosition = (value: unknown): string =>
   `expected the position of a message, such as "1k2f9x-3:57", not ${excerpt(value)}`;
 
-const position = z.string({ error: ({ input }) => notAPosition(input) }).meta({ pattern: `^${POSITION_PATTERN}$` });
+const POSITION_ERROR = { error: ({ input }: { readonly input?: unknown }) => notAPosition(input) };
+const position = z.string(POSITION_ERROR).meta({ pattern: `^${POSITION_PATTERN}$` });
 const leaseParam = z
   .string(expected('the lease of a pulled message'))
   .meta({ pattern: `^${POSITION_PATTERN}\\.[1-9a-z][0-9a-z]{0,9}$` });
@@ -386,8 +387,8 @@ export const CONSUMER_METHODS = {
     details: 'Its leases, attempt counts and subscription end.',
     params: z.strictObject({
       ...anyConsumer,
-      position: position
-        .meta({ pattern: `^(oldest|new|${POSITION_PATTERN})$` })
+      position: z.string(POSITION_ERROR)
+        .regex(new RegExp(`^(oldest|new|${POSITION_PATTERN})$`), POSITION_ERROR)
         .describe('The consumer continues after this position, or at `"oldest"` or `"new"`.'),
     }),
     result: z.object({ position: text('The new position.') }),

@@ -67,6 +67,13 @@ const publishForSubscriber = {
 
 export const CHANNEL_ADVICE = {
   personalChannel,
+  'personalChannel, in a script without other callbacks': {
+    ...personalChannel,
+    follow(m) {
+      const [code] = m.quoted;
+      m.editScript(() => code);
+    },
+  },
   personalChannelWithProxy: {
     async config(t) {
       const endpointOf = await startBackend(t, () => '{"result":{"user":"bob","channels":["me:#bob"]}}');

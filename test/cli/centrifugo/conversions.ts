@@ -1,7 +1,9 @@
 /** Scenarios for settings that are converted without advice. */
 import { sign } from '../../adapters/centrifuge/servers.js';
 import { startBackend } from './channel-advice.js';
-import { OK, OPEN, type Scenario, withKeys, withNamespaces } from './scenario.js';
+import { DENIED, OK, OPEN, outcomes, type Scenario, withKeys, withNamespaces } from './scenario.js';
+
+const STORED = { history_size: 10, history_ttl: '1m', presence: true };
 
 export const CONVERSIONS = {
   'a broadcast to 1,001 channels': {
@@ -24,6 +26,41 @@ export const CONVERSIONS = {
     run: async (server) =>
       (await server.login('ann', { info: 'x'.repeat(20_000) })).outcome('subscribe', { channel: 'room:a' }),
     expected: OK,
+  },
+  'history and presence without a subscription': {
+    config: withNamespaces(
+      { name: 'all', ...OPEN, ...STORED, allow_history_for_client: true, allow_presence_for_client: true },
+      { name: 'past', ...OPEN, ...STORED, allow_history_for_client: true },
+      { name: 'none', ...OPEN, ...STORED, allow_history_for_anonymous: true, allow_presence_for_subscriber: true },
+    ),
+    async run(server) {
+      const [client, channels] = [await server.login('ann'), ['all:a', 'past:a', 'none:a']];
+      return [await outcomes(client, 'history', channels), await outcomes(client, 'presence', channels)];
+    },
+    expected: [
+      [OK, OK, DENIED],
+      [OK, DENIED, DENIED],
+    ],
+  },
+  'permissions of anonymous clients': {
+    config: withNamespaces(
+      ...[true, false].map((allow_history_for_anonymous, i) => ({
+        name: `room${i}`,
+        ...OPEN,
+        ...STORED,
+        allow_subscribe_for_anonymous: true,
+        allow_history_for_client: true,
+        allow_history_for_anonymous,
+      })),
+    ),
+    async run(server) {
+      const [client, channels] = [await server.login(''), ['room0:a', 'room1:a']];
+      return [await outcomes(client, 'history', channels), await outcomes(client, 'subscribe', channels)];
+    },
+    expected: [
+      [OK, DENIED],
+      [OK, OK],
+    ],
   },
   'the settings of a namespace on its private channels': {
     config: withNamespaces({ name: 'doc', allow_publish_for_client: true, allowed_delta_types: ['fossil'] }),
