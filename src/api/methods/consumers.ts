@@ -387,7 +387,8 @@ export const CONSUMER_METHODS = {
     details: 'Its leases, attempt counts and subscription end.',
     params: z.strictObject({
       ...anyConsumer,
-      position: z.string(POSITION_ERROR)
+      position: z
+        .string(POSITION_ERROR)
         .regex(new RegExp(`^(oldest|new|${POSITION_PATTERN})$`), POSITION_ERROR)
         .describe('The consumer continues after this position, or at `"oldest"` or `"new"`.'),
     }),
