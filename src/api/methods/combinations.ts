@@ -14,7 +14,7 @@ export const given = (name: string): Condition => ({
   properties: { [name]: { not: { type: 'null' } } },
 });
 
-/** Matches if a text filter is given and not empty. */
+/** Matches if a filter is given and not empty. */
 export const filled = (name: string): Condition => ({
   required: [name],
   properties: { [name]: { type: 'string', minLength: 1 } },
