@@ -1,26 +1,14 @@
 /** Follows docs/guides/html.md in a browser, through a shutdown and a crash of the pages' node. */
-import { existsSync, symlinkSync } from 'node:fs';
+import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { missing } from '../../support/missing.js';
 import { browserIsMissing, openGuide, waitForText } from './guide.js';
+import { LIBRARIES, librariesAreMissing, withLocalLibraries } from './html/libraries.js';
 
-const LIBRARIES = fileURLToPath(new URL('../../../node_modules/.cache/html-guide', import.meta.url));
-const DATASTAR = 'python/starhtml/static/js/datastar-core.js';
 const PAGES = ['htmx', 'htmx4', 'turbo', 'datastar'];
 
-const skip =
-  browserIsMissing ||
-  missing('curl', '--version') ||
-  missing('python3', '--version') ||
-  (!existsSync(join(LIBRARIES, DATASTAR)) && 'test/external/guides/html/install.sh has not run');
-
-const withLocalLibraries = (text: string): string =>
-  text
-    .replace(/https:\/\/[^/]+\/npm\/htmx\.org@4[\d.]+/g, '/libraries/node_modules/htmx-4')
-    .replace(/https:\/\/[^/]+\/npm\/(.+?)@[\d.]+/g, '/libraries/node_modules/$1')
-    .replace(/https:\/\/\S+\/datastar\.js/, `/libraries/${DATASTAR}`);
+const skip = browserIsMissing || missing('curl', '--version') || missing('python3', '--version') || librariesAreMissing;
 
 t.test('Guide html: every page shows each message once, through restarts of its node', { skip }, async (t) => {
   const guide = await openGuide(t, 'html', { rewrite: withLocalLibraries });
