@@ -45,6 +45,18 @@ t.test('Centrifugo refresh: the script can deny a valid token', async (t) => {
   t.equal(await call('refresh', {}, {}), 'error 103');
 });
 
+t.test('Centrifugo refresh: the token must be for the same user', async (t) => {
+  t.equal(await (await logIn())('refresh', {}, { sub: 'bob' }), 'close 3500');
+});
+
+t.test('Centrifugo connect: a token whose nbf is not a number is refused', async (t) => {
+  const node = new FakeNode({}, { token_hmac_secret: SECRET });
+  const socket = node.open();
+  node.send(socket, { id: 1, connect: { token: await sign({ sub: 'ann', nbf: '0' }) } });
+  await until(() => socket.frames.length > 0 || !socket.isOpen);
+  t.match(socket.end, { code: 3500 });
+});
+
 t.test('Centrifugo refresh: a token whose expire_at has passed is denied', async (t) => {
   t.equal(await (await logIn())('refresh', {}, { expire_at: 1000 }), 'error 110');
 });
