@@ -19,7 +19,7 @@ export function claimsMethod(stack: Stack, connections: Connections, access: Scr
       // A missing claim could grant access, so the callback must not continue.
       connection.close(access.protocol === 'centrifuge' ? CENTRIFUGE_RECONNECT : TRY_AGAIN_LATER, 'reconnect');
       throw new ScriptError(
-        'the client logged in before the script used conn:claims, so its claims were not kept; it was told to reconnect',
+        'the client logged in before the script used conn:claims, so its claims were not kept; its connection is closed so that it logs in again',
       );
     }
     pushJson(stack, L, connection?.claims);
