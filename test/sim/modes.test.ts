@@ -1,11 +1,10 @@
-/** Runs one or two seeds of each mode of `lumesh sim` on a small cluster. test/slow/sim runs every profile and the regression seeds. */
+/** Runs one seed of each mode of `lumesh sim` on a small cluster. test/slow/sim runs every profile and the regression seeds. */
 import t from 'tap';
 import { runDurableSeed } from '../../src/sim/durable/run-seeds.js';
 import { runMixedSeed } from '../../src/sim/run-mixes.js';
 import { runSeed } from '../../src/sim/run-seeds.js';
 
-/** A run in memory simulates much more traffic than one on disk, so it gets only the first seed. */
-const SEEDS = [2, 3];
+const SEED = 2;
 
 const IN_MEMORY = {
   routing: {},
@@ -23,15 +22,15 @@ const DURABLE = {
   maps: { maps: true },
 };
 
-for (const [kind, run, modes, seeds] of [
-  ['in memory', runSeed, IN_MEMORY, SEEDS.slice(0, 1)],
-  ['on disk', runDurableSeed, DURABLE, SEEDS],
+for (const [kind, run, modes] of [
+  ['in memory', runSeed, IN_MEMORY],
+  ['on disk', runDurableSeed, DURABLE],
 ] as const)
   for (const [mode, choice] of Object.entries(modes))
     t.test(`Simulation ${kind}: all invariants hold with ${mode}`, async (t) => {
-      for (const seed of seeds) t.strictSame(run(seed, { ...choice, nodes: 4 }).violations, [], `seed ${seed}`);
+      t.strictSame(run(SEED, { ...choice, nodes: 4 }).violations, []);
     });
 
 t.test('Simulation: all invariants hold with a mix of features that the seed draws', async (t) => {
-  for (const seed of SEEDS) t.strictSame(runMixedSeed(seed).violations, [], `seed ${seed}`);
+  t.strictSame(runMixedSeed(SEED).violations, []);
 });
