@@ -12,7 +12,7 @@ export const MAX_CALLS_PER_CONNECTION = 1000;
 const [NODE_MAJOR, NODE_MINOR] = process.versions.node.split('.').map(Number);
 
 /**
- * The number of calls that one connection may cancel. nghttp2 has a limit of its own, at which it fails all calls of the
+ * The number of calls that one connection may cancel. nghttp2 has a separate limit, at which it fails all calls of the
  * connection without telling the application, so this limit must be reached first. Before Node.js 22.10, the limit of
  * nghttp2 is fixed at a burst of 1,000 and 33 per second.
  */
@@ -86,7 +86,7 @@ class Connection {
     return true;
   }
 
-  /** A proxy finds new nodes by itself, and may fail the requests that it sends while a GOAWAY is on its way. */
+  /** A proxy manages its own list of nodes, and may fail the requests that it sends while a GOAWAY is on its way. */
   private isReplaceable(headers: IncomingHttpHeaders): boolean {
     if (headers['x-forwarded-for'] !== undefined || headers.forwarded !== undefined) return false;
     return this.hasRoom() && (this.longCalls === 0 || SURVIVES_GOAWAY.test(headers['user-agent'] ?? ''));

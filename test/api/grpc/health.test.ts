@@ -23,7 +23,7 @@ function watch(t: Test, api: Api, headers = {}, name = 'lumesh.v1.Lumesh'): Arri
   return events;
 }
 
-t.test('gRPC health: a draining node ends open and new Watch calls', async (t) => {
+t.test('gRPC health: open and new Watch calls end while the node drains', async (t) => {
   const { api } = await live(t);
   const open = watch(t, api);
   t.equal(await open.next(), 'SERVING');
