@@ -392,6 +392,10 @@ export const schema = z.strictObject({
         .enum(['auto', 'json', 'pretty'])
         .default('auto')
         .meta({ doc: 'Log format. `auto` selects `pretty` on a terminal and `json` otherwise.', live: true }),
+      levelFormat: z
+        .enum(['number', 'name'])
+        .default('number')
+        .meta({ doc: 'Whether `level` in JSON lines is a number, such as 40, or a name, such as `warn`.', live: true }),
       events: integer('Number of recent events kept in memory for `events.list` and the console.', {
         default: 1000,
         min: 0,
