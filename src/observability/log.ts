@@ -58,25 +58,26 @@ export function createLog(
   fields: Readonly<Record<string, unknown>>,
   meter?: Pick<Meter, 'count'>,
 ): NodeLog {
-  const output = new LogDestination({
+  const output: LogDestination = new LogDestination({
     dropped: (lines) => meter?.count('log_lines_dropped_total', lines),
     recovered: (lines, why) => logger.warn({ lines, why }, 'log lines could not be written'),
   });
   const formatPretty = lazy(prettyFormatter);
-  const isPretty = ({ format }: Logging): boolean =>
-    format === 'pretty' || (format === 'auto' && process.stdout.isTTY === true);
-  let pretty = isPretty(logging);
-  const target = { write: (line: string) => output.write(pretty ? formatPretty()(line) : line) };
-  const options = { level: logging.level, base: fields, timestamp: pino.stdTimeFunctions.isoTime };
-  const logger = pino(options, target);
+  const createLogger = ({ level, format, levelFormat }: Logging) => {
+    const isPretty = format === 'pretty' || (format === 'auto' && process.stdout.isTTY === true);
+    const target = { write: (line: string) => output.write(isPretty ? formatPretty()(line) : line) };
+    // The pretty format is derived from the number.
+    const formatters = levelFormat === 'name' && !isPretty ? { level: (name: string) => ({ level: name }) } : {};
+    return pino({ level, formatters, base: fields, timestamp: pino.stdTimeFunctions.isoTime }, target);
+  };
+  let logger = createLogger(logging);
   return {
     debug: (message, fields) => logger.debug(fields ?? {}, message),
     info: (message, fields) => logger.info(fields ?? {}, message),
     warn: (message, fields) => logger.warn(fields ?? {}, message),
     error: (message, fields) => logger.error(fields ?? {}, message),
     change(changed) {
-      logger.level = changed.level;
-      pretty = isPretty(changed);
+      logger = createLogger(changed);
     },
   };
 }

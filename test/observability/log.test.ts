@@ -20,6 +20,26 @@ t.test('Log: writes each event as one line in both JSON and pretty format', asyn
   t.match(written('pretty'), /^\[[\d:.]+\] INFO: ready \{"node":"a","clients":\["x","y"\],"text":"two\\nlines"\}\n$/);
 });
 
+t.test('Log: writes the level as a name if levelFormat asks for it, also after a reload', async (t) => {
+  const log = new URL('../../dist/src/observability/log.js', import.meta.url);
+  const program = `
+    const { createLog } = await import('${log}');
+    const logging = { level: 'debug', format: 'json', levelFormat: 'name' };
+    const log = createLog(logging, {});
+    for (const level of ['debug', 'info', 'warn', 'error']) log[level]('text');
+    for (const change of [{ levelFormat: 'number' }, {}, { format: 'pretty' }]) {
+      log.change({ ...logging, ...change });
+      log.warn('text');
+    }`;
+  const output = execFileSync(process.execPath, ['--input-type=module', '--eval', program], { encoding: 'utf8' });
+  const lines = output.trim().split('\n');
+  t.match(lines.pop(), /\] WARN: text$/);
+  t.strictSame(
+    lines.map((line) => JSON.parse(line).level),
+    ['debug', 'info', 'warn', 'error', 40, 'warn'],
+  );
+});
+
 function pretty(fields: object): string {
   const log = new URL('../../dist/src/observability/log.js', import.meta.url);
   const program = `
