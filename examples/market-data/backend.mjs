@@ -1,13 +1,33 @@
-/** The exchange backend. It signs tokens, accepts orders, and publishes prices through lumesh's WebSocket API. */
+/** The exchange backend. It serves the page, signs tokens, accepts orders, and publishes prices through lumesh's WebSocket API. */
+import { readFileSync } from 'node:fs';
 import { signToken } from 'lumesh-client';
 import { WebSocket } from 'ws';
 import { lumesh, serve, TOKEN_SECRET, whenLumeshIsUp } from '../backend.mjs';
 
-const TICK_MS = 200;
-const prices = { 'BTC-USD': 64000, 'ETH-USD': 3200, 'XAU-USD': 2400 };
+const TICK_MS = 50;
+const prices = {
+  'BTC-USD': 64000,
+  'ETH-USD': 3200,
+  'SOL-USD': 150,
+  'LTC-USD': 80,
+  'BCH-USD': 450,
+  'XMR-USD': 160,
+  'XAU-USD': 2400,
+  'XAG-USD': 30,
+  'XPT-USD': 980,
+  'XPD-USD': 950,
+  'USD-JPY': 155,
+  'EUR-JPY': 168,
+};
+
+const file = (name, type) => () => [200, readFileSync(new URL(name, import.meta.url)), `${type}; charset=utf-8`];
 
 let lastOrder = 0;
 serve(8080, {
+  'GET /': file('index.html', 'text/html'),
+  'GET /prices.js': file('prices.js', 'text/javascript'),
+  'GET /symbols': () => [200, Object.keys(prices)],
+
   'POST /token': async ({ uid }) => {
     const token = await signToken({ secret: TOKEN_SECRET, user: String(uid), claims: { iss: 'exchange' } });
     return [200, { token }];
@@ -29,7 +49,8 @@ whenLumeshIsUp((url) => {
     if (api.readyState !== WebSocket.OPEN) return;
     for (const symbol of Object.keys(prices)) {
       prices[symbol] = Number((prices[symbol] * (1 + (Math.random() - 0.5) / 1000)).toFixed(2));
-      const params = { channel: `ticker:${symbol}`, data: { op: 'tick', symbol, price: prices[symbol] }, wait: false };
+      const data = { op: 'tick', symbol, price: prices[symbol], time: Date.now() };
+      const params = { channel: `ticker:${symbol}`, data, wait: false };
       api.send(JSON.stringify({ jsonrpc: '2.0', method: 'publish', params }));
     }
   }, TICK_MS);

@@ -7,3 +7,12 @@ servers:
       - { name: path, value: / }
       # The backend signs tokens with this secret. In production, load it from a file or a secret store.
       - { name: token_secret, value: "only-for-this-example-0123456789abcdef" }
+
+# Each price replaces the one before it. A client gets at most 10 prices of a symbol per second, and fewer on a slow link.
+clients:
+  latestOnly:
+    - { channels: ["ticker:*"], intervalMs: 100 }
+
+# The stored price is the first message of each subscription.
+history:
+  - { channels: ["ticker:*"], size: 1, ttlSeconds: 86400 }

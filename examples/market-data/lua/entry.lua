@@ -3,9 +3,13 @@
 --   {"op":"auth","token":"<JWT>"}                     →  {"op":"auth","success":true,"uid":"7"}
 --   {"op":"subscribe","channels":["orders"]}          →  subscribes to the user's own orders; requires auth
 --   {"op":"unsubscribe","channels":[…]}               →  {"op":"unsubscribe","success":true}
+--   {"op":"ping"}                                     →  {"op":"ping","success":true}
 
 local SECRET = mix.server.option("token_secret")
-local SYMBOLS = { ["BTC-USD"] = true, ["ETH-USD"] = true, ["XAU-USD"] = true }
+local SYMBOLS = {
+  ["BTC-USD"] = true, ["ETH-USD"] = true, ["SOL-USD"] = true, ["LTC-USD"] = true, ["BCH-USD"] = true, ["XMR-USD"] = true,
+  ["XAU-USD"] = true, ["XAG-USD"] = true, ["XPT-USD"] = true, ["XPD-USD"] = true, ["USD-JPY"] = true, ["EUR-JPY"] = true,
+}
 
 -- Maps the name that a client requests to a channel, or returns nil and an error. All authorization happens here.
 local function channel_of(conn, name)
@@ -56,11 +60,15 @@ function operations.unsubscribe(conn, message)
   return { success = err == nil, error = err }
 end
 
+function operations.ping()
+  return { success = true }
+end
+
 function on_message(msg)
   local conn = mix.websocket()
   local message = mix.json_decode(msg.data)
   local operation = type(message) == "table" and operations[message.op]
-  if not operation then return conn:send('{"error":"op must be auth, subscribe or unsubscribe"}') end
+  if not operation then return conn:send('{"error":"op must be auth, subscribe, unsubscribe or ping"}') end
   local reply = operation(conn, message)
   reply.op = message.op
   conn:send(mix.json_encode(reply))
