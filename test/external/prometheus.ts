@@ -49,14 +49,17 @@ export class Prometheus {
     readonly targets: readonly LabeledTarget[],
   ) {}
 
-  /** Starts Prometheus, which needs about five seconds until its first scrape. The nodes may start later. */
-  static async start(t: Test, targets: readonly Target[]): Promise<Prometheus> {
+  /**
+   * Starts Prometheus, which needs about five seconds until its first scrape. The nodes may start later. `scrapeSeconds`
+   * is the interval and the timeout of the real scrapes.
+   */
+  static async start(t: Test, targets: readonly Target[], { scrapeSeconds = 1 } = {}): Promise<Prometheus> {
     const directory = temporaryDirectory(t);
     const address = `127.0.0.1:${await claimPort()}`;
     const labeled = targets.map((one) => (typeof one === 'string' ? { address: one, labels: {} } : one));
     const static_configs = [{ targets: [...new Set(labeled.map(({ address }) => address))] }];
     const config = {
-      global: { scrape_interval: '1s' },
+      global: { scrape_interval: `${scrapeSeconds}s` },
       rule_files: [RULES_FILE],
       scrape_configs: [{ job_name: 'lumesh', static_configs }],
     };
