@@ -7,7 +7,7 @@ import { scriptSlots } from '../config/script-slots.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, SubscribeOptions } from '../core/message/message.js';
 import { packagePath } from '../runtime/package-path.js';
-import { firstMessages } from '../scripting/connections/map-state.js';
+import { firstMessages as defaultFirstMessages } from '../scripting/connections/map-state.js';
 import type { ScriptHost } from '../scripting/host.js';
 import { createScript, type Script } from '../scripting/script.js';
 import { namedChannelsOf, reachesBackendOnly } from './clients/client-permissions.js';
@@ -97,7 +97,17 @@ export function clientSubscribeOptions({
   positions,
   consumer,
   map,
+  fallback,
+  firstMessages = defaultFirstMessages,
   isPositionOptional = false,
 }: ClientSubscribeOptions & Pick<SubscribeOptions, 'isPositionOptional'> = {}): SubscribeOptions {
-  return { since, consumer, map, format: positions ? 'script' : 'default', firstMessages, isPositionOptional };
+  return {
+    since,
+    fallback,
+    consumer,
+    map,
+    format: positions ? 'script' : 'default',
+    firstMessages,
+    isPositionOptional,
+  };
 }

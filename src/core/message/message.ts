@@ -66,6 +66,8 @@ export interface SubscribeOptions {
   readonly allowDegraded?: boolean;
   /** On a channel with history, first replay the messages after this position (`SubscribeOutcome.history`). */
   readonly since?: Since;
+  /** Replays from another position if history does not reach back to `since`. `onUse` is called before that replay. */
+  readonly fallback?: { readonly since: Since; onUse(reason: RecoveryFailure): void };
   /** Reduces the replay to its last message. Only subscriptions/latest.ts sets this field. */
   readonly isLatest?: true;
   /**
@@ -135,7 +137,7 @@ export interface HoldOptions {
 }
 
 /** Options for subscribing a client connection. */
-export interface ClientSubscribeOptions {
+export interface ClientSubscribeOptions extends Pick<SubscribeOptions, 'fallback' | 'firstMessages'> {
   /** On a channel with history, the messages after this position are sent to the connection before `done` is called. */
   readonly since?: Position;
   /** Passes messages and their positions through the script's `on_publish`. */

@@ -22,6 +22,8 @@ const HEARTBEAT = eventText({ event: HEARTBEAT_EVENT, data: '{}' });
 export class SseConnection extends StreamConnection {
   protected readonly filler = COMMENT;
   private readonly positions: (Position | null)[];
+  /** The channels of the request that are maps. */
+  private maps: Set<string> | null = null;
   private isDecided = false;
   private cancelHeartbeat: Cancel | null = null;
 
@@ -74,6 +76,25 @@ export class SseConnection extends StreamConnection {
     this.positions[this.request.channels.indexOf(channel)] = position;
   }
 
+  addMap(channel: string): void {
+    this.maps ??= new Set();
+    this.maps.add(channel);
+  }
+
+  hasMap(channel: string): boolean {
+    return this.maps?.has(channel) ?? false;
+  }
+
+  /**
+   * Sends `clear` and the encoded values of a map. The event ID has no position for the map until all values have been sent, so a
+   * client that disconnects before then receives the whole map again.
+   */
+  sendMap(channel: string, values: Buffer): void {
+    this.setPosition(channel, null);
+    this.enqueue(eventText({ event: 'clear', id: this.lastId, data: JSON.stringify({ channel }) }), false);
+    if (values.length > 0) this.enqueue(values, false);
+  }
+
   /** Starts the response once all subscriptions are registered. `retryMs` is the client's reconnect delay. */
   begin(retryMs: number): void {
     // This event follows the replay. It gives the client a position to resume from if the connection breaks before the first message.
@@ -118,7 +139,8 @@ export class SseConnection extends StreamConnection {
   }
 
   private get lastId(): string | undefined {
-    if (this.positions.every((place) => place === null)) return undefined;
+    // An event without an ID leaves the client with its earlier one, which `sendMap` must replace.
+    if (this.maps === null && this.positions.every((place) => place === null)) return undefined;
     const id = formatEventId(this.positions);
     return id.length > this.maxIdLength ? OVERSIZED_ID : id;
   }
@@ -133,26 +155,33 @@ export class SseConnection extends StreamConnection {
 
   protected writeMessage(message: Message, bounded: boolean): boolean {
     if (!this.isOpen) return this.refuseClosed() === 'sent';
+    if (message.change?.isRemoval && this.hasMap(message.channel)) return this.writeRemoval(message, bounded);
     const sent = this.request.positions ? this.shared.publishHook.published(message) : message;
     const at = this.request.channels.indexOf(message.channel);
     if (at >= 0 && message.position !== undefined) this.positions[at] = message.position;
     if (sent === null) {
       if (message.position !== undefined && !this.shared.isSkipped(message))
-        this.sendControl('reset', message.channel, 'not_sent');
+        this.sendControl('reset', message.channel, 'not_sent', message.change?.key);
       return false;
     }
     const event = eventNameOf(this.request.event, message.channel);
     if (!sent.binary) return this.enqueue(this.events.make(sent, { event, id: this.lastId }), bounded) === 'sent';
     recordDrop(this.shared, 'binary_event', { channel: message.channel });
-    this.sendControl('refused', message.channel, 'binary');
+    this.sendControl('refused', message.channel, 'binary', message.change?.key);
     return false;
+  }
+
+  private writeRemoval({ channel, position, change }: Message, bounded: boolean): boolean {
+    this.setPosition(channel, position!);
+    const data = JSON.stringify({ channel, key: change!.key });
+    return this.enqueue(eventText({ event: 'remove', id: this.lastId, data }), bounded) === 'sent';
   }
 
   /**
    * Sends a control event: `reset` if the client missed messages, or `refused` if a message cannot be sent over SSE.
    */
-  sendControl(event: 'reset' | 'refused', channel: string, reason: string): void {
-    this.enqueue(eventText({ event, id: this.lastId, data: JSON.stringify({ channel, reason }) }), false);
+  sendControl(event: 'reset' | 'refused', channel: string, reason: string, key?: string): void {
+    this.enqueue(eventText({ event, id: this.lastId, data: JSON.stringify({ channel, reason, key }) }), false);
   }
 
   send(data: Uint8Array, binary: boolean): SendOutcome {

@@ -10,6 +10,9 @@ const CONTROL_EVENTS = ['ready', 'position', 'reset', 'refused', 'close'];
 /** An EventSource fires `open` and `error` itself, and its listeners cannot tell those from events of the same name. */
 const RESERVED: ReadonlySet<string> = new Set([...CONTROL_EVENTS, 'open', 'error']);
 
+/** These names are reserved only on a stream that has a map. */
+const MAP_EVENTS = ['clear', 'remove'];
+
 const expand = (template: string, channel: string): string => template.replaceAll(CHANNEL, () => channel);
 
 /** Returns an error message, or null if the parameter gives the messages of all these channels a valid name. */
@@ -20,6 +23,13 @@ export function validateEventName(template: string, channels: readonly string[])
   const reserved = channels.map((channel) => expand(template, channel)).find((name) => RESERVED.has(name));
   if (reserved === undefined) return null;
   return `the event name ${reserved} is reserved; add a prefix, as in event=app-${template}`;
+}
+
+/** Returns an error message if a client could not tell a message from an event of a map, or null. */
+export function validateMapEventNames(template: string | undefined, channels: readonly string[]): string | null {
+  const reserved = MAP_EVENTS.find((name) => channels.some((channel) => eventNameOf(template, channel) === name));
+  if (reserved === undefined) return null;
+  return `a map reserves the event name ${reserved}; add a prefix, as in event=app-${template}`;
 }
 
 /**

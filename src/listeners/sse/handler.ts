@@ -1,7 +1,6 @@
 /** Serves `GET /sse` on a WebSocket listener, authorized by the script's `on_sse`. */
 
 import { SUBSCRIBE_ERRORS } from '../../core/clients/subscription-kind.js';
-import { isAMap } from '../../core/message/map.js';
 import type { SubscribeOutcome } from '../../core/message/message.js';
 import { endpointText } from '../../net/address.js';
 import type { HttpRequest, HttpResponse } from '../engine/types.js';
@@ -13,31 +12,29 @@ import type { ListenerContext, ServerOptions } from '../listener-context.js';
 import { type HttpRejection, headerSizeRefusal, originRefusal, remoteOf, requestOf } from '../websocket/handshake.js';
 import { SseConnection } from './connection.js';
 import { MessageEvents } from './encoding.js';
-import { type EventRequest, eventIdAllowance, readEventRequest } from './request.js';
+import { MapValues } from './map-values.js';
+import { ChannelOpening } from './opening.js';
+import { eventIdAllowance, readEventRequest } from './request.js';
 
 /** Minimum reconnect delay. Random jitter of up to the same amount spreads out reconnects. */
 const RETRY_MS = 500;
 
 const SSE_HEADERS: HeaderList = [['content-type', 'text/event-stream; charset=utf-8'], ...STREAM_HEADERS];
 
-/** On a latest-only channel, the latest message replaces the recovery from an event ID. A count such as -20 is honored. */
-function placesFor(stream: SseConnection, channel: string): EventRequest['places'] {
-  const { channels, places, hasEventId } = stream.request;
-  if (!hasEventId || !stream.isLatestOnly(channel)) return places;
-  return Array.isArray(places) && (places[channels.indexOf(channel)]?.offset ?? 0) < 0 ? places : null;
-}
-
 export class SseHandler {
   readonly protocol = 'sse';
   readonly connections = new Map<string, SseConnection>();
   private readonly events = new MessageEvents();
+  private readonly mapValues: MapValues;
 
   constructor(
     private readonly options: ServerOptions<WebSocketHandler>,
     private readonly shared: ListenerContext<WebSocketHandler>,
     /** Returns true if the listener is full or draining. */
     private readonly isUnavailable: (address: string) => boolean,
-  ) {}
+  ) {
+    this.mapValues = new MapValues(shared);
+  }
 
   serve(res: HttpResponse, req: HttpRequest): void {
     const { config, newClientId, proxies } = this.options;
@@ -93,39 +90,29 @@ export class SseHandler {
 
   private subscribe(stream: SseConnection, cors: HeaderList, res: HttpResponse): void {
     stream.accepted();
-    const { channels, positions } = stream.request;
+    const { channels } = stream.request;
     let waiting = channels.length;
-    for (const [i, channel] of channels.entries()) {
-      const places = placesFor(stream, channel);
-      const since = Array.isArray(places) ? (places[i] ?? undefined) : undefined;
-      const ended = (outcome: SubscribeOutcome): void => {
-        if (!stream.isOpen) return;
-        if (!outcome.ok && outcome.reason === 'is_map' && !stream.hasStarted) {
-          // Unlike a temporary failure, this needs an HTTP error, which stops a browser from retrying.
-          stream.cleanUp();
-          const text = isAMap(channel, 'server-sent events do not support maps, so subscribe over WebSocket');
-          return this.shared.responder.refuse(res, 400, `${text}\n`, cors);
-        }
-        if (!outcome.ok) return stream.cut(`Cannot subscribe: ${SUBSCRIBE_ERRORS[outcome.reason]}.`);
-        this.joined(stream, channel, outcome);
-        if (--waiting === 0) stream.begin(RETRY_MS + Math.floor(this.options.random.fraction() * RETRY_MS));
-      };
-      this.options.subscribe(stream, channel, ended, { since, positions });
-    }
-  }
-
-  /** Records the channel's position after the replay, and sends `reset` if recovery failed. */
-  private joined(stream: SseConnection, channel: string, { history }: Extract<SubscribeOutcome, { ok: true }>): void {
-    const places = placesFor(stream, channel);
-    if (typeof places === 'string') stream.sendControl('reset', channel, places);
-    if (history === undefined) return;
-    stream.setPosition(channel, history.position);
-    if (history.recovered === false) stream.sendControl('reset', channel, history.reason ?? 'unavailable');
+    const ended = (outcome: SubscribeOutcome | string): void => {
+      if (typeof outcome === 'string') {
+        if (stream.hasStarted) return stream.close(1008, outcome);
+        // Unlike a temporary failure, this needs an HTTP error, which stops a browser from retrying.
+        stream.cleanUp();
+        return this.shared.responder.refuse(res, 400, `${outcome}\n`, cors);
+      }
+      if (!outcome.ok) return stream.cut(`Cannot subscribe: ${SUBSCRIBE_ERRORS[outcome.reason]}.`);
+      if (--waiting === 0) stream.begin(RETRY_MS + Math.floor(this.options.random.fraction() * RETRY_MS));
+    };
+    for (const i of channels.keys())
+      if (stream.isOpen) new ChannelOpening(stream, i, this.options.subscribe, this.mapValues, ended).start();
   }
 
   /** Sends `reset` to the channel's subscribers after an unrecoverable gap. */
   missed(channel: string): void {
-    for (const stream of this.connections.values())
-      if (stream.isOpen && stream.request.channels.includes(channel)) stream.sendControl('reset', channel, 'gap');
+    for (const stream of this.connections.values()) {
+      if (!stream.isOpen || !stream.request.channels.includes(channel)) continue;
+      // Later changes would move the event ID past the gap. The client reconnects instead, and receives the whole map.
+      if (stream.hasMap(channel)) stream.close(1000, 'interrupted');
+      else stream.sendControl('reset', channel, 'gap');
+    }
   }
 }

@@ -9,7 +9,7 @@ import { eventNameOf, validateEventName } from './event-name.js';
 export const EVENTS_PATH = '/sse';
 
 /** Options of a subscribe on other interfaces. Any other parameter is left to the script. */
-const UNSUPPORTED = ['consumer', 'shared', 'acks', 'replay', 'start', 'map', 'channels', 'patterns'];
+const UNSUPPORTED = ['consumer', 'shared', 'acks', 'replay', 'start', 'channels', 'patterns'];
 
 const MIN_HEARTBEAT_SECONDS = 5;
 const MAX_HEARTBEAT_SECONDS = 3600;
@@ -26,6 +26,8 @@ export interface EventRequest {
   readonly places: ChannelPositions | null | 'malformed' | 'id_too_long';
   /** True if `places` comes from an event ID, and not from the `since` parameter. */
   readonly hasEventId: boolean;
+  /** The positions in the URL, if an event ID has taken precedence over them. */
+  readonly fallbacks: ChannelPositions | null;
 }
 
 /**
@@ -46,6 +48,7 @@ export function readEventRequest(query: string, lastEventId: string, maxChannels
   const unsupported = UNSUPPORTED.find((name) => params.has(name));
   if (unsupported !== undefined)
     return `server-sent events do not support the ${unsupported} parameter; remove it, or subscribe over WebSocket`;
+  if (params.has('map')) return 'remove the map parameter; server-sent events detect which channels are maps';
   const [event, ...otherEvents] = params.getAll('event').map(retainedText);
   if (otherEvents.length > 0) return 'event may be given only once; use event={channel} for one name per channel';
   const invalidEvent = event === undefined ? null : validateEventName(event, channels);
@@ -59,7 +62,10 @@ export function readEventRequest(query: string, lastEventId: string, maxChannels
   const last = eventId || since || '';
   const unusable = last === OVERSIZED_ID ? 'id_too_long' : 'malformed';
   const places = last === '' ? null : (parseEventId(last, channels.length) ?? unusable);
-  return { channels, positions: positions === 'true', event, heartbeatSeconds, places, hasEventId: Boolean(eventId) };
+  const overridden = eventId && (since || (lastEventId && params.get('lastEventId')));
+  const fallbacks = overridden ? parseEventId(retainedText(overridden), channels.length) : null;
+  const hasEventId = Boolean(eventId);
+  return { channels, positions: positions === 'true', event, heartbeatSeconds, places, hasEventId, fallbacks };
 }
 
 /** Returns the interval in seconds, or an error message. */

@@ -28,6 +28,7 @@ t.test('SSE request: parses channels and positions, and describes invalid input'
     heartbeatSeconds: 0,
     places: null,
     hasEventId: false,
+    fallbacks: null,
   });
   t.match(readEventRequest('channel=a&lastEventId=b-1:3&positions=true', '', 9), {
     positions: true,

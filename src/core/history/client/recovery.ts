@@ -471,6 +471,9 @@ export class RecoveryCoordinator {
   private fail(recovery: Recovery, reason: RecoveryFailure, response?: ReadReply): void {
     const { name, done, degraded } = recovery;
     if (recovery.source !== null) return this.failOnMap(recovery, reason);
+    const { fallback } = recovery.options;
+    if (fallback && response && reason !== 'unavailable' && recovery.since !== fallback.since)
+      return this.fallBack(recovery, fallback, reason);
     const mayContinue = reason === 'unavailable' && recovery.options.isPositionOptional;
     // A durable channel that cannot be read still has its messages, so the subscriber must keep its position and retry.
     if (!mayContinue && reason === 'unavailable' && this.history.groupFor(name).isDurable)
@@ -484,8 +487,19 @@ export class RecoveryCoordinator {
     if (!mayContinue && (position === null || (received !== null && isBefore(position, received))))
       return this.end(recovery, this.timeout(name));
     this.remove(recovery);
-    this.context.meter.count('history_recoveries_total', 1, reason);
+    if (recovery.since !== fallback?.since) this.context.meter.count('history_recoveries_total', 1, reason);
     done({ ok: true, degraded, history: { position, recovered: false, reason, replay: [], ...streamedOf(recovery) } });
+  }
+
+  private fallBack(
+    recovery: Recovery,
+    fallback: NonNullable<SubscribeOptions['fallback']>,
+    reason: RecoveryFailure,
+  ): void {
+    this.context.meter.count('history_recoveries_total', 1, reason);
+    Object.assign(recovery, { since: fallback.since, replay: [], bytes: 0, lastOffset: null, streamedTo: null });
+    fallback.onUse(reason);
+    if (!recovery.finished) this.readMore(recovery, fallback.since);
   }
 
   /** The changes of a map are useless without the earlier ones, so the subscriber starts again from the whole map. */

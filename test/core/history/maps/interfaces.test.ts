@@ -328,9 +328,6 @@ t.test('Other protocols refuse a map with a permanent error that says so', async
   t.equal(await statusOf(backend(first).trigger(channel, 'event', {})), 400);
   t.match(await failure(join(pusherJs(t, first), channel)), { status: 400, error: isAMap });
 
-  const events = await fetch(`http://${first.addresses.clients[1]}/sse?channel=plain&channel=${channel}`);
-  t.match([events.status, await events.text()], [400, isAMap]);
-
   const tcp = connect(Number(first.addresses.clients[5].split(':')[1]), '127.0.0.1');
   t.teardown(() => tcp.destroy());
   for (const line of [`subscribe ${channel}`, `publish ${channel} x`]) {
