@@ -24,10 +24,10 @@ local function is_cross_site(origin)
 end
 
 -- Authenticates a connection with its first token or a renewed one. Returns the reason and an error code
--- (docs/clients.md) if the token is rejected.
-function access.login(conn, token)
+-- (docs/clients.md) if the token is rejected. Without a token, it looks for clients.token.cookie in `headers`, which may be nil.
+function access.login(conn, token, headers)
   if not needs_token then return "this listener does not use tokens, so there is no need to log in", "invalid_request" end
-  local user, expires_or_error, code = mix.access.verify(token, conn:user())
+  local user, expires_or_error, code = mix.access.verify(token, conn:user(), headers)
   if not user then return expires_or_error, code end
   conn:set_user(user)
   conn:close_after(expires_or_error and math.max(0, expires_or_error - os.time()), 4401, "the token has expired")
@@ -39,15 +39,15 @@ local function query_parameter(uri, name)
   return url and url.query and url.query[name]
 end
 
--- Returns the reason and an error code if the client may not connect. The token comes from the URL (?token=…) or from the
--- `Authorization: Bearer …` header.
+-- Returns the reason and an error code if the client may not connect. The token comes from the URL (?token=…), from the
+-- `Authorization: Bearer …` header, or from the cookie.
 local function authenticate(conn, headers, uri)
   if not needs_token then
     if is_local and is_cross_site(headers["Origin"]) then conn:set_context_value("foreign_page", true) end
     return
   end
   local token = query_parameter(uri, "token") or (headers["Authorization"] or ""):match("^[Bb]earer +(%S+)$")
-  return access.login(conn, type(token) == "string" and token or nil)
+  return access.login(conn, type(token) == "string" and token or nil, headers)
 end
 
 -- How a client learns that it should connect again later. After any other refusal, it needs a new token.

@@ -12,8 +12,9 @@ import { RemoteKeySet } from '../jwt/jwks.js';
 import { RejectionLog } from '../jwt/rejection-log.js';
 import { ChannelRules, isClaim, partsOf, patternsOf } from './channel-rules.js';
 import { type Claims, isDiscarded, type Subject, trimClaims } from './claims.js';
-import { CHANNEL_RULES, invalidOption, KEY_OPTIONS, type ListenerOptions } from './listener-options.js';
+import { CHANNEL_RULES, invalidOption, KEY_OPTIONS, type ListenerOptions, TOKEN_COOKIE } from './listener-options.js';
 import { ruleError } from './rule-mistakes.js';
+import { TokenCookie } from './token-cookie.js';
 import { TokenVerifier } from './token-verifier.js';
 
 export type ChannelAction = 'subscribe' | 'publish';
@@ -21,6 +22,7 @@ export type RuleName = (typeof CHANNEL_RULES)[number];
 
 interface Policy extends Readonly<Record<RuleName, ChannelRules | null>> {
   readonly tokens: TokenVerifier;
+  readonly cookie: TokenCookie | null;
   readonly publishesPerSecond: number | null;
   /** The claims that the rules name. */
   readonly claimPaths: readonly string[];
@@ -48,6 +50,7 @@ export class ClientAccess {
     private readonly meter: Meter,
     /** Returns true for a channel that is denied regardless of the rules. */
     readonly isBackendOnly: (channel: string) => boolean = () => false,
+    private readonly origins: readonly string[] = [],
   ) {
     this.rejections = new RejectionLog(log, meter);
   }
@@ -161,8 +164,13 @@ export class ClientAccess {
     if (rate !== undefined && !(Number.parseFloat(String(rate.value)) >= 0 && Number(rate.value) >= 0))
       throw invalidOption(rate, `expected a number of 0 or more, got "${rate.value}"`);
     if (typeof rate?.value === 'string' && isAmbiguousNumber(rate.value)) throw invalidOption(rate, AMBIGUOUS_NUMBER);
+    const tokens = new TokenVerifier(options, (url) => this.keySetAt(url));
+    const cookie = options.get(TOKEN_COOKIE);
+    if (cookie !== undefined && !tokens.enabled)
+      throw invalidOption(cookie, 'has no effect without a token key; set clients.token.hmacSecret or another key');
     return {
-      tokens: new TokenVerifier(options, (url) => this.keySetAt(url)),
+      tokens,
+      cookie: cookie === undefined ? null : new TokenCookie(String(cookie.value), this.origins),
       subscribe: rules('subscribe'),
       publish: rules('publish'),
       map_write: rules('map_write'),

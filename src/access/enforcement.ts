@@ -13,6 +13,7 @@ import {
   type ListenerOption,
   type ListenerOptions,
   RULE_OPTIONS,
+  TOKEN_COOKIE,
 } from './listener-options.js';
 
 /** What one version of a script did while it loaded. */
@@ -98,6 +99,10 @@ export function checkEnforcement(
   }
   if (protocol === 'centrifuge') errors.push(...unaskedProxies(options, usage, code));
   if (protocol === 'websocket') errors.push(...keysOnlyForSse(options, usage, code));
+  if (protocol === 'websocket' && options.has(TOKEN_COOKIE) && !readsCookie(code, usage))
+    warnings.push(
+      `${TOKEN_COOKIE} has no effect on this listener. Call access.handshake and access.sse of the bundled access.lua (delete an outdated copy of it)`,
+    );
   return { errors, warnings: [...warnings, ...commaWarnings(options)] };
 }
 
@@ -129,6 +134,11 @@ function keysOnlyForSse(options: ListenerOptions, { callbacks }: ScriptUsage, co
   return [
     `${key.label} is enforced only for server-sent events, so WebSocket clients need no token. Define on_handshake, and call access.handshake in it to require one`,
   ];
+}
+
+/** Returns true if the script calls a version of access.lua that passes the request's headers to the token check. */
+function readsCookie(code: string, { sources }: ScriptUsage): boolean {
+  return /\.\s*(handshake|sse)\b/.test(code) && /\.verify\(.*\bheaders\b/.test(sources.get('access.lua') ?? '');
 }
 
 /** `news,chat` is one pattern. Centrifugo's user channels, such as `dialog#1,2`, need their comma. */

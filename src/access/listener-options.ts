@@ -3,6 +3,7 @@
 import type { ServerConfig } from '../config/schema.js';
 import type { ClientsConfig } from '../config/sections/clients.js';
 import { joinItems, splitItems } from '../config/sources/option-list.js';
+import { acceptsTokenCookie } from '../config/validation/token-cookie.js';
 import { MeshError } from '../errors.js';
 
 export interface ListenerOption {
@@ -30,6 +31,9 @@ const CLAIM_SETTINGS: Readonly<Record<string, TokenSetting>> = {
   token_required_claims: 'requiredClaims',
   token_clock_skew_seconds: 'clockSkewSeconds',
 };
+
+/** Listeners have no option for this setting, because existing scripts may use a name such as `token_cookie` for their own. */
+export const TOKEN_COOKIE = 'clients.token.cookie';
 
 export const KEY_OPTIONS = Object.keys(KEY_SETTINGS);
 export const CLAIM_OPTIONS = Object.keys(CLAIM_SETTINGS);
@@ -64,6 +68,8 @@ export function mergeOptions(
     const hasOwnKey = KEY_OPTIONS.some((name) => merged.has(name));
     for (const [name, setting] of Object.entries({ ...(hasOwnKey ? {} : KEY_SETTINGS), ...CLAIM_SETTINGS }))
       inherit(name, `token.${setting}`, optionValue(clients.token[setting]));
+    if (acceptsTokenCookie({ options, protocol }))
+      inherit(TOKEN_COOKIE, 'token.cookie', optionValue(clients.token.cookie));
     inherit('subscribe', 'subscribe', clients.subscribe?.join(' '));
     inherit('publish', 'publish', clients.publish?.join(' '));
     inherit('map_write', 'mapWrite', clients.mapWrite?.join(' '));

@@ -16,6 +16,9 @@ export function matchesOrigin(allowed: readonly string[], origin: string): boole
   return origin.length <= MAX_ORIGIN_LENGTH && pattern.test(origin);
 }
 
+/** Returns true if an entry of the list can match more than one host. */
+export const hasWildcardHost = (entry: string): boolean => entry.replace(/:\*\/?$/, '').includes('*');
+
 /** A host name has at most 253 characters. The limit also bounds the time that matching takes. */
 const MAX_ORIGIN_LENGTH = 300;
 

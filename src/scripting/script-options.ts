@@ -8,6 +8,7 @@ import type { ThrottleLimits } from './callbacks/callback-throttle.js';
 import type { RecentError } from './script-errors.js';
 
 export type ScriptOptions = Pick<ServerConfig, 'protocol' | 'bind' | 'entry' | 'options' | 'maxPayloadBytes'> &
+  Partial<Pick<ServerConfig, 'origins'>> &
   Pick<
     LuaConfig,
     | 'dialect'

@@ -112,7 +112,8 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
 }
 
 function createAccess(options: ScriptOptions, host: ScriptHost): ScriptAccess {
-  const listener = new ClientAccess(mergeOptions(options, options.clients), host.log, host.meter, host.isBackendOnly);
+  const merged = mergeOptions(options, options.clients);
+  const listener = new ClientAccess(merged, host.log, host.meter, host.isBackendOnly, options.origins);
   const logins = new ScriptLogins(host, {
     expiredCode: options.protocol === 'centrifuge' ? 3005 : 4401,
     isLimited: booleanOption(listener.options, 'inherit_clients') !== false,

@@ -42,15 +42,18 @@ export class ConnectHandler {
     client.clientName = clientNameOf(request.name, request.version);
     const pending = { client, id, request, claims: null, release: client.hold() };
     const { tokens } = this.context;
-    if (tokens.none || (request.token === '' && tokens.optional)) return this.runConnectHook(pending);
-    if (request.token === '') {
-      tokens.reportMissing(client.socket);
+    const token = request.token || tokens.fromCookie(client.headers);
+    if (tokens.none || (token instanceof Rejected && tokens.optional)) return this.runConnectHook(pending);
+    if (token instanceof Rejected) {
+      tokens.reportMissing(client.socket, token);
       return client.end({ ...DISCONNECTS.badRequest, reason: `${DISCONNECTS.badRequest.reason}: a token is required` });
     }
-    tokens.connect(request.token, client.socket).then((claims) => {
+    tokens.connect(token, client.socket).then((claims) => {
       if (client.phase === 'gone') return;
-      if (claims instanceof Rejected) this.refuse(pending, rejection(claims));
-      else this.runConnectHook({ ...pending, claims });
+      if (!(claims instanceof Rejected)) return this.runConnectHook({ ...pending, claims });
+      // After the error "token expired", a client without `getToken` gives up. A new connection brings the current cookie.
+      const awaitsNewCookie = request.token === '' && (claims.reason === 'expired' || claims.reason === 'revoked');
+      this.refuse(pending, awaitsNewCookie ? deny(DISCONNECTS.expired) : rejection(claims));
     });
   }
 
@@ -61,7 +64,9 @@ export class ConnectHandler {
     client.socket.claims = claims === null ? undefined : this.context.tokens.access.claimsToKeep(claims.all);
     client.info = claims?.info ?? null;
     client.expireAt = claims?.expireAt ?? 0;
-    client.refreshes = claims !== null && client.format.isBidirectional && !this.context.hasRefreshProxy();
+    // A page cannot read its cookie to send it in a refresh command, so it reconnects when the token expires.
+    const hasOwnToken = claims !== null && request.token !== '';
+    client.refreshes = hasOwnToken && client.format.isBidirectional && !this.context.hasRefreshProxy();
     if (claims !== null && claims.subs.size > 0) client.tokenChannels = [...claims.subs.keys()];
     const { token, data, name, version, headers: client_headers } = request;
     const event = {

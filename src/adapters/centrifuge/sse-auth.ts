@@ -10,7 +10,6 @@ import type { AdapterContext } from './context.js';
 import type { Socket } from './deps.js';
 import { grantsOf, hasExpired, metaOf } from './grant.js';
 import { callHook, type Deny, deny, type HookCall, type HookResult } from './hook-result.js';
-import { SERVER_SIDE_MAP } from './maps.js';
 import { infoText, presenceError } from './presence.js';
 import { rejection } from './refresh.js';
 import type { TimerEntry } from './timer-wheel.js';
@@ -82,10 +81,13 @@ export class SseAuthorizer {
       else if (Number.isFinite(expireAt)) client.endAt(expireAt);
     };
     script.begin(socket);
-    const token = tokenOf(request);
-    if (tokens.none || (token === '' && tokens.optional))
+    const token = tokenOf(request) || tokens.fromCookie(request.headers);
+    if (tokens.none || (token instanceof Rejected && tokens.optional))
       return this.authorize(client, request, null, channels, decide);
-    if (token === '') return decide(deny(ERRORS.unauthorized, tokens.reportMissing(socket).error));
+    if (token instanceof Rejected) {
+      tokens.reportMissing(socket, token);
+      return decide(deny(ERRORS.unauthorized, token.error));
+    }
     tokens.connect(token, socket).then((claims) => {
       if (claims instanceof Rejected) decide(rejection(claims));
       else this.authorize(client, request, claims, channels, decide);
@@ -125,8 +127,7 @@ export class SseAuthorizer {
       authorizeChannels(this.context, client, requests, (grants, refused) => {
         if (refused !== null) return decide(refused);
         for (const channel of channels) {
-          const isAllowed = this.context.mesh.rules.allows(channel, 'subscribe');
-          const error = isAllowed ? presenceError(this.context, channel, socket, info, null) : SERVER_SIDE_MAP;
+          const error = presenceError(this.context, channel, socket, info, null);
           if (error !== null) return decide(deny(error, error.message));
         }
         const ends = channels.map((channel) => (granted.get(channel) ?? grants.get(channel))?.expireAt ?? 0);

@@ -6,7 +6,7 @@ import type { ChannelAction, ClientAccess, RuleName } from '../../access/client-
 import { booleanOption } from '../../access/listener-options.js';
 import type { VerifiedToken } from '../../access/token-verifier.js';
 import { Rejected } from '../../jwt/verification-key.js';
-import type { Logins, Socket } from './deps.js';
+import type { Headers, Logins, Socket } from './deps.js';
 import { type Claims, type Grant, grantOf, grantsOf } from './grant.js';
 
 const OTHER_USER = 'the token is for another user';
@@ -60,9 +60,17 @@ export class Tokens {
     return this.access.explain(rule, channel, socket);
   }
 
-  reportMissing(socket: Socket): Rejected {
-    this.access.rejections.record(Rejected.MISSING, socket);
-    return Rejected.MISSING;
+  /** Returns the token in the request's cookie, or the reason why there is none. */
+  fromCookie(headers: Headers): string | Rejected {
+    const header = (wanted: string): string | undefined => {
+      const values = headers.filter(([name]) => name === wanted.toLowerCase()).map(([, value]) => value);
+      return values.length === 0 ? undefined : values.join('; ');
+    };
+    return this.access.policy.cookie?.read(header) ?? Rejected.MISSING;
+  }
+
+  reportMissing(socket: Socket, missing: Rejected): void {
+    this.access.rejections.record(missing, socket);
   }
 
   /** Returns the claims of a connection token. On a refresh, `currentUser` is the user that the token must name. */

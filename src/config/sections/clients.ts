@@ -38,6 +38,13 @@ const token = z.strictObject({
   ecdsaPublicKeyFile: liveFile('A file that contains `ecdsaPublicKey`.'),
   jwksUrl: key('URL of a JSON Web Key Set that contains the public keys.', { isSecret: true }),
   jwksUrlFile: liveFile('A file that contains `jwksUrl`, for a URL that includes credentials.'),
+  cookie: z
+    .string()
+    .regex(/^[\w!#$%&'*+.^`|~-]*$/, 'the name of a cookie, such as lumesh_token')
+    .default('')
+    .meta({
+      doc: 'Name of a cookie that holds the token of a WebSocket or SSE client that sends no other token. Each WebSocket and Centrifugo listener then needs `origins` without a wildcard in a host name. Empty: cookies are not used.',
+    }),
   issuer: claim('Required value of the `iss` claim. Empty: any.'),
   audience: textOrList(
     'Required value of the `aud` claim, or a list of accepted values. Text is always one value, so variables give a list by index, as in `LUMESH_CLIENTS_TOKEN_AUDIENCE_0`. Empty: any.',

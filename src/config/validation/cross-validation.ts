@@ -12,6 +12,7 @@ import { validateForwarding, validateWebhookConsumers, validateWebhookSecrets } 
 import { validateMaps } from './map-validation.js';
 import { validateSecrets } from './secrets.js';
 import { validateStreams } from './streams-validation.js';
+import { validateTokenCookie } from './token-cookie.js';
 
 export interface ConfigViolation {
   readonly path: string;
@@ -40,6 +41,7 @@ export function crossValidate(config: Config, isSet: (path: string) => boolean =
   validatePusherApps(config.servers, report);
   validateStreams(config, report);
   validateSecrets(config, report);
+  validateTokenCookie(config, isSet, report);
   return violations;
 }
 

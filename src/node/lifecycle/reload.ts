@@ -5,6 +5,7 @@ import { ADAPTERS } from '../../adapters/index.js';
 import { applyReloadable, differences, settingsNeedingRestart } from '../../config/reload/hot-reload.js';
 import type { Config, ServerConfig } from '../../config/schema.js';
 import { scriptSlots } from '../../config/script-slots.js';
+import { cookieOriginsProblem } from '../../config/validation/token-cookie.js';
 import { MeshError } from '../../errors.js';
 import type { Script } from '../../scripting/script.js';
 import type { NodeComponents } from '../build.js';
@@ -103,6 +104,10 @@ function prepare(server: ServerConfig, script: Script, options: Options, { clien
     (name) => before.get(name)?.value !== after.get(name)?.value,
   );
   if (changed.length === 0) return () => void Object.assign(server, { options });
+  // The requested `origins` have been validated, but the running ones stay in effect until a restart.
+  const unprotected = clients.token.cookie !== '' && !listener.isSuspended() && cookieOriginsProblem(server);
+  if (unprotected)
+    throw new MeshError('invalid_argument', `origins ${unprotected}; a change of origins needs a restart`);
   const problem = script.access.problemWith(after);
   if (problem !== null) throw new MeshError('invalid_argument', problem);
   const needsReload = changed.some((name) => usage.optionsRead.has(name));

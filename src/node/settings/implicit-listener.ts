@@ -34,7 +34,7 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   'efff479765e58e1f', // access.lua, 0.6.0
   'fd987f0714b32d08', // access.lua, 0.8.0
   'bc6651b9c59f5fc3', // access.lua, 0.10.0
-  '4a77b66424e07f8f', // access.lua
+  'c5da81ca47fd670a', // access.lua
   'fbcb70cfab2083b5', // rate.lua
 ]);
 

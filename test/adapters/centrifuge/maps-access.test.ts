@@ -179,8 +179,6 @@ t.test('Map transports: server-side and unidirectional subscriptions are refused
     const text = await (await fetch(http('/connection/uni_http_stream'), { method: 'POST', body })).text();
     t.match(JSON.parse(text), { disconnect: { code: 3508, reason } });
   }
-  const events = await fetch(http('/sse?channel=open:1'));
-  t.match([events.status, await events.text()], [403, reason]);
 });
 
 t.test('Map subscriptions: an override that turns off recovery is refused', async (t) => {

@@ -9,6 +9,7 @@ import type { ScriptAccess } from '../../connections/script-access.js';
 import type { ScriptConnection, ScriptHost } from '../../host.js';
 import { ScriptError, type Stack } from '../../vm/stack.js';
 import type { ModuleFactory } from '../module.js';
+import { Options } from '../tables.js';
 
 /** Maximum length of a user ID, the same as for `conn:set_user`. */
 const MAX_USER_BYTES = 255;
@@ -24,6 +25,12 @@ function validateUser(user: string, currentUser: string | undefined): Rejected |
 
 /** Returns the error code that a client of the default protocol receives. */
 const codeOf = ({ reason }: Rejected): string => (reason === 'keys_unavailable' ? 'unavailable' : `token_${reason}`);
+
+/** Returns the token in the cookie of the headers that were passed to `verify`, or the reason why there is none. */
+function cookieToken(stack: Stack, L: number, { listener }: ScriptAccess): string | Rejected {
+  const headers = new Options(stack, L, 3, 'mix.access.verify');
+  return listener.policy.cookie?.read((name) => headers.text(name)) ?? Rejected.MISSING;
+}
 
 function pushFlag(stack: Stack, L: number, flag: boolean | null): 1 {
   if (flag === null) stack.pushNil(L);
@@ -94,14 +101,14 @@ export function access(script: ScriptAccess, host: ScriptHost): ModuleFactory {
           }
         },
         /**
-         * verify(token, current_user) returns the token's user and `exp` claim, or nil, the reason for the
-         * rejection and its code. `current_user` may be nil.
+         * verify(token, current_user, headers) returns the token's user and `exp` claim, or nil, the reason for the
+         * rejection and its code. `current_user` may be nil. If `token` is nil, it comes from the cookie in `headers`.
          */
         'mix.access.verify'(L) {
           const client = connection();
-          const token = stack.optText(L, 1);
+          const token = stack.optText(L, 1) ?? cookieToken(stack, L, script);
           const currentUser = stack.optText(L, 2);
-          if (token === undefined) return reject(L, Rejected.MISSING, client);
+          if (token instanceof Rejected) return reject(L, token, client);
           return wait(L, (resume) => {
             logins.makeRoomFor(listener.policy.tokens.verifyConnection(token), client).then((verified) =>
               resume((L) => {
