@@ -83,7 +83,10 @@ for (const { name, html, channel, data } of SSE_PAGES) {
   t.test(`Back/forward cache: ${name} works on every page, and after the user goes back`, { skip }, async (t) => {
     const origin = await serve(t, () => page);
     const [node] = await startMesh(1, {
-      history: [{ channels: ['*'], size: 100 }],
+      history: [
+        { channels: ['orders'], map: {} },
+        { channels: ['*'], size: 100 },
+      ],
       servers: [{ port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua`, origins: [origin] }],
     });
     t.teardown(() => node.close());

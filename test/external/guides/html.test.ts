@@ -1,8 +1,12 @@
 /** Follows docs/guides/html.md in a browser, through a shutdown and a crash of the pages' node. */
-import { symlinkSync } from 'node:fs';
+import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { parse } from 'yaml';
+import { luaFolder, post, startNode } from '../../node/cluster.js';
 import { missing } from '../../support/missing.js';
+import { until } from '../../support/until.js';
+import { startBrowser } from '../console/browser.js';
 import { browserIsMissing, openGuide, waitForText } from './guide.js';
 import { LIBRARIES, librariesAreMissing, withLocalLibraries } from './html/libraries.js';
 
@@ -35,6 +39,7 @@ t.test('Guide html: every page shows each message once, through restarts of its 
     }
   };
 
+  for (let i = 0; i < 2; i++) await guide.run('map.set');
   await guide.run('"channel":"price"');
   await waitForText(tabs[0], '#price b', '42 EUR');
   await publish();
@@ -46,4 +51,46 @@ t.test('Guide html: every page shows each message once, through restarts of its 
   await publish();
   await checkLists();
   t.equal(await tabs[0].locator('#price').innerHTML(), '<b>42 EUR</b>', 'htmx tells the channels apart');
+  const rows = tabs[2].locator('#orders > *');
+  t.strictSame(await rows.allTextContents(), ['Order 7 is packed'], 'a new value replaces its row');
+  await tabs[2].reload();
+  await waitForText(tabs[2], '#order-7', 'Order 7 is packed');
+});
+
+t.test('Guide html: a page with a token cookie stays current after its token has expired', { skip }, async (t) => {
+  const rewrite = (text: string) => text.replace("'10m'", "'5s'").replace('every 4m', 'every 2s');
+  const guide = await openGuide(t, 'html', { rewrite });
+  const { servers, history } = parse(readFileSync(join(guide.folder, 'lumesh.yaml'), 'utf8'));
+  const text = readFileSync(new URL('../../../docs/guides/html.md', import.meta.url), 'utf8');
+  const clients = parse(/^ {2}token: .*/m.exec(text)![0]);
+  const entry = `${luaFolder}entry.websocket.lua`;
+  const node = await startNode('one', { servers: [{ ...servers[0], entry }], history, clients });
+  t.teardown(() => node.close());
+  await guide.startBackend('backend.mjs');
+  const browser = await startBrowser();
+  t.teardown(() => browser.close());
+  const tab = await (await browser.newContext()).newPage();
+  tab.setDefaultTimeout(120_000);
+  await tab.route(/^https:/, (route) =>
+    route.fulfill({ path: withLocalLibraries(route.request().url()).replace('/libraries', LIBRARIES) }),
+  );
+  await tab.goto(`http://${guide.address(3000)}/`);
+
+  const seen = new Set<string>();
+  await until(async () => {
+    const { connections } = JSON.parse(await post(node, '/v2/connections.list', { user: 'ann' }));
+    for (const { client } of connections) seen.add(client);
+    return seen.size === 2;
+  }, 'the page has connected with a second token');
+  await post(node, '/v2/publish', { channel: 'price', data: '<b>43 EUR</b>' });
+  await waitForText(tab, '#price b', '43 EUR');
+
+  // A page of the same origin sends no Origin header, and neither does a link on another site.
+  const url = `http://${guide.address(6790)}/sse?channel=news`;
+  const other = await tab.context().newPage();
+  await other.goto(url.replace('127.0.0.1', 'localhost').replace('/sse', '/other'));
+  const [response] = await Promise.all([other.waitForResponse(url), other.evaluate(`location = "${url}"`)]);
+  t.match([response.status(), await response.text()], [401, /accepted only from a page/]);
+  await other.goto(url.replace('/sse', '/other'));
+  await until(() => other.evaluate('fetch("/sse?channel=news").then(({ ok }) => ok)'), 'a same-origin page connects');
 });
