@@ -5,6 +5,7 @@ const SOAKS = {
   history: 'slow/processes/recovery.soak.js',
   durable: 'slow/processes/durable.test.js',
   upgrade: 'external/upgrade/rolling.soak.js',
+  failover: 'external/net/failover/failover.soak.js',
   zones: 'external/upgrade/zones.soak.js',
 };
 
