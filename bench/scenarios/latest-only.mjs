@@ -3,7 +3,7 @@ import { numberAt, payloadOf } from '../clients/payload.mjs';
 import { RawClient } from '../clients/websocket.mjs';
 import { sleep, until } from '../lib/fanout.mjs';
 import { lower, quick } from '../lib/measure.mjs';
-import { cpuOf } from '../lib/process.mjs';
+import { cpuOf, untilIdle } from '../lib/process.mjs';
 import { using } from '../lib/workloads.mjs';
 import { LUMESH } from '../systems/index.mjs';
 import { startLumesh } from '../systems/lumesh.mjs';
@@ -47,6 +47,8 @@ async function measure(system) {
       throw new Error(`delivery check failed: ${behind()} clients lack the last message, ${outOfOrder} out of order`);
   };
   await publishFor(WARM_UP_SECONDS);
+  // The node may still be compiling the code that handled the subscribes.
+  await untilIdle(system.servers);
   const before = cpuOf(system.servers);
   await publishFor(SECONDS);
   const cpuUs = cpuOf(system.servers) - before;

@@ -302,13 +302,25 @@ export class ChannelReceiver {
   private reset({ epochHistory, lastOffset, outcome }: ReadReply): void {
     this.epochHistory = epochHistory;
     this.context.meter.count('history_received_total', 1, 'reset');
-    const position = positionAt(epochHistory, Math.min(lastOffset, this.firstBufferedOffset() - 1));
+    // The last message may still be retained. If the read from this position has failed too, it is not.
+    const wantsLast =
+      outcome === 'too_old' && (this.position?.offset ?? lastOffset) < lastOffset - 1 && this.isLatestOnly();
+    const position = positionAt(
+      epochHistory,
+      Math.min(wantsLast ? lastOffset - 1 : lastOffset, this.firstBufferedOffset() - 1),
+    );
     this.skipTo(position, `the history no longer contains the last delivered position (${outcome})`);
     this.reads = 0;
     this.history.recoveries.positionChanged(this.name);
     this.drain();
     if (this.buffered.length > 0) this.context.clock.after(RETRY_MS, () => this.backfill());
     else this.expect(lastOffset);
+  }
+
+  /** Returns true if a client must end with the channel's last message, even after a gap. */
+  private isLatestOnly(): boolean {
+    const subscribers = this.history.host.channels.find(this.name)?.localSubscribers?.all() ?? [];
+    return [...subscribers].some((subscriber) => subscriber.isLatestOnly?.(this.name));
   }
 
   /** Returns the first offset of the last contiguous run of buffered messages that belong to the known epoch history. */

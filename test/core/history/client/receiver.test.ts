@@ -27,7 +27,7 @@ const offsets = (messages: readonly Message[]) => messages.map(({ position }) =>
  * Creates a receiver that has delivered the first message. `respond` completes the oldest backfill with the given
  * offsets.
  */
-function setup(later: (ms: number, fn: () => void) => void = () => {}) {
+function setup(later: (ms: number, fn: () => void) => void = () => {}, subscribers: object[] = []) {
   const delivered: Message[] = [];
   const requested: { after: Position; done: (respond: ReadReply | null) => void }[] = [];
   const counted: string[] = [];
@@ -45,6 +45,7 @@ function setup(later: (ms: number, fn: () => void) => void = () => {}) {
       ...SIBLINGS,
       host: {
         ...HOST,
+        channels: { ...HOST.channels, find: () => ({ localSubscribers: { all: () => subscribers } }) },
         subscribers: {
           deliverToChannel: (_channel, one) => {
             delivered.push(one);
@@ -175,6 +176,22 @@ t.test("ChannelReceiver: raises a gap and continues from the leader's last offse
   receiver.receive(message(20));
   requested.shift()!.done({ outcome: 'too_old', epochHistory, lastOffset: 15, firstOffset: 16, entries: [] });
   t.strictSame(delays, [50], 'the remaining gap is retried');
+});
+
+t.test('ChannelReceiver: fetches the last message after a gap on a latest-only channel', async (t) => {
+  const tooOld = { outcome: 'too_old', epochHistory: [epoch('a-1')], lastOffset: 7, firstOffset: 8, entries: [] };
+  for (const hasExpired of [false, true]) {
+    const timers = [];
+    const subscribers = [{}, { isLatestOnly: () => true }];
+    const { receiver, delivered, requested, respond } = setup((_ms, fn) => void timers.push(fn), subscribers);
+    receiver.check();
+    requested.shift()!.done(tooOld);
+    timers.shift()();
+    if (hasExpired) requested.shift()!.done(tooOld);
+    else respond(7);
+    t.strictSame(offsets(delivered), hasExpired ? [1] : [1, 7]);
+    t.strictSame([receiver.position.offset, requested], [7, []]);
+  }
 });
 
 t.test(
