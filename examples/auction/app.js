@@ -44,7 +44,7 @@ function show(state) {
   $('form').hidden = lot?.status !== 'open';
   $('#next').hidden = lot === undefined || lot.status === 'open';
   $('#summary').textContent = summary();
-  $('#notice').textContent = addedSeconds > 0 ? `The bid added ${addedSeconds} s to the countdown.` : '';
+  $('#notice').textContent = addedSeconds > 0 ? `The bid added ${addedSeconds} s.` : '';
   $('#error').textContent = '';
   if (lot === undefined) return;
   $('#price').textContent = dollars(lot.price);

@@ -23,7 +23,7 @@ export async function leave(components: NodeComponents, workersStopped: Promise<
   // receive nothing, so skip the drain.
   const isDone = (): boolean => mesh.phase === 'left';
   const deadlinesFinished = finishDeadlines(components, isDone);
-  // A handler cannot record its end once the last node has begun to leave, and all nodes may be stopping together.
+  // The handlers come first, because their map becomes unavailable if this node leaves too few others behind.
   const mayLeave = (): boolean => isDone() || countAttempts(components) === 0;
   await Promise.all([
     state.open && waitUntil(() => config.acceptWhileDrainingSeconds, isDone),

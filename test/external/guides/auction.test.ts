@@ -271,7 +271,7 @@ t.test(
     await bob.getByRole('spinbutton').fill('20.10');
     await bob.getByRole('button', { name: 'Bid' }).click();
     await bothShow('$20.10');
-    await bothShow('The bid added 5 s to the countdown.');
+    await bothShow('The bid added 5 s.');
     await bothShow('0:30');
     t.equal(await bob.evaluate('document.documentElement.scrollWidth'), 360);
     advance(30);

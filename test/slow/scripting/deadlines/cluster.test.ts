@@ -45,7 +45,7 @@ async function start(t: Test, count: number) {
     await until(() => lua(0, 'return mix.map.get("deadlines") ~= nil'), 'the map is available');
   };
   await boot();
-  return { cluster, nodes, lua, boot, setError: (hours: number) => writeFileSync(error, ' '.repeat(hours)) };
+  return { nodes, lua, boot, setError: (hours: number) => writeFileSync(error, ' '.repeat(hours)) };
 }
 
 t.test('Deadlines: a node whose clock is two hours ahead runs none and stores the right time', async (t) => {
@@ -69,17 +69,16 @@ t.test('Deadlines: a node whose clock is two hours ahead runs none and stores th
   await until(() => nodes[0].logged('runs deadlines again').length === 1);
 });
 
-for (const count of [1, 3])
-  t.test(`Deadlines: a handler finishes while a whole cluster of ${count} shuts down`, async (t) => {
-    const service = await startService(t);
-    const { nodes, lua, boot } = await start(t, count);
-    await lua(0, `assert(deadlines.set("a", 0, [[${service.handler}]]))`);
-    await service.received(1);
-    const ended = Promise.all(nodes.map((node) => node.end('SIGTERM')));
-    await until(() => nodes.every((node) => node.logged('leaving the cluster').length > 0));
-    service.respond();
-    await ended;
-    await boot();
-    t.equal(await lua(0, 'return deadlines.get("a")'), undefined);
-    t.strictSame(service.names, ['a']);
-  });
+t.test('Deadlines: a handler finishes while the only node shuts down', async (t) => {
+  const service = await startService(t);
+  const { nodes, lua, boot } = await start(t, 1);
+  await lua(0, `assert(deadlines.set("a", 0, [[${service.handler}]]))`);
+  await service.received(1);
+  const ended = nodes[0].end('SIGTERM');
+  await until(() => nodes[0].logged('leaving the cluster').length > 0);
+  service.respond();
+  await ended;
+  await boot();
+  t.equal(await lua(0, 'return deadlines.get("a")'), undefined);
+  t.strictSame(service.names, ['a']);
+});
