@@ -105,7 +105,7 @@ return function(channel, handler, settings)
     for _ = 1, count do mix.timer.after(0, run) end
   end
   -- An attempt that ends frees its own place, and can raise the limit for retries by one.
-  local successors = setmetatable({}, { __close = function() start(math.min(host.startable(channel), 2)) end })
+  local successors = setmetatable({}, { __close = function() start(math.min(host.unblocked(channel), 2)) end })
   run = function()
     local _ <close> = successors
     run_next(channel, handler)

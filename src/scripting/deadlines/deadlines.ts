@@ -140,8 +140,12 @@ export class Deadlines {
         const map = this.maps.get(stack.checkText(L, 1));
         return wait(L, (resume) => this.poll(map, (count) => resume((L) => pushCount(stack, L, count))));
       },
-      /** startable(channel) returns the number of due deadlines that the limits now allow to start. */
-      'mix.deadlines.startable': (L) => pushCount(stack, L, this.countStartable(this.maps.get(stack.checkText(L, 1)))),
+      /** unblocked(channel) returns the number of due deadlines that have waited for a limit and can now start. */
+      'mix.deadlines.unblocked': (L) => {
+        const map = this.maps.get(stack.checkText(L, 1));
+        const count = map?.queue.countUnblocked(this.settingsOf(map)?.concurrency) ?? 0;
+        return pushCount(stack, L, count > 0 && this.countStartable(map) > 0 ? count : 0);
+      },
     };
   }
 

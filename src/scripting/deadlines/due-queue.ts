@@ -38,6 +38,11 @@ export class DueQueue {
     return Math.min(firstAttempts.length + retries.length, Math.max(0, concurrency - this.running));
   }
 
+  /** Like `countStartable`, without the first attempts that have no limit, because the poll has started them all. */
+  countUnblocked(concurrency: number | undefined): number {
+    return this.countStartable(concurrency) - (concurrency === undefined ? this.firstAttempts.length : 0);
+  }
+
   /** Returns the oldest deadline that the limits allow. It counts as running until it is passed to `release`. */
   take(concurrency: number | undefined): DueDeadline | undefined {
     if (this.countStartable(concurrency) === 0) return undefined;
