@@ -14,6 +14,8 @@ x-node: &node
 x-environment: &environment
   LUMESH_SERVERS_0_BIND: "::" # all IPv6 and IPv4 addresses
   LUMESH_SERVERS_1_BIND: "::"
+  # Centrifugo clients would bypass an edited lua/entry.websocket.lua, so they are then refused unless you set their port.
+  # LUMESH_SERVERS_1_PORT: "6791"
   LUMESH_CLUSTER_BIND: "::"
   LUMESH_CLUSTER_SEEDS: lumesh:6788
   LUMESH_CLUSTER_SECRET: ${LUMESH_CLUSTER_SECRET:-only for trying it out}

@@ -74,7 +74,7 @@ export function checkEnforcement(
     if (name === 'client_publish' && option.label === options.get('publish')?.label) continue;
     // The node reads the session of every token that `mix.jwt_verify` accepts.
     if (name === 'token_session_claim' && code.includes('jwt_verify')) continue;
-    const lookup = new RegExp(`\\boption\\s*\\(?\\s*["']${name}["']`);
+    const lookup = lookupOf(name);
     if (lookup.test(code)) continue;
     const isShared = SHARED_OPTIONS.includes(name);
     const isLoaded = usage.optionsRead.has(name) || lookup.test(moduleCode) || (isShared && usage.usesAccessModule);
@@ -97,8 +97,8 @@ export function checkEnforcement(
       `option ${name} is not used by this listener; did you mean ${suggestion}?`,
     );
   }
-  if (protocol === 'centrifuge') errors.push(...unaskedProxies(options, usage, code));
-  if (protocol === 'websocket') errors.push(...keysOnlyForSse(options, usage, code));
+  for (const { text, opensAccess } of omittedSteps(protocol, options, usage, code))
+    (opensAccess ? errors : warnings).push(text);
   if (protocol === 'websocket' && options.has(TOKEN_COOKIE) && !readsCookie(code, usage))
     warnings.push(
       `${TOKEN_COOKIE} has no effect on this listener. Call access.handshake and access.sse of the bundled access.lua (delete an outdated copy of it)`,
@@ -106,40 +106,93 @@ export function checkEnforcement(
   return { errors, warnings: [...warnings, ...commaWarnings(options)] };
 }
 
+/** A step of a bundled script that the user's script omits. It stops the script only if it could let a client in. */
+interface Omission {
+  readonly text: string;
+  readonly opensAccess: boolean;
+}
+
+function omittedSteps(
+  protocol: ServerConfig['protocol'],
+  options: ListenerOptions,
+  usage: ScriptUsage,
+  code: string,
+): Omission[] {
+  if (protocol === 'websocket') return keysOnlyForSse(options, usage, code);
+  if (protocol !== 'centrifuge') return [];
+  return [...unaskedProxies(options, usage, code), ...unreadProxySettings(options, usage, code)];
+}
+
 /**
  * Loading proxies.lua reads the options of all proxies, but only a callback can ask one. `publish_proxy` needs no check,
  * because clients cannot publish without `on_publish`.
  */
-function unaskedProxies(options: ListenerOptions, { callbacks, optionsRead }: ScriptUsage, code: string): string[] {
-  const isSet = (kind: string): boolean => Boolean(options.get(`${kind}_proxy`)?.value);
+function unaskedProxies(options: ListenerOptions, { callbacks, optionsRead }: ScriptUsage, code: string): Omission[] {
+  const isSet = (name: string): boolean => Boolean(options.get(name)?.value);
   const isRead = (kind: string): boolean => optionsRead.has(`${kind}_proxy`) || code.includes(kind);
-  const unasked = ['connect', 'refresh', 'subscribe', 'sub_refresh']
-    .filter((kind) => isSet(kind) && !callbacks.includes(`on_${kind}`))
-    .map(
-      (kind) =>
-        `option ${kind}_proxy is not enforced on this listener, because the script does not define on_${kind}. Copy that function from the bundled entry.centrifuge.lua, or remove the option`,
-    );
+  const opensAccessByKind = {
+    // The connect proxy decides only about clients without a token.
+    connect: !KEY_OPTIONS.some(isSet) || isSet('allow_anonymous_connect_without_token'),
+    subscribe: options.get('subscribe')?.value !== '',
+    // Without these proxies, a connection or subscription ends when it expires.
+    refresh: false,
+    sub_refresh: false,
+  };
+  const unasked = Object.entries(opensAccessByKind)
+    .filter(([kind]) => isSet(`${kind}_proxy`) && !callbacks.includes(`on_${kind}`))
+    .map(([kind, opensAccess]) => ({
+      text: `option ${kind}_proxy is not enforced on this listener, because the script does not define on_${kind}. Copy that function from the bundled entry.centrifuge.lua, or remove the option`,
+      opensAccess,
+    }));
   const unsupported = ['map_publish', 'map_remove']
-    .filter((kind) => isSet(kind) && !(callbacks.includes('on_publish') && isRead(kind)))
-    .map((kind) => `option ${kind}_proxy is not supported; set publish_proxy, which also receives writes to maps`);
+    .filter((kind) => isSet(`${kind}_proxy`) && !(callbacks.includes('on_publish') && isRead(kind)))
+    .map((kind) => ({
+      text: `option ${kind}_proxy is not supported; set publish_proxy, which also receives writes to maps`,
+      opensAccess: true,
+    }));
   return [...unasked, ...unsupported];
 }
 
+/** The proxy settings that a copy of proxies.lua from 0.10.0 or earlier does not read. */
+const NEWER_PROXY_SETTING =
+  /^proxy_static_headers$|_proxy_(timeout|include_connection_meta|(http|emulated|static)_headers)$/;
+
+function unreadProxySettings(
+  options: ListenerOptions,
+  { sources, optionsRead }: ScriptUsage,
+  code: string,
+): Omission[] {
+  if (!sources.has('proxies.lua')) return [];
+  return [...options.keys()]
+    .filter((name) => NEWER_PROXY_SETTING.test(name) && !optionsRead.has(name) && !code.includes(name))
+    .map((name) => ({
+      text: `option ${name} has no effect. Set the URL of its proxy, or delete your outdated copy of proxies.lua`,
+      opensAccess: false,
+    }));
+}
+
+/** The Lua functions through which `on_message` could give a client access to channels or to a backend. */
+const DATA_FUNCTIONS = /[.:]\s*p?subscribe\b|\bmix\s*\.\s*(api|http|map|mesh|queue|redis)\b/;
+/** An `on_message` that is empty or only closes the connection. */
+const UNUSED_ON_MESSAGE = /\bfunction\s+on_message\s*\([^()]*\)\s*([\w.]+(\(\))?:close\([^()]*\)\s*)?end\b/;
+
 /** `access.sse` counts as a use of the keys, but it does not authenticate the WebSocket clients that `on_message` serves. */
-function keysOnlyForSse(options: ListenerOptions, { callbacks }: ScriptUsage, code: string): string[] {
-  const key = KEY_OPTIONS.map((name) => options.get(name)).find((option) => option?.value);
+function keysOnlyForSse(options: ListenerOptions, { callbacks }: ScriptUsage, code: string): Omission[] {
+  const name = KEY_OPTIONS.find((one) => options.get(one)?.value);
   const servesAnyone = callbacks.includes('on_message') && !callbacks.includes('on_handshake');
   const checksOnlySse = /\.\s*sse\b/.test(code) && !/\.\s*(login|refusal|map_refusal|verify|jwt_verify)\b/.test(code);
-  if (key === undefined || !servesAnyone || !checksOnlySse) return [];
-  return [
-    `${key.label} is enforced only for server-sent events, so WebSocket clients need no token. Define on_handshake, and call access.handshake in it to require one`,
-  ];
+  if (name === undefined || !servesAnyone || !checksOnlySse || lookupOf(name).test(code)) return [];
+  const text = `${options.get(name)?.label} is enforced only for server-sent events, so WebSocket clients need no token. Define on_handshake, and call access.handshake in it to require one`;
+  return [{ text, opensAccess: DATA_FUNCTIONS.test(code) && !UNUSED_ON_MESSAGE.test(code) }];
 }
 
 /** Returns true if the script calls a version of access.lua that passes the request's headers to the token check. */
 function readsCookie(code: string, { sources }: ScriptUsage): boolean {
   return /\.\s*(handshake|sse)\b/.test(code) && /\.verify\(.*\bheaders\b/.test(sources.get('access.lua') ?? '');
 }
+
+/** Matches code that reads the option. */
+const lookupOf = (name: string): RegExp => new RegExp(`\\boption\\s*\\(?\\s*["']${name}["']`);
 
 /** `news,chat` is one pattern. Centrifugo's user channels, such as `dialog#1,2`, need their comma. */
 function commaWarnings(options: ListenerOptions): string[] {

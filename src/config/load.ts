@@ -7,6 +7,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { dirname, resolve } from 'node:path';
 import { ConfigError, fromZod, type Problem, safeKey, unknownKey } from './errors.js';
+import { IMPLICIT_PORT_VARIABLE, isSecondListenerExplicit } from './implicit-port.js';
 import { isSecretName } from './redact.js';
 import { defaultItems, isArray, metaOf, schemaAt, schemaPath } from './reference/introspection.js';
 import { type Stamps, stampOf } from './reload/file-poller.js';
@@ -66,6 +67,7 @@ const OTHER_VARIABLES = new Set([
   'LUMESH_CONFIG',
   'LUMESH_READY_FILE',
   'LUMESH_INTERNAL_TUNING',
+  IMPLICIT_PORT_VARIABLE,
 ]);
 
 /** Listener options that are booleans. The values of other options reach the script as they are written. */
@@ -103,6 +105,7 @@ export function loadConfig(origins: Origins): Loaded {
   layers.addEnvironment();
   for (const flag of origins.flags ?? []) layers.addFlag(flag);
   layers.dropAddressOnlyListeners();
+  layers.moveImplicitListener();
 
   const { tree, sources, problems, secretPaths } = layers;
   const sourceOf = (path: string) =>
@@ -248,6 +251,14 @@ class Layers {
       this.sources.delete(`${path}.bind`);
       servers.pop();
     }
+  }
+
+  /** Changes the port of the default Centrifugo listener without recording the port as configured. */
+  moveImplicitListener(): void {
+    const port = this.env[IMPLICIT_PORT_VARIABLE];
+    if (port === undefined || isSecondListenerExplicit(this.sources)) return;
+    this.set(['servers', '1', 'port'], port, IMPLICIT_PORT_VARIABLE);
+    this.sources.delete('servers.1.port');
   }
 
   /**

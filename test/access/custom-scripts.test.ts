@@ -97,7 +97,7 @@ t.test('Centrifugo script without on_publish: clients cannot publish', async (t)
 const PROXY = 'http://127.0.0.1:1/unused';
 
 t.test('Centrifugo script: is refused if it lacks the callback that would ask a configured proxy', async (t) => {
-  for (const kind of ['connect', 'refresh', 'subscribe', 'sub_refresh']) {
+  for (const kind of ['connect', 'subscribe']) {
     const settings = { protocol: 'centrifuge', options: listed({ [`${kind}_proxy`]: PROXY }) } as const;
     await t.rejects(loadScript(t, 'require "proxies" function on_rpc() end', settings), {
       message: new RegExp(`option ${kind}_proxy is not enforced.* does not define on_${kind}\\b`),

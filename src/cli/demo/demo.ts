@@ -5,7 +5,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { loadConfig } from '../../config/load.js';
+import { IMPLICIT_INDEX, IMPLICIT_PORT_VARIABLE, portFlags } from '../../config/implicit-port.js';
+import { type Loaded, loadConfig } from '../../config/load.js';
 import type { Config } from '../../config/schema.js';
 import { packagePath } from '../../runtime/package-path.js';
 import { stopGracefully } from '../../runtime/platform.js';
@@ -36,7 +37,7 @@ export async function demo(nodes: number, print: Print, file?: string): Promise<
   print(`starting ${nodes} ${nodes === 1 ? 'node' : 'nodes'} …`);
   const processes = new DemoCluster(
     nodes,
-    withTemporaryStorage(config, nodes, print),
+    { ...loaded, config: withTemporaryStorage(config, nodes, print) },
     print,
     file === undefined ? [] : [file],
   );
@@ -73,7 +74,7 @@ class DemoCluster {
 
   constructor(
     private readonly size: number,
-    private readonly config: Config,
+    private readonly loaded: Loaded,
     private readonly print: Print,
     private readonly fileArguments: readonly string[],
   ) {
@@ -129,8 +130,10 @@ class DemoCluster {
    * first.
    */
   private launch(index: number, seeds: readonly number[]): Promise<Report> {
+    const implicitPort = shifted(this.loaded.config.servers[IMPLICIT_INDEX]?.port ?? 0, index);
     // Use a separate process group, so that Ctrl-C reaches only the demo, which then stops the nodes gracefully.
-    const child = fork(MAIN, ['start', ...this.fileArguments, ...flagsOf(index, seeds, this.config)], {
+    const child = fork(MAIN, ['start', ...this.fileArguments, ...flagsOf(index, seeds, this.loaded)], {
+      env: { ...process.env, [IMPLICIT_PORT_VARIABLE]: String(implicitPort) },
       detached: true,
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
@@ -186,18 +189,22 @@ function withTemporaryStorage(config: Config, nodes: number, print: Print): Conf
 
 const MAIN = packagePath('dist/main.js');
 
-function flagsOf(index: number, seeds: readonly number[], config: Config): string[] {
+/** Returns the port of the node at `index`. Port 0 selects a free port, so it is not shifted. */
+const shifted = (port: number, index: number): number => (port === 0 ? 0 : port + index * PORT_STEP);
+
+function flagsOf(index: number, seeds: readonly number[], { config, sources }: Loaded): string[] {
   const { cluster, api, servers, storage } = config;
-  /** Port 0 selects a free port, so it is not shifted. */
-  const shifted = (port: number): number => (port === 0 ? 0 : port + index * PORT_STEP);
   const flags = [
     `node.id=node-${index + 1}`,
-    `cluster.port=${shifted(cluster.port)}`,
+    `cluster.port=${shifted(cluster.port, index)}`,
     `cluster.seeds=${seeds.map((seed) => `127.0.0.1:${cluster.port + seed * PORT_STEP}`).join(',')}`,
-    `api.port=${shifted(api.port)}`,
-    `api.grpcPort=${shifted(api.grpcPort)}`,
-    `api.redisPort=${shifted(api.redisPort)}`,
-    ...servers.flatMap(({ port }, k) => [`servers.${k}.bind=127.0.0.1`, `servers.${k}.port=${shifted(port)}`]),
+    `api.port=${shifted(api.port, index)}`,
+    `api.grpcPort=${shifted(api.grpcPort, index)}`,
+    `api.redisPort=${shifted(api.redisPort, index)}`,
+    ...servers.flatMap(({ port }, k) => [
+      `servers.${k}.bind=127.0.0.1`,
+      ...portFlags(sources, k, shifted(port, index)),
+    ]),
     'drainSeconds=1',
     'logging.format=json',
   ];

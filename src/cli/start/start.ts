@@ -1,4 +1,5 @@
 /** `lumesh start`: runs one node in this process, or a supervisor for several workers. */
+import { IMPLICIT_PORT_VARIABLE } from '../../config/implicit-port.js';
 import { type Loaded, loadConfig, type Origins } from '../../config/load.js';
 import { watchConfig } from '../../config/reload/watch.js';
 import { readVariable } from '../../config/sources/variables.js';
@@ -36,11 +37,13 @@ export async function start(options: StartOptions): Promise<void> {
       EXIT.usage,
       '--workers needs Linux, because this system would give all clients to one worker; remove it, or run several nodes with lumesh demo',
     );
-  if (options.temporary)
+  if (options.temporary) {
+    env[IMPLICIT_PORT_VARIABLE] = '0';
     options = {
       ...options,
       set: prepareTemporaryNode({ file: options.config, env, flags: options.set }, options.workers),
     };
+  }
   const { origins, loaded } = loadOwnConfig(options);
   if (options.workers > 1) return (await import('../supervisor/supervisor.js')).supervise(options, loaded.config);
   const lifecycle = new NodeLifecycle();

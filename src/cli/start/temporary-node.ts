@@ -4,6 +4,7 @@ import { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isatty } from 'node:tty';
+import { portFlags } from '../../config/implicit-port.js';
 import { loadConfig, type Origins } from '../../config/load.js';
 import { CommandError, EXIT } from '../exit.js';
 import { requestShutdown } from './signals.js';
@@ -28,9 +29,9 @@ export function prepareTemporaryNode(origins: Origins, workers: number): string[
   const directory = mkdtempSync(join(tmpdir(), 'lumesh-temporary-'));
   process.once('exit', () => rmSync(directory, { recursive: true, force: true, maxRetries: 3 }));
   const flags = [...DEFAULTS, ...ISOLATION, `storage.directory=${directory}`, ...(origins.flags ?? [])];
-  const { servers } = loadConfig({ ...origins, flags }).config;
+  const { config, sources } = loadConfig({ ...origins, flags });
   stopWithParent();
-  const listeners = servers.flatMap((_, index) => [`servers.${index}.bind=127.0.0.1`, `servers.${index}.port=0`]);
+  const listeners = config.servers.flatMap((_, i) => [`servers.${i}.bind=127.0.0.1`, ...portFlags(sources, i, 0)]);
   const isExplicit = (flag: string): boolean => flags.some((other) => other.split('=')[0] === flag.split('=')[0]);
   return [...flags, ...listeners.filter((flag) => !isExplicit(flag))];
 }

@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { type ScriptUsage, withoutComments } from '../../access/enforcement.js';
 import { KEY_OPTIONS } from '../../access/listener-options.js';
+import { IMPLICIT_INDEX, isSecondListenerExplicit } from '../../config/implicit-port.js';
 import type { Loaded } from '../../config/load.js';
 import { packagePath } from '../../runtime/package-path.js';
 import type { Script } from '../../scripting/script.js';
@@ -18,6 +19,8 @@ import type { Script } from '../../scripting/script.js';
 export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   '9266f78a6341ca90', // entry.websocket.lua, 0.1.0
   '4b6c0337ee7e9933', // entry.centrifuge.lua, 0.1.0
+  '0e118eb217d15a20', // entry.centrifuge.lua, 0.2.0
+  'd2421adec4752422', // entry.centrifuge.lua
   '045267d75a0b1d70', // access.lua, 0.1.0
   'cb3c0ea25bfb3dfb', // rate.lua, 0.1.0
   '0f5b1c696b035607', // entry.websocket.lua, 0.2.0
@@ -53,15 +56,7 @@ export function isBundledCentrifugeScript({ sources }: ScriptUsage): boolean {
   return fingerprint(entry) === bundled || RELEASED_SCRIPTS.has(fingerprint(entry));
 }
 
-const IMPLICIT_INDEX = 1;
 const RESTRICTING_OPTIONS = [...KEY_OPTIONS, 'subscribe'];
-
-/**
- * Returns true if the configuration asks for the second listener. Its `bind` does not count, because the Compose files
- * set that address whether or not the application has Centrifugo clients.
- */
-export const isSecondListenerExplicit = (sources: Loaded['sources']): boolean =>
-  [...sources.keys()].some((path) => /^servers($|\.1($|\.))/.test(path) && path !== 'servers.1.bind');
 
 /**
  * Returns a function that takes a listener index and describes the checks that the listener would bypass, or returns

@@ -1,8 +1,8 @@
 /** Handles the ports that a node opens by default. If such a port is in use, the node starts without it. */
+import { isSecondListenerExplicit } from '../../config/implicit-port.js';
 import type { Loaded } from '../../config/load.js';
 import type { Log } from '../../core/ports.js';
 import { PortInUseError } from '../../net/listen.js';
-import { isSecondListenerExplicit } from './implicit-listener.js';
 
 /** The optional ports, keyed by setting. `off` is the configuration change that disables the port and its warning. */
 const OPTIONAL_PORTS: Readonly<Record<string, { readonly name: string; readonly off: string }>> = {
