@@ -40,6 +40,7 @@ export default {
   outDir: '../site',
   cacheDir: '../node_modules/.cache/vitepress',
   cleanUrls: false,
+  head: [['style', {}, readFileSync(join(root, 'docs/.vitepress/style.css'), 'utf8')]],
   markdown: { config: linksToPagesOnly, anchor: { slugify } },
   themeConfig: {
     search: { provider: 'local' },
