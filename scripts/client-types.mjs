@@ -63,7 +63,7 @@ class Model {
         ? this.objectOf(schema, name)
         : { record: this.typeOf(values?.type || values?.anyOf ? values : {}, `${name}Value`) };
     }
-    if (schema.allOf) throw new Error(`cannot generate ${name}: allOf is not supported`);
+    if (schema.allOf || schema.not) throw new Error(`cannot generate ${name}: allOf and not are not supported`);
     return { primitive: schema.type ?? 'any' };
   }
 

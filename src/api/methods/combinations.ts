@@ -1,6 +1,6 @@
 /**
  * Describes which parameters of a method can be combined, as metadata for the OpenAPI description. It validates nothing. The rules
- * use `not`, which code generators ignore, whereas they would turn `oneOf` into a union of types.
+ * use `if`, which code generators ignore. They would turn `oneOf` into a union, and OpenAPI Generator creates types for `not`.
  */
 
 /** A JSON Schema that matches the parameters of a call. */
@@ -31,5 +31,6 @@ export const all = (...conditions: Condition[]): Condition => ({ allOf: conditio
 export const none = (...conditions: Condition[]): Condition => ({ not: any(conditions) });
 export const notExactlyOne = (...conditions: Condition[]): Condition => ({ not: { oneOf: conditions } });
 
-/** Returns the metadata of a method that refuses parameters which match any of the conditions. */
-export const refusing = (...conditions: Condition[]) => ({ not: any(conditions) });
+/** Returns the keywords that make a schema refuse a value which matches any of the conditions. */
+// biome-ignore lint/suspicious/noThenProperty: `then` is a keyword of JSON Schema.
+export const refusing = (...conditions: Condition[]) => ({ if: any(conditions), then: { not: {} } });

@@ -31,15 +31,20 @@ const filter = {
   address: patternFilter('Matches client addresses. `*` matches any characters, as in `10.0.*`.'),
 };
 
-const CLOSE_CODES = [
-  [1000, 1001],
-  [1003, 1003],
-  [1008, 1013],
-  [3000, 4999],
+/** The description excludes these ranges, because generated clients would turn a list of allowed ranges into a union type. */
+const RESERVED_CODES = [
+  [1002, 1002],
+  [1004, 1007],
+  [1014, 2999],
 ].map(([minimum, maximum]) => ({ type: 'integer', minimum, maximum }));
 
 const closing = {
-  code: checked<number>(validateCloseCode, { anyOf: CLOSE_CODES })
+  code: checked<number>(validateCloseCode, {
+    type: 'integer',
+    minimum: 1000,
+    maximum: 4999,
+    ...refusing(...RESERVED_CODES),
+  })
     .default(NORMAL_CLOSURE)
     .describe('The WebSocket close code: 1000, 1001, 1003, 1008 to 1013, or 3000 to 4999.'),
   reason: checked<string>(validateCloseReason, { type: 'string', maxLength: 123 })

@@ -48,9 +48,7 @@ function entryOf(name: string, field: Schema, isRequired: boolean, isParameter: 
 
 function typeOf(schema: Schema, withRange: boolean): string {
   const { anyOf, items, minimum, maximum, type = 'any JSON' } = schema;
-  // The description of a field explains a set of several ranges better than its type can.
-  const hasOneRange = anyOf?.filter((one) => one.maximum !== undefined).length === 1;
-  if (anyOf) return [...new Set(anyOf.map((one) => typeOf(one, withRange && hasOneRange)))].join(' or ');
+  if (anyOf) return [...new Set(anyOf.map((one) => typeOf(one, withRange)))].join(' or ');
   if (Array.isArray(schema.enum)) return schema.enum.map((value) => code(JSON.stringify(value))).join(', ');
   const number = (value: unknown): string => Number(value).toLocaleString('en-US');
   if (items)
