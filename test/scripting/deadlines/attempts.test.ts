@@ -161,3 +161,11 @@ t.test('Deadlines: invalid options and intervals are refused', async (t) => {
   }))
     t.match(await lua(`return select(2, pcall(function() ${code} end))`), message);
 });
+
+t.test('Deadlines: one whose attempts start late stays overdue from its original time', async (t) => {
+  const { lua, set, advance, metric } = await start(t);
+  await set('a', 'return nil, "down"');
+  for (const seconds of [1660, 660]) await advance(seconds);
+  t.equal(await lua('return deadlines.get("a").attempts'), 2);
+  t.ok((await metric('lua_deadline_overdue_seconds{')) >= 1320);
+});
