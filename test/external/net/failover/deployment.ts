@@ -23,7 +23,7 @@ function writeConfig(folder: string): void {
   config.access.metrics = 'open';
   config.access.users.find(({ username }) => username === 'backend').host = CLIENT_ADDRESS;
   config.storage = { directory: join(folder, 'data') };
-  config.history = [{ channels: ['room.*'], durable: true, size: 100_000 }];
+  config.history = [{ channels: ['room.*'], durable: true, size: 100_000, ttlSeconds: 86_400 }];
   writeFileSync(join(folder, 'secret'), SECRET, { mode: 0o600 });
   writeFileSync(join(folder, 'lumesh.yaml'), JSON.stringify(config));
 }
