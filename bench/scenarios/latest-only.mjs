@@ -10,7 +10,8 @@ import { startLumesh } from '../systems/lumesh.mjs';
 
 const SUBSCRIBERS = quick ? 100 : 1000;
 const PUBLISHES_PER_SECOND = 100;
-const [WARM_UP_SECONDS, SECONDS] = quick ? [0.2, 0.5] : [2, 5];
+/** The warm-up is long, because the compiler needs many intervals to optimize the code that runs once in each. */
+const [WARM_UP_SECONDS, SECONDS] = quick ? [0.2, 0.5] : [12, 8];
 const CHANNEL = 'ticker:BTC-USD';
 const DRAIN_TIMEOUT_MS = 15_000;
 
