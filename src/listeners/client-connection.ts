@@ -81,7 +81,13 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
 
   /** TCP connections ignore the code and reason. */
   close(code = 1000, reason = ''): void {
+    this.sendWaiting();
     this.end(requestedClose(code, reason));
+  }
+
+  /** Sends the waiting messages of latest-only channels, which would be lost once the connection is closing. */
+  sendWaiting(): void {
+    if (this.isOpen) this.shared.sendWaiting(this);
   }
 
   protected recordOf(name: string): SubscriptionRecord {

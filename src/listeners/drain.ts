@@ -4,6 +4,7 @@ import { type DrainExtension, DrainPacer } from '../flow-control/drain-pacer.js'
 import { type CloseReason, RESTART } from './close-reasons.js';
 
 export interface Closable {
+  sendWaiting?(): void;
   end(closeReason: CloseReason): void;
 }
 
@@ -32,7 +33,11 @@ export function closeGradually(
   return new Promise((resolve) => {
     const step = () => {
       const due = Math.min(pacer.due(), quota.count);
-      while (quota.closed < due) order[quota.closed++].end(RESTART);
+      while (quota.closed < due) {
+        const connection = order[quota.closed++];
+        connection.sendWaiting?.();
+        connection.end(RESTART);
+      }
       if (quota.closed >= quota.count) resolve();
       else clock.after(STEP_MS, step);
     };

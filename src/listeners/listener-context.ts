@@ -67,6 +67,7 @@ export interface ServerOptions<Script> {
   readonly proxies: TrustedProxies;
   readonly isReady: () => boolean;
   readonly isLatestOnly: (channel: string) => boolean;
+  readonly sendWaiting: (connection: Subscriber) => void;
   readonly newClientId: () => string;
   readonly random: Random;
   readonly subscribe: Subscribe;
@@ -105,6 +106,7 @@ export class ListenerContext<Script extends ServerScript> {
   /** Removes a closing or closed connection from all channels. Idempotent. */
   readonly unsubscribe: (subscriber: Subscriber) => void;
   readonly isLatestOnly: (channel: string) => boolean;
+  readonly sendWaiting: (connection: Subscriber) => void;
   /** Number of the current idle sweep, which connections record as their last activity. */
   tick = 0;
   /** Handshakes that are waiting for the handler's decision. */
@@ -144,6 +146,7 @@ export class ListenerContext<Script extends ServerScript> {
       admission,
       unsubscribe,
       isLatestOnly,
+      sendWaiting,
     }: ServerOptions<Script>,
     private readonly protocol: 'websocket' | 'socket',
   ) {
@@ -171,6 +174,7 @@ export class ListenerContext<Script extends ServerScript> {
     this.admission = admission;
     this.unsubscribe = unsubscribe;
     this.isLatestOnly = isLatestOnly;
+    this.sendWaiting = sendWaiting;
   }
 
   /**

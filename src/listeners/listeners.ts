@@ -59,6 +59,8 @@ export interface ListenersOptions {
   readonly admission?: Admission;
   /** Returns the current value of `clients.latestOnly`. */
   readonly latestOnly?: ReadRules;
+  /** Returns the channels and patterns of a connection. Only `latestOnly` needs it. */
+  readonly channelsOf?: (subscriber: Subscriber) => Iterable<string>;
 }
 
 /** The connections of one transport. */
@@ -126,6 +128,7 @@ export class Listeners {
       observer,
       budget: this.outbound,
       rules: options.latestOnly ?? (() => undefined),
+      channelsOf: options.channelsOf ?? (() => []),
       ids: () => this.ids(),
       connection: (id) => this.connection(id),
     });
@@ -148,6 +151,7 @@ export class Listeners {
       proxies,
       isReady: () => this.isReady(),
       isLatestOnly: (channel) => fanout.latestOnly.intervalOf(channel) !== null,
+      sendWaiting: (connection) => fanout.latestOnly.sendWaiting(connection),
     };
   }
 

@@ -271,6 +271,7 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
     unfinished,
     requests: budgets.requests,
     latestOnly: () => config.clients.latestOnly,
+    channelsOf: (subscriber) => mesh.subscriptions.channelsOf(subscriber),
     admission,
   });
   // The listeners open only after the node has joined, so fail now if their engine cannot serve them.

@@ -68,7 +68,7 @@ export interface SubscribeOptions {
   readonly since?: Since;
   /** Replays from another position if history does not reach back to `since`. `onUse` is called before that replay. */
   readonly fallback?: { readonly since: Since; onUse(reason: RecoveryFailure): void };
-  /** Reduces the replay to its last message. Only subscriptions/latest.ts sets this field. */
+  /** Reduces the replay to its last message. Only core/subscriptions sets this field. */
   readonly isLatest?: true;
   /**
    * If the channel cannot report its position or replay its messages, subscribe to its later messages instead of failing.

@@ -4,7 +4,7 @@ import { isExcluded } from '../message/exclusion.js';
 import type { Message, Since, SubscribeOptions } from '../message/message.js';
 import type { Subscriber } from '../ports.js';
 
-const LAST_MESSAGE: Since = { epoch: '', offset: -1 };
+export const LAST_MESSAGE: Since = { epoch: '', offset: -1 };
 /** The messages that are searched if the subscriber may not see the last one. */
 export const LAST_MESSAGES: Since = { epoch: '', offset: -300 };
 

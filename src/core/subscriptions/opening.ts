@@ -13,7 +13,7 @@ import type {
 } from '../message/message.js';
 import type { Cancel, ReplaySubscriber } from '../ports.js';
 import { kindRefusal, type Plan } from './decision.js';
-import { LAST_MESSAGES, lastVisible } from './latest.js';
+import { LAST_MESSAGE, LAST_MESSAGES, lastVisible } from './latest.js';
 import { recordsOf } from './records.js';
 import type { Subscription } from './subscription.js';
 
@@ -30,13 +30,14 @@ const LATEST_RETRIES = 3;
 export class Opening implements ReplayTarget {
   readonly subscriber: ReplaySubscriber;
   readonly name: string;
-  readonly options: SubscribeOptions;
+  options: SubscribeOptions;
   /** True once the request has changed the subscription. A failure then ends the subscription. */
   isAccepted = false;
   isOver = false;
   private isReserved = false;
   /** True if the subscriber could not send a replayed message. */
   private hasSkipped = false;
+  private failedRecovery: RecoveryResult | null = null;
   private consumer: ConsumerSubscription | null = null;
   private readonly cleanUps: Cancel[] = [];
 
@@ -61,7 +62,7 @@ export class Opening implements ReplayTarget {
     owner.openings.add(this);
     if (rule !== null && !owner.history.hasReplicas) return this.finish({ ok: false, reason: 'leaving' });
     if (!this.replays) return this.subscribeLive(rule !== null);
-    const replayed: Request['done'] = (outcome) => (outcome.ok ? this.endReplay(outcome) : this.finish(outcome));
+    const replayed: Request['done'] = (outcome) => (outcome.ok ? this.afterRecovery(outcome) : this.finish(outcome));
     if (plan.action === 'create') {
       if (!owner.registry.mayHaveMore(subscriber, name, replayed)) return;
       this.setReserved(channelOfPresenceLog(name) === null);
@@ -123,6 +124,16 @@ export class Opening implements ReplayTarget {
     this.finish({ ok: false, reason: subscriber.isOpen === false ? 'closed' : reason });
   }
 
+  /** On a latest-only channel, a subscriber whose recovery has failed still receives the latest message. */
+  private afterRecovery(outcome: SubscribeSuccess): void {
+    const { recovered, reason } = outcome.history!;
+    const hasFailed = this.plan.start === 'position' && recovered === false && reason !== 'unavailable';
+    if (this.isOver || !hasFailed || !this.subscriber.isLatestOnly?.(this.name)) return this.endReplay(outcome);
+    this.failedRecovery = outcome.history!;
+    this.options = { ...this.options, since: LAST_MESSAGE, fallback: undefined, isLatest: true };
+    this.readLatest(LAST_MESSAGE);
+  }
+
   private readLatest(since: Since, retries = LATEST_RETRIES): void {
     const { subscriber, name, options } = this;
     this.subscription.owner.history.recoveries.start(this, since, null, (outcome) => {
@@ -134,8 +145,9 @@ export class Opening implements ReplayTarget {
       this.accept();
       const latest = lastVisible(subscriber, name, replay);
       if (latest === undefined && replay.length > 0 && since !== LAST_MESSAGES) return this.readLatest(LAST_MESSAGES);
-      // The subscriber has named no position, so there is no recovery to report.
-      const history = { position, recovered: null, reason: null, replay: latest === undefined ? [] : [latest] };
+      // If the subscriber has named no position, there is no recovery to report.
+      const recovery = this.failedRecovery ?? { recovered: null, reason: null };
+      const history = { ...recovery, position, replay: latest === undefined ? [] : [latest] };
       this.endReplay({ ...outcome, history });
     });
   }

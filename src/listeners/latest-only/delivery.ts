@@ -20,6 +20,7 @@ export interface LatestOnlyDeps {
   readonly meter: Meter;
   readonly budget: SharedBudget;
   connection(id: string): Subscriber | undefined;
+  channelsOf(subscriber: Subscriber): Iterable<string>;
   /** Sends the message at once to the subscribers that are not in `except`. */
   send(local: ChannelSubscribers, message: Message, except?: ReadonlySet<Subscriber>): Delivered;
 }
@@ -152,7 +153,8 @@ export class LatestOnlyDelivery implements BacklogHost, BufferedConnection {
     const audience = this.audiences.get(local.channel);
     if (audience === undefined) return;
     audience.subscribersChanged();
-    if (skipsMessages(subscriber, local.channel)) for (const gate of audience.gates.values()) gate.joined(subscriber);
+    // The waiting message is no newer than the one that a new client got from history.
+    if (skipsMessages(subscriber, local.channel)) for (const gate of audience.gates.values()) gate.skip(subscriber);
   }
 
   /** Sends the client its waiting messages. They were counted as delivered, and a change of format also ends a subscription. */
@@ -172,6 +174,22 @@ export class LatestOnlyDelivery implements BacklogHost, BufferedConnection {
       const message = gate.messageFor(subscriber);
       gate.exceptions?.delete(subscriber);
       if (message !== null && subscriber.isOpen) this.sendTo(subscriber, name, message);
+    }
+  }
+
+  /** Sends all the messages that wait for a client that is about to be closed. */
+  sendWaiting(client: Subscriber): void {
+    if (this.audiences.size === 0 && this.backlogs.size === 0) return;
+    for (const name of this.deps.channelsOf(client)) {
+      if (!skipsMessages(client, name)) continue;
+      client.backlog?.flush(name);
+      const audience = this.audiences.get(name);
+      if (!audience?.local.subscribers.has(client)) continue;
+      for (const gate of audience.gates.values()) {
+        const message = gate.messageFor(client);
+        gate.skip(client);
+        if (message !== null && client.isOpen) this.sendTo(client, name, message);
+      }
     }
   }
 

@@ -42,8 +42,8 @@ export class Gate {
     return skipped;
   }
 
-  /** A new client must not receive the waiting message, which is no newer than the one that it got from history. */
-  joined(client: Subscriber): void {
+  /** Withholds the message that is waiting now from the client. */
+  skip(client: Subscriber): void {
     if (this.latest !== null) this.exceptions = (this.exceptions ?? new Map()).set(client, null);
   }
 

@@ -46,7 +46,14 @@ export class ChannelOpening {
       if (outcome.ok) this.joined(outcome);
       this.done(outcome);
     };
-    this.subscribe(stream, channel, ended, this.messageOptions());
+    // A latest-only channel sends its latest message after a failed recovery, and a page may discard its state on `reset`.
+    const firstMessages: ClientSubscribeOptions['firstMessages'] = (_channel, { history }) => {
+      const { recovered, reason, replay } = history!;
+      if (recovered === false && replay.length > 0) this.reset(reason!);
+      return replay;
+    };
+    const options = this.messageOptions();
+    this.subscribe(stream, channel, ended, stream.isLatestOnly(channel) ? { ...options, firstMessages } : options);
   }
 
   /** If the event ID is unusable, the client receives `reset` and starts at the URL's position, like a new client. */

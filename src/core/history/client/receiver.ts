@@ -299,12 +299,11 @@ export class ChannelReceiver {
   }
 
   /** Handles a failed backfill by continuing from the buffered messages or from the leader's last offset. */
-  private reset({ epochHistory, lastOffset, outcome }: ReadReply): void {
+  private reset(response: ReadReply): void {
+    const { epochHistory, lastOffset, outcome } = response;
     this.epochHistory = epochHistory;
     this.context.meter.count('history_received_total', 1, 'reset');
-    // The last message may still be retained. If the read from this position has failed too, it is not.
-    const wantsLast =
-      outcome === 'too_old' && (this.position?.offset ?? lastOffset) < lastOffset - 1 && this.isLatestOnly();
+    const wantsLast = this.mayFetchLast(response) && this.isLatestOnly();
     const position = positionAt(
       epochHistory,
       Math.min(wantsLast ? lastOffset - 1 : lastOffset, this.firstBufferedOffset() - 1),
@@ -315,6 +314,18 @@ export class ChannelReceiver {
     this.drain();
     if (this.buffered.length > 0) this.context.clock.after(RETRY_MS, () => this.backfill());
     else this.expect(lastOffset);
+  }
+
+  /** Returns true if the log's last message is newer than the delivered ones, and no read of it has failed yet. */
+  private mayFetchLast({ epochHistory, lastOffset, outcome }: ReadReply): boolean {
+    if (this.position === null || lastOffset === 0) return false;
+    const { epoch, offset } = this.position;
+    if (outcome === 'too_old') return offset < lastOffset - 1;
+    const hasTried = offset === lastOffset - 1 && epoch === positionAt(epochHistory, offset).epoch;
+    if (outcome !== 'unknown_epoch' || hasTried) return false;
+    // If the log does not contain the position's epoch, only the current leader's messages are certainly newer.
+    const [own, last] = [epochIndex(epochHistory, epoch), epochIndexAt(epochHistory, lastOffset)];
+    return own < 0 ? last === epochHistory.length - 1 : last > own;
   }
 
   /** Returns true if a client must end with the channel's last message, even after a gap. */

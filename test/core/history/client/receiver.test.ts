@@ -194,6 +194,27 @@ t.test('ChannelReceiver: fetches the last message after a gap on a latest-only c
   }
 });
 
+t.test('ChannelReceiver: fetches the last message of a later leader on a latest-only channel', async (t) => {
+  const [first, later] = [epoch('a-1'), { ...epoch('b-1'), from: 2 }];
+  for (const [name, epochHistory, lastOffset, expected] of [
+    ['the log was reset', [epoch('b-1')], 1, [{ epoch: 'b-1', offset: 0 }]],
+    ['the later leader replaced a message', [first, later], 3, [{ epoch: 'b-1', offset: 2 }]],
+    ['the last message is older than the delivered one', [first, later], 1, []],
+  ]) {
+    const timers = [];
+    const { receiver, requested } = setup((_ms, fn) => void timers.push(fn), [{ isLatestOnly: () => true }]);
+    const failure = { outcome: 'unknown_epoch', epochHistory, lastOffset, firstOffset: lastOffset + 1, entries: [] };
+    receiver.receive(message(2));
+    receiver.check();
+    requested.shift()!.done(failure);
+    timers.shift()?.();
+    const reads = requested.map(({ after }) => after);
+    t.strictSame(reads, expected, name);
+    requested.shift()?.done(failure);
+    t.strictSame([receiver.position.offset, timers], [lastOffset, []], 'a failed read is not repeated');
+  }
+});
+
 t.test(
   'ChannelReceiver: delivers the buffered messages of a reset channel even if the leader is further ahead',
   async (t) => {
