@@ -46,7 +46,8 @@ export async function slowFaults(t: Test): Promise<void> {
     prometheus,
     'a node is short of CPU time',
     ['LumeshReplicaSlow node-3', 'LumeshLoopBlocked node-3', 'LumeshPublishSlow', 'LumeshHistoryPublishSlow'],
-    ['LumeshOverloaded'],
+    // A scrape can coincide with the short change of term that excludes the slow node.
+    ['LumeshOverloaded', 'LumeshStorageWaiting'],
   );
 
   await prometheus.record(15);
@@ -57,10 +58,12 @@ export async function slowFaults(t: Test): Promise<void> {
   for (let i = 0; i < 20; i++) send('news', 'x'.repeat(500_000));
   await until(async () => (await metric(one, 'peer_queue_bytes{peer="node-3"}')) > 9e6);
   await prometheus.record(90, { down });
+  const refused = () => metric(one, 'drops_total{reason="request_overload"}');
+  const refusedBefore = await refused();
   await until(async () => {
     if ((await metric(one, 'admission_waiting{queue="requests"}')) === 0)
       for (let i = 0; i < 100; i++) send(`chat.${i}`);
-    return (await metric(one, 'drops_total{reason="request_overload"}')) >= 10;
+    return (await refused()) >= refusedBefore + 10;
   });
   await prometheus.record(240, { down });
   await expectAlerts(
@@ -68,6 +71,6 @@ export async function slowFaults(t: Test): Promise<void> {
     prometheus,
     'a node is frozen',
     ['LumeshNodeDown node-3', 'LumeshPeerQueueGrows node-1 node-3', 'LumeshOverloaded node-1'],
-    ['LumeshViewsDiffer', 'LumeshGaps'],
+    ['LumeshViewsDiffer', 'LumeshGaps', 'LumeshStorageWaiting'],
   );
 }
