@@ -1594,7 +1594,7 @@ class NodeStats:
     uptime_seconds: float
     """Uptime. All counters cover this period."""
     publishes: int
-    """Publishes that entered the cluster at this node."""
+    """Publishes and map writes that entered the cluster at this node."""
     deliveries: int
     """Messages delivered to subscribers on this node."""
     received: int
@@ -1702,7 +1702,7 @@ class Sample:
     connections: int
     """Number of client connections at the end of the interval."""
     publishes: int
-    """Publishes that entered the cluster at this node during the interval."""
+    """Publishes and map writes that entered the cluster at this node during the interval."""
     deliveries: int
     """Messages delivered to subscribers on this node during the interval."""
     drops: int

@@ -1249,7 +1249,7 @@ export interface NodeStatsLimits {
 export interface NodeStats {
   /** Uptime. All counters cover this period. */
   uptimeSeconds: number;
-  /** Publishes that entered the cluster at this node. */
+  /** Publishes and map writes that entered the cluster at this node. */
   publishes: number;
   /** Messages delivered to subscribers on this node. */
   deliveries: number;
@@ -1347,7 +1347,7 @@ export interface Sample {
   durationSeconds: number;
   /** Number of client connections at the end of the interval. */
   connections: number;
-  /** Publishes that entered the cluster at this node during the interval. */
+  /** Publishes and map writes that entered the cluster at this node during the interval. */
   publishes: number;
   /** Messages delivered to subscribers on this node during the interval. */
   deliveries: number;
