@@ -74,6 +74,7 @@ const OTHER_VARIABLES = new Set([
 const BOOLEAN_OPTIONS: ReadonlySet<unknown> = new Set([
   'client_publish',
   'inherit_clients',
+  'sse_maps',
   'allow_anonymous_connect_without_token',
   'allow_subscribe_for_anonymous',
   'allow_publish_for_anonymous',

@@ -13,6 +13,7 @@ export function combineHandlers(path: string, script: WebSocketHandler, adapter:
     http: adapter.http?.bind(adapter),
     missed: adapter.missed?.bind(adapter),
     events: script.events?.bind(script),
+    allowsSseMaps: script.allowsSseMaps?.bind(script),
     gapNotice: script.gapNotice?.bind(script),
     consumerEvent: script.consumerEvent?.bind(script),
     publication: (message) => script.publication(message),

@@ -114,6 +114,8 @@ export interface WebSocketHandler extends ServerScript {
     channels: readonly string[],
     done: (decision: HandshakeOutcome) => void,
   ): void;
+  /** Returns false if SSE clients must not receive maps. A handler that omits it allows them. */
+  allowsSseMaps?(): boolean;
   /** `data` is valid only during the call. */
   message(connection: FramedConnection, data: Uint8Array, binary: boolean): void;
   /** The last call for a connection. `error` is null for a clean close. */

@@ -145,6 +145,14 @@ export class Script extends Callbacks {
     this.stopCounting = reportCounts(deps.scheduler, deps.host);
   }
 
+  /**
+   * A custom script must opt in, because it may hide parts of a map in `on_publish` or restrict maps in `on_message`,
+   * and SSE clients bypass both.
+   */
+  allowsSseMaps(): boolean {
+    return booleanOption(this.access.listener.options, 'sse_maps') ?? !this.access.isCustom;
+  }
+
   get access(): ScriptAccess {
     return this.components.access;
   }

@@ -2,9 +2,9 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { SignJWT } from 'jose';
 import t, { type Test } from 'tap';
+import { fingerprint, RELEASED_SCRIPTS } from '../../src/access/released-scripts.js';
 import { loadConfig } from '../../src/config/load.js';
 import { createNodeFrom } from '../../src/node/index.js';
-import { fingerprint, RELEASED_SCRIPTS } from '../../src/node/settings/implicit-listener.js';
 import { Client, luaFolder, quietLog } from '../node/cluster.js';
 import { until } from '../support/until.js';
 

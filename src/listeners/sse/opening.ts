@@ -1,4 +1,5 @@
 /** Subscribes an authorized SSE stream to one of the channels in its request. */
+import { isAMap } from '../../core/message/map.js';
 import type {
   ClientSubscribeOptions,
   Position,
@@ -86,6 +87,8 @@ export class ChannelOpening {
   private subscribeToMap(): void {
     const { stream, channel } = this;
     const { request } = stream;
+    if (stream.shared.script.allowsSseMaps?.() === false)
+      return this.done(isAMap(channel, 'this listener serves maps over SSE only with the listener option sse_maps'));
     const invalid = validateMapEventNames(request.event, request.channels);
     if (invalid !== null) return this.done(invalid);
     stream.addMap(channel);

@@ -5,12 +5,13 @@
 import { isIPv6 } from 'node:net';
 import { ChannelRules, isPlaceholder, PLACEHOLDERS, partsOf, patternsOf } from '../../access/channel-rules.js';
 import { KEY_OPTIONS, type ListenerOptions } from '../../access/listener-options.js';
+import { isCustomScript } from '../../access/released-scripts.js';
 import type { AccessMode } from '../../adapters/adapter.js';
 import { clientProtocol } from '../../adapters/index.js';
 import type { ServerConfig } from '../../config/schema.js';
 import { isLoopback } from '../../config/validation/cross-validation.js';
 import type { Script } from '../../scripting/script.js';
-import { isBundledCentrifugeScript, isCustomScript } from '../settings/implicit-listener.js';
+import { isBundledCentrifugeScript } from '../settings/implicit-listener.js';
 
 export interface ListenerAccess {
   readonly server: ServerConfig;

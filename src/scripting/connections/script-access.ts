@@ -1,7 +1,9 @@
 /** Connects a script to its listener's access policy, and records which security settings each version of the script uses. */
+
 import type { ClientAccess } from '../../access/client-access.js';
 import { checkEnforcement, type ScriptUsage, withoutComments } from '../../access/enforcement.js';
 import type { ListenerOptions } from '../../access/listener-options.js';
+import { isCustomScript } from '../../access/released-scripts.js';
 import { identityClaimsOf, readClaims } from '../../access/token-verifier.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { Log } from '../../core/ports.js';
@@ -12,6 +14,8 @@ import type { ScriptLogins } from './script-logins.js';
 export class ScriptAccess {
   /** The sources and access settings that the running version uses. */
   usage: ScriptUsage = { sources: new Map(), optionsRead: new Set(), usesAccessModule: false, callbacks: [] };
+  /** True if the script or one of its modules differs from the bundled ones. */
+  isCustom = true;
   /** Collects the access settings that a version uses while it loads. Null at all other times. */
   loading: { readonly optionsRead: Set<string>; usesAccessModule: boolean } | null = null;
   /** Tells the script that a subscription has ended because a renewed token does not allow its channel. */
@@ -44,6 +48,7 @@ export class ScriptAccess {
     if (errors.length > 0) return errors[0];
     for (const warning of warnings) this.log.warn(warning);
     this.usage = usage;
+    this.isCustom = isCustomScript(usage);
     this.callsClaims = [...usage.sources.values()].some((text) => /:\s*claims\s*\(/.test(withoutComments(text)));
     return null;
   }

@@ -174,7 +174,8 @@ const webSocket: Connect = (t, node) => {
 
 const sse: Connect = (t, node) => ({
   call: async () => refuse('the protocol has no requests'),
-  async subscribe(channel, options, receive) {
+  // SSE detects maps, so it has no option for them.
+  async subscribe(channel, { map: _, ...options }, receive) {
     const query = new URLSearchParams({ channel, token: await tokenOf('ann'), ...options });
     const response = await fetch(`http://${node.addresses.clients[0]}/sse?${query}`);
     if (!response.ok) refuse(await response.text());
