@@ -22,9 +22,10 @@ function access.sse(client_id, request) end
 ---Authenticates a connection or renews its token.
 ---@param conn lumesh.Connection
 ---@param token string?
+---@param headers? table<string, string> Without a token, the one in `clients.token.cookie` is used.
 ---@return string? err
 ---@return string? code
-function access.login(conn, token) end
+function access.login(conn, token, headers) end
 
 ---Returns the reason and an error code if the client may not perform the action, and nil if it may.
 ---@param conn lumesh.Connection

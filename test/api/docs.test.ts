@@ -87,8 +87,8 @@ t.test('Command-line reference: lists every command and option', async (t) => {
 /** Dotted names that look like settings but are API methods, Lua names, fields of a result, or CONNMIX settings. */
 const OTHERS =
   /^(access\.(lua|refusal|report|handshake|login|sse)|presence\.(un)?follow|storage\.backup|consumers\.(pull|ack)|history\.\w+|node\.\w+|logging\.filename)$/;
-/** `lumesh_version` is a field of the Redis INFO reply, and `lumesh_client`, `lumesh_node` and `lumesh_pb2` are Python names. */
-const METRIC = /\blumesh_(?!version|client\b|node\b|pb2)(\w+)/g;
+/** The exceptions are a field of the Redis INFO reply, Python names, a cookie, a Prometheus label and two upstreams of nginx. */
+const METRIC = /\blumesh_(?!version|pb2|(?:client|node|token|cluster|api|grpc)\b)(\w+)/g;
 
 t.test('Docs: name only settings, metrics, commands and options that exist', async (t) => {
   const paths = settings().flatMap(({ path }) => [path, documentedPath(path)].map((name) => name.split('.')));
@@ -102,7 +102,7 @@ t.test('Docs: name only settings, metrics, commands and options that exist', asy
     const text = doc(file);
     for (const [, block = '', inline = ''] of text.matchAll(/^```\w*\n([\s\S]*?)^```|`([^`\n]+)`/gm)) {
       for (const [name] of inline.matchAll(/(?<![\w./:-])\w+(\[\])?(\.\w+(\[\])?)+(?![\w(/-])/g)) {
-        const path = name.replaceAll('[]', '.0').replace(/\.0$/, '');
+        const path = name.replaceAll(/\[\]|\.\d+\b/g, '.0').replace(/\.0$/, '');
         if (!sections.has(path.split('.')[0]) || OTHERS.test(path) || path in METHODS || path in API_EVENTS) continue;
         names++;
         if (!known.has(path)) missing(name);

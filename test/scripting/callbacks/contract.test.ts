@@ -130,6 +130,7 @@ const CONNECTION: readonly Row[] = [
   ['return conn:client_id(), conn:remote_addr()', '"1001", "127.0.0.1:40000"'],
   ['conn:set_user("ann") local ann = conn:user() conn:set_user(nil) return ann, conn:user()', '"ann", nil'],
   ['return pcall(conn.set_user, conn, "\\255")', /^false, ".*not valid UTF-8/],
+  ['return conn:claims()', 'nil'],
   ['return mix.server.is_local()', /^(true|false)$/],
   ['conn:close_after(60) return conn:close_after(nil)', ''],
   ['return conn:context()', '{}'],
