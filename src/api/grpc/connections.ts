@@ -45,6 +45,7 @@ class Connection {
   private readonly address: string | undefined;
   private readonly resets: TokenBucket;
   private readonly expiresAt: number;
+  private isGoClient = false;
   private calls = 0;
   private longCalls = 0;
   /** The last stream that the node serves. It is finite once the node has sent a GOAWAY. */
@@ -63,6 +64,8 @@ class Connection {
     const ageMs = (deps.limits.grpcMaxConnectionAgeSeconds || Infinity) * 1000 * (1 + Math.random() / 10);
     this.expiresAt = deps.now() + ageMs;
     session.on('error', ({ code, message }: NodeJS.ErrnoException) => {
+      // grpc-go closes every connection with a GOAWAY that names its own last stream, which nghttp2 rejects.
+      if (this.isGoClient && message === 'Protocol error') return;
       if (code === 'ERR_HTTP2_ERROR' || code === 'ERR_HTTP2_TOO_MANY_INVALID_FRAMES')
         this.recordDrop('grpc_protocol', { problem: message });
     });
@@ -78,6 +81,7 @@ class Connection {
       return false;
     }
     const isLong = LONG_CALL.test(headers[':path'] ?? '');
+    this.isGoClient ||= headers['user-agent']?.includes('grpc-go/') ?? false;
     this.calls++;
     if (isLong) this.longCalls++;
     if (isLong && this.longCalls === MAX_CALLS_PER_CONNECTION) this.recordDrop('grpc_streams');

@@ -92,8 +92,8 @@ export const api = z.strictObject({
     { default: 10, min: 1, max: 3600, unit: 's' },
   ),
   grpcMaxConnectionAgeSeconds: integer(
-    'Age at which the node asks a gRPC client to reconnect, so that the client resolves its DNS name again and finds new nodes. Open calls continue. 0 disables it.',
-    { default: 300, min: 0, max: 86400, unit: 's' },
+    'Age at which the node asks a gRPC client to reconnect, so that the client resolves its DNS name again and finds new nodes. Open calls continue, but a call that starts at that moment can fail, so clients must retry. 0 disables it.',
+    { default: 0, min: 0, max: 86400, unit: 's' },
   ),
   http: apiHttp.prefault({}),
   maxBackpressureBytes: integer(

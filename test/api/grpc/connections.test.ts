@@ -8,10 +8,10 @@ import { closed, openSession, PUBLISH, SUBSCRIBE, startCall } from './raw-calls.
 
 const GO = { 'user-agent': 'grpc-go/1.86.0' };
 
-/** Opens a connection with a clock that `expire` moves past the default maximum age. */
+/** Opens a connection with a clock that `expire` moves past a maximum age of five minutes. */
 async function aging(t: Test, api: LiveOptions['api'] = {}) {
   let now = 0;
-  const running = await live(t, { api, now: () => now });
+  const running = await live(t, { api: { grpcMaxConnectionAgeSeconds: 300, ...api }, now: () => now });
   const session = await openSession(t, running.api);
   const publish = (headers = {}) => closed(startCall(session, PUBLISH, headers));
   const expire = () => {
@@ -73,6 +73,16 @@ for (const [condition, api, headers] of [
   });
 }
 
+t.test('gRPC connection age: is off by default, because a GOAWAY can fail the calls in transit', async (t) => {
+  let now = 0;
+  const { api } = await live(t, { now: () => now });
+  const session = await openSession(t, api);
+  await closed(startCall(session, PUBLISH));
+  now = 86_400_000;
+  await closed(startCall(session, PUBLISH));
+  t.notOk(session.closed);
+});
+
 t.test('gRPC keepalive: answers any number of pings, even without a call', async (t) => {
   const { session } = await aging(t);
   for (let i = 0; i < 20; i++) t.error(await new Promise((resolve) => session.ping(resolve)));
@@ -88,6 +98,28 @@ t.test('gRPC limits: counts a connection that violates HTTP/2', async (t) => {
   await until(() => mesh.counted.get('drops_total/grpc_protocol') === 1);
   t.match(mesh.warnings, [{ fields: { address: '127.0.0.1', problem: /magic/ } }]);
 });
+
+for (const [agent, drops] of [
+  ['grpc-go/1.86.0', undefined],
+  ['other', 1],
+] as const) {
+  t.test(`gRPC limits: the invalid GOAWAY with which grpc-go closes a connection, sent by ${agent}`, async (t) => {
+    const { api, mesh } = await live(t);
+    const socket = connect(api.grpcPort, '127.0.0.1').on('error', () => {});
+    const text = (value: string) => String.fromCharCode(value.length) + value;
+    const frame = (type: number, flags: number, id: number, payload: string) =>
+      socket.write(String.fromCharCode(0, 0, payload.length, type, flags, 0, 0, 0, id) + payload, 'latin1');
+    socket.resume().write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
+    frame(4, 0, 0, '');
+    // These are the HPACK codes of GET, http, :path, :authority and user-agent.
+    frame(1, 5, 1, `\x82\x86\x04${text('/readyz')}\x01${text('localhost')}\x0f\x2b${text(agent)}`);
+    await once(socket, 'data');
+    frame(7, 0, 0, '\0\0\0\x01\0\0\0\0');
+    await once(socket, 'close');
+    await api.close(1000);
+    t.equal(mesh.counted.get('drops_total/grpc_protocol'), drops);
+  });
+}
 
 t.test('gRPC limits: counts a request that grpc-js refuses for its size', async (t) => {
   const { session, mesh } = await aging(t, { maxBodyBytes: 1024 });
