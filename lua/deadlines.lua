@@ -12,6 +12,7 @@ local POLL_SECONDS = 1
 local MAX_SECONDS = 1000000000
 local MAX_CONFLICTS = 100
 local ATTEMPT = setmetatable({}, { __close = host.close })
+local CHANGE = setmetatable({}, { __close = host.end_change })
 
 local function check_seconds(seconds, name)
   if type(seconds) == "number" and math.abs(seconds) <= MAX_SECONDS then return end
@@ -94,6 +95,24 @@ local function replace_with_options(channel, name, value, options)
   return nil, ("other writers changed the deadline %s during each of %d attempts"):format(name, MAX_CONFLICTS), "conflict"
 end
 
+local function change_in_turn(channel, name, value, only, options)
+  local _ <close> = CHANGE
+  host.begin_change(channel, name, options)
+  if options then return replace_with_options(channel, name, value, options) end
+  return replace(channel, name, value, only)
+end
+
+local function rethrow(ok, ...)
+  if not ok then error((...), 0) end
+  return ...
+end
+
+-- Changes a deadline after the script's earlier changes of it. The pcall ends the turn after an error in a coroutine,
+-- which does not close its variables.
+local function change(...)
+  return rethrow(pcall(change_in_turn, ...))
+end
+
 return function(channel, handler, settings)
   if type(channel) ~= "string" or type(handler) ~= "function" then
     error("deadlines: expected the name of a map and a handler function", 2)
@@ -125,9 +144,9 @@ return function(channel, handler, settings)
     host.check_clock()
     local value = host.encode(seconds, json)
     for option in pairs(options or {}) do
-      if option ~= "only" then return replace_with_options(channel, name, value, options) end
+      if option ~= "only" then return change(channel, name, value, only, options) end
     end
-    return replace(channel, name, value, only)
+    return change(channel, name, value, only)
   end
 
   function deadlines.every(name, seconds)
@@ -147,7 +166,7 @@ return function(channel, handler, settings)
   function deadlines.cancel(name)
     -- A cancel must not overtake a `set` that waits for the clock.
     host.check_clock()
-    return replace(channel, name, false)
+    return change(channel, name, false)
   end
 
   return deadlines

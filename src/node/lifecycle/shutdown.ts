@@ -22,6 +22,7 @@ export async function leave(components: NodeComponents, workersStopped: Promise<
   // If another node took this node's ID or its disk failed, this node has already left the cluster and its clients
   // receive nothing, so skip the drain.
   const isDone = (): boolean => mesh.phase === 'left';
+  const startedAt = performance.now();
   const deadlinesFinished = finishDeadlines(components, isDone);
   // The handlers come first, because their map becomes unavailable if this node leaves too few others behind.
   const mayLeave = (): boolean => isDone() || countAttempts(components) === 0;
@@ -29,6 +30,10 @@ export async function leave(components: NodeComponents, workersStopped: Promise<
     state.open && waitUntil(() => config.acceptWhileDrainingSeconds, isDone),
     mesh.cluster.members().length === 0 ? deadlinesFinished : waitUntil(() => config.lua.farewellSeconds, mayLeave),
   ]);
+  // The only node of a cluster may have waited longer for its handlers. That time is taken from the drain, because the
+  // process manager's stop timeout is the sum of the settings.
+  const secondsLeft = shutdownSeconds(config) - (performance.now() - startedAt) / 1000;
+  const closeSeconds = Math.max(0, Math.min(config.drainSeconds, secondsLeft));
   api.drain();
   const closeClients = async (seconds: number): Promise<void> => {
     const extension = { maxSeconds: config.drainExtensionSeconds, countWaiting: mesh.countWaitingLogins.bind(mesh) };
@@ -38,9 +43,12 @@ export async function leave(components: NodeComponents, workersStopped: Promise<
   if (isDone()) await closeClients(0);
   else
     await new Promise<void>((resolve) =>
-      mesh.leave((drained) => void closeClients(config.drainSeconds).then(drained), resolve),
+      mesh.leave((drained) => void closeClients(closeSeconds).then(drained), resolve),
     );
 }
+
+const shutdownSeconds = ({ acceptWhileDrainingSeconds, drainSeconds, lua }: NodeComponents['config']): number =>
+  acceptWhileDrainingSeconds + drainSeconds + lua.farewellSeconds;
 
 const countAttempts = ({ scripts }: NodeComponents): number =>
   scripts.reduce((sum, script) => sum + script.attempts.unfinished, 0);
@@ -51,7 +59,7 @@ async function finishDeadlines(components: NodeComponents, hasLeft: () => boolea
   for (const script of scripts) script.attempts.stop();
   const running = () => countAttempts(components);
   await waitUntil(
-    () => config.acceptWhileDrainingSeconds + config.drainSeconds + config.lua.farewellSeconds,
+    () => shutdownSeconds(config),
     () => running() === 0 || hasLeft(),
   );
   if (running() > 0)

@@ -13,6 +13,7 @@ import { type DeadlineClock, type MapSettings, PolledMap } from './polled-map.js
 import { Recurrence } from './recurring.js';
 import type { Maps, ScheduleStatus } from './schedule.js';
 import { decodeDeadline, encodeDeadline, FIRST_RETRY_MS, newDeadline } from './stored-deadline.js';
+import { WriteOrder } from './write-order.js';
 
 /** The name of a handler's callback in logs and metrics. */
 const CALLBACK = 'deadline';
@@ -28,6 +29,8 @@ interface Running {
   readonly attempt: Attempt;
   readonly map: PolledMap;
   readonly startedAt: number;
+  /** The Unix time at which the handler exceeds `attempt_seconds`. */
+  readonly overrunsAt: number;
 }
 
 export class Deadlines {
@@ -81,7 +84,12 @@ export class Deadlines {
   }
 
   readonly module: ModuleFactory = (module) => ({
-    functions: { ...this.valueFunctions(module), ...this.pollFunctions(module), ...this.attemptFunctions(module) },
+    functions: {
+      ...this.valueFunctions(module),
+      ...orderFunctions(module),
+      ...this.pollFunctions(module),
+      ...this.attemptFunctions(module),
+    },
   });
 
   private timeAfter(seconds: number): number {
@@ -160,6 +168,9 @@ export class Deadlines {
   private poll(map: PolledMap | undefined, done: (count: number) => void): void {
     const settings = this.settingsOf(map);
     if (map === undefined || settings === undefined || map.isPolling) return done(0);
+    const now = this.clock.now();
+    for (const handler of this.handlers.values())
+      if (handler.map === map && now >= handler.overrunsAt) map.queue.markOverrun(handler.attempt.deadline);
     map.poll(settings, (failure) => {
       // A map is unavailable while its node starts or its leader changes, which the node reports itself.
       if (failure === null) map.loggedProblem = null;
@@ -237,7 +248,12 @@ export class Deadlines {
       }
       thread.name = CALLBACK;
       this.host.meter.count('lua_callbacks_total', 1, CALLBACK);
-      this.handlers.set(thread.L, { attempt, map, startedAt: performance.now() });
+      this.handlers.set(thread.L, {
+        attempt,
+        map,
+        startedAt: performance.now(),
+        overrunsAt: this.clock.now() + attemptMs,
+      });
       done(attempt);
     });
   }
@@ -267,6 +283,34 @@ export class Deadlines {
   private warn({ channel, deadline }: Attempt, text: string): void {
     this.errors.warn(CALLBACK, `the deadline ${deadline.name} of ${channel} ${text}`, undefined);
   }
+}
+
+function orderFunctions({ stack, wait }: ModuleHost): Record<string, HostFunction> {
+  const order = new WriteOrder();
+  /** Ends the change that a Lua thread is making. */
+  const ends = new Map<number, () => void>();
+  return {
+    /** begin_change(channel, name [, options]) waits for the earlier changes of a deadline. */
+    'mix.deadlines.begin_change'(L) {
+      const key = `${stack.checkText(L, 1)} ${stack.checkText(L, 2)}`;
+      const isShared = stack.isNil(L, 3);
+      return wait(
+        L,
+        (resume) =>
+          void ends.set(
+            L,
+            order.enter(key, isShared, () => resume(() => 0)),
+          ),
+      );
+    },
+    /** end_change() lets the next changes begin. It is a `__close` metamethod. */
+    'mix.deadlines.end_change'(L) {
+      const end = ends.get(L);
+      ends.delete(L);
+      end?.();
+      return 0;
+    },
+  };
 }
 
 function pushCount(stack: Stack, L: number, count: number): 1 {

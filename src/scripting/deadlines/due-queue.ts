@@ -18,6 +18,8 @@ export class DueQueue {
   private retries: DueDeadline[] = [];
   private running = 0;
   private runningRetries = 0;
+  /** The running retries that `runningRetries` no longer counts. */
+  private readonly overruns = new Set<DueDeadline>();
   /**
    * Keeps the retries from overloading the service that made their first attempts fail. Like the congestion window of
    * TCP, it grows quickly while retries end fast, grows slowly while they succeed late, and shrinks if they fail late.
@@ -55,11 +57,19 @@ export class DueQueue {
     return this.retries.pop();
   }
 
-  /** `result` is null if the handler has not run. */
-  release({ stored }: DueDeadline, result: AttemptResult | null): void {
-    this.running--;
-    if (stored.attempts === 0) return;
+  /** Stops counting a running retry against the limit, so that handlers that never return cannot block all retries. */
+  markOverrun(deadline: DueDeadline): void {
+    if (deadline.stored.attempts === 0 || this.overruns.has(deadline)) return;
+    this.overruns.add(deadline);
     this.runningRetries--;
+  }
+
+  /** `result` is null if the handler has not run. */
+  release(deadline: DueDeadline, result: AttemptResult | null): void {
+    this.running--;
+    if (deadline.stored.attempts === 0) return;
+    const hadOverrun = this.overruns.delete(deadline);
+    if (!hadOverrun) this.runningRetries--;
     if (result === null) return;
     const slowStep = result.isSuccess ? 1 / this.retryLimit : -1;
     const limit = this.retryLimit + (result.durationMs < FAST_MS ? 1 : slowStep);

@@ -41,6 +41,7 @@ export async function start(t: Test, settings = {}, deadlineOptions = 'nil') {
     lines,
     server,
     mesh: node.mesh,
+    listeners: components.listeners,
     close: () => advanceUntil(options.clock, node.close()),
     call: async (method: string) => JSON.parse(await post(node, `/v2/${method}`, {})),
     set: (name: string, handler: string) => lua(`return deadlines.set("${name}", 1000, [[${handler}]])`),
