@@ -1,4 +1,4 @@
-/** Recognizes the bundled scripts of every release, so that the node knows whether a script can have checks of its own. */
+/** Recognizes the bundled scripts of every release, so that the node knows whether a script may contain a user's checks. */
 import { createHash } from 'node:crypto';
 import { type ScriptUsage, withoutComments } from './enforcement.js';
 
