@@ -3,7 +3,7 @@
  * of one lane until the stream is writable, and readBatch decodes and validates a peer's batch.
  */
 
-import { decodeFast, encodeFast, FAST_FRAMES, fastSize, hasFastCodec } from './fast-codec.js';
+import { decodeFast, encodeFast, FAST_FRAMES, fastSize, isFastFrame } from './fast-codec.js';
 import { KIND_OF, KINDS, laneOfNumber, type OnSkipped, type WireFrame, type WireLane } from './frame-registry.js';
 import { ByteReader, MalformedBatch, UnknownEnumValue, varintLength, writeVarint } from './protobuf.js';
 import type { ChannelInterner } from './string-interner.js';
@@ -35,31 +35,19 @@ export class BatchWriter {
 
   /** Appends a frame. Returns false if the frame exceeds `maxFrameBytes`. */
   add(frame: WireFrame): boolean {
-    switch (frame.kind) {
-      case 'publish':
-      case 'publishAck':
-      case 'rpcRequest':
-      case 'rpcResponse':
-      case 'append':
-      case 'appended':
-      case 'replicate':
-      case 'replicateAck':
-      case 'durableBatch': {
-        if (!this.beginFrame(FAST_FRAMES[frame.kind], fastSize(frame))) return false;
-        this.at = encodeFast(this.slab, this.at, frame);
-        return true;
-      }
-      default: {
-        const kind = KIND_OF.get(frame.kind);
-        if (kind === undefined)
-          throw new Error(`cannot encode frame "${frame.kind}": proto/peer.proto has no message for it`);
-        const message = kind.encode(frame);
-        if (!this.beginFrame(kind.number, message.length)) return false;
-        this.slab.set(message, this.at);
-        this.at += message.length;
-        return true;
-      }
+    if (isFastFrame(frame)) {
+      if (!this.beginFrame(FAST_FRAMES[frame.kind], fastSize(frame))) return false;
+      this.at = encodeFast(this.slab, this.at, frame);
+      return true;
     }
+    const kind = KIND_OF.get(frame.kind);
+    if (kind === undefined)
+      throw new Error(`cannot encode frame "${frame.kind}": proto/peer.proto has no message for it`);
+    const message = kind.encode(frame);
+    if (!this.beginFrame(kind.number, message.length)) return false;
+    this.slab.set(message, this.at);
+    this.at += message.length;
+    return true;
   }
 
   /** Ends the current batch, so that later frames go into another gRPC message. */
@@ -164,8 +152,9 @@ function readFrame(
   if (laneOfNumber(number) !== lane && !onEither)
     throw new MalformedBatch(`unexpected ${kind.name} frame on the ${lane} lane`);
   try {
-    if (hasFastCodec(number)) into.push(decodeFast(number, reader, names));
-    else into.push(kind.decode(reader.bytes.subarray(reader.at, reader.end), onSkipped));
+    into.push(
+      decodeFast(number, reader, names) ?? kind.decode(reader.bytes.subarray(reader.at, reader.end), onSkipped),
+    );
   } catch (error) {
     // An unusable HELLO or ACCEPT is not skipped, because no session can begin without it.
     if (!(error instanceof UnknownEnumValue) || kind.name === 'hello' || kind.name === 'accept') throw error;

@@ -1,6 +1,6 @@
 /**
  * Loads the frame kinds from proto/peer.proto, with the field number, lane and reflection-based codec of each. Adding a
- * frame requires no change to this file. The hot-path frames have hand-written codecs in fast-codec.ts.
+ * frame requires no change to this file. The hot-path frames have generated codecs in fast-codec.ts.
  */
 import { loadSync, type MessageTypeDefinition } from '@grpc/proto-loader';
 import type { Frame, Relay } from '../core/frames/index.js';

@@ -1,6 +1,6 @@
 /**
- * Protobuf primitives (varints, lengths and strings) for the hand-written codecs in fast-codec.ts. They avoid
- * intermediate allocations.
+ * Protobuf primitives (varints, lengths and strings) for fast-codec.ts and the other codecs that do not use the protobuf
+ * library. They avoid intermediate allocations.
  */
 import { utf8Length } from '../core/channels/channel-name.js';
 
@@ -115,6 +115,13 @@ export class ByteReader {
     return text;
   }
 
+  /** Appends the numbers of a packed field to `into`. */
+  packed(into: number[]): void {
+    const stop = this.span();
+    while (this.at < stop) into.push(this.varint());
+    if (this.at > stop) throw new MalformedBatch('packed field is truncated');
+  }
+
   /** Skips an unknown field. */
   skip(tag: number): void {
     const type = tag & 7;
@@ -134,68 +141,36 @@ export class UnknownEnumValue extends MalformedBatch {
   }
 }
 
-/** Field tags for the hand-written codecs: field number * 8 + wire type. */
-export const VARINT_1 = 0x08;
-export const VARINT_2 = 0x10;
-export const VARINT_3 = 0x18;
-export const VARINT_4 = 0x20;
-export const VARINT_5 = 0x28;
-export const VARINT_6 = 0x30;
-export const VARINT_7 = 0x38;
-export const VARINT_8 = 0x40;
-export const VARINT_9 = 0x48;
-export const VARINT_10 = 0x50;
-export const VARINT_11 = 0x58;
-export const BYTES_11 = 0x5a;
-export const VARINT_12 = 0x60;
-export const BYTES_12 = 0x62;
-export const VARINT_13 = 0x68;
-export const VARINT_15 = 0x78;
-export const BYTES_1 = 0x0a;
-export const BYTES_2 = 0x12;
-export const BYTES_3 = 0x1a;
-export const BYTES_4 = 0x22;
-export const BYTES_5 = 0x2a;
-export const BYTES_6 = 0x32;
-export const BYTES_7 = 0x3a;
-export const BYTES_8 = 0x42;
-export const BYTES_9 = 0x4a;
-export const BYTES_10 = 0x52;
-export const BYTES_14 = 0x72;
-export const BYTES_15 = 0x7a;
-
-// The following functions omit a field that has its default value, as proto3 does.
-export const numberSize = (value: number) => (value === 0 ? 0 : 1 + varintLength(value));
-export const flagSize = (value: boolean) => (value ? 2 : 0);
-export const bytesSize = (length: number) => (length === 0 ? 0 : elementSize(length));
-export const textSize = (text: string) => bytesSize(utf8Length(text));
-/** An element of a repeated field is written even if it is empty. */
-export const elementSize = (length: number) => 1 + varintLength(length) + length;
-
-export function putNumber(bytes: Buffer, at: number, tag: number, value: number): number {
-  if (value === 0) return at;
-  bytes[at] = tag;
-  return writeVarint(bytes, at + 1, value);
+/** Returns the name of an enum's value. `field` identifies the field if the number is unknown. */
+export function enumValue<T>(values: readonly T[], number: number, field: string): T {
+  if (number >= values.length) throw new UnknownEnumValue(field, number);
+  return values[number];
 }
 
-export function putFlag(bytes: Buffer, at: number, tag: number, value: boolean): number {
-  if (!value) return at;
-  bytes[at] = tag;
-  bytes[at + 1] = 1;
-  return at + 2;
+/** The values of absent fields. Most lists are empty, so they share one array. */
+export const NO_BYTES: Uint8Array = new Uint8Array(0);
+export const NO_ELEMENTS: readonly never[] = [];
+
+/** Appends to a list that is being decoded. A first push to an empty array would allocate room for 17 elements. */
+export function added<T>(list: readonly T[], element: T): readonly T[] {
+  if (list === NO_ELEMENTS) return [element];
+  (list as T[]).push(element);
+  return list;
 }
 
-export function putBytes(bytes: Buffer, at: number, tag: number, value: Uint8Array): number {
-  const length = value.length;
-  if (length === 0) return at;
-  bytes[at] = tag;
-  const start = writeVarint(bytes, at + 1, length);
+// The following functions handle a value with its length prefix, but without its tag.
+export const prefixedSize = (length: number): number => varintLength(length) + length;
+export const stringSize = (text: string): number => prefixedSize(utf8Length(text));
+
+export function writeString(bytes: Buffer, at: number, text: string): number {
+  const length = utf8Length(text);
+  return writeText(bytes, writeVarint(bytes, at, length), text, length);
+}
+
+export function writeBytes(bytes: Buffer, at: number, value: Uint8Array): number {
+  const start = writeVarint(bytes, at, value.length);
   bytes.set(value, start);
-  return start + length;
-}
-
-export function putText(bytes: Buffer, at: number, tag: number, text: string): number {
-  return text === '' ? at : putElement(bytes, at, tag, text);
+  return start + value.length;
 }
 
 export function packedLength(values: readonly number[]): number {
@@ -204,49 +179,18 @@ export function packedLength(values: readonly number[]): number {
   return length;
 }
 
-export function putPacked(bytes: Buffer, at: number, tag: number, values: readonly number[]): number {
-  if (values.length === 0) return at;
-  bytes[at] = tag;
-  let to = writeVarint(bytes, at + 1, packedLength(values));
+export function writePacked(bytes: Buffer, at: number, values: readonly number[]): number {
+  let to = writeVarint(bytes, at, packedLength(values));
   for (let i = 0; i < values.length; i++) to = writeVarint(bytes, to, values[i]);
   return to;
 }
 
-/** Writes one element of a repeated string field. */
-export function putElement(bytes: Buffer, at: number, tag: number, text: string): number {
-  const length = utf8Length(text);
-  return writeText(bytes, writeVarint(bytes, writeVarint(bytes, at, tag), length), text, length);
-}
+// The following functions handle a field with a tag of one byte. They omit a default value, as proto3 does.
+export const numberSize = (value: number): number => (value === 0 ? 0 : 1 + varintLength(value));
+export const bytesSize = (length: number): number => (length === 0 ? 0 : 1 + prefixedSize(length));
 
-/** The codec of a nested message. Sizes and offsets exclude the message's own tag and length. */
-export interface MessageCodec<T> {
-  size(message: T): number;
-  write(bytes: Buffer, at: number, message: T): number;
-  read(from: ByteReader, stop: number): T;
-}
-
-/** Returns the size of a repeated message field. `tag` is needed only if it has more than one byte. */
-export function listSize<T>(list: readonly T[], codec: Pick<MessageCodec<T>, 'size'>, tag = BYTES_1): number {
-  let size = (varintLength(tag) - 1) * list.length;
-  for (let i = 0; i < list.length; i++) size += elementSize(codec.size(list[i]));
-  return size;
-}
-
-export function putList<T>(
-  bytes: Buffer,
-  start: number,
-  tag: number,
-  list: readonly T[],
-  codec: Omit<MessageCodec<T>, 'read'>,
-): number {
-  let at = start;
-  for (let i = 0; i < list.length; i++)
-    at = codec.write(bytes, writeVarint(bytes, writeVarint(bytes, at, tag), codec.size(list[i])), list[i]);
-  return at;
-}
-
-/** Returns a nested message after checking that its last field ended at `stop`. */
-export function endMessage<T>(from: ByteReader, stop: number, name: string, message: T): T {
-  if (from.at !== stop) throw new MalformedBatch(`${name} exceeds its declared length`);
-  return message;
+export function putNumber(bytes: Buffer, at: number, tag: number, value: number): number {
+  if (value === 0) return at;
+  bytes[at] = tag;
+  return writeVarint(bytes, at + 1, value);
 }
