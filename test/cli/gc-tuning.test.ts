@@ -22,3 +22,14 @@ t.test('setV8Flag: a flag on the command line takes precedence', async (t) => {
   t.equal(run(), '3\n');
   t.equal(run('--stack_trace_limit=5'), '5\n');
 });
+
+t.test('setV8Flag: a boolean flag on the command line takes precedence over its negation', async (t) => {
+  const module = new URL('../../dist/src/cli/start/v8-flags.js', import.meta.url);
+  const code = `
+    import { runInNewContext } from 'node:vm';
+    import { setV8Flag } from ${JSON.stringify(module)};
+    setV8Flag('--no-expose-gc');
+    console.log(runInNewContext('typeof gc'));`;
+  const args = ['--expose-gc', '--input-type=module', '-e', code];
+  t.equal(spawnSync(process.execPath, args, { encoding: 'utf8' }).stdout, 'function\n');
+});

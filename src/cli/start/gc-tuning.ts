@@ -31,3 +31,12 @@ export function allowYoungGenerationGrowth(): void {
 export function limitHeapGrowth(): void {
   setV8Flag('--heap-growing-percent=60');
 }
+
+/**
+ * If most objects from one place in the code survive, V8 allocates that place's later objects in the old generation
+ * ("pretenuring"). This happens to the metadata of durable channels while their cache fills. Once the cache is full, most
+ * of that metadata is short-lived, and only full collections could free it.
+ */
+export function disablePretenuring(): void {
+  setV8Flag('--no-allocation-site-pretenuring');
+}

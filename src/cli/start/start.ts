@@ -12,7 +12,7 @@ import { checkDataDirectory, storageFlags } from '../supervisor/data-directories
 import { type Report, SHARING, WORKER_INDEX } from '../supervisor/ipc-messages.js';
 import { SupervisedNode } from '../supervisor/worker-ipc.js';
 import { exitSoon } from './force-exit.js';
-import { allowYoungGenerationGrowth, limitHeapGrowth } from './gc-tuning.js';
+import { allowYoungGenerationGrowth, disablePretenuring, limitHeapGrowth } from './gc-tuning.js';
 import { restartWithFittingHeap, SMALL_YOUNG_GENERATION } from './heap-limit.js';
 import { limitRecompilation, optimizeEarlier } from './jit-tuning.js';
 import { maintainReadyFile } from './ready-file.js';
@@ -54,6 +54,8 @@ export async function start(options: StartOptions): Promise<void> {
   });
   process.on('disconnect', requestShutdown);
   const { createNodeFrom } = await import('../../node/index.js');
+  // This precedes the node, because code that V8 has already optimized would ignore the flag.
+  if (loaded.config.storage.directory !== '') disablePretenuring();
   try {
     const siblings = sharing === undefined ? undefined : new SupervisedNode();
     siblings?.reportLoading(loaded.config.storage.directory !== '');

@@ -2,12 +2,16 @@
 
 const MAX_NUMBER_BYTES = 10;
 /** Up to this length, a loop copies ASCII text faster than a native call does. */
-const SHORT_TEXT = 40;
+export const SHORT_TEXT = 40;
+/** A writer reuses its views of up to this length, because each record would otherwise create several. */
+const MAX_REUSED_VIEW = 512;
 
 /** A reusable buffer that grows as needed. */
 export class ByteWriter {
   length = 0;
   private buffer = Buffer.allocUnsafeSlow(4096);
+  /** The views of the start of `buffer`, by length. */
+  private readonly views: (Buffer | undefined)[] = new Array(MAX_REUSED_VIEW + 1);
 
   reset(): this {
     this.length = 0;
@@ -16,7 +20,10 @@ export class ByteWriter {
 
   /** Returns the bytes written so far. They are valid until the next `reset`. */
   view(): Buffer {
-    return this.buffer.subarray(0, this.length);
+    const { buffer, length, views } = this;
+    if (length > MAX_REUSED_VIEW) return buffer.subarray(0, length);
+    views[length] ??= buffer.subarray(0, length);
+    return views[length];
   }
 
   /** Writes a varint. Any other number than a non-negative safe integer is written as 0x80 0x00 and a double. */
@@ -76,6 +83,7 @@ export class ByteWriter {
     const larger = Buffer.allocUnsafeSlow(Math.max(needed, 2 * this.buffer.length));
     this.buffer.copy(larger, 0, 0, this.length);
     this.buffer = larger;
+    this.views.fill(undefined);
   }
 }
 
@@ -125,8 +133,10 @@ export class ByteReader {
 
   /** Reads a count and that many items. */
   list<T>(read: (reader: ByteReader) => T): T[] {
-    const items: T[] = [];
-    for (let count = this.number(); count > 0; count--) items.push(read(this));
+    const count = this.number();
+    // Most lists have one item, and the first push to an empty array would allocate room for 17.
+    const items = count === 0 ? [] : [read(this)];
+    while (items.length < count) items.push(read(this));
     return items;
   }
 }

@@ -1,4 +1,5 @@
 /** The LevelDB keys of storage formats 2 to 4. The first byte is the kind of the record, and numbers are big-endian. */
+import { SHORT_TEXT } from './bytes.js';
 
 export interface KeyRange {
   readonly gt?: Buffer;
@@ -37,21 +38,34 @@ const readNumber = (key: Buffer, at: number): number => key.readUIntBE(at + 1, 3
 const numbered = (kind: Kind, value: number, extraBytes = 0): Buffer =>
   writeNumber(Buffer.allocUnsafe(PREFIX_BYTES + extraBytes), 0, KINDS[kind].charCodeAt(0), value);
 
+/** Returns the key of a channel's record. Each publish needs some, so short ASCII names avoid the native encoder. */
+function named(kind: Kind, channel: string): Buffer {
+  if (channel.length > SHORT_TEXT) return Buffer.from(KINDS[kind] + channel);
+  const key = Buffer.allocUnsafe(1 + channel.length);
+  key[0] = KINDS[kind].charCodeAt(0);
+  for (let i = 0; i < channel.length; i++) {
+    const code = channel.charCodeAt(i);
+    if (code > 127) return Buffer.from(KINDS[kind] + channel);
+    key[1 + i] = code;
+  }
+  return key;
+}
+
 /** All keys are between these two. */
 export const FIRST_KEY = Buffer.of(0);
 export const LAST_KEY = Buffer.of(0xff);
 
 export const NODE_KEY = Buffer.from(KINDS.node);
 export const totalsKey = (batch: number): Buffer => numbered('totals', batch);
-export const headKey = (channel: string): Buffer => Buffer.from(KINDS.head + channel);
-export const epochsKey = (channel: string): Buffer => Buffer.from(KINDS.epochs + channel);
-export const attachmentsKey = (channel: string): Buffer => Buffer.from(KINDS.attachments + channel);
-export const attachmentNamesKey = (channel: string): Buffer => Buffer.from(KINDS.attachmentNames + channel);
+export const headKey = (channel: string): Buffer => named('head', channel);
+export const epochsKey = (channel: string): Buffer => named('epochs', channel);
+export const attachmentsKey = (channel: string): Buffer => named('attachments', channel);
+export const attachmentNamesKey = (channel: string): Buffer => named('attachmentNames', channel);
 /** UTF-8 has no byte 0xff, so it separates any two names. */
 export const attachmentKey = (channel: string, name: string): Buffer =>
   Buffer.concat([Buffer.from(KINDS.attachment + channel), LAST_KEY, Buffer.from(name)]);
 /** The key of the note that a channel's log has entries before its first offset. */
-export const trimmedKey = (channel: string): Buffer => Buffer.from(KINDS.trimmed + channel);
+export const trimmedKey = (channel: string): Buffer => named('trimmed', channel);
 /** The key of the note that no channel uses a log any more. */
 export const droppedKey = (logId: number): Buffer => numbered('dropped', logId);
 
