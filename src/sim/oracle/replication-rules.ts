@@ -79,10 +79,10 @@ export class ReplicationRules {
     for (const { record, synced, isJoining } of inView) {
       const other = this.cluster.ofBoot(record.boot);
       if (synced === digest || !other?.alive || !other.mesh.peekLog(channelLog.name)) continue;
-      // A member can finish joining on the other side of a partition, where this node does not see it.
-      const wasHidden = (): boolean =>
-        this.views.wereSeparated(node, other, 0, NEVER) || this.views.wasPartitioned(channelLog.name, 0, NEVER);
-      if (!isJoining || !wasHidden())
+      // A member can finish joining on the other side of a partition that has not healed, where this node does not see it.
+      this.views.observe(node);
+      const now = this.oracle.moment();
+      if (!isJoining || !this.views.wasPartitioned(channelLog.name, now, now))
         this.report('rule H1', `${name} takes over without the report of ${other.name}`, channelLog.name);
     }
   }

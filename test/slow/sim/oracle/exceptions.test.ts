@@ -306,24 +306,22 @@ t.test('Simulator: a lost session excuses a repeated presence event only until t
   }
 });
 
-t.test(
-  'Simulator: a leader may skip the log of a member that seems to be joining only after a partition',
-  async (t) => {
-    for (const wasPartitioned of [true, false]) {
-      const history = { ...HISTORY, channels: 1 };
-      const stage = new HistoryStage({ nodes: 2, history, checksRules: true, tuning: { profile: 'local' } }).ready();
-      if (wasPartitioned) stage.partition([0], [1]).run(20_000).heal().run(20_000);
-      const leader = stage
-        .publishTexts(0, 'h0', 'one')
-        .sim.cluster.nodes.find(({ mesh }) => mesh.history.explain('h0').leads);
-      const {
-        peers,
-        history: { memory },
-      } = leader.mesh.components;
-      Object.assign(peers.inView[0], { wasSeenReady: false, synced: '' });
-      memory.leadership.branches.choose(memory.logs.find('h0'), [], 0);
-      const invariants = stage.sim.oracle.violations.map(({ invariant }) => invariant);
-      t.strictSame(invariants, wasPartitioned ? [] : ['rule H1']);
-    }
-  },
-);
+t.test('Simulator: a leader may skip the log of a member that seems to be joining only in a partition', async (t) => {
+  for (const partition of ['none', 'healed', 'unhealed']) {
+    const history = { ...HISTORY, channels: 1 };
+    const stage = new HistoryStage({ nodes: 3, history, checksRules: true, tuning: { profile: 'local' } }).ready();
+    if (partition !== 'none') stage.partition([0, 1], [2]).run(10_000);
+    if (partition === 'healed') stage.heal().run(10_000);
+    const leader = stage
+      .publishTexts(0, 'h0', 'one')
+      .sim.cluster.nodes.find(({ mesh }) => mesh.history.explain('h0').leads);
+    const {
+      peers,
+      history: { memory },
+    } = leader.mesh.components;
+    Object.assign(peers.inView[0], { wasSeenReady: false, synced: '' });
+    memory.leadership.branches.choose(memory.logs.find('h0'), [], 0);
+    const invariants = stage.sim.oracle.violations.map(({ invariant }) => invariant);
+    t.strictSame(invariants, partition === 'unhealed' ? [] : ['rule H1'], partition);
+  }
+});
