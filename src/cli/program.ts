@@ -151,11 +151,7 @@ function simulator(root: Command): void {
     .addOption(new Option('--forwarding', 'add forwarding rules to every run of --durable').implies({ durable: true }))
     .addOption(new Option('--streams', 'add Durable Streams to every run of --durable').implies({ durable: true }))
     .addOption(
-      new Option('--durable', 'test durable history with power losses and disk faults').conflicts([
-        'patterns',
-        'history',
-        'zones',
-      ]),
+      new Option('--durable', 'test durable history with power losses and disk faults').conflicts(['history', 'zones']),
     )
     .addOption(
       new Option('--rules', 'verify that disabling each protocol rule makes at least one seed fail').conflicts(

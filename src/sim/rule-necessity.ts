@@ -28,6 +28,9 @@ const PROFILE_OF: Partial<Readonly<Record<SafetyRule, Profile>>> = {
   'history-fence': 'history-split',
   'history-forget': 'history',
   'history-own-epoch': 'history-split',
+  'history-pattern-gap': 'history',
+  'history-announce-merge': 'history-split',
+  'history-keep-older': 'history-split',
   'read-after-acknowledgement': 'history',
   'hold-while-reading': 'history',
   'presence-roll': 'presence',
@@ -74,6 +77,7 @@ const DURABLE_CHOICE_OF: Readonly<Record<DurableRule, DurableChoice>> = {
   'durable-verify-interest': { profile: 'slow', nodes: 3 },
   'durable-ask-participants': { profile: 'slow', nodes: 3 },
   'durable-unstored-gap': { profile: 'slow', nodes: 3 },
+  'durable-pattern-gap': { profile: 'power', nodes: 3, patterns: true },
   'durable-when-full': { profile: 'power', nodes: 3, consumers: true },
   'durable-request-once': { profile: 'repeats', nodes: 3 },
   'durable-interest-before-open': { profile: 'slow', nodes: 3, consumers: true },
@@ -89,6 +93,9 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'history-fence': 578,
   'history-forget': 1,
   'history-own-epoch': 4,
+  'history-pattern-gap': 1,
+  'history-announce-merge': 52,
+  'history-keep-older': 55,
   'read-after-acknowledgement': 318,
   'hold-while-reading': 1,
   'presence-roll': 17,
@@ -130,6 +137,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'durable-verify-interest': 3,
   'durable-ask-participants': 71,
   'durable-unstored-gap': 1,
+  'durable-pattern-gap': 6,
   'durable-majority': 32,
   'durable-witness': 4,
   'durable-term': 5,
@@ -177,6 +185,9 @@ const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   'history-fence': 'convergence',
   'history-forget': 'convergence',
   'history-own-epoch': 'unique positions',
+  'history-pattern-gap': 'patterns get a gap',
+  'history-announce-merge': 'merges are announced',
+  'history-keep-older': 'the older history survives',
   // The early read confirms the subscribe before the owners know of it. It can also lose a message, but the next message on the
   // channel reveals the gap and repairs it, so the loss needs the scripted scenario in test/slow/sim/history-rules.test.ts.
   'read-after-acknowledgement': 'synced directory is complete',
@@ -227,6 +238,7 @@ const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   'durable-verify-interest': 'coverage',
   'durable-ask-participants': 'coverage',
   'durable-unstored-gap': 'losses are reported',
+  'durable-pattern-gap': 'patterns get a gap',
   'durable-when-full': 'convergence',
   'durable-request-once': 'a leased message has one worker',
   'durable-interest-before-open': 'coverage',
@@ -291,7 +303,7 @@ function scenariosFor(rule: SafetyRule): RuleScenarios {
   const profile = PROFILE_OF[rule] ?? 'races';
   // If all nodes run this release, disabling rule 7 affects only pattern subscriptions, so its search enables them. The
   // starting seeds of the other rules are valid only without patterns.
-  const patterns = rule === 'mismatched-announcements-included';
+  const patterns = rule === 'mismatched-announcements-included' || rule === 'history-pattern-gap';
   const narrowed = { profile, patterns, ...(rule === 'history-barrier' ? { history: true } : {}) };
   const choice = isMapRule(rule) ? { maps: true } : narrowed;
   return {

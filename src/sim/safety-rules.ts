@@ -30,6 +30,9 @@ export const RULES = {
   'history-fence': { rule: 'H3', without: 'a replica accepts entries from any node' },
   'history-forget': { rule: 'H4', without: 'former replicas keep their logs' },
   'history-own-epoch': { rule: 'H5', without: "a new leader continues the previous leader's epoch" },
+  'history-pattern-gap': { rule: 'H6', without: 'pattern subscribers get no gap when a leader dies' },
+  'history-announce-merge': { rule: 'H7', without: 'a merge that needs no takeover ends without an announcement' },
+  'history-keep-older': { rule: 'H8', without: 'a merge ignores the age of the logs' },
   'read-after-acknowledgement': {
     rule: 'recover 2',
     without: 'missed messages are read before the subscription is acknowledged',
@@ -105,6 +108,7 @@ export const RULES = {
     without: 'a leader uses the leases and lookups of an owner that is left out',
   },
   'durable-unstored-gap': { rule: 'D21', without: 'no gap is reported for publishes that skip the history' },
+  'durable-pattern-gap': { rule: 'D22', without: 'pattern subscribers get no gap when a term begins without a leader' },
   'durable-dead-letter-epoch': { rule: 'consumers 5', without: 'the idempotency key of a dead letter has no epoch' },
   'durable-request-once': { rule: 'consumers 6', without: 'a release takes effect again when its node repeats it' },
   'durable-interest-before-open': {

@@ -10,14 +10,17 @@ import { InvariantError } from '../errors.js';
 import { mapRulesOf } from './maps/shape.js';
 import { hostOf, MemoryMaps } from './memory-maps.js';
 import { convergenceBlocker } from './oracle/convergence.js';
+import { Deadlines } from './oracle/deadlines.js';
 import { DeliveryChecker } from './oracle/delivery-checker.js';
 import { DeliveryModel, type Violation } from './oracle/delivery-model.js';
 import { DirectoryChecker } from './oracle/directory-checker.js';
 import { HistoryChecker } from './oracle/history-checker.js';
+import { HistoryDeliveries } from './oracle/history-deliveries.js';
 import { reportInvalidFrames } from './oracle/invalid-frames.js';
 import { LeaseChecker } from './oracle/lease-checker.js';
 import { LimitChecker } from './oracle/limit-checker.js';
 import { Losses } from './oracle/losses.js';
+import { MergeChecker } from './oracle/merge-checker.js';
 import { PresenceChecker } from './oracle/presence-checker.js';
 import { ReplicationRules } from './oracle/replication-rules.js';
 import { ViewHistory } from './oracle/view-history.js';
@@ -75,12 +78,14 @@ export class Simulation {
   readonly views: ViewHistory;
   readonly losses: Losses;
   readonly deliveryChecker: DeliveryChecker;
+  private readonly deadlines: Deadlines;
   private readonly limitChecker: LimitChecker;
   private readonly leaseChecker: LeaseChecker;
   private readonly directoryChecker: DirectoryChecker;
   /** Null if the scenario has no history workload. */
   readonly history: HistoryLoad | null = null;
   readonly historyChecker: HistoryChecker | null = null;
+  readonly historyDeliveries: HistoryDeliveries | null = null;
   /** Null if the scenario has no presence workload. */
   readonly presence: PresenceLoad | null = null;
   readonly presenceChecker: PresenceChecker | null = null;
@@ -114,6 +119,7 @@ export class Simulation {
     this.cluster = new Cluster(this.world(without), stream('cluster'), swarm.slowestClock, swarm.fastestClock);
     this.losses = new Losses(this.cluster, this.oracle);
     this.views = new ViewHistory(this.cluster, this.oracle, this.losses);
+    this.deadlines = new Deadlines(this.cluster, 'memory');
     this.deliveryChecker = new DeliveryChecker(this.oracle, this.views, swarm.lossless);
     this.workload = new Workload(load, this.time, this.oracle, stream, swarm.nodes);
     this.nemesis = new Nemesis(swarm, this.cluster, this.workload, this.time, stream('faults'));
@@ -141,6 +147,7 @@ export class Simulation {
         hostOf(this),
       );
       this.historyChecker = new HistoryChecker(cluster, this.history, oracle, views, losses, tuning);
+      this.historyDeliveries = new HistoryDeliveries(cluster, this.history.model, oracle, views, this.deadlines);
       views.splits.logs.push(...this.history.channels);
       this.workload.others.push(this.history);
     }
@@ -204,8 +211,10 @@ export class Simulation {
   private connect(): void {
     const { trace, time } = this;
     const rules = new ReplicationRules(this.cluster, this.oracle, this.views, this.losses);
+    const merges = new MergeChecker(this.cluster, this.oracle, this.deadlines);
     this.cluster.onStart = (node) => {
       if (this.swarm.checksRules ?? this.cluster.world.without === undefined) rules.started(node);
+      merges.started(node);
       this.byEndpoint.set(node.endpoint, node);
       this.losses.observe(node);
       reportInvalidFrames(node, (invariant, text) => this.oracle.reportViolation(invariant, text));
@@ -216,6 +225,8 @@ export class Simulation {
     };
     this.cluster.onEnd = (node) => {
       this.views.end(node);
+      this.deadlines.ended(node);
+      this.historyDeliveries?.expectGaps(node, this.history!.channels);
       this.losses.ended(node, this.views.splits.logs);
       this.presence?.model.ended(node, this.cluster.nodes, this.cluster.world.network);
       this.workload.end(node);
@@ -226,6 +237,7 @@ export class Simulation {
       trace.mix(node.index);
       this.views.endTurn(node);
       this.directoryChecker.checkScheduled(node);
+      this.deadlines.check();
     };
     this.network.watch = (to, from, lane, frames, sentAt) => {
       const receiver = this.byEndpoint.get(to)!;
@@ -369,7 +381,7 @@ export class Simulation {
     historyChecker.checkFinal();
     historyChecker.guarantees.check();
     history.purges.checkFinal(cluster.nodes, history.channels, this.views);
-    history.model.checkPatterns(this.swarm.lossless, this.views);
+    this.historyDeliveries!.checkFinal(this.swarm.lossless);
     if (this.swarm.lossless) this.checkGraceful();
     this.runUntil(time.now + FINAL_PUBLISH_MS);
   }

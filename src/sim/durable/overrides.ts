@@ -34,6 +34,8 @@ export function disableDurableRule(rule: DurableRule, node: MeshComponents): voi
 /** The rules that also apply to nodes without a disk. */
 const NODE_OVERRIDES = {
   'durable-check-after-cut': ({ durable }) => Object.assign(durable.cluster, { wasCutOff() {}, checkLeftOut() {} }),
+  'durable-pattern-gap': ({ durable }) =>
+    override((durable.cluster as unknown as ClusterStateInternals).lostLeaders, 'notify', () => () => {}),
   'durable-dead-letter-epoch': (history) =>
     override(history, 'publish', (publish) => (message, rule, key, done) => {
       return publish(message, rule, key?.replace(/^(dead-.*-)\w+-\w+:/, '$1'), done);
@@ -69,6 +71,9 @@ type StorageRule = Exclude<DurableRule, NodeRule | ErasureRule>;
 /** The private members that the overrides use. */
 interface ConsumerInternals {
   readonly client: { readonly stamps: Stamps };
+}
+interface ClusterStateInternals {
+  readonly lostLeaders: { notify(): void };
 }
 interface ClockInternals {
   countOutage(ms: number): void;

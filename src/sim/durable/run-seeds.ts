@@ -28,14 +28,26 @@ export function runDurableSeed(seed: number, choice: DurableChoice = {}, without
 
 /** Runs the seeds and prints progress. If the rule or profile is unknown, prints the valid names. */
 export function runDurableSim(options: SimOptions, print: Print): SimEnd {
-  const { without, nodes, consumers, streams, maps, forwarding, presence, erasure, seeds, from = 1 } = options;
+  const {
+    without,
+    nodes,
+    consumers,
+    streams,
+    maps,
+    forwarding,
+    presence,
+    patterns,
+    erasure,
+    seeds,
+    from = 1,
+  } = options;
   if (without !== undefined && !isRule(without)) return printRules(print);
   const profile = DURABLE_PROFILES.find((name) => name === options.profile);
   if (profile !== options.profile) {
     print(`Available profiles with --durable: ${DURABLE_PROFILES.join(', ')}`);
     return 'unknown-profile';
   }
-  const choice: DurableChoice = { nodes, profile, consumers, streams, maps, forwarding, presence, erasure };
+  const choice: DurableChoice = { nodes, profile, consumers, streams, maps, forwarding, presence, patterns, erasure };
   if (options.seed !== undefined) return replay(options.seed, choice, without, print);
   const totals = { ms: 0, steps: 0, coverage: new Map<string, number>() };
   for (let done = 0; done < seeds; ) {

@@ -201,6 +201,7 @@ export interface DurableChoice {
   readonly profile?: DurableProfile;
   readonly consumers?: boolean;
   readonly presence?: boolean;
+  readonly patterns?: boolean;
   readonly streams?: boolean;
   readonly forwarding?: boolean;
   readonly erasure?: boolean;
@@ -249,6 +250,8 @@ export function drawDurableScenario(seed: number, choice: DurableChoice = {}): D
     hasConsumers: choice.consumers ?? drawn.hasConsumers,
     hasStreams: choice.streams ?? drawn.hasStreams,
     hasPresence: choice.presence,
+    // Release 0.4.0 does not order the messages of patterns.
+    ...(choice.patterns !== undefined && { hasPatterns: choice.patterns && !drawn.startsOlder }),
     hasAcks: hasVariations && !drawn.startsOlder,
     ...(choice.maps && { maps: mapsFor(drawn) }),
     ...(choice.erasure && { hasErasure: true }),

@@ -183,6 +183,8 @@ export class DurableSimulation {
     cluster.onEnd = (node) => {
       this.checkResets(node);
       this.workload.end(node);
+      this.patterns?.deadlines.ended(node);
+      this.patterns?.expectGaps(node);
       this.maps?.drain(node);
       if (node.site.disk === undefined) return;
       cluster.closeDisk(node.site as DurableSite);
@@ -190,7 +192,10 @@ export class DurableSimulation {
       this.forwarding?.ended(node.site as DurableSite);
       this.nemesis.onEnd(node.site as DurableSite);
     };
-    time.afterTurn = (host) => trace.mix((Math.floor(time.now * 1000) | 0) + (host as SimNode).index);
+    time.afterTurn = (host) => {
+      trace.mix((Math.floor(time.now * 1000) | 0) + (host as SimNode).index);
+      this.patterns?.deadlines.check();
+    };
     for (const site of cluster.sites) {
       site.disk.onWrite = (batch) => this.onWrite(site, batch);
       site.disk.onSynced = (batch) => {

@@ -9,6 +9,7 @@ import type { DeliveryCounts } from '../../core/message/outcome.js';
 import type { Subscriber } from '../../core/ports.js';
 import type { Trace } from '../trace.js';
 import type { SimNode } from '../world/sim-node.js';
+import { SubscriberGaps } from './subscriber-gaps.js';
 
 /** A logical timestamp. It comes from a counter, so no two events have the same value. */
 export type Moment = number;
@@ -28,6 +29,10 @@ export class SimSubscriber implements Subscriber {
   onMessage(): boolean {
     return !this.broken;
   }
+
+  gap(channel: string | null): void {
+    for (const { gaps } of this.subscriptions.values()) gaps.record(channel);
+  }
 }
 
 export interface Subscription {
@@ -40,6 +45,7 @@ export interface Subscription {
   endedAt: Moment;
   /** The ID of the last publication received, for each publishing node and channel. */
   readonly last: Map<string, number>;
+  readonly gaps: SubscriberGaps;
 }
 
 export interface Publication {
@@ -113,13 +119,6 @@ export class DeliveryModel {
     if (this.violations.length < 20) this.violations.push({ invariant, text, at: this.now(), channel });
   }
 
-  /** Returns true if the node has reported a gap that can concern the channel. */
-  hasGapSince(node: SimNode, channel: string, since: Moment): boolean {
-    for (let i = this.gaps.length - 1; i >= 0 && this.gaps[i].at > since; i--)
-      if (this.gaps[i].node === node && (this.gaps[i].channel ?? channel) === channel) return true;
-    return false;
-  }
-
   ready(node: SimNode): void {
     if (this.readyAt.has(node)) this.reportViolation('nodes become ready once', `${node.name} became ready twice`);
     this.readyAt.set(node, this.moment());
@@ -135,6 +134,7 @@ export class DeliveryModel {
       degraded: false,
       endedAt: NEVER,
       last: new Map(),
+      gaps: new SubscriberGaps(() => this.moment()),
     };
     subscriber.subscriptions.set(channel, subscription);
     this.waiting.add(subscription);

@@ -31,6 +31,10 @@ export class DeliveryCounts {
     this.fateOf(message).buffered.set(subscription, this.oracle.moment());
   }
 
+  wasBuffered(message: Placed, subscription: Subscription): boolean {
+    return this.fateOf(message).buffered.has(subscription);
+  }
+
   deliveries(message: Placed): number {
     return this.fateOf(message).deliveries;
   }
@@ -44,8 +48,8 @@ export class DeliveryCounts {
   }
 
   /** A gap that names a peer does not concern the subscribers of the channel itself, because the history fills it. */
-  private hadGap({ subscriber: { node }, channel: name }: Subscription, channel: string, since: Moment): boolean {
-    if (isPatternName(name)) return this.oracle.hasGapSince(node, channel, since);
+  private hadGap({ subscriber: { node }, channel: name, gaps }: Subscription, channel: string, since: Moment): boolean {
+    if (isPatternName(name)) return gaps.hasSince(channel, since);
     return this.oracle.gaps.some(
       (gap) => gap.node === node && gap.at > since && gap.channel === name && gap.peer === '',
     );

@@ -10,7 +10,6 @@ import type { SimNode } from '../world/sim-node.js';
 import { type DeliveryModel, type Moment, NEVER, type SimSubscriber, type Subscription } from './delivery-model.js';
 import { DeliveryCounts, nameOf } from './history-counts.js';
 import { PatternOrder } from './pattern-order.js';
-import type { ViewHistory } from './view-history.js';
 
 /** A message that was committed on all replicas. */
 export interface Accepted {
@@ -28,6 +27,9 @@ export interface Accepted {
   /** The nodes of the earlier subscribers that had received the message when a complete result arrived, one for each. */
   readonly awaited: readonly SimNode[];
 }
+
+/** A message that a publisher or a client has seen at a position. Its publish may still fail. */
+export type Stored = Pick<Accepted, 'id' | 'channel' | 'position' | 'doneAt'>;
 
 /** A message that a client received at two offsets. `ms` is the time between its publish and the second delivery. */
 interface Duplicate {
@@ -85,6 +87,9 @@ export class HistoryModel {
   notRecovered = 0;
   readonly rejectedPositions: RejectedPosition[] = [];
   failed = 0;
+  /** Called when a position is first seen, and when a publish has a result with complete counts. */
+  onStored: (message: Stored) => void = () => {};
+  onCounted: (message: Stored) => void = () => {};
   /** The message ID for each channel and position. */
   private readonly at = new Map<string, number>();
   /** Whether each message was refused or has appeared at a position. */
@@ -96,7 +101,7 @@ export class HistoryModel {
   /** The IDs of the messages that the workload does not retry. */
   private readonly once = new Set<number>();
   /** For each message ID, the earlier pattern subscriptions that have not received the message. */
-  private readonly missing: Set<Subscription>[] = [];
+  readonly missing: Set<Subscription>[] = [];
   /** For each pattern subscription and channel, the order of its messages and the moment of the last one. */
   private readonly patternOrders = new Map<string, { readonly order: PatternOrder; readonly at: Moment }>();
 
@@ -144,6 +149,7 @@ export class HistoryModel {
     const awaited = unconfirmed.length === 0 ? [...(this.awaited.get(nameOf(channel, position)) ?? [])] : [];
     const when = { requestedAt, doneAt: this.oracle.moment(), time: this.now() };
     this.accepted.push({ id, channel, position, node, once, success, awaited, ...when });
+    if (unconfirmed.length === 0) this.onCounted({ id, channel, position, doneAt: when.doneAt });
   }
 
   /** Records the message at a position and checks that no other message has the same position. */
@@ -152,8 +158,10 @@ export class HistoryModel {
     const known = this.at.get(key);
     this.settleFate(id, channel, 'stored');
     this.seeEpoch(channel, position);
-    if (known === undefined) this.at.set(key, id);
-    else if (known !== id)
+    if (known === undefined) {
+      this.at.set(key, id);
+      this.onStored({ id, channel, position, doneAt: this.oracle.moment() });
+    } else if (known !== id)
       this.oracle.reportViolation('unique positions', `${key} is both h#${known} and h#${id}`, channel);
   }
 
@@ -290,7 +298,7 @@ export class HistoryModel {
     const key = `${subscriber.id} ${subscription.requestedAt} ${channel}`;
     const { order, at } = this.patternOrders.get(key) ?? { order: new PatternOrder(), at: subscription.requestedAt };
     this.patternOrders.set(key, { order, at: this.oracle.moment() });
-    const problem = order.receive(position!, { hadGap: this.oracle.hasGapSince(subscriber.node, channel, at) });
+    const problem = order.receive(position!, { hadGap: subscription.gaps.hasSince(channel, at) });
     if (problem !== null) this.oracle.reportViolation('order of patterns', `${subscriber.id} ${problem}`, channel);
   }
 
@@ -299,19 +307,6 @@ export class HistoryModel {
     for (const client of this.clients) {
       if (client.subscriber?.node !== node || client.channel !== channel || client.subscription === null) continue;
       this.resetClient(client, null);
-    }
-  }
-
-  /** Checks that pattern subscribers received every accepted message. Unless the run is graceful, a gap suffices. */
-  checkPatterns(isGraceful: boolean, views: Pick<ViewHistory, 'wasLostWithSide'>): void {
-    for (const { id, channel, position, doneAt } of this.accepted) {
-      const hasGap = (node: SimNode): boolean => this.oracle.hasGapSince(node, channel, this.publishedAt[id]);
-      const isAllowed = ({ subscriber: { node } }: Subscription): boolean =>
-        !isGraceful && (hasGap(node) || views.wasLostWithSide({ channel, position }, this.publishedAt[id], doneAt));
-      const missed = [...this.missing[id]].find((one) => one.endedAt === NEVER && !isAllowed(one));
-      if (missed === undefined) continue;
-      const text = `h#${id}, accepted at ${position.epoch}:${position.offset}, was not delivered to ${missed.subscriber.id} through pattern ${missed.channel}`;
-      this.oracle.reportViolation(isGraceful ? 'no loss in graceful runs' : 'no silent loss', text, channel);
     }
   }
 }

@@ -85,6 +85,11 @@ class Pipe {
     return this.inFlight.length;
   }
 
+  /** The time at which the oldest batch in flight was sent, or infinity if there is none. */
+  get oldestSentAt(): number {
+    return this.inFlight[0]?.sentAt ?? Number.POSITIVE_INFINITY;
+  }
+
   get frames(): Frame[] {
     return this.inFlight.flatMap(({ frames }) => frames ?? []);
   }

@@ -4,6 +4,7 @@
  */
 import type { Frame, MemberRecord } from '../../core/frames/index.js';
 import type { ChannelLog } from '../../core/history/log/channel-log.js';
+import type { BranchChoice } from '../../core/history/memory/branch-choice.js';
 import type { MeshComponents } from '../../core/mesh/components.js';
 import { Mesh } from '../../core/mesh/mesh.js';
 import type { MeshOptions } from '../../core/mesh-options.js';
@@ -77,6 +78,12 @@ interface EvictingStore {
   evict(): void;
   empty(channelLog: { readonly name: string }): void;
   drop(channelLog: { readonly name: string }): void;
+}
+
+/** The private members of `Leadership` that take part in a merge. */
+interface LeadershipInternals {
+  readonly branches: BranchChoice;
+  announceMerged(): void;
 }
 
 /** Overwrites fields of all member records in a frame, including those in relayed frames. */
@@ -189,6 +196,16 @@ const OVERRIDES: Readonly<Record<Exclude<SafetyRule, DurableRule | MapSafetyRule
   },
   'history-forget': ({ history }) => override(history?.memory.replicator, 'dropReplica', skip),
   'history-own-epoch': ({ history }) => override(history?.memory.leadership, 'appendEpoch', skip),
+  'history-pattern-gap': ({ history }) => override(history, 'leaderLost', skip),
+  'history-announce-merge': ({ history }) =>
+    override(history?.memory.leadership as unknown as LeadershipInternals | undefined, 'announceMerged', skip),
+  'history-keep-older': ({ history }) => {
+    const leadership = history?.memory.leadership as unknown as LeadershipInternals | undefined;
+    override(leadership?.branches, 'choose', (choose) => (own, reports, unreported) => {
+      for (const report of reports) Object.assign(report, { createdAt: null });
+      return choose(own, reports, unreported);
+    });
+  },
   'read-after-acknowledgement': ({ history }) => {
     if (history === null) return;
     const { recoveries, receivers } = history;

@@ -438,15 +438,14 @@ t.test('Simulator: a map may lose a write from after a partition only in the mer
 t.test('Simulator: a pattern may miss a message without a gap only if the partition never heals', async (t) => {
   for (const end of ['heals', 'crashes'] as const) {
     const scene = new Scene();
-    const { oracle, views } = scene.sim;
+    const { oracle, historyDeliveries } = scene.sim;
     const channel = scene.channel('history', true);
     const { subscription } = scene.subscriber(channel);
     oracle.expectedByPattern = () => [subscription!];
     const publish = scene.request(channel);
     scene.split(end);
     publish.accept(1);
-    oracle.gaps.length = 0;
-    scene.model.checkPatterns(false, views);
+    historyDeliveries!.checkFinal(false);
     const failures = oracle.violations.map(({ invariant }) => invariant);
     t.strictSame(failures, end === 'heals' ? ['no silent loss'] : []);
   }

@@ -8,7 +8,7 @@ const sim = async (...args: string[]) => (await promisify(execFile)(NODE, [MAIN,
 
 const MODES = [
   ['--patterns', '--history', '--presence', '--zones'],
-  ['--durable', '--consumers', '--streams', '--presence'],
+  ['--durable', '--consumers', '--streams', '--presence', '--patterns'],
   ['--history', '--presence', '--gateways'],
   ['--maps'],
   ['--maps', '--history', '--profile', 'history-churn'],

@@ -46,6 +46,7 @@ export class DurableWorkload {
   isQuiet = false;
   /** The publications that were acknowledged. */
   readonly acknowledged = new Set<Publication>();
+  onAcknowledged: (publication: Publication) => void = () => {};
   private readonly publications: Publication[] = [];
   /** The sites whose disks each publication has reached. */
   private readonly synced = new Map<number, Set<string>>();
@@ -226,6 +227,7 @@ export class DurableWorkload {
     const known = kind === 'duplicate';
     const { id, channel } = publication;
     this.acknowledged.add(publication);
+    this.onAcknowledged(publication);
     this.cluster.count(known ? 'duplicates recognized' : 'publishes acknowledged');
     this.cluster.world.trace.mix(id * 1000 + (position?.offset ?? 0));
     if (position !== undefined) model.seeMessage(publication, position);

@@ -1,0 +1,91 @@
+/** Tests which events excuse a message that a subscription has missed. */
+import t from 'tap';
+import { patternName } from '../../../src/core/channels/pattern.js';
+import { SimSubscriber } from '../../../src/sim/oracle/delivery-model.js';
+import { ReconnectingClient } from '../../../src/sim/oracle/history-model.js';
+import { HISTORY, HistoryStage } from '../stages/history-stage.js';
+
+const LOSS = ['no silent loss'];
+
+/** Reports a stored message that the subscriptions on the first node never receive. */
+class Miss extends HistoryStage {
+  readonly model = this.sim.history!.model;
+
+  constructor() {
+    super({ nodes: 2, history: { ...HISTORY, channels: 2 }, tuning: { profile: 'local' } });
+    this.ready().publishTexts(0, 'h0', 'first');
+  }
+
+  subscription(name = patternName('h*')) {
+    const subscription = this.sim.oracle.subscribing(new SimSubscriber('client', this.node(0), false), name);
+    this.sim.oracle.answered(subscription, { ok: true, degraded: false });
+    return subscription;
+  }
+
+  store(unconfirmed = ['n1']): this {
+    const id = this.model.newMessage('h0', true);
+    const position = { ...this.node(0).mesh.peekLog('h0').epochHistory[0], offset: 2 };
+    const result = { kind: 'accepted', success: 0, fail: 0, unconfirmed, position };
+    this.model.result(this.node(0), id, 'h0', this.sim.oracle.moment(), true, result);
+    return this;
+  }
+
+  failures(): string[] {
+    this.sim.historyDeliveries!.checkFinal(false);
+    return this.sim.oracle.violations.map(({ invariant }) => invariant);
+  }
+}
+
+const CASES = [
+  ['a gap of its channel', [], (_, own) => own.subscriber.gap('h0')],
+  ['a gap of all channels', [], (_, own) => own.subscriber.gap(null)],
+  ['the end of the subscription', [], (miss, own) => miss.sim.oracle.ended(own)],
+  ['a gap of another channel', LOSS, (_, own) => own.subscriber.gap('h1')],
+  ['a gap of another subscriber on its node', LOSS, (miss) => miss.subscription().subscriber.gap(null)],
+  ['a gap that its node only logs', LOSS, (miss) => miss.sim.oracle.gap(miss.node(0), null, '', 'logged')],
+];
+
+for (const [title, expected, act] of CASES)
+  t.test(`Simulator: ${title} ${expected === LOSS ? 'does not excuse' : 'excuses'} a pattern's miss`, async (t) => {
+    const miss = new Miss();
+    const own = miss.subscription();
+    act(miss.store().run(100), own);
+    t.strictSame(miss.run(2000).failures(), expected);
+  });
+
+for (const [title, , act] of CASES.slice(1, 3))
+  t.test(`Simulator: ${title} excuses a later miss only while the nodes are out of contact`, async (t) => {
+    for (const isPaused of [true, false]) {
+      const miss = new Miss();
+      const own = miss.subscription();
+      if (isPaused) miss.sim.cluster.stall(miss.site(1), 2000);
+      act(miss.store().run(1900), own);
+      t.strictSame(miss.failures(), isPaused ? [] : LOSS);
+    }
+  });
+
+t.test('Simulator: a gap from before the publish does not excuse a miss', async (t) => {
+  const miss = new Miss();
+  miss.subscription().subscriber.gap(null);
+  t.strictSame(miss.store().failures(), LOSS);
+});
+
+t.test('Simulator: a message with complete counts is due at once', async (t) => {
+  const miss = new Miss();
+  const own = miss.subscription();
+  miss.store([]).sim.oracle.ended(own);
+  t.strictSame(miss.failures(), LOSS);
+});
+
+t.test("Simulator: a gap excuses a miss of a channel's subscriber only before the deadline", async (t) => {
+  for (const delayMs of [100, 2000]) {
+    const miss = new Miss();
+    const client = new ReconnectingClient('client', 'h0');
+    miss.join(0, miss.client(0), 'h0');
+    client.subscription = miss.subscription('h0');
+    miss.model.clients.push(client);
+    miss.model.resetClient(client, { epoch: 'made-up', offset: 1 });
+    miss.store().run(delayMs).model.resetClient(client, null);
+    t.strictSame(miss.failures(), delayMs === 100 ? [] : LOSS);
+  }
+});
