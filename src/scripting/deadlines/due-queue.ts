@@ -1,6 +1,10 @@
 /** The due deadlines of one map that this node has not claimed yet, and the limits on its running attempts. */
 import type { DueDeadline } from './schedule.js';
 
+/** The number of deadlines that a poll queues. It applies separately to first attempts and to retries. */
+const BATCH = 500;
+/** Each poll reads the changes of the whole map, so a backlog of fast handlers costs less in larger batches. */
+const FAST_BATCH = 750;
 /** The number of retries that a node runs at once at first, unless the script sets `concurrency`. */
 const MIN_RETRIES = 8;
 const MAX_RETRIES = 500;
@@ -25,9 +29,17 @@ export class DueQueue {
    * TCP, it grows quickly while retries end fast, grows slowly while they succeed late, and shrinks if they fail late.
    */
   private retryLimit = MIN_RETRIES;
+  /** True if the last batch was full, and no handler has failed or been slow since then. */
+  private isKeepingUp = false;
+
+  /** The number of deadlines of each kind that the next call of `fill` may receive. */
+  get batchSize(): number {
+    return this.isKeepingUp && this.running + this.firstAttempts.length === 0 ? FAST_BATCH : BATCH;
+  }
 
   /** Replaces the waiting deadlines. Both lists must have the oldest first. */
   fill(firstAttempts: DueDeadline[], retries: DueDeadline[]): void {
+    this.isKeepingUp = firstAttempts.length >= BATCH;
     this.firstAttempts = firstAttempts.reverse();
     this.retries = retries.reverse();
     if (retries.length + this.runningRetries === 0) this.retryLimit = MIN_RETRIES;
@@ -67,6 +79,7 @@ export class DueQueue {
   /** `result` is null if the handler has not run. */
   release(deadline: DueDeadline, result: AttemptResult | null): void {
     this.running--;
+    if (result !== null && !(result.isSuccess && result.durationMs < FAST_MS)) this.isKeepingUp = false;
     if (deadline.stored.attempts === 0) return;
     const hadOverrun = this.overruns.delete(deadline);
     if (!hadOverrun) this.runningRetries--;

@@ -4,9 +4,6 @@ import { DueQueue } from './due-queue.js';
 import type { Recurrence } from './recurring.js';
 import { type Maps, Schedule } from './schedule.js';
 
-/** The limit applies separately to first attempts and to retries. */
-const MAX_STARTS_PER_POLL = 500;
-
 /** What one version of a script has declared for a map. */
 export interface MapSettings {
   /** The maximum number of handlers that run at once. */
@@ -48,7 +45,7 @@ export class PolledMap {
     const { schedule, queue, clock } = this;
     const finish = (isReadable: boolean, failure: MapFailure | null): void => {
       this.isPolling = false;
-      const due = isReadable && !clock.isWrong() ? schedule.due(clock.now(), MAX_STARTS_PER_POLL) : null;
+      const due = isReadable && !clock.isWrong() ? schedule.due(clock.now(), queue.batchSize) : null;
       queue.fill(due?.firstAttempts ?? [], due?.retries ?? []);
       done(failure);
     };

@@ -169,3 +169,19 @@ t.test('Deadlines: one whose attempts start late stays overdue from its original
   t.equal(await lua('return deadlines.get("a").attempts'), 2);
   t.ok((await metric('lua_deadline_overdue_seconds{')) >= 1320);
 });
+
+t.test('Deadlines: a batch grows only after a full batch whose handlers succeeded quickly', async (t) => {
+  const after = (count, last) => {
+    const queue = new DueQueue();
+    queue.fill(Array(count).fill({ stored: { at: 0, attempts: 0 } }), []);
+    for (let i = 1; i < count; i++) queue.release(queue.take(), { isSuccess: true, durationMs: 5 });
+    const deadline = queue.take();
+    if (last !== 'running') queue.release(deadline, last);
+    return queue.batchSize;
+  };
+  t.equal(after(500, { isSuccess: true, durationMs: 5 }), 750);
+  t.equal(after(499, { isSuccess: true, durationMs: 5 }), 500);
+  t.equal(after(500, { isSuccess: false, durationMs: 5 }), 500);
+  t.equal(after(500, { isSuccess: true, durationMs: 1500 }), 500);
+  t.equal(after(500, 'running'), 500);
+});
