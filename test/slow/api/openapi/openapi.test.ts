@@ -1,4 +1,5 @@
 /** Builds requests from the served OpenAPI document and validates the responses against it. */
+import { Ajv2020 } from 'ajv/dist/2020.js';
 import t from 'tap';
 import { z } from 'zod';
 import { live } from '../../../api/live.js';
@@ -8,7 +9,6 @@ interface Schema {
   readonly properties?: Record<string, Schema>;
   readonly required?: string[];
   readonly enum?: unknown[];
-  readonly anyOf?: Schema[];
 }
 interface Media {
   readonly content?: Record<string, { schema: Schema; example?: unknown }>;
@@ -26,10 +26,12 @@ interface Document {
   readonly components: { schemas: Record<string, Schema> };
 }
 
+const ajv = new Ajv2020({ strict: false, validateFormats: false });
+
 /** Returns values of various types that the schema rejects. */
 function wrongValues(schema: Schema): unknown[] {
-  const allowed = [schema, ...(schema.anyOf ?? [])];
-  const fits = (value: unknown) => allowed.some((one) => one !== undefined && validator(one).safeParse(value).success);
+  // The schemas of requests can have conditions, which zod does not support.
+  const fits = ajv.compile(schema);
   return [null, 1.5, 'nonsense of no use', true, {}, [], [1]].filter((value) => !fits(value));
 }
 
