@@ -141,7 +141,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     client.send({ user: 'zoe', channels: ['user:zoe'], push: { a: 1 }, fail: 'out of tea' });
     await client.text();
     const shown: Record<string, string> = {
-      overview: 'node-1: script error.',
+      overview: 'node-1: script error in on_message: entry.lua:8: out of tea.',
       nodes: 'Round-trip times',
       channels: 'user:zoe',
       connections: 'zoe',
