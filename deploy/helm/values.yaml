@@ -105,7 +105,7 @@ service:
   type: ClusterIP
   annotations: {}
 
-# A node uses one CPU core. It needs about 4 KB of memory per idle connection, plus the Lua VMs (lua.memoryLimitMb) and
+# A node uses one CPU core. Allow 12 KB of memory per idle connection, plus the Lua VMs (lua.memoryLimitMb) and
 # the peer send queues. Durable history needs disk space rather than memory (docs/sizing.md).
 resources:
   requests: { cpu: "1", memory: 512Mi }
