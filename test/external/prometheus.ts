@@ -31,9 +31,13 @@ const START_TIME = 'process_start_time_seconds';
 
 export type Labels = Record<string, string>;
 type Sample = { metric: Labels; value: [time: number, value: string] };
+type Situation = Record<'down' | 'removed' | 'impaired', readonly string[]>;
 type LabeledTarget = { address: string; labels: Labels };
 /** The address of a node's API port, and the labels that service discovery adds to it. An address may be listed with several sets of labels. */
 export type Target = string | LabeledTarget;
+
+const showsImpairedPeer = ({ metric, value }: Sample): boolean =>
+  metric.__name__ === 'lumesh_peers' && metric.state !== 'alive' && value[1] !== '0';
 
 export const withoutPrometheus = missing('prometheus', '--version') || missing('promtool', '--version');
 
@@ -93,12 +97,12 @@ export class Prometheus {
    * Waits for a new scrape of every node, and adds `seconds` to the timeline. Gauges have their scraped value for that
    * whole period, and counters rise to it at a constant rate. The scrapes of the addresses in `down` must fail, and all
    * others must succeed. The addresses in `removed` are left out, as if service discovery no longer listed them.
+   *
+   * A node briefly suspects a peer, or reaches it through a relay, while links are restored. Such a scrape must not stand
+   * for the whole period, so it is skipped unless the node's address is in `impaired`.
    */
-  async record(
-    seconds: number,
-    { down = [] as readonly string[], removed = [] as readonly string[] } = {},
-  ): Promise<void> {
-    const scraped = await this.scrape(down, removed);
+  async record(seconds: number, { down = [], removed = [], impaired = [] }: Partial<Situation> = {}): Promise<void> {
+    const scraped = await this.scrape({ down, removed, impaired });
     const previous = this.steps.at(-1);
     const first = this.steps.length;
     const count = Math.ceil(seconds / STEP_SECONDS);
@@ -164,7 +168,7 @@ export class Prometheus {
   }
 
   /** Returns the series that the rules use, from scrapes that began after this call. */
-  private async scrape(down: readonly string[], removed: readonly string[]) {
+  private async scrape({ down, removed, impaired }: Situation) {
     const since = Date.now() / 1000;
     const names = [...METRIC_NAMES].filter((name) => name !== NODE_TIME).join('|');
     const clockError = `label_replace(${NODE_TIME} - timestamp(${NODE_TIME}), "__name__", "${NODE_TIME}", "", "")`;
@@ -175,18 +179,15 @@ export class Prometheus {
     await until(async () => {
       if ((await this.query(`timestamp(up) > ${since}`)).length < addresses.size) return false;
       const samples = await this.query(query);
-      // On a busy machine, the scrape of a running node can time out.
-      for (const {
-        metric: { __name__, instance },
-        value,
-      } of samples)
-        if (__name__ === 'up' && (value[1] === '0') === down.includes(instance))
-          scrapes.set(
-            instance,
-            samples.filter(({ metric }) => metric.instance === instance),
-          );
+      for (const address of addresses) {
+        const own = samples.filter(({ metric }) => metric.instance === address);
+        // On a busy machine, the scrape of a running node can time out.
+        const up = own.find(({ metric }) => metric.__name__ === 'up')?.value[1];
+        if (up !== (down.includes(address) ? '0' : '1')) continue;
+        if (impaired.includes(address) || !own.some(showsImpairedPeer)) scrapes.set(address, own);
+      }
       return listed.every(({ address }) => scrapes.has(address));
-    }, `Prometheus scrapes all nodes, and only [${down}] fail`);
+    }, `Prometheus scrapes all nodes, only [${down}] fail, and only [${impaired}] have impaired peers`);
     return listed.flatMap(({ address, labels }) =>
       scrapes.get(address)!.map(({ metric: { __name__: name, ...own }, value }) => {
         const pairs = Object.entries({ ...own, ...labels }).map(([key, text]) => `${key}=${JSON.stringify(text)}`);

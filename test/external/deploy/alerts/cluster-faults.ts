@@ -60,9 +60,7 @@ export async function clusterFaults(t: Test): Promise<void> {
 
   cluster.cut(one, three);
   for (const node of [one, three]) await until(async () => (await metric(node, 'peers{state="detour"}')) === 1);
-  // The second node may briefly suspect the others, and the timeline would extend that moment to the whole period.
-  await until(async () => (await metric(two, 'peers{state="alive"}')) === 2);
-  await prometheus.record(180, { removed });
+  await prometheus.record(180, { removed, impaired: [one, three].map(apiOf) });
   await expectAlerts(
     t,
     prometheus,

@@ -25,6 +25,7 @@ export async function slowFaults(t: Test): Promise<void> {
   subscriber.send(JSON.stringify({ op: 'subscribe', channel: 'news' }));
   await once(subscriber, 'message');
   const publish = (channel: string, data = 'x') => call(one, 'publish', { channel, data });
+  const impaired = nodes.map(apiOf);
 
   await prometheus.record(15);
   slow.signal('SIGUSR2');
@@ -40,7 +41,7 @@ export async function slowFaults(t: Test): Promise<void> {
       });
     await until(async () => (await metric(slow, 'storage_slow')) === 1);
   });
-  await prometheus.record(420);
+  await prometheus.record(420, { impaired });
   await expectAlerts(
     t,
     prometheus,
@@ -50,14 +51,14 @@ export async function slowFaults(t: Test): Promise<void> {
     ['LumeshOverloaded', 'LumeshStorageWaiting'],
   );
 
-  await prometheus.record(15);
+  await prometheus.record(15, { impaired });
   slow.signal('SIGSTOP');
   const down = [apiOf(slow)];
   // These requests wait for the frozen node until the test ends.
   const send = (channel: string, data?: string) => void publish(channel, data).catch(() => {});
   for (let i = 0; i < 20; i++) send('news', 'x'.repeat(500_000));
   await until(async () => (await metric(one, 'peer_queue_bytes{peer="node-3"}')) > 9e6);
-  await prometheus.record(90, { down });
+  await prometheus.record(90, { down, impaired });
   const refused = () => metric(one, 'drops_total{reason="request_overload"}');
   const refusedBefore = await refused();
   await until(async () => {
@@ -65,7 +66,7 @@ export async function slowFaults(t: Test): Promise<void> {
       for (let i = 0; i < 100; i++) send(`chat.${i}`);
     return (await refused()) >= refusedBefore + 10;
   });
-  await prometheus.record(240, { down });
+  await prometheus.record(240, { down, impaired });
   await expectAlerts(
     t,
     prometheus,
