@@ -2,7 +2,7 @@
 import { equal, match, ok } from 'node:assert';
 import { once } from 'node:events';
 import { WebSocket } from 'ws';
-import { until } from '../../support/until.js';
+import { repeatUntil, until } from '../../support/until.js';
 import type { Target } from './loads.js';
 
 export const MAP_RULES = [
@@ -19,9 +19,10 @@ async function connect(target: Target) {
   target.cleanups.push(() => socket.terminate());
   await once(socket, 'open');
   return (method: string, all: readonly object[]) =>
-    new Promise<{ code?: string; message?: string; keys?: number }[]>((resolve) => {
+    new Promise<{ code?: string; message?: string; keys?: number }[]>((resolve, reject) => {
       const outcomes = [];
       let left = all.length;
+      socket.removeAllListeners('close').on('close', (code) => reject(new Error(`closed during ${method}: ${code}`)));
       socket.removeAllListeners('message').on('message', (bytes) => {
         const { id, result, error } = JSON.parse(String(bytes));
         outcomes[id] = result ?? error.data;
@@ -29,6 +30,23 @@ async function connect(target: Target) {
       });
       for (const [id, params] of all.entries()) socket.send(json({ jsonrpc: '2.0', method, params, id }));
     });
+}
+
+/** Returns the response to a subscribe on a new connection. The caller may retry if the node closes the connection. */
+function subscribeToMap(
+  target: Target,
+  channel: string,
+): Promise<{ success?: boolean; retry?: boolean; error?: string }> {
+  const socket = new WebSocket(`ws://${target.addresses.clients[0]}`).on('error', () => {});
+  target.cleanups.push(() => socket.terminate());
+  socket.on('open', () => socket.send(json({ op: 'subscribe', channel, map: true })));
+  return new Promise((resolve) => {
+    socket.on('close', () => resolve({ retry: true }));
+    socket.on('message', (bytes) => {
+      const frame = JSON.parse(String(bytes));
+      if (frame.op !== 'state') resolve(frame);
+    });
+  });
 }
 
 type Call = Awaited<ReturnType<typeof connect>>;
@@ -103,7 +121,12 @@ export const MAP_LOADS: Readonly<Record<string, (target: Target) => Promise<unkn
     await target.expectDrop('waiting_bytes', async () => {
       for (const send of senders) send();
     });
-    await target.webSocket(clients[0], [json({ op: 'subscribe', channel, map: true })], '"success":true');
+    // The subscribe waits behind those of the stalled clients, so it can time out on a slow machine.
+    await repeatUntil(async () => {
+      const { success, retry, error } = await subscribeToMap(target, channel);
+      ok(success || retry, error);
+      return success === true;
+    });
     await clear(await connect(target), [channel]);
   },
   'large maps that fill the memory for maps': fillMemory(500_000, 4),

@@ -1,7 +1,7 @@
 /** Drives every listener of one process with large, repeated and abandoned requests. The process has a heap of 160 MB. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import type { Addresses } from '../../processes/process.js';
 import { temporaryDirectory } from '../../support/directories.js';
 import { IS_FALLBACK, NEEDS_UWS } from '../../support/engine.js';
@@ -59,8 +59,10 @@ const [{ addresses }] = (await Promise.race([once(child, 'message'), crashed])) 
 
 const RELEASED = ['connections', 'api_connections', 'subscriptions', 'budget_bytes'];
 
-async function drive(name: string): Promise<void> {
+async function drive(t: Test, name: string): Promise<void> {
   const target = new Target(addresses, fc.readConfigureGlobal().seed ?? 1);
+  // The connections of a load that hangs would make all later loads fail too.
+  t.on('timeout', () => target.abandon());
   try {
     await LOADS[name](target);
   } catch (error) {
@@ -77,6 +79,6 @@ for (const name of fc.sample(fc.shuffledSubarray(names, { minLength: names.lengt
   await t.test(
     `Small heap: the node survives ${name}, and releases the memory`,
     { timeout: 300_000, ...(name.startsWith('compressed') && NEEDS_UWS) },
-    (t) => t.resolves(Promise.race([drive(name), crashed])),
+    (t) => t.resolves(Promise.race([drive(t, name), crashed])),
   );
 }
