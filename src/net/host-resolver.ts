@@ -18,7 +18,7 @@ import { hasAddrconfigHint } from '../runtime/platform.js';
 const THREADS = Math.max(1, Math.ceil((Number(process.env.UV_THREADPOOL_SIZE) || 4) / 2));
 /** A lookup that fails after this long has timed out. It is the shortest timeout that resolv.conf allows, less a margin. */
 const TIMED_OUT_MS = 900;
-/** How long a connection waits for a lookup before it uses the previous addresses. */
+/** A connection uses the previous addresses once a lookup has taken this much longer than the previous one. */
 const FALLBACK_AFTER_MS = 250;
 const MAX_FALLBACK_AGE_MS = 3_600_000;
 /**
@@ -50,11 +50,18 @@ interface Lookup {
   requestedAt: number;
 }
 
+interface Resolved {
+  readonly addresses: LookupAddress[];
+  readonly at: number;
+  /** How long the lookup took, or 0 if that time may include the timeout of a lost packet. */
+  readonly usualMs: number;
+}
+
 export class HostResolver {
   /** All collections use the key from `keyOf`. */
   private readonly queued = new Map<string, Lookup>();
   private readonly running = new Map<string, Lookup>();
-  private readonly previous = new Map<string, { readonly addresses: LookupAddress[]; readonly at: number }>();
+  private readonly previous = new Map<string, Resolved>();
   private readonly timedOut = new Set<string>();
 
   constructor(
@@ -84,8 +91,9 @@ export class HostResolver {
     const maxAge = wasRunning || this.queued.has(key) ? MAX_FALLBACK_AGE_MS : MAX_FIRST_FALLBACK_AGE_MS;
     const previous = this.previous.get(key);
     if (previous === undefined || this.now() - previous.at > maxAge) return result;
+    const waitMs = FALLBACK_AFTER_MS + (this.queued.has(key) ? 0 : previous.usualMs);
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => resolve(previous.addresses), FALLBACK_AFTER_MS);
+      const timer = setTimeout(() => resolve(previous.addresses), waitMs);
       result.then(resolve, reject).finally(() => clearTimeout(timer));
     });
   }
@@ -123,7 +131,8 @@ export class HostResolver {
       const addresses = await this.find(lookup.name, lookup.hints);
       this.timedOut.delete(key);
       this.previous.delete(key);
-      this.previous.set(key, { addresses, at: this.now() });
+      const at = this.now();
+      this.previous.set(key, { addresses, at, usualMs: at - startedAt < TIMED_OUT_MS ? at - startedAt : 0 });
       lookup.resolve(addresses);
     } catch (error) {
       if (this.now() - startedAt >= TIMED_OUT_MS) this.timedOut.add(key);

@@ -92,6 +92,21 @@ t.test('HostResolver: connections use the previous addresses while the lookup of
   t.equal(await first, 'ENOTFOUND', 'the first connection in a minute waits for the current record');
 });
 
+t.test('HostResolver: connections wait for a name server that is always slow, but not for a lost packet', async (t) => {
+  const { resolver, ask, end, clock } = setUp();
+  for (const [name, durationMs] of Object.entries({ slow: 700, fast: 0, lossy: 5000 })) {
+    ask(name);
+    clock.now += durationMs;
+    await end(name);
+  }
+  const slow = resolver.resolveForConnection('slow').catch((error) => error.code);
+  const order: string[] = [];
+  await Promise.all(['lossy', 'fast'].map((name) => resolver.resolveForConnection(name).then(() => order.push(name))));
+  t.strictSame(order, ['lossy', 'fast']);
+  await end('slow', 'ENOTFOUND');
+  t.equal(await slow, 'ENOTFOUND', 'the connection gets the current record');
+});
+
 t.test('HostResolver: limits its queue, and drops lookups whose callers have gone', async (t) => {
   const { resolver, ask, end, running, clock } = setUp();
   const results = Array.from({ length: 10_002 }, (_, i) => ask(`name-${i}`));
