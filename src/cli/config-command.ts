@@ -10,6 +10,7 @@ import { SCRYPT_HASH } from '../config/password-hash.js';
 import { isSecretName, redactUrls } from '../config/redact.js';
 import { settings } from '../config/reference/introspection.js';
 import type { Config } from '../config/schema.js';
+import { writtenValue } from '../config/sources/option-list.js';
 import { documentedPath } from '../config/sources/renamed.js';
 import { retentionWarnings } from '../config/validation/retention-warnings.js';
 import { heapLimits, memoryLimits } from '../node/settings/mesh-settings.js';
@@ -18,6 +19,7 @@ import { CommandError, EXIT } from './exit.js';
 import { comment } from './migrate/yaml-comments.js';
 
 type Print = (text: string) => void;
+type ScriptOption = Config['servers'][number]['options'][number];
 
 const SECRET = '(secret)';
 
@@ -36,6 +38,7 @@ export function printConfig(origins: Origins, json: boolean, print: Print): void
     // Secrets are left out rather than masked, so that a copy of this output never uses the mask as a secret.
     if (value === SECRET) document.deleteIn(parts);
     else if (typeof value === 'string') document.setIn(parts, value);
+    else if (Array.isArray(value) && optionAt(parts, loaded.config)) document.setIn(parts, document.createNode(value));
     if (documentedPath(path) !== path) renameKey(document, parts, documentedPath(path).replace(/^.*\./, ''));
   }
   loaded.config.history?.forEach(({ map }, i) => map && document.deleteIn(['history', i, 'ttlSeconds']));
@@ -77,7 +80,8 @@ function* shown({ config, sources, secretPaths }: Loaded): Generator<SettingRow>
   const limits: Readonly<Record<string, number>> = { ...memoryLimits(config, memoryFor(1)), ...heapLimits(config) };
   for (const { path, expected, unit, doc, live, secret, shownAs } of settings()) {
     for (const full of expand(path.split('.'), config, [])) {
-      const value = valueAt(full, config);
+      const option = optionAt(full, config);
+      const value = option ? writtenValue(option.name, option.value) : valueAt(full, config);
       const dotted = full.join('.');
       if (!appliesToRule(full, config)) continue;
       const hasLogin = [value].flat().some((item) => typeof item === 'string' && redactUrls(item) !== item);
@@ -85,7 +89,7 @@ function* shown({ config, sources, secretPaths }: Loaded): Generator<SettingRow>
         (typeof value === 'string' || path.endsWith('.value')) &&
         [...secretPaths].some((one) => `${dotted}.`.startsWith(`${one}.`));
       // The name of a secret's file is not a secret.
-      const isSecret = secret || hasLogin || (isExpanded && !path.endsWith('File')) || isSecretOption(full, config);
+      const isSecret = secret || hasLogin || (isExpanded && !path.endsWith('File')) || isSecretOption(option);
       yield {
         path: dotted,
         here: value === 0 ? limits[dotted] : undefined,
@@ -106,10 +110,13 @@ function appliesToRule([group, index, name]: readonly string[], { history }: Loa
   return history?.[Number(index)]?.map === undefined ? name !== 'map' : name !== 'ttlSeconds';
 }
 
+/** Returns the option whose value is at `path`, if any. */
+function optionAt(path: readonly string[], config: unknown): ScriptOption | undefined {
+  return path.at(-1) === 'value' ? (valueAt(path.slice(0, -1), config) as ScriptOption | undefined) : undefined;
+}
+
 /** A script option is secret if it is read from a file, or if its name suggests a secret. */
-function isSecretOption(path: readonly string[], config: unknown): boolean {
-  if (path.at(-1) !== 'value') return false;
-  const option = valueAt(path.slice(0, -1), config) as Config['servers'][number]['options'][number] | undefined;
+function isSecretOption(option: ScriptOption | undefined): boolean {
   return option !== undefined && (Boolean(option.valueFile) || isSecretName(option.name));
 }
 

@@ -3,6 +3,7 @@ import { decodeJwt, SignJWT } from 'jose';
 import t from 'tap';
 import { mergeOptions } from '../../src/access/listener-options.js';
 import { TokenVerifier } from '../../src/access/token-verifier.js';
+import { printConfig } from '../../src/cli/config-command.js';
 import { loadConfig, type Origins } from '../../src/config/load.js';
 import { RejectionLog } from '../../src/jwt/rejection-log.js';
 import { Rejected } from '../../src/jwt/verification-key.js';
@@ -45,6 +46,21 @@ t.test('Audience: every source can give a list', async (t) => {
     t.strictSame(await accepted(origins), ['web', 'app'], JSON.stringify(origins));
   const own = flag('servers=[{ options: { subscription_token_audience: [1.10, "web,app"] } }]');
   t.strictSame(await accepted(own, 'verifySubscription'), ['1.10', 'web,app']);
+});
+
+t.test("Audience: config print shows a listener's list as a list that loads again", async (t) => {
+  const origins = flag('servers=[{ options: { token_audience: [1.10, "web,app"], delimiter: "\\0" } }]');
+  const output = { json: '', yaml: '' };
+  printConfig(origins, true, (text) => (output.json += text));
+  printConfig(origins, false, (text) => (output.yaml += text));
+  const rows = JSON.parse(output.json).filter(({ path }) => /options\.\d\.value$/.test(path));
+  t.strictSame(
+    rows.map(({ value }) => value),
+    [['1.10', 'web,app'], '\0'],
+  );
+  t.match(output.yaml, /value:\s+- "1.10"\s+- web,app/);
+  const folder = t.testdir({ 'lumesh.yaml': output.yaml });
+  t.strictSame(await accepted({ file: `${folder}/lumesh.yaml` }), ['1.10', 'web,app']);
 });
 
 t.test('Audience: text is one audience, even if it looks like a list', async (t) => {

@@ -7,7 +7,7 @@ import type { z } from 'zod';
 import { isArray, isEnum, isObject, metaOf, schemaKey, unwrap } from '../reference/introspection.js';
 import { blankError, blankWarning } from '../validation/blank-settings.js';
 import { isTokenKey } from '../validation/token-keys.js';
-import { joinItems } from './option-list.js';
+import { isListOption, joinItems } from './option-list.js';
 import { AMBIGUOUS_NUMBER, isAmbiguousNumber, parseBoolean, parseNumber } from './scalars.js';
 import { NumberLiteral, parseYaml } from './yaml.js';
 
@@ -173,7 +173,7 @@ function keepText(option: unknown): unknown {
     const isList = patterns.every((pattern) => typeof pattern === 'string' || typeof pattern === 'number');
     return isList ? { ...option, value: patterns.join(' ') } : option;
   }
-  if (Array.isArray(value) && (name === 'token_audience' || name === 'subscription_token_audience')) {
+  if (Array.isArray(value) && isListOption(name)) {
     const items = textList(value);
     const isList = items.length > 0 && items.every((item) => typeof item === 'string');
     return isList ? { ...option, value: joinItems(items) } : option;

@@ -4,7 +4,15 @@
  */
 const TERMINATOR = '\0';
 
+/** Returns true if the configuration may give the option as a list. */
+export const isListOption = (name: unknown): boolean =>
+  name === 'token_audience' || name === 'subscription_token_audience';
+
 export const joinItems = (items: readonly string[]): string => items.map((item) => item + TERMINATOR).join('');
 
 export const splitItems = (text: string): string[] =>
   text.endsWith(TERMINATOR) ? text.slice(0, -1).split(TERMINATOR) : [text];
+
+/** Returns the value of an option as the configuration gave it, which is a list only if `joinItems` has stored one. */
+export const writtenValue = (name: string, value: unknown): unknown =>
+  isListOption(name) && typeof value === 'string' && value.endsWith(TERMINATOR) ? splitItems(value) : value;
