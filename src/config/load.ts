@@ -12,6 +12,7 @@ import { isSecretName } from './redact.js';
 import { defaultItems, isArray, metaOf, schemaAt, schemaPath } from './reference/introspection.js';
 import { type Stamps, stampOf } from './reload/file-poller.js';
 import { type Config, schema } from './schema.js';
+import { CHANNEL_OPTIONS } from './sections/centrifugo.js';
 import { PREFIX, pathOfVariable, unknownVariable } from './sources/environment.js';
 import { fromText, isTree, type NormalizeContext, normalize, type Tree } from './sources/normalize.js';
 import type { Settings } from './sources/renamed.js';
@@ -80,18 +81,6 @@ const BOOLEAN_OPTIONS: ReadonlySet<unknown> = new Set([
   'allow_publish_for_anonymous',
   'proxy_include_connection_meta',
   'proxy_allow_empty_response',
-]);
-
-/** Options of a Centrifugo listener that take either a boolean or channel patterns. The adapter validates the patterns. */
-const BOOLEAN_OR_PATTERN_OPTIONS: ReadonlySet<unknown> = new Set([
-  'delta',
-  'cache_recovery',
-  'auto_cache_recover',
-  'force_push_join_leave',
-  'allow_history_for_client',
-  'allow_history_for_anonymous',
-  'allow_presence_for_client',
-  'allow_presence_for_anonymous',
 ]);
 
 /** Loads and validates the configuration. Throws a ConfigError that lists every problem. */
@@ -352,7 +341,7 @@ function convertBooleanOptions({ servers }: Tree, report: NormalizeContext['repo
       if (!isTree(option) || option.value === undefined) continue;
       // An empty value means false, except for inherit_clients, where false would turn the shared authentication off.
       const value = option.value === '' && option.name !== 'inherit_clients' ? false : parseBoolean(option.value);
-      if (server.protocol === 'centrifuge' && BOOLEAN_OR_PATTERN_OPTIONS.has(option.name))
+      if (server.protocol === 'centrifuge' && CHANNEL_OPTIONS.some((name) => name === option.name))
         option.value = value ?? option.value;
       if (!BOOLEAN_OPTIONS.has(option.name)) continue;
       option.value = value;

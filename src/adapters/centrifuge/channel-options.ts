@@ -1,18 +1,8 @@
 /** Listener options that enable a feature, either for all channels (`true`) or for a list of channel patterns. */
 import type { ServerConfig } from '../../config/schema.js';
+import { CHANNEL_OPTIONS } from '../../config/sections/centrifugo.js';
 import { Pattern, validatePattern } from '../../core/channels/pattern.js';
 import { MeshError } from '../../errors.js';
-
-const CHANNEL_OPTIONS = [
-  'delta',
-  'cache_recovery',
-  'auto_cache_recover',
-  'force_push_join_leave',
-  'allow_history_for_client',
-  'allow_history_for_anonymous',
-  'allow_presence_for_client',
-  'allow_presence_for_anonymous',
-] as const;
 
 export type ChannelOptions = Readonly<Record<(typeof CHANNEL_OPTIONS)[number], (channel: string) => boolean>>;
 
