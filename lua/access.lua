@@ -106,7 +106,7 @@ function access.refusal(conn, action, channel)
 end
 
 -- Returns the reason and an error code if the client may not write to a map now. The map's own `clients` setting and
--- clients.mapWrite take the place of the publish rule. The as_client option of mix.map.set and mix.map.remove applies both.
+-- clients.mapWrite replace the publish rule. The as_client option of mix.map.set and mix.map.remove applies both.
 function access.map_refusal(conn, channel)
   local refusal, code = access.refusal(conn, "subscribe", channel)
   if refusal then return refusal, code end

@@ -25,7 +25,7 @@ export class SseClient extends TestClient {
         text = (text + chunk).slice(0, MAX_BODY_CHARACTERS);
         return;
       }
-      // A node ends each line with a line feed only.
+      // The node's line separator is always a single line feed.
       const blocks = (text + chunk).split('\n\n');
       text = blocks.pop()!;
       for (const block of blocks) this.onBlock(block);

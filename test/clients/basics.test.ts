@@ -1,4 +1,4 @@
-/** The main calls of lumesh-client against one real node. scenarios.ts covers failures, and the other runtimes. */
+/** Tests lumesh-client's main methods against one real node. scenarios.ts covers failures and the other runtimes. */
 import { Lumesh } from 'lumesh-client';
 import t from 'tap';
 import { scripted } from '../adapters/centrifuge/servers.js';

@@ -1,4 +1,4 @@
-/** A client of a latest-only channel ends with the last message, however its subscription starts or ends. */
+/** A client of a latest-only channel receives the last message, however its subscription starts or ends. */
 import { once } from 'node:events';
 import { get } from 'node:http';
 import t from 'tap';

@@ -123,7 +123,7 @@ t.test('latestOnly: the latest message replaces an event ID, and an explicit sin
   t.strictSame(client.numbers(), [2, 3], 'a repeated subscribe sends nothing');
 });
 
-t.test('latestOnly: a client ends with the last message that passes its filter or on_publish', async (t) => {
+t.test('latestOnly: a client receives the last message that passes its filter or on_publish', async (t) => {
   const stage = await startStage(t, 1000);
   const publish = (n: number, hidden: boolean) =>
     stage.publishTagged('kept', { n, hidden }, { hidden: String(hidden) });
@@ -238,7 +238,7 @@ t.test('latestOnly: slowConsumerPolicy drop does not drop the last message', asy
   t.strictSame(client.numbers(), [1, 4]);
 });
 
-t.test('latestOnly: a subscribe during a burst on another node ends with the last message', async (t) => {
+t.test('latestOnly: a client that subscribes during a burst receives the last message', async (t) => {
   const clients = { latestOnly: [{ channels: ['*'] }] };
   const nodes = await startMesh(2, { clients, history: [{ channels: ['*'], size: 1 }] });
   t.teardown(() => Promise.all(nodes.map((node) => node.close())));

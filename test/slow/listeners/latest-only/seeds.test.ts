@@ -41,7 +41,7 @@ function check(t, client, published, intervalMs: number, hasStayed: boolean): vo
     const inOrder = allowed.filter((n) => numbers.includes(n));
     t.strictSame(numbers, inOrder, `${label}: only allowed messages, once and in order`);
     if (first.length > 0) t.equal(numbers[0], first[0].n, `${label}: starts with the latest message`);
-    if (hasStayed) t.equal(numbers.at(-1), allowed.at(-1), `${label}: ends with the last message`);
+    if (hasStayed) t.equal(numbers.at(-1), allowed.at(-1), `${label}: receives the last message`);
     const live = speed === 'throttled' ? [] : frames.slice(first.length);
     const early = live.filter(({ at }, i) => i > 0 && at - live[i - 1].at < intervalMs - STEP_MS);
     t.strictSame(early, [], `${label}: at most one message per interval`);
@@ -50,36 +50,33 @@ function check(t, client, published, intervalMs: number, hasStayed: boolean): vo
 
 for (const intervalMs of [0, 300])
   for (const seed of range(Number(process.env.SEEDS ?? 2)).map((n) => n + Number(process.env.SEED ?? 1)))
-    t.test(
-      `latestOnly: every client ends with its last message (intervalMs=${intervalMs}, SEED=${seed})`,
-      async (t) => {
-        const stage = await startStage(t, intervalMs);
-        const { time, library } = stage;
-        const random = new SeededRandom(seed);
-        const [published, present, gone] = [[], [], []];
-        // The large audience uses topics, and the small one does not.
-        const crowd = seed % 2 === 1 ? 16 : 5;
-        for (const _ of range(crowd)) present.push(await arrive(t, stage, random, published));
-        function publish(): Promise<unknown> {
-          const message = { channel: random.pick(CHANNELS), n: published.length, hidden: random.chance(0.3) };
-          const exclude = random.chance(0.4) ? random.pick(present).id : undefined;
-          published.push({ ...message, exclude });
-          const text = 'x'.repeat(random.chance(0.02) ? 17_000 : random.pick([0, 200, 2000]));
-          return library.publish(message.channel, JSON.stringify({ ...message, text }), { exclude });
+    t.test(`latestOnly: every client receives its last message (intervalMs=${intervalMs}, SEED=${seed})`, async (t) => {
+      const stage = await startStage(t, intervalMs);
+      const { time, library } = stage;
+      const random = new SeededRandom(seed);
+      const [published, present, gone] = [[], [], []];
+      // The large audience uses topics, and the small one does not.
+      const crowd = seed % 2 === 1 ? 16 : 5;
+      for (const _ of range(crowd)) present.push(await arrive(t, stage, random, published));
+      function publish(): Promise<unknown> {
+        const message = { channel: random.pick(CHANNELS), n: published.length, hidden: random.chance(0.3) };
+        const exclude = random.chance(0.4) ? random.pick(present).id : undefined;
+        published.push({ ...message, exclude });
+        const text = 'x'.repeat(random.chance(0.02) ? 17_000 : random.pick([0, 200, 2000]));
+        return library.publish(message.channel, JSON.stringify({ ...message, text }), { exclude });
+      }
+      for (const _ of range(ROUNDS)) {
+        if (random.chance(0.1)) {
+          const [client] = present.splice(random.below(present.length), 1);
+          client.socket.terminate();
+          gone.push(client);
+          present.push(await arrive(t, stage, random, published));
         }
-        for (const _ of range(ROUNDS)) {
-          if (random.chance(0.1)) {
-            const [client] = present.splice(random.below(present.length), 1);
-            client.socket.terminate();
-            gone.push(client);
-            present.push(await arrive(t, stage, random, published));
-          }
-          await time.wait(Promise.all(range(random.pick([1, 1, 6])).map(publish)));
-          await time.pass(random.pick([0, 0, 0, 100, 400]));
-        }
-        await time.pass(15_000);
-        for (const client of present) check(t, client, published, intervalMs, true);
-        for (const client of gone) check(t, client, published, intervalMs, false);
-        t.match(await stage.metrics(), /^lumesh_latest_only_skipped_total [1-9]/m);
-      },
-    );
+        await time.wait(Promise.all(range(random.pick([1, 1, 6])).map(publish)));
+        await time.pass(random.pick([0, 0, 0, 100, 400]));
+      }
+      await time.pass(15_000);
+      for (const client of present) check(t, client, published, intervalMs, true);
+      for (const client of gone) check(t, client, published, intervalMs, false);
+      t.match(await stage.metrics(), /^lumesh_latest_only_skipped_total [1-9]/m);
+    });
