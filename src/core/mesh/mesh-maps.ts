@@ -64,6 +64,8 @@ export class MeshMaps {
     const problem = query.key === undefined ? null : validateMapKey(query.key);
     const refusal = problem === null ? this.refusal(channel) : failure('invalid', problem);
     if (refusal !== null) return done(refusal);
+    // If all nodes are leaving, the map has no leader, and a read that waited for one would delay the shutdown.
+    if (this.parts.lifecycle.leaving !== null && !this.parts.history!.hasReplicas) return done(NOT_READY);
     this.parts.history!.maps.read(channel, query, (result) =>
       done(
         'problem' in result

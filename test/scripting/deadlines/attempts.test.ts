@@ -104,6 +104,18 @@ t.test('Deadlines: a shutdown finishes the running handlers and claims no others
   t.strictSame(written, ['remove a true']);
 });
 
+t.test('Deadlines: set and cancel do not delay on_close when the last node shuts down', async (t) => {
+  const { lua, lines, close } = await start(t, { lua: { shutdownGraceSeconds: 1 } });
+  await lua(`function on_close()
+    print("codes", select(3, deadlines.set("a", 60)), (select(3, deadlines.cancel("a"))))
+  end
+  return true`);
+  await close();
+  const messages = lines.map(({ message }) => message).join('\n');
+  t.match(messages, /codes\sunavailable\sunavailable/);
+  t.notMatch(messages, /abandoned/);
+});
+
 t.test('Deadlines: cancel and set report whether an attempt had begun', async (t) => {
   const service = await startService(t);
   const { lua, set, script } = await start(t);
