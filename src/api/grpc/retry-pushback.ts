@@ -19,10 +19,14 @@ export function addRetryPushback(trailers: Metadata, request: Metadata, isNodeRe
   const [retryAfter] = trailers.get('retry-after');
   if (retryAfter === undefined) return;
   const attempts = Number(request.get('grpc-previous-rpc-attempts')[0]);
-  const doublings = attempts > 0 ? Math.min(attempts, MAX_DOUBLINGS) : 0;
-  // The next attempt goes to another node, so the client's own backoff applies. Only a repeated refusal by a ready node
-  // suggests that the whole cluster needs time, as it does while a channel changes its leader.
-  if (kind === 'not_ready' && (doublings === 0 || !isNodeReady())) return;
+  let doublings = attempts > 0 ? Math.min(attempts, MAX_DOUBLINGS) : 0;
+  if (kind === 'not_ready') {
+    // The next attempt usually goes to another node, so the client's own backoff applies at first. Repeated refusals
+    // suggest that the whole cluster needs time, or that the client has no other node. A node that is joining or
+    // leaving starts its delays one attempt later, because a load balancer may have chosen it twice.
+    if (!isNodeReady()) doublings--;
+    if (doublings <= 0) return;
+  }
   const delayMs = Math.max(Number(retryAfter) * 1000, MIN_DELAY_MS) * 2 ** doublings;
   trailers.set(PUSHBACK, String(Math.ceil(delayMs * (1 + Math.random()))));
 }

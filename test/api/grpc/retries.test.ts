@@ -90,7 +90,8 @@ t.test('gRPC pushback: not_ready sets no delay while another node may serve the 
   };
   t.strictSame([await isDelayed(''), await isDelayed('1')], [false, true], 'a ready node delays only later attempts');
   mesh.reasons = ['joining'];
-  t.strictSame([await isDelayed(''), await isDelayed('3')], [false, false], 'a joining node delays no attempt');
+  t.strictSame([await isDelayed(''), await isDelayed('1')], [false, false], 'a joining node lets the client move on');
+  t.ok(await isDelayed('2'), 'a client that has found no other node in three attempts waits');
 });
 
 t.test('gRPC reflection: needs credentials, but no role', async (t) => {
