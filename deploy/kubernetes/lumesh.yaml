@@ -185,7 +185,7 @@ spec:
             periodSeconds: 1
             failureThreshold: 60
           resources:
-            # A node uses one CPU core. It needs about 4 KB of memory per idle connection, plus the Lua VMs
+            # A node uses one CPU core. It needs about 12 KB of memory per idle connection, plus the Lua VMs
             # (lua.memoryLimitMb) and the peer send queues.
             requests: { cpu: "1", memory: 512Mi }
             limits: { memory: 1Gi }
