@@ -178,10 +178,11 @@ function drawLatency(random: SeededRandom, lossless: boolean): LatencyShape {
   const slow = random.chance(0.3) && !lossless;
   const drawn = random.chance(0.5) || minMs > 4 ? 1 : random.logUniform(2, 60);
   const spread = lossless ? Math.max(1, Math.min(drawn, GRACEFUL_SLOWEST_MS / usualMs(minMs, jitterMs))) : drawn;
-  return { minMs, jitterMs, slowShare: slow ? 0.02 : 0, slowMs: slow ? random.logUniform(50, 400) : 0, spread };
+  const shape = { minMs, jitterMs, slowShare: slow ? 0.02 : 0, slowMs: slow ? random.logUniform(50, 400) : 0, spread };
+  return lossless ? { ...shape, maxMs: GRACEFUL_SLOWEST_MS } : shape;
 }
 
-/** The maximum typical latency in lossless runs. With higher latency, healthy members would be declared dead. */
+/** The maximum latency in lossless runs. With more, publishes would time out and healthy members would be declared dead. */
 const GRACEFUL_SLOWEST_MS = 250;
 
 function usualMs(minMs: number, jitterMs: number): number {

@@ -23,6 +23,8 @@ export interface LatencyShape {
   readonly slowMs: number;
   /** Each route multiplies its latency by a fixed factor between 1 and this value. */
   readonly spread: number;
+  /** Limits the result of `minMs`, `jitterMs` and `spread`, because the random delay has no upper bound. */
+  readonly maxMs?: number;
 }
 
 const LANES: readonly Lane[] = ['control', 'data'];
@@ -170,7 +172,8 @@ export class Network implements Connector, Routes {
     const random = this.random;
     const slow = shape.slowShare > 0 && random.chance(shape.slowShare) ? random.between(0, shape.slowMs) : 0;
     const usual = shape.minMs + (shape.jitterMs > 0 ? random.exponential(shape.jitterMs) : 0);
-    return usual * this.factor(from, to) + slow + (this.slowLanes.get(laneKey(from, to, lane)) ?? 0);
+    const routeMs = Math.min(usual * this.factor(from, to), shape.maxMs ?? Number.POSITIVE_INFINITY);
+    return routeMs + slow + (this.slowLanes.get(laneKey(from, to, lane)) ?? 0);
   }
 
   private factor(from: SimAddress, to: SimAddress): number {

@@ -42,6 +42,7 @@ const SEEDS = [
   ['a subscribe that began without a presence leader waits for the next one', 287227958],
   ['a publish may time out after convergence if its round trips take longer than its timeout', 156435781],
   ['a publish that a failover has delayed counts the subscribers that fetched its message', 610482783],
+  ['a run without faults has no delay that exceeds the publish timeout', 276872834],
 ];
 
 for (const [name, seed] of SEEDS)
