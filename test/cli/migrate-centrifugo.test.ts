@@ -136,6 +136,12 @@ t.test('Migrate: converts the longest history_meta_ttl, and names the replacemen
   t.notMatch(report, 'no automatic conversion');
 });
 
+for (const interval of ['-1s', '0', 25_000_000_000])
+  t.test(`Migrate: reports a ping_interval of ${interval} without failing`, async (t) => {
+    const { report } = await convert(t, { client: { token, ping_interval: interval } });
+    t.match(report, 'client.ping_interval: lumesh sends a ping at least every 25 seconds');
+  });
+
 t.test('Migrate: binds to loopback if the file has no authentication', async (t) => {
   const { settings, report } = await convert(t, { http_server: { port: 8000 } });
   t.equal(settings.servers[0].bind, '127.0.0.1');

@@ -7,7 +7,7 @@ import { convertPermissions } from './centrifugo-permissions.js';
 import { convertProxies } from './centrifugo-proxies.js';
 import { describeUnknown, reasonToOmit } from './centrifugo-reasons.js';
 import { adviseScript } from './centrifugo-script-advice.js';
-import { FALSE, FLAG, Source, type Values } from './centrifugo-source.js';
+import { FALSE, FLAG, parseDuration, Source, type Values } from './centrifugo-source.js';
 
 export interface Conversion {
   readonly settings: Record<string, unknown>;
@@ -132,10 +132,13 @@ function tokens(source: Source): Record<string, unknown> {
   return token;
 }
 
+/** The interval is never converted, so a value such as "-1s" is reported but does not make the migration fail. */
 function advisePing(source: Source): void {
-  const seconds = source.seconds('client.ping_interval');
-  if (seconds === undefined || seconds === MAX_PING_SECONDS) return;
-  const isPossible = Number.isInteger(seconds) && seconds < MAX_PING_SECONDS;
+  const interval = source.take('client.ping_interval');
+  if (interval === undefined) return;
+  const seconds = parseDuration(interval);
+  if (seconds === MAX_PING_SECONDS) return;
+  const isPossible = seconds !== undefined && Number.isInteger(seconds) && seconds < MAX_PING_SECONDS;
   source.drop(
     'client.ping_interval',
     isPossible ? message('ping', Math.floor(seconds * PINGS_PER_TIMEOUT) + 1) : message('pingTiming'),

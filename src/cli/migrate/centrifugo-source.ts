@@ -19,6 +19,13 @@ export const FLAG =
 
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 
+/** Returns the seconds of a Go duration such as "1h30m", or undefined for any other value. */
+export function parseDuration(text: unknown): number | undefined {
+  const parts = [...String(text).matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g)];
+  if (parts.map(([part]) => part).join('') !== text) return undefined;
+  return parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNIT_MS[unit], 0) / 1000;
+}
+
 /** Returns the patterns for all channels of a namespace. A private channel has "$" before its namespace. */
 export const patternsOf = ({ name }: Namespace): string[] => (name === null ? ['*'] : [`${name}*`, `$${name}*`]);
 
@@ -80,15 +87,13 @@ export class Source {
     if (!this.warnings.some(({ text }) => text === warning.text)) this.warnings.push(warning);
   }
 
-  /** Parses a Go duration such as "1h30m". */
+  /** Reads a duration, and rejects the setting if it is invalid. */
   seconds(path: string): number | undefined {
     const text = this.take(path);
     if (text === undefined) return undefined;
-    const parts = [...String(text).matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g)];
-    if (parts.map(([part]) => part).join('') === text)
-      return parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNIT_MS[unit], 0) / 1000;
-    this.reject(path, message('invalid', 'a duration such as "300s"'));
-    return undefined;
+    const seconds = parseDuration(text);
+    if (seconds === undefined) this.reject(path, message('invalid', 'a duration such as "300s"'));
+    return seconds;
   }
 
   oneOf(path: string, choices: readonly string[]): string | undefined {
