@@ -17,7 +17,8 @@ groups:
         expr: |
           max by (job, namespace, lumesh_cluster, peer) (lumesh_peer_dead) > 0
           unless on (job, namespace, lumesh_cluster)
-          min by (job, namespace, lumesh_cluster) (lumesh_peers{state="alive"}) + 1 < count by (job, namespace, lumesh_cluster) (lumesh_peers{state="alive"})
+          min by (job, namespace, lumesh_cluster) (lumesh_peers{state="alive"}) + 1
+            < count by (job, namespace, lumesh_cluster) (count by (job, namespace, lumesh_cluster, instance, node) (lumesh_peers{state="alive"}))
         for: 1m
         annotations:
           summary: "{{ $labels.peer }} has crashed or is unreachable, and has not rejoined the cluster"
@@ -28,11 +29,13 @@ groups:
           summary: "Prometheus finds no lumesh node; all nodes are gone, or the scrape configuration is wrong"
       - alert: LumeshViewsDiffer
         # Selects the nodes with the fewest peers. After an even split, all nodes have the same number of peers, so the rule
-        # also compares it with the number of scraped nodes.
+        # also compares it with the number of scraped nodes. The inner count merges the series of a node that is scraped
+        # through several Services.
         expr: |
           lumesh_peers{state="alive"} == on (job, namespace, lumesh_cluster) group_left () (
             min by (job, namespace, lumesh_cluster) (lumesh_peers{state="alive"}) < max by (job, namespace, lumesh_cluster) (lumesh_peers{state="alive"})
-            or min by (job, namespace, lumesh_cluster) (lumesh_peers{state="alive"}) < count by (job, namespace, lumesh_cluster) (lumesh_peers{state="alive"}) - 1
+            or min by (job, namespace, lumesh_cluster) (lumesh_peers{state="alive"})
+              < count by (job, namespace, lumesh_cluster) (count by (job, namespace, lumesh_cluster, instance, node) (lumesh_peers{state="alive"})) - 1
           )
         for: 2m
         annotations:
