@@ -5,12 +5,12 @@ import { connect } from 'node:tls';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { shrinksMemoryInPlace } from '../../../src/runtime/platform.js';
-import { serving } from '../harness.js';
+import { shrinksMemoryInPlace } from '../../../../src/runtime/platform.js';
+import { serving } from '../../../listeners/harness.js';
 
 /** Makes glibc fill freed memory with 0x10, which is the library's flag for closing after a response. */
 const GLIBC_TUNABLES = 'glibc.malloc.perturb=16:glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0';
-const HARNESS = new URL('../../../build/test/listeners/harness.js', import.meta.url);
+const HARNESS = new URL('../../../../build/test/listeners/harness.js', import.meta.url);
 
 const PROGRAM = `
   import { Client, CONFIG, setup, turn } from ${JSON.stringify(HARNESS)};
@@ -42,7 +42,7 @@ t.test(
   'Handshake: a delayed response is sent in one write',
   { skip: !shrinksMemoryInPlace() && "needs glibc's allocator" },
   async (t) => {
-    const fileOf = (name: string) => fileURLToPath(new URL(`../certificates/${name}`, import.meta.url));
+    const fileOf = (name: string) => fileURLToPath(new URL(`../../../listeners/certificates/${name}`, import.meta.url));
     const { port, script } = await serving(t, { tls: { cert: fileOf('one.pem'), key: fileOf('one.key') } });
     script.authorize = (_request, done) => void setImmediate(done, { accept: true });
     const socket = connect({ host: '127.0.0.1', port, rejectUnauthorized: false });

@@ -4,11 +4,11 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
-import { METRICS } from '../../../src/core/monitoring/metrics.js';
-import type { RunningNode } from '../../../src/node/running-node.js';
-import { temporaryDirectory } from '../../support/directories.js';
-import { until } from '../../support/until.js';
-import { Client, post, startMesh } from '../cluster.js';
+import { METRICS } from '../../../../src/core/monitoring/metrics.js';
+import type { RunningNode } from '../../../../src/node/running-node.js';
+import { Client, post, startMesh } from '../../../node/cluster.js';
+import { temporaryDirectory } from '../../../support/directories.js';
+import { until } from '../../../support/until.js';
 
 /** Metrics of failures and backlogs, which the core's tests cover. */
 const FAILURE_METRICS = [
@@ -75,7 +75,7 @@ t.test('Metrics: every metric is exported and increases with the activity that i
   await once(webhook.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => webhook.close().closeAllConnections());
   const entry = `${t.testdir({ 'entry.lua': ENTRY })}/entry.lua`;
-  const pem = (name: string) => fileURLToPath(new URL(`../../api/fixtures/first.${name}.pem`, import.meta.url));
+  const pem = (name: string) => fileURLToPath(new URL(`../../../api/fixtures/first.${name}.pem`, import.meta.url));
   const nodes = await startMesh(2, {
     // Each channel has one owner, so the other node must send lookups.
     cluster: { ring: { replicateAllUpTo: 1, replicas: 1 } },
