@@ -5,7 +5,7 @@ import { ERRORS, type MeshError } from '../../errors.js';
 import { remoteEndpoint } from '../../net/address.js';
 import { ANONYMOUS, NO_CHANNELS, type Principal } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
-import { addRetryPushback } from './retry-pushback.js';
+import { addRetryPushback, type NodeState } from './retry-pushback.js';
 
 export interface CallerInfo {
   readonly caller: Principal;
@@ -35,14 +35,17 @@ export function addressOf(guard: RequestGuard, stream: ServerHttp2Stream, header
  * refresh the status. Reflection needs no role, because it only describes the public API.
  */
 export function loginInterceptor(guard: RequestGuard, callers: Callers, beforeHealth: () => void): ServerInterceptor {
-  const isReady = (): boolean => guard.notReadyReasons().length === 0;
+  const nodeState = (): NodeState => {
+    if (guard.draining) return 'draining';
+    return guard.notReadyReasons().length === 0 ? 'ready' : 'unavailable';
+  };
   return (method, call) => {
     const isHealth = method.path.startsWith(HEALTH_PATH);
     if (isHealth) beforeHealth();
     let request: Metadata | undefined;
     const intercepted: grpc.ServerInterceptingCall = new grpc.ServerInterceptingCall(call, {
       sendStatus(status, next) {
-        if (status.metadata && request) addRetryPushback(status.metadata, request, isReady);
+        if (status.metadata && request) addRetryPushback(status.metadata, request, nodeState);
         next(status);
       },
       start(next) {

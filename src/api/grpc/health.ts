@@ -12,6 +12,7 @@ import { lazyPackage } from '../../runtime/lazy.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import type { RequestGuard } from '../auth/request-guard.js';
 import { statusOf } from './auth-interceptor.js';
+import { isForwarded } from './forwarded.js';
 
 export const healthCheck = lazyPackage<typeof import('grpc-health-check')>('grpc-health-check');
 
@@ -62,7 +63,7 @@ export class GrpcHealth {
     for (const name of this.services) this.checks.setStatus(name, status);
     for (const call of this.watches) {
       // NOT_SERVING would fail the client's calls until its next Watch has reached another node.
-      if (status === 'NOT_SERVING' && isForwarded(call)) this.end(call);
+      if (status === 'NOT_SERVING' && isForwarded(call.metadata)) this.end(call);
       else if (this.services.includes(call.request.service)) this.send(call);
     }
   }
@@ -79,7 +80,7 @@ export class GrpcHealth {
 
   private watch(call: Watch): void {
     this.send(call);
-    if (this.guard.draining || (this.status === 'NOT_SERVING' && isForwarded(call))) {
+    if (this.guard.draining || (this.status === 'NOT_SERVING' && isForwarded(call.metadata))) {
       const timer = setTimeout(() => this.end(call), END_DELAY_MS);
       call.once('cancelled', () => clearTimeout(timer));
       return;
@@ -89,7 +90,7 @@ export class GrpcHealth {
   }
 
   private repeat(): void {
-    for (const call of this.watches) if (isForwarded(call) && call.writableLength === 0) this.send(call);
+    for (const call of this.watches) if (isForwarded(call.metadata) && call.writableLength === 0) this.send(call);
   }
 
   private send(call: Watch): void {
@@ -100,9 +101,4 @@ export class GrpcHealth {
     this.watches.delete(call);
     call.emit('error', statusOf(new MeshError('not_ready', 'this node is not ready; watch another node')));
   }
-}
-
-/** The headers need no trusted source, because they only change how the caller's own `Watch` is served. */
-function isForwarded({ metadata }: Watch): boolean {
-  return metadata.get('x-forwarded-for').length > 0 || metadata.get('forwarded').length > 0;
 }

@@ -1,5 +1,6 @@
 /** Tells the retry policy of a gRPC client how long to wait (gRFC A6). Such policies do not read `retry-after`. */
 import type { Metadata } from '@grpc/grpc-js';
+import { isForwarded } from './forwarded.js';
 
 const PUSHBACK = 'grpc-retry-pushback-ms';
 /** A negative delay stops the retries. */
@@ -8,11 +9,14 @@ const NEVER = '-1';
 const MIN_DELAY_MS = 100;
 const MAX_DOUBLINGS = 3;
 
+/** `unavailable` is a node that is not ready and not draining, such as one that is joining. */
+export type NodeState = 'ready' | 'unavailable' | 'draining';
+
 /**
  * Adds the delay to the trailers of a failed call. It replaces the client's own backoff and jitter, so it grows with the attempts
  * and is random. Otherwise, calls that were refused together would return together.
  */
-export function addRetryPushback(trailers: Metadata, request: Metadata, isNodeReady: () => boolean): void {
+export function addRetryPushback(trailers: Metadata, request: Metadata, nodeState: () => NodeState): void {
   const [kind] = trailers.get('lumesh-error');
   // This error shares its status with `overloaded`, which policies retry.
   if (kind === 'too_large') return trailers.set(PUSHBACK, NEVER);
@@ -20,11 +24,14 @@ export function addRetryPushback(trailers: Metadata, request: Metadata, isNodeRe
   if (retryAfter === undefined) return;
   const attempts = Number(request.get('grpc-previous-rpc-attempts')[0]);
   let doublings = attempts > 0 ? Math.min(attempts, MAX_DOUBLINGS) : 0;
-  if (kind === 'not_ready') {
+  const state = kind === 'not_ready' ? nodeState() : null;
+  // A direct client with health checks avoids a joining node, so one that calls it probably has no other address and must wait.
+  const mustWait = state === null || (state === 'unavailable' && !isForwarded(request));
+  if (!mustWait) {
     // The next attempt usually goes to another node, so the client's own backoff applies at first. Repeated refusals
-    // suggest that the whole cluster needs time, or that the client has no other node. A node that is joining or
-    // leaving starts its delays one attempt later, because a load balancer may have chosen it twice.
-    if (!isNodeReady()) doublings--;
+    // suggest that the whole cluster needs time, or that the client has no other node. A node that is not ready
+    // starts its delays one attempt later, because a load balancer may have chosen it twice.
+    if (state !== 'ready') doublings--;
     if (doublings <= 0) return;
   }
   const delayMs = Math.max(Number(retryAfter) * 1000, MIN_DELAY_MS) * 2 ** doublings;

@@ -69,7 +69,11 @@ t.test('gRPC pushback: the delay doubles with each attempt, within limits', asyn
     ['1', '999999', 8000],
   ] as const) {
     const trailers = grpc.Metadata.fromHttp2Headers({ 'retry-after': retryAfter });
-    addRetryPushback(trailers, grpc.Metadata.fromHttp2Headers({ 'grpc-previous-rpc-attempts': attempts }), () => true);
+    addRetryPushback(
+      trailers,
+      grpc.Metadata.fromHttp2Headers({ 'grpc-previous-rpc-attempts': attempts }),
+      () => 'ready',
+    );
     const delayMs = Number(trailers.get(PUSHBACK)[0]);
     t.ok(delayMs >= leastMs && delayMs <= 2 * leastMs, `${delayMs} ms after "${attempts}" attempts`);
   }
@@ -80,18 +84,26 @@ t.test('gRPC pushback: not_ready sets no delay while another node may serve the 
   const client = lumeshClient(`127.0.0.1:${api.grpcPort}`);
   t.teardown(() => client.close());
   mesh.historyOutcome = { ok: false, reason: 'unavailable' };
-  const isDelayed = async (attempts: string): Promise<boolean> => {
-    const metadata = grpc.Metadata.fromHttp2Headers({ 'grpc-previous-rpc-attempts': attempts });
+  const isDelayed = async (headers: Record<string, string>): Promise<boolean> => {
     const error = await new Promise<grpc.ServiceError>((resolve) =>
-      client.History({ channel: 'a' }, metadata, resolve),
+      client.History({ channel: 'a' }, grpc.Metadata.fromHttp2Headers(headers), resolve),
     );
     t.hasStrict(error.metadata.getMap(), { 'lumesh-error': 'not_ready', 'retry-after': '1' });
     return error.metadata.get(PUSHBACK).length > 0;
   };
-  t.strictSame([await isDelayed(''), await isDelayed('1')], [false, true], 'a ready node delays only later attempts');
+  const delaysOfThreeAttempts = (headers = {}): Promise<boolean[]> =>
+    Promise.all(['', '1', '2'].map((count) => isDelayed({ ...headers, 'grpc-previous-rpc-attempts': count })));
+  t.strictSame(await delaysOfThreeAttempts(), [false, true, true], 'a ready node delays only later attempts');
   mesh.reasons = ['joining'];
-  t.strictSame([await isDelayed(''), await isDelayed('1')], [false, false], 'a joining node lets the client move on');
-  t.ok(await isDelayed('2'), 'a client that has found no other node in three attempts waits');
+  const proxied = { 'x-forwarded-for': '192.0.2.1' };
+  t.strictSame(await delaysOfThreeAttempts(proxied), [false, false, true], 'a proxy can choose another node');
+  t.strictSame(await delaysOfThreeAttempts(), [true, true, true], 'a direct client waits for a joining node');
+});
+
+t.test('gRPC pushback: a draining node lets a direct client move on', async (t) => {
+  const trailers = grpc.Metadata.fromHttp2Headers({ 'lumesh-error': 'not_ready', 'retry-after': '1' });
+  addRetryPushback(trailers, new grpc.Metadata(), () => 'draining');
+  t.strictSame(trailers.get(PUSHBACK), []);
 });
 
 t.test('gRPC reflection: needs credentials, but no role', async (t) => {

@@ -1,0 +1,6 @@
+import type { Metadata } from '@grpc/grpc-js';
+
+/** Returns true if a call came through a proxy. The headers need no trusted source, because they only affect that call. */
+export function isForwarded(request: Metadata): boolean {
+  return request.get('x-forwarded-for').length > 0 || request.get('forwarded').length > 0;
+}
