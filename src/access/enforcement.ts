@@ -15,6 +15,7 @@ import {
   RULE_OPTIONS,
   TOKEN_COOKIE,
 } from './listener-options.js';
+import { functionText, onlyResponds, withoutComments } from './lua-source.js';
 
 /** What one version of a script did while it loaded. */
 export interface ScriptUsage {
@@ -36,11 +37,6 @@ const ANONYMOUS_OPTIONS = [
   'allow_publish_for_anonymous',
 ];
 const SECURITY_OPTIONS = [...ACCESS_OPTIONS, ...PROXY_OPTIONS, ...ANONYMOUS_OPTIONS, 'client_publish'];
-
-export function withoutComments(lua: string): string {
-  const stringOrComment = /("(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*')|--\[(=*)\[[\s\S]*?\]\2\]|--.*/g;
-  return lua.replace(stringOrComment, '$1');
-}
 
 export function checkEnforcement(
   protocol: ServerConfig['protocol'],
@@ -183,7 +179,9 @@ function keysOnlyForSse(options: ListenerOptions, { callbacks }: ScriptUsage, co
   const checksOnlySse = /\.\s*sse\b/.test(code) && !/\.\s*(login|refusal|map_refusal|verify|jwt_verify)\b/.test(code);
   if (name === undefined || !servesAnyone || !checksOnlySse || lookupOf(name).test(code)) return [];
   const text = `${options.get(name)?.label} is enforced only for server-sent events, so WebSocket clients need no token. Define on_handshake, and call access.handshake in it to require one`;
-  return [{ text, opensAccess: DATA_FUNCTIONS.test(code) && !UNUSED_ON_MESSAGE.test(code) }];
+  const onMessage = functionText(code, 'on_message');
+  const isHarmless = UNUSED_ON_MESSAGE.test(code) || (onMessage !== null && onlyResponds(onMessage));
+  return [{ text, opensAccess: DATA_FUNCTIONS.test(code) && !isHarmless }];
 }
 
 /** Returns true if the script calls a version of access.lua that passes the request's headers to the token check. */

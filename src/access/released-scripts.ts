@@ -1,6 +1,7 @@
 /** Recognizes the bundled scripts of every release, so that the node knows whether a script may contain a user's checks. */
 import { createHash } from 'node:crypto';
-import { type ScriptUsage, withoutComments } from './enforcement.js';
+import type { ScriptUsage } from './enforcement.js';
+import { withoutComments } from './lua-source.js';
 
 /**
  * Fingerprints of the bundled scripts as released. Comparing with the installed files would not work, because users

@@ -48,6 +48,16 @@ for (const [name, lua] of Object.entries({
   'is empty': `${SSE} function on_message(msg)\n  -- Only SSE is in use.\nend`,
   'only closes the connection': `${SSE} function on_message() mix.websocket():close(1008, "use SSE") end`,
   'reaches no channel': 'on_sse = require("access").sse function on_message() mix.websocket():send("pong") end',
+  'only responds': `${SSE} function on_message(msg) if msg.data == "ping" then mix.websocket():send("pong") end end`,
+  'responds with JSON and logs': `${SSE}
+    on_message = function(msg)
+      local conn = mix.websocket()
+      local ok, data = pcall(mix.json_decode, msg.data)
+      if not ok then return conn:close(1003, "expected JSON") end
+      mix.log(mix.DEBUG, "message " .. tostring(data.id))
+      conn:send(mix.json_encode({ id = data.id, time = os.time() }))
+    end
+    function on_close() mix.mesh.publish("a", "b") end`,
 }))
   t.test(`SSE script: loads with a warning if on_message ${name}`, async (t) => {
     t.match(await logOf(t, 'websocket', lua, KEY), 'is enforced only for server-sent events');
@@ -59,7 +69,20 @@ t.test('SSE script: loads if on_message uses the key itself', async (t) => {
   t.notMatch(await logOf(t, 'websocket', lua, KEY), 'is enforced only');
 });
 
-t.test('SSE script: is refused if on_message does more than close the connection', async (t) => {
-  const lua = `${SSE} function on_message(msg) mix.websocket():close() mix.mesh.publish("a", msg.data) end`;
-  await t.rejects(logOf(t, 'websocket', lua, KEY), { message: /is enforced only for server-sent events/ });
-});
+for (const [name, body] of Object.entries({
+  publishes: 'mix.websocket():close() mix.mesh.publish("a", msg.data)',
+  'subscribes after a block': 'if msg.data == [[ end ]] then return end mix.websocket():subscribe("a")',
+  'subscribes without a method call': 'local conn = mix.websocket() conn.subscribe(conn, "a")',
+  'calls a function of the script': 'route(msg)',
+  'calls it through a local of the same name': 'local route = route route(msg)',
+  'calls it through one of several locals': 'local a, route = 1, route route(msg)',
+  'calls it through pcall': 'pcall(route, msg)',
+  'calls it in a concatenation': 'mix.websocket():send(""..route(msg))',
+  'reads a table of the script': 'mix.websocket():send(cache[msg.data])',
+  'writes to a variable of the script': 'local a; a, pending = 1, msg.data',
+  'sets the user': 'mix.websocket():set_user(msg.data)',
+}))
+  t.test(`SSE script: is refused if on_message ${name}`, async (t) => {
+    const lua = `${SSE} function on_message(msg) ${body} end`;
+    await t.rejects(logOf(t, 'websocket', lua, KEY), { message: /is enforced only for server-sent events/ });
+  });

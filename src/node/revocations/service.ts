@@ -2,8 +2,8 @@
 
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { withoutComments } from '../../access/enforcement.js';
 import { KEY_OPTIONS, SUBSCRIPTION_SECRET } from '../../access/listener-options.js';
+import { withoutComments } from '../../access/lua-source.js';
 import type { Revocations } from '../../access/revocations.js';
 import type { Loaded } from '../../config/load.js';
 import type { Config } from '../../config/schema.js';

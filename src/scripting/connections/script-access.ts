@@ -1,8 +1,9 @@
 /** Connects a script to its listener's access policy, and records which security settings each version of the script uses. */
 
 import type { ClientAccess } from '../../access/client-access.js';
-import { checkEnforcement, type ScriptUsage, withoutComments } from '../../access/enforcement.js';
+import { checkEnforcement, type ScriptUsage } from '../../access/enforcement.js';
 import type { ListenerOptions } from '../../access/listener-options.js';
+import { withoutComments } from '../../access/lua-source.js';
 import { isCustomScript } from '../../access/released-scripts.js';
 import { identityClaimsOf, readClaims } from '../../access/token-verifier.js';
 import type { ServerConfig } from '../../config/schema.js';

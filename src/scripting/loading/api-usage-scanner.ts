@@ -2,6 +2,7 @@
  * Finds the library names (`mix.mesh.publish`, `string.rep`, `conn:send`) and modules that a script uses, without
  * running it. `lumesh migrate` uses the result to report unavailable functions.
  */
+import { COMMENT_OR_STRING } from '../../access/lua-source.js';
 
 export interface UsedName {
   /** For example, `mix.queue.push` or `conn:send`. */
@@ -17,9 +18,6 @@ export interface ApiUsage {
   readonly modules: readonly UsedName[];
 }
 
-/** Matches a Lua comment or string literal, in the short or long-bracket form. */
-export const COMMENT_OR_STRING =
-  /--\[(=*)\[[\s\S]*?(?:\]\1\]|$)|--[^\n]*|\[(=*)\[[\s\S]*?(?:\]\2\]|$)|"(?:\\[\s\S]|[^"\\\n])*"|'(?:\\[\s\S]|[^'\\\n])*'/g;
 const REQUIRE = /\brequire\s*\(?\s*(["'])([^"'\n]+)\1/g;
 const LIBRARY =
   /(?<![\w.:]\s*)(?:(?:mix|io|os|string|table|math|debug|bit|coroutine|package|utf8)(?:\s*\.\s*[A-Za-z_]\w*)+|(?:dofile|loadfile)(?=\s*[("'])|arg\b(?!\s*=))/g;

@@ -1,6 +1,6 @@
 /** Finds script files that an editor did not save as UTF-8. */
 import { isUtf8 } from 'node:buffer';
-import { COMMENT_OR_STRING } from './api-usage-scanner.js';
+import { COMMENT_OR_STRING } from '../../access/lua-source.js';
 
 /** Returns true if the text starts with the byte order mark of UTF-16, which Lua cannot compile. */
 export const isUtf16 = (text: Buffer): boolean => ['fffe', 'feff'].includes(text.toString('hex', 0, 2));

@@ -7,8 +7,9 @@
  *
  * This file handles those escapes, and adds a hint to errors that the wrong dialect probably caused.
  */
+
+import { COMMENT_OR_STRING } from '../../access/lua-source.js';
 import type { LuaConfig } from '../../config/schema.js';
-import { COMMENT_OR_STRING } from '../loading/api-usage-scanner.js';
 
 export type Dialect = LuaConfig['dialect'];
 
