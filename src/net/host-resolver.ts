@@ -53,7 +53,10 @@ interface Lookup {
 interface Resolved {
   readonly addresses: LookupAddress[];
   readonly at: number;
-  /** How long the lookup took, or 0 if that time may include the timeout of a lost packet. */
+  /**
+   * The duration of the lookup, which is the expected duration of the next one. It is 0 if the lookup was so slow that the
+   * system resolver probably had to resend its query.
+   */
   readonly usualMs: number;
 }
 

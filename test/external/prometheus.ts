@@ -15,7 +15,7 @@ import { missing } from '../support/missing.js';
 import { claimPort } from '../support/ports.js';
 import { until } from '../support/until.js';
 
-const RULES_FILE = fileURLToPath(new URL('../../deploy/prometheus/alerts.yml', import.meta.url));
+export const RULES_FILE = fileURLToPath(new URL('../../deploy/prometheus/alerts.yml', import.meta.url));
 export const RULES: { alert: string; expr: string; annotations: { summary: string } }[] = parse(
   readFileSync(RULES_FILE, 'utf8'),
 ).groups[0].rules;

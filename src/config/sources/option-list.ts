@@ -13,6 +13,6 @@ export const joinItems = (items: readonly string[]): string => items.map((item) 
 export const splitItems = (text: string): string[] =>
   text.endsWith(TERMINATOR) ? text.slice(0, -1).split(TERMINATOR) : [text];
 
-/** Returns the value of an option as the configuration gave it, which is a list only if `joinItems` has stored one. */
+/** Converts a value that `joinItems` has encoded back to a list. Other values are returned unchanged. */
 export const writtenValue = (name: string, value: unknown): unknown =>
   isListOption(name) && typeof value === 'string' && value.endsWith(TERMINATOR) ? splitItems(value) : value;

@@ -1,11 +1,10 @@
 /** A job that selects both Services with an API port in deploy/kubernetes scrapes each node twice. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
 import { missing } from '../../../support/missing.js';
+import { RULES_FILE } from '../../prometheus.js';
 
-const RULES_FILE = fileURLToPath(new URL('../../../../deploy/prometheus/alerts.yml', import.meta.url));
 const skip = missing('promtool', '--version');
 
 /** Checks which alerts fire if each of two nodes exports the given values for five minutes. */
