@@ -38,6 +38,10 @@ const ANONYMOUS_OPTIONS = [
 ];
 const SECURITY_OPTIONS = [...ACCESS_OPTIONS, ...PROXY_OPTIONS, ...ANONYMOUS_OPTIONS, 'client_publish'];
 
+/** Returns the text of a script's files, except the module access.lua. */
+const ownSources = ({ sources }: ScriptUsage): string[] =>
+  [...sources].filter(([name], index) => index === 0 || name !== 'access.lua').map(([, text]) => text);
+
 export function checkEnforcement(
   protocol: ServerConfig['protocol'],
   options: ListenerOptions,
@@ -45,10 +49,7 @@ export function checkEnforcement(
 ): { readonly errors: string[]; readonly warnings: string[] } {
   const errors: string[] = [];
   const warnings: string[] = [];
-  const code = [...usage.sources]
-    .filter(([name], index) => index === 0 || name !== 'access.lua')
-    .map(([, text]) => withoutComments(text))
-    .join('\n');
+  const code = ownSources(usage).map(withoutComments).join('\n');
   const moduleCode = withoutComments(usage.sources.get('access.lua') ?? '');
   const hasComputedNames = /\boption\s*\(\s*[^\s"']/.test(code);
   for (const name of SECURITY_OPTIONS) {
@@ -169,18 +170,19 @@ function unreadProxySettings(
 
 /** The Lua functions through which `on_message` could give a client access to channels or to a backend. */
 const DATA_FUNCTIONS = /[.:]\s*p?subscribe\b|\bmix\s*\.\s*(api|http|map|mesh|queue|redis)\b/;
-/** An `on_message` that is empty or only closes the connection. */
-const UNUSED_ON_MESSAGE = /\bfunction\s+on_message\s*\([^()]*\)\s*([\w.]+(\(\))?:close\([^()]*\)\s*)?end\b/;
+/** The text of an `on_message` that only closes the connection, with any variable as the connection or the reason. */
+const ONLY_CLOSES = /^\([^()]*\) ?[\w.]+(\(\))?:close\(([^()]|\(\))*\) ?$/;
 
 /** `access.sse` counts as a use of the keys, but it does not authenticate the WebSocket clients that `on_message` serves. */
-function keysOnlyForSse(options: ListenerOptions, { callbacks }: ScriptUsage, code: string): Omission[] {
+function keysOnlyForSse(options: ListenerOptions, usage: ScriptUsage, code: string): Omission[] {
+  const { callbacks } = usage;
   const name = KEY_OPTIONS.find((one) => options.get(one)?.value);
   const servesAnyone = callbacks.includes('on_message') && !callbacks.includes('on_handshake');
   const checksOnlySse = /\.\s*sse\b/.test(code) && !/\.\s*(login|refusal|map_refusal|verify|jwt_verify)\b/.test(code);
   if (name === undefined || !servesAnyone || !checksOnlySse || lookupOf(name).test(code)) return [];
   const text = `${options.get(name)?.label} is enforced only for server-sent events, so WebSocket clients need no token. Define on_handshake, and call access.handshake in it to require one`;
-  const onMessage = functionText(code, 'on_message');
-  const isHarmless = UNUSED_ON_MESSAGE.test(code) || (onMessage !== null && onlyResponds(onMessage));
+  const onMessage = functionText(ownSources(usage).join('\n'), 'on_message');
+  const isHarmless = onMessage !== null && (ONLY_CLOSES.test(onMessage) || onlyResponds(onMessage));
   return [{ text, opensAccess: DATA_FUNCTIONS.test(code) && !isHarmless }];
 }
 

@@ -54,7 +54,7 @@ interface Resolved {
   readonly addresses: LookupAddress[];
   readonly at: number;
   /**
-   * The duration of the lookup, which is the expected duration of the next one. It is 0 if the lookup was so slow that the
+   * The duration of the lookup, which is used to estimate the next one. It is 0 if the lookup was so slow that the
    * system resolver probably had to resend its query.
    */
   readonly usualMs: number;

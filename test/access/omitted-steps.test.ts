@@ -49,6 +49,9 @@ for (const [name, lua] of Object.entries({
   'only closes the connection': `${SSE} function on_message() mix.websocket():close(1008, "use SSE") end`,
   'reaches no channel': 'on_sse = require("access").sse function on_message() mix.websocket():send("pong") end',
   'only responds': `${SSE} function on_message(msg) if msg.data == "ping" then mix.websocket():send("pong") end end`,
+  'sends a constant': `${SSE} local PONG = "pong" function on_message() mix.websocket():send(PONG) end`,
+  'prints its client': `${SSE} function on_message(msg) print(mix.websocket():client_id(), msg.data:gsub("a", "")) end`,
+  'closes an outer connection': `${SSE} function on_message() conn:close(code, "use SSE") end`,
   'responds with JSON and logs': `${SSE}
     on_message = function(msg)
       local conn = mix.websocket()
@@ -79,6 +82,11 @@ for (const [name, body] of Object.entries({
   'calls it through pcall': 'pcall(route, msg)',
   'calls it in a concatenation': 'mix.websocket():send(""..route(msg))',
   'reads a table of the script': 'mix.websocket():send(cache[msg.data])',
+  'reads it through a local': 'local conn, cache = mix.websocket(), cache conn:send(cache[msg.data])',
+  'reads a table with a name in capitals': 'mix.websocket():send(CACHE[msg.data])',
+  'publishes between long strings': 'print([[a --b]])\nmix.mesh.publish("a", msg.data)\nprint([[c]])',
+  'is replaced by a second definition': 'end function on_message(msg) mix.mesh.publish("a", msg.data)',
+  'is replaced by an assignment': 'end on_message = on_call do',
   'writes to a variable of the script': 'local a; a, pending = 1, msg.data',
   'sets the user': 'mix.websocket():set_user(msg.data)',
 }))

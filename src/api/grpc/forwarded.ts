@@ -1,6 +1,7 @@
+/** Detects gRPC calls that a proxy has forwarded. */
 import type { Metadata } from '@grpc/grpc-js';
 
-/** Returns true if a call came through a proxy. The headers need no trusted source, because they only affect that call. */
+/** The headers need no trusted source, because they only affect that call. */
 export function isForwarded(request: Metadata): boolean {
   return request.get('x-forwarded-for').length > 0 || request.get('forwarded').length > 0;
 }

@@ -25,7 +25,8 @@ export function addRetryPushback(trailers: Metadata, request: Metadata, nodeStat
   const attempts = Number(request.get('grpc-previous-rpc-attempts')[0]);
   let doublings = attempts > 0 ? Math.min(attempts, MAX_DOUBLINGS) : 0;
   const state = kind === 'not_ready' ? nodeState() : null;
-  // A direct client with health checks avoids a joining node, so one that calls it probably has no other address and must wait.
+  // Health checks keep clients away from a joining node. A direct call therefore probably comes from a client with no other
+  // address, which must wait.
   const mustWait = state === null || (state === 'unavailable' && !isForwarded(request));
   if (!mustWait) {
     // The next attempt usually goes to another node, so the client's own backoff applies at first. Repeated refusals
