@@ -1,5 +1,6 @@
 /** Seeds of `lumesh sim --mix` that have failed. */
 import t from 'tap';
+import { DurableSimulation } from '../../../src/sim/durable/simulation.js';
 import { Device } from '../../../src/sim/durable/workloads/devices.js';
 import { drawMix } from '../../../src/sim/mix.js';
 import { runMixedSeed } from '../../../src/sim/run-mixes.js';
@@ -43,6 +44,7 @@ const SEEDS = [
   ['a publish may time out after convergence if its round trips take longer than its timeout', 156435781],
   ['a publish that a failover has delayed counts the subscribers that fetched its message', 610482783],
   ['a run without faults has no delay that exceeds the publish timeout', 276872834],
+  ['a leaving node disconnects its pattern subscriber long before it exits', 771285800],
 ];
 
 for (const [name, seed] of SEEDS)
@@ -58,6 +60,18 @@ t.test('Mixes: that miss is still a violation if the subscriber gets no gap', as
     );
   t.match(sim.run().violations[0], { invariant: 'no silent loss', text: /missed by n1'18#0/ });
 });
+
+t.test(
+  'Mixes: a pattern subscriber that stays connected to a leaving node must still receive its messages',
+  async (t) => {
+    const sim = new DurableSimulation(drawMix(771285800).scenario);
+    sim.workload.onDrain = () => {};
+    t.match(sim.run().violations[0], {
+      invariant: 'no silent loss',
+      text: /on n4'3 has received neither #10 nor a gap/,
+    });
+  },
+);
 
 t.test('Mixes: a tab at offset 0 is still late once the channel has a message', async (t) => {
   const stage = new DurableStage();

@@ -30,10 +30,13 @@ const describeMiss = ({ id }: Publication, { node }: Listener): string =>
 export class PatternListeners {
   readonly deadlines: Deadlines;
   private readonly listeners: Listener[] = [];
+  /** The nodes that have disconnected their clients. The guarantee ends for their subscribers, although the process may still run. */
+  private readonly drained = new Set<SimNode>();
 
   constructor(private readonly stage: ConsumerStage) {
     this.deadlines = new Deadlines(stage.cluster, 'durable');
     stage.workload.onAcknowledged = (publication) => this.expect(publication);
+    stage.workload.onDrain = (node) => this.drained.add(node);
   }
 
   /** Must be called in a turn of the node. */
@@ -74,7 +77,7 @@ export class PatternListeners {
       this.deadlines.expect({
         node: listener.node,
         channel,
-        isOpen: () => isMissing(publication, listener),
+        isOpen: () => !this.drained.has(listener.node) && isMissing(publication, listener),
         isPostponed: () => this.mayAwaitLeader(listener.node),
         onOverdue: () => this.stage.report('no silent loss', describeMiss(publication, listener), channel),
       });
@@ -95,7 +98,7 @@ export class PatternListeners {
       this.deadlines.expect({
         node,
         channel,
-        isOpen: () => !gaps.hasSince(channel, crashedAt),
+        isOpen: () => !this.drained.has(node) && !gaps.hasSince(channel, crashedAt),
         isPostponed: () => this.mayAwaitLeader(node),
         onOverdue: () => report('patterns get a gap', text, channel),
       });

@@ -47,6 +47,8 @@ export class DurableWorkload {
   /** The publications that were acknowledged. */
   readonly acknowledged = new Set<Publication>();
   onAcknowledged: (publication: Publication) => void = () => {};
+  /** Called when a node disconnects its clients. */
+  onDrain: (node: SimNode) => void = () => {};
   private readonly publications: Publication[] = [];
   /** The sites whose disks each publication has reached. */
   private readonly synced = new Map<number, Set<string>>();
@@ -419,6 +421,7 @@ export class DurableWorkload {
   /** Disconnects the node's clients. */
   drain(node: SimNode): void {
     for (const { connection } of this.clients) if (connection?.node === node) this.disconnect(connection);
+    this.onDrain(node);
   }
 
   private disconnect(connection: Connection): void {
