@@ -97,9 +97,12 @@ export class HistoryChecker {
       if (this.cluster.world.time.now - publishTime >= FASTEST_TIMER * this.load.shape.ttlMs) continue;
       if (this.losses.was('lost', channel, holder.checkedAt)) continue;
       const isLeader = node.alive && node.mesh.history.explain(channel)?.keepers[0] === node.nodeId;
-      // The channel can move away and back between two checks. The node then waits for the log of its successor.
-      const isAwaitingLog = (): boolean =>
-        this.cluster.nodes.some((other) => holds(other) && hasEpochAfter(other, channel, holder));
+      // The channel can move away and back between two checks. The node then waits for the log of its successor or, if the
+      // successor has crashed, for a copy that a former follower still has.
+      const isSource = (other: SimNode): boolean =>
+        hasEpochAfter(other, channel, holder) ||
+        (this.losses.hasHandedOver(node, channel, holder.checkedAt) && hasEpoch(other, channel, holder.writtenIn));
+      const isAwaitingLog = (): boolean => this.cluster.nodes.some((other) => holds(other) && isSource(other));
       if (isLeader && !holds(node) && (leads.length === 0 ? !isAwaitingLog() : leads.includes(node)))
         this.oracle.reportViolation('history is retained', `${node.name} lost all messages of ${channel}`, channel);
     }
@@ -162,6 +165,9 @@ export class HistoryChecker {
     }
   }
 }
+
+const hasEpoch = ({ mesh }: SimNode, channel: string, epoch: string): boolean =>
+  mesh.peekLog(channel)?.epochHistory.some((one) => one.epoch === epoch) ?? false;
 
 /** Returns true if the node's log continues the holder's under a later leader, which removes an epoch without messages. */
 function hasEpochAfter({ mesh }: SimNode, channel: string, { epoch, writtenIn }: Holder): boolean {

@@ -57,6 +57,7 @@ export class Losses {
   /** The epochs that leaders started when they merged diverged logs. */
   private readonly mergeEpochs = new Set<string>();
   private readonly lostCopies: LostCopy[] = [];
+  private readonly handovers: { readonly node: SimNode; readonly channel: string; readonly at: Moment }[] = [];
 
   constructor(
     private readonly cluster: Cluster,
@@ -76,7 +77,9 @@ export class Losses {
       if (reset === 'diverged') this.mergeEpochs.add(epoch);
     });
     override(mesh.components.history?.memory.replica, 'onDropReplica', (drop) => (peer, frame) => {
+      const hadCopy = hasCopy(node, frame.channel);
       drop(peer, frame);
+      if (hadCopy && !hasCopy(node, frame.channel)) this.recordHandover(node, frame.channel);
       const leader = this.cluster.ofBoot(peer.record.boot);
       if (leader !== undefined) this.discarded(leader, frame.channel);
     });
@@ -84,6 +87,15 @@ export class Losses {
 
   record(kind: LossKind, channel: string): void {
     this.events.push({ kind, channel, at: this.oracle.moment() });
+  }
+
+  /** Records that the node has discarded its copy at the request of a leader that had taken over the log. */
+  recordHandover(node: SimNode, channel: string): void {
+    this.handovers.push({ node, channel, at: this.oracle.moment() });
+  }
+
+  hasHandedOver(node: SimNode, channel: string, from: Moment): boolean {
+    return this.handovers.some((one) => one.node === node && one.channel === channel && one.at >= from);
   }
 
   recordEpoch(epoch: string): void {

@@ -45,6 +45,8 @@ const SEEDS = [
   ['a publish that a failover has delayed counts the subscribers that fetched its message', 610482783],
   ['a run without faults has no delay that exceeds the publish timeout', 276872834],
   ['a leaving node disconnects its pattern subscriber long before it exits', 771285800],
+  ['a pattern subscriber on a drained node needs no later message', 771287234],
+  ['a former leader waits for the copy of a follower after its successor has crashed', 771286345],
 ];
 
 for (const [name, seed] of SEEDS)

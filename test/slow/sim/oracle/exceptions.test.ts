@@ -38,6 +38,23 @@ t.test('Simulator: a leader may lack its log only if it has handed the log to a 
   t.strictSame(runSeed(770000212, { maps: true, history: true, profile: 'history-churn' }).violations, []);
 });
 
+t.test('Simulator: a leader that has handed over its log may wait for it only while a copy remains', async (t) => {
+  for (const hasCopy of [true, false]) {
+    const scene = new Scene({ replicas: 2 });
+    const { cluster, history, historyChecker, losses, time } = scene.sim;
+    time.turn(scene.node(0), () => history.publish(scene.node(0), 'h0'));
+    scene.run(500);
+    const leader = cluster.nodes.find(({ mesh }) => mesh.history.explain('h0')?.leads);
+    for (const { mesh } of hasCopy ? [leader] : cluster.nodes) {
+      const { logs } = mesh.components.history.memory;
+      if (logs.find('h0')) logs.drop(logs.find('h0'));
+    }
+    losses.recordHandover(leader, 'h0');
+    historyChecker.check();
+    t.strictSame(scene.failures(), hasCopy ? [] : ['history is retained']);
+  }
+});
+
 t.test('Simulator: the loss of all replicas excuses an empty log only if it follows the last check', async (t) => {
   for (const isRecent of [true, false]) {
     const scene = new Scene({ replicas: 2 });
