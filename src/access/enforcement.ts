@@ -170,7 +170,7 @@ function unreadProxySettings(
 
 /** The Lua functions through which `on_message` could give a client access to channels or to a backend. */
 const DATA_FUNCTIONS = /[.:]\s*p?subscribe\b|\bmix\s*\.\s*(api|http|map|mesh|queue|redis)\b/;
-/** The text of an `on_message` that only closes the connection, with any variable as the connection or the reason. */
+/** Matches a function whose body is a single call of `close`. Unlike `onlyResponds`, it allows the script's other variables. */
 const ONLY_CLOSES = /^\([^()]*\) ?[\w.]+(\(\))?:close\(([^()]|\(\))*\) ?$/;
 
 /** `access.sse` counts as a use of the keys, but it does not authenticate the WebSocket clients that `on_message` serves. */

@@ -32,14 +32,17 @@ const HARMLESS_GLOBALS =
   /^(mix\.(websocket|log|json_encode|json_decode|DEBUG|INFO|WARN|ERROR)|os\.(time|date)|(string|math)\.\w+|table\.concat|error|print|tostring|tonumber|type)$/;
 const HARMLESS_METHODS = /^(send|close|close_after|client_id|remote_addr|find|format|gsub|len|lower|match|sub|upper)$/;
 const CONSTANT = /^[A-Z][A-Z\d_]+$/;
-/** Matches a brace or a name. It captures the `.` or `:` before the name, and the call, index or assignment after it. */
+/**
+ * Matches a brace or a name. For a name, the three groups are the `.` or `:` before it, the name itself, and the next
+ * character if that is `(`, `{`, `[` or the `=` of an assignment.
+ */
 const TOKEN = /[{}]|(?:([.:]) ?)?\b([A-Za-z_]\w*(?:\.\w+)*)(?= ?([({[]|=(?!=))?)/g;
-/** Matches a local that may be initialized from an outer variable of the same name, as in `local conn, cache = c, cache`. */
+/** Matches a declaration such as `local cache = cache`, which makes an outer variable look like a local one. */
 const ALIAS = /\blocal (?:\w+ ?, ?)*(\w+)(?: ?, ?\w+)* ?= ?(?:[\w.:()]+ ?, ?)*\1\b/;
 const COMPUTED_CALL = /\] ?\(/;
 
 /**
- * Returns true if the result of `functionText` only responds to its client, closes the connection or logs. Such a function
+ * Returns true if a function only responds, closes the connection or logs. `text` comes from `functionText`. Such a function
  * calls only the built-in functions above, and uses only its own variables and the script's constants. The check rejects
  * constructs that it does not know, but it does not track the scope of a local.
  */

@@ -9,7 +9,7 @@ const NEVER = '-1';
 const MIN_DELAY_MS = 100;
 const MAX_DOUBLINGS = 3;
 
-/** `unavailable` is a node that is not ready and not draining, such as one that is joining. */
+/** A node is `unavailable` if it is neither ready nor draining, for example while it joins the cluster. */
 export type NodeState = 'ready' | 'unavailable' | 'draining';
 
 /**

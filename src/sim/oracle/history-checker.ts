@@ -97,8 +97,8 @@ export class HistoryChecker {
       if (this.cluster.world.time.now - publishTime >= FASTEST_TIMER * this.load.shape.ttlMs) continue;
       if (this.losses.was('lost', channel, holder.checkedAt)) continue;
       const isLeader = node.alive && node.mesh.history.explain(channel)?.keepers[0] === node.nodeId;
-      // The channel can move away and back between two checks. The node then waits for the log of its successor or, if the
-      // successor has crashed, for a copy that a former follower still has.
+      // The channel can move away and back between two checks. The node must then fetch the log from the leader that
+      // replaced it. If that leader has crashed, a former follower may still have a copy.
       const isSource = (other: SimNode): boolean =>
         hasEpochAfter(other, channel, holder) ||
         (this.losses.hasHandedOver(node, channel, holder.checkedAt) && hasEpoch(other, channel, holder.writtenIn));

@@ -23,7 +23,7 @@ export interface LatencyShape {
   readonly slowMs: number;
   /** Each route multiplies its latency by a fixed factor between 1 and this value. */
   readonly spread: number;
-  /** The maximum latency of a batch, excluding `slowMs`. Without it, the random delay has no upper bound. */
+  /** The maximum latency of a batch, excluding `slowMs`. By default, there is no maximum. */
   readonly maxMs?: number;
 }
 

@@ -30,7 +30,7 @@ const describeMiss = ({ id }: Publication, { node }: Listener): string =>
 export class PatternListeners {
   readonly deadlines: Deadlines;
   private readonly listeners: Listener[] = [];
-  /** The nodes that have disconnected their clients. The guarantee ends for their subscribers, although the process may still run. */
+  /** The nodes that have disconnected their clients. They may still be running, but their subscribers expect no messages. */
   private readonly drained = new Set<SimNode>();
 
   constructor(private readonly stage: ConsumerStage) {
