@@ -20,6 +20,7 @@ import { spawnSync } from 'node:child_process';
 import { appendFileSync, existsSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
+import { runAll } from './runner/pool.mjs';
 import { runFiles } from './runner/process.mjs';
 import { formatProgress, formatSummary, totalsOf } from './runner/report.mjs';
 import { planStages, recordDurations } from './runner/schedule.mjs';
@@ -74,12 +75,9 @@ async function run(stages, jobs) {
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => interruption.abort());
   const { grep, verbose } = values;
   const options = { grep, verbose, timeoutSeconds, signal: interruption.signal, onResult };
-  for (const groups of stages) {
-    const work = async () => {
-      while (groups.length > 0) await runFiles(groups.shift(), options);
-    };
-    await Promise.all(Array.from({ length: jobs }, work));
-  }
+  // The main suite keeps the CPUs busy, and its files are already divided into one process for each job.
+  const maxJobs = values.jobs === undefined && !isMainOnly ? 2 * jobs : jobs;
+  for (const groups of stages) await runAll(groups, (group) => runFiles(group, options), { jobs, maxJobs });
   if (interruption.signal.aborted) process.exitCode = 1;
   return results;
 }

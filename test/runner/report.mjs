@@ -11,14 +11,15 @@ export function totalsOf(results) {
   };
 }
 
-/** Returns one line for a file that has ended, and one more for each of its failures. */
+/** Returns one line for a file that has ended, and one more for each of its failures and long tests. */
 export function formatProgress(result, finishedFiles, allFiles) {
-  const { file, failures, seconds } = result;
+  const { file, failures, longTests, seconds } = result;
   const counts = Object.entries(totalsOf([result])).filter(([, count]) => count > 0);
   const facts = [...counts.map(([name, count]) => `${count} ${name}`), `${seconds.toFixed(1)} s`];
   const position = `${String(finishedFiles).padStart(String(allFiles).length)}/${allFiles}`;
   const line = `[${position}] ${failures.length > 0 ? 'FAIL' : 'ok  '} ${file} (${facts.join(', ')})`;
-  return [line, ...failures.map(({ name }) => indent(name))].join('\n');
+  const long = longTests.map((test) => indent(`passed after ${Math.round(test.seconds)} s: ${test.name}`));
+  return [line, ...failures.map(({ name }) => indent(name)), ...long].join('\n');
 }
 
 /** Returns the end of the output: the skips, each failure with the command that repeats it, and the totals. */

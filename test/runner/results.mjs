@@ -6,8 +6,17 @@ const VARIABLES = ['SEED', 'TEST_ENGINE', 'GLIBC_TUNABLES'];
 const MAX_ASSERTIONS_PER_FAILURE = 3;
 const MAX_LINES_PER_ASSERTION = 50;
 const MAX_LINE_LENGTH = 400;
+/** A test that takes this long may be waiting for one of the extended deadlines in support/long-timeouts.ts. */
+const LONG_TEST_MS = 30_000;
 
-export const emptyResult = (file) => ({ file, engine: process.env.TEST_ENGINE, passed: 0, failures: [], skips: [] });
+export const emptyResult = (file) => ({
+  file,
+  engine: process.env.TEST_ENGINE,
+  passed: 0,
+  failures: [],
+  skips: [],
+  longTests: [],
+});
 
 /** Calls `onPoint` with each test point and its depth. A point has the points of its subtest as `children`. */
 export function collectPoints(parser, onPoint, depth = 0) {
@@ -78,6 +87,7 @@ export function addTest(result, test) {
     result.skips.push({ name: [test.name, ...names].join(' > '), reason });
   }
   if (test.ok) {
+    if (test.time >= LONG_TEST_MS) result.longTests.push({ name: test.name, seconds: test.time / 1000 });
     if (!test.skip) result.passed++;
     return;
   }

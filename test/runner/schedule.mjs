@@ -5,9 +5,10 @@ import { suiteOf } from '../suites.mjs';
 const DURATIONS_FILE = 'test/durations.json';
 /** The seconds that each file took in an earlier run. */
 const DURATIONS = JSON.parse(readFileSync(DURATIONS_FILE, 'utf8'));
-/** The estimate for a file that is new, or too short to be recorded. */
-const DEFAULT_SECONDS = 0.5;
+/** Shorter files of the main suite are not recorded. All files of the other suites are. */
 const MIN_RECORDED_SECONDS = 2;
+/** Returns the estimate for a file that is not recorded. A new file of another suite starts early, because it may be long. */
+const defaultSecondsOf = (file) => (suiteOf(file) === 'main' ? 0.5 : 30);
 
 /** A file whose text matches changes or measures the state of its process, so it cannot share one. */
 const USES_PROCESS_STATE =
@@ -18,7 +19,7 @@ const CHANGES_NETWORK = /(kubernetes|seed-resolution|silent-names)\.test\.ts$/;
 
 /** Only the main suite shares processes. The files of the others are long or mostly wait, so they run in parallel. */
 const canShare = (file) => suiteOf(file) === 'main' && !USES_PROCESS_STATE.test(readFileSync(file, 'utf8'));
-const secondsOf = (files) => files.reduce((sum, file) => sum + (DURATIONS[file] ?? DEFAULT_SECONDS), 0);
+const secondsOf = (files) => files.reduce((sum, file) => sum + (DURATIONS[file] ?? defaultSecondsOf(file)), 0);
 
 /** Returns the files of each process. Neighboring files share one, because they load the same modules. */
 function groupFiles(files, { jobs, isolate }) {
@@ -48,6 +49,8 @@ export function planStages(files, options) {
 export function recordDurations(results) {
   const seconds = { ...DURATIONS };
   for (const result of results) if (result.failures.length === 0) seconds[result.file] = Math.round(result.seconds);
-  const rows = Object.entries(seconds).filter(([file, value]) => value >= MIN_RECORDED_SECONDS && existsSync(file));
+  const rows = Object.entries(seconds).filter(
+    ([file, value]) => (value >= MIN_RECORDED_SECONDS || suiteOf(file) !== 'main') && existsSync(file),
+  );
   writeFileSync(DURATIONS_FILE, `${JSON.stringify(Object.fromEntries(rows.sort()), null, 2)}\n`);
 }
