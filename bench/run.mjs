@@ -121,9 +121,14 @@ function checkFullRun() {
     fail(
       `--record needs a full run of at least ${ROUNDS} rounds; remove --quick, --only-lumesh and --rounds, or add --output`,
     );
-  const variable = ['BENCH_MAIN', 'BENCH_NODE_ARGS', 'BENCH_SCALE', 'BENCH_DISTURBANCES', 'BENCH_ROOM_MEMBERS'].find(
-    (name) => process.env[name] !== undefined,
-  );
+  const variable = [
+    'BENCH_MAIN',
+    'BENCH_NODE_ARGS',
+    'BENCH_SCALE',
+    'BENCH_CASES',
+    'BENCH_DISTURBANCES',
+    'BENCH_ROOM_MEMBERS',
+  ].find((name) => process.env[name] !== undefined);
   if (variable) fail(`--record measures this checkout with its default options; unset ${variable}`);
   const changed = uncommittedFiles();
   if (changed.length > 0) fail(`--record needs a clean commit; commit or revert these files:\n${changed.join('\n')}`);

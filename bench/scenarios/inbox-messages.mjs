@@ -1,8 +1,6 @@
 /** The cost of one message to a connected device, beside a system that does the same work and one that does less. */
-import { centrifugeAddress } from '../clients/centrifuge.mjs';
-import { tokenOf } from '../clients/device.mjs';
 import { openBackend, openJetStreamDevice } from '../clients/jetstream-device.mjs';
-import { RawClient } from '../clients/websocket.mjs';
+import { openCentrifugeDevice } from '../clients/steady-device.mjs';
 import { atRate, RATE } from '../lib/device-workload.mjs';
 import { sleep, until } from '../lib/fanout.mjs';
 import { lower, percentile, quick } from '../lib/measure.mjs';
@@ -16,33 +14,6 @@ const DEVICES = quick ? 20 : 1000;
 const CONCURRENT_LOGINS = 20;
 const [WARM_UP_MS, MEASURE_MS] = quick ? [500, 1000] : [15_000, 5000];
 const TEXT = 'x'.repeat(100);
-const [CONNECT, SUBSCRIBE, ACK] = [1, 2, 3];
-
-async function openCentrifugeDevice({ addresses, hasConsumers }, user, events) {
-  const client = await RawClient.open(centrifugeAddress(addresses[user % addresses.length].port));
-  const send = (command) => client.send(JSON.stringify(command));
-  const channel = `user:${user}`;
-  const data = hasConsumers ? { 'lumesh.consumer': 'phone', 'lumesh.shared': true } : undefined;
-  const deliver = ({ data, offset }) => {
-    events.delivered(user, data);
-    if (hasConsumers) send({ id: ACK, rpc: { method: 'lumesh.ack', data: { channel, offset } } });
-    else events.finished();
-  };
-  return new Promise((resolve) => {
-    const receive = ({ id, error, push }) => {
-      if (error) throw new Error(`a command for ${channel} failed: ${error.message}`);
-      if (id === CONNECT) send({ id: SUBSCRIBE, subscribe: { channel, data } });
-      else if (id === SUBSCRIBE) resolve(client);
-      else if (id === ACK) events.finished();
-      else if (push) deliver(push.pub);
-      else send({});
-    };
-    client.listen((_client, buffer, start, end) => {
-      for (const line of buffer.toString('utf8', start, end).trim().split('\n')) receive(JSON.parse(line));
-    });
-    send({ id: CONNECT, connect: { token: tokenOf(user) } });
-  });
-}
 
 const withCentrifugeDevices = (cluster) => ({
   servers: cluster.servers,

@@ -39,8 +39,10 @@ import { scaleNodes } from './scale-nodes.mjs';
 import { SCRIPTS } from './scripts.mjs';
 import { STORED } from './stored.mjs';
 import { streams } from './streams.mjs';
+import { userMessages } from './user-messages.mjs';
 
 export const SCENARIOS = {
+  'user-messages': userMessages,
   ...DELIVERY,
   ...CONNECTIONS,
   compression,

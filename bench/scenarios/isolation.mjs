@@ -152,7 +152,7 @@ async function map({ cluster, observe }) {
 
 async function gateway({ cluster, observe }) {
   // Starting a process takes CPU time from the nodes, which it would not do on its own machine.
-  const server = await cluster.startGateway();
+  const { server } = await cluster.startGateway();
   return observe(async () => {
     await sleep(PHASE_MS / 5);
     process.kill(server.pid, 'SIGSTOP');

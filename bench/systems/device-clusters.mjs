@@ -1,4 +1,7 @@
-/** Starts three nodes of lumesh or Centrifugo with the configuration of the offline inbox guide, behind one interface. */
+/**
+ * Starts three nodes of lumesh or Centrifugo with the configuration of the offline inbox guide, behind one interface.
+ * The variant `isLiveOnly` removes the history, and `hasPassword` makes the backend authenticate.
+ */
 import { randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
@@ -22,20 +25,28 @@ const BUSY_CHANNELS = [
 ];
 /** The time limits of lumesh-client for one attempt and for a call. */
 const [ATTEMPT_MS, CALL_MS] = [10_000, 30_000];
+const BACKEND = { user: 'backend', password: SECRET };
 const agent = new Agent({ keepAlive: true, timeout: 2 * ATTEMPT_MS });
 
 /** Sends one request without retries. A network error or timeout resolves with `{ error }`, like an error response. */
-function post(port, path, body) {
-  const options = { host: '127.0.0.1', port, path, method: 'POST', agent, signal: AbortSignal.timeout(ATTEMPT_MS) };
+function post(port, path, body, headers) {
+  const signal = AbortSignal.timeout(ATTEMPT_MS);
+  const options = { host: '127.0.0.1', port, path, method: 'POST', headers, agent, signal };
   return new Promise((resolve, reject) => request(options, resolve).on('error', reject).end(JSON.stringify(body)))
     .then(json)
     .catch((error) => ({ error }));
 }
 
-function historyRules({ hasMaps, hasForwarding, hasBusyChannels, isInMemory }) {
+/** Throws the first error in a list of results. */
+function checkResults(results) {
+  const failed = results.find(({ error }) => error);
+  if (failed) throw new Error(`a publish failed: ${failed.error.message}`);
+}
+
+function historyRules({ hasMaps, hasForwarding, hasBusyChannels, isInMemory, isLiveOnly }) {
   const forward = hasForwarding ? [{ to: 'push:jobs', unacknowledgedSeconds: 2 }] : undefined;
   return [
-    { channels: ['user:*'], durable: !isInMemory, ...INBOX, forward },
+    ...(isLiveOnly ? [] : [{ channels: ['user:*'], durable: !isInMemory, ...INBOX, forward }]),
     { channels: ['room:*'], presence: true },
     ...(hasBusyChannels ? BUSY_CHANNELS : []),
     ...(hasMaps ? [{ channels: ['board:*'], map: {} }] : []),
@@ -45,7 +56,10 @@ function historyRules({ hasMaps, hasForwarding, hasBusyChannels, isInMemory }) {
 
 export async function startLumeshCluster(variant) {
   const main = selectedMain();
-  const { workers = 1, isInMemory = false, replicas = 3 } = variant;
+  const { workers = 1, replicas = 3, hasPassword = false } = variant;
+  const hasDisks = !variant.isInMemory && !variant.isLiveOnly;
+  const headers = hasPassword ? { authorization: `Basic ${btoa(`${BACKEND.user}:${BACKEND.password}`)}` } : {};
+  const users = hasPassword ? [{ username: BACKEND.user, password: BACKEND.password, roles: ['read', 'write'] }] : [];
   const { Lumesh } = await import('lumesh-client');
   const [peers, apis, grpcs, redis, ports, pusherPorts] = await freePorts(6, NODES.length);
   const folder = temporaryFolder();
@@ -54,12 +68,13 @@ export async function startLumeshCluster(variant) {
     node: { id: `bench-${node + 1}` },
     cluster: { port: peers[node], seeds: peers.map((port) => `127.0.0.1:${port}`), ring: { replicas } },
     api: { port: apis[node], grpcPort: grpcs[node], redisPort: redis[node] },
+    access: { users },
     servers: [
       { port: ports[node], bind: '127.0.0.1', centrifuge: true },
       ...(variant.protocols.includes('pusher') ? [{ port: pusherPorts[node], bind: '127.0.0.1', ...pusher }] : []),
     ],
     clients: { token: { hmacSecret: SECRET }, subscribe: ['user:{user}', 'room:*', 'hall:*', 'board:*'] },
-    storage: isInMemory ? undefined : { directory: join(folder, String(node)), bootstrap: NODES.length },
+    storage: hasDisks ? { directory: join(folder, String(node)), bootstrap: NODES.length } : undefined,
     history: historyRules(variant),
     logging: { level: process.env.BENCH_LOG ? 'info' : 'warn' },
   });
@@ -70,10 +85,12 @@ export async function startLumeshCluster(variant) {
     // Each start renames the zone, as a reboot does.
     const machine = workers > 1 ? ['--workers', `${workers}`, '--set', `node.zone=boot-${randomUUID()}`] : [];
     servers[node] = await launch({ main, env: variant.envByNode?.[node] }, ['--config', file, ...machine]);
-    await ready(apis[node], NODES.length * workers);
+    await ready(apis[node], NODES.length * workers, headers);
   };
   await Promise.all(NODES.map(startNode));
-  const client = new Lumesh({ url: apis.map((port) => `http://127.0.0.1:${port}`) });
+  const clientOf = (apiPorts) =>
+    new Lumesh({ url: apiPorts.map((port) => `http://127.0.0.1:${port}`), ...(hasPassword && BACKEND) });
+  const client = clientOf(apis);
   /** Resolves with the storage status of each node. */
   const settled = () =>
     waitFor('the storage to settle', async () => {
@@ -81,14 +98,14 @@ export async function startLumeshCluster(variant) {
       const isSettled = ({ state, storage }) => state === 'settled' && storage.members.length === nodes.length;
       return nodes.every(isSettled) && nodes.map(({ storage }) => storage);
     });
-  if (!isInMemory) await settled();
+  if (hasDisks) await settled();
   return {
     servers,
     apis,
     client,
     startNode,
     settled,
-    /** Adds a node without a disk, and resolves with its process. */
+    /** Adds a node without a disk, and resolves with its process and a client for its API. */
     async startGateway() {
       const [[peer, port, grpcPort, redisPort, client]] = await freePorts(1, 5);
       const { storage: _, cluster, ...shared } = configOf(0);
@@ -102,16 +119,18 @@ export async function startLumeshCluster(variant) {
       };
       writeFileSync(file, JSON.stringify(config));
       const server = await launch({ main }, ['--config', file]);
-      await ready(port, NODES.length + 1);
-      return server;
+      await ready(port, NODES.length + 1, headers);
+      return { server, client: clientOf([port]) };
     },
-    hasConsumers: !isInMemory,
+    hasConsumers: hasDisks,
     addresses: NODES.map((node) => ({ port: ports[node], pusherPort: pusherPorts[node] })),
     publish: ({ channel, data }) => client.publish(channel, data),
+    publishWithoutKey: ({ channel, data }) => client.publish(channel, data, { idempotencyKey: null }),
+    broadcast: async ({ channels, data }) => checkResults((await client.broadcast(channels, data)).results),
     /** Resolves with a list that is true for each confirmed message. */
     async batch(node, messages) {
       const publishes = messages.map((message) => ({ ...message, idempotencyKey: `key-${message.data.id}` }));
-      const { results = [] } = await post(apis[node], '/v2/batch', { publishes });
+      const { results = [] } = await post(apis[node], '/v2/batch', { publishes }, headers);
       return results.map(({ error }) => !error);
     },
     async deaths(ignoredNode) {
@@ -121,19 +140,21 @@ export async function startLumeshCluster(variant) {
   };
 }
 
-export async function startCentrifugoCluster() {
+export async function startCentrifugoCluster({ isLiveOnly = false, hasPassword = false } = {}) {
+  const headers = hasPassword ? { 'x-api-key': BACKEND.password } : {};
   const redis = await startRedis();
   const [ports] = await freePorts(1, NODES.length);
   const folder = temporaryFolder();
+  const history = { history_size: INBOX.size, history_ttl: `${INBOX.ttlSeconds}s`, force_recovery: true };
   const namespaces = [
-    { name: 'user', history_size: INBOX.size, history_ttl: `${INBOX.ttlSeconds}s`, force_recovery: true },
+    { name: 'user', ...(!isLiveOnly && history) },
     { name: 'room', presence: true, join_leave: true, force_push_join_leave: true },
     { name: 'hall', presence: true },
   ];
   const configOf = (node) => ({
     http_server: { address: '127.0.0.1', port: ports[node] },
     websocket: { use_write_buffer_pool: true },
-    http_api: { insecure: true },
+    http_api: hasPassword ? { key: BACKEND.password } : { insecure: true },
     engine: { type: 'redis', redis: { address: `redis://127.0.0.1:${redis.address().port}` } },
     client: { token: { hmac_secret_key: SECRET } },
     channel: {
@@ -165,15 +186,20 @@ export async function startCentrifugoCluster() {
     async publish(message) {
       for (const deadline = performance.now() + CALL_MS; ; await sleep(100)) {
         const node = current;
-        const { error } = await post(ports[node], '/api/publish', withKey(message));
+        const { error } = await post(ports[node], '/api/publish', withKey(message), headers);
         if (!error) return;
         if (performance.now() > deadline) throw new Error(error.message);
         if (current === node) current = (node + 1) % NODES.length;
       }
     },
+    publishWithoutKey: async (message) => checkResults([await post(ports[0], '/api/publish', message, headers)]),
+    async broadcast(message) {
+      const response = await post(ports[0], '/api/broadcast', withKey(message), headers);
+      checkResults(response.result?.responses ?? [response]);
+    },
     async batch(node, messages) {
       const commands = messages.map((message) => ({ publish: withKey(message) }));
-      const { replies = [] } = await post(ports[node], '/api/batch', { commands, parallel: true });
+      const { replies = [] } = await post(ports[node], '/api/batch', { commands, parallel: true }, headers);
       return replies.map(({ error }) => !error);
     },
   };

@@ -79,17 +79,17 @@ export function launch({ main = selectedMain(), env, ...settings }, flags = []) 
 }
 
 /** Waits until a node is ready and knows at least `members` members. */
-export async function ready(api, members) {
+export async function ready(api, members, headers = {}) {
   for (let tries = 0; tries < 1200; tries++) {
     const response = await fetch(`http://127.0.0.1:${api}/readyz`).catch(() => null);
-    if (response?.status === 200 && (members === 1 || (await countMembers(api)) >= members)) return;
+    if (response?.status === 200 && (members === 1 || (await countMembers(api, headers)) >= members)) return;
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
   throw new Error(`the node with API port ${api} did not become ready`);
 }
 
-async function countMembers(api) {
-  const { r } = await (await fetch(`http://127.0.0.1:${api}/v1/nodes`)).json();
+async function countMembers(api, headers) {
+  const { r } = await (await fetch(`http://127.0.0.1:${api}/v1/nodes`, { headers })).json();
   return r.length;
 }
 

@@ -1,0 +1,171 @@
+/** The cost of a message to a user without history, sent as the manual recommends: through lumesh-client, with a password. */
+import { openCentrifugeDevice } from '../clients/steady-device.mjs';
+import { atRate } from '../lib/device-workload.mjs';
+import { sleep } from '../lib/fanout.mjs';
+import { CPU_AIM_ROUNDS, lower, quick } from '../lib/measure.mjs';
+import { cpuOf, killAll, untilIdle } from '../lib/process.mjs';
+import { waitFor } from '../lib/wait.mjs';
+import { startCentrifugoCluster, startLumeshCluster } from '../systems/device-clusters.mjs';
+import { CENTRIFUGO, LUMESH } from '../systems/index.mjs';
+
+/** The users with the lowest numbers are online. */
+const ONLINE_USERS = quick ? 100 : 1000;
+const ALL_USERS = 10 * ONLINE_USERS;
+const BROADCAST_USERS = 1000;
+const IN_FLIGHT = 64;
+const TURN_MS = quick ? 300 : 1500;
+const TEXT = 'x'.repeat(100);
+const VARIANT = { protocols: [], isLiveOnly: true, hasPassword: true };
+
+/** Calls `send` with each number below `count`, with at most `inFlight` unfinished calls. */
+function repeat(count, inFlight, send) {
+  let started = 0;
+  const loop = async () => {
+    while (started < count) await send(started++);
+  };
+  return Promise.all(Array.from({ length: inFlight }, loop));
+}
+
+/** Publishes to one cluster, and checks that each online user receives each of its messages exactly once. */
+class Workload {
+  #calls = 0;
+  #recipients = 0;
+  #undelivered = new Set();
+  #devices = [];
+
+  constructor(cluster) {
+    this.cluster = cluster;
+  }
+
+  connectDevices() {
+    const delivered = (user, { id }) => {
+      if (!this.#undelivered.delete(`${user} ${id}`)) throw new Error(`user ${user} did not expect message ${id}`);
+    };
+    return repeat(ONLINE_USERS, 20, async (user) => {
+      this.#devices.push(await openCentrifugeDevice(this.cluster, user, { delivered, finished() {} }));
+    });
+  }
+
+  #nextChannel(users, { id }) {
+    // The prime mixes online and offline users.
+    const user = (this.#recipients++ * 7919) % users;
+    if (user < ONLINE_USERS) this.#undelivered.add(`${user} ${id}`);
+    return `user:${user}`;
+  }
+
+  /** Returns a message for one of the first `users` users. */
+  nextMessage(users) {
+    const data = { id: this.#calls++, text: TEXT };
+    return { channel: this.#nextChannel(users, data), data };
+  }
+
+  nextBroadcast() {
+    const data = { id: this.#calls++, text: TEXT };
+    return { channels: Array.from({ length: BROADCAST_USERS }, () => this.#nextChannel(ALL_USERS, data)), data };
+  }
+
+  /** Resolves with the CPU microseconds of all servers per call of `load`, including the work that follows a response. */
+  async costOf(load) {
+    const { servers } = this.cluster;
+    const [cpu, calls] = [cpuOf(servers), this.#calls];
+    await load();
+    await waitFor('all deliveries', () => this.#undelivered.size === 0, 10, 15_000);
+    await untilIdle(servers);
+    return (cpuOf(servers) - cpu) / (this.#calls - calls);
+  }
+
+  stop() {
+    for (const device of this.#devices) device.close();
+    return killAll(this.cluster.servers);
+  }
+}
+
+/** A load has a warm-up for the JIT compiler, and a turn, which is measured. Both take the function that makes one call. */
+const STEADY = {
+  warmUp: (send) => repeat(quick ? 100 : 6000, 8, send),
+  turn: (send) => sleep(TURN_MS).then(atRate(500, send)),
+};
+const SATURATED = {
+  warmUp: (send) => repeat(quick ? 100 : 15_000, IN_FLIGHT, send),
+  turn: (send) => repeat(quick ? 200 : 4000, IN_FLIGHT, send),
+};
+const SEQUENTIAL = {
+  warmUp: (send) => repeat(quick ? 1 : 30, 1, send),
+  turn: (send) => repeat(quick ? 2 : 10, 1, send),
+};
+
+const withKey = (users) => (workload) => () => workload.cluster.publish(workload.nextMessage(users));
+const withoutKey = (workload) => () => workload.cluster.publishWithoutKey(workload.nextMessage(ONLINE_USERS));
+const broadcast = (workload) => () => workload.cluster.broadcast(workload.nextBroadcast());
+
+/** Each case has a load, and a function that returns the call for a workload. The cases that store the most keys are last. */
+const CASES = {
+  saturated: { load: SATURATED, senderOf: withoutKey },
+  keyless: { load: STEADY, senderOf: withoutKey },
+  online: { load: STEADY, senderOf: withKey(ONLINE_USERS) },
+  offline: { load: STEADY, senderOf: withKey(ALL_USERS) },
+  broadcast: { load: SEQUENTIAL, senderOf: broadcast },
+};
+
+function selectedCases() {
+  const known = Object.keys(CASES);
+  const names = process.env.BENCH_CASES?.split(',') ?? known;
+  const unknown = names.find((name) => !known.includes(name));
+  if (unknown !== undefined) throw new Error(`BENCH_CASES contains "${unknown}"; expected some of ${known.join(',')}`);
+  return Object.entries(CASES).filter(([name]) => names.includes(name));
+}
+
+async function runRounds(starts, rounds) {
+  const cases = selectedCases();
+  const workloads = [];
+  for (const start of starts) workloads.push(new Workload(await start(VARIANT)));
+  for (const workload of workloads) await workload.connectDevices();
+  const results = Array.from({ length: rounds }, () => workloads.map(() => ({})));
+  for (const [name, { load, senderOf }] of cases) {
+    for (const workload of workloads) await workload.costOf(() => load.warmUp(senderOf(workload)));
+    for (let round = 0; round < rounds; round++) {
+      for (let turn = 0; turn < workloads.length; turn++) {
+        const i = (round + turn) % workloads.length;
+        results[round][i][name] = await workloads[i].costOf(() => load.turn(senderOf(workloads[i])));
+      }
+    }
+    console.log(`  ${Math.round(process.uptime())} s: measured the case "${name}"`);
+  }
+  for (const workload of workloads) await workload.stop();
+  return results;
+}
+
+const aim = (limit) => ({ limit, of: 'lumesh 0.11.0' });
+
+export const userMessages = {
+  title: 'Messages to users through lumesh-client',
+  description:
+    'Three nodes without history serve 10,000 users with one channel each, of whom 1,000 are online. A backend sends messages of about 120 bytes to the first node with the defaults of lumesh-client: one HTTP request per call, with a password and an idempotency key. It sends 500 publishes per second unless the row says otherwise, and one broadcast at a time. All systems keep running and take turns of about a second, after a warm-up for each row. The figures include the idle CPU time of the servers. Every message to an online user must arrive exactly once.',
+  caveat:
+    'Centrifugo receives the same requests through `node:http`, with an API key, and with an idempotency key in the same rows. It keeps those keys in one Redis server, and responds when Redis has accepted the message. lumesh responds when the node of the device has confirmed the delivery. NATS has no HTTP API.',
+  systems: [
+    { ...LUMESH, start: startLumeshCluster },
+    { ...CENTRIFUGO, start: startCentrifugoCluster },
+  ],
+  metrics: {
+    offline: lower('CPU µs per publish, 90% of the users offline', {
+      aim: aim(0.5),
+      headline: 'lumesh-client, 90% of users offline: CPU µs per publish',
+      inReadme: 'main',
+    }),
+    broadcast: lower('CPU µs per broadcast to 1,000 users, 90% offline', {
+      aim: aim(0.5),
+      headline: 'Broadcast to 1,000 users, 90% offline: CPU µs',
+      inReadme: 'main',
+    }),
+    online: lower('CPU µs per publish to an online user', {
+      aim: aim(0.6),
+      headline: 'lumesh-client, all users online: CPU µs per publish',
+      inReadme: 'main',
+    }),
+    keyless: lower('CPU µs per publish to an online user, without a key'),
+    saturated: lower('CPU µs per publish to an online user, without a key, 64 in flight'),
+  },
+  rounds: CPU_AIM_ROUNDS,
+  runRounds,
+};
