@@ -66,6 +66,22 @@ t.test('Token cookie: a WebSocket client is logged in by it', async (t) => {
   await t.rejects(Client.open(node.addresses.clients[0], '/', { headers: { cookie } }), /401/);
 });
 
+t.test('Token cookie: the first unexpired token counts if several cookies have the name', async (t) => {
+  const [ann, bob, expired] = await Promise.all([
+    sign({ sub: 'ann' }),
+    sign({ sub: 'bob' }),
+    sign({ sub: 'ann', exp: 1 }),
+  ]);
+  for (const address of node.addresses.clients) {
+    const open = (...values: string[]) =>
+      openEvents(address, { origin: PAGE, cookie: values.map((value) => `live=${value}`).join('; ') });
+    for (const stale of [expired, '', 'deleted']) t.equal(await open(stale, ann), '200');
+    t.match(await open(bob, ann), /^403/);
+    t.match(await open('deleted', expired), /^401 .*expired/);
+    t.match(await open(expired, ann.replace(/[^.]+$/, bob.split('.')[2])), /^401/, 'the chosen token is verified');
+  }
+});
+
 t.test('Token cookie: centrifuge-js reconnects until the cookie has been renewed', async (t) => {
   const now = Math.floor(Date.now() / 1000);
   const tokens = [await sign({ sub: 'bob', exp: now - 60 }), await sign({ sub: 'bob', exp: now + 3600 })];
