@@ -22,14 +22,25 @@ export const hasWildcardHost = (entry: string): boolean => entry.replace(/:\*\/?
 /** A host name has at most 253 characters. The limit also bounds the time that matching takes. */
 const MAX_ORIGIN_LENGTH = 300;
 
+const DEFAULT_PORTS: ReadonlyMap<string, string> = new Map([
+  ['http', '80'],
+  ['https', '443'],
+]);
+
+const escapeExceptStars = (text: string): string => text.replace(/[\\^$.+?()[\]{}|]/g, '\\$&');
+
 function patternOf(origin: string): string {
-  const [, scheme, host, port] = /^(\w+):\/\/(.+?)(?::(\d+|\*))?\/?$/.exec(origin.toLowerCase()) ?? [];
+  const [, scheme, host, port] = /^([\w+.-]+):\/\/(.+?)(?::(\d+|\*))?\/?$/.exec(origin.toLowerCase()) ?? [];
   if (host === undefined) return '(?!)';
   // Browsers send international names as Punycode.
-  const hostPattern = (domainToASCII(host) || host)
-    .replace(/[\\^$.+?()[\]{}|]/g, '\\$&')
-    .replace(/^\*\\\.|\*+/g, (star) => (star.endsWith('.') ? '(?:[\\w-]+\\.)+' : '[\\w-]+'));
-  const defaultPort = scheme === 'https' ? '443' : '80';
-  if (port === '*') return `${scheme}://${hostPattern}(?::\\d+)?`;
-  return `${scheme}://${hostPattern}${(port ?? defaultPort) === defaultPort ? `(?::${defaultPort})?` : `:${port}`}`;
+  const hostPattern = escapeExceptStars(domainToASCII(host) || host).replace(/^\*\\\.|\*+/g, (star) =>
+    star.endsWith('.') ? '(?:[\\w-]+\\.)+' : '[\\w-]+',
+  );
+  return `${escapeExceptStars(scheme)}://${hostPattern}${portPattern(port, DEFAULT_PORTS.get(scheme))}`;
+}
+
+function portPattern(port: string | undefined, defaultPort: string | undefined): string {
+  if (port === '*') return '(?::\\d+)?';
+  if (port !== undefined && port !== defaultPort) return `:${port}`;
+  return defaultPort === undefined ? '' : `(?::${defaultPort})?`;
 }

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { loadConfig } from '../../src/config/load.js';
 import { matchesOrigin } from '../../src/net/origins.js';
 
 /** A configured origin, the origins that match it, and those that do not. */
@@ -26,6 +27,14 @@ const CASES: readonly (readonly [string, string[], string[]])[] = [
   ['https://pr-*.example.com', ['https://pr-12.example.com'], ['https://pr-1.a.example.com']],
   ['http://[::1]:3000', ['http://[::1]:3000'], ['http://[::1]', 'http://1:3000']],
   ['https://*.bücher.example', ['https://a.xn--bcher-kva.example'], ['https://a.bucher.example']],
+  [
+    'capacitor://localhost',
+    ['capacitor://localhost'],
+    ['http://localhost', 'tauri://localhost', 'capacitor://localhost:80'],
+  ],
+  ['chrome-extension://abcdef/', ['chrome-extension://abcdef'], ['chrome-extension://abcdeg']],
+  ['moz-extension://*', ['moz-extension://0b1c-4d2e'], ['https://localhost', 'null']],
+  ['com.example+app://main', ['com.example+app://main'], ['com-exampleapp://main']],
 ];
 
 t.test('matchesOrigin: supports wildcards, any letter case and default ports', async (t) => {
@@ -36,4 +45,12 @@ t.test('matchesOrigin: supports wildcards, any letter case and default ports', a
       pattern,
     );
   t.notOk(matchesOrigin([], ''));
+});
+
+t.test('origins: accepts the schemes of apps and extensions, but no WebSocket URL', async (t) => {
+  const load = (...origins: string[]) => loadConfig({ settings: { api: { origins }, servers: [{ origins }] } }).config;
+  const valid = ['tauri://localhost', ...CASES.map(([pattern]) => pattern)];
+  t.strictSame(load(...valid).servers[0].origins, valid);
+  for (const invalid of ['wss://example.com', 'WS://example.com', 'file://', 'null', '*://example.com', 'app://a/b'])
+    t.throws(() => load(invalid), /servers\.0\.origins\.0.*an origin such as/, invalid);
 });
