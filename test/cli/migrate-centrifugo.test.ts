@@ -71,14 +71,11 @@ t.test('Migrate: converts Centrifugo tokens, namespaces and proxies, and lists t
     cache_recovery: 'doc:* $doc:*',
     allow_anonymous_connect_without_token: true,
   });
-  t.match(settings.servers, [{ port: 9000, bind: '0.0.0.0', origins: ['https://app.example.com'] }]);
-  t.strictSame(settings.access.users, [{ username: 'backend1', password: 'the key of the backend' }]);
-  t.strictSame(report.match(/(?<=^ {2})[\w.]+(?=: )/gm), [
-    'admin.enabled',
-    'admin.password',
-    'engine.type',
-    'client.allowed_origins',
+  t.match(settings.servers, [
+    { port: 9000, bind: '0.0.0.0', origins: ['https://app.example.com', 'https://*.example.com'] },
   ]);
+  t.strictSame(settings.access.users, [{ username: 'backend1', password: 'the key of the backend' }]);
+  t.strictSame(report.match(/(?<=^ {2})[\w.]+(?=: )/gm), ['admin.enabled', 'admin.password', 'engine.type']);
   t.notMatch(yaml + report, 'ADMIN-SECRET');
 });
 
@@ -105,6 +102,52 @@ t.test('Migrate: does not grant a permission that it cannot express', async (t) 
   };
   for (const [name, config] of Object.entries(cases))
     await t.test(name, async (t) => t.strictSame((await convert(t, config)).settings.clients.subscribe, []));
+});
+
+t.test('Migrate: allows every origin only if Centrifugo did', async (t) => {
+  const none = ['https://replace-me.invalid'];
+  const cases = [
+    [['https://*.example.com']],
+    [['capacitor://localhost', 'http://localhost:*', 'moz-extension://*']],
+    [['https://{a,b}.example.com', '*.example.com', 'https://*', 'wss://example.com'], none],
+    [[], none],
+    [['*'], []],
+  ];
+  for (const [allowed_origins, expected = allowed_origins] of cases)
+    await t.test(`[${allowed_origins}]`, async (t) => {
+      t.strictSame((await convert(t, { client: { token, allowed_origins } })).settings.servers[0].origins, expected);
+    });
+});
+
+t.test('Migrate: a pattern for the issuer or audience does not become any value', async (t) => {
+  const { settings } = await convert(t, { client: { token: { ...token, issuer_regex: 'a', audience_regex: 'b' } } });
+  t.strictSame(settings.clients.token.requiredClaims, { iss: ['replace-me.invalid'], aud: ['replace-me.invalid'] });
+});
+
+t.test('Migrate: the listener stays on loopback if it lacks a restriction of the original', async (t) => {
+  const cases = {
+    channel_regex: { channel: { namespaces: [{ name: 'chat', channel_regex: '^public' }] } },
+    private_prefix: { channel: { private_prefix: 'private-' } },
+    user_boundary: { channel: { user_boundary: '@' } },
+    'tls.enabled': { http_server: { tls: { enabled: true } } },
+    anonymous_connection_tokens: { client: { token, disallow_anonymous_connection_tokens: true } },
+    valid_until: { client: { token: { ...token, hmac_previous_secret_key_valid_until: 1 } } },
+    rsa_public_key: { client: { token, subscription_token: { enabled: true, rsa_public_key: 'key' } } },
+  };
+  for (const [name, config] of Object.entries(cases))
+    await t.test(name, async (t) => {
+      const { settings, report } = await convert(t, { client: { token }, ...config });
+      t.equal(settings.servers[0].bind, '127.0.0.1');
+      t.match(report, new RegExp(`does not enforce \\S+${name}`));
+    });
+  await t.test('defaults and disabled sections', async (t) => {
+    const { settings } = await convert(t, {
+      client: { token, subscription_token: { rsa_public_key: 'key' } },
+      channel: { private_prefix: '$', user_boundary: '#' },
+      http_server: { tls: { enabled: false, cert_pem: 'cert.pem' } },
+    });
+    t.equal(settings.servers[0].bind, '0.0.0.0');
+  });
 });
 
 t.test('Migrate: history is durable if Centrifugo kept it in a database', async (t) => {

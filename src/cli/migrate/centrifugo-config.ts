@@ -6,6 +6,7 @@ import { type Message, message } from './centrifugo-messages.js';
 import { convertPermissions } from './centrifugo-permissions.js';
 import { convertProxies } from './centrifugo-proxies.js';
 import { describeUnknown, reasonToOmit } from './centrifugo-reasons.js';
+import { claimPlaceholders, convertOrigins, lostRestrictions } from './centrifugo-restrictions.js';
 import { adviseScript } from './centrifugo-script-advice.js';
 import { FALSE, FLAG, parseDuration, Source, type Values } from './centrifugo-source.js';
 
@@ -69,6 +70,7 @@ export function convertCentrifugoConfig(values: Values): Conversion {
   source.option('concurrency', source.take('client.concurrency'));
   convertProxies(source);
   const hasKey = ['hmacSecret', 'rsaPublicKey', 'ecdsaPublicKey', 'jwksUrl'].some((name) => name in token);
+  if (hasKey) Object.assign(token, claimPlaceholders(source));
   const anonymous = [source.take('client.allow_anonymous_connect_without_token'), source.take('client.insecure')];
   const isTokenOptional = anonymous.includes(true) || source.options.has('connect_proxy');
   const permissions = convertPermissions(source, !hasKey || isTokenOptional);
@@ -157,11 +159,13 @@ function logging(source: Source): Record<string, unknown> {
 function listener(source: Source, admitsClients: boolean): Record<string, unknown> {
   const address = source.take('http_server.address') ?? '0.0.0.0';
   if (!admitsClients) source.warn(message('noAuthentication'));
+  const lost = lostRestrictions(source);
+  if (lost.length > 0) source.warn(message('lostRestriction', lost.join(', ')));
   return {
     protocol: 'centrifuge',
     port: Number(source.take('http_server.port') ?? 8000),
-    bind: admitsClients ? address : '127.0.0.1',
-    origins: origins(source),
+    bind: admitsClients && lost.length === 0 ? address : '127.0.0.1',
+    origins: convertOrigins(source),
     ...mapped(source, LIMITS),
     ...compression(source),
     options: [...source.options].map(([name, value]) => ({ name, value })),
@@ -173,15 +177,6 @@ function compression(source: Source): Record<string, unknown> {
   if (!source.take('websocket.compression')) return {};
   source.warn(message('compressedPayload'));
   return { compression: true, compressionMinBytes };
-}
-
-function origins(source: Source): string[] {
-  const given = source.list('client.allowed_origins');
-  if (given.includes('*')) return [];
-  const exact = given.filter((origin) => /^https?:\/\/[^\s/*?[{]+$/.test(origin));
-  if (exact.length < given.length) source.drop('client.allowed_origins', message('wildcardOrigins'));
-  if (exact.length === 0) source.warn(message('anyOrigin'));
-  return exact;
 }
 
 function apiUsers(source: Source): object[] {

@@ -16,15 +16,18 @@ const ADVICE = {
     'The server API moves to http://127.0.0.1:6789/api. If backends run on other hosts, set api.bind, which requires a user in access.users.',
   prefix: () => 'set the listener option path, which is one prefix for all client endpoints',
   claimRegex: (claim: string) =>
-    `tokens with any \`${claim}\` are accepted until you list the allowed values in clients.token.requiredClaims`,
+    `all tokens are refused until you list the allowed values of \`${claim}\` in clients.token.requiredClaims`,
   jwksPlaceholder: () => 'lumesh does not replace placeholders; use the URL of one key set',
   misplaced: () => 'Centrifugo 6 reads this option only in channel.without_namespace or in a namespace; move it there',
   variable: (path: string) =>
     `lumesh replaces \${NAME} in the value of ${path} with an environment variable. If the text is meant literally, write \`$\${\`.`,
   noAuthentication: () =>
     'The file has no token key or HTTP connect proxy, so the listener is bound to 127.0.0.1. Set clients.token, then servers.0.bind.',
-  wildcardOrigins: () => 'entries with wildcards are left out; list each origin in servers.0.origins',
-  anyOrigin: () => 'Pages of any origin can connect until you list the allowed ones in servers.0.origins.',
+  lostRestriction: (paths: string) =>
+    `The output does not enforce ${paths}, so the listener is bound to 127.0.0.1. Replace each restriction or decide to omit it, and only then set servers.0.bind or connect a proxy.`,
+  wildcardOrigins: () => 'patterns that lumesh does not support are left out; list each origin in servers.0.origins',
+  noOrigin: () =>
+    'Browsers and other clients that send an Origin header are refused until you list their origins in servers.0.origins.',
   severalUsers: () => 'For a user-limited channel that lists several users, give each of them a subscription token.',
   withoutNamespace: (setting: string, target: string) =>
     `${setting} (or its proxy) is not converted for channels without a namespace, because "*" would also match the namespaces. Add patterns for those channels to ${target}.`,

@@ -125,6 +125,7 @@ export const SERVER_ADVICE = {
       return withKeys({ client: { token: { jwks_public_endpoint, issuer_regex: '^(?P<realm>shop)$' } } });
     },
     correct: (config) => JSON.parse(JSON.stringify(config).replace('{{realm}}', 'shop')),
+    follow: (m) => m.read('claimRegex').set('clients.token.requiredClaims', { iss: ['shop'] }),
     async run(server) {
       const token = new SignJWT({ sub: 'ann', iss: 'shop' }).setProtectedHeader({ alg: 'ES256', kid: 'one' });
       return connectWith(server, await token.sign(signingKeys.privateKey));
@@ -157,16 +158,23 @@ export const SERVER_ADVICE = {
     expected: 'close 3501',
   },
   wildcardOrigins: {
-    config: withKeys({ client: { allowed_origins: ['https://example.com', 'https://*.example.com'] } }),
+    config: withKeys({ client: { allowed_origins: ['https://example.com', 'https://{app,www}.example.com'] } }),
     follow: (m) => m.set('servers.0.origins', [...m.settings.servers[0].origins, 'https://app.example.com']),
     run: (server) => fromOrigins(server, ['https://example.com', 'https://app.example.com', 'https://example.org']),
     expected: [true, true, false],
   },
-  anyOrigin: {
+  lostRestriction: {
+    config: withKeys({ client: { token: { hmac_secret_key: SECRET }, disallow_anonymous_connection_tokens: true } }),
+    follow: (m) => m.set('servers.0.bind', '0.0.0.0'),
+    run: async (server) => connectWith(server, await sign({ sub: 'ann' })),
+    expected: OK,
+  },
+  noOrigin: {
     config: withKeys(),
     follow: (m) => m.set('servers.0.origins', ['https://example.com']),
-    run: (server) => fromOrigins(server, ['https://example.org']),
-    expected: [false],
+    run: (server) => fromOrigins(server, ['https://example.com', 'https://example.org']),
+    expected: [true, false],
+    onCentrifugo: [false, false],
   },
   durable: {
     config: stored,

@@ -1,0 +1,47 @@
+/** Keeps a restriction of Centrifugo that `lumesh migrate` cannot convert from becoming one of lumesh's open defaults. */
+import { origin } from '../../config/sections/fields.js';
+import { message } from './centrifugo-messages.js';
+import type { Source } from './centrifugo-source.js';
+
+/** Fills a list that would allow everything if it were empty. The domain is reserved (RFC 2606), so nobody can own it. */
+const PLACEHOLDER = 'replace-me.invalid';
+
+/** The wildcards that mean the same in both products: any subdomain, any port, and any browser extension. */
+const PORTABLE_ORIGIN = /^[^/]+:\/\/(\*\.)?[^/*?[{\\]+(:\*)?$|-extension:\/\/\*$/;
+
+/** Without `allowed_origins`, Centrifugo admits only pages of its own host, whose name is not in the file. */
+export function convertOrigins(source: Source): string[] {
+  const given = source.list('client.allowed_origins');
+  if (given.includes('*')) return [];
+  const converted = given.filter((entry) => PORTABLE_ORIGIN.test(entry) && origin().safeParse(entry).success);
+  if (converted.length < given.length) source.drop('client.allowed_origins', message('wildcardOrigins'));
+  if (converted.length > 0) return converted;
+  source.warn(message('noOrigin'));
+  return [`https://${PLACEHOLDER}`];
+}
+
+/** Returns the token settings that refuse every token if Centrifugo matched a claim against a regular expression. */
+export function claimPlaceholders(source: Source): Record<string, unknown> {
+  const claims = Object.entries({ iss: 'issuer_regex', aud: 'audience_regex' })
+    .filter(([, setting]) => source.peek(`client.token.${setting}`))
+    .map(([claim]) => [claim, [PLACEHOLDER]]);
+  return claims.length === 0 ? {} : { requiredClaims: Object.fromEntries(claims) };
+}
+
+/** Returns the settings that protected Centrifugo's clients or channels and that the output lacks. It must run after the conversion. */
+export function lostRestrictions(source: Source): string[] {
+  const isLost = (path: string): boolean => !source.used.has(path) || source.reasons.has(path);
+  return [...source.values.keys()].filter((path) => source.peek(path) && isLost(path) && restricts(source, path));
+}
+
+function restricts(source: Source, path: string): boolean {
+  if (path.startsWith('client.subscription_token.')) return source.peek('client.subscription_token.enabled') === true;
+  if (path === 'channel.user_boundary') return source.peek(path) !== '#';
+  if (/\.proxy\.(sub_)?refresh\.endpoint$/.test(path)) return source.reasons.get(path)?.name === 'grpcProxy';
+  return (
+    /^http_server\.tls(_autocert)?\.enabled$/.test(path) ||
+    /\.(channel_regex|private_prefix|disallow_anonymous_connection_tokens|hmac_previous_secret_key_valid_until)$/.test(
+      path,
+    )
+  );
+}
