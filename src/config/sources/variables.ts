@@ -1,4 +1,5 @@
 /** Expands `${NAME}` and `${NAME:-default}` in configuration values. `$${` is a literal `${`. */
+import { unquoted } from './quotes.js';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -44,8 +45,10 @@ const FOREIGN_REFERENCE =
 
 /** Returns true if the text was probably meant as a variable reference, but in a syntax that is not expanded. */
 export function looksUnexpanded(text: string, env: Environment): boolean {
-  const name = /^\$([A-Za-z_]\w*)$/.exec(text.trim())?.[1];
-  if (name === undefined) return FOREIGN_REFERENCE.test(text.trim());
+  const bare = unquoted(text.trim());
+  if (bare !== text.trim() && WHOLE_REFERENCE.test(bare)) return true;
+  const name = /^\$([A-Za-z_]\w*)$/.exec(bare)?.[1];
+  if (name === undefined) return FOREIGN_REFERENCE.test(bare);
   // A password may begin with a dollar sign, as in $uperSecret.
   return name === name.toUpperCase() || /^(secret|[a-z]+(_[a-z]+)+)$/.test(name) || Object.hasOwn(env, name);
 }

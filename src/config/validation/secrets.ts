@@ -1,4 +1,5 @@
 /** Refuses secrets that were meant to say "none". Anyone could otherwise sign a token with the secret "false". */
+import { unquoted } from '../sources/quotes.js';
 
 /** The names of settings and listener options that hold a secret. */
 const SECRET_NAME = /(secret|password|passphrase|(secret|api|hmac|signing|private)_?key)$/i;
@@ -10,6 +11,7 @@ const FLAG_WORD =
 const WORD_BOUNDARY = /[^a-zA-Z]+|(?<=[a-z])(?=[A-Z])/;
 /** Booleans, and the words that templates and other languages write for a missing value. */
 const PLACEHOLDER = /^\s*(true|false|yes|no|on|off|0|none|null|nil|undefined)\s*$/i;
+const EMPTY_QUOTES = /^\s*(["'])\s*\1\s*$/;
 
 const BOOLEAN = /^\s*(true|false)\s*$/i;
 /** The names of credentials that are usually sent to another service, which may really expect a word such as "none". */
@@ -30,7 +32,9 @@ function isFlag(name: string, value: unknown): boolean {
 
 function isRefused(name: string, value: unknown, [section]: readonly string[]): boolean {
   if (!SECRET_NAME.test(name) || isFlag(name, value)) return false;
-  return (CREDENTIAL_NAME.test(name) && section !== 'access' ? BOOLEAN : PLACEHOLDER).test(String(value));
+  const text = String(value);
+  if (CREDENTIAL_NAME.test(name) && section !== 'access') return BOOLEAN.test(text);
+  return EMPTY_QUOTES.test(text) || PLACEHOLDER.test(unquoted(text));
 }
 
 /** Checks every secret below `path`, including those among the options of listeners. */
@@ -46,7 +50,7 @@ export function validateSecrets(
     else if (value !== undefined && isRefused(name, value, path))
       report(
         [...path, key].join('.'),
-        `${name} must be a secret text, not a boolean or a word such as "none"; to have no secret, remove it${isOption && !BUILT_IN_OPTION.test(name) ? FLAG_HINT : ''}`,
+        `${name} must be a secret text, not a boolean, a word such as "none" or empty quotation marks; to have no secret, remove it${isOption && !BUILT_IN_OPTION.test(name) ? FLAG_HINT : ''}`,
       );
   }
 }
