@@ -1,5 +1,11 @@
 /** Calls the API of the node that served this page. */
 
+/**
+ * The API's URL, including a proxy's path prefix. A relative URL would inherit any credentials in the page's URL, and fetch
+ * rejects URLs with credentials.
+ */
+export const API_URL = location.origin + location.pathname.replace(/\/[^/]*$/, '');
+
 /** A failed API call. `status` is 0 if the node did not respond. */
 export class RequestError extends Error {
   constructor(message, status) {
@@ -10,9 +16,7 @@ export class RequestError extends Error {
 
 async function request(path, options) {
   try {
-    // Use an absolute URL. A relative one would inherit any credentials in the page's URL, and fetch rejects URLs with
-    // credentials.
-    return await fetch(location.origin + path, { cache: 'no-store', signal: AbortSignal.timeout(10_000), ...options });
+    return await fetch(API_URL + path, { cache: 'no-store', signal: AbortSignal.timeout(10_000), ...options });
   } catch {
     throw new RequestError('The node is not responding.', 0);
   }

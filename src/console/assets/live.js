@@ -2,7 +2,7 @@
  * The Live page: subscribes to channels over the WebSocket API and publishes messages. The subscription stays open on
  * other pages and reconnects after an outage.
  */
-import { call } from './api.js';
+import { API_URL, call } from './api.js';
 import { byId, card, element } from './dom.js';
 import { count, plural, preciseTime } from './format.js';
 
@@ -97,7 +97,7 @@ function open() {
   if (subscription === null) return;
   const method = subscription.patterns ? 'subscribePatterns' : 'subscribe';
   const params = { [subscription.patterns ? 'patterns' : 'channels']: subscription.names };
-  const socket = new WebSocket(`${location.protocol === 'https:' ? 'wss' : 'ws'}://${location.host}/ws/v2`);
+  const socket = new WebSocket(`${API_URL.replace(/^http/, 'ws')}/ws/v2`);
   subscription.socket = socket;
   if (subscription.received === 0) setStatus('Connecting …');
   let subscribed = false;

@@ -51,7 +51,7 @@ t.test('consoleAsset: serves the page and the files it references, and no other 
     const asset = consoleAsset(path);
     t.ok(asset, path);
     const text = String(asset?.body);
-    for (const [, next] of text.matchAll(/(?:href|src)="(\/console\/[^"]+)"/g)) requestedPaths.add(next!);
+    for (const [, next] of text.matchAll(/(?:href|src)="(console\/[^"]+)"/g)) requestedPaths.add(`/${next}`);
     for (const [, next] of text.matchAll(/from '\.\/([^']+)'/g)) requestedPaths.add(`/console/${next}`);
   }
   t.ok(requestedPaths.size > 15);
