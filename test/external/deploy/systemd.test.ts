@@ -23,15 +23,14 @@ t.test('systemd unit: a reload during startup waits for the SIGHUP handler', { s
 });
 
 t.test('systemd unit: the production configuration can start after a reboot', async (t) => {
-  const page = readFileSync(new URL('../../../docs/deployment.md', import.meta.url), 'utf8');
-  const section = page.split(/^## /m).find((text) => text.startsWith('A production configuration'))!;
-  const files = [...section.matchAll(/File: ([\w/]+)/g)].map(([, path]) => path);
-  const generated = /for name in ([\w ]+);/.exec(section)![1].split(' ');
+  const page = readFileSync(new URL('../../../docs/production.md', import.meta.url), 'utf8');
+  const files = [...page.matchAll(/File: ([\w/]+)/g)].map(([, path]) => path);
+  const generated = /for name in ([\w ]+);/.exec(page)![1].split(' ');
   t.strictSame(
     files,
     generated.map((name) => `/etc/lumesh/secrets/${name}`),
     'the documented commands create every secret on disk',
   );
-  t.match(section, `install -d -m 750 -g ${/^User=(\w+)$/m.exec(unit)![1]} /etc/lumesh/secrets`);
+  t.match(page, `install -d -m 750 -g ${/^User=(\w+)$/m.exec(unit)![1]} /etc/lumesh/secrets`);
   t.match(unit, /^RestartPreventExitStatus=4$/m, 'a file that appears late does not leave the node stopped');
 });
