@@ -6,9 +6,14 @@ export interface KeyOption {
   readonly idempotencyKey?: string | null | undefined;
 }
 
+/** The prefix tells the nodes that the key protects only the retries of one call. Histories store the key, so it is short. */
+function newRetryKey(): string {
+  return `lumesh-retry:${btoa(String.fromCharCode(...crypto.getRandomValues(new Uint8Array(15))))}`;
+}
+
 /** Adds an idempotency key. */
 export function withKey<Params extends KeyOption>({ idempotencyKey, ...others }: Params) {
-  return { ...others, idempotencyKey: idempotencyKey === null ? undefined : (idempotencyKey ?? crypto.randomUUID()) };
+  return { ...others, idempotencyKey: idempotencyKey === null ? undefined : (idempotencyKey ?? newRetryKey()) };
 }
 
 /** Encodes binary data and adds an idempotency key. */

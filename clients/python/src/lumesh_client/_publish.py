@@ -2,7 +2,7 @@
 
 import base64
 import dataclasses
-import uuid
+import secrets
 from collections.abc import Sequence
 from dataclasses import KW_ONLY, dataclass
 from typing import Any, TypeVar
@@ -33,7 +33,8 @@ class Message:
 
 
 def key_or_random(key: str | Omitted | None) -> str | None:
-    return str(uuid.uuid4()) if key is OMITTED else key
+    # The prefix tells the nodes that the key protects only the retries of one call.
+    return f"lumesh-retry:{secrets.token_urlsafe(15)}" if key is OMITTED else key
 
 
 def content(data: Any, key: str | Omitted | None) -> dict[str, Any]:
