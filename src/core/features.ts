@@ -29,6 +29,7 @@ export const JOINT_LEAVE = 'joint-leave';
 export const LEADER_KEYS = 'leader-keys';
 export const LOGIN_QUEUE = 'login-queue';
 export const MAP_ADMIN = 'map-admin';
+export const MAP_VALUE_CONDITION = 'map-value-condition';
 export const MAP_WRITE_OPTIONS = 'map-write-options';
 export const MAPS = 'maps';
 export const OCCUPANCY = 'occupancy';
@@ -41,6 +42,7 @@ export const SHARED_CONSUMERS = 'shared-consumers';
 export const SHARED_RULES = 'shared-rules';
 export const PUSHER_CONNECTIONS = 'pusher-connections';
 export const REBALANCE = 'rebalance';
+export const RETRY_KEYS = 'retry-keys';
 export const REVOCATIONS = 'revocations';
 export const SESSION_REVOCATIONS = 'session-revocations';
 export const STORAGE_ADMIN = 'storage-admin';
@@ -120,6 +122,10 @@ export const FEATURES_BY_RELEASE: Readonly<Record<string, readonly string[]>> = 
   ],
   '0.11.0': [
     WALL_CLOCK, // The request that reads a node's wall clock.
+  ],
+  '0.12.0': [
+    MAP_VALUE_CONDITION, // A write to a map can require that the value which it replaces contains a text.
+    RETRY_KEYS, // A retry key can be reserved on just a majority of its replicas, and its commit can share a message's write.
   ],
 };
 

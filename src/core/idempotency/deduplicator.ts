@@ -11,11 +11,14 @@ import type { Ports } from '../ports.js';
 import { KEY_RESERVATION_MS } from '../timeouts.js';
 import type { Claim, KeyReplicas } from './key-replicas.js';
 import type { ClaimResult } from './key-store.js';
+import type { Quorums } from './quorums.js';
 
 type Done = ((result: PublishResult) => void) | null;
 
 export interface PublishRequest {
   readonly key: string | undefined;
+  /** True if `key` is a retry key and the channel has no history. */
+  readonly hasRetryKey?: boolean;
   /** True if the message is stored in a history, so that its result has a position. */
   readonly stored: boolean;
   /** Publishes the message without deduplication. Returns the refusal, or null. */
@@ -43,6 +46,7 @@ export class Deduplicator {
   constructor(
     private readonly boot: number,
     private readonly replicas: KeyReplicas,
+    readonly quorums: Quorums,
     private readonly ports: Pick<Ports, 'clock' | 'meter' | 'random'>,
     private readonly limits: Pick<Tuning, 'publishTimeoutMs' | 'lookupQueueTotal' | 'queueBytes'>,
   ) {}
@@ -106,13 +110,15 @@ export class Deduplicator {
   /** Reserves the keys at the head of the queue, all or none, so that two nodes never wait for each other's reservations. */
   private attempt(channel: string, queue: QueuedPublish[], next: () => void): void {
     const { clock, random } = this.ports;
-    const { count, keys } = batchOf(queue);
-    const replicas = keys.length === 0 ? [] : this.replicas.of(channel);
+    const { count, keys, retryKeyCount } = batchOf(queue);
+    const quorum = this.quorums.choose(channel, keys.length, retryKeyCount);
+    const replicas = quorum.nodes;
     const claim: Claim = { boot: this.boot, attempt: ++this.attempts, channel, keys };
     const startedAt = clock.now();
     const decided = (verdicts: ClaimResult[] | null): void => {
       // If this process was paused, its reservations may have expired.
-      if (verdicts === null || verdicts.includes('busy') || clock.now() - startedAt > KEY_RESERVATION_MS / 2) {
+      const isLate = clock.now() - startedAt > KEY_RESERVATION_MS / 2;
+      if (verdicts === null || verdicts.includes('busy') || isLate || quorum.isOutdated?.()) {
         this.replicas.release(replicas, claim);
         this.expire(channel, queue);
         clock.after(RETRY_MS * random.fraction(), next);
@@ -131,8 +137,9 @@ export class Deduplicator {
     };
     if (keys.length === 0) decided([]);
     else {
-      this.replicas.flush();
-      this.replicas.reserve(replicas, claim, decided);
+      // An application's key is often repeated at once, and would be busy until this node's earlier commit arrives.
+      if (retryKeyCount < keys.length) this.replicas.flush();
+      this.replicas.reserve(quorum, claim, decided);
     }
   }
 
@@ -154,7 +161,9 @@ export class Deduplicator {
     const settle = (result: PublishResult): void => {
       if (!isSuccess(result)) return this.replicas.release(replicas, { ...claim, keys: [key] });
       meter.count('idempotency_keys_total', 1, 'new');
-      this.replicas.commit(replicas, { channel: claim.channel, key, position: result.position ?? null });
+      const used = { channel: claim.channel, key, position: result.position ?? null };
+      if (item.hasRetryKey) this.replicas.commitRetryKey(replicas, used);
+      else this.replicas.commit(replicas, used);
     };
     // Without a history, commit the key as soon as the message is sent, because the delivery counts may take much
     // longer to arrive.
@@ -202,13 +211,15 @@ export class Deduplicator {
 }
 
 /** Returns the longest prefix of the queue in which no key occurs twice. */
-function batchOf(queue: readonly QueuedPublish[]): { count: number; keys: string[] } {
+function batchOf(queue: readonly QueuedPublish[]): { count: number; keys: string[]; retryKeyCount: number } {
   const keys = new Set<string>();
   let count = 0;
-  for (const { key } of queue) {
+  let retryKeyCount = 0;
+  for (const { key, hasRetryKey } of queue) {
     if (count === MAX_BATCH || (key !== undefined && keys.has(key))) break;
     if (key !== undefined) keys.add(key);
+    if (hasRetryKey) retryKeyCount++;
     count++;
   }
-  return { count, keys: [...keys] };
+  return { count, keys: [...keys], retryKeyCount };
 }

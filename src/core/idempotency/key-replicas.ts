@@ -2,14 +2,16 @@
  * Replicates idempotency keys. The keys of a channel are held by the nodes that would hold its history. A publisher reserves a key on a
  * majority of them, publishes, and then commits the key to all of them. When the replica set changes, the keys are copied to its new members.
  */
-import { IDEMPOTENCY } from '../features.js';
+import { IDEMPOTENCY, RETRY_KEYS } from '../features.js';
 import type { Tuning } from '../mesh-options.js';
+import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import { ofFeature, PeerRequest } from '../peers/request.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { Cancel, Ports } from '../ports.js';
 import { LogLimiter } from '../util/log-limiter.js';
 import { timeoutAfterIo } from '../util/timeout.js';
+import { DelayedCommits } from './delayed-commits.js';
 import {
   type Claimant,
   type ClaimResult,
@@ -26,6 +28,17 @@ export interface Claim extends Claimant {
   /** True if the keys are only looked up. It requires the feature `leader-keys`. */
   readonly isLookup?: boolean;
 }
+
+/** The nodes that decide a claim. A majority of them must respond. */
+export interface Quorum {
+  readonly nodes: readonly string[];
+  /** The number of nodes that are asked at once. The others are asked only if one of those fails or is slow. */
+  readonly askedFirst: number;
+  /** Returns true if the replicas have changed, so that the responses of these nodes are no longer enough. */
+  readonly isOutdated?: () => boolean;
+}
+
+export const allOf = (nodes: readonly string[]): Quorum => ({ nodes, askedFirst: nodes.length });
 
 type Commit = readonly (UsedKey & { readonly ttlMs: number })[];
 
@@ -51,6 +64,9 @@ export class KeyReplicas {
   private readonly reserveRequest: PeerRequest<Claim, ClaimResult[]>;
   private readonly releaseRequest: PeerRequest<Claim, true>;
   private readonly commitRequest: PeerRequest<Commit, true>;
+  /** A commit that shares its write with a message. The response shares a write too, usually with the delivery counts. */
+  private readonly sharedCommitRequest: PeerRequest<Commit, true>;
+  private readonly retryCommits: DelayedCommits<Commit[number]>;
   /** The commits that have not been sent, by node ID. */
   private readonly commits = new Map<string, Commit[number][]>();
   private readonly bootLists = new WeakMap<readonly string[], { digest: string; boots: readonly number[] }>();
@@ -68,6 +84,7 @@ export class KeyReplicas {
     private readonly ports: Pick<Ports, 'clock' | 'log' | 'meter'>,
     private readonly tuning: Tuning,
     private readonly validity: KeyValidity,
+    private readonly isLeaving: () => boolean,
   ) {
     const isAlive = (process: number): boolean => peers.view.members.some((member) => member.boot === process);
     const store = new KeyStore(ports.clock, tuning, isAlive, (count) => this.evicted(count), validity);
@@ -82,15 +99,19 @@ export class KeyReplicas {
       for (const key of claim.keys) store.release(claim.channel, key, claim);
       respond(true);
     });
-    this.commitRequest = new PeerRequest(rpc, ofFeature(IDEMPOTENCY, 'commit'), (keys, respond) => {
+    const onCommit = (keys: Commit, respond: (response: true) => void): void => {
       for (const used of keys) store.commit(used, used.ttlMs, this.instanceIdsOf(this.of(used.channel)));
       respond(true);
-    });
+    };
+    this.commitRequest = new PeerRequest(rpc, ofFeature(IDEMPOTENCY, 'commit'), onCommit);
+    const sharedCommit = { ...ofFeature(RETRY_KEYS, 'commit'), mayWait: () => true };
+    this.sharedCommitRequest = new PeerRequest(rpc, sharedCommit, onCommit);
+    this.retryCommits = new DelayedCommits(ports.clock, (nodeId, batch) => this.sendCommit(nodeId, batch));
   }
 
   /** True if no key is waiting to be sent to a replica. */
   get idle(): boolean {
-    return !this.transferring && this.commits.size === 0;
+    return !this.transferring && this.commits.size === 0 && this.retryCommits.isEmpty;
   }
 
   /** Returns the node IDs of a channel's replicas. Members that do not support idempotency keys are skipped. */
@@ -111,33 +132,40 @@ export class KeyReplicas {
   private readonly canHold = (nodeId: string): boolean => this.peers.find(nodeId)?.features?.has(IDEMPOTENCY) ?? true;
 
   /**
-   * Reserves the keys on the replicas. Calls `done` once, possibly synchronously, with one result per key, or with null
+   * Reserves the keys on a quorum. Calls `done` once, possibly synchronously, with one result per key, or with null
    * if no majority responded.
    */
-  reserve(replicas: readonly string[], claim: Claim, done: (verdicts: ClaimResult[] | null) => void): void {
+  reserve({ nodes, askedFirst }: Quorum, claim: Claim, done: (verdicts: ClaimResult[] | null) => void): void {
     const responses: ClaimResult[][] = [];
-    let pending = replicas.length;
+    let asked = 0;
+    let answered = 0;
     let waitForAll = true;
     let finished = false;
     let cancel: Cancel = ignore;
     const decide = (): void => {
-      const hasMajority = 2 * responses.length > replicas.length;
-      if (finished || (pending > 0 && (waitForAll || !hasMajority))) return;
+      const hasMajority = 2 * responses.length > nodes.length;
+      const mustWait = hasMajority ? waitForAll && answered < askedFirst : answered < nodes.length;
+      if (finished || mustWait) return;
       finished = true;
       cancel();
       done(hasMajority ? claim.keys.map((_, i) => combine(responses.map((verdicts) => verdicts[i]))) : null);
     };
-    for (const nodeId of replicas) {
-      this.reserveRequest.send(nodeId, claim, (verdicts) => {
-        pending--;
-        if (verdicts !== null) responses.push(verdicts.map((verdict) => this.verified(claim, verdict)));
-        decide();
-      });
-    }
+    const askUpTo = (count: number): void => {
+      while (asked < count && !finished) {
+        this.reserveRequest.send(nodes[asked++], claim, (verdicts) => {
+          answered++;
+          if (verdicts === null) askUpTo(nodes.length);
+          else responses.push(verdicts.map((verdict) => this.verified(claim, verdict)));
+          decide();
+        });
+      }
+    };
+    askUpTo(askedFirst);
     decide();
     if (finished) return;
     cancel = timeoutAfterIo(this.ports.clock, STRAGGLER_MS, () => {
       waitForAll = false;
+      askUpTo(nodes.length);
       decide();
     });
   }
@@ -171,6 +199,26 @@ export class KeyReplicas {
     if (wasEmpty && this.commits.size > 0) this.ports.clock.after(COMMIT_DELAY_MS, () => this.flush());
   }
 
+  /**
+   * Like `commit`, for a retry key. Each replica receives it with the next message, or after a short delay. This node stores
+   * the key even if it is not a replica, so that it copies the key if the replicas change before the commits arrive.
+   */
+  commitRetryKey(reservedOn: readonly string[], used: UsedKey): void {
+    const { selfId } = this.peers;
+    const entry = { ...used, ttlMs: this.tuning.idempotencyWindowMs };
+    this.commitRequest.send(selfId, [entry], ignore);
+    // A leaving node waits until it is idle, which a steady stream of delayed commits would prevent.
+    if (this.isLeaving()) return this.commit(reservedOn, used);
+    for (const nodeId of reservedOn) if (nodeId !== selfId) this.retryCommits.add(nodeId, entry);
+  }
+
+  /** Adds the delayed commits for a peer to the write that is about to carry messages to it. */
+  commitWithMessages(peer: Peer): void {
+    const batch = this.retryCommits.take(peer.nodeId);
+    if (batch === undefined) return;
+    this.sendCommit(peer.nodeId, batch, peer.supports(RETRY_KEYS) ? this.sharedCommitRequest : this.commitRequest);
+  }
+
   /** Stores a key on this node only. The next `rebalance` copies it to the replicas. */
   keep(used: UsedKey): void {
     this.store.commit(used, this.tuning.idempotencyWindowMs, NO_REPLICAS);
@@ -193,9 +241,13 @@ export class KeyReplicas {
 
   flush(): void {
     this.isFlushDeferred = false;
-    for (const [nodeId, batch] of this.commits)
-      this.commitRequest.send(nodeId, batch, (response) => response ?? this.keepUnconfirmed(batch));
+    for (const [nodeId, batch] of this.commits) this.sendCommit(nodeId, batch);
     this.commits.clear();
+    this.retryCommits.flush();
+  }
+
+  private sendCommit(nodeId: string, batch: Commit, request = this.commitRequest): void {
+    request.send(nodeId, batch, (response) => response ?? this.keepUnconfirmed(batch));
   }
 
   /** Makes the next transfer send these keys to all replicas. */
@@ -299,7 +351,7 @@ export class KeyReplicas {
    * Returns the instance IDs of the replicas. The result is cached per replica array, which the ring shares among
    * channels, so their keys share one list.
    */
-  private instanceIdsOf(replicas: readonly string[]): readonly number[] {
+  instanceIdsOf(replicas: readonly string[]): readonly number[] {
     const { digest } = this.peers;
     const cached = this.bootLists.get(replicas);
     if (cached?.digest === digest) return cached.boots;

@@ -3,6 +3,7 @@ import type { Tuning } from '../mesh-options.js';
 import type { Position } from '../message/message.js';
 import type { Clock } from '../ports.js';
 import { KEY_RESERVATION_MS } from '../timeouts.js';
+import { isRetryKey } from './retry-key.js';
 
 /** The key of an accepted publish. `position` is null if the message was not stored in a history. */
 export interface UsedKey {
@@ -41,6 +42,14 @@ interface Reservation extends Claimant {
   readonly expiresAt: number;
 }
 
+/** The stored keys of one kind by ID, and their total size. */
+interface KeyGroup {
+  readonly keys: Map<string, StoredKey>;
+  bytes: number;
+}
+
+/** Retry keys are evicted first, but keep this share of the memory, so that other keys cannot leave retries unprotected. */
+const MIN_RETRY_SHARE = 0.1;
 const MAX_RESERVATIONS = 262_144;
 /** The approximate memory of a stored key, excluding its strings. */
 const ENTRY_BYTES = 250;
@@ -52,9 +61,9 @@ const sweepOf = ({ expiresAt }: StoredKey): number => Math.ceil(expiresAt / SWEE
 const sizeOf = ({ channel, key }: UsedKey): number => ENTRY_BYTES + 2 * (channel.length + key.length);
 
 export class KeyStore {
-  bytes = 0;
-  /** Both maps are in insertion order, which is close to the order of expiry. */
-  private readonly used = new Map<string, StoredKey>();
+  /** These three collections are in insertion order, which is close to the order of expiry. */
+  private readonly application: KeyGroup = { keys: new Map(), bytes: 0 };
+  private readonly retry: KeyGroup = { keys: new Map(), bytes: 0 };
   private readonly reserved = new Map<string, Reservation>();
   /** The IDs of the copied keys that expire before keys that were stored earlier, by the sweep that removes them. */
   private readonly unordered = new Map<number, Set<string>>();
@@ -71,15 +80,24 @@ export class KeyStore {
   ) {}
 
   get size(): number {
-    return this.used.size;
+    return this.application.keys.size + this.retry.keys.size;
   }
 
-  keys(): IterableIterator<StoredKey> {
-    return this.used.values();
+  get bytes(): number {
+    return this.application.bytes + this.retry.bytes;
+  }
+
+  *keys(): IterableIterator<StoredKey> {
+    yield* this.application.keys.values();
+    yield* this.retry.keys.values();
+  }
+
+  private groupOf(key: string): KeyGroup {
+    return isRetryKey(key) ? this.retry : this.application;
   }
 
   find(channel: string, key: string): StoredKey | undefined {
-    const used = this.used.get(idOf(channel, key));
+    const used = this.groupOf(key).keys.get(idOf(channel, key));
     return used !== undefined && this.isInEffect(used) ? used : undefined;
   }
 
@@ -113,12 +131,13 @@ export class KeyStore {
     const now = this.clock.now();
     this.reserved.delete(id);
     if (ttlMs <= 0) return;
-    const before = this.used.get(id);
+    const group = this.groupOf(key);
+    const before = group.keys.get(id);
     if (before !== undefined && this.isInEffect(before)) return;
     if (before !== undefined) this.remove(id, before);
     const stored = { channel, key, position, expiresAt: now + ttlMs, replicas };
-    this.used.set(id, stored);
-    this.bytes += sizeOf(stored);
+    group.keys.set(id, stored);
+    group.bytes += sizeOf(stored);
     this.indexIfUnordered(id, stored);
     if (this.bytes > this.limits.idempotencyBytes) this.evict(now);
     this.sweepLater();
@@ -131,11 +150,16 @@ export class KeyStore {
     this.unordered.set(sweepOf(stored), ids.add(id));
   }
 
-  /** Frees 1% more than necessary, because restarting the iteration of a Map for every key would take quadratic time. */
   private evict(now: number): void {
+    this.evictFrom(this.retry, MIN_RETRY_SHARE * this.limits.idempotencyBytes, now);
+    this.evictFrom(this.application, 0, now);
+  }
+
+  /** Frees 1% more than necessary, because restarting the iteration of a Map for every key would take quadratic time. */
+  private evictFrom(group: KeyGroup, keptBytes: number, now: number): void {
     let early = 0;
-    for (const [id, stored] of this.used) {
-      if (this.bytes <= 0.99 * this.limits.idempotencyBytes) break;
+    for (const [id, stored] of group.keys) {
+      if (this.bytes <= 0.99 * this.limits.idempotencyBytes || group.bytes <= keptBytes) break;
       if (stored.expiresAt > now) early++;
       this.remove(id, stored);
     }
@@ -143,8 +167,9 @@ export class KeyStore {
   }
 
   private remove(id: string, stored: StoredKey): void {
-    this.used.delete(id);
-    this.bytes -= sizeOf(stored);
+    const group = this.groupOf(stored.key);
+    group.keys.delete(id);
+    group.bytes -= sizeOf(stored);
     const ids = this.unordered.get(sweepOf(stored));
     if (ids?.delete(id) && ids.size === 0) this.unordered.delete(sweepOf(stored));
   }
@@ -157,17 +182,21 @@ export class KeyStore {
 
   private sweep(): void {
     const now = this.clock.now();
-    for (const [id, stored] of this.used) {
-      if (stored.expiresAt > now) break;
-      this.remove(id, stored);
+    for (const { keys } of [this.application, this.retry]) {
+      for (const [id, stored] of keys) {
+        if (stored.expiresAt > now) break;
+        this.remove(id, stored);
+      }
     }
-    for (const [sweep, ids] of this.unordered)
-      if (sweep * SWEEP_MS <= now) for (const id of ids) this.remove(id, this.used.get(id)!);
+    for (const [sweep, ids] of this.unordered) {
+      if (sweep * SWEEP_MS > now) continue;
+      for (const id of ids) this.remove(id, this.application.keys.get(id) ?? this.retry.keys.get(id)!);
+    }
     for (const [id, { expiresAt }] of this.reserved) {
       if (expiresAt > now) break;
       this.reserved.delete(id);
     }
     this.sweeping = false;
-    if (this.used.size + this.reserved.size > 0) this.sweepLater();
+    if (this.size + this.reserved.size > 0) this.sweepLater();
   }
 }

@@ -7,10 +7,9 @@ import { LEADER_KEYS } from '../features.js';
 import type { Position } from '../message/message.js';
 import { isSuccess, type PublishResult } from '../message/outcome.js';
 import type { PeerTable } from '../peers/peer-table.js';
-import { ofFeature, PeerRequest } from '../peers/request.js';
-import type { PeerRpc } from '../peers/rpc.js';
 import type { Ports } from '../ports.js';
-import type { KeyReplicas } from './key-replicas.js';
+import type { CopyBarrier } from './copy-barrier.js';
+import { allOf, type KeyReplicas } from './key-replicas.js';
 import type { ClaimResult } from './key-store.js';
 
 interface KeyedPublish {
@@ -24,31 +23,20 @@ interface Lookup {
   resume: (hasSucceeded: boolean) => void;
 }
 
-/** The minimum interval at which the members are asked whether they have finished copying keys. */
-const POLL_MS = 500;
 /** The maximum number of keys in one lookup. Further publishes join the next one when they are retried. */
 const MAX_KEYS = 1000;
 
 export class LeaderKeys {
-  private readonly copied: PeerRequest<string, boolean>;
   private readonly lookups = new Map<string, Lookup>();
   private readonly results = new WeakMap<KeyedPublish, ClaimResult>();
-  /** The last `KeyReplicas.generation` for which all members had finished copying keys. */
-  private completeGeneration = -1;
-  private nextPollAt = Number.NEGATIVE_INFINITY;
 
   constructor(
     private readonly replicas: KeyReplicas,
     private readonly peers: PeerTable,
-    rpc: PeerRpc,
+    private readonly barrier: CopyBarrier,
     private readonly ports: Pick<Ports, 'clock' | 'meter'>,
     private readonly isSupported: boolean,
-  ) {
-    this.copied = new PeerRequest(rpc, ofFeature(LEADER_KEYS, 'copied'), (digest, respond) => {
-      replicas.flush();
-      respond(digest === peers.digest && replicas.idle);
-    });
-  }
+  ) {}
 
   /** False while a member runs a release before 0.7.0. All publishers then reserve their keys. */
   get isEnabled(): boolean {
@@ -94,27 +82,17 @@ export class LeaderKeys {
   hasAllKeys(channel: string): boolean {
     const { replicas, peers } = this;
     if (peers.inView.length === 0) return true;
-    return this.completeGeneration === replicas.generation && replicas.of(channel).includes(peers.selfId);
+    return this.barrier.isComplete && replicas.of(channel).includes(peers.selfId);
   }
 
   private send(channel: string, lookup: Lookup): void {
     const publishes = [...lookup.publishes];
     const claim = { boot: 0, attempt: 0, channel, keys: publishes.map(({ key }) => key), isLookup: true };
-    this.pollMembers();
-    this.replicas.reserve(this.replicas.of(channel), claim, (results) => {
+    this.barrier.poll();
+    this.replicas.reserve(allOf(this.replicas.of(channel)), claim, (results) => {
       for (const [i, result] of results?.entries() ?? []) this.results.set(publishes[i], result);
       this.lookups.delete(channel);
       lookup.resume(results !== null);
-    });
-  }
-
-  private pollMembers(): void {
-    const { clock } = this.ports;
-    const { generation } = this.replicas;
-    if (generation === this.completeGeneration || clock.now() < this.nextPollAt) return;
-    this.nextPollAt = clock.now() + POLL_MS;
-    this.copied.sendToAll(this.peers.digest, (responses) => {
-      if ([...responses.values()].every(Boolean)) this.completeGeneration = generation;
     });
   }
 }

@@ -11,9 +11,11 @@ import type { MembershipFrame } from '../frames/index.js';
 import { History } from '../history/history.js';
 import type { HistoryPolicies } from '../history/log/policy.js';
 import type { HistoryHost, LogConsumer } from '../history/ports.js';
+import { CopyBarrier } from '../idempotency/copy-barrier.js';
 import { Deduplicator } from '../idempotency/deduplicator.js';
 import { KeyReplicas } from '../idempotency/key-replicas.js';
 import { LeaderKeys } from '../idempotency/leader-keys.js';
+import { Quorums } from '../idempotency/quorums.js';
 import { JoinGate } from '../membership/join-gate.js';
 import { Membership } from '../membership/membership.js';
 import { Seeds } from '../membership/seeds.js';
@@ -158,8 +160,9 @@ export class MeshComponents implements HistoryHost {
     this.rpc = new PeerRpc(this.peers, ports, { ...tuning, requestTimeoutMs: timeouts.requestMs });
     this.keyReplicas = this.createKeyReplicas();
     this.earlySubscribes = new EarlySubscribes(this, clock, (peer, why) => mesh.gaps.raise(null, peer, why));
-    this.leaderKeys = new LeaderKeys(this.keyReplicas, this.peers, this.rpc, ports, this.supports(LEADER_KEYS));
-    this.deduplicator = new Deduplicator(mesh.boot, this.keyReplicas, ports, tuning);
+    const barrier = new CopyBarrier(this.keyReplicas, this.peers, this.rpc, clock);
+    this.leaderKeys = new LeaderKeys(this.keyReplicas, this.peers, barrier, ports, this.supports(LEADER_KEYS));
+    this.deduplicator = this.createDeduplicator(barrier);
     this.canaries = new Canaries(this.peers, clock, tuning.canaryEveryMs);
     this.peerLifecycle = new PeerLifecycle(this, { ...ports, links: this.relays }, tuning, (channel, peer, why) =>
       mesh.gaps.raise(channel, peer, why),
@@ -265,6 +268,7 @@ export class MeshComponents implements HistoryHost {
       { takeAcks: (peer) => this.directory.takeAcks(peer) },
       () => this.lifecycle.check(),
       () => this.history?.flush(),
+      (peer) => this.keyReplicas.commitWithMessages(peer),
     );
   }
 
@@ -326,7 +330,13 @@ export class MeshComponents implements HistoryHost {
       ports,
       tuning,
       (channel, position) => (position && this.history?.keyValidity(channel, position.epoch)) ?? 'valid',
+      () => this.phase !== 'ready',
     );
+  }
+
+  private createDeduplicator(barrier: CopyBarrier): Deduplicator {
+    const { mesh, keyReplicas, peers, ports, tuning } = this;
+    return new Deduplicator(mesh.boot, keyReplicas, new Quorums(keyReplicas, barrier, peers), ports, tuning);
   }
 
   private createDirectory(): Directory {

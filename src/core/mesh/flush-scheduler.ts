@@ -35,6 +35,8 @@ export class FlushScheduler {
     private readonly check: () => void,
     /** Queues the history frames that were held back for batching. */
     private readonly flushHistory: () => void,
+    /** Queues the frames that wait to share a write with the next messages to the peer. */
+    private readonly beforeMessages: (peer: Peer) => void,
   ) {}
 
   /** Schedules a flush of the peer's outbox. */
@@ -138,6 +140,7 @@ export class FlushScheduler {
     // While the lane is full, counts accumulate in one frame.
     const counts = peer.outbox.takesData && !peer.due.counts ? peer.inbox.takeCounts() : null;
     if (counts !== null) peer.outbox.sendUnsequenced(counts);
+    if (peer.outbox.hasUnsentMessages) this.beforeMessages(peer);
     peer.outbox.flush(peer.session!.link, now, peer.supports(OCCUPANCY) ? undefined : withoutOccupancy);
   }
 }

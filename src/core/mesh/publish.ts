@@ -1,7 +1,8 @@
 /** Validates a publish that enters the cluster at this node, deduplicates it, and passes it to history or the router. */
 
-import { IDEMPOTENCY } from '../features.js';
+import { IDEMPOTENCY, RETRY_KEYS } from '../features.js';
 import { formatPosition } from '../history/log/position.js';
+import { isRetryKey } from '../idempotency/retry-key.js';
 import type { HistoryRule } from '../mesh-options.js';
 import { encodeMetadata } from '../message/codec.js';
 import { encodeCondition } from '../message/condition-headers.js';
@@ -70,13 +71,30 @@ export function publish(
       parts.leaderKeys.published({ channel, key }, result, parts.phase !== 'ready');
       done?.(result);
     });
+  const hasRetryKey = key !== undefined && rule === null && isRetryKey(key) && parts.supports(RETRY_KEYS);
+  if (hasRetryKey && !options.allNodes && needsNoReservation(parts, channel, key))
+    return send(parts, message, rule, options, done);
   return deduplicator.publish(message, {
     key,
+    hasRetryKey,
     stored,
     // The rule can change while the publish waits for its idempotency key.
     send: (finished) => send(parts, message, parts.ruleFor(channel), options, finished),
     done,
   });
+}
+
+/**
+ * An attempt that reaches no subscriber cannot be a second delivery, and a retry of it would be the first. Its retry key
+ * is therefore not recorded. If this node already has the key, the attempt is still reported as a duplicate.
+ */
+function needsNoReservation(
+  { deduplicator, router, keyReplicas }: MeshComponents,
+  channel: string,
+  key: string,
+): boolean {
+  if (deduplicator.isBlocked(channel) || !router.reachesNobody(channel)) return false;
+  return keyReplicas.store.find(channel, key) === undefined;
 }
 
 function send(

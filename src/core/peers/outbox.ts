@@ -99,6 +99,9 @@ export class Outbox {
   get lastSeq(): number {
     return this.firstSeq + this.frames - 1;
   }
+  get hasUnsentMessages(): boolean {
+    return this.nextToSend <= this.lastSeq;
+  }
   /** The number of queued control frames and unsequenced data frames. */
   get waiting(): number {
     return this.control.length + this.unsequenced.length;
@@ -168,7 +171,7 @@ export class Outbox {
       this.control = [];
       if (!this.links.send(link, 'control', batch)) this.controlFull = now;
     }
-    while (this.dataFull === null && (this.unsequenced.length > 0 || this.nextToSend <= this.lastSeq)) {
+    while (this.dataFull === null && (this.unsequenced.length > 0 || this.hasUnsentMessages)) {
       const batch = restrict(this.unsequenced);
       this.unsequenced = [];
       this.sharedWrites.written(now);

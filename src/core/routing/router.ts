@@ -100,6 +100,19 @@ export class Router implements Forwarding {
   // ── Route: choose the recipients (rules 6 and 7) ──
 
   /**
+   * Returns true if a message that is published now would be neither delivered here nor sent to a peer. Only an owner of
+   * the channel can prove that without a lookup.
+   */
+  reachesNobody(name: string): boolean {
+    const { peers, channels } = this;
+    const channel = channels.find(name);
+    if (channel?.localSubscribers || channel?.publisher?.queue.length) return false;
+    if (!this.owners.ownsAll() && !peers.view.ring.owners(name).includes(peers.selfId)) return false;
+    const { rows, uncertain } = planAsOwner(channel, peers);
+    return rows.length === 0 && uncertain.length === 0 && channels.matching(name).length === 0;
+  }
+
+  /**
    * An owner routes from its own directory. Other nodes use a lease or a lookup. An owner also uses the lookup queue if
    * earlier publishes are still in it (to preserve order) or if its flood budget is exhausted.
    */
