@@ -1,10 +1,12 @@
 /** `lumesh sim`: runs the simulator from the command line. */
+
 import { randomInt } from 'node:crypto';
 import { runDurableSim } from '../sim/durable/run-seeds.js';
+import { FIRST_SEED_WITH_KEYS } from '../sim/mix.js';
 import { runRules } from '../sim/rule-necessity.js';
 import { replayMix, runMixes } from '../sim/run-mixes.js';
 import { type Print, runSim, type SimEnd, type SimOptions } from '../sim/run-seeds.js';
-import { isDurableRule, isMapRule } from '../sim/safety-rules.js';
+import { isDurableRule, isKeyRule, isMapRule } from '../sim/safety-rules.js';
 import { CommandError, EXIT } from './exit.js';
 
 interface SimulateOptions extends SimOptions {
@@ -19,7 +21,7 @@ interface SimulateOptions extends SimOptions {
 /** Maximum number of seeds to try for each rule. */
 const RULE_TRIES = 3000;
 /** A timed run starts at a random seed below this one, so that each run tests new seeds. */
-const MAX_FIRST_SEED = 1e9;
+const MAX_FIRST_SEED = 2e9;
 
 /** Throws a CommandError with exit code 1 if a seed fails, or 2 for an unknown rule or profile. */
 export function simulate(options: SimulateOptions, print: Print): void {
@@ -27,6 +29,10 @@ export function simulate(options: SimulateOptions, print: Print): void {
     throw new CommandError(EXIT.usage, `the rule "${options.without}" applies only to durable history; add --durable`);
   if (isMapRule(options.without) && !options.maps)
     throw new CommandError(EXIT.usage, `the rule "${options.without}" applies only to maps; add --maps`);
+  if (isKeyRule(options.without) && !options.keys)
+    throw new CommandError(EXIT.usage, `the rule "${options.without}" applies only to idempotency keys; add --keys`);
+  if (options.keys && options.durable)
+    throw new CommandError(EXIT.usage, '--keys does not apply to durable runs, whose publishes already have keys');
   if (options.gateways && options.durable)
     throw new CommandError(EXIT.usage, '--gateways does not apply to durable runs; use --durable --profile slow');
   const runSeeds = options.mix ? simulateMixes : options.durable ? runDurableSim : runSim;
@@ -43,5 +49,8 @@ function simulateMixes({ seed, seeds, from, minutes }: SimulateOptions, print: P
   if (seed !== undefined) return replayMix(seed, print);
   if (minutes === undefined) return runMixes({ from: from ?? 1, hasMore: (done) => done < seeds }, print);
   const deadline = performance.now() + minutes * 60_000;
-  return runMixes({ from: from ?? randomInt(MAX_FIRST_SEED), hasMore: () => performance.now() < deadline }, print);
+  return runMixes(
+    { from: from ?? randomInt(FIRST_SEED_WITH_KEYS, MAX_FIRST_SEED), hasMore: () => performance.now() < deadline },
+    print,
+  );
 }

@@ -50,6 +50,9 @@ const DURABLE_FAULTS: readonly FaultKind[] = [
 
 const MAX_ADDED_FAULTS = 3;
 
+/** Lower seeds have no workload with idempotency keys, so that the seeds in regression tests keep their scenarios. */
+export const FIRST_SEED_WITH_KEYS = 1e9;
+
 export function drawMix(seed: number): Mix {
   const random = new SeededRandom(seed, 'mix');
   return random.chance(0.5)
@@ -68,6 +71,7 @@ function drawMemoryMix(seed: number, random: SeededRandom): Swarm {
     maps: random.chance(0.3),
     zones: random.chance(0.3),
     gateways: random.chance(0.3),
+    keys: seed >= FIRST_SEED_WITH_KEYS && random.chance(0.4),
   });
   if (swarm.lossless) return swarm;
   const added = random

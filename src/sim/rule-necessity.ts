@@ -7,7 +7,15 @@ import { type DurableChoice, drawDurableScenario } from './durable/scenario.js';
 import { DurableSimulation } from './durable/simulation.js';
 import type { Violation } from './oracle/delivery-model.js';
 import { flagsOf, type Print, type SimOptions } from './run-seeds.js';
-import { type DurableRule, isDurableRule, isMapRule, RULE_NAMES, RULES, type SafetyRule } from './safety-rules.js';
+import {
+  type DurableRule,
+  isDurableRule,
+  isKeyRule,
+  isMapRule,
+  RULE_NAMES,
+  RULES,
+  type SafetyRule,
+} from './safety-rules.js';
 import type { Profile } from './scenario/fault-plan.js';
 import { drawSwarm } from './scenario/swarm.js';
 import { Simulation } from './simulation.js';
@@ -33,6 +41,8 @@ const PROFILE_OF: Partial<Readonly<Record<SafetyRule, Profile>>> = {
   'history-keep-older': 'history-split',
   'read-after-acknowledgement': 'history',
   'hold-while-reading': 'history',
+  'key-proof-of-nobody': 'calm',
+  'key-majority': 'calm',
   'presence-roll': 'presence',
   'presence-of-the-dead': 'presence',
   'list-after-keepers': 'presence',
@@ -98,6 +108,8 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'history-keep-older': 55,
   'read-after-acknowledgement': 318,
   'hold-while-reading': 1,
+  'key-proof-of-nobody': 1,
+  'key-majority': 1,
   'presence-roll': 17,
   'presence-of-the-dead': 1,
   'list-after-keepers': 145,
@@ -191,6 +203,8 @@ const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   // The early read confirms the subscribe before the owners know of it. It can also lose a message, but the next message on the
   // channel reveals the gap and repairs it, so the loss needs the scripted scenario in test/slow/sim/history-rules.test.ts.
   'read-after-acknowledgement': 'synced directory is complete',
+  'key-proof-of-nobody': 'a key is published once',
+  'key-majority': 'a key is published once',
   'presence-roll': 'convergence',
   'presence-of-the-dead': 'presence lists are accurate',
   'list-after-keepers': 'presence lists can be watched',
@@ -305,7 +319,7 @@ function scenariosFor(rule: SafetyRule): RuleScenarios {
   // starting seeds of the other rules are valid only without patterns.
   const patterns = rule === 'mismatched-announcements-included' || rule === 'history-pattern-gap';
   const narrowed = { profile, patterns, ...(rule === 'history-barrier' ? { history: true } : {}) };
-  const choice = isMapRule(rule) ? { maps: true } : narrowed;
+  const choice = isMapRule(rule) ? { maps: true } : { ...narrowed, ...(isKeyRule(rule) && { keys: true }) };
   return {
     choice,
     run: (seed, without, checksRules) =>

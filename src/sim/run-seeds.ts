@@ -28,6 +28,7 @@ export interface SimOptions {
   readonly erasure?: boolean;
   readonly streams?: boolean;
   readonly maps?: boolean;
+  readonly keys?: boolean;
   readonly without?: string;
 }
 
@@ -48,6 +49,7 @@ export function runSim(options: SimOptions, print: Print): SimEnd {
     zones,
     gateways: options.gateways,
     maps,
+    keys: options.keys,
   };
   if (profile !== undefined && !PROFILES.includes(profile as Profile)) {
     print(`Available profiles: ${PROFILES.join(', ')}`);
@@ -131,6 +133,7 @@ export function flagsOf(options: Omit<SimOptions, 'seeds'>): string {
     options.erasure ? ' --erasure' : '',
     options.streams ? ' --streams' : '',
     options.maps ? ' --maps' : '',
+    options.keys ? ' --keys' : '',
     nodes === undefined ? '' : ` --nodes ${nodes}`,
     profile === undefined ? '' : ` --profile ${profile}`,
     patterns === undefined ? '' : patterns ? ' --patterns' : ' --no-patterns',

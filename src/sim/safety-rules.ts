@@ -60,6 +60,8 @@ export const RULES = {
     without: 'subscribers to join and leave events are not sent the events that they missed during a gap',
   },
   'hold-while-reading': { rule: 'recover 3', without: 'live messages are not buffered while missed messages are read' },
+  'key-proof-of-nobody': { rule: 'K1', without: 'a retry key is not reserved if the channel has no local subscriber' },
+  'key-majority': { rule: 'K2', without: 'a retry key is reserved on one replica' },
   'durable-sync-first': { rule: 'D1', without: 'a message is acknowledged before the replicas have synced it' },
   'durable-majority': { rule: 'D2', without: 'a roster forms without a majority of the earlier voters' },
   'durable-witness': { rule: 'D3', without: 'a channel resumes although none of its earlier replicas is present' },
@@ -157,6 +159,11 @@ export type ErasureRule = Extract<SafetyRule, `durable-erase-${string}`>;
 
 /** The rules of maps, which only `lumesh sim --maps` exercises. */
 export type MapSafetyRule = Extract<SafetyRule, `map-${string}`>;
+
+/** Returns true for the rules that only `lumesh sim --keys` exercises. */
+export function isKeyRule(name: string | undefined): boolean {
+  return name !== undefined && isRule(name) && name.startsWith('key-');
+}
 
 export function isMapRule(name: string | undefined): name is MapSafetyRule {
   return name !== undefined && isRule(name) && name.startsWith('map-');

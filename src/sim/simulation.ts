@@ -17,6 +17,7 @@ import { DirectoryChecker } from './oracle/directory-checker.js';
 import { HistoryChecker } from './oracle/history-checker.js';
 import { HistoryDeliveries } from './oracle/history-deliveries.js';
 import { reportInvalidFrames } from './oracle/invalid-frames.js';
+import { KeyChecker } from './oracle/key-checker.js';
 import { LeaseChecker } from './oracle/lease-checker.js';
 import { LimitChecker } from './oracle/limit-checker.js';
 import { Losses } from './oracle/losses.js';
@@ -29,6 +30,7 @@ import type { Swarm } from './scenario/swarm.js';
 import { Trace } from './trace.js';
 import { ERASURE_CHANNEL, ERASURE_RULE, ErasureLoad } from './workloads/erasure-load.js';
 import { HistoryLoad } from './workloads/history-load.js';
+import { KeyLoad } from './workloads/key-load.js';
 import { PresenceLoad } from './workloads/presence-load.js';
 import { Workload } from './workloads/workload.js';
 import { Cluster } from './world/cluster.js';
@@ -91,6 +93,7 @@ export class Simulation {
   readonly presenceChecker: PresenceChecker | null = null;
   /** Null if the scenario has no maps. */
   readonly maps: MemoryMaps | null = null;
+  private readonly keys: KeyLoad | null;
   private readonly erasure: ErasureLoad | null = null;
   readonly coverage = new Map<string, number>();
   private readonly byEndpoint = new Map<unknown, SimNode>();
@@ -160,7 +163,14 @@ export class Simulation {
       this.maps = new MemoryMaps(swarm.maps, this);
       this.workload.others.push(this.maps);
     }
+    this.keys = this.createKeyLoad();
     this.connect();
+  }
+
+  private createKeyLoad(): KeyLoad | null {
+    const { swarm, cluster, oracle, views, workload } = this;
+    if (swarm.keys === undefined) return null;
+    return new KeyLoad(swarm.keys, cluster, workload, new KeyChecker(cluster, oracle, views, hostOf(this).count));
   }
 
   private world(without: SafetyRule | undefined): World {
@@ -181,6 +191,7 @@ export class Simulation {
       olderNodes,
       zones: this.swarm.zones,
       roles: this.swarm.roles,
+      keys: this.swarm.keys,
       trace: this.trace,
       tuning,
       turns,
@@ -221,6 +232,7 @@ export class Simulation {
       this.history?.watchBuffers(node);
       this.limitChecker.begin(node);
       this.maps?.started(node);
+      this.keys?.checker.started(node);
       this.workload.begin(node);
     };
     this.cluster.onEnd = (node) => {
@@ -229,6 +241,7 @@ export class Simulation {
       this.historyDeliveries?.expectGaps(node, this.history!.channels);
       this.losses.ended(node, this.views.splits.logs);
       this.presence?.model.ended(node, this.cluster.nodes, this.cluster.world.network);
+      this.keys?.checker.ended(node);
       this.workload.end(node);
     };
     time.afterTurn = (host) => {
@@ -263,6 +276,7 @@ export class Simulation {
       this.erasure?.begin();
       this.presence?.begin();
       this.maps?.begin();
+      this.keys?.begin();
       this.nemesis.begin();
       this.runUntil(this.time.now + this.swarm.activeMs);
       this.finish();
@@ -331,6 +345,7 @@ export class Simulation {
     this.publishEverywhere();
     if (!this.runUntil(this.time.now + FINAL_PUBLISH_MS)) return;
     this.deliveryChecker.checkFinal();
+    this.keys?.checker.checkFinal();
     this.checkHistories();
     this.checkPresence();
     this.maps?.finish();

@@ -1,9 +1,9 @@
 import t from 'tap';
 import { DURABLE_PROFILES } from '../../src/sim/durable/scenario.js';
-import { drawMix } from '../../src/sim/mix.js';
+import { drawMix, FIRST_SEED_WITH_KEYS } from '../../src/sim/mix.js';
 import { PROFILES } from '../../src/sim/scenario/fault-plan.js';
 
-const mixes = Array.from({ length: 3000 }, (_, seed) => drawMix(seed));
+const mixes = Array.from({ length: 3000 }, (_, i) => drawMix(FIRST_SEED_WITH_KEYS + i));
 const swarms = mixes.flatMap((mix) => (mix.kind === 'memory' ? mix.swarm : []));
 const scenarios = mixes.flatMap((mix) => (mix.kind === 'durable' ? mix.scenario : []));
 
@@ -27,6 +27,7 @@ t.test('mixes: the seeds combine every two workloads and faults in memory', asyn
     patterns: ({ load }) => load.patterns.length,
     presence: ({ presence }) => presence,
     maps: ({ maps }) => maps,
+    keys: ({ keys }) => keys,
     zones: ({ zones }) => zones,
     gateways: ({ roles }) => roles,
     erasure: ({ history }) => history?.hasErasure,

@@ -56,6 +56,8 @@ export interface Publication {
   readonly time: number;
   doneAt: Moment;
   result: DeliveryCounts | null;
+  /** True if the publish was dropped because of its idempotency key. */
+  isDuplicate?: boolean;
   /** The subscriptions that were acknowledged and not degraded when the publish started. */
   readonly expected: readonly Subscription[];
   readonly got: Subscription[];

@@ -40,7 +40,12 @@ export class ViewHistory {
     private readonly oracle: DeliveryModel,
     private readonly losses: Losses,
   ) {
-    this.splits = new Splits(oracle, (node) => this.ended.get(node) ?? NEVER);
+    this.splits = new Splits(oracle, (node) => this.endOf(node));
+  }
+
+  /** Returns the moment at which the process exited, or NEVER. */
+  endOf(node: SimNode): Moment {
+    return this.ended.get(node) ?? NEVER;
   }
 
   endTurn(node: SimNode): void {

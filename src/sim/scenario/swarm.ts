@@ -4,7 +4,7 @@
  */
 
 import { type ProfileName, PROFILES as SWIM } from '../../core/membership/timing-profiles.js';
-import type { Tuning } from '../../core/mesh-options.js';
+import { DEFAULTS, type Tuning } from '../../core/mesh-options.js';
 import type { MapShape } from '../maps/shape.js';
 import type { LatencyShape } from '../world/network.js';
 import { SeededRandom } from '../world/random.js';
@@ -20,6 +20,7 @@ import {
   type Profile,
   usesHistoryOrPresence,
 } from './fault-plan.js';
+import { drawKeys, type KeyShape } from './keys.js';
 import { drawMapProfile, withMaps } from './map-swarm.js';
 import { drawRoles, type RoleShape } from './roles.js';
 import { withVariations } from './variations.js';
@@ -61,6 +62,7 @@ export interface Swarm {
   /** Null if no channel has presence. */
   readonly presence: PresenceShape | null;
   readonly maps?: MapShape;
+  readonly keys?: KeyShape;
   /** True if the run has only graceful events, so no delivery may be missed and every result must be complete. */
   readonly lossless: boolean;
   /** Whether each safety rule is checked directly. By default, a run without a rule omits that, to show the consequence. */
@@ -82,11 +84,14 @@ export interface SwarmChoice {
   readonly gateways?: boolean;
   /** Whether some channels are maps. By default they are not. */
   readonly maps?: boolean;
+  /** Whether some publishes without history have idempotency keys. By default they do not. */
+  readonly keys?: boolean;
   /** If true, the seed also varies the workload of a selected profile (variations.ts). */
   readonly hasVariations?: boolean;
 }
 
 export function drawSwarm(seed: number, choice: SwarmChoice = {}): Swarm {
+  if (choice.keys) return withKeys(drawSwarm(seed, { ...choice, keys: false }));
   if (choice.maps) {
     const profile = choice.profile ?? drawMapProfile(seed);
     // Other channels matter to maps only if they compete for memory.
@@ -134,6 +139,11 @@ export function drawSwarm(seed: number, choice: SwarmChoice = {}): Swarm {
   // Any other selected profile has a fixed workload, so that its recorded seeds stay valid.
   const { hasVariations = choice.profile === undefined || profile === 'history-churn' } = choice;
   return hasVariations ? withVariations(swarm) : swarm;
+}
+
+/** With fewer than three replicas, every majority would include all of them. */
+function withKeys(swarm: Swarm): Swarm {
+  return { ...swarm, keys: drawKeys(swarm.seed), tuning: { ...swarm.tuning, replicas: DEFAULTS.replicas } };
 }
 
 /** Returns true for profiles with short runs and many subscribes, which expose brief disagreements between views. */

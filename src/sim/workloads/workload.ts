@@ -3,7 +3,7 @@
 import { patternName } from '../../core/channels/pattern.js';
 import type { Message } from '../../core/message/message.js';
 import type { ChannelSubscribers, Delivered } from '../../core/ports.js';
-import { type DeliveryModel, NEVER, SimSubscriber } from '../oracle/delivery-model.js';
+import { type DeliveryModel, NEVER, type Publication, SimSubscriber } from '../oracle/delivery-model.js';
 import type { Load } from '../scenario/workloads.js';
 import type { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
@@ -98,6 +98,14 @@ export class Workload {
     if (!subscriber.subscriptions.has(name) && random.chance(0.3)) this.subscribe(subscriber, name, random);
   }
 
+  /** Subscribes one of the node's clients to the channel and returns it. Returns null if the node is drained. */
+  subscribeOn(node: SimNode, channel: string, random: SeededRandom): SimSubscriber | null {
+    if (this.drained.has(node)) return null;
+    const subscriber = random.pick(this.subscribers.get(node)!);
+    if (!subscriber.subscriptions.has(channel)) this.subscribe(subscriber, channel, random);
+    return subscriber;
+  }
+
   private subscribe(subscriber: SimSubscriber, channel: string, random: SeededRandom): void {
     const subscription = this.oracle.subscribing(subscriber, channel);
     const allowDegraded = random.chance(this.load.degradedShare);
@@ -147,15 +155,18 @@ export class Workload {
     for (let left = this.random.integer(1, this.load.burst); left > 0; left--) this.publish(node, channel);
   }
 
-  publish(node: SimNode, channel: string): void {
+  publish(node: SimNode, channel: string, key?: string): Publication {
     const publication = this.oracle.publishing(node, channel);
     const { id } = publication;
     const data = new Uint8Array(ID_BYTES + this.random.below(this.load.maxPayload));
     new DataView(data.buffer).setUint32(0, id);
-    const refused = node.mesh.publish({ channel, data, binary: id % 2 === 0 }, {}, (result) =>
-      this.oracle.done(publication, result),
-    );
+    const refused = node.mesh.publish({ channel, data, binary: id % 2 === 0 }, { key }, (result) => {
+      publication.isDuplicate = result.kind === 'duplicate';
+      if (result.kind === 'duplicate' || result.kind === 'refused') this.oracle.refused(publication, result.kind);
+      else this.oracle.done(publication, result);
+    });
     if (refused !== null) this.oracle.refused(publication, refused.text);
+    return publication;
   }
 
   /** Delivers a message to the node's subscribers. */

@@ -5,6 +5,7 @@
 import type { Frame, MemberRecord } from '../../core/frames/index.js';
 import type { ChannelLog } from '../../core/history/log/channel-log.js';
 import type { BranchChoice } from '../../core/history/memory/branch-choice.js';
+import { allOf } from '../../core/idempotency/key-replicas.js';
 import type { MeshComponents } from '../../core/mesh/components.js';
 import { Mesh } from '../../core/mesh/mesh.js';
 import type { MeshOptions } from '../../core/mesh-options.js';
@@ -231,6 +232,11 @@ const OVERRIDES: Readonly<Record<Exclude<SafetyRule, DurableRule | MapSafetyRule
       (complete) => (recovery, position) => complete(recovery, position, recovery.replay),
     );
   },
+  'key-proof-of-nobody': ({ router, channels }) => {
+    router.reachesNobody = (name) => !channels.find(name)?.localSubscribers;
+  },
+  'key-majority': ({ deduplicator }) =>
+    override(deduplicator.quorums, 'majorityOf', (majorityOf) => (replicas) => allOf([majorityOf(replicas).nodes[0]])),
   'presence-roll': ({ presence }) => override(presence?.reconciler, 'onPresenceDigest', skip),
   'presence-of-the-dead': ({ presence }) => override(presence?.reconciler, 'clearDeadNodes', alwaysTrue),
   'list-after-keepers': ({ history }) =>

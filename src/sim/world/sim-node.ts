@@ -1,6 +1,6 @@
 /** A simulated process: the real core Mesh with simulated ports. */
 
-import { FEATURES, GATEWAY_ROLE, ZONES } from '../../core/features.js';
+import { FEATURES, GATEWAY_ROLE, RETRY_KEYS, ZONES } from '../../core/features.js';
 import type { Frame } from '../../core/frames/index.js';
 import type { HistoryRule, MeshOptions, Tuning } from '../../core/mesh-options.js';
 import type { Message } from '../../core/message/message.js';
@@ -8,6 +8,7 @@ import type { ChannelSubscribers, Delivered, Log, LogFields, Meter, Ports } from
 import type { PresenceEvent } from '../../core/presence/entry-codec.js';
 import type { OccupancySink } from '../../core/presence/occupancy.js';
 import type { SafetyRule } from '../safety-rules.js';
+import { type KeyShape, lacksRetryKeys } from '../scenario/keys.js';
 import { lacksRoles, type RoleShape } from '../scenario/roles.js';
 import { lacksZones, type ZoneShape } from '../scenario/zones.js';
 import type { Trace } from '../trace.js';
@@ -76,6 +77,7 @@ export interface World {
   readonly olderNodes?: readonly string[];
   readonly zones?: ZoneShape;
   readonly roles?: RoleShape;
+  readonly keys?: KeyShape;
   readonly trace: Trace;
   readonly tuning: Partial<Tuning>;
   readonly history?: readonly HistoryRule[];
@@ -170,6 +172,7 @@ export class SimNode implements Host {
     const lacks = [...(this.site.lacks ?? [])];
     if (lacksZones(seed, this.index, zones)) lacks.push(ZONES, GATEWAY_ROLE);
     if (lacksRoles(seed, this.index, roles)) lacks.push(GATEWAY_ROLE);
+    if (lacksRetryKeys(seed, this.index, this.world.keys)) lacks.push(RETRY_KEYS);
     const features = FEATURES.filter((name) => !isOldest && !lacks.includes(name));
     const role = this.site.disk === undefined && roles?.gateways.includes(this.site.index) ? 'gateway' : 'full';
     const zone = zones?.names[this.site.index % zones.names.length];

@@ -1,0 +1,100 @@
+/**
+ * Checks idempotency keys on channels without history, with the exceptions under "Duplicates" in docs/guarantees.md. The
+ * delivery checker covers the order, counts and recipients of each attempt.
+ */
+import { isRetryKey } from '../../core/idempotency/retry-key.js';
+import type { Cluster } from '../world/cluster.js';
+import { before } from '../world/override.js';
+import type { SimNode } from '../world/sim-node.js';
+import type { DeliveryModel, Moment, Publication } from './delivery-model.js';
+import type { ViewHistory } from './view-history.js';
+
+/** The publishes that share one key. */
+export interface KeyedCall {
+  readonly channel: string;
+  readonly key: string;
+  readonly attempts: Publication[];
+}
+
+/** An attempt that its node has passed to the router. */
+interface Sent {
+  readonly publication: Publication;
+  readonly at: Moment;
+  /** The replicas of the key in that node's view. */
+  readonly replicas: readonly SimNode[];
+}
+
+export class KeyChecker {
+  readonly calls: KeyedCall[] = [];
+  private readonly sent = new Map<Publication, Sent>();
+  private readonly unrecorded = new Set<Publication>();
+
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly oracle: DeliveryModel,
+    private readonly views: ViewHistory,
+    private readonly count: (name: string) => void,
+  ) {}
+
+  started(node: SimNode): void {
+    const { router, keyReplicas, deduplicator } = node.mesh.components;
+    before(deduplicator.quorums, 'majorityOf', () => this.count('keys: reservations on a majority'));
+    before(router, 'publish', ({ channel, data }) => {
+      if (!channel.startsWith('k')) return;
+      const publication = this.oracle.publications[new DataView(data.buffer, data.byteOffset).getUint32(0)];
+      const replicas = keyReplicas.instanceIdsOf(keyReplicas.of(channel)).map((boot) => this.cluster.ofBoot(boot)!);
+      this.sent.set(publication, { publication, at: this.oracle.moment(), replicas });
+    });
+  }
+
+  checkFinal(): void {
+    for (const call of this.calls) this.check(call);
+  }
+
+  private check({ channel, key, attempts }: KeyedCall): void {
+    const sent = attempts.flatMap((attempt) => this.sent.get(attempt) ?? []).sort((a, b) => a.at - b.at);
+    for (const { id, isDuplicate } of attempts) {
+      if (!isDuplicate) continue;
+      this.count('keys: duplicates suppressed');
+      if (sent.length === 0)
+        this.oracle.reportViolation(
+          'a duplicate has an original',
+          `#${id} was dropped, but ${key} was never sent`,
+          channel,
+        );
+    }
+    // An attempt with a retry key counts only if it reached a subscriber.
+    const effective = isRetryKey(key) ? sent.filter(({ publication }) => publication.got.length > 0) : sent;
+    if (effective.length < 2) return;
+    const [first, second] = effective;
+    const exception = this.exceptionFor(first, second);
+    if (exception !== null) return this.count(`keys: duplicates allowed because ${exception}`);
+    const text = `${key} was published as ${describe(first)}, and again as ${describe(second)}`;
+    this.oracle.reportViolation('a key is published once', text, channel);
+  }
+
+  private exceptionFor(first: Sent, second: Sent): string | null {
+    const { views } = this;
+    const { channel, node } = first.publication;
+    const from = Math.min(first.publication.at, second.publication.at);
+    const involved = [node, second.publication.node, ...first.replicas, ...second.replicas];
+    if (views.splits.wasDeclaredDead(involved, from, second.at) || views.wasPartitioned(channel, from, second.at))
+      return 'of a partition';
+    if (!first.replicas.some((replica) => second.replicas.includes(replica))) return 'all replicas were replaced';
+    const hasCrashed = node.mesh.phase !== 'left' && this.views.endOf(node) < second.at;
+    return hasCrashed && this.unrecorded.has(first.publication) ? 'the publishing node crashed' : null;
+  }
+
+  /** Records the attempts whose keys had not reached all replicas when their node exited. */
+  ended(node: SimNode): void {
+    for (const { channel, key, attempts } of this.calls) {
+      const lacksKey = ({ mesh }: SimNode): boolean => !mesh.components.keyReplicas.store.find(channel, key);
+      for (const attempt of attempts)
+        if (attempt.node === node && this.sent.get(attempt)?.replicas.some(lacksKey)) this.unrecorded.add(attempt);
+    }
+  }
+}
+
+function describe({ publication: { id, node, time }, replicas }: Sent): string {
+  return `#${id} (${node.name} at ${time.toFixed(1)} ms, replicas ${replicas.map(({ name }) => name).join(' ')})`;
+}
