@@ -7,7 +7,7 @@
  * delay a client that knows the password.
  */
 
-import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
+import { createHmac, hash as hashOnce, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { ClientScope } from '../../access/client-scope.js';
 import type { AccessConfig } from '../../config/schema.js';
 import { Pattern } from '../../core/channels/pattern.js';
@@ -93,6 +93,9 @@ export class Authenticator {
   private healthNeedsLogin = false;
   /** Successful logins, keyed by address, name and password hash. */
   private readonly cachedLogins = new Map<string, User>();
+  /** The callers of accepted headers and API keys; see `loginOnce`. */
+  private readonly acceptedHeaders = new Map<string, Principal>();
+  private readonly headerSalt = randomBytes(16).toString('base64');
   /**
    * Keyed hashes of logins that failed. Repeating one is not a new guess, so it is refused without a delay. Otherwise a client
    * that retries a wrong password would time out instead of seeing the error.
@@ -119,6 +122,7 @@ export class Authenticator {
     this.metricsNeedLogin = config.metrics === 'users';
     this.healthNeedsLogin = (config.health ?? config.metrics) === 'users';
     this.cachedLogins.clear();
+    this.acceptedHeaders.clear();
     this.rejected = new Map();
     this.users = new Map();
     for (const {
@@ -196,9 +200,35 @@ export class Authenticator {
   /** Authenticates an Authorization header, which is empty if absent. Calls `done` once, possibly synchronously. */
   login(header: string, address: string, done: LoginDone): void {
     if (this.open) return done(null, ANONYMOUS);
+    this.loginOnce(`header ${header}`, address, done, (checked) => this.checkHeader(header, address, checked));
+  }
+
+  /**
+   * Authenticates an API key. The key is a plaintext password, or `name:password` if the password is stored as a hash.
+   */
+  loginByKey(key: string, address: string, done: LoginDone): void {
+    this.loginOnce(`key ${key}`, address, done, (checked) => this.checkKey(key, address, checked));
+  }
+
+  /**
+   * Runs `check` unless the same text was already accepted from this address. A backend sends its credentials with every
+   * request, and one hash costs much less than decoding them and creating an HMAC. The secret salt keeps the duration of
+   * the lookup from revealing anything about an accepted text.
+   */
+  private loginOnce(text: string, address: string, done: LoginDone, check: (checked: LoginDone) => void): void {
+    const fingerprint = hashOnce('sha256', `${this.headerSalt}${address}\n${text}`, 'base64');
+    const accepted = this.acceptedHeaders.get(fingerprint);
+    if (accepted !== undefined) return done(null, accepted);
+    check((error, caller) => {
+      if (error === null) setBounded(this.acceptedHeaders, fingerprint, caller, MAX_CACHED_LOGINS);
+      done(error, caller);
+    });
+  }
+
+  private checkHeader(header: string, address: string, done: LoginDone): void {
     const authorization = textOfHead(header);
     const key = /^apikey +(\S.*)$/i.exec(authorization);
-    if (key !== null) return this.loginByKey(key[1], address, done);
+    if (key !== null) return this.checkKey(key[1], address, done);
     const credentials = parseAuthorization(authorization);
     if (credentials === null) {
       return done(
@@ -209,10 +239,7 @@ export class Authenticator {
     this.loginAs(credentials, address, done);
   }
 
-  /**
-   * Authenticates an API key. The key is a plaintext password, or `name:password` if the password is stored as a hash.
-   */
-  loginByKey(key: string, address: string, done: LoginDone): void {
+  private checkKey(key: string, address: string, done: LoginDone): void {
     const digest = this.digest(key);
     let name = '';
     for (const user of this.users.values()) {

@@ -309,6 +309,27 @@ t.test('Authenticator: refuses a password that a reload replaces while it is bei
   t.equal(await login, 'not_authorised');
 });
 
+t.test('Authenticator: remembers accepted credentials only for their address and form, until a reload', async (t) => {
+  const withPassword = (password: string) => accessOf({ users: [{ username: 'a', password, host: '2001:db8::1' }] });
+  const access = new Authenticator(
+    withPassword('b'),
+    () => 0,
+    (_ms, run) => run(),
+  );
+  const outcome = (method: 'login' | 'loginByKey', text: string, address = '2001:db8::1') =>
+    new Promise((resolve) => access[method](text, address, (error, caller) => resolve(error?.kind ?? caller.name)));
+  const both = (address?: string) =>
+    Promise.all([outcome('login', 'Bearer a:b', address), outcome('loginByKey', 'b', address)]);
+  const refused = ['not_authorised', 'not_authorised'];
+  for (const attempt of ['first attempt', 'second attempt']) {
+    t.strictSame(await both(), ['a', 'a'], attempt);
+    t.strictSame(await both('2001:db8::2'), refused, `${attempt} from another address`);
+  }
+  t.equal(await outcome('login', 'b'), 'not_authorised', 'an API key is not a valid header');
+  access.reload(withPassword('new'));
+  t.strictSame(await both(), refused);
+});
+
 t.test('Authenticator: isValid requires the role and the channels', async (t) => {
   const users = [{ username: 'a', password: 'b', roles: ['read'], channels: ['news.*'] }];
   const access = new Authenticator(accessOf({ users }), () => 0);
