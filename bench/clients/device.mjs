@@ -124,7 +124,8 @@ class CentrifugeDevice extends Device {
   #subscribeAll() {
     this.attempts = 0;
     const data = this.fleet.hasConsumers ? { 'lumesh.consumer': 'phone', 'lumesh.shared': true } : undefined;
-    const inbox = { channel: `user:${this.user}`, data, ...(this.#position && { recover: true, ...this.#position }) };
+    const recovers = this.#position !== null && !this.fleet.isLiveOnly;
+    const inbox = { channel: `user:${this.user}`, data, ...(recovers && { recover: true, ...this.#position }) };
     const requests = [inbox];
     if (this.room !== null) requests.push({ channel: `room:${this.room}`, join_leave: true });
     if (this.fleet.hasMaps) requests.push({ channel: `board:${this.user % MAPS}`, type: 1, phase: 2, limit: 1000 });

@@ -69,6 +69,8 @@ export class DeviceWorkload {
   }
 
   #confirm({ data: { id } }) {
+    // Without history, a device misses the messages that are published while it reconnects.
+    if (this.variant.isLiveOnly) return;
     if (protocolOf(this.variant.protocols, userOf(id, this.variant)) !== 'pusher') this.#expected.push(id);
   }
 

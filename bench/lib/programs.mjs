@@ -4,12 +4,13 @@ import { readFileSync } from 'node:fs';
 
 export const NATS_SERVER = process.env.BENCH_NATS ?? 'nats-server';
 export const CENTRIFUGO_SERVER = process.env.BENCH_CENTRIFUGO ?? 'centrifugo';
+export const NGINX = process.env.BENCH_NGINX ?? 'nginx';
 export const REDIS_SERVER = process.env.BENCH_REDIS ?? 'redis-server';
 
 /** Returns `name` and the version that the command prints, or null if the command is not installed. */
 export function programVersion(name, command, argument) {
-  const { stdout, status } = spawnSync(command, [argument], { encoding: 'utf8' });
-  return status === 0 ? `${name} ${/\d+\.\d+\.\d+/.exec(stdout)?.[0] ?? '(unknown version)'}` : null;
+  const { stdout, stderr, status } = spawnSync(command, [argument], { encoding: 'utf8' });
+  return status === 0 ? `${name} ${/\d+\.\d+\.\d+/.exec(stdout || stderr)?.[0] ?? '(unknown version)'}` : null;
 }
 
 /** Returns the version of an installed npm package. */

@@ -76,7 +76,7 @@ export const DELIVERY = {
     metrics: {
       [COST]: lower('CPU µs per message', {
         aim: { limit: 0.7, of: NATS.name },
-        headline: 'One channel per user, no history: CPU µs per message, 512 in flight',
+        headline: 'WebSocket API, no password or keys: CPU µs each, 512 in flight',
         inReadme: 'main',
       }),
     },

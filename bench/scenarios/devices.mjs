@@ -19,9 +19,14 @@ const SYSTEMS = [
   { ...CENTRIFUGO, start: startCentrifugoCluster },
 ];
 
-async function kill(workload) {
-  const seconds = await workload.withTraffic(() => sleep(WARM_UP_MS).then(() => workload.stopNode(0, 'SIGKILL')));
+async function kill(workload, warmUpMs = WARM_UP_MS) {
+  const seconds = await workload.withTraffic(() => sleep(warmUpMs).then(() => workload.stopNode(0, 'SIGKILL')));
   return { seconds, ...(await workload.failures()) };
+}
+
+async function killWithoutHistory(workload) {
+  const { undelivered: _, ...result } = await kill(workload, PHASE_MS / 2);
+  return result;
 }
 
 async function restart(workload) {
@@ -159,13 +164,19 @@ const aim = (limit, of) => ({ aim: { limit, of } });
 const RECOVERY = {
   seconds: lower('Seconds until all devices are back', {
     ...aim(30),
-    headline: 'Killed node, 20,000 devices: seconds to recover',
+    headline: 'Killed node, inboxes on 3 disks or in Redis memory: seconds to recover',
     inReadme: 'failures',
   }),
   out: lower('Devices that did not return within 120 seconds', aim(0)),
   timeouts: lower('Timeouts per device', aim(0.5)),
   failed: lower('Failed backend calls', aim(0)),
   undelivered: lower('Confirmed messages that were not delivered', aim(0)),
+};
+const LIVE_RECOVERY = {
+  seconds: { ...RECOVERY.seconds, headline: 'Killed node, 20,000 devices, no history: seconds to recover' },
+  out: RECOVERY.out,
+  timeouts: RECOVERY.timeouts,
+  failed: RECOVERY.failed,
 };
 const RESTART = {
   offline: lower('Mean seconds that a device is offline'),
@@ -206,6 +217,15 @@ const killWith = (what, variant) => scenario(`A killed node with ${what}`, kill,
 
 export const DEVICE_SCENARIOS = {
   'devices-kill': { ...killWith('20,000 devices'), rounds: 3 },
+  'devices-kill-live': {
+    title: 'A killed node without history',
+    description:
+      'The workload is that of [a killed node with 20,000 devices](#a-killed-node-with-20000-devices), but the channels have no history or consumers, and the backend has a password. The node is killed after 5 seconds of traffic. In both systems, a device misses the messages that are published while it reconnects.',
+    caveat: 'Centrifugo depends on one Redis server, which never fails here.',
+    systems: SYSTEMS,
+    metrics: LIVE_RECOVERY,
+    run: (start) => DeviceWorkload.run(start, { isLiveOnly: true, hasPassword: true }, killWithoutHistory),
+  },
   'devices-restart': {
     ...scenario('A rolling restart with 20,000 devices', restart, RESTART),
     description:

@@ -10,6 +10,7 @@
  */
 import { API_COST } from './api-cost.mjs';
 import { backendClients } from './backend-clients.mjs';
+import { backendConnections } from './backend-connections.mjs';
 import { capacity } from './capacity.mjs';
 import { compression } from './compression.mjs';
 import { CONNECTIONS } from './connections.mjs';
@@ -39,10 +40,11 @@ import { scaleNodes } from './scale-nodes.mjs';
 import { SCRIPTS } from './scripts.mjs';
 import { STORED } from './stored.mjs';
 import { streams } from './streams.mjs';
-import { userMessages } from './user-messages.mjs';
+import { gatewayMessages, userMessages } from './user-messages.mjs';
 
 export const SCENARIOS = {
   'user-messages': userMessages,
+  'gateway-messages': gatewayMessages,
   ...DELIVERY,
   ...CONNECTIONS,
   compression,
@@ -50,6 +52,7 @@ export const SCENARIOS = {
   'http-publish': httpPublish,
   ...API_COST,
   'backend-clients': backendClients,
+  'backend-connections': backendConnections,
   handover,
   maps,
   ...SCRIPTS,
@@ -79,6 +82,8 @@ export const SCENARIOS = {
 /** The scenarios that a user would choose a system by, in the order of bench/results.md. The others run only when named. */
 export const PUBLISHED = Object.fromEntries(
   [
+    'user-messages',
+    'devices-kill-live',
     'devices-kill',
     'devices-restart',
     'publish-pauses',

@@ -169,3 +169,18 @@ export const userMessages = {
   rounds: CPU_AIM_ROUNDS,
   runRounds,
 };
+
+async function startWithGateway(variant) {
+  const cluster = await startLumeshCluster(variant);
+  const { server, publishers } = await cluster.startGateway();
+  return { ...cluster, ...publishers, servers: [...cluster.servers, server] };
+}
+
+export const gatewayMessages = {
+  title: 'Messages to users through a gateway',
+  description:
+    'The workload is that of `user-messages`. The second cluster also has a gateway, which receives all calls of the backend.',
+  systems: [userMessages.systems[0], { name: 'lumesh, gateway', start: startWithGateway }],
+  metrics: Object.fromEntries(Object.entries(userMessages.metrics).map(([name, { label }]) => [name, lower(label)])),
+  runRounds,
+};

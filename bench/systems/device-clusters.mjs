@@ -43,6 +43,12 @@ function checkResults(results) {
   if (failed) throw new Error(`a publish failed: ${failed.error.message}`);
 }
 
+const publishersOf = (client) => ({
+  publish: ({ channel, data }) => client.publish(channel, data),
+  publishWithoutKey: ({ channel, data }) => client.publish(channel, data, { idempotencyKey: null }),
+  broadcast: async ({ channels, data }) => checkResults((await client.broadcast(channels, data)).results),
+});
+
 function historyRules({ hasMaps, hasForwarding, hasBusyChannels, isInMemory, isLiveOnly }) {
   const forward = hasForwarding ? [{ to: 'push:jobs', unacknowledgedSeconds: 2 }] : undefined;
   return [
@@ -105,7 +111,7 @@ export async function startLumeshCluster(variant) {
     client,
     startNode,
     settled,
-    /** Adds a node without a disk, and resolves with its process and a client for its API. */
+    /** Adds a node without a disk, and resolves with its process and the functions that publish through it. */
     async startGateway() {
       const [[peer, port, grpcPort, redisPort, client]] = await freePorts(1, 5);
       const { storage: _, cluster, ...shared } = configOf(0);
@@ -120,13 +126,11 @@ export async function startLumeshCluster(variant) {
       writeFileSync(file, JSON.stringify(config));
       const server = await launch({ main }, ['--config', file]);
       await ready(port, NODES.length + 1, headers);
-      return { server, client: clientOf([port]) };
+      return { server, publishers: publishersOf(clientOf([port])) };
     },
     hasConsumers: hasDisks,
     addresses: NODES.map((node) => ({ port: ports[node], pusherPort: pusherPorts[node] })),
-    publish: ({ channel, data }) => client.publish(channel, data),
-    publishWithoutKey: ({ channel, data }) => client.publish(channel, data, { idempotencyKey: null }),
-    broadcast: async ({ channels, data }) => checkResults((await client.broadcast(channels, data)).results),
+    ...publishersOf(client),
     /** Resolves with a list that is true for each confirmed message. */
     async batch(node, messages) {
       const publishes = messages.map((message) => ({ ...message, idempotencyKey: `key-${message.data.id}` }));
