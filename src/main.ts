@@ -18,7 +18,7 @@ if (Number.parseInt(process.versions.node, 10) < 20) {
  * These commands run until they are stopped, so an early signal exits with 0. Other commands exit with 128 plus the
  * signal number.
  */
-const isLongRunning = ['start', 'demo'].includes(process.argv[2]);
+const isLongRunning = ['start', 'demo', 'outbox'].includes(process.argv[2]);
 if (isLongRunning || process.pid === 1) {
   listenForSignals((signal) => (isLongRunning ? 0 : 128 + constants.signals[signal]));
 }

@@ -8,6 +8,7 @@ global:
 
 rule_files:
   - alerts.yml
+  - outbox-alerts.yml
 
 scrape_configs:
   - job_name: lumesh
@@ -22,3 +23,6 @@ scrape_configs:
     #   - names: ["lumesh-nodes.default.svc.cluster.local"]
     #     type: A
     #     port: 6789
+  # For `lumesh outbox --metrics-port 6792`:
+  # - job_name: lumesh-outbox
+  #   static_configs: [{ targets: ["127.0.0.1:6792"] }]

@@ -93,6 +93,7 @@ function program(): Command {
   clients(root);
   monitoring(root);
   consumers(root);
+  outbox(root);
   storage(root);
   configuration(root);
   simulator(root);
@@ -229,13 +230,16 @@ function withConfigFile(command: Command): Command {
 
 /** Returns a function that adds a command which calls a node's API. */
 function apiCommands(root: Command): (name: string, description: string) => Command {
-  const api = readVariable(process.env, 'LUMESH_API') || 'http://127.0.0.1:6789';
   return (name, description) =>
-    withTlsOptions(root.command(name).description(description))
-      .addOption(new Option('--api <url>', "URL of a node's API (or set LUMESH_API)").default(api, redactUrls(api)))
-      .option('--user <name:password>', 'API credentials (or set LUMESH_USER)')
-      .option('--timeout <seconds>', 'time to wait for a response', seconds, 10)
-      .option('--json', 'print JSON');
+    withApiOptions(root.command(name).description(description), "URL of a node's API").option('--json', 'print JSON');
+}
+
+function withApiOptions(command: Command, apiDescription: string): Command {
+  const api = readVariable(process.env, 'LUMESH_API') || 'http://127.0.0.1:6789';
+  return withTlsOptions(command)
+    .addOption(new Option('--api <url>', `${apiDescription} (or set LUMESH_API)`).default(api, redactUrls(api)))
+    .option('--user <name:password>', 'API credentials (or set LUMESH_USER)')
+    .option('--timeout <seconds>', 'time to wait for a response', seconds, 10);
 }
 
 function clients(root: Command): void {
@@ -429,6 +433,26 @@ function storage(root: Command): void {
     );
 }
 
+function outbox(root: Command): void {
+  const command = root
+    .command('outbox')
+    .description('publish the rows that your transactions insert into a PostgreSQL table')
+    .option('--database <url>', 'postgres:// URL of the database (or set LUMESH_OUTBOX_DATABASE)')
+    .addOption(
+      new Option('--database-file <file>', 'file with that URL (or set LUMESH_OUTBOX_DATABASE_FILE)').conflicts(
+        'database',
+      ),
+    )
+    .option('--table <name>', 'name of the table, optionally with its schema', 'lumesh_outbox')
+    .addOption(new Option('--format <name>', 'format of the rows').choices(['lumesh', 'centrifugo']).default('lumesh'))
+    .option('--poll-ms <ms>', 'time between checks for new rows', between(1, 60_000), 50)
+    .option('--metrics-port <port>', 'serve /healthz, /readyz and /metrics on this port', between(0, 65_535))
+    .option('--metrics-bind <address>', 'address of that port (default: 127.0.0.1)');
+  withApiOptions(command, "comma-separated URLs of the nodes' APIs").action(async (options) =>
+    (await import('./outbox.js')).outbox(options),
+  );
+}
+
 function withPaging(command: Command): Command {
   return command
     .option('--limit <n>', 'number of entries per page', atLeastOne, 100)
@@ -494,6 +518,14 @@ function atLeastOne(value: string): number {
   const number = count(value);
   if (number === 0) throw new InvalidArgumentError('expected 1 or more');
   return number;
+}
+
+function between(min: number, max: number): (value: string) => number {
+  return (value) => {
+    const number = count(value);
+    if (number < min || number > max) throw new InvalidArgumentError(`expected ${min} to ${max}`);
+    return number;
+  };
 }
 
 /** Limits the value to one day, because a Node.js timer of more than 24 days fires immediately. */

@@ -1,16 +1,23 @@
 /** Implements the core's Log port with pino. Writes JSON lines or pretty-printed text to standard output. */
+import { writeSync } from 'node:fs';
 import { pino } from 'pino';
 import type { Config } from '../config/schema.js';
 import type { Log, Meter } from '../core/ports.js';
 import { lazy, lazyPackage } from '../runtime/lazy.js';
 import { escapeControlChars } from './escape-control-chars.js';
-import { LogDestination } from './log-destination.js';
+import { LogDestination, type Write } from './log-destination.js';
 
 export interface NodeLog extends Log {
   /** Applies a new level and format when the `logging` settings are reloaded. */
   change(logging: Logging): void;
 }
-export type Logging = Config['logging'];
+export type Logging = Pick<Config['logging'], 'level' | 'format' | 'levelFormat'>;
+
+interface LogStream {
+  readonly isTerminal: boolean;
+  /** The default writes to standard output. */
+  readonly write?: Write;
+}
 
 const pinoPretty = lazyPackage<typeof import('pino-pretty')>('pino-pretty');
 
@@ -21,10 +28,10 @@ const STACK_TRACE = /\n(?=stack traceback:\n| {4}at )/;
  * Formats a JSON log line for a terminal. Any field may hold text from a client, so pino-pretty, which prints some fields unescaped,
  * receives only escaped text. Stack traces follow on indented lines, which cannot be mistaken for log records.
  */
-export function prettyFormatter(): (line: string) => string {
+export function prettyFormatter(colorize = process.stdout.isTTY === true): (line: string) => string {
   const prettify = pinoPretty().prettyFactory({
     translateTime: 'SYS:HH:MM:ss.l',
-    colorize: process.stdout.isTTY === true,
+    colorize,
   });
   return (line) => {
     const record: Record<string, unknown> = JSON.parse(line);
@@ -57,14 +64,18 @@ export function createLog(
   logging: Logging,
   fields: Readonly<Record<string, unknown>>,
   meter?: Pick<Meter, 'count'>,
+  { isTerminal, write }: LogStream = { isTerminal: process.stdout.isTTY === true },
 ): NodeLog {
-  const output: LogDestination = new LogDestination({
-    dropped: (lines) => meter?.count('log_lines_dropped_total', lines),
-    recovered: (lines, why) => logger.warn({ lines, why }, 'log lines could not be written'),
-  });
-  const formatPretty = lazy(prettyFormatter);
+  const output: LogDestination = new LogDestination(
+    {
+      dropped: (lines) => meter?.count('log_lines_dropped_total', lines),
+      recovered: (lines, why) => logger.warn({ lines, why }, 'log lines could not be written'),
+    },
+    write,
+  );
+  const formatPretty = lazy(() => prettyFormatter(isTerminal));
   const createLogger = ({ level, format, levelFormat }: Logging) => {
-    const isPretty = format === 'pretty' || (format === 'auto' && process.stdout.isTTY === true);
+    const isPretty = format === 'pretty' || (format === 'auto' && isTerminal);
     const target = { write: (line: string) => output.write(isPretty ? formatPretty()(line) : line) };
     // The pretty format is derived from the number.
     const formatters = levelFormat === 'name' && !isPretty ? { level: (name: string) => ({ level: name }) } : {};
@@ -80,4 +91,10 @@ export function createLog(
       logger = createLogger(changed);
     },
   };
+}
+
+/** Creates the log of a command that has no configuration file and reports on standard error. */
+export function createStderrLog(): NodeLog {
+  const stream: LogStream = { isTerminal: process.stderr.isTTY === true, write: (bytes) => writeSync(2, bytes) };
+  return createLog({ level: 'info', format: 'auto', levelFormat: 'name' }, {}, undefined, stream);
 }

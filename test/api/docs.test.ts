@@ -87,8 +87,11 @@ t.test('Command-line reference: lists every command and option', async (t) => {
 /** Dotted names that look like settings but are API methods, Lua names, fields of a result, or CONNMIX settings. */
 const OTHERS =
   /^(access\.(lua|refusal|report|handshake|login|sse)|presence\.(un)?follow|storage\.backup|consumers\.(pull|ack)|history\.\w+|node\.\w+|logging\.filename)$/;
-/** The exceptions are a field of the Redis INFO reply, Python names, a cookie, a Prometheus label and two upstreams of nginx. */
-const METRIC = /\blumesh_(?!version|pb2|(?:client|node|token|cluster|api|grpc)\b)(\w+)/g;
+/**
+ * The exceptions are a field of the Redis INFO reply, Python names, a cookie, a Prometheus label and two upstreams of nginx. The
+ * tests of the outbox relay check its names.
+ */
+const METRIC = /\blumesh_(?!version|pb2|outbox|(?:client|node|token|cluster|api|grpc)\b)(\w+)/g;
 
 t.test('Docs: name only settings, metrics, commands and options that exist', async (t) => {
   const paths = settings().flatMap(({ path }) => [path, documentedPath(path)].map((name) => name.split('.')));

@@ -106,7 +106,7 @@ t.test('Prometheus: scrapes /metrics, and every alert uses existing metrics and 
   const names = await exportedMetrics();
   const config = parse(file('prometheus/prometheus.yml'));
   t.equal(config.scrape_configs[0].metrics_path, '/metrics');
-  t.strictSame(config.rule_files, ['alerts.yml']);
+  t.strictSame(config.rule_files, ['alerts.yml', 'outbox-alerts.yml']);
   const meanings = readFileSync(new URL('../../../docs/monitoring.md', import.meta.url), 'utf8');
   for (const group of parse(file('prometheus/alerts.yml')).groups) {
     for (const { alert, expr, annotations } of group.rules) {

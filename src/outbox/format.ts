@@ -1,0 +1,57 @@
+/** The rows of an outbox table, and the interface that translates them to API requests (docs/outbox.md). */
+
+export interface Row {
+  readonly id: string;
+  /** Distinguishes rows that have had the same ID, for example after a sequence was restarted. */
+  readonly stamp: string;
+  readonly method: string;
+  /** JSON text, so that numbers keep their digits. If `bytes` exceeds MAX_ROW_BYTES, it has only the channel names. */
+  readonly payload: string;
+  readonly bytes: number;
+}
+
+export const MAX_ROW_BYTES = 16 * 1024 * 1024;
+
+/** The API call that a row asks for. */
+export interface Call {
+  readonly method: string;
+  /** The parameters as JSON text. */
+  readonly params: string;
+  /** The call waits for the earlier rows of these channels. */
+  readonly channels: readonly string[];
+  /** A barrier changes the access of clients, so all later rows wait for it. */
+  readonly isBarrier: boolean;
+  /** Set if the row is invalid and must not be sent. */
+  readonly failure?: Failure;
+}
+
+/** The row can never succeed as it is. */
+export interface Failure {
+  readonly kind: 'failed';
+  readonly problem: string;
+  /** True if Centrifugo would drop the row too, which allows deleting it from a table without an `error` column. */
+  readonly isDiscardable?: boolean;
+}
+
+export type Outcome =
+  /** `isDeduplicated` is true if the cluster has recorded an idempotency key, so that repeating the call has no effect. */
+  | { readonly kind: 'confirmed'; readonly isDeduplicated: boolean }
+  | { readonly kind: 'retry'; readonly problem: string }
+  | Failure;
+
+export type JsonObject = Readonly<Record<string, unknown>>;
+
+export interface Format {
+  /** The methods that are not barriers and affect only the `channel` of their payload. */
+  readonly channelMethods: readonly string[];
+  readonly requiredColumns: readonly string[];
+  createTable(name: string): string;
+  /** `key` is the idempotency key for a payload that has none. */
+  parse(row: Row, key: string): Call;
+  canBatch(call: Call): boolean;
+  request(calls: readonly Call[]): { readonly path: string; readonly body: string };
+  /** Reads a response with status 200. An outcome is null if the response is not what the API returns for that call. */
+  outcomes(calls: readonly Call[], body: JsonObject): readonly (Outcome | null)[];
+  /** Reads a response with another status. Returns null unless it is an API error that the calls can have caused. */
+  refusal(status: number, body: JsonObject): Outcome | null;
+}

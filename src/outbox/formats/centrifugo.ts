@@ -1,0 +1,133 @@
+/**
+ * The table of Centrifugo's PostgreSQL consumer, whose rows are calls of its server API.
+ *
+ * A node refuses some calls that Centrifugo accepts, with the same error code as a malformed call. This file therefore decides from
+ * the row itself whether Centrifugo would drop it.
+ */
+import { excerpt, isObject } from '../../api/json.js';
+import { memberText, memberTexts } from '../../core/util/raw-json.js';
+import { isBase64 } from '../../wire/text-encoding.js';
+import type { Call, Format, JsonObject, Outcome } from '../format.js';
+import { broadcastOutcome, channelsOf, listOf, parsePayload, withMember } from './common.js';
+
+const PUBLISHES = ['publish', 'broadcast'];
+const BARRIERS = ['subscribe', 'unsubscribe', 'disconnect', 'refresh'];
+
+const TARGET = { user: 'string', client: 'string', session: 'string' };
+const PUBLICATION = {
+  b64data: 'string',
+  idempotency_key: 'string',
+  skip_history: 'boolean',
+  delta: 'boolean',
+  tags: 'object',
+  version: 'number',
+  version_epoch: 'string',
+};
+/** The methods that Centrifugo's consumer runs, with the JSON types that it requires of their fields. */
+const FIELD_TYPES: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  publish: { channel: 'string', ...PUBLICATION },
+  broadcast: { channels: 'array', ...PUBLICATION },
+  history_remove: { channel: 'string' },
+  subscribe: { ...TARGET, channel: 'string', expire_at: 'number', override: 'object', recover_since: 'object' },
+  unsubscribe: { ...TARGET, channel: 'string' },
+  disconnect: { ...TARGET, whitelist: 'array', disconnect: 'object' },
+  refresh: { ...TARGET, expired: 'boolean', expire_at: 'number' },
+};
+
+const BAD_REQUEST = 107;
+const NOT_AVAILABLE = 108;
+
+export const CENTRIFUGO_FORMAT: Format = {
+  channelMethods: ['publish', 'history_remove'],
+  requiredColumns: ['id', 'method', 'payload'],
+  createTable: (name) => `CREATE TABLE ${name} (
+  id bigserial PRIMARY KEY,
+  method text NOT NULL,
+  payload jsonb NOT NULL,
+  partition integer NOT NULL DEFAULT 0,
+  created_at timestamptz NOT NULL DEFAULT now());`,
+  parse: ({ method, payload }, key) => (method === '' ? parseEnvelope(payload, key) : parse(method, payload, key)),
+  canBatch: ({ method }) => method === 'publish',
+  request(calls) {
+    const commands = calls.map(({ method, params }) => `{"${method}":${params}}`);
+    return { path: '/api/batch', body: `{"parallel":true,"commands":[${commands.join(',')}]}` };
+  },
+  outcomes: (calls, { replies }) => calls.map(({ method }, i) => replyOutcome(method, listOf(replies)[i])),
+  refusal(status, { error, E }) {
+    if (status === 413 && isObject(E)) return { kind: 'failed', problem: `too_large: ${E.m}` };
+    return status === 400 ? errorOutcome(error) : null;
+  },
+};
+
+/** A row with an empty method has the method and the parameters in its payload. The parameters may be JSON in a string. */
+function parseEnvelope(payload: string, key: string): Call {
+  const { text, fields } = decode(payload);
+  if (typeof fields?.method !== 'string' || fields.payload === undefined) return parse('', payload, key);
+  return parse(fields.method, typeof fields.payload === 'string' ? fields.payload : memberText(text, ['payload']), key);
+}
+
+/** Converts the field names to lower case, because Centrifugo ignores their case. */
+function decode(payload: string): { readonly text: string; readonly fields: JsonObject | null } {
+  const fields = parsePayload(payload);
+  if (fields === null || Object.keys(fields).every((name) => name === name.toLowerCase()))
+    return { text: payload, fields };
+  const members = [...memberTexts(payload)].map(([name, json]) => `${JSON.stringify(name.toLowerCase())}:${json}`);
+  const text = `{${members.join(',')}}`;
+  return { text, fields: parsePayload(text) };
+}
+
+function parse(method: string, payload: string, key: string): Call {
+  const { text, fields } = decode(payload);
+  const channels = channelsOf(method, fields ?? {});
+  const call = { method, params: text, channels, isBarrier: BARRIERS.includes(method) };
+  const dropped = (problem: string): Call => ({ ...call, failure: { kind: 'failed', problem, isDiscardable: true } });
+  if (!Object.hasOwn(FIELD_TYPES, method))
+    return dropped(`unknown method ${excerpt(method)}; expected one of ${Object.keys(FIELD_TYPES).join(', ')}`);
+  if (fields === null) return dropped(`the payload must be a JSON object with the parameters of ${method}`);
+  const problem = typeProblem(method, fields);
+  if (problem !== null) return dropped(problem);
+  if (channels.length === 0 && (!call.isBarrier || method === 'subscribe')) return dropped('a channel is required');
+  if (!PUBLISHES.includes(method)) return call;
+
+  // PostgreSQL's encode() breaks base64 into lines, which Centrifugo accepts.
+  const base64 = String(fields.b64data ?? '').replace(/[\r\n]/g, '');
+  if (base64 === '' && fields.data === undefined) return dropped('data or b64data is required');
+  if (!isBase64(base64)) return dropped('b64data must be valid base64');
+  if (fields.b64data && base64 !== fields.b64data)
+    call.params = text.replace(memberText(text, ['b64data']), `"${base64}"`);
+  // Centrifugo skips an empty name and publishes to the other channels.
+  if (method === 'broadcast' && channels.length < listOf(fields.channels).length)
+    call.params = withMember(call.params, 'channels', channels);
+  if (!fields.idempotency_key) call.params = withMember(call.params, 'idempotency_key', key);
+  return call;
+}
+
+function typeProblem(method: string, fields: JsonObject): string | null {
+  for (const [name, type] of Object.entries(FIELD_TYPES[method])) {
+    const value = fields[name];
+    if (value == null) continue;
+    if ((Array.isArray(value) ? 'array' : typeof value) !== type)
+      return `${name} must be a JSON ${type}, not ${excerpt(value)}`;
+    const items = type === 'array' || name === 'tags' ? Object.values(value) : [];
+    if (items.some((item) => item !== null && typeof item !== 'string')) return `${name} must contain only strings`;
+  }
+  return null;
+}
+
+function replyOutcome(method: string, reply: unknown, resultField = method): Outcome | null {
+  if (!isObject(reply)) return null;
+  if (reply.error !== undefined) return errorOutcome(reply.error);
+  const result = reply[resultField];
+  if (!isObject(result)) return null;
+  if (method !== 'broadcast') return { kind: 'confirmed', isDeduplicated: method === 'publish' };
+  return broadcastOutcome(listOf(result.responses).map((response) => replyOutcome('publish', response, 'result')));
+}
+
+function errorOutcome(error: unknown): Outcome | null {
+  if (!isObject(error) || typeof error.code !== 'number' || typeof error.message !== 'string') return null;
+  const { code, message } = error;
+  const problem = `error ${code}: ${message}`;
+  if (code !== BAD_REQUEST && code !== NOT_AVAILABLE) return { kind: 'retry', problem };
+  // Centrifugo also refuses to publish to a map, and to remove the history of a channel that has none.
+  return { kind: 'failed', problem, isDiscardable: /(use map_publish|use map_clear|has no history)$/.test(message) };
+}

@@ -1,0 +1,77 @@
+/** The default table format, whose rows are calls of version 2 of the API. */
+import { excerpt, isObject } from '../../api/json.js';
+import type { Call, Format, JsonObject, Outcome, Row } from '../format.js';
+import { broadcastOutcome, channelsOf, listOf, parsePayload, withMember } from './common.js';
+
+const CHANNEL_METHODS = ['publish', 'map.set', 'map.remove'];
+const BARRIERS = ['tokens.revoke', 'connections.close'];
+const METHODS = ['broadcast', ...CHANNEL_METHODS, ...BARRIERS];
+
+/** `map_full` is permanent because a retry would block the later rows that remove keys from the map. */
+const PERMANENT_ERRORS = ['invalid_argument', 'too_large', 'conflict', 'map_full'];
+/** Other statuses, such as 401, 421 and 431, are caused by the relay's options or a proxy, and never by a row. */
+const CALL_STATUSES = [400, 403, 409, 413, 429, 500, 503];
+
+export const LUMESH_FORMAT: Format = {
+  channelMethods: CHANNEL_METHODS,
+  requiredColumns: ['id', 'method', 'payload', 'created_at', 'error'],
+  createTable: (name) => `CREATE TABLE ${name} (
+  id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+  method text NOT NULL DEFAULT 'publish',
+  payload jsonb NOT NULL,
+  created_at timestamptz NOT NULL DEFAULT now(),
+  error text);`,
+  parse,
+  canBatch: ({ method }) => method === 'publish',
+  request(calls) {
+    if (calls.length === 1) return { path: `/v2/${calls[0].method}`, body: calls[0].params };
+    return { path: '/v2/batch', body: `{"publishes":[${calls.map(({ params }) => params).join(',')}]}` };
+  },
+  outcomes: (calls, body) =>
+    calls.length === 1 ? [callOutcome(calls[0], body)] : listOf(body.results).map(publishOutcome),
+  refusal: (status, { error }) => (CALL_STATUSES.includes(status) ? errorOutcome(error) : null),
+};
+
+function parse({ method, payload }: Row, key: string): Call {
+  const isBarrier = BARRIERS.includes(method);
+  const call = { method, params: payload, channels: [], isBarrier };
+  const invalid = (problem: string): Call => ({ ...call, failure: { kind: 'failed', problem } });
+  if (!METHODS.includes(method))
+    return invalid(`unknown method ${excerpt(method)}; expected one of ${METHODS.join(', ')}`);
+  const fields = parsePayload(payload);
+  if (fields === null) return invalid(`the payload must be a JSON object with the parameters of ${method}`);
+  if (fields.wait === false) return invalid('wait cannot be false, because a row is deleted only after a confirmation');
+  if (isBarrier) return call;
+  const params = fields.idempotencyKey == null ? withMember(payload, 'idempotencyKey', key) : payload;
+  return { method, params, channels: channelsOf(method, fields), isBarrier };
+}
+
+function callOutcome({ method, isBarrier }: Call, result: JsonObject): Outcome | null {
+  if (isBarrier) return barrierOutcome(result);
+  if (method === 'publish') return publishOutcome(result);
+  if (method === 'broadcast') return broadcastOutcome(listOf(result.results).map(publishOutcome));
+  if (typeof result.applied !== 'boolean' || typeof result.position !== 'string') return null;
+  return { kind: 'confirmed', isDeduplicated: result.applied };
+}
+
+function publishOutcome(result: unknown): Outcome | null {
+  if (!isObject(result)) return null;
+  if (result.error !== undefined) return errorOutcome(result.error);
+  if (typeof result.delivered !== 'number' || typeof result.duplicate !== 'boolean') return null;
+  return { kind: 'confirmed', isDeduplicated: true };
+}
+
+function barrierOutcome({ closed, unconfirmed, unsupported }: JsonObject): Outcome | null {
+  if (typeof closed !== 'number' || !Array.isArray(unconfirmed)) return null;
+  if (unconfirmed.length > 0) return { kind: 'retry', problem: `not confirmed by ${unconfirmed.join(', ')}` };
+  const outdated = listOf(unsupported);
+  if (outdated.length > 0)
+    return { kind: 'retry', problem: `not supported by the release on ${outdated.join(', ')}; upgrade these nodes` };
+  return { kind: 'confirmed', isDeduplicated: false };
+}
+
+function errorOutcome(error: unknown): Outcome | null {
+  if (!isObject(error) || typeof error.code !== 'string' || typeof error.retry !== 'boolean') return null;
+  const isPermanent = !error.retry && PERMANENT_ERRORS.includes(error.code);
+  return { kind: isPermanent ? 'failed' : 'retry', problem: `${error.code}: ${error.message}` };
+}

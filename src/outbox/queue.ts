@@ -1,0 +1,194 @@
+/**
+ * Holds the rows that the relay has read, and decides which of them may be sent. It does no I/O.
+ *
+ * The order relies on one invariant: a row is in the queue only if every earlier row that it must wait for is in the queue or has
+ * finished. A row that must be retried leaves the queue together with the rows that wait for it. They are read again later, so they
+ * use no memory in the meantime, and an operator can correct or delete them.
+ */
+import { setBounded } from '../core/util/bounded-map.js';
+import { backoffMs } from './backoff.js';
+import type { Call, Outcome, Row } from './format.js';
+
+/** No more rows are read while the queue has this many rows or bytes. */
+const MAX_ROWS = 3000;
+const MAX_BYTES = 16 * 1024 * 1024;
+/** The fraction of those limits that one channel may use, so that its backlog leaves room for the other channels. */
+const CHANNEL_SHARE = 1 / 8;
+/** Maximum number of channels that a read skips, and of rows that wait for a retry. */
+const MAX_SKIPPED = 20_000;
+/** A retry that is overdue by this time is forgotten, because its row has probably been deleted. */
+const FORGET_MS = 60_000;
+
+export interface Entry {
+  readonly row: Row;
+  readonly call: Call;
+  /** Number of earlier attempts that have failed. */
+  readonly failures: number;
+  isSent: boolean;
+}
+
+export interface Finished extends Pick<Entry, 'row' | 'call' | 'failures'> {
+  readonly outcome: Outcome;
+}
+
+/** The rows that a read must leave in the table. */
+export interface Exclusions {
+  readonly ids: string[];
+  readonly channels: Set<string>;
+  /** The ID of a barrier that excludes all later rows. */
+  barrier: bigint | null;
+}
+
+interface Retry extends Pick<Call, 'channels' | 'isBarrier'> {
+  readonly failures: number;
+  readonly dueAt: number;
+}
+
+const shareOf = ({ bytes }: Row): number => Math.max(1 / MAX_ROWS, bytes / MAX_BYTES);
+
+export class RowQueue {
+  /** By row ID, in the order in which the rows were read. */
+  private readonly entries = new Map<string, Entry>();
+  /** The outcomes that have not been written to the table, by row ID. */
+  private readonly unsaved = new Map<string, Finished>();
+  private readonly retries = new Map<string, Retry>();
+
+  get isEmpty(): boolean {
+    return this.entries.size === 0 && this.unsaved.size === 0;
+  }
+
+  /** True if nothing remains but to save outcomes. */
+  get isDrained(): boolean {
+    return this.entries.size === 0;
+  }
+
+  get hasRoom(): boolean {
+    let used = 0;
+    for (const { row } of [...this.entries.values(), ...this.unsaved.values()]) used += shareOf(row);
+    return used < 1;
+  }
+
+  /** Starts a series of reads. `saved` must not be called until the series has ended. */
+  exclusions(now: number): Exclusions {
+    const ids = [...this.entries.keys(), ...this.unsaved.keys()];
+    const excluded: Exclusions = { ids, channels: new Set(), barrier: null };
+    for (const [id, retry] of this.retries) {
+      if (now < retry.dueAt || this.entries.has(id)) exclude(excluded, id, retry);
+      else if (now > retry.dueAt + FORGET_MS) this.retries.delete(id);
+    }
+    for (const [channel, share] of this.channelShares()) if (share > CHANNEL_SHARE / 2) excluded.channels.add(channel);
+    return excluded;
+  }
+
+  /**
+   * Adds the result of one read, which is in ID order, and extends `excluded` for the next read. Returns false if another read with
+   * these exclusions would add nothing.
+   */
+  add(rows: readonly Row[], parse: (row: Row) => Call, excluded: Exclusions): boolean {
+    const shares = this.channelShares();
+    const isBlocked = (channel: string): boolean =>
+      excluded.channels.has(channel) || (shares.get(channel) ?? 0) > CHANNEL_SHARE;
+    for (const row of rows) {
+      if (excluded.barrier !== null && BigInt(row.id) > excluded.barrier) return false;
+      if (Math.max(excluded.channels.size, excluded.ids.length) > MAX_SKIPPED) return false;
+      const call = parse(row);
+      if (call.channels.some(isBlocked)) {
+        exclude(excluded, row.id, call);
+        continue;
+      }
+      const failures = this.retries.get(row.id)?.failures ?? 0;
+      this.entries.set(row.id, { row, call, failures, isSent: false });
+      addShare(shares, row, call);
+      // A retry often fails again, so the rows behind it stay in the table.
+      if (failures > 0) exclude(excluded, row.id, call);
+      else excluded.ids.push(row.id);
+    }
+    return rows.length > 0;
+  }
+
+  /** Returns the unsent rows that wait for no other row. No two of them share a channel. */
+  ready(): Entry[] {
+    const ready: Entry[] = [];
+    const busy = new Set<string>();
+    let hasFirstAttempts = false;
+    for (const entry of this.entries.values()) {
+      const { channels, isBarrier } = entry.call;
+      // A barrier does not wait for retries, so a failing channel cannot postpone a revocation.
+      const mustWait = (isBarrier && hasFirstAttempts) || channels.some((channel) => busy.has(channel));
+      if (!entry.isSent && !mustWait) ready.push(entry);
+      if (isBarrier) break;
+      for (const channel of channels) busy.add(channel);
+      hasFirstAttempts ||= entry.failures === 0;
+    }
+    return ready;
+  }
+
+  /**
+   * Records an outcome, and returns true if later rows wait until it is saved. After a crash, all rows with unsaved outcomes are sent
+   * again, and one that the cluster does not deduplicate would then take effect after its successors.
+   */
+  finish({ row, call, failures }: Entry, outcome: Outcome): boolean {
+    this.unsaved.set(row.id, { row, call, failures, outcome });
+    if (outcome.kind !== 'confirmed' || !outcome.isDeduplicated) return true;
+    this.entries.delete(row.id);
+    return false;
+  }
+
+  finished(): Finished[] {
+    return [...this.unsaved.values()];
+  }
+
+  /** Removes rows whose outcomes have been committed, and schedules the retries among them. */
+  saved(finished: readonly Finished[], now: number): void {
+    const retried = new Set<string>();
+    for (const { row, call, failures, outcome } of finished) {
+      this.unsaved.delete(row.id);
+      if (outcome.kind === 'retry') {
+        const { channels, isBarrier } = call;
+        const retry = { channels, isBarrier, failures: failures + 1, dueAt: now + backoffMs(failures + 1) };
+        setBounded(this.retries, row.id, retry, MAX_SKIPPED);
+        retried.add(row.id);
+      } else {
+        this.entries.delete(row.id);
+        this.retries.delete(row.id);
+      }
+    }
+    if (retried.size > 0) this.removeWithSuccessors(retried);
+  }
+
+  removeUnsent(): void {
+    for (const [id, { isSent }] of this.entries) if (!isSent) this.entries.delete(id);
+  }
+
+  /** Forgets all rows, because another relay may now send them. */
+  clear(): void {
+    this.entries.clear();
+    this.unsaved.clear();
+  }
+
+  private removeWithSuccessors(ids: ReadonlySet<string>): void {
+    const removed: Exclusions = { ids: [], channels: new Set(), barrier: null };
+    for (const [id, { call }] of this.entries) {
+      const isSuccessor = removed.barrier !== null || call.channels.some((channel) => removed.channels.has(channel));
+      if (ids.has(id) || isSuccessor) exclude(removed, id, call);
+    }
+    for (const id of removed.ids) this.entries.delete(id);
+  }
+
+  private channelShares(): Map<string, number> {
+    const shares = new Map<string, number>();
+    for (const { row, call } of this.entries.values()) addShare(shares, row, call);
+    return shares;
+  }
+}
+
+function addShare(shares: Map<string, number>, row: Row, { channels }: Call): void {
+  for (const channel of channels) shares.set(channel, (shares.get(channel) ?? 0) + shareOf(row));
+}
+
+/** Excludes a row and all rows that must wait for it. */
+function exclude(excluded: Exclusions, id: string, { channels, isBarrier }: Call | Retry): void {
+  excluded.ids.push(id);
+  for (const channel of channels) excluded.channels.add(channel);
+  if (isBarrier && (excluded.barrier === null || BigInt(id) < excluded.barrier)) excluded.barrier = BigInt(id);
+}

@@ -1,0 +1,225 @@
+/**
+ * The main loop of `lumesh outbox` (docs/outbox.md).
+ *
+ * The relay polls without a transaction. When it finds rows, it takes a turn: it holds the table's advisory lock until its queue is
+ * empty. During a turn, this loop reads rows and commits outcomes while the sender's requests are in flight.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { isDeepStrictEqual } from 'node:util';
+import type { Client } from 'pg';
+import { backoffMs } from './backoff.js';
+import { connect } from './database.js';
+import { type Call, type Format, MAX_ROW_BYTES, type Row } from './format.js';
+import { LayoutError, readLayout } from './layout.js';
+import { type NodeOptions, Nodes } from './nodes.js';
+import { type Finished, RowQueue } from './queue.js';
+import type { Reporter } from './reporter.js';
+import { Sender } from './sender.js';
+import { LOCK_TIMEOUT_MS, OutboxTable, type TableStats } from './table.js';
+
+/** Maximum time between two commits of a turn. */
+const COMMIT_MS = 50;
+/** Minimum time between polls while another relay has the lock. */
+const STANDBY_MS = 250;
+/** Time between checks of the table's columns and statistics. */
+const INSPECT_MS = 5000;
+
+interface RelayOptions {
+  readonly database: string;
+  readonly table: string;
+  readonly format: Format;
+  readonly pollMs: number;
+  readonly nodes: NodeOptions;
+  readonly reporter: Reporter;
+  /** If it is set, the relay counts the table's rows periodically. */
+  readonly onStats?: (stats: TableStats) => void;
+}
+
+export class Relay {
+  private readonly queue = new RowQueue();
+  private readonly nodes: Nodes;
+  private state: 'starting' | 'running' | 'stopping' = 'starting';
+  private databaseFailures = 0;
+  /** The lock is certainly held until this time. A relay that was frozen for longer must not send the rows in its queue. */
+  private lockedUntil = 0;
+  private nextReadAt = 0;
+  private nextStatsAt = 0;
+  /** True if the last read has left rows in the table that can follow those in the queue. */
+  private hasBacklog = false;
+  /** Ends the current `sleep`, or else the next one. */
+  private wakeUp = new AbortController();
+
+  constructor(private readonly options: RelayOptions) {
+    this.nodes = new Nodes(options.nodes, options.format, options.reporter);
+  }
+
+  /** Runs until `stop` is called. Throws a LayoutError if the table is unusable at the start, and retries all other errors. */
+  async run(): Promise<void> {
+    while (!this.isStopping) {
+      let client: Client | undefined;
+      let lost: Error | undefined;
+      try {
+        client = await connect(this.options.database, (error) => {
+          lost = error;
+          this.lockedUntil = 0;
+        });
+        await this.poll(client);
+      } catch (error) {
+        if (error instanceof LayoutError && this.state === 'starting') throw error;
+        this.options.reporter.databaseFailed(lost ?? (error as Error));
+      } finally {
+        void client?.end();
+      }
+      if (!this.isStopping) await this.sleep(backoffMs(++this.databaseFailures));
+    }
+    await this.nodes.close();
+  }
+
+  /** Makes `run` return once the outcomes of the requests in flight are saved. */
+  stop(): void {
+    this.state = 'stopping';
+    this.wakeUp.abort();
+  }
+
+  private get isStopping(): boolean {
+    return this.state === 'stopping';
+  }
+
+  private async poll(client: Client): Promise<void> {
+    const { pollMs } = this.options;
+    let table = await this.inspect(client);
+    let inspectedAt = performance.now();
+    let isStandby = false;
+    while (!this.isStopping) {
+      if (performance.now() - inspectedAt > INSPECT_MS) {
+        table = await this.inspect(client, table);
+        inspectedAt = performance.now();
+      }
+      await this.updateStats(table);
+      this.hasBacklog = false;
+      this.nextReadAt = performance.now() + pollMs;
+      // The working relay releases the lock for an instant at each commit. Looking first makes it unlikely to be taken just then.
+      isStandby &&= await table.isLocked();
+      if (!isStandby && !this.nodes.isPaused && (await table.hasPendingRows()))
+        isStandby = !(await this.takeTurn(table));
+      this.databaseFailures = 0;
+      if (this.isStopping) return;
+      this.wakeUp = new AbortController();
+      if (isStandby) await this.sleep(Math.max(pollMs, STANDBY_MS));
+      else if (!this.hasBacklog) await this.sleep(this.nextReadAt - performance.now());
+    }
+  }
+
+  private async inspect(client: Client, known?: OutboxTable): Promise<OutboxTable> {
+    const { format, reporter } = this.options;
+    const layout = await readLayout(client, this.options.table, format);
+    if (known !== undefined && isDeepStrictEqual(layout, known.layout)) return known;
+    const table = new OutboxTable(client, layout, format);
+    await table.checkWritable();
+    await this.updateStats(table);
+    if (this.state === 'starting') this.state = 'running';
+    reporter.databaseWorks(layout.name);
+    return table;
+  }
+
+  /** Delivers rows until the queue is empty. Returns false if another relay has the lock. */
+  private async takeTurn(table: OutboxTable): Promise<boolean> {
+    const { queue, nodes } = this;
+    const sender = new Sender({
+      queue,
+      nodes,
+      format: this.options.format,
+      maySend: () => !this.isStopping && performance.now() < this.lockedUntil,
+      onBlocked: () => this.wakeUp.abort(),
+    });
+    try {
+      let hasLock = await this.lock(() => table.begin());
+      if (hasLock) await table.checkWritable();
+      this.nextReadAt = 0;
+      while (hasLock) {
+        sender.schedule();
+        if (this.isStopping || nodes.isPaused) queue.removeUnsent();
+        else if (performance.now() >= this.nextReadAt) await this.fillQueue(table, sender);
+        if (queue.isEmpty) break;
+        await this.updateStats(table);
+        await this.sleep(Math.min(COMMIT_MS, this.options.pollMs));
+        hasLock = await this.saveOutcomes(table);
+      }
+      await table.commit();
+      return hasLock;
+    } finally {
+      sender.close();
+      queue.clear();
+    }
+  }
+
+  private async lock(begin: () => Promise<boolean>): Promise<boolean> {
+    const startedAt = performance.now();
+    const hasLock = await begin();
+    this.lockedUntil = hasLock ? startedAt + LOCK_TIMEOUT_MS : 0;
+    return hasLock;
+  }
+
+  private async fillQueue(table: OutboxTable, sender: Sender): Promise<void> {
+    const startedAt = performance.now();
+    const excluded = this.queue.exclusions(startedAt);
+    this.hasBacklog = true;
+    while (this.queue.hasRoom) {
+      const { rows, hasMore } = await table.read(excluded);
+      const canAddMore = this.queue.add(rows, (row) => this.parse(table, row), excluded);
+      sender.schedule();
+      if (hasMore && canAddMore) continue;
+      this.hasBacklog = !this.queue.isEmpty && (excluded.channels.size > 0 || excluded.barrier !== null);
+      // Skipping a long backlog is expensive for the database, so such reads take at most half of the time.
+      this.nextReadAt = startedAt + Math.max(this.options.pollMs, 2 * (performance.now() - startedAt));
+      return;
+    }
+  }
+
+  private parse(table: OutboxTable, row: Row): Call {
+    const call = this.options.format.parse(row, table.idempotencyKey(row));
+    if (row.bytes <= MAX_ROW_BYTES) return call;
+    const problem = `too_large: the payload has ${row.bytes} bytes, and the relay's limit is ${MAX_ROW_BYTES}`;
+    return { ...call, failure: { kind: 'failed', problem } };
+  }
+
+  /** Commits the outcomes, and returns true if the relay still has the lock. */
+  private async saveOutcomes(table: OutboxTable): Promise<boolean> {
+    const { hasErrorColumn } = table.layout;
+    const finished = hasErrorColumn ? this.queue.finished() : this.queue.finished().map(retryUnlessDiscardable);
+    const deleted: Row[] = [];
+    for (const { row, outcome } of finished) {
+      if (outcome.kind === 'failed' && hasErrorColumn) await table.setError(row, outcome.problem);
+      else if (outcome.kind !== 'retry') deleted.push(row);
+    }
+    await table.delete(deleted);
+    const hasLock = await this.lock(() => table.commitAndBegin());
+    this.queue.saved(finished, performance.now());
+    for (const one of finished) this.options.reporter.saved(one, hasErrorColumn);
+    return hasLock;
+  }
+
+  private async updateStats(table: OutboxTable): Promise<void> {
+    const startedAt = performance.now();
+    if (this.options.onStats === undefined || startedAt < this.nextStatsAt) return;
+    try {
+      this.options.onStats(await table.stats());
+    } finally {
+      // Counting reads the whole table, so it takes at most 10% of the time, even if it times out.
+      this.nextStatsAt = startedAt + Math.max(INSPECT_MS, 10 * (performance.now() - startedAt));
+    }
+  }
+
+  private async sleep(ms: number): Promise<void> {
+    await delay(Math.max(0, ms), undefined, { signal: this.wakeUp.signal }).catch(() => undefined);
+    this.wakeUp = new AbortController();
+  }
+}
+
+/** Without an `error` column, a failed row must stay pending unless it may be deleted. */
+function retryUnlessDiscardable(finished: Finished): Finished {
+  const { outcome } = finished;
+  if (outcome.kind !== 'failed' || outcome.isDiscardable) return finished;
+  const problem = `${outcome.problem}; correct or delete the row, or add the column "error text" to set such rows aside`;
+  return { ...finished, outcome: { kind: 'retry', problem } };
+}

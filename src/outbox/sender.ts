@@ -1,0 +1,99 @@
+/** Sends the ready rows of the queue in batches, while the relay holds the lock. */
+import type { Format, Outcome } from './format.js';
+import type { Nodes } from './nodes.js';
+import type { Entry, RowQueue } from './queue.js';
+
+const MAX_BATCH_ROWS = 250;
+const MAX_BATCH_BYTES = 256 * 1024;
+/** Maximum number of concurrent requests in each lane. */
+const MAX_REQUESTS = 32;
+
+/** First attempts and retries use separate lanes, so that a channel which keeps timing out does not delay the others. */
+interface Lane {
+  readonly isForRetries: boolean;
+  requests: number;
+}
+
+interface SenderOptions {
+  readonly queue: RowQueue;
+  readonly nodes: Nodes;
+  readonly format: Format;
+  maySend(): boolean;
+  /** Called when sending cannot continue until the outcomes are saved or more rows are read. */
+  onBlocked(): void;
+}
+
+export class Sender {
+  private readonly lanes: readonly Lane[] = [false, true].map((isForRetries) => ({ isForRetries, requests: 0 }));
+  private isClosed = false;
+  private isScheduled = false;
+
+  constructor(private readonly options: SenderOptions) {}
+
+  /** Sends the ready rows at the end of this event-loop iteration, so that several responses lead to one batch. */
+  schedule(): void {
+    if (this.isScheduled) return;
+    this.isScheduled = true;
+    setImmediate(() => {
+      this.isScheduled = false;
+      if (this.mayContinue() && !this.options.nodes.isPaused) this.sendReady();
+    });
+  }
+
+  /** Stops sending, and ignores the responses that are still to come. */
+  close(): void {
+    this.isClosed = true;
+  }
+
+  private readonly mayContinue = (): boolean => !this.isClosed && this.options.maySend();
+
+  private sendReady(): void {
+    const ready = this.options.queue.ready();
+    for (const entry of ready) {
+      if (entry.call.failure === undefined) continue;
+      entry.isSent = true;
+      this.finish(entry, entry.call.failure);
+    }
+    for (const lane of this.lanes) {
+      const entries = ready.filter(({ isSent, failures }) => !isSent && failures > 0 === lane.isForRetries);
+      for (const batch of this.batches(entries).slice(0, MAX_REQUESTS - lane.requests)) void this.send(batch, lane);
+    }
+  }
+
+  private batches(entries: readonly Entry[]): Entry[][] {
+    const batches: Entry[][] = [];
+    let open: Entry[] = [];
+    let bytes = 0;
+    for (const entry of entries) {
+      if (!this.options.format.canBatch(entry.call)) {
+        batches.push([entry]);
+        continue;
+      }
+      if (open.length === 0 || open.length === MAX_BATCH_ROWS || bytes + entry.row.bytes > MAX_BATCH_BYTES) {
+        open = [];
+        bytes = 0;
+        batches.push(open);
+      }
+      open.push(entry);
+      bytes += entry.row.bytes;
+    }
+    return batches;
+  }
+
+  private async send(batch: readonly Entry[], lane: Lane): Promise<void> {
+    for (const entry of batch) entry.isSent = true;
+    lane.requests++;
+    const calls = batch.map(({ call }) => call);
+    const outcomes = await this.options.nodes.send(calls, batch[0].failures, this.mayContinue);
+    lane.requests--;
+    if (this.isClosed) return;
+    for (const [i, entry] of batch.entries()) this.finish(entry, outcomes[i]);
+    this.schedule();
+  }
+
+  private finish(entry: Entry, outcome: Outcome): void {
+    const { queue, onBlocked } = this.options;
+    const mustBeSaved = queue.finish(entry, outcome);
+    if (mustBeSaved || queue.isDrained) onBlocked();
+  }
+}

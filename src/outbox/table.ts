@@ -1,0 +1,178 @@
+/**
+ * The SQL statements of the relay. None of them leaves state in the session, so they work behind PgBouncer in transaction mode.
+ */
+import { createHash } from 'node:crypto';
+import type { Client, QueryResult } from 'pg';
+import { QUERY_TIMEOUT_MS } from './database.js';
+import { type Format, MAX_ROW_BYTES, type Row } from './format.js';
+import type { Layout } from './layout.js';
+import type { Exclusions } from './queue.js';
+
+/** PostgreSQL disconnects a relay that holds the lock and is silent for this long. */
+export const LOCK_TIMEOUT_MS = 15_000;
+/** The first key of the advisory lock, which is "lume" in ASCII. The second identifies the table. */
+const LOCK_CLASS = 0x6c756d65;
+
+const FIRST_READ_ROWS = 100;
+const MAX_READ_ROWS = 1000;
+const MAX_READ_BYTES = 4 * 1024 * 1024;
+const INSUFFICIENT_PRIVILEGE = '42501';
+
+/** The statistics of a queue table are always outdated, and would make the planner sort a whole backlog for each read. */
+const USE_INDEX = 'SET LOCAL enable_seqscan = off; SET LOCAL enable_sort = off; SET LOCAL jit = off';
+/** `tcp_user_timeout` covers a relay that freezes while it receives a result, when its transaction is not idle. */
+const BEGIN = `BEGIN ISOLATION LEVEL READ COMMITTED; ${USE_INDEX};
+  SET LOCAL idle_in_transaction_session_timeout = ${LOCK_TIMEOUT_MS};
+  SET LOCAL tcp_user_timeout = ${LOCK_TIMEOUT_MS};
+  SET LOCAL statement_timeout = ${QUERY_TIMEOUT_MS}`;
+
+export interface TableStats {
+  readonly pending: number;
+  readonly failed: number;
+  /** The lowest ID of a pending row. */
+  readonly firstId: string | null;
+  /** Null if no row is pending, or if the table has no `created_at`. */
+  readonly oldestSeconds: number | null;
+}
+
+export class OutboxTable {
+  private readonly tableKey: number;
+  /** SQL expressions that depend on the optional columns. */
+  private readonly isPending: string;
+  private readonly stamp: string;
+  /** Follows the size of the rows, because PostgreSQL converts this many payloads to text even if few of them fit. */
+  private readRows = FIRST_READ_ROWS;
+
+  constructor(
+    private readonly client: Client,
+    readonly layout: Layout,
+    private readonly format: Format,
+  ) {
+    this.tableKey = createHash('sha256').update(layout.name).digest().readUInt32BE() >>> 1;
+    this.isPending = layout.hasErrorColumn ? "coalesce(error, '') = ''" : 'true';
+    this.stamp = layout.hasCreatedAt ? 'coalesce(extract(epoch FROM created_at)::text, xmin::text)' : 'xmin::text';
+  }
+
+  /** Includes the table, because one transaction can insert rows with the same ID and time into two tables. */
+  idempotencyKey({ id, stamp }: Row): string {
+    return `outbox:${this.tableKey.toString(36)}:${id}:${stamp}`;
+  }
+
+  async hasPendingRows(): Promise<boolean> {
+    return this.returnsRow(`${USE_INDEX}; SELECT FROM ${this.layout.name} WHERE ${this.isPending} ORDER BY id LIMIT 1`);
+  }
+
+  async isLocked(): Promise<boolean> {
+    return this.returnsRow(`SELECT FROM pg_locks
+      WHERE locktype = 'advisory' AND classid = ${LOCK_CLASS} AND objid = ${this.tableKey}
+        AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`);
+  }
+
+  /** Begins a transaction, and returns true if it has the lock. */
+  async begin(): Promise<boolean> {
+    return this.returnsRow(this.beginStatements());
+  }
+
+  /** Commits and begins again in one round trip. Returns false if another relay took the lock in between. */
+  async commitAndBegin(): Promise<boolean> {
+    return this.returnsRow(`COMMIT; ${this.beginStatements()}`);
+  }
+
+  async commit(): Promise<void> {
+    await this.client.query('COMMIT');
+  }
+
+  /** Throws if outcomes could not be saved, because the same rows would then be published again and again. */
+  async checkWritable(): Promise<void> {
+    const { name, hasErrorColumn } = this.layout;
+    const update = hasErrorColumn ? `UPDATE ${name} SET error = error WHERE false` : '';
+    try {
+      await this.client.query(`DELETE FROM ${name} WHERE false RETURNING id; ${update}`);
+    } catch (error) {
+      if ((error as { code?: string }).code !== INSUFFICIENT_PRIVILEGE) throw error;
+      const rights = `SELECT, DELETE${hasErrorColumn ? ', UPDATE (error)' : ''}`;
+      const role = this.client.escapeIdentifier(this.client.user ?? '');
+      throw new Error(`${(error as Error).message}; run GRANT ${rights} ON ${name} TO ${role}`);
+    }
+  }
+
+  /**
+   * Reads the first pending rows. Every read starts at the lowest ID, because a cursor would skip a transaction that commits late.
+   * The result can include rows of excluded channels, such as a broadcast that also has other channels.
+   */
+  async read({ ids, channels, barrier }: Exclusions): Promise<{ readonly rows: Row[]; readonly hasMore: boolean }> {
+    const { rows } = await this.client.query<Row>(
+      `SELECT id::text, stamp, method, bytes,
+         CASE WHEN bytes <= ${MAX_ROW_BYTES} THEN body
+           ELSE json_build_object('channel', payload->'channel', 'channels', payload->'channels')::text END AS payload
+       FROM (
+         SELECT *, octet_length(body) AS bytes, sum(octet_length(body)) OVER (ORDER BY id ROWS UNBOUNDED PRECEDING) AS total
+         FROM (
+           SELECT id, ${this.stamp} AS stamp, coalesce(method::text, '') AS method, payload,
+             coalesce(payload::text, 'null') AS body
+           FROM ${this.layout.name}
+           WHERE ${this.isPending} AND id NOT IN (SELECT unnest($1::bigint[])) AND ($2::bigint IS NULL OR id < $2)
+             AND CASE
+               WHEN cardinality($3::text[]) = 0 THEN true
+               WHEN method::text = ANY ($4::text[]) THEN coalesce(payload->>'channel', '') NOT IN (SELECT unnest($3))
+               WHEN method::text = 'broadcast' AND jsonb_typeof(payload::jsonb->'channels') = 'array' THEN (
+                 SELECT bool_and(name IN (SELECT unnest($3))) IS NOT true
+                 FROM jsonb_array_elements_text(payload::jsonb->'channels') AS name)
+               ELSE true END
+           ORDER BY id LIMIT ${this.readRows}
+         ) AS candidates
+       ) AS sized
+       WHERE total - bytes < ${MAX_READ_BYTES} ORDER BY sized.id`,
+      // PostgreSQL's text cannot contain NUL.
+      [ids, barrier, [...channels].filter((name) => !name.includes('\0')), this.format.channelMethods],
+    );
+    const hasMore = rows.length === this.readRows || rows.reduce((sum, { bytes }) => sum + bytes, 0) >= MAX_READ_BYTES;
+    if (hasMore) this.readRows = Math.min(MAX_READ_ROWS, 2 * rows.length);
+    return { rows, hasMore };
+  }
+
+  async delete(rows: readonly Row[]): Promise<void> {
+    await this.change(`DELETE FROM ${this.layout.name}`, rows);
+  }
+
+  async setError(row: Row, problem: string): Promise<void> {
+    await this.change(`UPDATE ${this.layout.name} SET error = $3`, [row], problem.replaceAll('\0', ''));
+  }
+
+  async stats(): Promise<TableStats> {
+    const pending = `FILTER (WHERE ${this.isPending})`;
+    const age = `extract(epoch FROM clock_timestamp()) - extract(epoch FROM (min(created_at) ${pending})::timestamptz)`;
+    const { rows } = await this.client.query<TableStats>(
+      `SELECT (count(*) ${pending})::float8 AS pending, (count(*) - count(*) ${pending})::float8 AS failed,
+         (min(id) ${pending})::text AS "firstId", (${this.layout.hasCreatedAt ? age : 'NULL'})::float8 AS "oldestSeconds"
+       FROM ${this.layout.name}`,
+    );
+    return rows[0];
+  }
+
+  /** Applies a statement to these rows. It also compares the stamps, because a new row may have taken an ID since the read. */
+  private async change(statement: string, rows: readonly Row[], ...values: string[]): Promise<void> {
+    if (rows.length === 0) return;
+    const { name } = this.layout;
+    // IS TRUE makes the planner look the stamps up in a hash table instead of choosing a join.
+    const where = `WHERE id = ANY ($1::bigint[]) AND (id || ':' || ${this.stamp} IN (SELECT unnest($2::text[]))) IS TRUE`;
+    const keys = [rows.map(({ id }) => id), rows.map(({ id, stamp }) => `${id}:${stamp}`)];
+    const changed = await this.client.query(`${statement} ${where}`, [...keys, ...values]);
+    if (changed.rowCount === rows.length) return;
+    const remaining = await this.client.query(`SELECT id FROM ${name} ${where} AND ${this.isPending} LIMIT 1`, keys);
+    if (remaining.rows.length > 0)
+      throw new Error(
+        `a trigger or a row-level security policy prevents changes to row ${remaining.rows[0].id} of ${name}`,
+      );
+  }
+
+  private beginStatements(): string {
+    return `${BEGIN}; SELECT WHERE pg_try_advisory_xact_lock(${LOCK_CLASS}, ${this.tableKey})`;
+  }
+
+  /** Runs one or more statements, and returns true if the last one has returned a row. */
+  private async returnsRow(statements: string): Promise<boolean> {
+    const results: QueryResult[] = [await this.client.query(statements)].flat();
+    return results[results.length - 1].rows.length > 0;
+  }
+}
