@@ -31,6 +31,7 @@ import { parseYaml, YamlError } from './sources/yaml.js';
 import { allowsAllIfUnset } from './validation/blank-settings.js';
 import { crossValidate } from './validation/cross-validation.js';
 import { metricsWarnings } from './validation/metrics-warning.js';
+import { quoteWarnings } from './validation/quote-warnings.js';
 import { checkTokenKeys, hasTokenKey, isTokenKey } from './validation/token-keys.js';
 
 export type { DeepPartial } from './sources/renamed.js';
@@ -121,7 +122,8 @@ export function loadConfig(origins: Origins): Loaded {
   problems.push(...found.filter(({ path }) => !reported.has(path)));
   if (!parsed.success || problems.length > 0) throw new ConfigError(problems, files);
   certificateFiles(parsed.data).forEach(watch);
-  const warnings = [...layers.warnings, ...metricsWarnings(parsed.data, sources)];
+  const quoted = quoteWarnings(origins, [...sources.values(), ...layers.referenced]);
+  const warnings = [...layers.warnings, ...quoted, ...metricsWarnings(parsed.data, sources)];
   return { config: parsed.data, sources, folder, files, file, secretPaths, warnings };
 }
 
@@ -133,7 +135,7 @@ class Layers {
   readonly warnings: string[] = [];
   readonly secretPaths = new Set<string>();
   /** Variables that values refer to. They need not be settings, even if their names begin with LUMESH_. */
-  private readonly referenced = new Set<string>();
+  readonly referenced = new Set<string>();
   /** How each path was spelled in the flags, to detect a setting that is given under both of its names. */
   private readonly flagSpellings = new Map<string, string>();
   /** Values that look like a variable reference but were not expanded. */
