@@ -9,8 +9,7 @@ import { isInternalChannel } from '../../channels/internal-names.js';
 import type { CoreContext } from '../../context.js';
 import { ERASE } from '../../features.js';
 import type { Append, StoredEntry } from '../../frames/history.js';
-import { decodeCondition } from '../../message/condition-headers.js';
-import { decodeErasure, withTargets } from '../../message/erasure.js';
+import { withTargets } from '../../message/erasure.js';
 import { isMapWrite, withoutSnapshotData } from '../../message/map-headers.js';
 import { bytesOf } from '../../message/message.js';
 import type { DeliveryCounts } from '../../message/outcome.js';
@@ -32,9 +31,20 @@ import type { GroupOwner } from './group.js';
 import type { LedLog, Unstored } from './led-log.js';
 import type { PageLoader } from './page-loader.js';
 import type { ChannelLogs, ReplicationProtocol } from './protocol.js';
+import { decodeWrite, type Write } from './write.js';
 
 export type AppendRequest = Pick<Append, 'channel' | 'key' | 'binary' | 'data' | 'seq' | 'after' | 'headers'> &
   RetentionRule;
+
+/** A publish to a log that this node leads. */
+interface Publish {
+  readonly channelLog: AnyChannelLog;
+  readonly state: LeaderState;
+  /** Null if the publish comes from this node. */
+  readonly peer: Peer | null;
+  readonly request: AppendRequest;
+  readonly respond: AppendCallback;
+}
 
 export const APPEND_REFUSED: AppendResult = {
   outcome: 'refused',
@@ -96,22 +106,17 @@ export class Leader {
    */
   append(peer: Peer | null, request: AppendRequest, respond: AppendCallback): void {
     const channelLog = this.logs.get(request.channel);
-    const leaderState = this.protocol.leadership.leaderStateOf(channelLog);
-    if (leaderState !== null) return this.accept(channelLog, leaderState, peer, request, respond);
+    const state = this.protocol.leadership.leaderStateOf(channelLog);
+    if (state !== null) return this.accept({ channelLog, state, peer, request, respond });
     if (!this.protocol.leadership.isAssigned(channelLog)) {
       this.logs.release(channelLog);
       return respond(APPEND_REFUSED);
     }
     this.logs.applyRule(channelLog, request);
-    this.appendLater(channelLog, peer, request, respond);
+    this.appendLater({ channelLog, peer, request, respond });
   }
 
-  private appendLater(
-    channelLog: AnyChannelLog,
-    peer: Peer | null,
-    request: AppendRequest,
-    respond: AppendCallback,
-  ): void {
+  private appendLater({ channelLog, peer, request, respond }: Omit<Publish, 'state'>): void {
     this.park(
       channelLog,
       () => this.append(peer, request, respond),
@@ -119,91 +124,30 @@ export class Leader {
     );
   }
 
-  private accept(
-    channelLog: AnyChannelLog,
-    leaderState: LeaderState,
-    peer: Peer | null,
-    request: AppendRequest,
-    respond: AppendCallback,
-  ): void {
-    const by = peer?.record.boot ?? this.context.boot;
+  /** Checks the order of a publish, and then stores it unless it is a duplicate. */
+  private accept(publish: Publish): void {
+    const { channelLog, state, peer, request, respond } = publish;
     const { seq, after, key } = request;
-    if (this.protocol.mustLookUp?.(channelLog, { key, by, seq }))
-      return this.appendLater(channelLog, peer, request, respond);
-    if (this.awaitsKeyLookup(channelLog, request)) return this.appendLater(channelLog, peer, request, respond);
-    leaderState.lastSeqs ??= channelLog.log.lastSeqByPublisher();
-    const known = leaderState.lastSeqs.get(by);
-    const last = known ?? 0;
-    const isSame = seq <= last;
-    if (!isSame && after > last) return respond(APPEND_REFUSED);
-    if (this.isFull(leaderState)) return respond(APPEND_REFUSED);
-    const erasure = decodeErasure(request.headers);
-    if (erasure !== null && !this.mayErase(channelLog)) return respond(APPEND_REFUSED);
-    const condition = decodeCondition((erasure ?? request).headers);
-    const map = isMapWrite(request.headers) ? this.ledLog(channelLog, leaderState) : null;
-    if ((condition ?? erasure ?? map) !== null && !leaderState.ready)
-      return this.appendLater(channelLog, peer, request, respond);
-    if (map !== null && !this.loadMap(map, peer, request, respond)) return;
-    if (!isSame && known === undefined) this.pruneDeparted(channelLog, leaderState.lastSeqs);
-    if (!isSame) leaderState.lastSeqs.set(by, seq);
-    const { binary, data } = request;
-    const { headers } = condition ?? erasure ?? request;
-    const entry =
-      key === ''
-        ? { key, by, seq, binary, data, ageMs: 0, headers }
-        : { key, by: 0, seq: 0, binary, data, ageMs: 0, headers };
+    const by = peer?.record.boot ?? this.context.boot;
+    if (this.protocol.mustLookUp?.(channelLog, { key, by, seq }) || this.awaitsKeyLookup(channelLog, request))
+      return this.appendLater(publish);
+
+    state.lastSeqs ??= channelLog.log.lastSeqByPublisher();
+    const { lastSeqs } = state;
+    const lastSeq = lastSeqs.get(by) ?? 0;
+    const isRetry = seq <= lastSeq;
+    const isOutOfOrder = !isRetry && after > lastSeq;
+    if (isOutOfOrder || this.isFull(state)) return respond(APPEND_REFUSED);
+
+    const write = decodeWrite(request, by);
+    if (!this.prepare(publish, write)) return;
+    if (!isRetry) this.recordSeq(channelLog, lastSeqs, by, seq);
+
     // A publish without a key and with a new sequence number cannot be a duplicate, so skip the lookup.
-    const offset = key === '' && !isSame ? undefined : channelLog.log.find(entry);
-    if (offset === undefined) {
-      if (map !== null) return this.writeToMap(map, entry, last - seq, respond);
-      const earlier = key === '' ? undefined : this.owner.host.leaderKeys.find(request);
-      if (earlier !== undefined) return respond({ ...APPEND_REFUSED, outcome: 'known', ...earlier.position });
-      const position = condition && parsePosition(condition.position);
-      // This is a retry of a publish whose entry has already been trimmed from the log. A conditional publish can only have
-      // been stored right after its position, so if that entry is retained, it was a conflict.
-      if (isSame && channelLog.firstOffset > (position?.offset ?? -1) + 1)
-        return respond({ ...APPEND_REFUSED, outcome: 'known' });
-      if (condition !== null && !endsAt(channelLog, position))
-        return this.reportUnstored(channelLog, leaderState, 'conflict', respond);
-      if (this.protocol.admits?.(channelLog, headers) === false) return respond({ ...APPEND_REFUSED, outcome: 'full' });
-      this.logs.applyRule(channelLog, request);
-      if (erasure !== null)
-        return this.addErasing(this.ledLog(channelLog, leaderState), entry, erasure.positions, respond);
-      return this.add(channelLog, leaderState, entry, respond);
-    }
-    const pending = leaderState.uncommitted.at(offset - leaderState.committed - 1);
-    if (pending !== undefined) return pending.join(respond, isSame);
-    // An entry from the previous leader may not be on all replicas yet. It can leave the log while the response waits for that.
-    const position = positionAt(channelLog.epochHistory, offset);
-    const respondWhenReady = (): void => {
-      if (this.protocol.leadership.leaderStateOf(channelLog) !== leaderState) this.append(peer, request, respond);
-      else if (leaderState.ready) respond({ ...APPEND_REFUSED, outcome: 'known', ...position });
-      else this.park(channelLog, respondWhenReady, () => respond(APPEND_REFUSED));
-    };
-    respondWhenReady();
-  }
-
-  private mayErase(channelLog: AnyChannelLog): boolean {
-    return this.owner.host.peers.lacking(ERASE).length === 0 && this.protocol.admitsErasure?.(channelLog) !== false;
-  }
-
-  private addErasing(
-    { channelLog, state }: LedLog,
-    entry: StoredEntry,
-    positions: readonly string[],
-    respond: AppendCallback,
-  ): void {
-    const targets = positions.flatMap((text) => parsePosition(text) ?? []);
-    const found = offsetsOf(channelLog, targets);
-    const unknown = targets.find((_, i) => found[i] === undefined);
-    if (unknown !== undefined) return respond({ ...APPEND_REFUSED, outcome: 'unknown_position', ...unknown });
-    const offsets = found.filter((offset) => offset !== undefined);
-    this.add(
-      channelLog,
-      state,
-      { ...entry, headers: withTargets(entry.headers, channelLog.lastOffset + 1, offsets) },
-      respond,
-    );
+    const offset = key === '' && !isRetry ? undefined : channelLog.log.find(write.entry);
+    if (offset !== undefined) this.respondToDuplicate(publish, offset, isRetry);
+    else if (write.isToMap) this.writeToMap(publish, write.entry, lastSeq - seq);
+    else this.writeToLog(publish, write, isRetry);
   }
 
   /** A write to a map needs no lookup, because its publisher has reserved the key. */
@@ -216,22 +160,94 @@ export class Leader {
     return true;
   }
 
-  private loadMap(map: LedLog, peer: Peer | null, request: AppendRequest, respond: AppendCallback): boolean {
-    this.logs.applyRule(map.channelLog, request);
+  /**
+   * Returns true if the write can be decided now, and otherwise refuses or postpones it. A condition, an erasure and a write to
+   * a map depend on the earlier entries, so they wait until the leader is ready.
+   */
+  private prepare(publish: Publish, { condition, erasure, isToMap }: Write): boolean {
+    if (erasure !== null && !this.mayErase(publish.channelLog)) {
+      publish.respond(APPEND_REFUSED);
+      return false;
+    }
+    if ((condition !== null || erasure !== null || isToMap) && !publish.state.ready) {
+      this.appendLater(publish);
+      return false;
+    }
+    return !isToMap || this.loadMap(publish);
+  }
+
+  private mayErase(channelLog: AnyChannelLog): boolean {
+    return this.owner.host.peers.lacking(ERASE).length === 0 && this.protocol.admitsErasure?.(channelLog) !== false;
+  }
+
+  private loadMap({ channelLog, state, peer, request, respond }: Publish): boolean {
+    this.logs.applyRule(channelLog, request);
     return this.owner.mapWriter.load(
-      map,
+      this.ledLog(channelLog, state),
       () => this.append(peer, request, respond),
       () => respond(APPEND_REFUSED),
     );
   }
 
+  private recordSeq(channelLog: AnyChannelLog, lastSeqs: Map<number, number>, by: number, seq: number): void {
+    if (!lastSeqs.has(by)) this.pruneDeparted(channelLog, lastSeqs);
+    lastSeqs.set(by, seq);
+  }
+
+  /** Responds with the position of the entry at `offset`, once that entry is on all replicas. */
+  private respondToDuplicate(publish: Publish, offset: number, isRetry: boolean): void {
+    const { channelLog, state, peer, request, respond } = publish;
+    const pending = state.uncommitted.at(offset - state.committed - 1);
+    if (pending !== undefined) return pending.join(respond, isRetry);
+    // An entry from the previous leader may not be on all replicas yet. It can leave the log while the response waits for that.
+    const position = positionAt(channelLog.epochHistory, offset);
+    const respondWhenReady = (): void => {
+      if (this.protocol.leadership.leaderStateOf(channelLog) !== state) this.append(peer, request, respond);
+      else if (state.ready) respond({ ...APPEND_REFUSED, outcome: 'known', ...position });
+      else this.park(channelLog, respondWhenReady, () => respond(APPEND_REFUSED));
+    };
+    respondWhenReady();
+  }
+
+  /** Stores a message that the log does not contain, unless it was stored earlier or its condition fails. */
+  private writeToLog(publish: Publish, { entry, condition, erasure }: Write, isRetry: boolean): void {
+    const { channelLog, state, request, respond } = publish;
+    const earlier = request.key === '' ? undefined : this.owner.host.leaderKeys.find(request);
+    if (earlier !== undefined) return respond({ ...APPEND_REFUSED, outcome: 'known', ...earlier.position });
+
+    const position = condition && parsePosition(condition.position);
+    // This is a retry of a publish whose entry has already been trimmed from the log. A conditional publish can only have
+    // been stored right after its position, so if that entry is retained, it was a conflict.
+    if (isRetry && channelLog.firstOffset > (position?.offset ?? -1) + 1)
+      return respond({ ...APPEND_REFUSED, outcome: 'known' });
+    if (condition !== null && !endsAt(channelLog, position))
+      return this.reportUnstored(channelLog, state, 'conflict', respond);
+
+    if (this.protocol.admits?.(channelLog, entry.headers) === false)
+      return respond({ ...APPEND_REFUSED, outcome: 'full' });
+    this.logs.applyRule(channelLog, request);
+    if (erasure === null) this.add(channelLog, state, entry, respond);
+    else this.addErasing(publish, entry, erasure.positions);
+  }
+
+  private addErasing({ channelLog, state, respond }: Publish, entry: StoredEntry, positions: readonly string[]): void {
+    const targets = positions.flatMap((text) => parsePosition(text) ?? []);
+    const found = offsetsOf(channelLog, targets);
+    const unknown = targets.find((_, i) => found[i] === undefined);
+    if (unknown !== undefined) return respond({ ...APPEND_REFUSED, outcome: 'unknown_position', ...unknown });
+    const offsets = found.filter((offset) => offset !== undefined);
+    const headers = withTargets(entry.headers, channelLog.lastOffset + 1, offsets);
+    this.add(channelLog, state, { ...entry, headers }, respond);
+  }
+
   /** `age` is negative for a new write, 0 for a retry of the node's last write, and positive for that of an earlier one. */
-  private writeToMap(map: LedLog, entry: StoredEntry, age: number, respond: AppendCallback): void {
+  private writeToMap({ channelLog, state, respond }: Publish, entry: StoredEntry, age: number): void {
     const { mapWriter } = this.owner;
+    const map = this.ledLog(channelLog, state);
     const outcome =
       age >= 0 && mapWriter.mayHavePurgedRetry(map) ? 'known' : mapWriter.write(map, entry, age > 0, respond);
     if (outcome === 'refused' || outcome === 'known') respond({ ...APPEND_REFUSED, outcome });
-    else if (outcome !== null) this.reportUnstored(map.channelLog, map.state, outcome, respond);
+    else if (outcome !== null) this.reportUnstored(channelLog, state, outcome, respond);
   }
 
   /** Responds with the channel's last position, once that is committed. */

@@ -3,18 +3,15 @@
  * has arrived, so no message is reserved meanwhile.
  */
 
-import { encodeMetadata } from '../../../message/codec.js';
-import { isTombstone } from '../../../message/erasure.js';
-import { backendView } from '../../../message/views.js';
 import type { Cancel } from '../../../ports.js';
 import type { Entry } from '../../log/entry-log.js';
 import type { ConsumerChannel } from '../leader/consumer-channel.js';
 import type { Losses } from '../leader/losses.js';
-import type { ConsumerId, PoolLimit, PulledMessage, Request, Respond, Results } from '../protocol.js';
+import type { ConsumerId, PoolLimit, Request, Respond } from '../protocol.js';
 import type { ConsumerRecord } from '../record.js';
-import { isCopyOfCancelled } from './cancellations.js';
 import { maxAttemptsOf } from './dead-letter.js';
 import { DeadLetterMover, type PublishDurable } from './dead-letter-mover.js';
+import { leaseMessages, type Offer } from './lease.js';
 import { isSkipped, type Pending } from './pending.js';
 import { longestDue, newestUntried, type Offsets, skipTo } from './picks.js';
 import { isExhausted, reachedLimit, type Survey, surveyOf } from './pool.js';
@@ -30,13 +27,6 @@ export interface DispatcherDeps {
   readonly publish: PublishDurable;
   /** Called when the dispatcher has nothing left to do. */
   finished(): void;
-}
-
-/** The entries of a page that no pull has taken yet, and the number of new ones that the pool's limits allow. */
-interface Offer {
-  readonly entries: readonly Entry[];
-  room: number;
-  next: number;
 }
 
 export class Dispatcher {
@@ -189,55 +179,13 @@ export class Dispatcher {
   private serve(record: ConsumerRecord, offer: Offer, pull: WaitingPull): boolean {
     const { channel } = this;
     const { version } = record.pending;
-    const result = this.lease(record, offer, pull.request, channel.now);
+    const pool = { channel, name: this.id.name, record, maxAttempts: this.maxAttemptsOf(record) };
+    const result = leaseMessages(pool, offer, pull.request);
     const hasMessages = result.messages.length > 0;
     if (hasMessages) record.isGapNew = undefined;
     if (record.pending.version !== version) channel.save(this.id, record);
     if (hasMessages) channel.confirm<'pull'>({ ok: true, ...result }, this.waiting.remove(pull).respond);
     return hasMessages;
-  }
-
-  /** A last attempt is leased alone, so that a message which stops its worker does not fail together with others. */
-  private lease(record: ConsumerRecord, offer: Offer, request: Request<'pull'>, now: number): Results['pull'] {
-    const { channel } = this;
-    const { pending, offset: before } = record;
-    const { lease } = request;
-    const maxAttempts = this.maxAttemptsOf(record);
-    const leaseEnd = now + request.leaseMs;
-    const messages: PulledMessage[] = [];
-    /** The offsets of erased messages, and of the dead letters that other pools retry. */
-    const omitted: number[] = [];
-    let isLast = false;
-    let isUnconfirmed: true | undefined;
-    for (; offer.next < offer.entries.length && messages.length < request.max && !isLast; offer.next++) {
-      const { offset, data, binary, headers } = offer.entries[offer.next];
-      const isNew = offset === record.offset + 1;
-      const run = isNew ? undefined : pending.find(offset);
-      if (!isNew && (run === undefined || run.leaseEnd > now || isExhausted(run, maxAttempts))) continue;
-      const isUntried = run === undefined || isSkipped(run);
-      if (isUntried && offer.room <= 0) continue;
-      const metadata = backendView({ headers });
-      const isCancelled = isTombstone({ headers }) || (metadata.retryOf && isCopyOfCancelled(record, headers));
-      if (isCancelled || (isUntried && (metadata.retryOf?.consumer ?? this.id.name) !== this.id.name)) {
-        if (isNew) record.offset = offset;
-        omitted.push(offset);
-        continue;
-      }
-      const attempts = run === undefined ? 1 : run.attempts + (run.isUnconfirmed ? 0 : 1);
-      isLast = maxAttempts > 0 && attempts >= maxAttempts;
-      if (isLast && messages.length > 0) break;
-      isUnconfirmed = isLast && lease !== undefined ? true : undefined;
-      if (isUntried) offer.room--;
-      if (isNew) record.offset = offset;
-      else pending.update(offset, offset, () => ({ attempts, leaseEnd, lease, isUnconfirmed }));
-      if (attempts > 1) channel.context.meter.count('consumer_redeliveries_total');
-      const position = channel.positionAt(offset);
-      messages.push({ data, binary, position, attempts, headers: encodeMetadata(metadata) || undefined });
-    }
-    if (record.offset > before)
-      pending.append({ from: before + 1, to: record.offset, attempts: 1, leaseEnd, lease, isUnconfirmed });
-    for (const offset of omitted) pending.remove(offset, offset);
-    return { messages, gap: record.gapAt !== undefined, isUnconfirmed };
   }
 
   /** Responds without messages to the pulls whose time is up. */
