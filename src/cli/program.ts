@@ -424,7 +424,7 @@ function storage(root: Command): void {
     .description("convert a stopped node's data directory to the format of an earlier release, before a rollback")
     .argument('<directory>', 'data directory')
     .addOption(
-      new Option('--format <n>', '2 for releases 0.5.0 to 0.8.0, or 1 for 0.3.0 and 0.4.0')
+      new Option('--format <n>', '2 for release 0.5.0 or later, or 1 for 0.3.0 and 0.4.0')
         .choices(['1', '2'])
         .default('1'),
     )

@@ -81,7 +81,8 @@ export class PeerListener {
     return new Promise((resolve, reject) => {
       this.accept.once('error', (error: NodeJS.ErrnoException) => {
         const where = isIPv6(bind) ? `[${bind}]:${port}` : `${bind}:${port}`;
-        const inUse = 'address already in use';
+        const inUse =
+          'address already in use; another lumesh node or demo is probably running, so stop it or choose other ports';
         const why = error.code === 'EADDRINUSE' ? inUse : error.message;
         const Type = error.code === 'EACCES' ? MeshError : BusyError;
         reject(new Type('invalid_argument', `cannot listen on ${where} (cluster.bind, cluster.port): ${why}`));

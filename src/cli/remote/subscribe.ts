@@ -36,6 +36,7 @@ export async function subscribe(
     ? { m: 'mesh.psubscribe', p: { p: names } }
     : { m: 'mesh.subscribe', p: { c: names, ...(since === undefined ? {} : { since: { [names[0]]: since } }) } };
   const onSubscribed = (result: unknown): void => {
+    printError(`subscribed to ${escapeControlChars(names.join(', '))}; waiting for messages`);
     const { history } = result as { history?: Record<string, { recovered?: boolean; reason?: string }> };
     const { recovered, reason } = history?.[names[0]] ?? {};
     if (recovered === false)

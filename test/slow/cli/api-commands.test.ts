@@ -69,7 +69,7 @@ for (const [kind, names, options] of [
     const lines = printed[Symbol.asyncIterator]();
     const ended = subscribe({ api: `http://${node.addresses.api}`, ...options }, names, (line) => printed.write(line));
     const [channel] = names[0];
-    // The command prints no confirmation, so publish until it has subscribed.
+    // Standard output has no confirmation, so publish until the command has subscribed.
     await until(async () => !(await published(`${channel}.1`, 'Hello')).startsWith('delivered 0,'));
     t.equal((await lines.next()).value, `${channel}.1\tHello`);
     const binary = { c: `${channel}.2`, d: 'AP8=', t: 'binary' };
@@ -117,7 +117,7 @@ t.test('connect: exits after --wait even if messages keep arriving', async (t) =
   t.match(err, /\nclosed \(1000\)\n$/);
 });
 
-t.test('subscribe: reports gaps separately from messages', async (t) => {
+t.test('subscribe: reports its readiness and gaps separately from messages', async (t) => {
   const node = await startNode('node-gap', { cluster: { seeds: [nodes[0].addresses.peers] } });
   const [shown, warnings, json]: string[][] = [[], [], []];
   const api = `http://${node.addresses.api}`;
@@ -135,7 +135,11 @@ t.test('subscribe: reports gaps separately from messages', async (t) => {
   node.mesh.gaps.notify(null);
   await Promise.all([...ended.map((one) => t.rejects(one, { code: 3 })), node.close()]);
   t.strictSame(new Set(shown), new Set(['gap\tHello']));
-  t.strictSame(warnings, ['messages on gap were missed', 'messages may have been missed']);
+  t.strictSame(warnings, [
+    'subscribed to gap; waiting for messages',
+    'messages on gap were missed',
+    'messages may have been missed',
+  ]);
   t.strictSame(json.slice(-2), [
     '{"e":"gap","p":{"c":"gap"},"event":"gap","channel":"gap"}',
     '{"e":"gap","p":{},"event":"gap"}',

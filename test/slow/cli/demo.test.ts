@@ -31,6 +31,16 @@ t.test('demo: exits with 2 and names the setting if a port is in use', async (t)
   t.match(demo.output, 'node-2 failed to start');
 });
 
+t.test('demo: does not warn that the open-file limit is too low for a production load', async (t) => {
+  const ports = { cluster: { port: 0 }, api: { port: 0, grpcPort: 0, redisPort: 0 }, servers: [{ port: 0 }] };
+  const cwd = t.testdir({ 'lumesh.yaml': JSON.stringify(ports) });
+  const command = ['-c', 'ulimit -n 1024 && exec "$@"', 'sh', NODE, MAIN, 'demo', '--nodes', '1'];
+  const demo = new Running(spawn('sh', command, { cwd, env: { PATH: process.env.PATH } }), false);
+  t.teardown(() => demo.child.kill('SIGKILL'));
+  await until(() => demo.output.includes('1 node is ready'), 'it is ready');
+  t.match(demo.output, /^starting 1 node …\s+1 node is ready/);
+});
+
 t.test('demo: accepts port 0 for every port except cluster.port', async (t) => {
   const [peers] = (await claimPorts(11)) as [number, ...number[]];
   const names = ['API_PORT', 'API_GRPCPORT', 'API_REDISPORT', 'SERVERS_0_PORT', 'SERVERS_1_PORT'];

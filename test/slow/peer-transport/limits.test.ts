@@ -327,7 +327,7 @@ t.test('PeerListener: reports the address of a port that is in use', async (t) =
   const port = Number(a.links.address().split(':')[1]);
   await t.rejects(startLinks('node-b', { port }), {
     name: 'MeshError',
-    message: `cannot listen on 127.0.0.1:${port} (cluster.bind, cluster.port): address already in use`,
+    message: `cannot listen on 127.0.0.1:${port} (cluster.bind, cluster.port): address already in use; another lumesh node or demo is probably running`,
   });
 });
 
