@@ -48,7 +48,7 @@ export default {
     sidebar: [
       section('From installation to production', ['installation', 'concepts', 'guides/backend', 'guides/notifications', 'guides/offline-inbox', 'deployment', 'security', 'failures']),
       section('Guides', inDirectory('guides', ['chat', 'mobile', 'background-jobs', 'resumable-answers', 'live-state', 'live-poll', 'auction', 'tenants', 'kafka', 'grpc', 'html'])),
-      section('Features', ['interfaces', 'clients', 'authentication', 'history', 'durability', 'consumers', 'webhooks', 'outbox', 'presence', 'maps', 'scripting', 'library']),
+      section('Features', ['clients', 'authentication', 'history', 'durability', 'consumers', 'webhooks', 'outbox', 'presence', 'maps', 'scripting', 'library']),
       section('Running in production', ['clustering', 'proxies', 'monitoring', 'sizing', 'upgrading', 'upgrade-notes', 'troubleshooting', 'storage-recovery']),
       {
         text: 'Reference',

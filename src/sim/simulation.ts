@@ -259,6 +259,7 @@ export class Simulation {
       for (const frame of frames) {
         trace.mix(frame.kind.charCodeAt(0) * 256 + frame.kind.length);
         if (trace.recording) trace.frame(time.now, receiver.name, sender.name, frame);
+        merges.observeFrame(receiver, sender, frame, sentAt);
         if (lane !== 'control') continue;
         if (frame.kind === 'hello') this.nemesis.onHello(sender.site);
         this.leaseChecker.observeFrame(receiver, sender, frame, sentAt);

@@ -1,4 +1,5 @@
 /** Checks how a leader merges the logs of a channel with history in memory after a partition. */
+import type { Frame } from '../../core/frames/index.js';
 import type { ChannelLog } from '../../core/history/log/channel-log.js';
 import { epochIndex, type LogRange } from '../../core/history/log/position.js';
 import type { BranchChoice } from '../../core/history/memory/branch-choice.js';
@@ -12,6 +13,8 @@ import type { DeliveryModel } from './delivery-model.js';
 interface Origin {
   readonly epoch: string;
   readonly time: number;
+  /** For each node, how long the log's age was in transit on its way there. The log seems this much younger to that node. */
+  readonly transitMs: Map<SimNode, number>;
 }
 
 export class MergeChecker {
@@ -28,8 +31,24 @@ export class MergeChecker {
     this.watchAnnouncements(node);
   }
 
-  /** Checks that a side that started the channel again loses to an older history that still has messages (rule H8). */
-  private watchChoices({ name, mesh }: SimNode): void {
+  /** Records the delay of a frame that carries the age of a log. */
+  observeFrame(receiver: SimNode, sender: SimNode, frame: Frame, sentAt: number): void {
+    if (frame.kind === 'relay') for (const inner of frame.frames) this.observeFrame(receiver, sender, inner, sentAt);
+    if (frame.kind !== 'replicate' && frame.kind !== 'replicaState') return;
+    for (const log of frame.kind === 'replicate' ? [frame] : frame.entries) {
+      const transitMs = this.originOf(log)?.transitMs;
+      if (transitMs === undefined) continue;
+      const totalMs = (transitMs.get(sender) ?? 0) + this.cluster.world.time.now - sentAt;
+      transitMs.set(receiver, Math.max(transitMs.get(receiver) ?? 0, totalMs));
+    }
+  }
+
+  /**
+   * Checks that a side that started the channel again loses to an older history that still has messages (rule H8). The guarantee
+   * excludes histories whose ages differ by less than the delays between the nodes.
+   */
+  private watchChoices(node: SimNode): void {
+    const { name, mesh } = node;
     const leadership = mesh.components.history?.memory.leadership;
     if (leadership === undefined) return;
     /** The origins of the logs with messages, among those that the leader is choosing from. */
@@ -42,9 +61,11 @@ export class MergeChecker {
       const continued = this.originOf(channelLog);
       open(channelLog, reset, lastOffset);
       const { epoch } = channelLog.epochHistory.at(-1)!;
-      const kept = continued ?? { epoch, time: this.cluster.world.time.elapsed };
+      const kept = continued ?? { epoch, time: this.cluster.world.time.elapsed, transitMs: new Map() };
       this.origins.set(epoch, kept);
-      const older = candidates.get(channelLog)?.find(({ time }) => time < kept.time);
+      const older = candidates
+        .get(channelLog)
+        ?.find(({ time, transitMs }) => time + (transitMs.get(node) ?? 0) < kept.time);
       candidates.delete(channelLog);
       if (older === undefined) return;
       const describe = ({ epoch, time }: Origin): string => `${epoch} from ${time.toFixed(1)} ms`;
@@ -53,7 +74,7 @@ export class MergeChecker {
     });
   }
 
-  private originOf({ epochHistory }: LogRange): Origin | undefined {
+  private originOf({ epochHistory }: Pick<LogRange, 'epochHistory'>): Origin | undefined {
     return this.origins.get(epochHistory.at(-1)?.epoch ?? '');
   }
 

@@ -192,7 +192,7 @@ const sse: Connect = (t, node) => ({
   },
 });
 
-/** The keys are the column titles of docs/interfaces.md. */
+/** The keys are the column titles of docs/concepts.md. */
 export const DRIVERS: Readonly<Record<string, Connect>> = {
   HTTP: http,
   'WebSocket API': webSocketApi,

@@ -1,4 +1,4 @@
-/** Tries every cell of the table in docs/interfaces.md on a real node. A request must take effect or be refused. */
+/** Tries every cell of the table in docs/concepts.md on a real node. A request must take effect or be refused. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -116,7 +116,8 @@ async function createFixture(): Promise<Fixture> {
   return { channel, map, position: (await node.publish(channel, OLD)).position! };
 }
 
-const [[, ...interfaces], ...rows] = readFileSync(packagePath('docs/interfaces.md'), 'utf8')
+const [[, ...interfaces], ...rows] = readFileSync(packagePath('docs/concepts.md'), 'utf8')
+  .match(/^## Interfaces$.*?^## /ms)![0]
   .replace(/\[(.+?)\]\(.+?\)/g, '$1')
   .match(/(?<=^\| ).*(?= \|$)/gm)!
   .map((line) => line.split(' | '));

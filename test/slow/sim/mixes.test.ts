@@ -47,21 +47,36 @@ const SEEDS = [
   ['a leaving node disconnects its pattern subscriber long before it exits', 771285800],
   ['a pattern subscriber on a drained node needs no later message', 771287234],
   ['a former leader waits for the copy of a follower after its successor has crashed', 771286345],
+  ['a merge may keep the younger of two histories whose ages differ by less than a delay', 911000065],
 ];
 
 for (const [name, seed] of SEEDS)
   t.test(`Mixes: ${name}`, async (t) => t.strictSame(runMixedSeed(seed).violations, []));
 
-t.test('Mixes: that miss is still a violation if the subscriber gets no gap', async (t) => {
-  const { swarm } = drawMix(533182846);
-  const sim = new Simulation(swarm);
-  sim.oracle.gaps.push = (...gaps) =>
-    Array.prototype.push.apply(
-      sim.oracle.gaps,
-      gaps.filter((gap) => gap.node.name !== "n1'18"),
-    );
-  t.match(sim.run().violations[0], { invariant: 'no silent loss', text: /missed by n1'18#0/ });
-});
+t.test(
+  'Mixes: the loss of the older history is still a violation if the delays are too short to explain it',
+  async (t) => {
+    const sim = new Simulation(drawMix(911000065).swarm);
+    const { watch } = sim.network;
+    sim.network.watch = (to, from, lane, frames, sentAt) =>
+      watch(to, from, lane, frames, Math.max(sentAt, sim.time.now - 100));
+    t.match(sim.run().violations[0], { invariant: 'the older history survives' });
+  },
+);
+
+t.test(
+  'Mixes: the miss of a node that was declared dead is still a violation if the subscriber gets no gap',
+  async (t) => {
+    const { swarm } = drawMix(533182846);
+    const sim = new Simulation(swarm);
+    sim.oracle.gaps.push = (...gaps) =>
+      Array.prototype.push.apply(
+        sim.oracle.gaps,
+        gaps.filter((gap) => gap.node.name !== "n1'18"),
+      );
+    t.match(sim.run().violations[0], { invariant: 'no silent loss', text: /missed by n1'18#0/ });
+  },
+);
 
 t.test(
   'Mixes: a pattern subscriber that stays connected to a leaving node must still receive its messages',
