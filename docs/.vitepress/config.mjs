@@ -46,10 +46,10 @@ export default {
     search: { provider: 'local' },
     outline: [2, 3],
     sidebar: [
-      section('From installation to production', ['installation', 'concepts', 'guides/backend', 'guides/notifications', 'guides/offline-inbox', 'deployment', 'security', 'failures']),
+      section('From installation to production', ['installation', 'concepts', 'guides/backend', 'guides/notifications', 'guides/offline-inbox', 'production', 'proxies', 'security', 'failures']),
       section('Guides', inDirectory('guides', ['chat', 'mobile', 'background-jobs', 'resumable-answers', 'live-state', 'live-poll', 'auction', 'tenants', 'kafka', 'grpc', 'html'])),
       section('Features', ['clients', 'authentication', 'history', 'durability', 'consumers', 'webhooks', 'outbox', 'presence', 'maps', 'scripting', 'library']),
-      section('Running in production', ['clustering', 'proxies', 'monitoring', 'sizing', 'upgrading', 'upgrade-notes', 'troubleshooting', 'storage-recovery']),
+      section('Running in production', ['deployment', 'clustering', 'monitoring', 'sizing', 'upgrading', 'upgrade-notes', 'troubleshooting', 'storage-recovery']),
       {
         text: 'Reference',
         items: [
