@@ -26,6 +26,8 @@ export interface MemberState {
 export class NodeProcess {
   /** The entry point that the next `start` runs. Upgrade tests set it to another build. */
   program = MAIN;
+  /** The timeouts of the next run, unless its settings include `cluster.profile`. */
+  timeouts = LONG_TIMEOUTS;
   /** The error of the wall clock in the next run, in milliseconds. */
   clockErrorMs = 0;
   /** JavaScript that the next run executes before the program. */
@@ -81,7 +83,7 @@ export class NodeProcess {
     if (this.preload !== '') execArgv.push('--import', `data:text/javascript,${this.preload}`);
     const isEarlierRelease = this.program !== MAIN && this.program !== RELEASED_MAIN;
     const hasRealTimeouts = isEarlierRelease || flags.some((flag) => flag.startsWith('cluster.profile='));
-    const env = { PATH: process.env.PATH, LUMESH_CONFIG: this.configFile, ...(!hasRealTimeouts && LONG_TIMEOUTS) };
+    const env = { PATH: process.env.PATH, LUMESH_CONFIG: this.configFile, ...(!hasRealTimeouts && this.timeouts) };
     const options = { silent: true, execPath: NODE, execArgv, env };
     // A node prefers the scripts in its working directory, so each build runs in its own root.
     const cwd = resolvePath(this.program, '../..');

@@ -34,14 +34,20 @@ export function extendDeadlines(): () => void {
 }
 
 /**
- * The value of LUMESH_INTERNAL_TUNING for child processes. In addition to the longer deadlines, a node neither declares a stalled
- * peer dead nor closes its links to it. It still detects a killed peer at once, because that peer's port refuses connections.
+ * Returns a value of LUMESH_INTERNAL_TUNING for child processes. Such a node neither declares a stalled peer dead nor closes its
+ * links to it. It still detects a killed peer at once, because that peer's port refuses connections.
  */
-export const PROCESS_TUNING = JSON.stringify({
-  suspicionMs: TIMEOUT_MS,
-  handshakeMs: TIMEOUT_MS,
-  stalledMs: TIMEOUT_MS,
-  slowSyncMs: TIMEOUT_MS,
-  timeouts: { ...LONG_DEADLINES, refutationMs: 'Infinity' },
-  // JSON has no literal for Infinity, but this number overflows to it.
-}).replace('"Infinity"', '1e999');
+const processTuning = (deadlines: object): string =>
+  JSON.stringify({
+    suspicionMs: TIMEOUT_MS,
+    handshakeMs: TIMEOUT_MS,
+    stalledMs: TIMEOUT_MS,
+    slowSyncMs: TIMEOUT_MS,
+    timeouts: { ...deadlines, refutationMs: 'Infinity' },
+    // JSON has no literal for Infinity, but this number overflows to it.
+  }).replace('"Infinity"', '1e999');
+
+export const PROCESS_TUNING = processTuning(LONG_DEADLINES);
+
+/** The tuning for a node on which a publish or request is expected to time out. */
+export const USUAL_DEADLINES_TUNING = processTuning({ maxSilenceMs: 0 });

@@ -1,7 +1,7 @@
 /** The path of the built program, for tests that start it as a child process. */
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { PROCESS_TUNING } from './long-timeouts.js';
+import { PROCESS_TUNING, USUAL_DEADLINES_TUNING } from './long-timeouts.js';
 
 /** The program as it is released. The supervisor of `--workers` and the examples start it too. */
 export const RELEASED_MAIN = fileURLToPath(new URL('../../dist/main.js', import.meta.url));
@@ -12,6 +12,9 @@ export const MAIN = fileURLToPath(new URL('../../build/main.js', import.meta.url
 
 /** Environment variables for `MAIN` and `RELEASED_MAIN` in the tests whose subject is not a timeout. */
 export const LONG_TIMEOUTS = { LUMESH_INTERNAL_TUNING: PROCESS_TUNING, LUMESH_LUA_CPU_LIMIT_MS: '600000' };
+
+/** Replaces `LONG_TIMEOUTS` in a test that waits for a publish or request to time out. */
+export const USUAL_DEADLINES = { ...LONG_TIMEOUTS, LUMESH_INTERNAL_TUNING: USUAL_DEADLINES_TUNING };
 
 /**
  * Starts Node.js with the V8 flags in build.mjs, and without the module loader that tap adds to the environment of every

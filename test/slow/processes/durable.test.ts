@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { DurableCluster } from '../../processes/durable-cluster.js';
+import { USUAL_DEADLINES } from '../../support/program.js';
 
 const KILL_ROUNDS = Number(process.env.KILL_ROUNDS ?? 1);
 
@@ -27,6 +28,7 @@ t.test('Durable history: acknowledged publishes survive kill -9 of all nodes in 
 t.test('Durable history: survives a wiped disk that starts first, and flipped bits', async (t) => {
   const cluster = new DurableCluster(t, ['storage.coldStartSeconds=1']);
   const [first, second, third] = await cluster.add(3);
+  for (const node of [first, second]) node.timeouts = USUAL_DEADLINES;
   await cluster.start();
   await cluster.settled();
   await cluster.underLoad(30, () => cluster.kill());
