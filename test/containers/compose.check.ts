@@ -326,6 +326,23 @@ test('Image: workers share the memory limit, and a heap limit of the user is kep
   t.equal(await heapLimitsOf(await startContainer(t, options, 'start')), null);
 });
 
+test('Image: lumesh outbox becomes healthy, delivers a row and stops with code 0', async (t) => {
+  const node = await startContainer(t, '', `start --set 'history=[{channels: [news]}]'`);
+  const network = `--network container:${node}`;
+  const postgres = await sh(`docker run --detach ${network} --env POSTGRES_PASSWORD=secret postgres:17`);
+  t.teardown(() => sh(`docker rm --force --volumes ${postgres}`));
+  const url = 'postgres://postgres:secret@127.0.0.1/postgres';
+  const sql = (text: string) =>
+    sh(`docker exec -i ${postgres} psql ${url} -At -v ON_ERROR_STOP=1 <<'END'\n${text}\nEND`);
+  await until(async () => (await sql('SELECT 1').catch(() => '')) === '1');
+  await sql(/CREATE TABLE.*?;/s.exec(project.read('docs/outbox.md'))![0]);
+  const relay = await startContainer(t, `${network} --read-only --env LUMESH_OUTBOX_DATABASE=${url}`, 'outbox');
+  await sql(`INSERT INTO lumesh_outbox (payload) VALUES ('{"channel": "news", "data": "committed"}')`);
+  await until(async () => (await sql('SELECT count(*) FROM lumesh_outbox')) === '0');
+  t.match(await sh(`docker exec ${node} lumesh history news`), 'committed');
+  t.equal(await sh(`docker stop ${relay} >/dev/null && docker inspect --format '{{.State.ExitCode}}' ${relay}`), '0');
+});
+
 test("Image: the smoke tests pass on the base image's Node.js", async (t) => {
   const [, base] = /^FROM (\S+)/m.exec(project.read('Dockerfile'))!;
   const script = 'cp -r /source /app && cd /app && npm ci --ignore-scripts && npm run test:smoke';

@@ -9,6 +9,9 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { pathToFileURL } from 'node:url';
 import t, { type Test } from 'tap';
+import { createOutbox } from '../external/outbox/fixture.js';
+import { postgresIsMissing, startPostgres } from '../external/outbox/postgres.js';
+import { Client, startNode } from '../node/cluster.js';
 import { temporaryDirectory } from '../support/directories.js';
 import { missing } from '../support/missing.js';
 import { copyLastCommit, env, root, run } from './commands.js';
@@ -49,6 +52,22 @@ async function deliversMessage(t: Test, cwd: string, [command, ...args]: readonl
   }
 }
 
+async function relaysOutbox(t: Test, cwd: string, command: string): Promise<void> {
+  const [postgres, node] = await Promise.all([startPostgres(), startNode('node-1')]);
+  t.teardown(() => Promise.all([postgres.stop(), node.close()]));
+  const client = await Client.open(node.addresses.clients[0]);
+  await client.request({ op: 'subscribe', channel: 'news' });
+  const outbox = await createOutbox(t, postgres.url);
+  await outbox.insert({ channel: 'news', data: 'hello' });
+  const args = ['outbox', '--database', postgres.url, '--table', outbox.name, '--api', node.addresses.api];
+  const relay = spawn(command, args, { cwd, env, stdio: ['ignore', 'ignore', 'inherit'] });
+  const exited = once(relay, 'exit');
+  t.teardown(() => void relay.kill('SIGKILL'));
+  t.equal(await Promise.race([client.text(), exited]), 'hello');
+  relay.kill('SIGTERM');
+  t.strictSame(await exited, [0, null]);
+}
+
 const PROGRAM = `
 import { createNode } from 'lumesh';
 const api = { port: 0, grpcPort: 0, redisPort: 0 };
@@ -58,7 +77,8 @@ await node.publish('news', 'hello');
 await node.close();
 `;
 
-async function worksAsDependency(t: Test, specifier: string): Promise<void> {
+/** Returns the folder of the project in which the package is installed. */
+async function worksAsDependency(t: Test, specifier: string): Promise<string> {
   const project = temporaryDirectory(t);
   writeFileSync(join(project, 'package.json'), '{ "type": "module" }');
   writeFileSync(join(project, 'program.js'), PROGRAM);
@@ -68,6 +88,7 @@ async function worksAsDependency(t: Test, specifier: string): Promise<void> {
   await deliversMessage(t, project, [command, 'start']);
   t.equal(await run(project, process.execPath, 'program.js'), 'hello');
   t.ok(existsSync(join(project, 'node_modules/lumesh/dist/src/index.d.ts')), 'the type declarations are installed');
+  return project;
 }
 
 const clone = await copyLastCommit(t);
@@ -88,7 +109,10 @@ t.test('Install: the package works when installed from the tarball of npm pack',
   // `.ci/run` checks `npm ci` itself.
   symlinkSync(join(root, 'node_modules'), join(clone, 'node_modules'));
   await run(clone, 'npm', 'pack');
-  await worksAsDependency(t, tarball);
+  const project = await worksAsDependency(t, tarball);
+  await t.test('lumesh outbox delivers a row', { skip: postgresIsMissing }, (t) =>
+    relaysOutbox(t, project, join(project, 'node_modules/.bin/lumesh')),
+  );
 });
 
 const YARN = join(root, 'node_modules/.cache/runtimes/node_modules/.bin/yarn');
