@@ -31,6 +31,7 @@ const SIM_SCENARIO_OPTIONS = [
   'presence',
   'zones',
   'gateways',
+  'keys',
   'without',
 ];
 const SIM_RUN_OPTIONS = [...SIM_SCENARIO_OPTIONS, 'seeds', 'from', 'seed', 'mix', 'minutes'];
@@ -145,6 +146,7 @@ function simulator(root: Command): void {
     .option('--presence', 'enable presence in every run')
     .option('--no-presence', 'disable presence in every run')
     .option('--maps', 'add maps to every run, in memory or with --durable')
+    .option('--keys', 'add racing publishes with idempotency keys to channels without history')
     .option('--gateways', 'give some nodes the gateway role, and mix in nodes that do not support it')
     .option('--zones', 'assign random zones, and mix in nodes that do not support them')
     .addOption(new Option('--consumers', 'add named consumers to every run of --durable').implies({ durable: true }))
