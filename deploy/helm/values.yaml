@@ -11,6 +11,11 @@ replicas: 3
 # `config.node.zone` is set. Set it to "" for an image older than 0.3.0, which rejects the setting.
 zoneFrom: spec.nodeName
 
+# The URL of /readyz on the Ingress or load balancer that clients use, such as https://push.example.com/readyz. A pod that
+# is cut off from the others then stops serving (docs/failures.md). Do not use a Service's cluster address, because the pod
+# would reach it through the network that has failed.
+witnessUrl: ""
+
 # A released chart names the published image. In a clone, name the image that you have built from the Dockerfile and
 # pushed to your registry. The tag defaults to the chart's appVersion.
 image:

@@ -43,6 +43,9 @@ export interface AdapterListener {
   recheck(): void;
   /** Stops accepting connections and returns the open ones. `end` finishes a connection's requests and closes it. */
   stopListening(): readonly { end(): void }[];
+  /** Like `stopListening`, but only until `resume`. */
+  pause(): readonly { end(): void }[];
+  resume(): void;
   /** Closes the remaining connections, waiting at most `graceMs`. */
   close(graceMs: number): Promise<void>;
 }

@@ -10,6 +10,7 @@ import { FairScheduler } from '../flow-control/fair-scheduler.js';
 import { createHeapBudgets, type HeapBudgets } from '../flow-control/heap-budget.js';
 import type { InboundBudget } from '../flow-control/inbound-budget.js';
 import type { SharedBudget } from '../flow-control/outbound-budget.js';
+import type { WitnessHandler } from '../net/witness-header.js';
 import { type AdapterHost, type AdapterListener, createAdapterHost } from './adapter-host.js';
 import { ClientAddressResolver } from './auth/client-address.js';
 import { RequestGuard, type Transport } from './auth/request-guard.js';
@@ -91,6 +92,14 @@ export interface Api {
    * Stops the adapters from accepting clients. Returns their connections so that the caller can close them gradually.
    */
   stopAdapters(): readonly { end(): void }[];
+  /**
+   * Sends backends to other nodes until `resumeServing`, because this node is cut off. Returns the connections of the
+   * adapters so that the caller can close them gradually.
+   */
+  stopServing(): readonly { end(): void }[];
+  resumeServing(): void;
+  /** Sets the handler of the witness header on `/readyz`. */
+  setWitness(handler: WitnessHandler): void;
   /** Stops accepting connections and gives in-flight requests CLOSE_MS to finish. */
   close(): Promise<void>;
 }
@@ -156,15 +165,41 @@ export async function createApi(options: ApiOptions): Promise<Api> {
       for (const component of [sockets, rpc, ...adapters]) component.recheck();
     },
     reloadTls: () => reloadCertificate(certificate, backplane, listener.port),
-    drain() {
-      guard.draining = true;
-      sockets.drain(false);
-      rpc.drain();
+    setWitness(handler) {
+      guard.witness = handler;
     },
-    stopAdapters: () => adapters.flatMap((adapter) => adapter.stopListening()),
+    ...drainControls(guard, sockets, rpc, adapters),
     async close() {
       guard.draining = true;
       await Promise.all([sockets, listener, rpc, ...adapters].map((component) => component.close(CLOSE_MS)));
+    },
+  };
+}
+
+function drainControls(
+  guard: RequestGuard,
+  sockets: WebSocketApi,
+  rpc: GrpcApi,
+  adapters: readonly AdapterListener[],
+): Pick<Api, 'drain' | 'stopAdapters' | 'stopServing' | 'resumeServing'> {
+  const endStreams = (): void => {
+    sockets.drain(false);
+    rpc.drain();
+  };
+  return {
+    drain() {
+      guard.draining = true;
+      endStreams();
+    },
+    stopAdapters: () => adapters.flatMap((adapter) => adapter.stopListening()),
+    stopServing() {
+      guard.isCutOff = true;
+      endStreams();
+      return adapters.flatMap((adapter) => adapter.pause());
+    },
+    resumeServing() {
+      guard.isCutOff = false;
+      for (const adapter of adapters) adapter.resume();
     },
   };
 }
@@ -220,7 +255,7 @@ function createListener(
     now,
     serve: serveBy(routes, guard, serveOther(asset ?? (() => null))),
     errorReply: (error, path) => protocolErrorReply(guard, error, path),
-    draining: () => guard.draining,
+    draining: () => guard.refusesConnections,
     refused: (address) => recordDrop(backplane, 'connection_limit', { address, limit: 'api.http.maxConnections' }),
   });
 }

@@ -7,7 +7,7 @@ import { convertOnce } from '../core/util/shared-value.js';
 import { MeshError, notExecuted } from '../errors.js';
 import { admitRequest } from '../flow-control/admission.js';
 import { channelsOf } from './auth/authenticator.js';
-import type { RequestGuard } from './auth/request-guard.js';
+import { cutOffError, type RequestGuard } from './auth/request-guard.js';
 import { whileAuthorized } from './auth/waiting-call.js';
 import type { Backplane } from './backplane.js';
 import { clientHandlers } from './handlers/connections.js';
@@ -83,6 +83,7 @@ export class Dispatcher {
       if (parsed instanceof MeshError) return fail(notExecuted(parsed));
       const refused = this.guard.callRefusal(call, method, parsed);
       if (refused !== null) return fail(notExecuted(refused));
+      if (this.guard.isCutOff && this.needsCluster(method)) return fail(cutOffError());
       const params = (presenter.overrides ? { ...parsed, ...presenter.overrides } : parsed) as never;
       const done = (result: unknown): void => settle(this.present(presenter, result, params));
       const recheck = (): MeshError | null => this.guard.callRefusal(call, method, parsed);
@@ -111,6 +112,11 @@ export class Dispatcher {
     } catch (error) {
       fail(this.guard.bug(error));
     }
+  }
+
+  /** Returns true if the method would reach only a part of its channel's or user's connections during a partition. */
+  private needsCluster({ name }: Method): boolean {
+    return this.admitted.has(name) || (name.startsWith('connections.') && name !== 'connections.list');
   }
 
   private handlerOf({ name, needsConnection }: Method, { connectionHandlers }: Call): Handler<never> {

@@ -55,6 +55,13 @@ const cluster = z.strictObject({
   profile: z.enum(['local', 'lan', 'wan']).default('lan').meta({
     doc: 'Failure detection timing. `local` detects an unresponsive host within 3 s, `lan` within 10 s, and `wan` tolerates slow links. In every profile, a publish waits 2 s for delivery counts and reports slower nodes as unconfirmed.',
   }),
+  witnessUrl: z
+    .url({ protocol: /^https?$/, error: 'an http or https URL' })
+    .optional()
+    .meta({
+      doc: 'URL of `/readyz` on the load balancer of these nodes. A node stops serving while the responses show that it is cut off from a stronger part of the cluster. Requires `secret`.',
+      live: true,
+    }),
   ring: z
     .strictObject({
       replicateAllUpTo: integer(

@@ -15,6 +15,7 @@ import { type HeapBudget, heapBytesOf } from '../flow-control/heap-budget.js';
 import type { InboundBudget } from '../flow-control/inbound-budget.js';
 import type { OutboundBudget } from '../flow-control/outbound-budget.js';
 import type { TrustedProxies } from '../net/trusted-proxies.js';
+import type { WitnessHandler } from '../net/witness-header.js';
 import type { MessageEncoder, ServerScript, Subscribe } from './handlers.js';
 import { Responder } from './http/responder.js';
 import type { InputThrottle } from './input-throttle.js';
@@ -66,6 +67,9 @@ export interface ServerOptions<Script> {
   /** Proxies that are trusted to report the client's address. */
   readonly proxies: TrustedProxies;
   readonly isReady: () => boolean;
+  readonly witness: WitnessHandler;
+  /** Returns true while the node accepts no clients because it is cut off from the cluster. */
+  readonly isCutOff: () => boolean;
   readonly isLatestOnly: (channel: string) => boolean;
   readonly sendWaiting: (connection: Subscriber) => void;
   readonly newClientId: () => string;

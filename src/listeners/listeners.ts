@@ -11,6 +11,7 @@ import { createHeapBudgets, type HeapBudget } from '../flow-control/heap-budget.
 import { InboundBudget } from '../flow-control/inbound-budget.js';
 import { type BufferedConnection, OutboundBudget } from '../flow-control/outbound-budget.js';
 import { TrustedProxies } from '../net/trusted-proxies.js';
+import { NO_WITNESS } from '../net/witness-header.js';
 import { type Closable, closeGradually, type Quota } from './drain.js';
 import { Fanout } from './fanout.js';
 import type { Subscribe, TcpHandler, WebSocketHandler } from './handlers.js';
@@ -79,6 +80,8 @@ interface Server extends ConnectionGroup {
   open(): Promise<void>;
   reloadTls(): void;
   stopListening(): void;
+  /** Refuses the clients whose handshake has not finished. */
+  refusePending(): void;
   /** Stops accepting connections until `resume`. Existing connections stay open. */
   pause(): void;
   /** Accepts connections again, unless the listener is draining. Returns false if the port could not be reopened. */
@@ -107,6 +110,11 @@ export class Listeners {
   readonly outbound: OutboundBudget;
   /** Decides the response to `/readyz` on the listeners. The node replaces it before it opens them. */
   isReady = (): boolean => true;
+  /** Handles the witness header of `/readyz`. The node replaces it too. */
+  witness = NO_WITNESS;
+  private isPaused = false;
+  /** The drain that `stopServing` has started, or null while the node serves. */
+  private cutOffDrain: Quota | null = null;
   private readonly servers: Server[] = [];
   private readonly shared: Omit<ServerOptions<unknown>, 'config' | 'script'>;
 
@@ -150,6 +158,8 @@ export class Listeners {
       waitingBytes,
       proxies,
       isReady: () => this.isReady(),
+      witness: (request, done) => this.witness(request, done),
+      isCutOff: () => this.cutOffDrain !== null,
       isLatestOnly: (channel) => fanout.latestOnly.intervalOf(channel) !== null,
       sendWaiting: (connection) => fanout.latestOnly.sendWaiting(connection),
     };
@@ -232,10 +242,38 @@ export class Listeners {
 
   /** Stops accepting connections until `resume`. Existing connections stay open. */
   pause(): void {
+    this.isPaused = true;
     for (const server of this.servers) server.pause();
   }
 
   resume(): void {
+    this.isPaused = false;
+    this.reopen();
+  }
+
+  /**
+   * Drains the listeners and `others` until `resumeServing`. New connections fail instead of getting a 503, so that a proxy
+   * without health checks tries the next node.
+   */
+  stopServing(seconds: number, others: readonly Closable[]): void {
+    const { clock, random } = this.shared;
+    this.cutOffDrain = { count: Number.POSITIVE_INFINITY, closed: 0 };
+    for (const server of this.servers) {
+      server.pause();
+      server.refusePending();
+    }
+    void closeGradually([...this.connections(), ...others], seconds, clock, random, undefined, this.cutOffDrain);
+  }
+
+  /** Accepts connections again, and keeps those that have not been closed yet. */
+  resumeServing(): void {
+    if (this.cutOffDrain !== null) this.cutOffDrain.count = 0;
+    this.cutOffDrain = null;
+    this.reopen();
+  }
+
+  private reopen(): void {
+    if (this.isPaused || this.cutOffDrain !== null) return;
     for (const server of this.servers) {
       if (!server.resume())
         this.shared.log.error(

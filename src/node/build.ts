@@ -113,10 +113,12 @@ export interface NodeComponents extends MeshComponents {
 
 const ADDRESS_CHECK_INTERVAL_MS = 30_000;
 
-/** Process state that affects readiness but is unknown to the mesh. */
+/** Process state that the node reports but that is unknown to the mesh. */
 export interface NodeState {
   /** True once an internal error has suspended the writes to the data directory. */
   hasStoppedWriting?: boolean;
+  /** Set while `cluster.witnessUrl` does not lead to this cluster. It does not affect readiness. */
+  witnessWarning?: string | undefined;
   /** True once the client listeners are open. A node is not ready before that, even if the mesh is. */
   open: boolean;
   leaving: boolean;
@@ -360,6 +362,7 @@ function buildBackplane(
   const self = (): SelfReport => {
     const { channels, subscriptions } = mesh.counts();
     const warnings = [...scriptWarnings(components.scripts), ...components.certificates.warnings()];
+    if (state.witnessWarning !== undefined) warnings.push(state.witnessWarning);
     return {
       connections: listeners.count(),
       channels,

@@ -148,6 +148,11 @@ export class GrpcTransport implements Links {
     if (change === this.lastChange) this.self.keys = keys;
   }
 
+  /** The keys of the cluster secrets that are in effect. */
+  get keys(): Keys {
+    return this.self.keys;
+  }
+
   /** Closes all links gracefully, within closeMs, and stops listening. */
   async closeAll(): Promise<void> {
     for (const [id] of this.links) this.close(id, 'the node is shutting down');

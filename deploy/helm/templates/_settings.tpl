@@ -7,6 +7,10 @@
   "seeds" (list (printf "%s-nodes:6788" .Release.Name))
   "secretFile" "/etc/lumesh-secret/cluster-secret"
   "previousSecretFile" "/etc/lumesh-secret/previous-cluster-secret" }}
+{{- if .Values.witnessUrl }}
+{{- if include "lumesh.imageIsBefore" (list . "0.12") }}{{ fail "witnessUrl needs an image of release 0.12.0 or later" }}{{ end }}
+{{- $_ := set $cluster "witnessUrl" .Values.witnessUrl }}
+{{- end }}
 {{- /* Without an administrator, `back-end` is also the user of the console and the command line. */}}
 {{- $roles := ternary (list "read" "write") (list "publish" "consume" "sessions") (empty .Values.secrets.admin) }}
 {{- $users := list (dict "username" "back-end" "passwordFile" "/etc/lumesh-secret/api-password" "roles" $roles) }}

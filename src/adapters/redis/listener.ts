@@ -55,6 +55,7 @@ export class RedisListener {
   private readonly context: ClientContext;
   private stopSweep = (): void => {};
   private lastId = 0;
+  private isPaused = false;
 
   constructor(
     private readonly settings: RedisSettings,
@@ -130,6 +131,16 @@ export class RedisListener {
     return [...this.clients.values()];
   }
 
+  /** Closes new connections until `resume`. Returns the clients, so that the caller can close them gradually. */
+  pause(): readonly Client[] {
+    this.isPaused = true;
+    return [...this.clients.values()];
+  }
+
+  resume(): void {
+    this.isPaused = false;
+  }
+
   /** Closes the remaining clients, allowing `graceMs` for them to read their buffered output. */
   async close(graceMs: number): Promise<void> {
     this.stopSweep();
@@ -148,6 +159,8 @@ export class RedisListener {
   private accept(socket: Socket, from: Endpoint): void {
     // The connection was still in its handshake when the port closed.
     if (!this.server.listening) return void socket.destroy();
+    // Client libraries reconnect after a close, whereas some give up after an error reply.
+    if (this.isPaused) return void socket.destroy();
     if (this.clients.size >= this.settings.maxConnections) return this.refuse(socket, from);
     const client = new Client(++this.lastId, endpointText(from), from.ip, this.context, socket);
     client.lastInputAt = this.deps.clock.now();

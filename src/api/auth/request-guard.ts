@@ -4,12 +4,14 @@
  */
 
 import type { AccessConfig, ApiConfig } from '../../config/schema.js';
+import { CUT_OFF } from '../../core/message/publish-refusal.js';
 import { recordDrop } from '../../core/monitoring/drop-reasons.js';
 import { recordInternalError } from '../../core/monitoring/internal-error.js';
 import { LogLimiter } from '../../core/util/log-limiter.js';
 import type { TokenBucket } from '../../core/util/token-bucket.js';
 import { MeshError, notExecuted } from '../../errors.js';
 import { matchesOrigin } from '../../net/origins.js';
+import { NO_WITNESS } from '../../net/witness-header.js';
 import type { Backplane } from '../backplane.js';
 import type { Declaration, Fields } from '../methods/declaration.js';
 import { Authenticator, type ChannelScope, type Principal, type Roles } from './authenticator.js';
@@ -27,8 +29,11 @@ const FAILED_LOGIN_LOG_INTERVAL_MS = 1000;
 export type Transport = string;
 
 /** Returns the error for requests and connections that are rejected while the node drains. */
-export const drainingError = (): MeshError =>
+const drainingError = (): MeshError =>
   new MeshError('not_ready', 'this node is shutting down; retry on another node', 1);
+
+export const cutOffError = (): MeshError =>
+  notExecuted(new MeshError('not_ready', `${CUT_OFF}; retry on another node`, 1));
 
 /** The caller of `mix.api.call`, which has every role. It is compared by identity, so no login can produce it. */
 export const SCRIPT: Principal = { name: '', credentials: '' };
@@ -37,6 +42,9 @@ export class RequestGuard {
   readonly access: Authenticator;
   /** While true, readiness checks fail and new long-lived connections are rejected. */
   draining = false;
+  /** Has the effects of `draining`, but can end. The dispatcher also refuses the methods that need the cluster. */
+  isCutOff = false;
+  witness = NO_WITNESS;
   readonly allowedOrigins: readonly string[];
   private readonly hosts: ReadonlySet<string>;
   /** Caches the last accepted Host header, which rarely changes. */
@@ -58,6 +66,16 @@ export class RequestGuard {
     this.rate = new RateLimit(limits.requestsPerSecond, now);
     this.allowedOrigins = limits.origins;
     this.hosts = new Set(limits.hosts.map((name) => name.toLowerCase()));
+  }
+
+  /** True while backends must move their connections to another node. */
+  get refusesConnections(): boolean {
+    return this.draining || this.isCutOff;
+  }
+
+  /** Returns the error for those connections. */
+  connectionError(): MeshError {
+    return this.draining ? drainingError() : cutOffError();
   }
 
   /**

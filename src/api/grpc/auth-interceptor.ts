@@ -36,7 +36,7 @@ export function addressOf(guard: RequestGuard, stream: ServerHttp2Stream, header
  */
 export function loginInterceptor(guard: RequestGuard, callers: Callers, beforeHealth: () => void): ServerInterceptor {
   const nodeState = (): NodeState => {
-    if (guard.draining) return 'draining';
+    if (guard.refusesConnections) return 'draining';
     return guard.notReadyReasons().length === 0 ? 'ready' : 'unavailable';
   };
   return (method, call) => {

@@ -80,7 +80,7 @@ export class GrpcHealth {
 
   private watch(call: Watch): void {
     this.send(call);
-    if (this.guard.draining || (this.status === 'NOT_SERVING' && isForwarded(call.metadata))) {
+    if (this.guard.refusesConnections || (this.status === 'NOT_SERVING' && isForwarded(call.metadata))) {
       const timer = setTimeout(() => this.end(call), END_DELAY_MS);
       call.once('cancelled', () => clearTimeout(timer));
       return;

@@ -19,7 +19,7 @@ import { packagePath } from '../../runtime/package-path.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
 import { readStrictly } from '../../wire/text-encoding.js';
 import { type ChannelScope, NO_CHANNELS, type Principal, type Roles } from '../auth/authenticator.js';
-import { drainingError, type RequestGuard } from '../auth/request-guard.js';
+import type { RequestGuard } from '../auth/request-guard.js';
 import type { Backplane } from '../backplane.js';
 import type { Dispatcher } from '../dispatcher.js';
 import { tooLarge } from '../http/exchange.js';
@@ -211,8 +211,8 @@ export class GrpcApi {
    */
   drain(): void {
     this.health.drain();
-    for (const { close } of [...this.subscribed.values()]) close(drainingError());
-    for (const stream of this.publishing) stream.close(drainingError());
+    for (const { close } of [...this.subscribed.values()]) close(this.deps.guard.connectionError());
+    for (const stream of this.publishing) stream.close(this.deps.guard.connectionError());
     // Close the sessions directly. grpc-js's own drain would abort them after a timeout and not wait for them at
     // shutdown.
     for (const session of this.connections.sessions) session.close();
@@ -390,7 +390,7 @@ export class GrpcApi {
       const denied =
         error ??
         guard.access.refusal(caller, METHODS.publish.roles, NO_CHANNELS) ??
-        (guard.draining ? drainingError() : null);
+        (guard.refusesConnections ? guard.connectionError() : null);
       if (denied === null) return this.readPublishes(call, headers, caller, address);
       guard.failed(denied);
       call.end(statusOf(denied));
@@ -426,7 +426,7 @@ export class GrpcApi {
     };
     if (request instanceof MeshError) return end(request);
     const [roles, scope] = permissionOf(request);
-    const refused = this.refusal(call, roles, scope) ?? (guard.draining ? drainingError() : null);
+    const refused = this.refusal(call, roles, scope) ?? (guard.refusesConnections ? guard.connectionError() : null);
     if (refused !== null) return end(refused);
     this.countStream(call);
     const { caller, address } = callerOf(this.callers, call.metadata);

@@ -1,5 +1,6 @@
 /** Serves metrics, health checks, the OpenAPI document, the console and 404 responses. */
 import { MeshError } from '../../errors.js';
+import { WITNESS_HEADER } from '../../net/witness-header.js';
 import { lazy } from '../../runtime/lazy.js';
 import { NO_CHANNELS } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
@@ -24,12 +25,14 @@ export function routePages(routes: Routes, guard: RequestGuard, backplane: Backp
       else exchange.admit(['read', 'metrics'], () => serve(exchange));
     });
   open('/healthz', (exchange) => exchange.json('{"alive":true}'));
-  open('/readyz', (exchange) => {
-    const reasons = guard.notReadyReasons();
-    const ready = reasons.length === 0;
-    const body = JSON.stringify({ ready, reasons });
-    exchange.respond({ status: ready ? 200 : 503, type: 'application/json', body });
-  });
+  open('/readyz', (exchange) =>
+    guard.witness(exchange.request.header(WITNESS_HEADER), (headers) => {
+      const reasons = guard.notReadyReasons();
+      const ready = reasons.length === 0;
+      const body = JSON.stringify({ ready, reasons });
+      exchange.respond({ status: ready ? 200 : 503, type: 'application/json', body, headers });
+    }),
+  );
   open('/metrics', (exchange) => {
     backplane.metrics().then(
       (body) => exchange.respond({ status: 200, type: METRICS_TYPE, body }),

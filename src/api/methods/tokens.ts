@@ -46,7 +46,9 @@ const incomplete = {
 const revoked = revocation.extend({
   closed: count('Number of closed connections.'),
   ...incomplete,
-  warnings: texts('The ways in which the revocation covers more than you may expect, or lasts for an unexpected time.'),
+  warnings: texts(
+    'The ways in which the revocation covers more or less than you may expect, or lasts for an unexpected time.',
+  ),
 });
 
 const restored = z.object({ restored: flag('False if there was no such revocation.'), ...incomplete });
@@ -54,7 +56,7 @@ const restored = z.object({ restored: flag('False if there was no such revocatio
 const list = z.object({ revocations: z.array(revocation).describe('Sorted by user ID.'), nextCursor });
 
 const changing = { roles: ['write', 'sessions'], allowsScripts: true, kind: 'idempotent', effect: 'change' } as const;
-const JOINING = 'The node is joining or leaving the cluster.';
+const JOINING = 'The node is joining, leaving or cut off.';
 const example = { user: '1001', revokedAt: EXAMPLE_TIME, expiresAt: '2026-03-01T10:30:00.250Z' };
 
 export const TOKEN_METHODS = {

@@ -17,7 +17,7 @@ import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
 import { type HeapBudget, heapBytesOf, REQUESTS_FULL, SMALL_REQUEST_BYTES } from '../../flow-control/heap-budget.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import { type ChannelScope, NO_CHANNELS, type Principal, type Role } from '../auth/authenticator.js';
-import { drainingError, type RequestGuard } from '../auth/request-guard.js';
+import type { RequestGuard } from '../auth/request-guard.js';
 import { BackendSubscriptions, type MessageSink } from '../backend-subscriptions.js';
 import type { Backplane } from '../backplane.js';
 import type { Dispatcher, Respond } from '../dispatcher.js';
@@ -249,7 +249,7 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
   private refusal(roles: readonly Role[], scope: ChannelScope): MeshError | null {
     const refused = this.deps.guard.refusal('websocket', this.caller, this.address, roles, scope, this.bucket);
     if (refused !== null) return refused;
-    if (this.leaving) return notExecuted(drainingError());
+    if (this.leaving) return notExecuted(this.deps.guard.connectionError());
     if (this.inFlight >= MAX_IN_FLIGHT)
       return notExecuted(
         new MeshError(

@@ -8,7 +8,6 @@ import { recordDrop } from '../../core/monitoring/drop-reasons.js';
 import { MeshError } from '../../errors.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
 import type { Principal } from '../auth/authenticator.js';
-import { drainingError } from '../auth/request-guard.js';
 import type { Exchange } from '../http/exchange.js';
 import type { Routes } from '../http/routes.js';
 import { VERSION_1 } from '../v1/websocket.js';
@@ -107,7 +106,7 @@ export class WebSocketApi {
 
   private accept(exchange: Exchange, caller: Principal, protocol: Protocol): void {
     const { guard, limits, scheduler, now, backplane } = this.deps;
-    if (guard.draining) return exchange.refuse(drainingError());
+    if (guard.refusesConnections) return exchange.refuse(guard.connectionError());
     if (this.open.size >= limits.maxConnections) {
       recordDrop(backplane, 'connection_limit', { address: exchange.address, limit: 'api.maxConnections' });
       const text = `this node has reached its limit of ${limits.maxConnections} connections (api.maxConnections)`;

@@ -107,6 +107,9 @@ function peers({ cluster }: Config, report: Reporter): void {
   if (cluster.previousSecret !== '' && cluster.secret === '') {
     report('cluster.previousSecret', 'requires a current secret; also set cluster.secret or cluster.secretFile');
   }
+  if (cluster.witnessUrl !== undefined && cluster.secret === '') {
+    report('cluster.witnessUrl', 'requires a secret to sign its requests; set cluster.secret or cluster.secretFile');
+  }
   if (cluster.advertise !== '' && !HOST_PORT.test(cluster.advertise)) {
     report('cluster.advertise', `"${cluster.advertise}" is not host:port`);
   }

@@ -178,6 +178,14 @@ export class JoinGate {
     });
   }
 
+  /** Returns true if the last dial to a seed that is not a member reached no node. */
+  hasUnreachedSeeds(): boolean {
+    return this.deps.seeds.addresses().some((address) => {
+      const result = this.results.get(address);
+      return result !== undefined && NOT_REACHED.has(result.end) && !this.isMember(address);
+    });
+  }
+
   /** Returns the reasons why the node is not ready, or an empty array if the gate may open. */
   reasons(): string[] {
     return [...this.obstacles()];

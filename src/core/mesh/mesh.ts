@@ -16,6 +16,7 @@ import { Gaps } from './gaps.js';
 import { MeshCluster } from './mesh-cluster.js';
 import { MeshHistory } from './mesh-history.js';
 import { MeshMaps } from './mesh-maps.js';
+import { MeshPartition } from './mesh-partition.js';
 import { MeshPresence } from './mesh-presence.js';
 import { MeshRules } from './mesh-rules.js';
 import { MeshStorage } from './mesh-storage.js';
@@ -38,6 +39,7 @@ export class Mesh implements LinkEvents {
   readonly presence: MeshPresence;
   readonly storage: MeshStorage;
   readonly cluster: MeshCluster;
+  readonly partition: MeshPartition;
   readonly gaps: Gaps;
   protected readonly parts: MeshComponents;
 
@@ -54,6 +56,7 @@ export class Mesh implements LinkEvents {
     this.presence = new MeshPresence(parts);
     this.storage = new MeshStorage(parts);
     this.cluster = new MeshCluster(parts);
+    this.partition = new MeshPartition(parts);
     this.gaps = new Gaps(parts);
   }
 

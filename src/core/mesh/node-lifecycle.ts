@@ -1,5 +1,6 @@
 /** Takes a node through its phases: joining, ready, leaving and left. It also runs the node's periodic checks. */
 import type { MemberRecord } from '../frames/index.js';
+import { CUT_OFF } from '../message/publish-refusal.js';
 import type { Phase } from '../monitoring/mesh-status.js';
 import type { Ports } from '../ports.js';
 import type { MeshComponents } from './components.js';
@@ -13,6 +14,8 @@ export class NodeLifecycle {
   phase: Phase = 'joining';
   /** The graceful leave, once it has begun. */
   leaving: GracefulLeave | null = null;
+  /** True while a stronger side of a partition serves in place of this node. */
+  isCutOff = false;
   private onReady: () => void = () => {};
   /** The running process that took this node's ID, or null. */
   replacedBy: MemberRecord | null = null;
@@ -103,6 +106,7 @@ export class NodeLifecycle {
     }
     if (this.phase !== 'ready')
       return [this.phase === 'left' ? 'this node has left the cluster' : `this node is ${this.phase}`];
+    if (this.isCutOff) return [CUT_OFF];
     if (this.allPeersEchoed) return [];
     const silent = this.parts.peers.inView.filter((peer) => this.parts.canaries.lastEcho(peer) === null);
     this.allPeersEchoed = silent.length === 0;
@@ -112,12 +116,19 @@ export class NodeLifecycle {
 
   /** Returns true while this node accepts publishes and reads. */
   isServing(): boolean {
+    return this.isMember() && !this.isCutOff;
+  }
+
+  private isMember(): boolean {
     return this.parts.gate.open && this.phase !== 'left' && this.replacedBy === null && !this.leaving?.drained;
   }
 
-  /** Returns true while this node accepts new subscriptions, which it stops doing earlier in a graceful leave. */
+  /**
+   * Returns true while this node accepts new subscriptions, which it stops doing earlier in a graceful leave. A node that
+   * is cut off accepts them, because the subscribers inside its process cannot move to another node.
+   */
   acceptsSubscribes(): boolean {
-    return this.isServing() && !this.leaving?.draining;
+    return this.isMember() && !this.leaving?.draining;
   }
 
   /**

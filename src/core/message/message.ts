@@ -295,7 +295,7 @@ export type RecoveryFailure =
 export type NotAnswered = 'no_history' | 'not_ready' | 'unavailable';
 
 export const READ_ERRORS = {
-  not_ready: 'this node is joining or leaving the cluster',
+  not_ready: 'this node is joining or leaving the cluster, or is cut off from it',
   unavailable: "the channel's leader did not respond in time",
 } as const;
 

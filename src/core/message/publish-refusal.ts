@@ -7,6 +7,9 @@ export interface PublishRefusal {
   readonly text: string;
 }
 
+/** The reason why a node is not ready after its witness (membership/cut-off-detector.ts) has excluded it. */
+export const CUT_OFF = 'this node is cut off from the cluster and has stopped serving';
+
 export function notReady(cause: string): PublishRefusal {
   return { reason: 'not_ready', text: `not ready: ${cause}` };
 }

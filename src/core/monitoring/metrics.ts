@@ -26,6 +26,8 @@ export const METRICS = {
     help: 'Other members, by state: alive, suspect or detour (reachable only through a relay).',
     label: 'state',
   },
+  cut_off: { type: 'gauge', help: 'Whether the node has stopped serving because it is cut off (1) or not (0).' },
+  witness_failing: { type: 'gauge', help: 'Whether cluster.witnessUrl fails to lead to this cluster (1) or not (0).' },
   peer_dead: {
     type: 'gauge',
     help: 'Whether a peer was declared dead in the last hour and has not returned (1), or is a member (0).',

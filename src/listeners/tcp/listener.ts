@@ -39,6 +39,7 @@ export class TcpListener {
     const { proxies } = options;
     this.certificate = readCertificate(config.tls);
     this.server = createServer(SETTINGS, (socket) => {
+      if (options.isCutOff()) return void socket.destroy();
       if (this.paused || isOutOfDescriptors('clients')) return this.refuse(socket, 'no_descriptors');
       if (this.connections.size + this.pending.size >= config.maxConnections)
         return this.refuse(socket, 'connection_limit');
@@ -163,6 +164,10 @@ export class TcpListener {
     this.stopListening();
     this.stopSweep();
     for (const connection of this.connections.values()) connection.cut();
+    this.refusePending();
+  }
+
+  refusePending(): void {
     for (const socket of this.pending) socket.destroy();
   }
 }

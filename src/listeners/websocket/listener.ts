@@ -6,6 +6,7 @@
 import type { ServerConfig } from '../../config/schema.js';
 import type { Cancel } from '../../core/ports.js';
 import { endpointText } from '../../net/address.js';
+import { WITNESS_HEADER } from '../../net/witness-header.js';
 import { engine } from '../engine/select.js';
 import type { EngineServer, HttpRequest, HttpResponse, Route, Serve, Topics, Upgrade } from '../engine/types.js';
 import type { HandshakeOutcome, WebSocketHandler } from '../handlers.js';
@@ -34,6 +35,7 @@ const LEAVING = {
   status: 503,
   body: 'This node is leaving the cluster; connect to another node.\n',
 } as const;
+const CUT_OFF = { ...LEAVING, body: 'This node is cut off from the cluster; connect to another node.\n' } as const;
 
 export class WebSocketListener {
   readonly protocol = 'websocket';
@@ -60,11 +62,11 @@ export class WebSocketListener {
     this.paths = options.script.paths?.(path) ?? [path];
     this.shared = new ListenerContext(options, 'websocket');
     this.shared.pendingHandshakes = this.handshakes;
-    const isUnavailable = (address: string): boolean => this.draining || this.isFull(address);
+    const isUnavailable = (address: string): boolean => this.refusesClients || this.isFull(address);
     this.streams = new SseHandler(options, this.shared, isUnavailable);
     const http = options.script.http?.(path);
     this.adapterHttp = http
-      ? new HttpStreamHandler(http, options, this.shared, isUnavailable, () => this.draining)
+      ? new HttpStreamHandler(http, options, this.shared, isUnavailable, () => this.refusesClients)
       : null;
     this.others = this.adapterHttp === null ? [this.streams] : [this.streams, this.adapterHttp];
     this.server = this.createServer();
@@ -124,7 +126,7 @@ export class WebSocketListener {
     const address = endpointText(remoteOf(res, req, this.options.proxies));
     if (!this.servesWebSocket(url))
       return this.reject(res, address, { status: 404, body: this.notFoundMessage(url), drop: null });
-    if (this.draining) return this.shared.responder.refuse(res, LEAVING.status, LEAVING.body);
+    if (this.refusesClients) return this.shared.responder.refuse(res, this.refusal.status, this.refusal.body);
     if (this.isFull(address)) return this.shared.responder.refuse(res, 503, this.full.body);
     const refusal = refusalOf(req, this.config);
     if (refusal !== null) return this.reject(res, address, refusal);
@@ -159,6 +161,14 @@ export class WebSocketListener {
     this.shared.responder.refuse(res, refusal.status, refusal.body, refusal.header && [refusal.header]);
   }
 
+  private get refusesClients(): boolean {
+    return this.draining || this.options.isCutOff();
+  }
+
+  private get refusal(): typeof LEAVING | typeof CUT_OFF {
+    return this.draining ? LEAVING : CUT_OFF;
+  }
+
   private get full(): HttpRejection {
     const body = `This server is full: the limit is ${this.config.maxConnections} connections (maxConnections).\n`;
     return { status: 503, body, drop: 'connection_limit' };
@@ -185,9 +195,23 @@ export class WebSocketListener {
     const respond = (status: number, body: string, headers?: HeaderList): void =>
       readBody(res, req, 0, () => this.shared.responder.refuse(res, status, isHead ? null : body, headers));
     const health = this.paths.includes(url) ? null : healthResponse(req.getMethod(), url, this.options.isReady);
-    if (health !== null) return respond(...health, [['cache-control', 'no-store']]);
+    if (health !== null) return this.serveHealth(res, req, health[0], isHead ? null : health[1]);
     if (!this.servesWebSocket(url)) return respond(404, this.notFoundMessage(url));
     respond(426, `${url} accepts only WebSocket connections; send an upgrade request.\n`, [['upgrade', 'websocket']]);
+  }
+
+  private serveHealth(res: HttpResponse, req: HttpRequest, status: number, body: string | null): void {
+    const request = req.getHeader(WITNESS_HEADER);
+    readBody(res, req, 0, () => {
+      let isAborted = false;
+      res.onAborted(() => {
+        isAborted = true;
+      });
+      this.options.witness(request, (headers) => {
+        if (isAborted) return;
+        this.shared.responder.refuse(res, status, body, [['cache-control', 'no-store'], ...Object.entries(headers)]);
+      });
+    });
   }
 
   private notFoundMessage(url: string): string {
@@ -230,8 +254,12 @@ export class WebSocketListener {
   /** Stops accepting connections. Existing connections stay open. */
   stopListening(): void {
     this.draining = true;
-    for (const handshake of this.handshakes) handshake.decide(LEAVING);
+    this.refusePending();
     this.server.stopListening();
+  }
+
+  refusePending(): void {
+    for (const handshake of this.handshakes) handshake.decide(this.refusal);
   }
 
   /** Closes the port and all connections immediately. */

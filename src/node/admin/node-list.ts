@@ -48,9 +48,10 @@ export function listSamples(mesh: Mesh, samples: SampleRecorder): Admin['nodes.s
 function nodeReports(mesh: Mesh, members: readonly PeerReport[], responses: Responses<SelfReport>): NodeReport[] {
   const me = mesh.cluster.self();
   const report = responses.get(me.nodeId) ?? null;
+  const hasStarted = report?.reasons.length === 0 || mesh.partition.isCutOff;
   const own: NodeReport = {
     nodeId: me.nodeId,
-    state: mesh.phase !== 'ready' ? mesh.phase : report?.reasons.length === 0 ? 'alive' : 'starting',
+    state: mesh.phase !== 'ready' ? mesh.phase : hasStarted ? 'alive' : 'starting',
     role: roleOf(me, report),
     address: me.address,
     api: me.api,

@@ -18,6 +18,7 @@ import { WebhookConsumers } from '../hooks/webhook-consumers.js';
 import { registerGauges } from '../monitoring/gauges.js';
 import { type Addresses, type NodeOptions, type RunningNode, StartError } from '../running-node.js';
 import { reachable } from '../settings/advertise.js';
+import { WitnessService } from '../witness/service.js';
 import type { CleanupStack } from './cleanup-stack.js';
 import { CrashGuard } from './crash-guard.js';
 import { applyConfig } from './reload.js';
@@ -35,6 +36,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   reportGaps(components);
   if (store !== undefined) mesh.consumers.forwarding.isOverloaded = () => components.admission.isOverloaded;
   const webhooks = new WebhookConsumers(config, components.adapterContext);
+  const witness = new WitnessService(components);
 
   let resolveClosed: (() => void) | undefined;
   const closed = new Promise<void>((resolve) => {
@@ -44,6 +46,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   const closedEarly = (): Error =>
     store?.failure ?? new MeshError('not_ready', 'the node was closed before it was ready');
   const end = async (): Promise<void> => {
+    witness.stop();
     await leave(components, webhooks.stop());
     await cleanup.run();
     log.info('left the cluster');
@@ -69,6 +72,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   })
     .then(() => Promise.race([components.revocations.catchUp(), closed]))
     .then(() => (closing === undefined ? openClients(components, clients) : Promise.reject(closedEarly())))
+    .then(() => witness.update())
     .catch(async (error) => {
       await close();
       throw error;
@@ -80,6 +84,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
     for (const warning of [...changed.warnings, ...retentionWarnings(changed)]) log.warn(warning);
     applyConfig(components, changed.config);
     webhooks.update();
+    witness.update();
   };
   const addresses = addressesOf(components, clients);
   const reasons = (): string[] => notReadyReasons(components);

@@ -12,6 +12,7 @@ import {
   widened,
 } from '../../access/revocation-target.js';
 import { lastsForYears, type Revocations } from '../../access/revocations.js';
+import { cutOffError } from '../../api/auth/request-guard.js';
 import type { Admin } from '../../api/methods/table.js';
 import type { Config } from '../../config/schema.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
@@ -25,7 +26,7 @@ import type { Distribution } from './replication.js';
 
 interface MethodDeps {
   readonly config: Config;
-  readonly mesh: Pick<Mesh, 'phase'>;
+  readonly mesh: Pick<Mesh, 'phase' | 'partition'>;
   readonly revoked: Revocations;
   readonly log: Log;
   readonly meter: Meter;
@@ -80,8 +81,11 @@ export class RevocationMethods {
     private readonly isCaughtUp: () => boolean,
   ) {}
 
-  private get isReady(): boolean {
-    return this.isCaughtUp() && this.deps.mesh.phase === 'ready';
+  /** Returns the error with which this node refuses all changes, or null. */
+  private unavailability(): MeshError | null {
+    const { mesh } = this.deps;
+    if (mesh.partition.isCutOff) return cutOffError();
+    return this.isCaughtUp() && mesh.phase === 'ready' ? null : notReady();
   }
 
   readonly revoke: Admin['tokens.revoke'] = async ({ ttlSeconds, ...target }, done, fail) => {
@@ -113,6 +117,12 @@ export class RevocationMethods {
       warnings.push(
         `tokens that are valid until ${new Date(tokensExpireAt).toISOString()} will be accepted again after the revocation; omit ttlSeconds to prevent that`,
       );
+    // These nodes are not `unconfirmed`, because backends retry until that list is empty.
+    const dead = this.deps.mesh.partition.deadMembers();
+    if (dead.length > 0)
+      warnings.push(
+        `the revocation did not reach the nodes that were recently declared dead (${dead.join(', ')}); any that are still running accept the tokens until they rejoin`,
+      );
     const result = { ...describe(list, record), ...nodes, warnings };
     log[warnings.length === 0 ? 'info' : 'warn']('tokens revoked', result);
     done(result);
@@ -122,7 +132,8 @@ export class RevocationMethods {
   private revokeRefusal({ list, key }: RecordKey, older: readonly string[]): MeshError | null {
     const { revoked, config } = this.deps;
     const { user } = targetOf({ list, key });
-    if (!this.isReady) return notReady();
+    const unavailable = this.unavailability();
+    if (unavailable !== null) return unavailable;
     if (older.length > 0 && user === '')
       return new MeshError(
         'invalid_argument',
@@ -149,7 +160,8 @@ export class RevocationMethods {
   readonly restore: Admin['tokens.restore'] = async (target, done, fail) => {
     const recordKey = recordKeyOf(target);
     if (recordKey instanceof MeshError) return fail(recordKey);
-    if (!this.isReady) return fail(notReady());
+    const unavailable = this.unavailability();
+    if (unavailable !== null) return fail(unavailable);
     const { key } = recordKey;
     const list = this.deps.revoked.lists[recordKey.list];
     const replication = this.cluster.replication[recordKey.list];

@@ -67,6 +67,13 @@ function rendered(): void {
     t.equal(zoneField('--set', 'config.node.zone=rack-1'), undefined);
   });
 
+  t.test('Helm chart: gives witnessUrl to nodes and gateways, and refuses it for an older image', async (t) => {
+    const render = (value: string) =>
+      helm('template', 'a', chart, ...SECRETS, '--set', `witnessUrl=https://push.example.com/readyz,${value}`);
+    t.equal(render('gateways.enabled=true').out.match(/witnessUrl: https:\/\/push.example.com\/readyz/g)?.length, 2);
+    t.match(render('image.tag=0.11.0'), { ok: false, out: /witnessUrl needs an image of release 0.12.0/ });
+  });
+
   t.test('Helm chart: accepts a Pusher listener that opts out of client tokens', async (t) => {
     const pusher = {
       port: 6001,

@@ -801,7 +801,7 @@ class TokensRevokeResult:
     unsupported: list[str]
     """Nodes that run a release without revocations. They accept revoked tokens until they are upgraded."""
     warnings: list[str]
-    """The ways in which the revocation covers more than you may expect, or lasts for an unexpected time."""
+    """The ways in which the revocation covers more or less than you may expect, or lasts for an unexpected time."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1662,7 +1662,7 @@ class Node:
     reasons: list[str] | None
     """The reasons that /readyz reports. Empty if the node is ready, and null if it did not respond in time."""
     warnings: list[str] | None = None
-    """Scripts that do not load, and certificates that expire soon or that other nodes would refuse. Absent if there are none."""
+    """Scripts that do not load, a failing cluster.witnessUrl, and certificates that expire soon or that other nodes would refuse. Absent if there are none."""
     stats: NodeStats | None
     """Node statistics, or null if the node did not respond in time."""
     gone: NodeGone | None

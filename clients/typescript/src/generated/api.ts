@@ -607,7 +607,7 @@ export interface TokensRevokeResult {
   unconfirmed: Array<string>;
   /** Nodes that run a release without revocations. They accept revoked tokens until they are upgraded. */
   unsupported: Array<string>;
-  /** The ways in which the revocation covers more than you may expect, or lasts for an unexpected time. */
+  /** The ways in which the revocation covers more or less than you may expect, or lasts for an unexpected time. */
   warnings: Array<string>;
 }
 
@@ -1314,7 +1314,7 @@ export interface Node {
   subscriptions: number | null;
   /** The reasons that /readyz reports. Empty if the node is ready, and null if it did not respond in time. */
   reasons: Array<string> | null;
-  /** Scripts that do not load, and certificates that expire soon or that other nodes would refuse. Absent if there are none. */
+  /** Scripts that do not load, a failing cluster.witnessUrl, and certificates that expire soon or that other nodes would refuse. Absent if there are none. */
   warnings?: Array<string> | undefined;
   /** Node statistics, or null if the node did not respond in time. */
   stats: NodeStats | null;

@@ -216,7 +216,7 @@ function readHistory(stack: Stack, L: number): { channel: string; query: History
 
 const HISTORY_ERRORS: Readonly<Record<Extract<HistoryOutcome, { ok: false }>['reason'], string>> = {
   no_history: 'the channel has no history (see the history setting)',
-  not_ready: 'this node has not joined the cluster yet',
+  not_ready: 'this node has not joined the cluster yet, or is cut off from it',
   unavailable: "the channel's leader did not respond in time",
 };
 

@@ -7,6 +7,7 @@ import { clusterFaults } from './cluster-faults.js';
 import { checkedAlerts } from './monitored.js';
 import { slowFaults } from './slow-faults.js';
 import { storageFaults } from './storage-faults.js';
+import { witnessFaults } from './witness-faults.js';
 
 const skip = withoutPrometheus || missing('helm', 'version') || missing('openssl', 'version');
 
@@ -17,6 +18,7 @@ await Promise.all([
   t.test('Alerts: report failing scripts, backends and workers', { skip }, applicationFaults),
   t.test('Alerts: report failing disks and internal errors', { skip }, storageFaults),
   t.test('Alerts: report a slow node', { skip }, slowFaults),
+  t.test('Alerts: report a wrong witness URL and a node that is cut off', { skip }, witnessFaults),
 ]);
 
 t.test('Alerts: every rule has a case', { skip }, async (t) => {

@@ -48,10 +48,15 @@ export class MeshNode {
     return new MeshNode(`node-${number}`, await Host.create(t, `10.0.0.${number}`), folder);
   }
 
-  /** Starts the process, and waits until `/readyz` succeeds. */
+  /** Starts the process, and waits until it is ready. */
   async start(): Promise<void> {
     const flags = ['--config', 'lumesh.yaml', '--set', `node.id=${this.id}`];
     this.process = this.host.start([NODE, MAIN, 'start', ...flags], this.folder);
+    await this.isReady();
+  }
+
+  /** Waits until `/readyz` succeeds. */
+  async isReady(): Promise<void> {
     await until(async () => {
       if (this.process.isOver) throw new Error(`${this.id} has ended:\n${this.process.output}`);
       return (await status(this.api, '/readyz')) === 200;

@@ -1,7 +1,8 @@
 /** The events. Each ends with all nodes running and the network intact. */
 import type { Prometheus } from '../../prometheus.js';
 import type { MeshNode } from './deployment.js';
-import type { Traffic } from './traffic.js';
+import type { LiveTraffic } from './live-traffic.js';
+import type { Traffic, TrafficClient } from './traffic.js';
 
 export interface Scene {
   readonly nodes: readonly MeshNode[];
@@ -9,6 +10,7 @@ export interface Scene {
   readonly victim: MeshNode;
   readonly traffic: Traffic;
   readonly prometheus: Prometheus;
+  startLiveTraffic(): Promise<LiveTraffic>;
 }
 
 /** The time for which Prometheus sees a fault, and a restarting node. The test itself does not wait for that long. */
@@ -40,19 +42,23 @@ async function lostMachine({ victim, traffic, prometheus }: Scene): Promise<void
   victim.host.restoreNetwork();
 }
 
-/** The proxies still reach the node, so its subscribers stay connected and receive nothing until the network heals. */
-async function cutOffNode({ victim, traffic, prometheus }: Scene): Promise<void> {
+/** The proxies still reach the node, so only `cluster.witnessUrl` moves its clients. Returns the additional clients. */
+async function cutOffNode({ victim, traffic, prometheus, startLiveTraffic }: Scene): Promise<TrafficClient[]> {
+  const live = await startLiveTraffic();
+  const cutAt = performance.now();
   victim.host.dropPackets('10.0.0.0/24');
-  await victim.hasPeers(0);
-  const others = traffic.subscribers.filter(({ node }) => node !== victim);
-  await Promise.all([traffic.flows(others), traffic.acceptsConnections()]);
+  await Promise.all([traffic.flows(), live.flows(), victim.hasPeers(0)]);
+  await traffic.acceptsConnections();
+  const clients = await live.endAfterFault(cutAt);
   await prometheus.record(FAULT_SECONDS);
   victim.host.restoreNetwork();
+  await victim.isReady();
+  return clients;
 }
 
 export const EVENTS = {
   kill: { title: 'Killed node', run: killedNode, alert: 'LumeshNodeDown' },
   lost: { title: 'Lost machine', run: lostMachine, alert: 'LumeshNodeDown' },
-  'cut-off': { title: 'Node cut off', run: cutOffNode, alert: 'LumeshViewsDiffer' },
+  'cut-off': { title: 'Node cut off', run: cutOffNode, alert: 'LumeshNodeCutOff' },
   restart: { title: 'Rolling restart', run: rollingRestart, alert: null },
 };

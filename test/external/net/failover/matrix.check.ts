@@ -11,6 +11,7 @@ import { Prometheus } from '../../prometheus.js';
 import { PROXIES, type ProxyName } from '../manual.js';
 import { MeshNode, startProxy } from './deployment.js';
 import { EVENTS } from './events.js';
+import { LiveTraffic } from './live-traffic.js';
 import { CLIENT_ADDRESS, openNetwork } from './network.js';
 import { Pauses } from './pauses.js';
 import { buildGrpcPrograms } from './publishers.js';
@@ -61,23 +62,25 @@ await t.test('Deployment of the manual', async (t) => {
     const { title, run, alert } = EVENTS[step];
     let isOver = false;
     await t.test(`${title}, behind ${selected.join(', ')}`, async (t) => {
-      const traffic = new Traffic(
-        t,
-        nodes,
-        proxies.filter(({ name }) => selected.includes(name)),
-      );
-      await traffic.start(programs);
+      const used = proxies.filter(({ name }) => selected.includes(name));
+      const start = async (traffic) => {
+        await traffic.start(programs);
+        return traffic;
+      };
+      const traffic = await start(new Traffic(t, nodes, used));
+      const startLiveTraffic = () => start(new LiveTraffic(t, nodes, used));
       prometheus.reset();
       await prometheus.record(60);
       const victim = nodes[2];
-      await run({ nodes, victim, traffic, prometheus });
+      const added = await run({ nodes, victim, traffic, prometheus, startLiveTraffic });
+      const clients = [...traffic.clients, ...(added ?? [])];
       await isWhole();
       isOver = true;
       await Promise.all([traffic.flows(), traffic.acceptsConnections()]);
       await traffic.verify();
-      for (const client of traffic.clients)
+      for (const client of clients)
         t.comment(`${nameOf(client)}: paused for ${Math.round(client.progress.longestPauseMs)} ms`);
-      pauses.add(step, traffic.clients);
+      pauses.add(step, clients);
       if (alert === null) return t.strictSame(await prometheus.fired(), [], 'no alert fires');
       const firing = (await prometheus.alerts()).filter(({ alertname }) => alertname === alert);
       t.strictSame(

@@ -6,19 +6,17 @@ import { INTERVAL_MS } from './publishers.js';
 import type { TrafficClient } from './traffic.js';
 
 const COLUMNS = ['restart', 'kill', 'lost', 'cut-off'];
-/** The subscribers of a node that is cut off wait for as long as the test keeps it cut off. */
-const UNTIL_HEALED = 'Until the network heals';
 
 export class Pauses {
   /** The longest pause in seconds, by kind of client, event and proxy. */
   private readonly seconds: Record<string, Record<string, Record<string, number>>> = {};
 
   add(event: string, clients: readonly TrafficClient[]): void {
-    for (const { kind, proxy, progress, node } of clients) {
+    for (const { kind, proxy, progress } of clients) {
       this.seconds[kind] ??= {};
       this.seconds[kind][event] ??= {};
       const byProxy = this.seconds[kind][event];
-      const pause = event === 'cut-off' && node ? Infinity : (progress.longestPauseMs - INTERVAL_MS) / 1000;
+      const pause = (progress.longestPauseMs - INTERVAL_MS) / 1000;
       byProxy[proxy.name] = Math.max(byProxy[proxy.name] ?? 0, pause);
     }
   }
@@ -28,9 +26,7 @@ export class Pauses {
     const row = (cells: readonly string[]) => `| ${cells.join(' | ')} |`;
     const cell = (byProxy: Record<string, number> = {}) => {
       const values = Object.keys(PROXIES).flatMap((name) => byProxy[name] ?? []);
-      return values.includes(Infinity)
-        ? UNTIL_HEALED
-        : values.map((value) => value.toFixed(value < 0.95 ? 1 : 0)).join(' / ');
+      return values.map((value) => value.toFixed(value < 0.95 ? 1 : 0)).join(' / ');
     };
     const rows = Object.entries(this.seconds).map(([kind, byEvent]) => [
       kind,

@@ -28,10 +28,12 @@ export const nameOf = ({ kind, proxy, node }: TrafficClient) =>
 export class Traffic {
   readonly publishers: TrafficClient<Publisher>[] = [];
   readonly subscribers: TrafficClient[] = [];
-  private readonly channel = `room.${count++}`;
+  protected readonly channel = `room.${count++}`;
+  protected readonly subscriberKinds = Object.keys(SUBSCRIBERS);
+  protected readonly publisherKinds = Object.keys(PUBLISHERS);
 
   constructor(
-    private readonly t: Test,
+    protected readonly t: Test,
     private readonly nodes: readonly MeshNode[],
     private readonly proxies: readonly ReverseProxy[],
   ) {}
@@ -43,12 +45,12 @@ export class Traffic {
   async start(programs: string): Promise<void> {
     await Promise.all(
       this.proxies.map(async (proxy) => {
-        for (const kind of Object.keys(SUBSCRIBERS)) await this.subscribeOnEveryNode(proxy, kind);
+        for (const kind of this.subscriberKinds) await this.subscribeOnEveryNode(proxy, kind);
       }),
     );
     for (const proxy of this.proxies) {
-      for (const [kind, connect] of Object.entries(PUBLISHERS)) {
-        const progress = new Publisher(connect({ host: proxy.address, channel: this.channel, programs }));
+      for (const kind of this.publisherKinds) {
+        const progress = new Publisher(PUBLISHERS[kind]({ host: proxy.address, channel: this.channel, programs }));
         this.t.teardown(() => progress.stop());
         this.publishers.push({ kind, proxy, progress });
       }
@@ -103,7 +105,7 @@ export class Traffic {
   }
 
   /** Waits until every publisher has had several publishes confirmed or has failed, and the subscribers have received them. */
-  async flows(subscribers = this.subscribers): Promise<void> {
+  async flows(): Promise<void> {
     const newest = await Promise.all(
       this.publishers.map(async (client) => {
         const { messages, problems } = client.progress;
@@ -112,12 +114,12 @@ export class Traffic {
         return messages.slice(-1);
       }),
     );
-    await this.arrive(newest.flat(), subscribers);
+    await this.arrive(newest.flat());
   }
 
-  private async arrive(messages: readonly string[], subscribers: readonly TrafficClient[]): Promise<void> {
+  private async arrive(messages: readonly string[]): Promise<void> {
     const hasAll = ({ progress }: TrafficClient) => messages.every((message) => progress.messages.includes(message));
-    await Promise.all(subscribers.map((client) => until(() => hasAll(client), `${nameOf(client)} catches up`)));
+    await Promise.all(this.subscribers.map((client) => until(() => hasAll(client), `${nameOf(client)} catches up`)));
   }
 
   /**
@@ -151,7 +153,7 @@ export class Traffic {
     for await (const { data } of this.nodes[0].admin.messages(this.channel)) stored.push(data);
     const published = this.publishers.flatMap(({ progress }) => progress.messages);
     t.strictSame(stored.toSorted(), published.sort(), `each of ${published.length} messages is stored once`);
-    await this.arrive(stored.slice(-1), this.subscribers);
+    await this.arrive(stored.slice(-1));
     for (const client of this.subscribers)
       t.strictSame(client.progress.messages, stored, `${nameOf(client)} has every message once and in order`);
   }

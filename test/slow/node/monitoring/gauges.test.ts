@@ -23,6 +23,8 @@ const FAILURE_METRICS = [
   'refutations_total',
   'peer_dropped',
   'peer_dead',
+  'cut_off',
+  'witness_failing',
   'publishes_waiting',
   'subscribes_waiting',
   'history_publishes_failed_total',
