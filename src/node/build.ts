@@ -41,6 +41,7 @@ import { NodeObserver } from './activity/observer.js';
 import { EventLog } from './admin/event-log.js';
 import type { SelfReport } from './admin/node-list.js';
 import { createAdmin } from './admin/reports.js';
+import { warnOfPublicAddress } from './checks/public-address.js';
 import { ClientPermissions, guardBackendOnlyChannels } from './clients/client-permissions.js';
 import { ClientRouter } from './clients/client-router.js';
 import { createLocalConnections } from './clients/local-connections.js';
@@ -324,6 +325,7 @@ function advertiseAddress(config: Config, listenAddress: string, log: NodeLog, c
         address,
       },
     );
+  warnOfPublicAddress(cluster, address, log);
   cleanup.add(monitorAddress(cluster, address, log));
   const warning = ipv6OnlyWarning(config);
   if (warning !== null) log.warn(warning);
