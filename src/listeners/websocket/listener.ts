@@ -18,7 +18,7 @@ import type { StreamConnection } from '../http/stream-connection.js';
 import { SWEEPS, sweepIdle } from '../idle-timeout.js';
 import { ListenerContext, type ServerOptions } from '../listener-context.js';
 import { SseHandler } from '../sse/handler.js';
-import { EVENTS_PATH } from '../sse/request.js';
+import { eventPaths } from '../sse/paths.js';
 import { WebSocketConnection } from './connection.js';
 import { Handshake, type HttpRejection, hasUnclearLength, refusalOf, remoteOf, requestOf } from './handshake.js';
 import { SocketGate } from './socket-gate.js';
@@ -49,6 +49,7 @@ export class WebSocketListener {
   port: number;
   private readonly shared: ListenerContext<WebSocketHandler>;
   private readonly paths: readonly string[];
+  private readonly eventPaths: readonly string[];
   private readonly handshakes = new Set<Handshake>();
   private readonly server: EngineServer;
   private readonly stopSweep: Cancel;
@@ -60,6 +61,7 @@ export class WebSocketListener {
     this.port = config.port;
     const path = String(config.options.find(({ name }) => name === 'path')?.value ?? '/');
     this.paths = options.script.paths?.(path) ?? [path];
+    this.eventPaths = options.script.events ? eventPaths(path) : [];
     this.shared = new ListenerContext(options, 'websocket');
     this.shared.pendingHandshakes = this.handshakes;
     const isUnavailable = (address: string): boolean => this.refusesClients || this.isFull(address);
@@ -112,9 +114,9 @@ export class WebSocketListener {
       routes.push({ method, path, serve: (res, req) => (hasUnclearLength(req) ? res.close() : serve(res, req)) });
     };
     const serveEvents: Serve = (res, req) => this.streams.serve(res, req);
-    if (this.options.script.events) {
-      on('get', EVENTS_PATH, serveEvents);
-      on('options', EVENTS_PATH, serveEvents);
+    for (const path of this.eventPaths) {
+      on('get', path, serveEvents);
+      on('options', path, serveEvents);
     }
     for (const [path, serve] of this.adapterHttp?.routes ?? []) on('any', path, serve);
     on('any', '/*', (res, req) => this.servePlain(res, req));
@@ -215,7 +217,7 @@ export class WebSocketListener {
   }
 
   private notFoundMessage(url: string): string {
-    const plain = [this.options.script.events ? [EVENTS_PATH] : [], this.adapterHttp?.paths ?? []].flat();
+    const plain = [...this.eventPaths, ...(this.adapterHttp?.paths ?? [])];
     const at = (kind: string, paths: readonly string[]) =>
       paths.length > 0 ? `${kind} at ${paths.join(' and ')}` : [];
     const served = [at('WebSocket', this.paths), at('HTTP', plain)].flat().join(', ');

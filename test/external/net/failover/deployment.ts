@@ -16,7 +16,7 @@ export const SECRET = 'a-secret-for-tests-that-has-more-than-32-bytes';
 
 /** Adds gRPC and durable history. The backend's `host` checks that the proxies forward its address. */
 function writeConfig(folder: string): void {
-  const text = codeBlock('deployment.md', 'yaml', 'trustedProxies');
+  const text = codeBlock('production.md', 'yaml', 'trustedProxies');
   const config = parse(text.replaceAll(/\/etc\/lumesh\/secrets\/\w+/g, join(folder, 'secret')));
   if (process.env.DRAIN_SECONDS) config.drainSeconds = Number(process.env.DRAIN_SECONDS);
   config.api.grpcEnabled = true;
@@ -24,6 +24,7 @@ function writeConfig(folder: string): void {
   config.access.users.find(({ username }) => username === 'backend').host = CLIENT_ADDRESS;
   config.storage = { directory: join(folder, 'data') };
   config.history = [{ channels: ['room.*'], durable: true, size: 100_000, ttlSeconds: 86_400 }];
+  delete config.consumers;
   writeFileSync(join(folder, 'secret'), SECRET, { mode: 0o600 });
   writeFileSync(join(folder, 'lumesh.yaml'), JSON.stringify(config));
 }

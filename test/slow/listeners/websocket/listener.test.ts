@@ -110,7 +110,7 @@ t.test('WebSocketListener: upgrades only the configured path, and names it in er
     message: /^404 No endpoint at \/: this listener serves WebSocket at \/chat/,
   });
   await t.rejects(Client.open(port, '/chat/x'), { message: /^404/ });
-  t.match(await http(port, 'GET', '/x'), [404, /serves WebSocket at \/chat, HTTP at \/sse\.$/m]);
+  t.match(await http(port, 'GET', '/x'), [404, /serves WebSocket at \/chat, HTTP at \/sse and \/chat\/sse\.$/m]);
   t.match(await http(port, 'POST', '/x'), [404, /No endpoint at \/x/]);
   t.match(await http(port, 'GET', '/chat'), [426, /upgrade request/]);
 });
