@@ -19,7 +19,7 @@ export interface Exclusion {
   readonly kind: 'excluded';
   readonly nodeId: string;
   readonly side: Side;
-  /** True if the witness remembers that a node with the requester's ID was declared dead. */
+  /** True if the witness remembers that a node with the requester's ID has died or left. */
   readonly wasMember: boolean;
 }
 

@@ -1,6 +1,7 @@
 /** The part of a `Mesh` that describes this node's side of a partition, for membership/cut-off-detector.ts. */
 import type { MemberRecord } from '../frames/index.js';
 import type { Contact, Side, WitnessResponse } from '../membership/cut-off-detector.js';
+import { isLive } from '../membership/member.js';
 import { PROFILES, timingsOf } from '../membership/timing-profiles.js';
 import { timeoutAfterIo } from '../util/timeout.js';
 import type { MeshComponents } from './components.js';
@@ -53,7 +54,8 @@ export class MeshPartition {
     const response = withoutSide();
     if (response !== null) return done(response);
     this.measure(this.pingTimeoutMs, (side) => {
-      const wasMember = membership.member(nodeId)?.state === 'dead';
+      const known = membership.member(nodeId);
+      const wasMember = known !== undefined && !isLive(known);
       done(withoutSide() ?? { kind: 'excluded', nodeId: context.selfId, side, wasMember });
     });
   }

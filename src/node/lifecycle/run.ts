@@ -36,7 +36,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   reportGaps(components);
   if (store !== undefined) mesh.consumers.forwarding.isOverloaded = () => components.admission.isOverloaded;
   const webhooks = new WebhookConsumers(config, components.adapterContext);
-  const witness = new WitnessService(components);
+  const witness = new WitnessService(components, options.siblings);
 
   let resolveClosed: (() => void) | undefined;
   const closed = new Promise<void>((resolve) => {

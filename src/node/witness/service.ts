@@ -1,8 +1,9 @@
 /** Runs the detector of core/membership/cut-off-detector.ts, and stops and resumes serving as it decides. */
-import { CutOffDetector } from '../../core/membership/cut-off-detector.js';
+import { type Contact, CutOffDetector } from '../../core/membership/cut-off-detector.js';
 import { CUT_OFF } from '../../core/message/publish-refusal.js';
 import { createRandom } from '../../runtime/clock.js';
 import type { NodeComponents } from '../build.js';
+import type { WorkerGroup } from '../workers/worker-group.js';
 import { askWitness, witnessHandler } from './exchange.js';
 
 /**
@@ -14,7 +15,10 @@ const CLOSES_PER_SECOND = 1000;
 export class WitnessService {
   private detector: CutOffDetector | null = null;
 
-  constructor(private readonly node: NodeComponents) {
+  constructor(
+    private readonly node: NodeComponents,
+    private readonly siblings: WorkerGroup | undefined,
+  ) {
     const { mesh, links, api, listeners, metrics, state } = node;
     const handler = witnessHandler(mesh.partition, () => links.keys, api.isReady);
     listeners.witness = handler;
@@ -48,11 +52,17 @@ export class WitnessService {
       clock,
       random: createRandom(),
       ask: (done) => void askWitness(config.cluster.witnessUrl!, links.keys, mesh).then(done),
-      contact: () => mesh.partition.contact(),
+      contact: () => this.contact(),
       measureSide: (done) => mesh.partition.measureOwnSide(done),
       cutOffChanged: (witness) => (witness === null ? this.resumeServing() : this.stopServing(witness)),
       problemChanged: (problem) => this.reportProblem(problem),
     });
+  }
+
+  /** Only the first worker process dials the configured seeds, so the others may not know that nodes are missing. */
+  private contact(): Contact {
+    const isSiblingCutOff = this.siblings?.reasons().some((reason) => reason.includes(CUT_OFF));
+    return isSiblingCutOff ? 'failing' : this.node.mesh.partition.contact();
   }
 
   private stopServing(witness: string): void {

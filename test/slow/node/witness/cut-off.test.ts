@@ -36,7 +36,7 @@ const PROTOCOLS = {
   async TCP({ clients }) {
     const socket = connect(Number(clients[1].split(':')[1]), '127.0.0.1');
     const closed = closeOf(socket, 'close');
-    socket.write('{"op":"subscribe","channel":"news"}\n');
+    socket.write('subscribe news\n');
     await Promise.race([once(socket, 'data'), closed.then(() => Promise.reject(new Error('closed')))]);
     return { closed };
   },
@@ -128,6 +128,7 @@ t.test('Witness: all worker processes of a machine stop serving, and reopen thei
   const closeAll = () => Promise.all(nodes.map((node) => node.close()));
   t.teardown(closeAll);
   const settings = [
+    DEFAULT_TIMEOUTS,
     'cluster.secret=shared',
     `cluster.seeds=127.0.0.1:${await claimPort()}`,
     `cluster.witnessUrl=http://${nodes[0].addresses.clients[0]}/readyz`,
