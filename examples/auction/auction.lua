@@ -2,6 +2,7 @@
 local order_url = mix.server.option("order_service") .. "/orders"
 local is_over_limit = require("rate")(10)
 local EXTENSION_MS = 30000
+local LISTED_BIDS = 8
 local MAX_AMOUNT = 1000000000000
 
 local function is_between(value, min, max)
@@ -97,6 +98,13 @@ function on_call(request)
   return method(data.lot, data)
 end
 
+-- Adds the highest bid to the list that the page shows, and removes the oldest bid if the list is full.
+local function record_bid(lot, now)
+  lot.bids = lot.bids or {}
+  table.insert(lot.bids, 1, { bidder = lot.bidder, price = lot.price, at = now })
+  lot.bids[LISTED_BIDS + 1] = nil
+end
+
 ---@param request lumesh.CentrifugoRequest
 function on_rpc(request)
   if request.method ~= "bid" then return false, 404, "unknown method" end
@@ -118,6 +126,7 @@ function on_rpc(request)
       refusal = "the bid must exceed " .. lot.price
     else
       lot.bidder, lot.price, lot.ends_at = request.user, bid.amount, math.max(lot.ends_at, now + EXTENSION_MS)
+      record_bid(lot, now)
       return lot
     end
   end)

@@ -2,11 +2,10 @@
  * Serves the page, opens and closes lots, signs tokens, and acts as the order service. A real backend authenticates all
  * these routes.
  */
-import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { buildSync } from 'esbuild';
 import { signToken } from 'lumesh-client';
-import { clientAddress, lumesh, serve, TOKEN_SECRET } from '../backend.mjs';
+import { clientAddress, file, lumesh, serve, TOKEN_SECRET } from '../backend.mjs';
 
 const pathOf = (name) => fileURLToPath(new URL(name, import.meta.url));
 const bundle = () => buildSync({ entryPoints: [pathOf('app.js')], bundle: true, format: 'esm', write: false });
@@ -24,7 +23,9 @@ async function callScript(method, data) {
 }
 
 serve(8080, {
-  'GET /': () => [200, readFileSync(pathOf('index.html')), 'text/html; charset=utf-8'],
+  'GET /': file('index.html', import.meta.url),
+  'GET /style.css': file('../style.css', import.meta.url),
+  'GET /items.svg': file('items.svg', import.meta.url),
   'GET /app.js': () => [200, bundle().outputFiles[0].text, 'text/javascript; charset=utf-8'],
   'POST /login': async ({ user }) => {
     const token = await signToken({ secret: TOKEN_SECRET, user });

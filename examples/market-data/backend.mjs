@@ -1,8 +1,7 @@
 /** The exchange backend. It serves the page, signs tokens, accepts orders, and publishes prices through lumesh's WebSocket API. */
-import { readFileSync } from 'node:fs';
 import { signToken } from 'lumesh-client';
 import { WebSocket } from 'ws';
-import { lumesh, serve, TOKEN_SECRET, whenLumeshIsUp } from '../backend.mjs';
+import { file, lumesh, serve, TOKEN_SECRET, whenLumeshIsUp } from '../backend.mjs';
 
 const TICK_MS = 50;
 const prices = {
@@ -20,12 +19,12 @@ const prices = {
   'EUR-JPY': 168,
 };
 
-const file = (name, type) => () => [200, readFileSync(new URL(name, import.meta.url)), `${type}; charset=utf-8`];
-
 let lastOrder = 0;
 serve(8080, {
-  'GET /': file('index.html', 'text/html'),
-  'GET /prices.js': file('prices.js', 'text/javascript'),
+  'GET /': file('index.html', import.meta.url),
+  'GET /style.css': file('../style.css', import.meta.url),
+  'GET /prices.js': file('prices.js', import.meta.url),
+  'GET /table.js': file('table.js', import.meta.url),
   'GET /symbols': () => [200, Object.keys(prices)],
 
   'POST /token': async ({ uid }) => {
@@ -45,11 +44,14 @@ serve(8080, {
 whenLumeshIsUp((url) => {
   const api = new WebSocket(`${url.replace('http', 'ws')}/ws/v2`);
   api.on('error', (error) => console.error(`cannot connect to lumesh: ${error.message}`));
+  // Each symbol's prices are numbered, so that the page can show which ones were skipped.
+  let sequence = 0;
   const timer = setInterval(() => {
     if (api.readyState !== WebSocket.OPEN) return;
+    sequence++;
     for (const symbol of Object.keys(prices)) {
       prices[symbol] = Number((prices[symbol] * (1 + (Math.random() - 0.5) / 1000)).toFixed(2));
-      const data = { op: 'tick', symbol, price: prices[symbol], time: Date.now() };
+      const data = { op: 'tick', symbol, sequence, price: prices[symbol], time: Date.now() };
       const params = { channel: `ticker:${symbol}`, data, wait: false };
       api.send(JSON.stringify({ jsonrpc: '2.0', method: 'publish', params }));
     }

@@ -2,34 +2,20 @@
  * Shows each price as it arrives. The node skips outdated prices and sends the latest ones after a subscribe, so the page
  * only has to replace a connection that has become silent.
  */
+import { addRow, resetCharts, showPrice } from './table.js';
+
 const SERVER = new URLSearchParams(location.search).get('server') ?? 'ws://127.0.0.1:6790';
 const PING_AFTER_MS = 2000;
 const RECONNECT_AFTER_MS = 6000;
 
 const symbols = await (await fetch('symbols')).json();
-const rows = new Map(symbols.map((symbol) => [symbol, addRow(symbol)]));
+for (const symbol of symbols) addRow(symbol);
 let socket;
 let heardAt;
 
-function addRow(symbol) {
-  const row = document.querySelector('tbody').insertRow();
-  row.appendChild(document.createElement('th')).textContent = symbol;
-  const time = document.createElement('time');
-  const price = row.insertCell();
-  row.insertCell().append(time);
-  return { price, time };
-}
-
-function showPrice(tick) {
-  const { price, time } = rows.get(tick.symbol);
-  price.className = tick.price < Number(price.textContent) ? 'down' : 'up';
-  price.textContent = tick.price.toFixed(2);
-  time.dateTime = new Date(tick.time).toISOString();
-  time.textContent = new Date(tick.time).toLocaleTimeString();
-}
-
 function showStatus(text) {
   document.querySelector('#status').textContent = text;
+  document.querySelector('#status').className = `badge ${text === 'Live' ? 'good' : 'warn'}`;
   document.body.classList.toggle('offline', text !== 'Live');
 }
 
@@ -37,6 +23,7 @@ function connect() {
   if (socket) {
     socket.onmessage = socket.onclose = null;
     socket.close();
+    resetCharts();
     showStatus('Reconnecting…');
   }
   heardAt = Date.now();

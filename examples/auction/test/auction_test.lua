@@ -70,7 +70,11 @@ test("a late bid extends the deadline to 30 seconds", ONE_NODE, function(t)
   t:advance(599)
   assert(bid(t, "bob", 200))
   t:advance(29)
-  t:equal(state(t), { status = "open", bidder = "bob", price = 200, ends_at = opened_at + 629000 })
+  local bids = {
+    { bidder = "bob", price = 200, at = opened_at + 599000 },
+    { bidder = "ann", price = 150, at = opened_at },
+  }
+  t:equal(state(t), { status = "open", bidder = "bob", price = 200, bids = bids, ends_at = opened_at + 629000 })
   t:advance(1)
   t:equal({ bid(t, "ann", 300) }, { nil, "the lot is not open", 409 })
   t:equal(service.orders.vase.user, "bob")
@@ -88,7 +92,14 @@ test("a repeated call or bid changes nothing", ONE_NODE, function(t)
   t:equal(t:call_script("close", VASE), { closed = false })
   t:equal(t:call_script("open", VASE), { opened = false })
   t:advance(600)
-  t:equal({ state(t).status, service.requests }, { "sold", 1 })
+  t:equal({ state(t).status, #state(t).bids, service.requests }, { "sold", 1, 1 })
+end)
+
+test("a lot lists only its latest bids", ONE_NODE, function(t)
+  assert(t:call_script("open", VASE))
+  for amount = 101, 110 do assert(bid(t, "user-" .. amount, amount)) end
+  local bids = state(t).bids
+  t:equal({ #bids, bids[1].price, bids[8].price }, { 8, 110, 103 })
 end)
 
 test("a lot whose node crashed while it opened ends unsold", ONE_NODE, function(t)

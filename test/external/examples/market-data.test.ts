@@ -47,6 +47,11 @@ t.test('market-data: the page keeps up on a slow link, and is current after it w
   for (const bytes of [20_000, 40_000]) await until(() => link.deliveredBytes > bytes, `${bytes} bytes of prices`);
   await showsPricesAfter(Date.now());
   t.ok(link.maxQueuedBytes < MAX_QUEUED_BYTES, `at most ${link.maxQueuedBytes} bytes were in transit`);
+  await page.locator('#skipped', { hasText: /^[5-9]\d%$/ }).waitFor();
+  await page
+    .locator('.change', { hasText: /^[▲▼] \d+\.\d\d%$/ })
+    .first()
+    .waitFor();
 
   link.lose();
   await showsPricesAfter(Date.now() + 1000);

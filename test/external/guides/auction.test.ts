@@ -136,7 +136,7 @@ function checkAlert(t, scrapes: Map<string, string>[], isFiring: (minute: number
 }
 
 t.test('Example auction: passes its Lua tests', async (t) => {
-  t.match(lumesh(example, 'test', '--timeout', '60'), { status: 0, stdout: '# 5 passed, 0 failed' });
+  t.match(lumesh(example, 'test', '--timeout', '60'), { status: 0, stdout: '# 6 passed, 0 failed' });
 });
 
 t.test("Guide auction: shows the example's code", async (t) => {
@@ -254,7 +254,7 @@ t.test(
     t.teardown(() => browser.close());
     const [ann, bob] = [await browser.newPage(), await browser.newPage({ viewport: { width: 360, height: 640 } })];
     const bothShow = (text: string) =>
-      Promise.all([ann, bob].map((page) => page.getByText(text, { exact: true }).waitFor()));
+      Promise.all([ann, bob].map((page) => page.getByText(text, { exact: true }).first().waitFor()));
     // The clocks of the browsers are decades behind, and are paused like those of the nodes.
     for (const page of [ann, bob]) await page.clock.setFixedTime(0);
     await ann.goto(backend.url);
@@ -264,6 +264,11 @@ t.test(
     await bothShow('Nobody has bid yet.');
     await ann.getByRole('button', { name: 'Bid' }).click();
     await bob.getByText('Ann has the highest bid.').waitFor();
+    await ann.locator('.good', { hasText: 'You have the highest bid.' }).waitFor();
+    t.equal(await bob.getByRole('spinbutton').inputValue(), '11.00', "a rival's bid does not change the amount");
+    t.ok(await bob.getByRole('button', { name: 'Bid' }).isDisabled());
+    await bob.getByRole('button', { name: '+$5' }).click();
+    t.equal(await bob.getByRole('spinbutton').inputValue(), '16.00');
 
     advance(15);
     for (const page of [ann, bob]) await page.clock.setFixedTime(15_000);
@@ -274,6 +279,9 @@ t.test(
     await bothShow('The bid added 5 s.');
     await bothShow('0:30');
     t.equal(await bob.evaluate('document.documentElement.scrollWidth'), 360);
+    await ann.reload();
+    await ann.locator('.bad', { hasText: 'Bob has outbid you.' }).waitFor();
+    t.match(await ann.getByRole('row').allTextContents(), [/^Bob.*\$20\.10$/, /^Ann \(you\).*\$11\.00$/]);
     advance(30);
     await Promise.all([ann.getByText('Sold to Bob.').waitFor(), bob.getByText('You have won the lot.').waitFor()]);
     t.equal(await ann.getByText('Next lot').getAttribute('href'), '?lot=lot-2&user=Ann');
