@@ -1,19 +1,32 @@
 /**
- * Runs an example: its backend, one lumesh node, and a demo that acts as the clients.
+ * Runs an example: its backend, one lumesh node, and a demo that acts as the clients. An example with a `schema.sql`
+ * also gets a temporary PostgreSQL and the outbox relay.
  *
  *   npm run example message-center
  *
  * The node and the backend keep running until Ctrl-C. `--once` exits after the demo, and `--free` uses free ports
  * instead of the default ones.
  */
-import { fork } from 'node:child_process';
+import { fork, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { findPostgres, startPostgres } from './payments/postgres.mjs';
 
 const here = dirname(fileURLToPath(import.meta.url));
 const main = join(here, '..', 'dist', 'main.js');
+const schemaOf = (name) => join(here, name, 'schema.sql');
+
+const postgresHelp = (
+  name,
+) => `This example needs PostgreSQL's programs initdb and postgres. Add them to the PATH, or install them:
+
+  Debian, Ubuntu, WSL:  sudo apt install postgresql
+  Fedora:               sudo dnf install postgresql-server
+  macOS:                brew install postgresql@17
+
+You can also use Docker: docker compose --file examples/${name}/compose.yaml up --build`;
 
 /** Forks a program and waits until it sends `{ kind: 'ready', … }` over its IPC channel. */
 async function started(children, name, file, args, env) {
@@ -27,23 +40,33 @@ async function started(children, name, file, args, env) {
   });
 }
 
-/** Starts the backend and the node. Returns their addresses and a `stop` function that terminates both. */
+function startRelay(database, api) {
+  const env = { ...process.env, LUMESH_OUTBOX_DATABASE: database };
+  return spawn(process.execPath, [main, 'outbox', '--api', api], { env, stdio: ['ignore', 'ignore', 'inherit'] });
+}
+
+/** Starts the backend and the node. Returns their addresses and a `stop` function that terminates all processes. */
 export async function startExample(name, { free = false } = {}) {
   const folder = join(here, name);
   const config = readFileSync(join(folder, 'lumesh.yaml'), 'utf8');
   // Each run starts with an empty data directory.
   const data = /^storage:/m.test(config) ? mkdtempSync(join(tmpdir(), 'lumesh-example-')) : null;
   const children = [];
+  let postgres;
   const stop = async () => {
     const ends = children
       .filter((child) => child.exitCode === null && child.signalCode === null)
       .map((child) => new Promise((resolve) => child.once('exit', resolve)));
     for (const child of children) child.kill('SIGTERM');
     await Promise.all(ends);
+    await postgres?.server.stop();
     if (data !== null) rmSync(data, { recursive: true, force: true });
   };
   try {
-    const backend = await started(children, 'the backend', join(folder, 'backend.mjs'), [], free ? { PORT: '0' } : {});
+    if (existsSync(schemaOf(name))) postgres = await startPostgres({ schema: readFileSync(schemaOf(name), 'utf8') });
+    const database = postgres?.url;
+    const env = { DATABASE_URL: database, ...(free && { PORT: '0' }) };
+    const backend = await started(children, 'the backend', join(folder, 'backend.mjs'), [], env);
     const ports = [
       'cluster.port=0',
       'api.port=0',
@@ -64,7 +87,8 @@ export async function startExample(name, { free = false } = {}) {
     const lumesh = `http://${node.addresses.api}`;
     const clients = node.addresses.clients[0].replace(/^.*:/, '127.0.0.1:');
     children[0].send({ kind: 'lumesh', url: lumesh, clients });
-    return { backend: `http://127.0.0.1:${backend.port}`, lumesh, clients, stop };
+    if (database) children.push(startRelay(database, lumesh));
+    return { backend: `http://127.0.0.1:${backend.port}`, lumesh, clients, database, stop };
   } catch (error) {
     await stop();
     throw error;
@@ -81,13 +105,19 @@ async function run([name, ...flags]) {
     console.error('lumesh is not built; run npm run build');
     return 2;
   }
+  if (existsSync(schemaOf(name)) && !findPostgres()) {
+    console.error(postgresHelp(name));
+    return 2;
+  }
+  // The handlers stay installed, because npm repeats the terminal's SIGINT, which would interrupt the cleanup.
+  const ended = new Promise((resolve) => process.on('SIGINT', resolve).on('SIGTERM', resolve));
   const example = await startExample(name, { free: flags.includes('--free') });
-  const ended = new Promise((resolve) => process.once('SIGINT', resolve).once('SIGTERM', resolve));
   try {
+    if (example.database) console.log(`database: ${example.database}`);
     console.log(`clients: ${example.clients}, backend: ${example.backend}, lumesh API: ${example.lumesh}\n`);
     const { demo } = await import(`./${name}/demo.mjs`);
-    await demo(example, (line) => console.log(line));
-    if (!flags.includes('--once')) {
+    const signal = await Promise.race([demo(example, (line) => console.log(line)), ended]);
+    if (!signal && !flags.includes('--once')) {
       console.log(
         '\nThe node and the backend are still running. Try the commands in the README, or press Ctrl-C to stop.',
       );
@@ -99,4 +129,5 @@ async function run([name, ...flags]) {
   return 0;
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) process.exitCode = await run(process.argv.slice(2));
+// The clients of an interrupted demo would keep the process alive.
+if (process.argv[1] === fileURLToPath(import.meta.url)) process.exit(await run(process.argv.slice(2)));

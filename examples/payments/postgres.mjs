@@ -1,10 +1,13 @@
 /** Runs a temporary PostgreSQL server from the installed programs. It does not use or change an existing database. */
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
 import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
+import pg from 'pg';
 
 /** Debian, the RPM packages and Homebrew install each version in a folder that is not on the PATH. */
 const VERSION_FOLDERS = [
@@ -73,10 +76,26 @@ export class TemporaryServer {
   }
 }
 
-/** Starts an empty database on a loopback port. Returns the server, and a URL with the superuser's password. */
-export async function startPostgres({ port, settings = {}, files = {} }) {
+async function freePort() {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const { port } = server.address();
+  await once(server.close(), 'close');
+  return port;
+}
+
+async function runSql(url, sql) {
+  const client = new pg.Client(url);
+  await client.connect();
+  await client.query(sql).finally(() => client.end());
+}
+
+/** Starts a new database on a loopback port. Returns the server, and a URL with the superuser's password. */
+export async function startPostgres({ port, schema, settings = {}, files = {} }) {
+  port ??= await freePort();
   const folder = findPostgres();
   const password = randomBytes(16).toString('hex');
+  const url = `postgres://postgres:${password}@127.0.0.1:${port}/postgres`;
   const options = { port, listen_addresses: '127.0.0.1', unix_socket_directories: '', ...settings };
   const server = new TemporaryServer({
     program: join(folder, 'postgres'),
@@ -91,9 +110,10 @@ export async function startPostgres({ port, settings = {}, files = {} }) {
     const args = ['-D', 'data', '--encoding=UTF8', '--no-sync', ...login];
     await promisify(execFile)(join(folder, 'initdb'), args, server.spawnOptions);
     await server.start();
+    if (schema) await runSql(url, schema);
   } catch (error) {
     await server.stop();
     throw error;
   }
-  return { server, url: `postgres://postgres:${password}@127.0.0.1:${port}/postgres` };
+  return { server, url };
 }

@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { PYTHON_ENV } from '../../clients/driver.js';
 import { missing } from '../../support/missing.js';
+import { postgresIsMissing } from '../outbox/postgres.js';
 
 const folder = new URL('../../../examples/', import.meta.url);
 
@@ -64,6 +65,13 @@ const EXPECTED: Readonly<Record<string, readonly (string | RegExp)[]>> = {
     'trader 7: order 1, 2 BTC-USD, filled',
     'trader 8: order 2, 5 XAU-USD, filled',
   ],
+  payments: [
+    'Dan adds a payment from Hill Farm: The transaction was rolled back, together with its message.',
+    'Dan adds a payment from Lake Garage: committed as version 1',
+    'Eve receives version 1: 4200 cents from Lake Garage',
+    'Dan removes Eve, who is disconnected: unauthorized',
+    /^To see the dashboard, open http:\/\/127\.0\.0\.1:\d+\/$/,
+  ],
   'python-worker': [
     'worker 1: crashing during cat.png',
     'worker 2: attempt 2 resized cat.png',
@@ -100,6 +108,11 @@ t.test('Examples: each one has the required files and an expected output', async
   }
 });
 
+const SKIP_REASONS = {
+  payments: postgresIsMissing,
+  'python-worker': missing('python3', '-c', 'import aiohttp, urllib3'),
+};
+
 // The Python worker inherits this variable.
 process.env.PYTHONPATH = PYTHON_ENV.PYTHONPATH;
 
@@ -107,7 +120,7 @@ process.env.PYTHONPATH = PYTHON_ENV.PYTHONPATH;
 t.jobs = 4;
 const { startExample } = await import(fileURLToPath(new URL('run.mjs', folder)));
 for (const [name, lines] of Object.entries(EXPECTED)) {
-  const skip = name === 'python-worker' && missing('python3', '-c', 'import aiohttp, urllib3');
+  const skip = SKIP_REASONS[name] ?? false;
   t.test(`Examples: the ${name} demo prints the expected output`, { skip }, async (t) => {
     const example = await startExample(name, { free: true });
     t.teardown(() => example.stop());
