@@ -4,8 +4,7 @@
 --   clients.publish              publish                 channels that clients may publish to; default: none, except that a listener
 --                                                        on loopback allows all to programs and local web pages
 --   clients.publishesPerSecond   publishes_per_second    limit for one user, or for one anonymous connection
--- To use it in your own script, write `local access = require "access"`, call access.handshake or access.login to authenticate, and call
--- access.refusal before each subscribe and publish.
+-- To use it in your own script, start with `local access = require("access").enforce()`.
 
 local access = {}
 
@@ -15,19 +14,26 @@ if not has_publish_rule and not is_local then
   mix.log(mix.INFO, "clients cannot publish on this listener; set clients.publish to allow it")
 end
 
--- Returns true if a browser connects on behalf of a page that is not served from this machine. Other programs send no Origin.
-local function is_cross_site(origin)
-  if origin == nil then return false end
-  local host = origin:match("^%a+://([^/:]*)") or ""
-  local is_loopback = host == "localhost" or host:find("%.localhost$") or host:find("^127%.[%d.]+$")
-  return not (is_loopback or origin:find("^%a+://%[::1%]") or origin == "file://")
+-- True if a token key is set.
+access.needs_token = needs_token
+
+-- Makes the node check the login, the channel rules and the rate limit at each call that a client's callback makes.
+-- options.login is "handshake", "message" or "script" (docs/scripting.md). Returns this module. If you add grants to the
+-- functions below, the node honors each one for the call that follows it.
+function access.enforce(options)
+  return mix.access.enforce(access, options)
+end
+
+-- Calls `fn` without the checks of access.enforce, and returns its results.
+function access.as_server(fn, ...)
+  return mix.access.as_server(fn, ...)
 end
 
 -- Authenticates a connection with its first token or a renewed one. Returns the reason and an error code
 -- (docs/clients.md) if the token is rejected. Without a token, it looks for clients.token.cookie in `headers`, which may be nil.
 function access.login(conn, token, headers)
   if not needs_token then return "this listener does not use tokens, so there is no need to log in", "invalid_request" end
-  local user, expires_or_error, code = mix.access.verify(token, conn:user(), headers)
+  local user, expires_or_error, code = mix.access.verify(token, conn:user(), headers, conn:client_id())
   if not user then return expires_or_error, code end
   conn:set_user(user)
   conn:close_after(expires_or_error and math.max(0, expires_or_error - os.time()), 4401, "the token has expired")
@@ -43,9 +49,10 @@ end
 -- `Authorization: Bearer …` header, or from the cookie.
 local function authenticate(conn, headers, uri)
   if not needs_token then
-    if is_local and is_cross_site(headers["Origin"]) then conn:set_context_value("foreign_page", true) end
+    if is_local and headers["Origin"] then mix.access.set_origin(headers["Origin"]) end
     return
   end
+  if mix.access.is_authenticated() then return end
   local token = query_parameter(uri, "token") or (headers["Authorization"] or ""):match("^[Bb]earer +(%S+)$")
   return access.login(conn, type(token) == "string" and token or nil, headers)
 end
@@ -87,22 +94,13 @@ local function rate_refusal(conn, channel)
 end
 
 -- Returns the reason and an error code if the client may not "subscribe" or "publish" to the channel, and nil if it may.
+-- The actions "history" and "presence" follow the subscribe rule.
 function access.refusal(conn, action, channel)
-  if needs_token and not conn:context_value("logged_in") then
-    return access.report(action, channel, "log in first", "unauthenticated"), "token_missing"
-  end
-  local allowed, cause, origin = mix.access.allows(action, channel, conn:user(), conn:client_id())
-  if allowed == false or (allowed == nil and action == "publish" and not is_local) then
-    local text = "clients may not " .. action .. " to " .. channel .. (cause and ", because " .. cause or "") .. " (docs/authentication.md)"
-    return access.report(action, channel, text, "rule"), "forbidden"
-  end
-  if action ~= "publish" then return end
-  -- The listener knows the origin of a WebSocket client. On a TCP listener, only access.handshake sees it.
-  if allowed == nil and (is_cross_site(origin) or conn:context_value("foreign_page")) then
-    local text = "pages of other sites may not publish: set clients.publish to allow it (docs/authentication.md)"
-    return access.report(action, channel, text, "origin"), "forbidden"
-  end
-  return rate_refusal(conn, channel)
+  -- A script without access.enforce may have its own login, which sets this context value.
+  local logged_in = not needs_token or conn:context_value("logged_in")
+  local text, code, reason = mix.access.denial(conn:client_id(), action, channel, logged_in)
+  if text then return access.report(action, channel, text, reason), code end
+  if action == "publish" then return rate_refusal(conn, channel) end
 end
 
 -- Returns the reason and an error code if the client may not write to a map now. The map's own `clients` setting and

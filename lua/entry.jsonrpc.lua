@@ -8,6 +8,9 @@
 -- Subscribers receive each published message unchanged, as one line. See access.lua for access control.
 
 local access = require "access"
+-- With a token key, the node also checks each call itself. A copy of access.lua from before 0.12.0 has no `enforce`.
+if access.needs_token and access.enforce then access.enforce() end
+
 local protocol = require "protocols.jsonrpc"
 
 protocol_input = protocol.input

@@ -6,3 +6,6 @@ servers:
     options:
       - { name: backend, value: "http://127.0.0.1:8080" }
       - { name: path, value: / }
+
+clients:
+  subscribe: ["user:{user}"]

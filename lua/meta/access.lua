@@ -1,7 +1,24 @@
 ---@meta access
 -- Lua Language Server annotations for the bundled module that applies the `clients` settings.
 
+---@class lumesh.Access
+---@field needs_token boolean True if a token key is set.
 local access = {}
+
+---@class lumesh.EnforceOptions
+---@field login? "handshake"|"message"|"script" How clients log in. The default is "handshake", or "message" on a TCP listener.
+
+---Makes the node check the login, the channel rules and the rate limit at each call that a client's callback makes.
+---Call it at the top level of the script.
+---@param options? lumesh.EnforceOptions
+---@return lumesh.Access
+function access.enforce(options) end
+
+---Calls `fn` without the checks of `access.enforce`, and returns its results.
+---@param fn function
+---@param ... any
+---@return any ...
+function access.as_server(fn, ...) end
 
 ---Authenticates an upgrade request. Return its results from `on_handshake`.
 ---@param headers table<string, string?>
@@ -29,7 +46,7 @@ function access.login(conn, token, headers) end
 
 ---Returns the reason and an error code if the client may not perform the action, and nil if it may.
 ---@param conn lumesh.Connection
----@param action "subscribe"|"publish"
+---@param action "subscribe"|"publish"|"history"|"presence"
 ---@param channel string
 ---@return string? err
 ---@return string? code

@@ -2,7 +2,9 @@
  * Matches channel names against patterns. `*` is any text. The placeholder `{user}` is the client's user ID, and
  * `{claims.NAME}` is a claim of its token.
  */
+
 import { PLACEHOLDERS, patternsOf } from '../config/channel-patterns.js';
+import { patternOf } from '../core/channels/pattern.js';
 import { claimProblem, claimValues, type Subject } from './claims.js';
 
 export { PLACEHOLDERS, patternsOf };
@@ -76,6 +78,15 @@ export class ChannelRules {
 
   allows(channel: string, subject: Subject): boolean {
     return this.patterns.some((pattern) => matches(pattern, channel, subject));
+  }
+
+  /** Like `allows`, but also accepts the internal name of a pattern, all of whose channels one rule must allow. */
+  covers(name: string, subject: Subject): boolean {
+    const requested = patternOf(name);
+    if (requested === null) return this.allows(name, subject);
+    // Only a wildcard of the rule may match a wildcard of the pattern. Otherwise, the user `*` would get `user:*`.
+    const literal = (part: CompiledPart): CompiledPart => ({ ...part, separators: [...part.separators, '*'] });
+    return this.patterns.some((pattern) => matches(pattern.map(literal), requested.text, subject));
   }
 
   /** Names the claim because of which a channel is denied. Returns null if no claim could allow the channel. */

@@ -1,10 +1,11 @@
 /**
  * The access policy of one client listener: token keys, channel rules and the publish rate limit. The Centrifugo listener calls it
- * directly, and the other listeners call it through lua/access.lua.
+ * directly, and the other listeners call it through lua/access.lua and scripting/permissions.
  */
 
 import { AMBIGUOUS_NUMBER, isAmbiguousNumber } from '../config/sources/scalars.js';
 import { BACKEND_ONLY } from '../core/channels/channel-kind.js';
+import { patternOf } from '../core/channels/pattern.js';
 import type { Connection } from '../core/clients/connection.js';
 import type { Log, Meter } from '../core/ports.js';
 import { MeshError } from '../errors.js';
@@ -32,6 +33,8 @@ export class ClientAccess {
   readonly rejections: RejectionLog;
   /** While this returns true, every subscribe and publish is denied. */
   isSuspended: () => boolean = () => false;
+  /** True if the running version of the listener's script has called `access.enforce`. */
+  isEnforced = false;
   /** Returns true if the listener's script may read any claim of a connection. */
   keepsAllClaims: () => boolean = () => false;
   /**
@@ -127,8 +130,8 @@ export class ClientAccess {
     const before = { user: client.user, claims: client.claims };
     client.claims = this.claimsToKeep(claims);
     const rule = this.subscribeRule;
-    const lost = channels.filter((channel) => rule?.allows(channel, before) && !rule.allows(channel, client));
-    for (const channel of lost)
+    const lost = channels.filter((channel) => rule?.covers(channel, before) && !rule.covers(channel, client));
+    for (const channel of lost.map((name) => patternOf(name)?.text ?? name))
       client.refused({
         action: 'subscribe',
         reason: 'rule',

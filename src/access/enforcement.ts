@@ -1,6 +1,7 @@
 /**
  * Finds security settings that neither a listener nor its script enforces. The check looks at the options that a script reads while it
  * loads and at its source text. It catches a script that ignores a setting; it cannot prove that a script applies one correctly.
+ * Only `access.enforce` guarantees that, by checking each call at run time (scripting/permissions).
  */
 import { nearest } from '../config/errors.js';
 import type { ServerConfig } from '../config/schema.js';
@@ -15,7 +16,19 @@ import {
   RULE_OPTIONS,
   TOKEN_COOKIE,
 } from './listener-options.js';
-import { functionText, onlyResponds, withoutComments } from './lua-source.js';
+import { withoutComments } from './lua-source.js';
+import { hasCustomChecks } from './released-scripts.js';
+
+/** The option `login` of `access.enforce`. */
+export type LoginMode = 'handshake' | 'message' | 'script';
+
+/**
+ * How the node checks the calls of a script. `sse only` is for a script without `access.enforce` that authenticates only its
+ * SSE clients. The node denies the calls of its `on_message`, which serves anonymous clients.
+ */
+export type Enforcement = LoginMode | 'sse only' | 'off';
+
+export const isEnforced = (mode: Enforcement): mode is LoginMode => mode !== 'off' && mode !== 'sse only';
 
 /** What one version of a script did while it loaded. */
 export interface ScriptUsage {
@@ -24,6 +37,8 @@ export interface ScriptUsage {
   readonly optionsRead: ReadonlySet<string>;
   /** Whether the script loaded the current version of lua/access.lua. */
   readonly usesAccessModule: boolean;
+  /** Null unless the script called `access.enforce`. */
+  readonly login: LoginMode | null;
   /** The names of the callbacks that the script defined. */
   readonly callbacks: readonly string[];
 }
@@ -42,89 +57,110 @@ const SECURITY_OPTIONS = [...ACCESS_OPTIONS, ...PROXY_OPTIONS, ...ANONYMOUS_OPTI
 const ownSources = ({ sources }: ScriptUsage): string[] =>
   [...sources].filter(([name], index) => index === 0 || name !== 'access.lua').map(([, text]) => text);
 
-export function checkEnforcement(
-  protocol: ServerConfig['protocol'],
-  options: ListenerOptions,
-  usage: ScriptUsage,
-): { readonly errors: string[]; readonly warnings: string[] } {
-  const errors: string[] = [];
-  const warnings: string[] = [];
-  const code = ownSources(usage).map(withoutComments).join('\n');
-  const moduleCode = withoutComments(usage.sources.get('access.lua') ?? '');
-  const hasComputedNames = /\boption\s*\(\s*[^\s"']/.test(code);
-  for (const name of SECURITY_OPTIONS) {
-    const option = options.get(name);
-    if (option === undefined || (option.value === '' && !RULE_OPTIONS.includes(name))) continue;
-    // The node applies this rule to every write on behalf of a client, whichever script makes it.
-    if (name === 'map_write' && (option.inherited || !['pusher', 'durable-streams'].includes(protocol))) continue;
-    if (protocol === 'pusher') {
-      (option.inherited ? warnings : errors).push(describeForPusher(option));
-      continue;
-    }
-    if (protocol === 'durable-streams') {
-      // The channel rules of the `clients` section do not concern streams.
-      if (!option.inherited && !STREAM_OPTIONS.includes(name))
-        errors.push(`${option.label} does not apply to streams; use the listener's read, write and anonymous settings`);
-      continue;
-    }
-    if (protocol === 'centrifuge' && [...ACCESS_OPTIONS, ...ANONYMOUS_OPTIONS].includes(name)) continue;
-    if (name === 'client_publish' && option.label === options.get('publish')?.label) continue;
-    // The node reads the session of every token that `mix.jwt_verify` accepts.
-    if (name === 'token_session_claim' && code.includes('jwt_verify')) continue;
-    const lookup = lookupOf(name);
-    if (lookup.test(code)) continue;
-    const isShared = SHARED_OPTIONS.includes(name);
-    const isLoaded = usage.optionsRead.has(name) || lookup.test(moduleCode) || (isShared && usage.usesAccessModule);
-    // Loading access.lua, or a copy of it, reads the options but enforces nothing until the script calls it.
-    if (isLoaded && (!isShared || moduleCode === '' || accessCall(name).test(code))) continue;
-    if (hasComputedNames && protocol === 'centrifuge') continue;
-    const onlyPermits = ANONYMOUS_OPTIONS.includes(name) || (name === 'client_publish' && option.value === true);
-    const isUncertain = hasComputedNames && !option.inherited;
-    (onlyPermits || isUncertain ? warnings : errors).push(describe(name, option));
-  }
-  for (const name of options.keys()) {
-    const isUsed = usage.optionsRead.has(name) || code.includes(`"${name}"`) || code.includes(`'${name}'`);
-    const meant = isUsed ? null : intendedOption(name);
-    if (meant === null || (meant !== name && options.get(meant)?.inherited === false)) continue;
-    // Without a publish rule, publishing is denied unless another setting allows it.
-    const isSafe = meant === 'publish' && !options.has('publish') && !options.has('client_publish');
-    const isUncertain = hasComputedNames && protocol !== 'centrifuge';
-    const suggestion = meant === 'origins' ? 'the setting servers[].origins' : `"${meant}"`;
-    (isSafe || isUncertain ? warnings : errors).push(
-      `option ${name} is not used by this listener; did you mean ${suggestion}?`,
-    );
-  }
-  for (const { text, opensAccess } of omittedSteps(protocol, options, usage, code))
-    (opensAccess ? errors : warnings).push(text);
-  if (protocol === 'websocket' && options.has(TOKEN_COOKIE) && !readsCookie(code, usage))
-    warnings.push(
-      `${TOKEN_COOKIE} has no effect on this listener. Call access.handshake and access.sse of the bundled access.lua (delete an outdated copy of it)`,
-    );
-  return { errors, warnings: [...warnings, ...commaWarnings(options)] };
+/** A listener and the version of its script that is being checked. */
+interface CheckedScript {
+  readonly protocol: ServerConfig['protocol'];
+  readonly options: ListenerOptions;
+  readonly usage: ScriptUsage;
+  /** The script's own source text, without comments. */
+  readonly code: string;
 }
 
-/** A step of a bundled script that the user's script omits. It stops the script only if it could let a client in. */
+/** A setting or a step that the script omits. It stops the script only if it could let a client in. */
 interface Omission {
   readonly text: string;
   readonly opensAccess: boolean;
 }
 
-function omittedSteps(
+const warning = (text: string): Omission => ({ text, opensAccess: false });
+
+export function checkEnforcement(
   protocol: ServerConfig['protocol'],
   options: ListenerOptions,
   usage: ScriptUsage,
-  code: string,
-): Omission[] {
-  if (protocol === 'websocket') return keysOnlyForSse(options, usage, code);
-  if (protocol !== 'centrifuge') return [];
-  return [...unaskedProxies(options, usage, code), ...unreadProxySettings(options, usage, code)];
+): { readonly errors: string[]; readonly warnings: string[]; readonly enforcement: Enforcement } {
+  const script = { protocol, options, usage, code: ownSources(usage).map(withoutComments).join('\n') };
+  const omissions = [
+    ...SECURITY_OPTIONS.flatMap((name) => unenforcedOption(script, name) ?? []),
+    ...misspelledOptions(script),
+    ...(protocol === 'centrifuge' ? [...unaskedProxies(script), ...unreadProxySettings(script)] : []),
+    ...missingEnforce(script),
+    ...unreadCookie(script),
+    ...commaWarnings(options).map(warning),
+  ];
+  return {
+    errors: omissions.filter(({ opensAccess }) => opensAccess).map(({ text }) => text),
+    warnings: omissions.filter(({ opensAccess }) => !opensAccess).map(({ text }) => text),
+    enforcement: usage.login ?? (authenticatesOnlySse(script) ? 'sse only' : 'off'),
+  };
+}
+
+/** Returns the option if it is set. An empty rule is set, because it denies every channel. */
+function activeOption(options: ListenerOptions, name: string): ListenerOption | undefined {
+  const option = options.get(name);
+  return option?.value === '' && !RULE_OPTIONS.includes(name) ? undefined : option;
+}
+
+const hasComputedNames = (code: string): boolean => /\boption\s*\(\s*[^\s"']/.test(code);
+
+function unenforcedOption(script: CheckedScript, name: string): Omission | null {
+  const { protocol, options, usage, code } = script;
+  const option = activeOption(options, name);
+  if (option === undefined || (name === 'map_write' && option.inherited)) return null;
+  if (protocol === 'pusher') return { text: describeForPusher(option), opensAccess: !option.inherited };
+  if (protocol === 'durable-streams') {
+    // The channel rules of the `clients` section do not concern streams.
+    if (option.inherited || STREAM_OPTIONS.includes(name)) return null;
+    const text = `${option.label} does not apply to streams; use the listener's read, write and anonymous settings`;
+    return { text, opensAccess: true };
+  }
+  if (isAppliedByNode(script, name) || isAppliedByScript(script, name)) return null;
+  if (usage.login === 'script' && SHARED_OPTIONS.includes(name))
+    return warning(`${option.label} has no effect, because the script has its own login and never calls access.login`);
+  const onlyPermits = ANONYMOUS_OPTIONS.includes(name) || (name === 'client_publish' && option.value === true);
+  const isUncertain = hasComputedNames(code) && !option.inherited;
+  return { text: describe(name, option), opensAccess: !onlyPermits && !isUncertain };
+}
+
+function isAppliedByNode({ protocol, options, usage, code }: CheckedScript, name: string): boolean {
+  // The node applies this rule to every write on behalf of a client, whichever script makes it.
+  if (name === 'map_write') return true;
+  if (protocol === 'centrifuge' && [...ACCESS_OPTIONS, ...ANONYMOUS_OPTIONS].includes(name)) return true;
+  if (name === 'client_publish') return options.get(name)?.label === options.get('publish')?.label;
+  // The node reads the session of every token that `mix.jwt_verify` accepts.
+  if (name === 'token_session_claim' && code.includes('jwt_verify')) return true;
+  return usage.login !== null && (usage.login === 'script' ? RULE_OPTIONS : SHARED_OPTIONS).includes(name);
+}
+
+function isAppliedByScript({ protocol, usage, code }: CheckedScript, name: string): boolean {
+  const lookup = lookupOf(name);
+  if (lookup.test(code) || (protocol === 'centrifuge' && hasComputedNames(code))) return true;
+  const moduleCode = withoutComments(usage.sources.get('access.lua') ?? '');
+  const isShared = SHARED_OPTIONS.includes(name);
+  const isLoaded = usage.optionsRead.has(name) || lookup.test(moduleCode) || (isShared && usage.usesAccessModule);
+  // Loading access.lua, or a copy of it, reads the options but enforces nothing until the script calls it.
+  return isLoaded && (!isShared || moduleCode === '' || accessCall(name).test(code));
+}
+
+function misspelledOptions({ protocol, options, usage, code }: CheckedScript): Omission[] {
+  return [...options.keys()].flatMap((name) => {
+    const isUsed = usage.optionsRead.has(name) || code.includes(`"${name}"`) || code.includes(`'${name}'`);
+    const meant = isUsed ? null : intendedOption(name);
+    if (meant === null || (meant !== name && options.get(meant)?.inherited === false)) return [];
+    // Without a publish rule, publishing is denied unless another setting allows it.
+    const isSafe = meant === 'publish' && !options.has('publish') && !options.has('client_publish');
+    const isUncertain = hasComputedNames(code) && protocol !== 'centrifuge';
+    const suggestion = meant === 'origins' ? 'the setting servers[].origins' : `"${meant}"`;
+    const text = `option ${name} is not used by this listener; did you mean ${suggestion}?`;
+    return { text, opensAccess: !isSafe && !isUncertain };
+  });
 }
 
 /**
  * Loading proxies.lua reads the options of all proxies, but only a callback can ask one. `publish_proxy` needs no check,
  * because clients cannot publish without `on_publish`.
  */
-function unaskedProxies(options: ListenerOptions, { callbacks, optionsRead }: ScriptUsage, code: string): Omission[] {
+function unaskedProxies({ options, usage: { callbacks, optionsRead }, code }: CheckedScript): Omission[] {
   const isSet = (name: string): boolean => Boolean(options.get(name)?.value);
   const isRead = (kind: string): boolean => optionsRead.has(`${kind}_proxy`) || code.includes(kind);
   const opensAccessByKind = {
@@ -154,11 +190,7 @@ function unaskedProxies(options: ListenerOptions, { callbacks, optionsRead }: Sc
 const NEWER_PROXY_SETTING =
   /^proxy_static_headers$|_proxy_(timeout|include_connection_meta|(http|emulated|static)_headers)$/;
 
-function unreadProxySettings(
-  options: ListenerOptions,
-  { sources, optionsRead }: ScriptUsage,
-  code: string,
-): Omission[] {
+function unreadProxySettings({ options, usage: { sources, optionsRead }, code }: CheckedScript): Omission[] {
   if (!sources.has('proxies.lua')) return [];
   return [...options.keys()]
     .filter((name) => NEWER_PROXY_SETTING.test(name) && !optionsRead.has(name) && !code.includes(name))
@@ -168,27 +200,40 @@ function unreadProxySettings(
     }));
 }
 
-/** The Lua functions through which `on_message` could give a client access to channels or to a backend. */
-const DATA_FUNCTIONS = /[.:]\s*p?subscribe\b|\bmix\s*\.\s*(api|http|map|mesh|queue|redis)\b/;
-/** Matches a function whose body is a single call of `close`. Unlike `onlyResponds`, it allows the script's other variables. */
-const ONLY_CLOSES = /^\([^()]*\) ?[\w.]+(\(\))?:close\(([^()]|\(\))*\) ?$/;
-
 /** `access.sse` counts as a use of the keys, but it does not authenticate the WebSocket clients that `on_message` serves. */
-function keysOnlyForSse(options: ListenerOptions, usage: ScriptUsage, code: string): Omission[] {
-  const { callbacks } = usage;
-  const name = KEY_OPTIONS.find((one) => options.get(one)?.value);
+function authenticatesOnlySse({ protocol, options, usage: { callbacks }, code }: CheckedScript): boolean {
+  const key = KEY_OPTIONS.find((name) => options.get(name)?.value);
   const servesAnyone = callbacks.includes('on_message') && !callbacks.includes('on_handshake');
   const checksOnlySse = /\.\s*sse\b/.test(code) && !/\.\s*(login|refusal|map_refusal|verify|jwt_verify)\b/.test(code);
-  if (name === undefined || !servesAnyone || !checksOnlySse || lookupOf(name).test(code)) return [];
-  const text = `${options.get(name)?.label} is enforced only for server-sent events, so WebSocket clients need no token. Define on_handshake, and call access.handshake in it to require one`;
-  const onMessage = functionText(ownSources(usage).join('\n'), 'on_message');
-  const isHarmless = onMessage !== null && (ONLY_CLOSES.test(onMessage) || onlyResponds(onMessage));
-  return [{ text, opensAccess: DATA_FUNCTIONS.test(code) && !isHarmless }];
+  return protocol === 'websocket' && key !== undefined && servesAnyone && checksOnlySse && !lookupOf(key).test(code);
 }
 
-/** Returns true if the script calls a version of access.lua that passes the request's headers to the token check. */
-function readsCookie(code: string, { sources }: ScriptUsage): boolean {
-  return /\.\s*(handshake|sse)\b/.test(code) && /\.verify\(.*\bheaders\b/.test(sources.get('access.lua') ?? '');
+/** Warns if a key or rule depends on the checks of a user's script. */
+function missingEnforce(script: CheckedScript): Omission[] {
+  const { protocol, options, usage } = script;
+  if (usage.login !== null || (protocol !== 'websocket' && protocol !== 'socket')) return [];
+  const [option] = [...KEY_OPTIONS, ...RULE_OPTIONS].flatMap((name) => activeOption(options, name) ?? []);
+  if (option === undefined || !hasCustomChecks(usage)) return [];
+  const problem = authenticatesOnlySse(script)
+    ? 'is enforced only for server-sent events, so WebSocket clients need no token, and on_message cannot use channels or backends'
+    : 'applies only to the calls that the script checks itself';
+  return [
+    warning(
+      `${option.label} ${problem}. Call access.enforce(), so that the node checks every call (docs/scripting.md)`,
+    ),
+  ];
+}
+
+/** The cookie needs a version of access.lua that passes the request's headers to the token check. */
+function unreadCookie({ protocol, options, usage, code }: CheckedScript): Omission[] {
+  if (protocol !== 'websocket' || !options.has(TOKEN_COOKIE)) return [];
+  const readsHeaders = usage.login === 'handshake' || /\.\s*(handshake|sse)\b/.test(code);
+  if (readsHeaders && /\.verify\(.*\bheaders\b/.test(usage.sources.get('access.lua') ?? '')) return [];
+  return [
+    warning(
+      `${TOKEN_COOKIE} has no effect on this listener. Call access.handshake and access.sse of the bundled access.lua (delete an outdated copy of it)`,
+    ),
+  ];
 }
 
 /** Matches code that reads the option. */
@@ -236,7 +281,7 @@ function accessCall(name: string): RegExp {
 
 function describe(name: string, { label, inherited }: ListenerOption): string {
   const enforce = SHARED_OPTIONS.includes(name)
-    ? 'Call the bundled access.lua as entry.websocket.lua does (delete an outdated copy of it)'
+    ? 'Call access.enforce() of the bundled access.lua (delete an outdated copy of it)'
     : 'Use protocol centrifuge with the bundled script';
   const remove = inherited ? 'set the listener option inherit_clients to false' : 'remove the option';
   return `${label} is not enforced on this listener. ${enforce}, check mix.server.option("${name}") in the script, or ${remove}`;

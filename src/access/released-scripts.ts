@@ -1,6 +1,5 @@
 /** Recognizes the bundled scripts of every release, so that the node knows whether a script may contain a user's checks. */
 import { createHash } from 'node:crypto';
-import type { ScriptUsage } from './enforcement.js';
 import { withoutComments } from './lua-source.js';
 
 /**
@@ -9,27 +8,44 @@ import { withoutComments } from './lua-source.js';
  * prints the new fingerprint.
  */
 export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
-  '9266f78a6341ca90', // entry.websocket.lua, 0.1.0
+  '045267d75a0b1d70', // access.lua, 0.1.0
+  '483ef0e8f9391523', // access.lua, 0.4.0
+  '32109434f8eac75e', // access.lua, 0.5.0
+  'efff479765e58e1f', // access.lua, 0.6.0
+  'fd987f0714b32d08', // access.lua, 0.8.0
+  'bc6651b9c59f5fc3', // access.lua, 0.10.0
+  'c5da81ca47fd670a', // access.lua, 0.11.0
+  '3d942787eb4a23bd', // access.lua
   '4b6c0337ee7e9933', // entry.centrifuge.lua, 0.1.0
   '0e118eb217d15a20', // entry.centrifuge.lua, 0.2.0
   'd2421adec4752422', // entry.centrifuge.lua
-  '045267d75a0b1d70', // access.lua, 0.1.0
-  'cb3c0ea25bfb3dfb', // rate.lua, 0.1.0
+  '91955c954561fd5b', // entry.jsonrpc.lua, 0.1.0
+  '69e22c78e091d94a', // entry.jsonrpc.lua, 0.6.0
+  '0734c7cae57d76f6', // entry.jsonrpc.lua, 0.11.0
+  '003e609d96a0fd09', // entry.jsonrpc.lua
+  '98f18b83e5f12bc6', // entry.length.lua, 0.1.0
+  '9c87fbb06758747a', // entry.length.lua, 0.6.0
+  '37a3930a87ae315f', // entry.length.lua, 0.11.0
+  '29e8ea70be9e40ee', // entry.length.lua
+  '4fe2e7b1657c7e6e', // entry.socket.lua, 0.1.0
+  '11a1587d1c29b24e', // entry.socket.lua, 0.6.0
+  'b4c43dc26de5c1e1', // entry.socket.lua, 0.11.0
+  'de3773572352e57c', // entry.socket.lua
+  '40bbba137ce3abb9', // entry.websocket-in-lua.lua, 0.6.0
+  'dc438f68585f9721', // entry.websocket-in-lua.lua, 0.11.0
+  '55ab0251b4d61554', // entry.websocket-in-lua.lua
+  '9266f78a6341ca90', // entry.websocket.lua, 0.1.0
   '0f5b1c696b035607', // entry.websocket.lua, 0.2.0
   '78bd1c18e5b7258c', // entry.websocket.lua, 0.3.0
   '42663513683b74f7', // entry.websocket.lua, 0.4.0
-  '483ef0e8f9391523', // access.lua, 0.4.0
   '59ded0ead81acd7c', // entry.websocket.lua, 0.5.0
   '17c99f8b1bc94ab2', // entry.websocket.lua, 0.6.0
   '0cbaa036faca6e4e', // entry.websocket.lua, 0.7.0
   'ca234281e0605374', // entry.websocket.lua, 0.8.0
   'aaa64e8c066f8429', // entry.websocket.lua, 0.9.0
-  'da129066862b412e', // entry.websocket.lua
-  '32109434f8eac75e', // access.lua, 0.5.0
-  'efff479765e58e1f', // access.lua, 0.6.0
-  'fd987f0714b32d08', // access.lua, 0.8.0
-  'bc6651b9c59f5fc3', // access.lua, 0.10.0
-  'c5da81ca47fd670a', // access.lua
+  'da129066862b412e', // entry.websocket.lua, 0.11.0
+  '4ba1e7ede44e62ac', // entry.websocket.lua
+  'cb3c0ea25bfb3dfb', // rate.lua, 0.1.0
   'fbcb70cfab2083b5', // rate.lua
 ]);
 
@@ -38,6 +54,16 @@ export function fingerprint(lua: string): string {
   return createHash('sha256').update(withoutComments(lua).replace(/\s+/g, '')).digest('hex').slice(0, 16);
 }
 
+interface ScriptSources {
+  /** Source text by file name. */
+  readonly sources: ReadonlyMap<string, string>;
+}
+
+export const isReleased = (lua: string): boolean => RELEASED_SCRIPTS.has(fingerprint(lua));
+
 /** Returns true if the script or one of its modules differs from the bundled ones. */
-export const isCustomScript = ({ sources }: ScriptUsage): boolean =>
-  [...sources.values()].some((text) => !RELEASED_SCRIPTS.has(fingerprint(text)));
+export const isCustomScript = ({ sources }: ScriptSources): boolean => ![...sources.values()].every(isReleased);
+
+/** Like `isCustomScript`, but ignores the modules that only frame the packets of a TCP listener. */
+export const hasCustomChecks = ({ sources }: ScriptSources): boolean =>
+  [...sources].some(([name, text]) => !/^protocols[/\\]/.test(name) && !isReleased(text));

@@ -76,7 +76,7 @@ export function createScriptHost(
     },
     prepareSubscribe: (channel) => mesh.subscriptions.prepareSubscribe(channel),
     acknowledge: (...request) => mesh.subscriptions.acknowledge(...request),
-    channelsOf: (connection) => namedChannelsOf(mesh, connection),
+    channelsOf: (connection, withPatterns) => namedChannelsOf(mesh, connection, withPatterns),
     isBackendOnly: (channel) => reachesBackendOnly(mesh.rules, channel),
     rules: mesh.rules,
     history: mesh.history,

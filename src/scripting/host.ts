@@ -92,7 +92,7 @@ export interface ScriptHost {
    */
   shown(connection: ScriptConnection): void;
   unsubscribe(connection: ScriptConnection, channel: string): void;
-  channelsOf(connection: ScriptConnection): string[];
+  channelsOf(connection: ScriptConnection, withPatterns?: boolean): string[];
   /** Unsubscribes the connection from all its channels or all its patterns. */
   unsubscribeAll(connection: ScriptConnection, kind: 'channel' | 'pattern'): void;
   /** Sends to a client on any node. `done` receives null on success, or an error message. */

@@ -7,6 +7,7 @@ import { CALLBACKS_WITH_CLAIMS } from '../access/claims.js';
 import { ClientAccess } from '../access/client-access.js';
 import { booleanOption, KEY_OPTIONS, mergeOptions } from '../access/listener-options.js';
 import { isLoopback } from '../config/validation/cross-validation.js';
+import type { HandshakeRequest } from '../core/clients/connection.js';
 import { MeshError } from '../errors.js';
 import { setSharedInterval } from '../runtime/timers.js';
 import { BackendCalls } from './callbacks/backend-calls.js';
@@ -25,9 +26,12 @@ import { Reloader } from './loading/reloader.js';
 import { requireFunctions, type VersionDeps } from './loading/script-version.js';
 import { claimsMethod } from './lua-api/clients/claims.js';
 import { connectionLookups, connectionMethods } from './lua-api/clients/connection.js';
+import { enforce } from './lua-api/clients/enforce.js';
 import { library } from './lua-api/index.js';
 import type { LuaModule, ModuleHost } from './lua-api/module.js';
 import { Timers } from './lua-api/timer.js';
+import { Guard } from './permissions/guard.js';
+import { Permissions } from './permissions/permissions.js';
 import { ScriptErrors } from './script-errors.js';
 import type { ScriptInfo, ScriptOptions, ScriptStats } from './script-options.js';
 import { luaFile } from './vm/files.js';
@@ -65,7 +69,9 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     connection: () => current()?.connection ?? null,
   };
   const connections = new Connections(stack, L);
-  const methods = makeMethods(vm, connections, moduleHost, host, access, options.contextBytes);
+  const permissions = new Permissions(access, host, isLoopback(options.bind), () => scheduler.acting!);
+  const guard = new Guard(moduleHost, connections, permissions);
+  const methods = makeMethods({ vm, connections, host, options, guard }, moduleHost, access);
   const timers = new Timers(
     stack,
     L,
@@ -80,8 +86,9 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
   const modules: LuaModule[] = [
     ...library(options, host, access, deadlines, () => scheduler.running),
     connectionLookups(options.protocol === 'socket' ? 'socket' : 'websocket', current, connections, host),
+    enforce(access, host, permissions),
     timers.module,
-  ].map((make) => make(moduleHost));
+  ].map((make) => guard.protectModule(make(moduleHost)));
   const versionDeps: VersionDeps = {
     vm,
     scheduler: scheduler as Scheduler<unknown>,
@@ -98,17 +105,29 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     requireHost: requireFunctions(vm, () => reloader.files),
   };
   const reloader: Reloader = new Reloader(options, host.log, versionDeps, timers, access);
+  const hasTokenKey = (): boolean => KEY_OPTIONS.some((name) => access.listener.options.get(name)?.value);
   const script = new Script(
-    { vm, scheduler, connections, host, options, reloader, errors, logins: access.logins },
+    { vm, scheduler, connections, host, options, reloader, errors, logins: access.logins, guard, hasTokenKey },
     { timers, modules, methods, access, deadlines },
   );
   connections.onConsumerEvent = (...args) => script.consumerEvent(...args);
-  access.onForbidden = (clientId, channel) => script.consumerEvent(clientId, channel, 'forbidden');
-  access.listener.keepsAllClaims = () =>
-    access.callsClaims || (script.readsClaims && CALLBACKS_WITH_CLAIMS.some((name) => script.defines(name)));
+  connectAccess(script, scheduler, connections);
   const problem = reloader.start();
   if (problem !== null) throw new MeshError('invalid_argument', `script ${options.entry} does not load: ${problem}`);
   return script;
+}
+
+/** Passes the events of the access policy on to the script. */
+function connectAccess(script: Script, scheduler: Scheduler<ConnectionState>, connections: Connections): void {
+  const { access } = script;
+  access.onForbidden = (clientId, channel) => script.consumerEvent(clientId, channel, 'forbidden');
+  access.listener.keepsAllClaims = () =>
+    access.callsClaims || (script.readsClaims && CALLBACKS_WITH_CLAIMS.some((name) => script.defines(name)));
+  access.onLoaded = (enforcement) => {
+    scheduler.enforcement = enforcement;
+    // The previous version may have canceled the expiry of a token. A close runs on_close, so the new version must be in place.
+    if (access.listener.isEnforced) queueMicrotask(() => connections.closeAtExpiry());
+  };
 }
 
 function createAccess(options: ScriptOptions, host: ScriptHost): ScriptAccess {
@@ -163,15 +182,20 @@ export class Script extends Callbacks {
   }
 
   override handshake(...args: Parameters<Callbacks['handshake']>): void {
-    const [connection, { headers }] = args;
-    const { usage, listener, origins } = this.access;
-    // On a loopback listener without a key, access.lua allows publishes without a rule, except from pages of other sites.
-    if (usage.usesAccessModule && isLoopback(this.deps.options.bind)) {
-      const origin = headers.find(([name]) => name === 'origin');
-      if (origin !== undefined && !KEY_OPTIONS.some((name) => listener.options.get(name)?.value))
-        origins.set(connection, origin[1]);
-    }
+    this.recordOrigin(args[0], args[1]);
     super.handshake(...args);
+  }
+
+  override events(...args: Parameters<Callbacks['events']>): void {
+    this.recordOrigin(args[0], args[1]);
+    super.events(...args);
+  }
+
+  /** A loopback listener without a key allows publishes without a rule, except from pages of other sites. */
+  private recordOrigin(connection: ScriptConnection, { headers }: HandshakeRequest): void {
+    if (!isLoopback(this.deps.options.bind) || this.deps.hasTokenKey()) return;
+    const origin = headers.find(([name]) => name === 'origin');
+    if (origin !== undefined) this.access.origins.set(connection, origin[1]);
   }
 
   /** Returns true if the connection is a client of this script's listener and protocol. */
@@ -262,22 +286,23 @@ interface Methods {
 
 /** Creates the methods of connections and buffers, and the context setters. */
 function makeMethods(
-  vm: Vm,
-  connections: Connections,
+  { vm, connections, host, options, guard }: Pick<CallbackDeps, 'vm' | 'connections' | 'host' | 'options' | 'guard'>,
   moduleHost: ModuleHost,
-  host: ScriptHost,
   access: ScriptAccess,
-  contextBytes: number,
 ): Methods {
   const { L, stack } = vm;
   vm.compileInternal(luaFile('context'), 'context');
   vm.pushFunctions(L, contextFunctions(moduleHost, connections));
-  stack.pushCount(L, contextBytes);
+  stack.pushCount(L, options.contextBytes);
   stack.setField(L, 'max_bytes');
-  vm.pushFunctions(L, {
+  const methods = {
     ...connectionMethods(moduleHost, connections, host, access.listener, access.logins),
     claims: claimsMethod(stack, connections, access),
-  });
+  };
+  vm.pushFunctions(
+    L,
+    guard.protect(methods, (name) => `conn:${name}`),
+  );
   stack.pushValue(L, -1);
   const connectionMethodsRef = stack.ref(L);
   vm.call(L, 2, 2);

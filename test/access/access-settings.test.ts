@@ -112,7 +112,8 @@ t.test('Enforcement: a script edit that drops the checks is refused', async (t) 
 });
 
 t.test('Implicit listener: the fingerprints match the bundled scripts', async (t) => {
-  for (const name of ['entry.websocket.lua', 'entry.centrifuge.lua', 'access.lua', 'rate.lua']) {
+  const entries = ['websocket', 'centrifuge', 'socket', 'length', 'jsonrpc', 'websocket-in-lua'];
+  for (const name of [...entries.map((entry) => `entry.${entry}.lua`), 'access.lua', 'rate.lua']) {
     const current = fingerprint(bundled(name));
     t.ok(RELEASED_SCRIPTS.has(current), `RELEASED_SCRIPTS must contain ${current} for ${name}`);
   }

@@ -150,17 +150,6 @@ t.test('WebSocket script without on_sse: server-sent events are disabled', async
   t.match(await response.text(), /does not define on_sse/);
 });
 
-t.test('WebSocket script: is refused if only on_sse checks tokens and on_message serves anyone', async (t) => {
-  const sse = 'local access = require "access" on_sse = access.sse';
-  const subscriber = `${sse} function on_message(msg) mix.connection():subscribe(msg.data) end`;
-  const settings = { options: listed(KEY) };
-  await t.rejects(loadScript(t, subscriber, settings), {
-    message: /token_hmac_secret is enforced only for server-sent/,
-  });
-  await t.resolves(loadScript(t, sse, settings));
-  await t.resolves(loadScript(t, `${subscriber} function on_handshake() return false end`, settings));
-});
-
 t.test('WebSocket and TCP scripts: are refused if they ignore a key, a channel rule or the rate limit', async (t) => {
   for (const protocol of ['websocket', 'socket'] as const)
     for (const option of listed({ ...KEY, subscribe: 'a', publish: 'a', publishes_per_second: 1 }))

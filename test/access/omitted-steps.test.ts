@@ -1,6 +1,6 @@
 /** A script that omits a step of a bundled script still loads if the omission lets no client in. */
 import t, { type Test } from 'tap';
-import { loadScript } from '../scripting/harness.js';
+import { loadScript, RUN_ENTRY } from '../scripting/harness.js';
 
 const PROXY = 'http://127.0.0.1:1/unused';
 const KEY = { token_hmac_secret: 'a secret that is long enough for HS256' };
@@ -44,53 +44,23 @@ t.test('Centrifugo script: warns of the settings that an outdated proxies.lua ig
   t.notMatch(await logOf(t, 'centrifuge', RPC_ONLY, options), 'has no effect');
 });
 
-for (const [name, lua] of Object.entries({
-  'is empty': `${SSE} function on_message(msg)\n  -- Only SSE is in use.\nend`,
-  'only closes the connection': `${SSE} function on_message() mix.websocket():close(1008, "use SSE") end`,
-  'reaches no channel': 'on_sse = require("access").sse function on_message() mix.websocket():send("pong") end',
-  'only responds': `${SSE} function on_message(msg) if msg.data == "ping" then mix.websocket():send("pong") end end`,
-  'sends a constant': `${SSE} local PONG = "pong" function on_message() mix.websocket():send(PONG) end`,
-  'prints its client': `${SSE} function on_message(msg) print(mix.websocket():client_id(), msg.data:gsub("a", "")) end`,
-  'closes an outer connection': `${SSE} function on_message() conn:close(code, "use SSE") end`,
-  'responds with JSON and logs': `${SSE}
-    on_message = function(msg)
-      local conn = mix.websocket()
-      local ok, data = pcall(mix.json_decode, msg.data)
-      if not ok then return conn:close(1003, "expected JSON") end
-      mix.log(mix.DEBUG, "message " .. tostring(data.id))
-      conn:send(mix.json_encode({ id = data.id, time = os.time() }))
-    end
-    function on_close() mix.mesh.publish("a", "b") end`,
-}))
-  t.test(`SSE script: loads with a warning if on_message ${name}`, async (t) => {
-    t.match(await logOf(t, 'websocket', lua, KEY), 'is enforced only for server-sent events');
-  });
+t.test('SSE script: loads with one warning, and its on_message can respond but reaches no data', async (t) => {
+  const options = [{ name: 'token_hmac_secret', value: KEY.token_hmac_secret }];
+  const lua = `${SSE} ${RUN_ENTRY} function on_close() mix.mesh.publish("left", "") end`;
+  const { host, script, run, connect } = await loadScript(t, lua, { options });
+  t.match(host.lines, [{ level: 'warn', message: /only for server-sent events.*access\.enforce/ }]);
+  t.equal(run('mix.connection():send("pong")'), 'pong|nil');
+  t.equal(run('return mix.connection():subscribe("a")'), 'log in first');
+  t.equal(run('return mix.mesh.publish_nowait("a", "b")'), 'log in first');
+  t.equal(run('return select(2, mix.queue.push("a", "b"))'), 'log in first');
+  t.match(run('mix.connection():set_user("ann")'), /^error: .*may not choose its user/);
+  t.strictSame([host.subscriptions, host.published, host.pushed], [[], [], []]);
+  script.closed(connect(), null);
+  t.match(host.published, [{ channel: 'left' }], 'its other callbacks are unchanged');
+});
 
 t.test('SSE script: loads if on_message uses the key itself', async (t) => {
   const check = 'msg.data == mix.hmac_sha256(mix.server.option("token_hmac_secret"), "a")';
   const lua = `${SSE} function on_message(msg) if ${check} then mix.websocket():subscribe("a") end end`;
   t.notMatch(await logOf(t, 'websocket', lua, KEY), 'is enforced only');
 });
-
-for (const [name, body] of Object.entries({
-  publishes: 'mix.websocket():close() mix.mesh.publish("a", msg.data)',
-  'subscribes after a block': 'if msg.data == [[ end ]] then return end mix.websocket():subscribe("a")',
-  'subscribes without a method call': 'local conn = mix.websocket() conn.subscribe(conn, "a")',
-  'calls a function of the script': 'route(msg)',
-  'calls it through a local of the same name': 'local route = route route(msg)',
-  'calls it through one of several locals': 'local a, route = 1, route route(msg)',
-  'calls it through pcall': 'pcall(route, msg)',
-  'calls it in a concatenation': 'mix.websocket():send(""..route(msg))',
-  'reads a table of the script': 'mix.websocket():send(cache[msg.data])',
-  'reads it through a local': 'local conn, cache = mix.websocket(), cache conn:send(cache[msg.data])',
-  'reads a table with a name in capitals': 'mix.websocket():send(CACHE[msg.data])',
-  'publishes between long strings': 'print([[a --b]])\nmix.mesh.publish("a", msg.data)\nprint([[c]])',
-  'is replaced by a second definition': 'end function on_message(msg) mix.mesh.publish("a", msg.data)',
-  'is replaced by an assignment': 'end on_message = on_call do',
-  'writes to a variable of the script': 'local a; a, pending = 1, msg.data',
-  'sets the user': 'mix.websocket():set_user(msg.data)',
-}))
-  t.test(`SSE script: is refused if on_message ${name}`, async (t) => {
-    const lua = `${SSE} function on_message(msg) ${body} end`;
-    await t.rejects(logOf(t, 'websocket', lua, KEY), { message: /is enforced only for server-sent events/ });
-  });

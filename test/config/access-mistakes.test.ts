@@ -179,10 +179,7 @@ t.test('Blank settings: a blank map, a blank user list and an empty variable for
 
 t.test('Config check: reports rules and scripts that do not protect what they appear to', async (t) => {
   writeFileSync(join(folder, 'guard.lua'), 'function on_subscribe() return false end');
-  writeFileSync(
-    join(folder, 'plain.lua'),
-    'local access = require "access"\nfunction on_sse(...) return access.sse(...) end',
-  );
+  writeFileSync(join(folder, 'plain.lua'), 'require("access").enforce()\nfunction on_sse() return true end');
   const token = 'clients: { token: { hmacSecret: a } }\n';
   const board = 'history: [{ channels: ["board:*"], map: { clients: [remove] } }]\n';
   for (const [yaml, warning] of [

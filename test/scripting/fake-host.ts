@@ -1,5 +1,6 @@
 /** A fake ScriptHost and fake connections that record what a script does. */
 
+import type { Refusal } from '../../src/core/clients/client-refusal.js';
 import type { HistoryQuery } from '../../src/core/history/client/query.js';
 import type {
   ClientSubscribeOptions,
@@ -16,7 +17,7 @@ import type { InboundBudget } from '../../src/flow-control/inbound-budget.js';
 import type { ScriptConnection, ScriptHost } from '../../src/scripting/host.js';
 
 export class FakeConnection implements ScriptConnection {
-  refused(): void {}
+  readonly refusals: Refusal[] = [];
   readonly remoteAddress = '127.0.0.1:40000';
   maxSubscriptions = 10_000;
   user = '';
@@ -47,6 +48,9 @@ export class FakeConnection implements ScriptConnection {
     this.isClosing = true;
     this.closes.push({ code, reason });
     this.onClose?.();
+  }
+  refused(refusal: Refusal): void {
+    this.refusals.push(refusal);
   }
   pause(): void {
     this.pauses++;

@@ -5,7 +5,7 @@
 --   {"op":"leave"}                         →  {"op":"leave","success":true}
 -- poll.lua adds the operations watch, start and vote.
 
-local access = require "access"
+local access = require("access").enforce()
 local poll = require "poll"
 local BACKEND = mix.server.option("backend")
 -- Rate limit: each viewer can post BURST comments in SECONDS seconds.
@@ -67,8 +67,8 @@ function operations.comment(conn, message)
   local stored, problem = call("POST", "/comments", { video = video, name = name, text = message.text })
   if not stored then return { error = problem } end
   stored.op = "new"
-  -- The delivery counts are not needed, so do not wait for them.
-  local err = mix.mesh.publish_nowait(channel_of(video), mix.json_encode(stored))
+  -- Viewers cannot publish, so the server sends the approved comment. It does not wait for the delivery counts.
+  local err = access.as_server(mix.mesh.publish_nowait, channel_of(video), mix.json_encode(stored))
   return { success = err == nil, error = err }
 end
 
@@ -77,10 +77,6 @@ function operations.leave(conn)
   if video then conn:unsubscribe(channel_of(video), "poll:" .. video) end
   conn:set_context_value("video", nil)
   return { success = true }
-end
-
-function on_handshake(client_id, headers, server)
-  return access.handshake(headers, server)
 end
 
 function on_message(msg)

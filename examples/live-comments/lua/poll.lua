@@ -56,7 +56,7 @@ local function operation(action, handle)
     if math.type(request.video) ~= "integer" then return { error = "video must be an integer" } end
     local channel = "poll:" .. request.video
     if access.refusal(conn, action, channel) then return { error = "not allowed" } end
-    return handle(conn, request, channel)
+    return access.as_server(handle, conn, request, channel) -- Only the server may write ballots and deadlines.
   end
 end
 

@@ -3,6 +3,9 @@
 --   {"op":"login","token":"…"}  →  {"op":"login","success":true,"uid":1001,"name":"Ann"}
 --   {"op":"ping"}               →  {"op":"pong"}
 
+-- The node denies every channel until conn:set_user has logged the client in, and then applies clients.subscribe.
+require("access").enforce { login = "script" }
+
 local BACKEND = mix.server.option("backend")
 local LOGIN_SECONDS = 10
 

@@ -2,6 +2,7 @@
  * Authorizes subscriptions: first the subscription token, then the channel rules, then `on_subscribe`. Also applies the
  * listener's settings to publishes and to queries of history and presence.
  */
+import { centrifugoDenial, conventionDenial } from '../../access/centrifugo-rules.js';
 import type { ChannelAction, RuleName } from '../../access/client-access.js';
 import { booleanOption } from '../../access/listener-options.js';
 import { Rejected } from '../../jwt/verification-key.js';
@@ -9,8 +10,8 @@ import type { Client } from './client.js';
 import { ERRORS, type ErrorCode } from './codes.js';
 import type { AdapterContext } from './context.js';
 import type { Socket } from './deps.js';
-import { type Grant, PLAIN } from './grant.js';
-import { type Deny, deny } from './hook-result.js';
+import { type Grant, grantsOf, PLAIN } from './grant.js';
+import { type Allow, type Deny, deny } from './hook-result.js';
 import { readOverride } from './override.js';
 import { rejection } from './refresh.js';
 import type { SubscribeRequest } from './wire/frames.js';
@@ -65,15 +66,19 @@ export function publishError(context: AdapterContext, { user, socket }: Client, 
   return ERRORS.tooManyRequests;
 }
 
-/**
- * Returns why Centrifugo's naming conventions deny a channel to a user without a subscription token, or null. The bundled
- * `on_subscribe` makes the same check.
- */
-function conventionDenial(channel: string, user: string): string | null {
-  if (channel.startsWith('$')) return 'a channel that starts with "$" requires a subscription token';
-  const listAt = channel.lastIndexOf('#') + 1;
-  if (listAt === 0 || (user !== '' && channel.slice(listAt).split(',').includes(user))) return null;
-  return 'the user is not listed after the "#" in the channel name';
+/** Returns the channels in the result of `on_connect`. After `access.enforce`, those that the rules deny are skipped. */
+export function connectGrants(
+  { tokens: { access }, allowsAllSubscriptions }: AdapterContext,
+  socket: Socket,
+  approval: Allow | null,
+): [string, Grant][] {
+  const grants = [...grantsOf(approval?.json('channels'))];
+  if (!access.isEnforced) return grants;
+  return grants.filter(([channel]) => {
+    const denial = centrifugoDenial(access, 'subscribe', channel, socket, allowsAllSubscriptions);
+    if (denial !== null) refuse(socket, 'subscribe', channel, `on_connect: ${denial}`);
+    return denial === null;
+  });
 }
 
 type Query = 'history' | 'presence';
@@ -160,6 +165,8 @@ function runSubscribeHook(
       return done(denial === null ? PLAIN : denied(denial));
     }
     if (!decision.yes) return done(decision);
+    const reserved = granted === null && tokens.access.isEnforced ? conventionDenial(channel, socket.user) : null;
+    if (reserved !== null) return done(denied(reserved));
     const { info, data, expireAt } = granted ?? PLAIN;
     done({
       info: decision.data('info') ?? info,

@@ -6,11 +6,11 @@ import { SUBSCRIBE_ERRORS } from '../../core/clients/subscription-kind.js';
 import type { SubscribeOutcome } from '../../core/message/message.js';
 import { Rejected } from '../../jwt/verification-key.js';
 import { clientNameOf } from '../client-name.js';
-import { authorizeChannels } from './authorize.js';
+import { authorizeChannels, connectGrants } from './authorize.js';
 import type { Client } from './client.js';
 import { DISCONNECTS, ERRORS } from './codes.js';
 import type { AdapterContext } from './context.js';
-import { type Grant, grantsOf, hasExpired, metaOf } from './grant.js';
+import { type Grant, hasExpired, metaOf } from './grant.js';
 import { type Allow, type Deny, deny } from './hook-result.js';
 import { infoText } from './presence.js';
 import { rejection } from './refresh.js';
@@ -114,7 +114,10 @@ export class ConnectHandler {
 
   private subscribe(pending: PendingConnect, approval: Allow | null): void {
     const { client, request, claims } = pending;
-    const channels = new Map<string, Grant>([...(claims?.subs ?? []), ...grantsOf(approval?.json('channels'))]);
+    const channels = new Map<string, Grant>([
+      ...(claims?.subs ?? []),
+      ...connectGrants(this.context, client.socket, approval),
+    ]);
     this.addRequestedChannels(client, request, channels, () => this.join(pending, approval, channels));
   }
 

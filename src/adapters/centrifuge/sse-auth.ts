@@ -4,11 +4,11 @@
  * itself.
  */
 import { Rejected } from '../../jwt/verification-key.js';
-import { authorizeChannels, type Requester } from './authorize.js';
+import { authorizeChannels, connectGrants, type Requester } from './authorize.js';
 import { DISCONNECTS, ERRORS, errorOf, MIN_DISCONNECT_CODE } from './codes.js';
 import type { AdapterContext } from './context.js';
 import type { Socket } from './deps.js';
-import { grantsOf, hasExpired, metaOf } from './grant.js';
+import { hasExpired, metaOf } from './grant.js';
 import { callHook, type Deny, deny, type HookCall, type HookResult } from './hook-result.js';
 import { infoText, presenceError } from './presence.js';
 import { rejection } from './refresh.js';
@@ -121,7 +121,7 @@ export class SseAuthorizer {
       if (tooMany !== null) return decide(deny(DISCONNECTS.connectionLimit, tooMany));
       const info = decision?.data('info') ?? claims?.info ?? null;
       socket.info = infoText(info, null);
-      const granted = new Map([...(claims?.subs ?? []), ...grantsOf(decision?.json('channels'))]);
+      const granted = new Map([...(claims?.subs ?? []), ...connectGrants(this.context, socket, decision)]);
       const requested = channels.filter((channel) => !granted.has(channel));
       const requests = requested.map((channel) => ({ channel, token: '', data: null }));
       authorizeChannels(this.context, client, requests, (grants, refused) => {

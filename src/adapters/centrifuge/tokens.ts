@@ -2,6 +2,7 @@
  * Interprets the claims of Centrifugo's connection and subscription tokens (https://centrifugal.dev/docs/server/authentication). The
  * listener's ClientAccess verifies the tokens and holds the channel rules.
  */
+import { allowsAnonymous, anonymousDenial } from '../../access/centrifugo-rules.js';
 import type { ChannelAction, ClientAccess, RuleName } from '../../access/client-access.js';
 import { booleanOption } from '../../access/listener-options.js';
 import type { VerifiedToken } from '../../access/token-verifier.js';
@@ -32,13 +33,12 @@ export class Tokens {
     readonly access: ClientAccess,
     private readonly logins: Logins,
   ) {
-    const flag = (name: string): boolean | undefined => booleanOption(access.options, name);
     this.none = !access.policy.tokens.enabled;
-    this.optional = flag('allow_anonymous_connect_without_token') ?? false;
-    const allows = (action: ChannelAction): boolean =>
-      flag(`allow_${action}_for_anonymous`) ??
-      (this.none || this.optional || Boolean(access.options.get(`${action}_proxy`)?.value));
-    this.allowsAnonymous = { subscribe: allows('subscribe'), publish: allows('publish') };
+    this.optional = booleanOption(access.options, 'allow_anonymous_connect_without_token') ?? false;
+    this.allowsAnonymous = {
+      subscribe: allowsAnonymous(access, 'subscribe'),
+      publish: allowsAnonymous(access, 'publish'),
+    };
   }
 
   get verifiesSubscriptions(): boolean {
@@ -55,8 +55,7 @@ export class Tokens {
     const action = actionOf(rule);
     if (this.access.isSuspended())
       return 'this default listener is disabled, because it would bypass the script or access settings of servers.0';
-    if (socket.user === '' && !this.allowsAnonymous[action])
-      return `the client is anonymous, and allow_${action}_for_anonymous is off`;
+    if (socket.user === '' && !this.allowsAnonymous[action]) return anonymousDenial(action);
     return this.access.explain(rule, channel, socket);
   }
 

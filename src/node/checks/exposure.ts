@@ -52,6 +52,7 @@ export function describeAccess(server: ServerConfig, script: Script, port = serv
 }
 
 function scriptAccessMode({ access: { listener, usage } }: Script): AccessMode {
+  if (usage.login === 'script') return 'script';
   if (KEY_OPTIONS.some((name) => listener.options.get(name)?.value)) return 'token';
   return usage.usesAccessModule || usage.sources.has('access.lua') ? 'anonymous' : 'script';
 }

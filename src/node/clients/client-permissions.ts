@@ -3,7 +3,7 @@ import type { ChannelRules } from '../../access/channel-rules.js';
 import { type ClientScope, isInScope, OUT_OF_SCOPE } from '../../access/client-scope.js';
 import { BACKEND_ONLY } from '../../core/channels/channel-kind.js';
 import { validateChannelName } from '../../core/channels/channel-name.js';
-import { Pattern, patternOf } from '../../core/channels/pattern.js';
+import { isPatternName, Pattern, patternOf } from '../../core/channels/pattern.js';
 import type { Connection } from '../../core/clients/connection.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import type { Subscriber } from '../../core/ports.js';
@@ -17,9 +17,11 @@ const TRY_AGAIN_LATER = 1013;
 const CENTRIFUGE_RECONNECT = 3011;
 const CONNECTIONS_PER_BATCH = 200;
 
-/** Returns a subscriber's channels, without its patterns and internal channels. */
-export const namedChannelsOf = (mesh: Subscriptions, subscriber: Subscriber): string[] =>
-  mesh.subscriptions.channelsOf(subscriber).filter((name) => validateChannelName(name) === null);
+/** Returns a subscriber's channels without the internal ones, and optionally the internal names of its patterns. */
+export const namedChannelsOf = (mesh: Subscriptions, subscriber: Subscriber, withPatterns = false): string[] =>
+  mesh.subscriptions
+    .channelsOf(subscriber)
+    .filter((name) => validateChannelName(name) === null || (withPatterns && isPatternName(name)));
 
 /** Closes the connection with a code that makes the client reconnect, which authorizes each of its channels again. */
 function reauthorize(connection: Connection, channel: string, text: string): void {
@@ -90,10 +92,11 @@ export class ClientPermissions {
         if (!script.serves(connection)) return;
         if (listener.needsDiscardedClaim(connection)) return reconnect(connection);
         if (!hasChanged) return;
-        const channel = namedChannelsOf(this.mesh, connection).find(
-          (name) => !rule.allows(name, connection) && (previous[i]?.allows(name, connection) ?? true),
+        const lost = namedChannelsOf(this.mesh, connection, listener.isEnforced).find(
+          (name) => !rule.covers(name, connection) && (previous[i]?.covers(name, connection) ?? true),
         );
-        if (channel === undefined) return;
+        if (lost === undefined) return;
+        const channel = patternOf(lost)?.text ?? lost;
         reauthorize(connection, channel, listener.explain('subscribe', channel, connection));
       };
       forEachBatched(connections(), check, undefined, CONNECTIONS_PER_BATCH);

@@ -3,6 +3,7 @@
  * error is counted and logged with its traceback. It does not close the connection, except that an error in
  * on_handshake rejects the client.
  */
+
 import type { HandshakeRequest } from '../../core/clients/connection.js';
 import type { Message } from '../../core/message/message.js';
 import type { ConnectionState, Connections, QueuedEvent } from '../connections/connection-state.js';
@@ -13,6 +14,7 @@ import type { ScriptConnection, ScriptHost } from '../host.js';
 import type { Reloader } from '../loading/reloader.js';
 import { CALLBACK_NAMES, type EntryName } from '../loading/script-version.js';
 import { isText } from '../lua-api/utf8.js';
+import type { Guard } from '../permissions/guard.js';
 import type { ScriptErrors } from '../script-errors.js';
 import type { ScriptOptions } from '../script-options.js';
 import { REGISTRY } from '../vm/stack.js';
@@ -51,6 +53,8 @@ export interface CallbackDeps {
   readonly reloader: Reloader;
   readonly errors: ScriptErrors;
   readonly logins: ScriptLogins;
+  readonly guard: Guard;
+  hasTokenKey(): boolean;
 }
 
 export type ContextDone = (problem: string | null) => void;
@@ -89,7 +93,8 @@ export class Callbacks {
     done: (decision: HandshakeDecision) => void,
   ): void {
     const state = this.deps.connections.add(connection);
-    if (!this.defines('on_handshake')) return done({ accept: true });
+    const needsToken = this.deps.scheduler.enforcement === 'handshake' && this.deps.hasTokenKey();
+    if (!needsToken && !this.defines('on_handshake')) return done({ accept: true });
     /**
      * Null unless the client was accepted before on_handshake finished. In that case, records whether the client had
      * already disconnected when it was accepted.
@@ -103,6 +108,8 @@ export class Callbacks {
     this.runHandshake(state, request, undefined, (decision) => {
       state.acceptEarly = null;
       if (wasDisconnected === null) return this.decide(state, decision, done);
+      // With explain=true, a client without a valid token is upgraded only to receive the error. The script never sees it.
+      if (!decision.accept && needsToken && state.login === 'none') state.closeCallback = null;
       if (!decision.accept) state.refuse(1008, 'refused by on_handshake');
       this.queue.ended(state);
       if (wasDisconnected) this.releaseUnopened(state, decision.accept);
@@ -143,8 +150,13 @@ export class Callbacks {
     state.busy = true;
     const after: OnFinished = (finished, { results, error }) => {
       const decision = error === null ? readDecision(vm.stack, finished.L, results, request) : REJECTED_BY_ERROR;
-      if (typeof decision === 'string') this.report(finished, decision);
-      decide(typeof decision === 'string' ? REJECTED_BY_ERROR : decision);
+      if (typeof decision === 'string') {
+        this.report(finished, decision);
+        return decide(REJECTED_BY_ERROR);
+      }
+      const rejection =
+        decision.accept && channels !== undefined ? this.deps.guard.sseRejection(state, channels) : null;
+      decide(rejection ?? decision);
     };
     const push = (L: number): number => {
       vm.stack.pushText(L, state.connection.id);
@@ -235,7 +247,9 @@ export class Callbacks {
   private runHook(state: ConnectionState, hook: HookCall): void {
     if (!hook.concurrent) state.busy = true;
     const after: OnFinished = (finished, { results, error }) => {
-      const values = error === null ? this.hookResults.read(finished.L, results, hook) : null;
+      let values = error === null ? this.hookResults.read(finished.L, results, hook) : null;
+      if (hook.name === 'on_connect' && Array.isArray(values))
+        values = this.deps.guard.connectProblem(state, values[0]) ?? values;
       if (typeof values === 'string') this.report(finished, values);
       // Deliver the result first, because the next queued event may be the disconnect.
       hook.done(typeof values === 'string' ? null : values);

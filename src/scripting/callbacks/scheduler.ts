@@ -4,9 +4,11 @@
  * suspends or finishes. Only the outbound hooks run nested inside another callback.
  */
 
+import type { Enforcement } from '../../access/enforcement.js';
 import { recordInternalError } from '../../core/monitoring/internal-error.js';
 import { JsonEncoder } from '../lua-api/data/json-encode.js';
 import type { PushResults, Resume } from '../lua-api/module.js';
+import { CallbackRights } from '../permissions/callback-rights.js';
 import { withDialect } from '../vm/dialect.js';
 import { LUA_TYPE, ScriptError } from '../vm/stack.js';
 import type { Vm } from '../vm/vm.js';
@@ -48,6 +50,7 @@ export interface Thread<Owner> {
   generation: number;
   /** The error of the callback's last failed `mix.mesh.publish_nowait`, which is an ordinary string to Lua. */
   publishError: string | null;
+  readonly rights: CallbackRights;
 }
 
 export interface SchedulerCounts {
@@ -58,8 +61,12 @@ export interface SchedulerCounts {
 
 export class Scheduler<Owner> {
   running: Thread<Owner> | null = null;
+  /** Like `running`, but it remains set during the __close handlers of a failed callback, and during `done`. */
+  acting: Thread<Owner> | null = null;
   /** The script version for new callbacks. */
   generation = 0;
+  /** How the node checks the calls of that version. */
+  enforcement: Enforcement = 'off';
   readonly counts: SchedulerCounts = { callbacks: 0, errors: 0, waiting: 0 };
   /** Number of callbacks started, by name. */
   readonly started: Record<string, number> = {};
@@ -96,6 +103,7 @@ export class Scheduler<Owner> {
     thread.mayWait = true;
     thread.publishError = null;
     thread.generation = this.generation;
+    thread.rights.reset(this.enforcement);
     return thread;
   }
 
@@ -184,12 +192,14 @@ export class Scheduler<Owner> {
   private resume(thread: Thread<Owner>, args: number): void {
     const { cpu, stack } = this.vm;
     const outer = this.running;
+    const outerActing = this.acting;
     const outerL = cpu.running;
     if (thread.waiting) {
       thread.waiting = false;
       this.counts.waiting--;
     }
     this.running = thread;
+    this.acting = thread;
     if (outer === null) cpu.begin(thread.L);
     else cpu.running = thread.L;
     this.activateVersion(thread);
@@ -203,6 +213,7 @@ export class Scheduler<Owner> {
     if (status === LUA_YIELD && this.yieldedToHost(thread, results)) {
       stack.lua.lua_settop(thread.L, -1 - results);
     } else this.end(thread, status, results, stopped);
+    this.acting = outerActing;
     if (outer === null) this.runDeferred();
     else this.activateVersion(outer);
   }
@@ -348,6 +359,7 @@ export class Scheduler<Owner> {
         mayWait: true,
         publishError: null,
         generation,
+        rights: new CallbackRights(),
       };
     }
     stack.lua.lua_settop(L, 0);

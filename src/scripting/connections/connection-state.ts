@@ -61,7 +61,16 @@ export class ConnectionState implements InboundSource {
   /** Registry reference of the connection's `buf` object. */
   bufferRef = 0n;
 
+  /** How the client has logged in: with a token that the listener verified, or through the script's `conn:set_user`. */
+  login: 'none' | 'token' | 'script' = 'none';
+  /** A valid token whose login is incomplete. An edited access.lua may still refuse it before it sets the user. */
+  verifiedToken: { readonly user: string; readonly expiresAt: number | null } | null = null;
+
+  /** The Unix time in seconds at which the token of the login expires. */
+  private expiresAt: number | null = null;
   private closing: NodeJS.Timeout | undefined;
+  /** The Unix time in seconds for which a close is scheduled. */
+  private closesAt: number | null = null;
 
   constructor(
     readonly connection: ScriptConnection,
@@ -90,17 +99,43 @@ export class ConnectionState implements InboundSource {
     if (this.connection.isOpen) this.refuse(1013, why);
   }
 
+  /** Sets the connection's user, which completes, replaces or ends its login. */
+  setUser(user: string): void {
+    const token = this.verifiedToken;
+    this.verifiedToken = null;
+    if (token !== null) this.expiresAt = token.expiresAt;
+    if (token?.user === user) this.login = 'token';
+    else if (user === '' && this.connection.user !== '') this.login = 'none';
+    else if (user !== '' && this.login === 'none') this.login = 'script';
+    this.connection.user = user;
+  }
+
+  /** Closes the connection when its token expires, unless an earlier close is scheduled. */
+  closeAtExpiry(): void {
+    const { expiresAt } = this;
+    if (expiresAt === null || (this.closesAt !== null && this.closesAt <= expiresAt)) return;
+    const seconds = expiresAt - unixSeconds();
+    // An expired token gets no timer, because a script could restart that timer with each message.
+    if (seconds > 0) this.closeAfter(seconds, ...TOKEN_EXPIRED);
+    else this.close(...TOKEN_EXPIRED);
+  }
+
+  /** Closes the connection. A client whose on_handshake is still running must be accepted first. */
+  close(code: number, reason: string): void {
+    this.acceptEarly?.();
+    this.connection.close(code, reason);
+  }
+
   /** Schedules a close after `seconds`, replacing any earlier schedule. Null cancels it. */
   closeAfter(seconds: number | null, code: number, reason: string): void {
     clearTimeout(this.closing);
+    this.closesAt = seconds === null ? null : unixSeconds() + seconds;
     if (seconds === null || this.closed) return;
     // Round to whole seconds, because Node.js groups timers with the same delay in one list.
     const step = Math.min(Math.ceil(seconds), LONGEST_TIMER_SECONDS);
     const onTimeout = (): void => {
       if (step < seconds) return this.closeAfter(seconds - step, code, reason);
-      // As with conn:close, the client must be accepted before it can be closed.
-      this.acceptEarly?.();
-      this.connection.close(code, reason);
+      this.close(code, reason);
     };
     this.closing = setTimeout(onTimeout, step * 1000).unref();
   }
@@ -132,6 +167,10 @@ export class ConnectionState implements InboundSource {
     for (const waiting of waiters?.values() ?? []) for (const end of waiting) end(false);
   }
 }
+
+const TOKEN_EXPIRED = [4401, 'the token has expired'] as const;
+
+const unixSeconds = (): number => Math.floor(Date.now() / 1000);
 
 /** setTimeout accepts at most 2^31 - 1 milliseconds. */
 const LONGEST_TIMER_SECONDS = 2_000_000;
@@ -219,6 +258,10 @@ export class Connections {
 
   wakeAll(): void {
     for (const state of this.states.values()) state.wakeAll();
+  }
+
+  closeAtExpiry(): void {
+    for (const state of this.states.values()) state.closeAtExpiry();
   }
 
   push(L: number, state: ConnectionState): void {

@@ -1,10 +1,10 @@
 /** Connects a script to its listener's access policy, and records which security settings each version of the script uses. */
 
 import type { ClientAccess } from '../../access/client-access.js';
-import { checkEnforcement, type ScriptUsage } from '../../access/enforcement.js';
+import { checkEnforcement, type Enforcement, type LoginMode, type ScriptUsage } from '../../access/enforcement.js';
 import type { ListenerOptions } from '../../access/listener-options.js';
 import { withoutComments } from '../../access/lua-source.js';
-import { isCustomScript } from '../../access/released-scripts.js';
+import { isCustomScript, isReleased } from '../../access/released-scripts.js';
 import { identityClaimsOf, readClaims } from '../../access/token-verifier.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { Log } from '../../core/ports.js';
@@ -12,19 +12,33 @@ import { Rejected } from '../../jwt/verification-key.js';
 import type { ScriptConnection } from '../host.js';
 import type { ScriptLogins } from './script-logins.js';
 
+/** Limits the warnings of one version, because a script may take the action from a client's request. */
+const MAX_UNKNOWN_ACTIONS = 10;
+
 export class ScriptAccess {
   /** The sources and access settings that the running version uses. */
-  usage: ScriptUsage = { sources: new Map(), optionsRead: new Set(), usesAccessModule: false, callbacks: [] };
+  usage: ScriptUsage = {
+    sources: new Map(),
+    optionsRead: new Set(),
+    usesAccessModule: false,
+    login: null,
+    callbacks: [],
+  };
   /** True if the script or one of its modules differs from the bundled ones. */
   isCustom = true;
+  /** True if the script's access.lua differs from the bundled one, so that it may allow more than the rules do. */
+  hasEditedModule = false;
+  /** Runs when a new version has been accepted. */
+  onLoaded: (enforcement: Enforcement) => void = () => {};
   /** Collects the access settings that a version uses while it loads. Null at all other times. */
-  loading: { readonly optionsRead: Set<string>; usesAccessModule: boolean } | null = null;
+  loading: { readonly optionsRead: Set<string>; usesAccessModule: boolean; login: LoginMode | null } | null = null;
   /** Tells the script that a subscription has ended because a renewed token does not allow its channel. */
   onForbidden: (clientId: string, channel: string) => void = () => {};
   /** True if the running version uses `conn:claims`. */
   callsClaims = false;
-  /** The Origin headers of WebSocket clients on a loopback listener, for scripts that do not call `access.handshake`. */
+  /** The Origin headers of the clients of a loopback listener without a key. */
   readonly origins = new WeakMap<ScriptConnection, string>();
+  private readonly unknownActions = new Set<string>();
 
   constructor(
     readonly listener: ClientAccess,
@@ -34,7 +48,7 @@ export class ScriptAccess {
   ) {}
 
   beginLoad(): void {
-    this.loading = { optionsRead: new Set(), usesAccessModule: false };
+    this.loading = { optionsRead: new Set(), usesAccessModule: false, login: null };
   }
 
   /**
@@ -45,13 +59,27 @@ export class ScriptAccess {
     this.loading = null;
     if (loading === null || version === null) return null;
     const usage = { ...loading, ...version };
-    const { errors, warnings } = checkEnforcement(this.protocol, this.listener.options, usage);
+    const { errors, warnings, enforcement } = checkEnforcement(this.protocol, this.listener.options, usage);
     if (errors.length > 0) return errors[0];
     for (const warning of warnings) this.log.warn(warning);
     this.usage = usage;
     this.isCustom = isCustomScript(usage);
     this.callsClaims = [...usage.sources.values()].some((text) => /:\s*claims\s*\(/.test(withoutComments(text)));
+    const accessModule = usage.sources.get('access.lua');
+    this.hasEditedModule = accessModule !== undefined && !isReleased(accessModule);
+    this.listener.isEnforced = usage.login !== null;
+    this.unknownActions.clear();
+    this.onLoaded(enforcement);
     return null;
+  }
+
+  warnOfUnknownAction(name: string): void {
+    const action = JSON.stringify(name.slice(0, 32));
+    if (this.unknownActions.has(action) || this.unknownActions.size >= MAX_UNKNOWN_ACTIONS) return;
+    this.unknownActions.add(action);
+    this.log.warn(
+      `access.refusal applies no channel rule to the unknown action ${action}; use "subscribe", "publish", "history" or "presence"`,
+    );
   }
 
   /** Applies revocations to a token that the script verified with its own key. `claims` is the token's JSON payload. */

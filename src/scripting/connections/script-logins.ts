@@ -124,7 +124,7 @@ export class ScriptLogins {
   /** Like `admit`, but closes a refused connection, because a script may ignore the result. */
   admitOrClose(connection: ScriptConnection, user: string): string | null {
     const refusal = this.admit(connection, user);
-    if (refusal !== null) close(connection.scriptState as ConnectionState, TOO_MANY_CONNECTIONS, refusal);
+    if (refusal !== null) (connection.scriptState as ConnectionState).close(TOO_MANY_CONNECTIONS, refusal);
     return refusal;
   }
 
@@ -157,7 +157,7 @@ export class ScriptLogins {
       const session = changed.sessions.size === 0 ? null : bySession({ user: tokenUser, sid, jti });
       const record = session ?? byUser(tokenUser, since) ?? byUser(countedUser, since);
       if (record === null || state.connection.isClosing) continue;
-      close(state, this.settings.expiredCode, REVOKED);
+      state.close(this.settings.expiredCode, REVOKED);
       closed.push(record);
     }
     return closed;
@@ -183,10 +183,4 @@ export class ScriptLogins {
     this.logins.set(state, login);
     return login;
   }
-}
-
-function close(state: ConnectionState, code: number, reason: string): void {
-  // A client whose on_handshake is still running must be accepted before it can be closed.
-  state.acceptEarly?.();
-  state.connection.close(code, reason);
 }

@@ -5,7 +5,7 @@
 -- points in the order of CALLBACK_NAMES (script-version.ts).
 local host = ...
 local env, rawget, setmetatable, type = _G, rawget, setmetatable, type
-local error, websocket, tcp = error, mix.websocket, mix.socket.tcp
+local error, websocket, tcp, access = error, mix.websocket, mix.socket.tcp, mix.access
 
 -- Before version 1.0.3, CONNMIX passed the connection to callbacks. Such scripts are recognized by a parameter named
 -- `conn`.
@@ -41,18 +41,26 @@ end
 local case_insensitive = { __index = host.header }
 
 local function handshake(client_id, headers, server)
-  local handler = env.on_handshake
+  local handler = rawget(env, "on_handshake")
   headers = setmetatable(headers, case_insensitive)
+  if access.before_handshake then
+    local accepted, status, body = access.before_handshake(headers, server)
+    local is_rejected = accepted == false or (accepted == nil and status ~= nil)
+    if is_rejected or handler == nil then return accepted, status, body end
+  end
   if legacy_handshake(handler) then return handler(headers, connection()) end
   return handler(client_id, headers, server)
 end
 
 -- Unlike on_handshake, on_sse must accept the client explicitly.
 local function events(client_id, headers, server, channels)
-  local accepted, status, body = env.on_sse(client_id, {
+  local request = {
     channels = channels, headers = setmetatable(headers, case_insensitive),
     uri = server.RequestUri, host = server.Host, remote_addr = server.RemoteAddr,
-  })
+  }
+  local accepted, status, body = true, nil, nil
+  if access.before_sse then accepted, status, body = access.before_sse(client_id, request) end
+  if accepted then accepted, status, body = env.on_sse(client_id, request) end
   -- A string or a number accepts the client too, but may be the result of a failed publish, which the host logs.
   if type(accepted) == "string" or type(accepted) == "number" then return accepted, status, body end
   if accepted then return true end

@@ -5,8 +5,8 @@
 --
 -- A running node reloads this file when you save it.
 
--- The bundled access module applies the `clients` section of lumesh.yaml.
-local access = require "access"
+-- The node verifies the token of each client, and applies the `clients` section of lumesh.yaml to every call below.
+require("access").enforce()
 
 ---@param conn lumesh.Connection
 local function reply(conn, response)
@@ -18,7 +18,7 @@ local operations = {}
 
 ---@param conn lumesh.Connection
 function operations.join(conn, channel, request)
-  local err = access.refusal(conn, "subscribe", channel) or conn:subscribe(channel, { since = "-20" })
+  local err = conn:subscribe(channel, { since = "-20" })
   if err then return err end
   reply(conn, { op = "joined", room = request.room })
 end
@@ -26,8 +26,6 @@ end
 ---@param conn lumesh.Connection
 function operations.say(conn, channel, request)
   if type(request.text) ~= "string" then return '"text" must be a string' end
-  local refusal = access.refusal(conn, "publish", channel)
-  if refusal then return refusal end
   -- The sender's name comes from the token, so a client cannot pose as another user.
   local message = assert(mix.json_encode { op = "message", room = request.room, from = conn:user(), text = request.text })
   local _, _, err = mix.mesh.publish(channel, message)
@@ -39,11 +37,6 @@ local function handle(conn, request)
   if not operation then return 'expected a JSON object whose "op" is "join" or "say"' end
   if type(request.room) ~= "string" then return '"room" must be a string' end
   return operation(conn, "room." .. request.room, request)
-end
-
----@param server lumesh.Upgrade
-function on_handshake(client_id, headers, server)
-  return access.handshake(headers, server)
 end
 
 ---@param msg lumesh.Message

@@ -1,4 +1,5 @@
 -- The business rule: a customer can cancel an order until it has shipped. The node has already verified the token.
+local access = require("access").enforce()
 local exceeds_rate = require("rate")(10)
 
 local function unavailable(err)
@@ -32,5 +33,6 @@ function on_rpc(request)
   local params = type(request.data) == "string" and mix.json_decode(request.data)
   local id = type(params) == "table" and params.id
   if type(id) ~= "string" or #id > 64 or not id:match("^[%w_-]+$") then return false, 400, "An order ID is required." end
-  return cancel(request.user, id)
+  -- Customers cannot write to their channels, so the server makes the change.
+  return access.as_server(cancel, request.user, id)
 end

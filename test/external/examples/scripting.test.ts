@@ -1,4 +1,4 @@
-/** Runs the examples of docs/scripting.md on a real node. */
+/** Runs the examples of docs/scripting.md on a real node. test/slow/access/enforce.test.ts runs the one with tokens. */
 
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
@@ -34,11 +34,6 @@ async function startNode(t: Test, script: string, listener: Listener = {}) {
   return { node, address: node.addresses.clients[0] };
 }
 
-async function request(client: WebSocket, message: string): Promise<string> {
-  client.send(message);
-  return String((await once(client, 'message'))[0]);
-}
-
 t.test('Scripting guide: the documented test passes against the chat script', async (t) => {
   const source = example('node:test')
     .replace("'lumesh'", `'${new URL('../../../dist/index.js', import.meta.url)}'`)
@@ -68,16 +63,6 @@ t.test('Scripting guide: the RPC example counts the connections of a user', asyn
     client.connect();
     t.strictSame((await client.rpc('devices', {})).data, { online });
   }
-});
-
-t.test('Scripting guide: the access example enforces the subscribe rule', async (t) => {
-  const { address } = await startNode(t, example('require "access"'), {
-    options: [{ name: 'subscribe', value: 'news' }],
-  });
-  const client = new WebSocket(`ws://${address}`);
-  await once(client, 'open');
-  t.equal(await request(client, 'news'), 'subscribed');
-  t.not(await request(client, 'private'), 'subscribed');
 });
 
 t.test('Scripting guide: the cookie example accepts only a valid session', async (t) => {

@@ -1,12 +1,15 @@
 /** `mix.access`: the listener's access policy, as lua/access.lua uses it. */
 
 import type { Claims, Subject } from '../../../access/claims.js';
-import { BACKEND_ONLY } from '../../../core/channels/channel-kind.js';
+import { causeOf } from '../../../access/denials.js';
+import { patternOf } from '../../../core/channels/pattern.js';
 import { REFUSAL_REASONS } from '../../../core/clients/client-refusal.js';
 import { MeshError } from '../../../errors.js';
 import { Rejected } from '../../../jwt/verification-key.js';
+import type { ConnectionState } from '../../connections/connection-state.js';
 import type { ScriptAccess } from '../../connections/script-access.js';
 import type { ScriptConnection, ScriptHost } from '../../host.js';
+import { type Operation, ruleOf } from '../../permissions/permissions.js';
 import { ScriptError, type Stack } from '../../vm/stack.js';
 import type { ModuleFactory } from '../module.js';
 import { Options } from '../tables.js';
@@ -48,36 +51,50 @@ function report(stack: Stack, L: number, client: ScriptConnection | null): 0 {
 }
 
 /** Returns the client with the given ID. Without an ID, it is the current connection. */
-function clientOf(host: ScriptHost, id: string | undefined, current: ScriptConnection | null): ScriptConnection | null {
+export function clientOf(
+  host: ScriptHost,
+  id: string | undefined,
+  current: ScriptConnection | null,
+): ScriptConnection | null {
   return id === undefined || id === current?.id ? current : (host.connection(id) ?? null);
 }
 
+/** Returns the operation for an action of `access.refusal`. An unknown action gets a warning, and has no rule. */
+export function operationOf(script: ScriptAccess, action: string): Operation | null {
+  if (action === 'subscribe' || action === 'publish') return action;
+  if (action === 'history' || action === 'presence') return 'read';
+  script.warnOfUnknownAction(action);
+  return null;
+}
+
 /**
+ * Copies of access.lua from 0.11.0 and earlier call this function instead of `denial` (enforce.ts).
+ *
  * allows(action, channel, user, client_id) returns whether the rules allow the action, or nil if the action has no rules.
  * If a claim or a forwarding rule is the cause of a denial, the second result explains it. If there are no rules, the
  * third result is the Origin header of a client on a loopback listener. `user` and `client_id` may be nil.
  */
-function allows(stack: Stack, L: number, { listener, origins }: ScriptAccess, client: ScriptConnection | null): number {
-  const action = stack.checkText(L, 1);
-  if (action !== 'subscribe' && action !== 'publish') return pushFlag(stack, L, null);
+function allows(stack: Stack, L: number, script: ScriptAccess, client: ScriptConnection | null): number {
+  const { listener, origins } = script;
+  const operation = operationOf(script, stack.checkText(L, 1));
+  if (operation === null) return pushFlag(stack, L, null);
+  const action = ruleOf(operation);
   const [channel, user] = [stack.checkText(L, 2), stack.optText(L, 3) ?? ''];
   const subject: Subject = { user, claims: client?.user === user ? client.claims : undefined };
   const allowed = listener.allows(action, channel, subject);
   const origin = allowed === null && client !== null ? origins.get(client) : undefined;
   if (origin !== undefined)
     return pushFlag(stack, L, null) + stack.pushTextOrNil(L, null) + stack.pushTextOrNil(L, origin);
-  const cause =
-    allowed === false &&
-    (listener.isBackendOnly(channel) ? BACKEND_ONLY : listener.policy[action]?.explain(channel, subject));
+  const cause = allowed === false && causeOf(listener, action, channel, subject);
   return pushFlag(stack, L, allowed) + (cause ? stack.pushTextOrNil(L, cause) : 0);
 }
 
 /** Stores the claims of a connection's token, and ends the subscriptions that only its previous claims allowed. */
 function applyClaims(script: ScriptAccess, host: ScriptHost, client: ScriptConnection, claims: Claims): void {
-  const channels = client.claims === undefined ? [] : host.channelsOf(client);
+  const channels = client.claims === undefined ? [] : host.channelsOf(client, script.listener.isEnforced);
   for (const channel of script.listener.renewClaims(client, claims, channels)) {
     host.unsubscribe(client, channel);
-    script.onForbidden(client.id, channel);
+    script.onForbidden(client.id, patternOf(channel)?.text ?? channel);
   }
 }
 
@@ -101,11 +118,12 @@ export function access(script: ScriptAccess, host: ScriptHost): ModuleFactory {
           }
         },
         /**
-         * verify(token, current_user, headers) returns the token's user and `exp` claim, or nil, the reason for the
-         * rejection and its code. `current_user` may be nil. If `token` is nil, it comes from the cookie in `headers`.
+         * verify(token, current_user, headers, client_id) returns the token's user and `exp` claim, or nil, the reason for the
+         * rejection and its code. Any argument may be nil. Without `token`, it reads the cookie in `headers`. The
+         * login is complete when the caller passes the user to `conn:set_user`.
          */
         'mix.access.verify'(L) {
-          const client = connection();
+          const client = clientOf(host, stack.optText(L, 4), connection());
           const token = stack.optText(L, 1) ?? cookieToken(stack, L, script);
           const currentUser = stack.optText(L, 2);
           if (token instanceof Rejected) return reject(L, token, client);
@@ -118,9 +136,13 @@ export function access(script: ScriptAccess, host: ScriptHost): ModuleFactory {
                 if (rejected !== null) return reject(L, rejected, client);
                 const refusal = client && logins.admit(client, user);
                 if (refusal) return stack.pushFailure(L, refusal) + stack.pushTextOrNil(L, 'too_many_connections');
-                if (client !== null) applyClaims(script, host, client, claims);
+                const expiresAt = typeof claims.exp === 'number' ? claims.exp : null;
+                if (client !== null) {
+                  (client.scriptState as ConnectionState).verifiedToken = { user, expiresAt };
+                  applyClaims(script, host, client, claims);
+                }
                 stack.pushText(L, user);
-                if (typeof claims.exp === 'number') stack.pushNumber(L, claims.exp);
+                if (expiresAt !== null) stack.pushNumber(L, expiresAt);
                 else stack.pushNil(L);
                 return 2;
               }),
@@ -129,11 +151,6 @@ export function access(script: ScriptAccess, host: ScriptHost): ModuleFactory {
         },
         'mix.access.allows': (L) => allows(stack, L, script, clientOf(host, stack.optText(L, 4), connection())),
         'mix.access.report': (L) => report(stack, L, connection()),
-        /** exceeded_rate(user or nil, client_id) returns the rate limit if this publish exceeds it, or nil. */
-        'mix.access.exceeded_rate'(L) {
-          const exceeded = listener.exceedsRate(stack.optText(L, 1) ?? '', stack.checkText(L, 2));
-          return stack.pushTextOrNil(L, exceeded ? String(listener.policy.publishesPerSecond) : null);
-        },
       },
     };
   };

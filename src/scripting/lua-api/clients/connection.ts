@@ -77,11 +77,12 @@ export function connectionMethods(
       const user = stack.optText(L, 2) ?? '';
       if (Buffer.byteLength(user) > MAX_USER_BYTES)
         throw new ScriptError(`bad argument #1 to 'set_user' (user ID exceeds ${MAX_USER_BYTES} bytes)`);
-      const connection = connections.at(L)?.connection;
-      if (connection === undefined) return 0;
+      const state = connections.at(L);
+      if (state === undefined) return 0;
+      const { connection } = state;
       const refusal = logins.admitOrClose(connection, user);
       if (refusal !== null) return stack.pushTextOrNil(L, refusal);
-      connection.user = user;
+      state.setUser(user);
       host.shown(connection);
       return 0;
     },
@@ -104,7 +105,9 @@ export function connectionMethods(
       const seconds = stack.isNil(L, 2) ? null : stack.checkNumber(L, 2);
       if (seconds !== null && !(seconds >= 0 && seconds < Number.POSITIVE_INFINITY))
         throw new ScriptError(`bad argument #1 to 'close_after' (seconds must be 0 or more, not ${seconds})`);
-      connections.at(L)?.closeAfter(seconds, closeCode(stack, L, 3, 'close_after'), stack.optText(L, 4) ?? '');
+      const state = connections.at(L);
+      state?.closeAfter(seconds, closeCode(stack, L, 3, 'close_after'), stack.optText(L, 4) ?? '');
+      if (access.isEnforced) state?.closeAtExpiry();
       return 0;
     },
     ...subscriptionMethods(module, connections, host, access),

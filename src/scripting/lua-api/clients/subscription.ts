@@ -53,6 +53,17 @@ function namesAt(stack: Stack, L: number, last: number, target: SubscriptionKind
   return names.length === 0 ? `no ${target.kind} was given` : names;
 }
 
+const hasOptionsAt = (stack: Stack, L: number, top: number, { kind }: SubscriptionKind): boolean =>
+  kind === 'channel' && top > 2 && stack.type(L, top) === LUA_TYPE.table;
+
+/** Returns the names in the arguments of `conn:subscribe` or `conn:psubscribe`, or an error message. */
+export function requestedNames(stack: Stack, L: number, target: SubscriptionKind): string[] | string {
+  const top = stack.getTop(L);
+  const names = namesAt(stack, L, hasOptionsAt(stack, L, top, target) ? top - 1 : top, target);
+  if (typeof names === 'string') stack.setTop(L, top);
+  return names;
+}
+
 function addName(stack: Stack, L: number, at: number, { kind, problem, name }: SubscriptionKind, to: string[]) {
   const text = stack.checkText(L, at);
   if (text.includes(REPLACED) && !acceptsText(stack, L, stack.checkBytes(L, at)))
@@ -191,10 +202,9 @@ export function subscriptionMethods(
     (L) => {
       const state = connections.openAt(L);
       const top = stack.getTop(L);
-      const hasOptions = target.kind === 'channel' && top > 2 && stack.type(L, top) === LUA_TYPE.table;
-      const names = namesAt(stack, L, hasOptions ? top - 1 : top, target);
+      const names = requestedNames(stack, L, target);
       if (typeof names === 'string') return stack.pushTextOrNil(L, names);
-      const options = hasOptions ? optionsAt(stack, L, top, names.length) : undefined;
+      const options = hasOptionsAt(stack, L, top, target) ? optionsAt(stack, L, top, names.length) : undefined;
       if (typeof options === 'string') return stack.pushTextOrNil(L, options);
       if (!state?.connection.isOpen) return pushRefusal(stack, L, 'closed');
       const delivery = deliveryOf(state, connections, names[0], options);

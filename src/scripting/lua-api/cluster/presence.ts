@@ -28,7 +28,8 @@ export function presenceMethods(
   let encoder: JsonEncoder | undefined;
   return {
     set_presence(L) {
-      const connection = connections.at(L)?.connection;
+      const state = connections.at(L);
+      const connection = state?.connection;
       if (stack.type(L, 2) !== LUA_TYPE.table)
         throw new ScriptError("bad argument #1 to 'set_presence' (table with user and info expected)");
       const requestedUser = new Options(stack, L, 2, 'conn:set_presence').only('user', 'info').utf8('user');
@@ -40,7 +41,7 @@ export function presenceMethods(
       if (connection === undefined) return stack.pushTextOrNil(L, 'connection closed');
       const refusal = logins.admitOrClose(connection, user);
       if (refusal !== null) return stack.pushTextOrNil(L, refusal);
-      connection.user = user;
+      if (user !== connection.user) state?.setUser(user);
       connection.info = info as string;
       host.shown(connection);
       return stack.pushTextOrNil(L, null);
@@ -90,7 +91,7 @@ export function presence(host: ScriptHost): ModuleFactory {
 
 const PRESENCE_ERRORS: Readonly<Record<Extract<PresenceOutcome, { ok: false }>['reason'], string>> = {
   no_presence: 'the channel has no presence (set presence: true in its history rule)',
-  not_ready: 'this node has not joined the cluster yet',
+  not_ready: 'this node has not joined the cluster yet, or is cut off from it',
   unavailable: "the channel's leader did not respond in time",
 };
 

@@ -1,0 +1,50 @@
+/** Decides whether a client of a WebSocket or TCP listener may subscribe or publish, and words the denial. */
+import { BACKEND_ONLY } from '../core/channels/channel-kind.js';
+import { patternOf } from '../core/channels/pattern.js';
+import type { Refusal } from '../core/clients/client-refusal.js';
+import type { Subject } from './claims.js';
+import type { ChannelAction, ClientAccess } from './client-access.js';
+
+export interface Denial {
+  /** The explanation, which a script may send to its client. */
+  readonly text: string;
+  /** The error code of the default protocol (docs/clients.md). */
+  readonly code: 'token_missing' | 'forbidden' | 'rate_limited';
+  readonly reason: Refusal['reason'];
+}
+
+export const NOT_LOGGED_IN: Denial = { text: 'log in first', code: 'token_missing', reason: 'unauthenticated' };
+
+const CROSS_SITE: Denial = {
+  text: 'pages of other sites may not publish: set clients.publish to allow it (docs/authentication.md)',
+  code: 'forbidden',
+  reason: 'origin',
+};
+
+/** `name` is a channel or the internal name of a pattern. */
+export function forbidden(action: ChannelAction, name: string, cause: string | null = null): Denial {
+  const because = cause === null ? '' : `, because ${cause}`;
+  const text = `clients may not ${action} to ${patternOf(name)?.text ?? name}${because} (docs/authentication.md)`;
+  return { text, code: 'forbidden', reason: 'rule' };
+}
+
+/** Returns the cause of a denial if it is a claim or a forwarding rule, and otherwise null. */
+export function causeOf(access: ClientAccess, action: ChannelAction, channel: string, client: Subject): string | null {
+  return access.isBackendOnly(channel) ? BACKEND_ONLY : (access.policy[action]?.explain(channel, client) ?? null);
+}
+
+/** Matches the Origin header of a page that is served from this machine. */
+const LOCAL_ORIGIN = /^[A-Za-z]+:\/\/((localhost|[^/:]*\.localhost|127\.[\d.]+)([/:]|$)|\[::1\])|^file:\/\/$/;
+
+/** Without a publish rule, only a listener on loopback allows publishing, to programs and to local web pages. */
+export function defaultPublishDenial(channel: string, isLoopback: boolean, origin: string | undefined): Denial | null {
+  if (!isLoopback) return forbidden('publish', channel);
+  return origin === undefined || LOCAL_ORIGIN.test(origin) ? null : CROSS_SITE;
+}
+
+/** Counts one publish, and returns a denial if it exceeds the rate limit. */
+export function rateDenial(access: ClientAccess, user: string, clientId: string): Denial | null {
+  if (!access.exceedsRate(user, clientId)) return null;
+  const text = `more than ${access.policy.publishesPerSecond} publishes per second`;
+  return { text, code: 'rate_limited', reason: 'rate_limit' };
+}

@@ -1,0 +1,118 @@
+/** The host functions behind `access.enforce`, `access.as_server` (../../lua/enforce.lua) and `access.refusal`. */
+import { NOT_LOGGED_IN } from '../../../access/denials.js';
+import { isEnforced, type LoginMode } from '../../../access/enforcement.js';
+import type { ServerConfig } from '../../../config/schema.js';
+import { isPatternName } from '../../../core/channels/pattern.js';
+import type { ConnectionState } from '../../connections/connection-state.js';
+import type { ScriptAccess } from '../../connections/script-access.js';
+import type { ScriptHost } from '../../host.js';
+import { type Permissions, ruleOf } from '../../permissions/permissions.js';
+import { ScriptError } from '../../vm/stack.js';
+import type { HostFunction, ModuleFactory, ModuleHost } from '../module.js';
+import { Options } from '../tables.js';
+import { clientOf, operationOf } from './access.js';
+
+/** The login modes of each protocol. The first one is the default. */
+const LOGIN_MODES: Partial<Record<ServerConfig['protocol'], readonly LoginMode[]>> = {
+  websocket: ['handshake', 'message', 'script'],
+  socket: ['message', 'script'],
+  centrifuge: ['handshake', 'script'],
+};
+
+/** Turns enforcement on for the version that is loading. Returns the login mode, or null if it was on already. */
+function turnOn({ loading, protocol, usage }: ScriptAccess, requested: string | undefined): LoginMode | null {
+  const modes = LOGIN_MODES[protocol];
+  if (modes === undefined)
+    throw new ScriptError(`access.enforce: a script does not handle the clients of a ${protocol} listener`);
+  const mode = requested === undefined ? modes[0] : modes.find((known) => known === requested);
+  if (mode === undefined)
+    throw new ScriptError(
+      `access.enforce: login must be "${modes.join('" or "')}" on this listener, not "${requested}"`,
+    );
+  const { login } = loading ?? usage;
+  if (login !== null) {
+    if (requested === undefined || mode === login) return null;
+    throw new ScriptError(`access.enforce: an earlier call has already set login to "${login}"`);
+  }
+  if (loading === null) throw new ScriptError('access.enforce must be called at the top level of the script');
+  loading.login = mode;
+  return mode;
+}
+
+export function enforce(script: ScriptAccess, host: ScriptHost, permissions: Permissions): ModuleFactory {
+  return (module) => {
+    const { stack } = module;
+    return {
+      lua: 'enforce',
+      functions: advanceChecks(module, script, host, permissions),
+      internal: {
+        enforce(L) {
+          const requested = new Options(stack, L, 1, 'access.enforce').only('login').text('login');
+          return stack.pushTextOrNil(L, turnOn(script, requested));
+        },
+        /** exempt(flag) starts or ends the exemption of the calling coroutine, and returns whether it was exempt. */
+        exempt(L) {
+          const { rights } = permissions.callback();
+          stack.pushBoolean(L, Number(rights.isExempt(L)));
+          rights.setExempt(L, stack.toBoolean(L, 1) === 1);
+          return 1;
+        },
+        /** grant(client_id, action, channel) allows one operation. The unedited module allows only what the node does. */
+        grant(L) {
+          if (!script.hasEditedModule) return 0;
+          const action = stack.checkText(L, 2);
+          const operation = action === 'map_write' ? action : operationOf(script, action);
+          if (operation === null) return 0;
+          const channel = stack.checkText(L, 3);
+          const granted = operation === 'read' ? ruleOf(operation) : operation;
+          if (!isPatternName(channel)) permissions.callback().rights.addGrant(stack.checkText(L, 1), granted, channel);
+          return 0;
+        },
+      },
+    };
+  };
+}
+
+function advanceChecks(
+  { stack, connection }: ModuleHost,
+  script: ScriptAccess,
+  host: ScriptHost,
+  permissions: Permissions,
+): Record<string, HostFunction> {
+  return {
+    /**
+     * denial(client_id, action, channel, logged_in) returns the text, the error code and the reason if the login or a rule
+     * denies the action. Without enforcement, a `logged_in` other than nil overrides the node's record of the login.
+     */
+    'mix.access.denial'(L) {
+      const client = (clientOf(host, stack.checkText(L, 1), connection())?.scriptState ??
+        null) as ConnectionState | null;
+      const isOverridden = !isEnforced(permissions.callback().rights.enforcement) && !stack.isNil(L, 4);
+      const isLoggedIn = isOverridden ? stack.toBoolean(L, 4) === 1 : permissions.isLoggedIn(client);
+      const operation = operationOf(script, stack.checkText(L, 2));
+      const denial = isLoggedIn
+        ? operation && permissions.ruleDenial(client, operation, stack.checkText(L, 3))
+        : NOT_LOGGED_IN;
+      if (denial === null) return 0;
+      for (const value of [denial.text, denial.code, denial.reason]) stack.pushText(L, value);
+      return 3;
+    },
+    /** exceeded_rate(user or nil, client_id) returns the rate limit if this publish exceeds it, or nil. */
+    'mix.access.exceeded_rate'(L) {
+      const denial = permissions.countInAdvance(stack.optText(L, 1) ?? '', stack.checkText(L, 2));
+      return stack.pushTextOrNil(L, denial && String(script.listener.policy.publishesPerSecond));
+    },
+    /** is_authenticated() returns true if `access.enforce` has verified the token of the current connection. */
+    'mix.access.is_authenticated'(L) {
+      const { owner, rights } = permissions.callback();
+      stack.pushBoolean(L, Number(rights.enforcement === 'handshake' && owner?.login === 'token'));
+      return 1;
+    },
+    /** set_origin(origin) records the Origin header of the current connection, which a TCP listener does not see. */
+    'mix.access.set_origin'(L) {
+      const client = connection();
+      if (client !== null) script.origins.set(client, stack.checkText(L, 1));
+      return 0;
+    },
+  };
+}

@@ -1,0 +1,96 @@
+/** Decides what a callback may do for a client. `access.refusal` asks in advance, and guard.ts asks at each call. */
+import { centrifugoDenial } from '../../access/centrifugo-rules.js';
+import type { Subject } from '../../access/claims.js';
+import type { ChannelAction } from '../../access/client-access.js';
+import {
+  causeOf,
+  type Denial,
+  defaultPublishDenial,
+  forbidden,
+  NOT_LOGGED_IN,
+  rateDenial,
+} from '../../access/denials.js';
+import { isEnforced } from '../../access/enforcement.js';
+import { patternOf } from '../../core/channels/pattern.js';
+import type { Thread } from '../callbacks/scheduler.js';
+import type { ConnectionState } from '../connections/connection-state.js';
+import type { ScriptAccess } from '../connections/script-access.js';
+import type { ScriptHost } from '../host.js';
+
+export type Callback = Thread<ConnectionState>;
+/** A `read` is a query of history, presence or a map. */
+export type Operation = ChannelAction | 'read' | 'map_write';
+
+export const ruleOf = (operation: Operation): ChannelAction => (operation === 'publish' ? 'publish' : 'subscribe');
+export const isWrite = (operation: Operation): boolean => operation === 'publish' || operation === 'map_write';
+
+const ANONYMOUS: Subject = { user: '' };
+
+export class Permissions {
+  constructor(
+    private readonly access: ScriptAccess,
+    private readonly host: Pick<ScriptHost, 'channelsOf'>,
+    private readonly isLoopback: boolean,
+    /** Returns the callback whose Lua code is running, or whose results are being handled. */
+    readonly callback: () => Callback,
+  ) {}
+
+  /** `client` is null if its connection has been released. */
+  isLoggedIn(client: ConnectionState | null): boolean {
+    const { enforcement } = this.callback().rights;
+    const { protocol, listener } = this.access;
+    if (!isEnforced(enforcement)) return !listener.policy.tokens.enabled || client?.login === 'token';
+    if (client === null) return false;
+    // A Centrifugo listener authenticates a client before it runs any callback.
+    if (protocol === 'centrifuge') return enforcement !== 'script' || client.connection.user !== '';
+    return client.login !== 'none' || (enforcement !== 'script' && !listener.policy.tokens.enabled);
+  }
+
+  /** Checks the login, the rule and the rate limit for an operation that the callback is about to perform. */
+  authorize(client: ConnectionState, operation: Operation, name: string): Denial | null {
+    const { rights } = this.callback();
+    const { id, user } = client.connection;
+    const isGranted = rights.takeGrant(id, operation === 'read' ? 'subscribe' : operation, name);
+    if (!isGranted) {
+      const denial = this.isLoggedIn(client) ? this.ruleDenial(client, operation, name) : NOT_LOGGED_IN;
+      if (denial !== null) return denial;
+    }
+    if (!isWrite(operation)) return null;
+    if (rights.countedPublishes === 0) return isGranted ? null : rateDenial(this.access.listener, user, id);
+    rights.countedPublishes--;
+    return null;
+  }
+
+  /** Applies the rate limit ahead of a write, which `authorize` then does not count again. */
+  countInAdvance(user: string, clientId: string): Denial | null {
+    const denial = rateDenial(this.access.listener, user, clientId);
+    const { owner, rights } = this.callback();
+    if (denial === null && owner?.connection.id === clientId) rights.countedPublishes++;
+    return denial;
+  }
+
+  /** Applies the channel rules. `name` is a channel or the internal name of a pattern. */
+  ruleDenial(client: ConnectionState | null, operation: Operation, name: string): Denial | null {
+    const { listener, origins, protocol } = this.access;
+    if (protocol === 'centrifuge' && client !== null && isEnforced(this.callback().rights.enforcement))
+      return this.centrifugoRuleDenial(client, operation, name);
+    const action = ruleOf(operation);
+    const subject = client?.connection ?? ANONYMOUS;
+    const pattern = patternOf(name);
+    const channel = pattern?.text ?? name;
+    const allowed = listener.allows(action, channel, subject);
+    if (allowed === false || (pattern !== null && listener.subscribeRule?.covers(name, subject) === false))
+      return forbidden(action, name, causeOf(listener, action, channel, subject));
+    if (allowed || action === 'subscribe') return null;
+    return defaultPublishDenial(channel, this.isLoopback, client === null ? undefined : origins.get(client.connection));
+  }
+
+  private centrifugoRuleDenial({ connection }: ConnectionState, operation: Operation, name: string): Denial | null {
+    const action = ruleOf(operation);
+    const cause = centrifugoDenial(this.access.listener, action, name, connection, this.isLoopback);
+    if (cause === null) return null;
+    // A subscription token can allow a channel that the rules deny, and a subscriber may read its channel.
+    if (operation === 'read' && this.host.channelsOf(connection).includes(name)) return null;
+    return forbidden(action, name, cause);
+  }
+}
