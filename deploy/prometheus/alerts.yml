@@ -40,6 +40,16 @@ groups:
         for: 2m
         annotations:
           summary: "{{ or $labels.pod $labels.instance }} reaches only {{ $value }} of the other nodes; check for a network partition or a one-way link"
+      - alert: LumeshNodeCutOff
+        expr: max without (node) (lumesh_cut_off) > 0
+        for: 1m
+        annotations:
+          summary: "{{ or $labels.pod $labels.instance }} is cut off from the cluster and has stopped serving"
+      - alert: LumeshWitnessFailing
+        expr: max without (node) (lumesh_witness_failing) > 0
+        for: 10m
+        annotations:
+          summary: "{{ or $labels.pod $labels.instance }} does not reach its cluster at cluster.witnessUrl"
       - alert: LumeshGaps
         expr: increase(lumesh_gaps_total[5m]) > 0
         annotations:
