@@ -1,4 +1,4 @@
-/** Follows docs/guides/html.md in a browser, through a shutdown and a crash of the pages' node. */
+/** Follows docs/guides/html.md in Chromium and Firefox, through a shutdown and a crash of the pages' node. */
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -8,23 +8,52 @@ import { missing } from '../../support/missing.js';
 import { until } from '../../support/until.js';
 import { startBrowser } from '../console/browser.js';
 import { browserIsMissing, openGuide, waitForText } from './guide.js';
+import { firefoxIsMissing, startFirefox } from './html/firefox.js';
 import { LIBRARIES, librariesAreMissing, withLocalLibraries } from './html/libraries.js';
 
 const PAGES = ['htmx', 'htmx4', 'turbo', 'datastar'];
 
+/** Counts the errors since a stream last opened. An EventSource that has given up will report no more of them. */
+const COUNT_FAILURES = `window.EventSource = class extends EventSource {
+  constructor(...args) {
+    super(...args);
+    this.addEventListener('open', () => (window.failures = 0));
+    this.addEventListener('error', () => (window.failures += this.readyState === this.CLOSED ? Infinity : 1));
+  }
+}`;
+
+/** Waits until at least `count` elements match, and returns their texts. It accepts a page of either browser's driver. */
+async function textsOf(tab, selector: string, count = 1): Promise<string[]> {
+  const read = () => tab.evaluate(`[...document.querySelectorAll('${selector}')].map((one) => one.textContent)`);
+  await until(async () => (await read()).length >= count, `${tab.url()} has ${count} of ${selector}`);
+  return read();
+}
+
 const skip = browserIsMissing || missing('curl', '--version') || missing('python3', '--version') || librariesAreMissing;
 
 t.test('Guide html: every page shows each message once, through restarts of its node', { skip }, async (t) => {
-  const guide = await openGuide(t, 'html', { rewrite: withLocalLibraries });
+  const rewrite = (text: string) =>
+    withLocalLibraries(text).replaceAll('<!doctype html>', `$&<script>${COUNT_FAILURES}</script>`);
+  const guide = await openGuide(t, 'html', { rewrite });
   symlinkSync(LIBRARIES, join(guide.folder, 'libraries'));
   const [demo] = await Promise.all([guide.startDemo(), guide.startBackend('http.server')]);
+  if (firefoxIsMissing) t.pass('Firefox', { skip: firefoxIsMissing });
   const tabs = [];
-  for (const page of PAGES) {
-    const tab = await guide.openTab('/');
-    const subscribed = tab.waitForResponse((response) => response.url().includes('/sse?'));
-    await Promise.all([subscribed, tab.goto(`${tab.url()}${page}.html`)]);
-    tabs.push(tab);
+  for (const start of firefoxIsMissing ? [startBrowser] : [startBrowser, startFirefox]) {
+    const browser = await start();
+    t.teardown(() => browser.close());
+    for (const page of PAGES) {
+      const name = `${page} in ${start === startFirefox ? 'Firefox' : 'Chromium'}`;
+      // htmx 4 and Datastar disconnect while their tab is hidden.
+      const tab = await browser.newPage(start === startFirefox ? { type: 'window' } : {});
+      tab.setDefaultTimeout(120_000);
+      // Firefox also reports each refused connection as an error of the page.
+      if (start !== startFirefox) tab.on('pageerror', (error) => t.fail(`${name} threw ${error.message}`));
+      await tab.goto(`http://${guide.address(3000)}/${page}.html`);
+      tabs.push({ tab, page, name });
+    }
   }
+  const tabsOf = (...pages: string[]) => tabs.filter(({ page }) => pages.includes(page));
 
   let published = 0;
   const publish = async (): Promise<void> => {
@@ -33,28 +62,33 @@ t.test('Guide html: every page shows each message once, through restarts of its 
     published++;
   };
   const checkLists = async (): Promise<void> => {
-    for (const [i, tab] of tabs.entries()) {
-      await tab.waitForSelector(`#news li:nth-child(${published})`);
-      t.strictSame(await tab.locator('#news > *').allTextContents(), Array(published).fill('We are open'), PAGES[i]);
+    for (const { tab, name } of tabs) {
+      t.strictSame(await textsOf(tab, '#news > *', published), Array(published).fill('We are open'), name);
     }
   };
 
   for (let i = 0; i < 2; i++) await guide.run('map.set');
   await guide.run('"channel":"price"');
-  await waitForText(tabs[0], '#price b', '42 EUR');
+  for (const { tab } of tabsOf('htmx')) t.strictSame(await textsOf(tab, '#price b'), ['42 EUR']);
   await publish();
   await checkLists();
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
-    await guide.restartNode(demo, 1, signal, publish);
+    await guide.restartNode(demo, 1, signal, async () => {
+      await publish();
+      for (const { tab, name } of tabsOf('htmx', 'turbo'))
+        await until(() => tab.evaluate('failures > 1'), `${name} has failed to reconnect`);
+    });
     await checkLists();
   }
   await publish();
   await checkLists();
-  t.equal(await tabs[0].locator('#price').innerHTML(), '<b>42 EUR</b>', 'htmx tells the channels apart');
-  const rows = tabs[2].locator('#orders > *');
-  t.strictSame(await rows.allTextContents(), ['Order 7 is packed'], 'a new value replaces its row');
-  await tabs[2].reload();
-  await waitForText(tabs[2], '#order-7', 'Order 7 is packed');
+  for (const { tab } of tabsOf('htmx'))
+    t.strictSame(await textsOf(tab, '#price'), ['42 EUR'], 'htmx tells the channels apart');
+  for (const { tab } of tabsOf('turbo')) {
+    t.strictSame(await textsOf(tab, '#orders > *'), ['Order 7 is packed'], 'a new value replaces its row');
+    await tab.reload();
+    t.strictSame(await textsOf(tab, '#order-7'), ['Order 7 is packed']);
+  }
 });
 
 t.test('Guide html: a page with a token cookie stays current after its token has expired', { skip }, async (t) => {
