@@ -1,15 +1,15 @@
-/** Keeps a restriction of Centrifugo that `lumesh migrate` cannot convert from becoming one of lumesh's open defaults. */
+/** Keeps a restriction of Centrifugo that `lumesh migrate` cannot convert from becoming an open default. */
 import { origin } from '../../config/sections/fields.js';
 import { message } from './centrifugo-messages.js';
 import type { Source } from './centrifugo-source.js';
 
-/** Fills a list that would allow everything if it were empty. The domain is reserved (RFC 2606), so nobody can own it. */
+/** Fills a list that would allow everything if it were empty. The domain is reserved (RFC 2606), so no site can use it. */
 const PLACEHOLDER = 'replace-me.invalid';
 
 /** The wildcards that mean the same in both products: any subdomain, any port, and any browser extension. */
 const PORTABLE_ORIGIN = /^[^/]+:\/\/(\*\.)?[^/*?[{\\]+(:\*)?$|-extension:\/\/\*$/;
 
-/** Without `allowed_origins`, Centrifugo admits only pages of its own host, whose name is not in the file. */
+/** Without `allowed_origins`, Centrifugo admits only same-host pages, and that host name is not in the file. */
 export function convertOrigins(source: Source): string[] {
   const given = source.list('client.allowed_origins');
   if (given.includes('*')) return [];
