@@ -1,5 +1,6 @@
 /** Converts a Centrifugo 6 configuration for `lumesh migrate`. Every setting that is not converted exactly is reported. */
 
+import { convertConsumers } from './centrifugo-consumers.js';
 import { convertHistory } from './centrifugo-history.js';
 import { raiseLimits } from './centrifugo-limits.js';
 import { type Message, message } from './centrifugo-messages.js';
@@ -21,7 +22,9 @@ export interface Conversion {
 }
 
 export function isCentrifugoConfig(paths: readonly string[]): boolean {
-  return paths.some((path) => /^(client|channel|rpc|http_api|grpc_api|http_server|websocket|admin|log)\./.test(path));
+  return paths.some((path) =>
+    /^(client|channel|rpc|http_api|grpc_api|http_server|websocket|admin|consumers|log)\./.test(path),
+  );
 }
 
 /** Centrifugo 5 and earlier kept these settings at the top level. */
@@ -69,6 +72,7 @@ export function convertCentrifugoConfig(values: Values): Conversion {
   const token = tokens(source);
   source.option('concurrency', source.take('client.concurrency'));
   convertProxies(source);
+  convertConsumers(source);
   const hasKey = ['hmacSecret', 'rsaPublicKey', 'ecdsaPublicKey', 'jwksUrl'].some((name) => name in token);
   if (hasKey) Object.assign(token, claimPlaceholders(source));
   const anonymous = [source.take('client.allow_anonymous_connect_without_token'), source.take('client.insecure')];

@@ -95,6 +95,10 @@ const NOTES = {
   mapTtl: () => 'a map keeps the number of changes that the size of its rule allows, whatever their age',
   mapLimits: () =>
     'Maps start empty, and each is limited by map.maxKeys and map.maxBytes (10,000 keys and 1 MiB by default).',
+  outbox: (command: string, dsn: string) =>
+    `The separate process \`${command}\` replaces the PostgreSQL consumer. It needs ${dsn} as a URL in LUMESH_OUTBOX_DATABASE, and an API login in LUMESH_USER (docs/outbox.md).`,
+  outboxTls: () =>
+    'lumesh outbox takes its TLS settings from sslmode, sslrootcert, sslcert and sslkey in the database URL',
   mapRemoval: () => 'it requires keys that expire and that are not user IDs',
   mapHasProxy: () => 'the namespace has a map proxy',
   mapClients: () =>
