@@ -7,7 +7,6 @@ import { cpuOf } from '../lib/process.mjs';
 import { LUMESH } from '../systems/index.mjs';
 import { startStored } from '../systems/stored.mjs';
 
-const SIZES = quick ? [3] : [3, 6, 12];
 const DEVICES = quick ? 50 : 3000;
 const MAX_P99_MS = 250;
 const STEP_MS = quick ? 500 : 5000;
@@ -59,9 +58,9 @@ async function capacityOf({ servers }, devices) {
   return best;
 }
 
-async function run() {
+async function run(sizes) {
   const results = {};
-  for (const nodes of SIZES) {
+  for (const nodes of sizes) {
     const system = await startStored({ ...INBOX_CLUSTER, nodes });
     const devices = await createDevices(system, DEVICES);
     try {
@@ -80,12 +79,17 @@ const metricsOf = (nodes) => [
   [`logins ${nodes}`, higher(`${nodes} nodes: logins per second`)],
 ];
 
-export const capacity = {
-  title: 'Capacity of 3, 6 and 12 nodes',
+const scenario = (title, sizes) => ({
+  title,
   description:
-    'Each of 3,000 devices has a token, a durable inbox and a shared consumer. A message is published over HTTP with an idempotency key, delivered and acknowledged. The rate changes by 20% every 5 seconds, and the result is the highest one with a delivery p99 of at most 250 ms. Logins run 100 at a time.',
+    'Each of 3,000 devices has a token, a durable inbox and a shared consumer. A message is published over HTTP with an idempotency key, stored on three disks, delivered and acknowledged. The rate changes by 20% every 5 seconds, and the result is the highest one with a delivery p99 of at most 250 ms. A login verifies the token and subscribes to the inbox. Logins run 100 at a time, without other traffic.',
   systems: [LUMESH],
-  metrics: Object.fromEntries(SIZES.flatMap(metricsOf)),
+  metrics: Object.fromEntries(sizes.flatMap(metricsOf)),
   rounds: 1,
-  run,
+  run: () => run(sizes),
+});
+
+export const CAPACITY = {
+  capacity: scenario('Capacity of three nodes', [3]),
+  'capacity-sizes': scenario('Capacity of 3, 6 and 12 nodes', quick ? [3] : [3, 6, 12]),
 };

@@ -11,7 +11,7 @@
 import { API_COST } from './api-cost.mjs';
 import { backendClients } from './backend-clients.mjs';
 import { backendConnections } from './backend-connections.mjs';
-import { capacity } from './capacity.mjs';
+import { CAPACITY } from './capacity.mjs';
 import { compression } from './compression.mjs';
 import { CONNECTIONS } from './connections.mjs';
 import { consumers } from './consumers.mjs';
@@ -74,7 +74,7 @@ export const SCENARIOS = {
   streams,
   'one-node': oneNode,
   'inbox-messages': inboxMessages,
-  capacity,
+  ...CAPACITY,
   'scale-nodes': scaleNodes,
   'scale-connections': scaleConnections,
 };
@@ -89,6 +89,7 @@ export const PUBLISHED = Object.fromEntries(
     'publish-pauses',
     'isolation',
     'inbox-messages',
+    'capacity',
     'one-node',
     'fanout-remote',
     'channels',
