@@ -35,6 +35,15 @@ export function atRate(perSecond, send) {
   };
 }
 
+/** Calls `send` with each number below `count`, with at most `inFlight` unfinished calls. */
+export function repeat(count, inFlight, send) {
+  let started = 0;
+  const loop = async () => {
+    while (started < count) await send(started++);
+  };
+  return Promise.all(Array.from({ length: inFlight }, loop));
+}
+
 export class DeviceWorkload {
   /** The number of backend calls that failed after all retries. */
   failed = 0;

@@ -150,9 +150,10 @@ function renderReadme(rows) {
     const members = shown.filter(({ metric }) => (metric.inReadme ?? 'other') === group).map(cellsOf);
     return heading === null || members.length === 0 ? members : [[`**${heading}**`], ...members];
   });
-  const describe = ({ release, machine }) => `lumesh ${release} on ${machine}`;
+  const describe = ({ release, machine }, i) =>
+    `lumesh ${release} on ${machine === setups[i - 1]?.machine ? 'the same hardware' : machine}`;
   const source = isMixed
-    ? `These are medians. ${setups.map((setup) => `Setup ${setup.label} is ${describe(setup)}.`).join(' ')} Compare figures only within a row.`
+    ? `These are medians. ${setups.map((setup, i) => `Setup ${setup.label} is ${describe(setup, i)}.`).join(' ')} Compare figures only within a row.`
     : `These are medians for ${setups.map(describe).join('')}.`;
   const worst = largestLoss ? " The table includes lumesh's worst result in the published scenarios." : '';
   return [

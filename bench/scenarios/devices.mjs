@@ -1,6 +1,6 @@
 /** Failures, overload and CPU time in a cluster that is full of users. lib/device-workload.mjs has the workload. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { atRate, DEVICES, DeviceWorkload } from '../lib/device-workload.mjs';
+import { atRate, DEVICES, DeviceWorkload, RATE, repeat } from '../lib/device-workload.mjs';
 import { higher, lower, quick } from '../lib/measure.mjs';
 import { killAll, workersOf } from '../lib/process.mjs';
 import { NODES, startCentrifugoCluster, startLumeshCluster } from '../systems/device-clusters.mjs';
@@ -25,7 +25,9 @@ async function kill(workload, warmUpMs = WARM_UP_MS) {
 }
 
 async function killWithoutHistory(workload) {
-  const { undelivered: _, ...result } = await kill(workload, PHASE_MS / 2);
+  // This warm-up has as many publishes as the usual one, but takes less time.
+  await repeat((RATE * WARM_UP_MS) / 1000, 8, () => workload.publish());
+  const { undelivered: _, ...result } = await kill(workload, PHASE_MS / 5);
   return result;
 }
 
@@ -220,7 +222,7 @@ export const DEVICE_SCENARIOS = {
   'devices-kill-live': {
     title: 'A killed node without history',
     description:
-      'The workload is that of [a killed node with 20,000 devices](#a-killed-node-with-20000-devices), but the channels have no history or consumers, and the backend has a password. The node is killed after 5 seconds of traffic. In both systems, a device misses the messages that are published while it reconnects.',
+      'The workload is that of [a killed node with 20,000 devices](#a-killed-node-with-20000-devices), but the channels have no history or consumers, and the backend has a password. The node is killed after a warm-up of 4,000 publishes and 2 seconds of steady traffic. In both systems, a device misses the messages that are published while it reconnects.',
     caveat: 'Centrifugo depends on one Redis server, which never fails here.',
     systems: SYSTEMS,
     metrics: LIVE_RECOVERY,

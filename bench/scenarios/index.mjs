@@ -32,6 +32,7 @@ import { isolation } from './isolation.mjs';
 import { latestOnly } from './latest-only.mjs';
 import { maps } from './maps.mjs';
 import { oneNode } from './one-node.mjs';
+import { OUTBOX } from './outbox.mjs';
 import { publishPauses } from './publish-pauses.mjs';
 import { stalledReplays } from './replay.mjs';
 import { RESTARTS } from './restarts.mjs';
@@ -67,6 +68,7 @@ export const SCENARIOS = {
   ...DURABLE,
   consumers,
   ...FORWARDING,
+  ...OUTBOX,
   ...STORED,
   ...RESTARTS,
   failover,

@@ -1,6 +1,6 @@
 /** The cost of a message to a user without history, sent as the manual recommends: through lumesh-client, with a password. */
 import { openCentrifugeDevice } from '../clients/steady-device.mjs';
-import { atRate } from '../lib/device-workload.mjs';
+import { atRate, repeat } from '../lib/device-workload.mjs';
 import { sleep } from '../lib/fanout.mjs';
 import { CPU_AIM_ROUNDS, lower, quick } from '../lib/measure.mjs';
 import { cpuOf, killAll, untilIdle } from '../lib/process.mjs';
@@ -16,15 +16,6 @@ const IN_FLIGHT = 64;
 const TURN_MS = quick ? 300 : 1500;
 const TEXT = 'x'.repeat(100);
 const VARIANT = { protocols: [], isLiveOnly: true, hasPassword: true };
-
-/** Calls `send` with each number below `count`, with at most `inFlight` unfinished calls. */
-function repeat(count, inFlight, send) {
-  let started = 0;
-  const loop = async () => {
-    while (started < count) await send(started++);
-  };
-  return Promise.all(Array.from({ length: inFlight }, loop));
-}
 
 /** Publishes to one cluster, and checks that each online user receives each of its messages exactly once. */
 class Workload {
