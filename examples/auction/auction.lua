@@ -1,4 +1,5 @@
 -- An auction. A backend opens a lot, clients bid, and the winner's order is sent to the order service.
+local access = require("access").enforce()
 local order_url = mix.server.option("order_service") .. "/orders"
 local is_over_limit = require("rate")(10)
 local EXTENSION_MS = 30000
@@ -115,8 +116,9 @@ function on_rpc(request)
     return false, 400, "a bid needs a lot and an amount in cents"
   end
 
+  -- Clients cannot write to a lot, so the server makes the change.
   local refusal
-  local result, err = update(bid.lot, function(lot)
+  local result, err = access.as_server(update, bid.lot, function(lot)
     -- A client that has lost its response repeats the bid, perhaps after the close.
     if lot and lot.bidder == request.user and lot.price == bid.amount then return lot end
     local now = mix.now_ms()

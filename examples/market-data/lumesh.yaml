@@ -8,8 +8,9 @@ servers:
       # The backend signs tokens with this secret. In production, load it from a file or a secret store.
       - { name: token_secret, value: "only-for-this-example-0123456789abcdef" }
 
-# Each price replaces the one before it. A client gets at most 10 prices of a symbol per second, and fewer on a slow link.
 clients:
+  subscribe: ["orders:{user}"]
+  # Each price replaces the one before it. A client gets at most 10 prices of a symbol per second, and fewer on a slow link.
   latestOnly:
     - { channels: ["ticker:*"], intervalMs: 100 }
 

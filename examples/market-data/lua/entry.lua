@@ -5,13 +5,16 @@
 --   {"op":"unsubscribe","channels":[…]}               →  {"op":"unsubscribe","success":true}
 --   {"op":"ping"}                                     →  {"op":"ping","success":true}
 
+-- The node denies every channel until conn:set_user has logged the client in, and then applies clients.subscribe.
+local access = require("access").enforce { login = "script" }
+
 local SECRET = mix.server.option("token_secret")
 local SYMBOLS = {
   ["BTC-USD"] = true, ["ETH-USD"] = true, ["SOL-USD"] = true, ["LTC-USD"] = true, ["BCH-USD"] = true, ["XMR-USD"] = true,
   ["XAU-USD"] = true, ["XAG-USD"] = true, ["XPT-USD"] = true, ["XPD-USD"] = true, ["USD-JPY"] = true, ["EUR-JPY"] = true,
 }
 
--- Maps the name that a client requests to a channel, or returns nil and an error. All authorization happens here.
+-- Maps the name that a client requests to a channel, or returns nil and an error.
 local function channel_of(conn, name)
   local symbol = type(name) == "string" and name:match("^ticker:(.+)$")
   if symbol then
@@ -46,11 +49,20 @@ function operations.auth(conn, message)
   return { success = true, uid = claims.sub }
 end
 
+-- Prices are public, so the server subscribes the client to them without a login.
+local function subscribe(conn, channel)
+  if channel:match("^ticker:") then return access.as_server(conn.subscribe, conn, channel) end
+  return conn:subscribe(channel)
+end
+
 function operations.subscribe(conn, message)
   local channels, problem = channels_of(conn, message)
   if not channels then return { error = problem } end
-  local err = conn:subscribe(table.unpack(channels))
-  return { success = err == nil, error = err }
+  for _, channel in ipairs(channels) do
+    local err = subscribe(conn, channel)
+    if err then return { success = false, error = err } end
+  end
+  return { success = true }
 end
 
 function operations.unsubscribe(conn, message)
