@@ -16,6 +16,6 @@ read_globals = { "mix", "bit" }
 -- The runtime's own Lua files define the globals that scripts use.
 files["src/scripting/lua"].globals = {
   "mix", "bit", "debug", "package", "require", "print", "string", "table", "math", "tonumber",
-  "unpack", "loadstring", "getfenv", "setfenv", "module", "newproxy", "gcinfo", "io",
+  "unpack", "loadstring", "getfenv", "setfenv", "module", "newproxy", "gcinfo", "io", "coroutine",
 }
 files["src/testing"].globals = { "package" }

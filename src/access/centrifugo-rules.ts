@@ -1,5 +1,4 @@
 /** The restrictions that a Centrifugo listener applies in addition to the channel rules. */
-import { isPatternName } from '../core/channels/pattern.js';
 import type { Subject } from './claims.js';
 import type { ChannelAction, ClientAccess } from './client-access.js';
 import { booleanOption } from './listener-options.js';
@@ -34,7 +33,6 @@ export function centrifugoDenial(
   isLoopback: boolean,
 ): string | null {
   if (client.user === '' && !allowsAnonymous(access, action)) return anonymousDenial(action);
-  if (isPatternName(channel)) return 'a pattern could match channels with "#" or "$"';
   const allowed = access.allows(action, channel, client);
   if (allowed === false) return access.explain(action, channel, client);
   if (action === 'publish') {

@@ -1,6 +1,5 @@
 /** Decides whether a client of a WebSocket or TCP listener may subscribe or publish, and words the denial. */
 import { BACKEND_ONLY } from '../core/channels/channel-kind.js';
-import { patternOf } from '../core/channels/pattern.js';
 import type { Refusal } from '../core/clients/client-refusal.js';
 import type { Subject } from './claims.js';
 import type { ChannelAction, ClientAccess } from './client-access.js';
@@ -21,10 +20,9 @@ const CROSS_SITE: Denial = {
   reason: 'origin',
 };
 
-/** `name` is a channel or the internal name of a pattern. */
-export function forbidden(action: ChannelAction, name: string, cause: string | null = null): Denial {
+export function forbidden(action: ChannelAction, channel: string, cause: string | null = null): Denial {
   const because = cause === null ? '' : `, because ${cause}`;
-  const text = `clients may not ${action} to ${patternOf(name)?.text ?? name}${because} (docs/authentication.md)`;
+  const text = `clients may not ${action} to ${channel}${because} (docs/authentication.md)`;
   return { text, code: 'forbidden', reason: 'rule' };
 }
 

@@ -61,6 +61,11 @@ export function publishError(context: AdapterContext, { user, socket }: Client, 
   const { tokens, mesh } = context;
   const rule = mesh.rules.allows(channel, 'publish') ? 'publish' : 'map_write';
   if (tokens.allows(rule, channel, socket) === false) return refuseByRule(tokens, rule, channel, socket);
+  // After `access.enforce`, `on_publish` alone cannot allow a publish.
+  if (rule === 'publish' && tokens.access.isEnforced && !tokens.access.options.get('publish_proxy')?.value) {
+    const denial = centrifugoDenial(tokens.access, rule, channel, socket, context.allowsAllSubscriptions);
+    if (denial !== null) return refuse(socket, rule, channel, denial);
+  }
   if (!tokens.access.exceedsRate(user, socket.id)) return null;
   socket.refused({ action: 'publish', reason: 'rate_limit', channel, text: 'clients.publishesPerSecond is exceeded' });
   return ERRORS.tooManyRequests;

@@ -22,7 +22,7 @@ function coroutine.yield(...)
   return yield(...)
 end
 
--- Users edit access.lua to add logins and grants of their own. The node therefore runs the module's logins as the
+-- Users edit access.lua to add custom logins and grants. The node therefore runs the module's logins as the
 -- server, and allows each operation that the module has allowed.
 local function trust(access)
   local login, handshake, sse, refusal, map_refusal = access.login, access.handshake, access.sse, access.refusal, access.map_refusal

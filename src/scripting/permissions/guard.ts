@@ -126,7 +126,7 @@ export class Guard {
   private checkChannels(client: ConnectionState, operation: Operation, names: readonly string[]): DeniedCall | null {
     for (const name of names) {
       const denial = this.permissions.authorize(client, operation, name);
-      if (denial !== null) return { denial, client, operation, channel: patternOf(name)?.text ?? name };
+      if (denial !== null) return { denial, client, operation, channel: name };
     }
     return null;
   }
@@ -136,7 +136,11 @@ export class Guard {
     const names = requestedNames(this.vm.stack, L, kind);
     // The method itself refuses a released connection and an invalid name.
     if (subscriber === undefined || typeof names === 'string') return null;
-    return (caller && this.checkTarget(L, caller)) ?? this.checkChannels(subscriber, 'subscribe', names);
+    const denied = caller && this.checkTarget(L, caller);
+    if (denied !== null) return denied;
+    if (kind === CHANNELS) return this.checkChannels(subscriber, 'subscribe', names);
+    const patterns = names.map((name) => patternOf(name)!.text);
+    return this.checkChannels(subscriber, 'psubscribe', patterns);
   }
 
   private checkUser(L: number, caller: ConnectionState, user: string, isLogin: boolean): DeniedCall | null {

@@ -11,15 +11,15 @@ import {
   rateDenial,
 } from '../../access/denials.js';
 import { isEnforced } from '../../access/enforcement.js';
-import { patternOf } from '../../core/channels/pattern.js';
+import { patternName } from '../../core/channels/pattern.js';
 import type { Thread } from '../callbacks/scheduler.js';
 import type { ConnectionState } from '../connections/connection-state.js';
 import type { ScriptAccess } from '../connections/script-access.js';
 import type { ScriptHost } from '../host.js';
 
 export type Callback = Thread<ConnectionState>;
-/** A `read` is a query of history, presence or a map. */
-export type Operation = ChannelAction | 'read' | 'map_write';
+/** A `read` is a query of history, presence or a map. The channel of a `psubscribe` is a pattern. */
+export type Operation = ChannelAction | 'psubscribe' | 'read' | 'map_write';
 
 export const ruleOf = (operation: Operation): ChannelAction => (operation === 'publish' ? 'publish' : 'subscribe');
 export const isWrite = (operation: Operation): boolean => operation === 'publish' || operation === 'map_write';
@@ -47,12 +47,12 @@ export class Permissions {
   }
 
   /** Checks the login, the rule and the rate limit for an operation that the callback is about to perform. */
-  authorize(client: ConnectionState, operation: Operation, name: string): Denial | null {
+  authorize(client: ConnectionState, operation: Operation, channel: string): Denial | null {
     const { rights } = this.callback();
     const { id, user } = client.connection;
-    const isGranted = rights.takeGrant(id, operation === 'read' ? 'subscribe' : operation, name);
+    const isGranted = rights.takeGrant(id, operation === 'read' ? 'subscribe' : operation, channel);
     if (!isGranted) {
-      const denial = this.isLoggedIn(client) ? this.ruleDenial(client, operation, name) : NOT_LOGGED_IN;
+      const denial = this.isLoggedIn(client) ? this.ruleDenial(client, operation, channel) : NOT_LOGGED_IN;
       if (denial !== null) return denial;
     }
     if (!isWrite(operation)) return null;
@@ -69,28 +69,27 @@ export class Permissions {
     return denial;
   }
 
-  /** Applies the channel rules. `name` is a channel or the internal name of a pattern. */
-  ruleDenial(client: ConnectionState | null, operation: Operation, name: string): Denial | null {
+  ruleDenial(client: ConnectionState | null, operation: Operation, channel: string): Denial | null {
     const { listener, origins, protocol } = this.access;
     if (protocol === 'centrifuge' && client !== null && isEnforced(this.callback().rights.enforcement))
-      return this.centrifugoRuleDenial(client, operation, name);
+      return this.centrifugoRuleDenial(client, operation, channel);
     const action = ruleOf(operation);
     const subject = client?.connection ?? ANONYMOUS;
-    const pattern = patternOf(name);
-    const channel = pattern?.text ?? name;
     const allowed = listener.allows(action, channel, subject);
-    if (allowed === false || (pattern !== null && listener.subscribeRule?.covers(name, subject) === false))
-      return forbidden(action, name, causeOf(listener, action, channel, subject));
+    const isTooWide =
+      operation === 'psubscribe' && listener.subscribeRule?.covers(patternName(channel), subject) === false;
+    if (allowed === false || isTooWide) return forbidden(action, channel, causeOf(listener, action, channel, subject));
     if (allowed || action === 'subscribe') return null;
     return defaultPublishDenial(channel, this.isLoopback, client === null ? undefined : origins.get(client.connection));
   }
 
-  private centrifugoRuleDenial({ connection }: ConnectionState, operation: Operation, name: string): Denial | null {
+  private centrifugoRuleDenial({ connection }: ConnectionState, operation: Operation, channel: string): Denial | null {
     const action = ruleOf(operation);
-    const cause = centrifugoDenial(this.access.listener, action, name, connection, this.isLoopback);
+    if (operation === 'psubscribe') return forbidden(action, channel, 'a pattern could match channels with "#" or "$"');
+    const cause = centrifugoDenial(this.access.listener, action, channel, connection, this.isLoopback);
     if (cause === null) return null;
     // A subscription token can allow a channel that the rules deny, and a subscriber may read its channel.
-    if (operation === 'read' && this.host.channelsOf(connection).includes(name)) return null;
-    return forbidden(action, name, cause);
+    if (operation === 'read' && this.host.channelsOf(connection).includes(channel)) return null;
+    return forbidden(action, channel, cause);
   }
 }

@@ -76,6 +76,11 @@ t.test('Guard: allows a pattern only if a rule covers all of its channels', asyn
     t.equal(await ann.call(`conn:psubscribe("${pattern}")`), 'nil');
   for (const pattern of ['*', 'news*', 'user:*', 'user:ann*'])
     t.match(await ann.call(`conn:psubscribe("${pattern}")`), /forbidden$/, pattern);
+  t.match(
+    await ann.call('access.refusal(conn, "subscribe", " news.a")'),
+    /forbidden$/,
+    'the internal name of a pattern',
+  );
   t.match(await (await open('*')).call('conn:psubscribe("user:" .. conn:user())'), /forbidden$/);
 });
 

@@ -28,7 +28,7 @@ t.test("The manual's script delivers to one user's devices on three nodes, and r
   await t.rejects(openWith(nodes[2], await tokenOf('ann', { exp: 1 })), /401/);
 });
 
-t.test('enforce: a renewed token ends the patterns that only its predecessor allowed', async (t) => {
+t.test('enforce: a renewed token removes the patterns that only its predecessor allowed', async (t) => {
   const node = await startNode('node-1', {
     servers: [scripted(t, enforcing(), { protocol: 'websocket' })],
     clients: { token, subscribe: ['org:{claims.orgs}:*'] },
@@ -55,6 +55,7 @@ function on_connect(_, request)
   return { channels = request.channels, user = request.name }
 end
 function on_subscribe() end
+function on_publish() end
 function on_rpc(request)
   local channel = mix.json_decode(request.data)
   local calls = {
@@ -85,6 +86,7 @@ t.test('enforce: applies the rules and conventions to every callback of a Centri
       t.equal(await ann.outcome('rpc', { method, data: channel }), 'error 403', `${method} ${channel}`);
   }
   t.equal(await ann.outcome('rpc', { method: 'publish', data: 'news' }), 'error 403');
+  t.equal(await ann.outcome('publish', { channel: 'news', data: 1 }), 'error 103');
   t.equal(
     await ann.outcome('subscribe', { channel: '$news', token: await tokenOf('ann', { channel: '$news' }) }),
     'ok',

@@ -2,7 +2,6 @@
 import { NOT_LOGGED_IN } from '../../../access/denials.js';
 import { isEnforced, type LoginMode } from '../../../access/enforcement.js';
 import type { ServerConfig } from '../../../config/schema.js';
-import { isPatternName } from '../../../core/channels/pattern.js';
 import type { ConnectionState } from '../../connections/connection-state.js';
 import type { ScriptAccess } from '../../connections/script-access.js';
 import type { ScriptHost } from '../../host.js';
@@ -65,7 +64,7 @@ export function enforce(script: ScriptAccess, host: ScriptHost, permissions: Per
           if (operation === null) return 0;
           const channel = stack.checkText(L, 3);
           const granted = operation === 'read' ? ruleOf(operation) : operation;
-          if (!isPatternName(channel)) permissions.callback().rights.addGrant(stack.checkText(L, 1), granted, channel);
+          permissions.callback().rights.addGrant(stack.checkText(L, 1), granted, channel);
           return 0;
         },
       },
