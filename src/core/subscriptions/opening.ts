@@ -143,6 +143,7 @@ export class Opening implements ReplayTarget {
       if (reason === 'too_old' && retries > 0) return this.readLatest(since, retries - 1);
       // The subscriber's filter is part of the format, which takes effect here.
       this.accept();
+      if (reason === 'unavailable') this.subscription.owner.missingLatest.add(subscriber, name, position);
       const latest = lastVisible(subscriber, name, replay);
       if (latest === undefined && replay.length > 0 && since !== LAST_MESSAGES) return this.readLatest(LAST_MESSAGES);
       // If the subscriber has named no position, there is no recovery to report.

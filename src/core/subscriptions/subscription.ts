@@ -136,6 +136,7 @@ export class Subscription implements SubscriptionRecord {
   /** Stops the earlier delivery, if any, and gives the subscription a new start. */
   restart(phase: Phase, start: Start, format: Format, consumer: ConsumerSubscription | null): void {
     this.phase = transition(this.phase, phase);
+    this.owner.missingLatest.delete(this.subscriber, this.name);
     this.owner.registry.pause(this.subscriber, this.name);
     if (this.consumer !== null && this.consumer !== consumer) this.owner.consumers.close(this.consumer);
     this.start = start;

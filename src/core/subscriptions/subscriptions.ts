@@ -16,6 +16,7 @@ import type { Subscriber } from '../ports.js';
 import type { SubscriptionRegistry } from '../routing/subscription-registry.js';
 import { allowsStart } from './decision.js';
 import { maySkip } from './latest.js';
+import { MissingLatest } from './missing-latest.js';
 import type { Opening, Request } from './opening.js';
 import { setRecord, sharedRecord } from './records.js';
 import { Subscription } from './subscription.js';
@@ -36,11 +37,14 @@ export class Subscriptions {
   waitingRequests = 0;
   /** The subscriptions with a consumer that could not send the message that is being delivered. */
   readonly undelivered = new Set<Subscription>();
+  readonly missingLatest: MissingLatest;
 
   constructor(
     readonly host: SubscriptionHost,
     readonly registry: SubscriptionRegistry,
-  ) {}
+  ) {
+    this.missingLatest = new MissingLatest(host.context.clock, this);
+  }
 
   get history(): History {
     return this.host.needHistory();
@@ -154,6 +158,7 @@ export class Subscriptions {
       subscription.unsubscribe();
       return true;
     }
+    this.missingLatest.delete(subscriber, name);
     // A subscriber can get a waiting message when its delivery stops, and needs its format for that.
     if (subscriber.records?.has(name)) this.registry.pause(subscriber, name);
     setRecord(subscriber, name, PLAIN);
@@ -201,6 +206,7 @@ export class Subscriptions {
   /** Fails all requests. */
   stop(): void {
     for (const { subscriber, name } of [...this.openings]) this.unsubscribe(subscriber, name);
+    this.missingLatest.stop();
     this.registry.stop();
   }
 }

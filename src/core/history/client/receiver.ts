@@ -36,6 +36,8 @@ export class ChannelReceiver {
   observer: ReceiverObserver | null = null;
   /** The position of the last delivered message. While it is null, any message is accepted as the next one. */
   position: Position | null = null;
+  /** The offset after which this receiver began to deliver messages, or null if it has never had a position. */
+  startOffset: number | null = null;
   /** The messages delivered since a recovery started, or null if no recovery is in progress. */
   recent: Message[] | null = null;
   readonly isInternal: boolean;
@@ -141,6 +143,7 @@ export class ChannelReceiver {
   private accept(message: Message): Delivered {
     this.isEpochNew ||= this.position !== null && this.position.epoch !== message.position!.epoch;
     this.position = message.position!;
+    this.startOffset ??= this.position.offset - 1;
     this.reads = 0;
     this.observer?.accepted(message);
     this.remember(message);
@@ -407,6 +410,7 @@ export class ChannelReceiver {
     if (this.position === null || this.epochHistory.length === 0) this.epochHistory = epochHistory;
     if (this.position !== null) return this.expect(lastOffset);
     this.position = positionAt(epochHistory, lastOffset);
+    this.startOffset ??= lastOffset;
     this.observer?.began();
     this.forgetOldEpochs();
     this.history.recoveries.positionChanged(this.name);
