@@ -2,52 +2,9 @@
 import t from 'tap';
 import { loadConfig } from '../../src/config/load.js';
 import { patternName } from '../../src/core/channels/pattern.js';
-import { Listeners } from '../../src/listeners/listeners.js';
-import { Client, CONFIG, Counts, Lines, RecordingScript, TestAudience, TestClock, turn } from './harness.js';
+import { start } from './latest-only-harness.js';
 
 const SKIPPED = 'latest_only_skipped_total';
-
-async function start(t, { clients: count = 1, name = 'price', intervalMs = 1000, autoPong = true, ...limits } = {}) {
-  const [clock, counts, script] = [new TestClock(), new Counts(), new RecordingScript()];
-  const settings = { rules: [{ channels: ['price*'], intervalMs }] };
-  let lastId = 0;
-  const listeners = new Listeners({
-    clock,
-    random: { fraction: () => 0.5, uint32: () => 7 },
-    meter: counts,
-    log: new Lines(),
-    newClientId: () => String(++lastId),
-    subscribe() {},
-    unsubscribe: (subscriber) => audience.subscribers.has(subscriber) && audience.leave(subscriber),
-    latestOnly: () => settings.rules,
-    waitingBytes: limits.waitingBytes,
-  });
-  t.teardown(() => listeners.close());
-  const audience = new TestAudience(name, listeners);
-  const { port } = await listeners.listenWebSocket({ ...CONFIG, ...limits.server }, script);
-  async function join() {
-    const { socket, closed } = await Client.open(port, '/', { autoPong });
-    const { connection } = script.handshakes.all.at(-1);
-    const [texts, pings] = [[], []];
-    socket.on('message', (data) => texts.push(String(data).trim())).on('ping', (payload) => pings.push(payload));
-    audience.join(connection);
-    /** Returns the messages since the last call. The node has also handled the client's earlier frames by then. */
-    async function take() {
-      socket.send('sync');
-      await script.messages.next();
-      await turn();
-      connection.send(Buffer.from('end'), false);
-      while (texts.at(-1) !== 'end') await turn();
-      return texts.splice(0).slice(0, -1);
-    }
-    return { connection, socket, closed, pings, take };
-  }
-  const clients = [];
-  for (let i = 0; i < count; i++) clients.push(await join());
-  const publish = (text: string, more = {}) =>
-    listeners.sockets.deliver(audience, { channel: 'price', data: Buffer.from(text), binary: false, ...more });
-  return { clock, counts, settings, audience, clients, join, publish };
-}
 
 const large = (text: string): string => text.padEnd(5000);
 
@@ -155,12 +112,29 @@ t.test('latestOnly: a message after a pong starts an interval for that client', 
   t.strictSame(await client.take(), ['4']);
 });
 
-t.test("latestOnly: waiting messages count toward the client's limit", async (t) => {
-  const server = { maxBackpressureBytes: 50_000 };
-  const { clients, publish } = await start(t, { name: patternName('*'), intervalMs: 0, autoPong: false, server });
-  for (let i = 0; i < 30; i++) publish(large('1'), { channel: `price:${i}` });
-  t.equal((await clients[0].closed).code, 1013);
-});
+for (const slowConsumerPolicy of ['disconnect', 'drop'])
+  t.test(
+    `latestOnly: a slow client with many channels gets only their last messages (${slowConsumerPolicy})`,
+    async (t) => {
+      const server = { maxBackpressureBytes: 50_000, slowConsumerPolicy };
+      const { clock, clients, publish } = await start(t, {
+        name: patternName('*'),
+        intervalMs: 0,
+        autoPong: false,
+        server,
+      });
+      const [{ socket, pings, take, connection }] = clients;
+      for (const text of ['old', 'last']) for (let i = 0; i < 30; i++) publish(large(text), { channel: `price:${i}` });
+      const texts = connection.isOpen ? await take() : [];
+      if (!t.strictSame(texts, ['old', 'old'])) return;
+      while (texts.length < 32) {
+        socket.pong(pings.at(-1));
+        await clock.advance(1000);
+        texts.push(...(await take()));
+      }
+      t.strictSame(texts.slice(2), Array(30).fill('last'));
+    },
+  );
 
 t.test('latestOnly: the messages that wait for slow clients count toward the node-wide limit', async (t) => {
   const options = { name: patternName('*'), intervalMs: 0, autoPong: false, waitingBytes: 50_000 };

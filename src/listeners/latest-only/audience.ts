@@ -4,6 +4,7 @@ import type { ChannelSubscribers, Subscriber } from '../../core/ports.js';
 import { maySkip } from '../../core/subscriptions/latest.js';
 import { ClientConnection } from '../client-connection.js';
 import type { ServerScript } from '../handlers.js';
+import { Arrivals } from './arrivals.js';
 import type { Gate } from './gate.js';
 
 export type Client = ClientConnection<ServerScript>;
@@ -23,6 +24,7 @@ interface Groups {
 export class Audience {
   /** The running intervals by channel. */
   readonly gates = new Map<string, Gate>();
+  readonly arrivals = new Arrivals();
   private cached: Groups | null = null;
 
   constructor(readonly local: ChannelSubscribers) {}
@@ -35,6 +37,16 @@ export class Audience {
   rejecting(message: Message): Set<Subscriber> {
     const { channel } = this.local;
     return new Set(this.groups.selective.filter(([first]) => !first.accepts(message, channel)).flat());
+  }
+
+  waitingFor(client: Subscriber): Message[] {
+    return [...this.gates.values()].map((gate) => gate.messageFor(client)).filter((message) => message !== null);
+  }
+
+  forget(subscriber: Subscriber): void {
+    this.subscribersChanged();
+    this.arrivals.delete(subscriber);
+    for (const gate of this.gates.values()) gate.forget(subscriber);
   }
 
   subscribersChanged(): void {

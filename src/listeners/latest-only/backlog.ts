@@ -6,6 +6,7 @@ import { isPatternName } from '../../core/channels/pattern.js';
 import { frameBytesOf } from '../../core/clients/replay-window.js';
 import { pollSendBuffer } from '../../core/clients/send-buffer-poll.js';
 import { bytesOf, type Message, replacing } from '../../core/message/message.js';
+import type { Cancel } from '../../core/ports.js';
 import { SetQueue } from '../../core/util/set-queue.js';
 import type { BufferedConnection } from '../../flow-control/outbound-budget.js';
 import { retainedBytes } from '../../runtime/retained.js';
@@ -15,8 +16,8 @@ import type { Client } from './audience.js';
 import type { IntervalTimers } from './interval-timers.js';
 import { ReceiptWindow } from './receipt-window.js';
 
-/** The approximate memory of a slot, apart from its payload. */
-const SLOT_BYTES = 300;
+/** The approximate memory of a slot with its message or its timer, apart from the payload. */
+const SLOT_BYTES = 500;
 
 export interface BacklogHost {
   readonly timers: IntervalTimers;
@@ -37,6 +38,7 @@ interface Slot {
   readonly channel: string;
   readonly intervalMs: number;
   message: Message | null;
+  cancelRest?: Cancel;
 }
 
 const keyOf = (name: string, channel: string): string => (name === channel ? name : `${name} ${channel}`);
@@ -57,7 +59,6 @@ export class Backlog implements ClientBacklog, BufferedConnection {
   private readonly window: ReceiptWindow | null = null;
   /** Null while the client keeps up, to save memory. */
   private waiting: { readonly slots: Map<string, Slot>; readonly queue: SetQueue<Slot> } | null = null;
-  private payloadBytes = 0;
   private isPolling = false;
 
   constructor(
@@ -112,33 +113,19 @@ export class Backlog implements ClientBacklog, BufferedConnection {
     const slot = slots.get(key) ?? { name, channel: message.channel, intervalMs, message: null };
     if (!slots.has(key)) queue.add(slot);
     slots.set(key, slot);
-    const previous = this.take(slot);
-    if (previous !== null) this.host.countSkipped(1);
-    slot.message = replacing(previous, message);
-    this.payloadBytes += bytesOf(message);
+    if (slot.message !== null) this.host.countSkipped(1);
+    slot.message = replacing(slot.message, message);
     this.drain();
     this.client.shared.outboundBudget.recordWrite(SLOT_BYTES + bytesOf(message));
   }
 
-  private take(slot: Slot): Message | null {
-    const { message } = slot;
-    slot.message = null;
-    if (message !== null) this.payloadBytes -= bytesOf(message);
-    return message;
-  }
-
-  /** Messages above the client's limit move to its send buffer, where the policy for slow clients applies. */
-  private get isOverLimit(): boolean {
-    const count = this.waiting!.queue.size;
-    return count > 1 && this.payloadBytes + count * SLOT_BYTES > this.client.shared.maxBufferedBytes;
-  }
-
   private drain(): void {
-    while (this.waiting?.queue.size && (this.isReady || this.isOverLimit)) {
+    while (this.waiting?.queue.size && this.isReady) {
       const slot = this.waiting.queue.shift()!;
-      const message = this.take(slot)!;
+      const message = slot.message!;
+      slot.message = null;
       if (slot.intervalMs === 0) this.remove(slot);
-      else this.host.timers.after(slot.intervalMs, () => this.endRest(slot));
+      else slot.cancelRest = this.host.timers.after(slot.intervalMs, () => this.endRest(slot));
       this.send(slot.name, message);
     }
     if (this.isPolling || !this.waiting?.queue.size || !this.isBufferFull) return;
@@ -158,20 +145,20 @@ export class Backlog implements ClientBacklog, BufferedConnection {
 
   private endRest(slot: Slot): void {
     const { name, channel, message } = slot;
-    if (this.waiting?.slots.get(keyOf(name, channel)) !== slot) return;
+    slot.cancelRest = undefined;
     if (message === null) return this.remove(slot);
     // Waiting for the newer message returns the client to the shared intervals, which are cheaper.
     if (!message.announcesEpoch && this.host.hasWaiting(this.client, name, channel)) {
       this.host.countSkipped(1);
       return this.remove(slot);
     }
-    this.waiting.queue.add(slot);
+    this.waiting!.queue.add(slot);
     this.drain();
   }
 
   private remove(slot: Slot): void {
     const { slots, queue } = this.waiting!;
-    this.take(slot);
+    slot.cancelRest?.();
     queue.delete(slot);
     slots.delete(keyOf(slot.name, slot.channel));
     if (slots.size > 0) return;
@@ -184,9 +171,8 @@ export class Backlog implements ClientBacklog, BufferedConnection {
     if (slots === undefined) return;
     const ofChannel = name === undefined || isPatternName(name) ? null : [slots.get(name) ?? []].flat();
     const selected = ofChannel ?? [...slots.values()].filter((slot) => name === undefined || slot.name === name);
-    const messages = selected.map((slot) => slot.message);
     for (const slot of selected) this.remove(slot);
-    for (const [i, message] of messages.entries()) if (message !== null) this.send(selected[i].name, message);
+    for (const slot of selected) if (slot.message !== null) this.send(slot.name, slot.message);
   }
 
   get socketBufferedBytes(): number {

@@ -9,7 +9,7 @@ import type { BufferedConnection, SharedBudget } from '../../flow-control/outbou
 import type { WriteBatcher } from '../write-batcher.js';
 import { Audience, type Client, skipsMessages } from './audience.js';
 import { Backlog, type BacklogHost, retainedMessage } from './backlog.js';
-import { type Exceptions, GATE_BYTES, Gate } from './gate.js';
+import { EXCEPTION_BYTES, type Exceptions, GATE_BYTES, Gate } from './gate.js';
 import { IntervalTimers } from './interval-timers.js';
 import { LatestOnlyRules, type ReadRules } from './rules.js';
 
@@ -68,33 +68,36 @@ export class LatestOnlyDelivery implements BacklogHost, BufferedConnection {
     if (excluded !== undefined && local.subscribers.has(excluded) && !others.has(excluded)) hiddenFrom.add(excluded);
     const clientCount = local.subscribers.size - others.size;
     this.countSkipped(gate.replace(latest, clientCount, hiddenFrom));
-    this.deps.budget.recordWrite(bytesOf(latest));
+    this.deps.budget.recordWrite(bytesOf(latest) + hiddenFrom.size * EXCEPTION_BYTES);
+    // An eviction waits for the end of the tick, and the gates must not grow until then.
+    if (this.isEvicting) this.release(local, gate);
     const { success, fail } = others.size === 0 ? NOBODY : this.deps.send(subsetOf(local.channel, others), message);
     return { success: success + clientCount - hiddenFrom.size, fail };
   }
 
   private startInterval(local: ChannelSubscribers, channel: string, intervalMs: number): void {
     const audience = this.audiences.get(local.channel) ?? new Audience(local);
-    const gate = new Gate(intervalMs);
+    const gate = new Gate(intervalMs, audience.arrivals);
     this.audiences.set(local.channel, audience);
     audience.gates.set(channel, gate);
     const endInterval = (): void => {
-      if (audience.gates.get(channel) !== gate) return;
       if (gate.latest === null) return this.removeGate(audience, channel);
-      this.timers.after(intervalMs, endInterval);
+      gate.cancelTimer = this.timers.after(intervalMs, endInterval);
       this.release(local, gate);
     };
-    this.timers.after(intervalMs, endInterval);
+    gate.cancelTimer = this.timers.after(intervalMs, endInterval);
     this.deps.budget.recordWrite(GATE_BYTES);
   }
 
   private removeGate({ gates, local }: Audience, channel: string): void {
+    gates.get(channel)?.cancelTimer?.();
     gates.delete(channel);
     if (gates.size === 0) this.audiences.delete(local.channel);
   }
 
   private release(local: ChannelSubscribers, gate: Gate): void {
-    const { latest, exceptions, intervalMs } = gate;
+    const { latest, intervalMs } = gate;
+    const exceptions = gate.allExceptions();
     gate.clear();
     if (latest !== null) this.sendShared(local, latest, intervalMs, 'clients', exceptions);
   }
@@ -154,7 +157,7 @@ export class LatestOnlyDelivery implements BacklogHost, BufferedConnection {
     if (audience === undefined) return;
     audience.subscribersChanged();
     // The waiting message is no newer than the one that a new client got from history.
-    if (skipsMessages(subscriber, local.channel)) for (const gate of audience.gates.values()) gate.skip(subscriber);
+    if (skipsMessages(subscriber, local.channel)) audience.arrivals.add(subscriber);
   }
 
   /** Sends the client its waiting messages. They were counted as delivered, and a change of format also ends a subscription. */
@@ -162,19 +165,13 @@ export class LatestOnlyDelivery implements BacklogHost, BufferedConnection {
     const name = local.channel;
     const audience = this.audiences.get(name);
     if (audience === undefined && this.backlogs.size === 0) return;
-    audience?.subscribersChanged();
-    const gates = [...(audience?.gates.values() ?? [])];
-    if (audience !== undefined && local.subscribers.size === 0) {
-      audience.gates.clear();
-      this.audiences.delete(name);
-    }
+    const waiting = audience?.waitingFor(subscriber) ?? [];
+    audience?.forget(subscriber);
+    if (audience !== undefined && local.subscribers.size === 0)
+      for (const channel of audience.gates.keys()) this.removeGate(audience, channel);
     if (!skipsMessages(subscriber, name)) return;
     subscriber.backlog?.flush(name);
-    for (const gate of gates) {
-      const message = gate.messageFor(subscriber);
-      gate.exceptions?.delete(subscriber);
-      if (message !== null && subscriber.isOpen) this.sendTo(subscriber, name, message);
-    }
+    for (const message of waiting) if (subscriber.isOpen) this.sendTo(subscriber, name, message);
   }
 
   /** Sends all the messages that wait for a client that is about to be closed. */
@@ -185,11 +182,10 @@ export class LatestOnlyDelivery implements BacklogHost, BufferedConnection {
       client.backlog?.flush(name);
       const audience = this.audiences.get(name);
       if (!audience?.local.subscribers.has(client)) continue;
-      for (const gate of audience.gates.values()) {
-        const message = gate.messageFor(client);
-        gate.skip(client);
-        if (message !== null && client.isOpen) this.sendTo(client, name, message);
-      }
+      const waiting = audience.waitingFor(client);
+      // Like a new subscriber, the client must not receive these messages when their intervals end.
+      audience.arrivals.add(client);
+      for (const message of waiting) if (client.isOpen) this.sendTo(client, name, message);
     }
   }
 

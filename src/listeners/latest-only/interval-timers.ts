@@ -1,35 +1,61 @@
 /** Runs any number of callbacks with one timer per interval length. Callbacks with the same length are due in FIFO order. */
-import type { Clock, OutputThrottle } from '../../core/ports.js';
-import { Fifo } from '../../core/util/fifo.js';
+import type { Cancel, Clock, OutputThrottle } from '../../core/ports.js';
 
-type Queue = Fifo<{ readonly dueAt: number; readonly callback: () => void }>;
+/** An element of a circular, doubly linked list, so that canceling a timer frees its memory at once. */
+class Timer {
+  previous: Timer = this;
+  next: Timer = this;
+
+  constructor(
+    readonly dueAt: number,
+    readonly callback: () => void,
+  ) {}
+
+  insertBefore(next: Timer): void {
+    this.next = next;
+    this.previous = next.previous;
+    this.previous.next = next.previous = this;
+  }
+
+  remove(): void {
+    this.previous.next = this.next;
+    this.next.previous = this.previous;
+    this.previous = this.next = this;
+  }
+}
 
 export class IntervalTimers {
-  private readonly queues = new Map<number, Queue>();
+  /** The head of the list of each interval length. A head is never due. */
+  private readonly heads = new Map<number, Timer>();
 
   constructor(
     private readonly clock: Clock,
     private readonly throttle: OutputThrottle,
   ) {}
 
-  after(ms: number, callback: () => void): void {
-    const queue = this.queues.get(ms) ?? this.start(ms);
-    queue.push({ dueAt: this.clock.now() + ms, callback });
+  after(ms: number, callback: () => void): Cancel {
+    const timer = new Timer(this.clock.now() + ms, callback);
+    timer.insertBefore(this.heads.get(ms) ?? this.start(ms));
+    return () => timer.remove();
   }
 
-  private start(ms: number): Queue {
-    const queue: Queue = new Fifo();
-    this.queues.set(ms, queue);
-    this.clock.after(ms, () => this.run(ms, queue));
-    return queue;
+  private start(ms: number): Timer {
+    const head = new Timer(Number.POSITIVE_INFINITY, () => {});
+    this.heads.set(ms, head);
+    this.clock.after(ms, () => this.run(ms, head));
+    return head;
   }
 
-  private run(ms: number, queue: Queue): void {
+  private run(ms: number, head: Timer): void {
     const now = this.clock.now();
-    while (queue.length > 0 && queue.first()!.dueAt <= now && !this.throttle.isFull) queue.shift()!.callback();
-    const next = queue.first();
-    if (next === undefined) this.queues.delete(ms);
-    else if (next.dueAt <= now) this.throttle.whenFree(() => this.run(ms, queue));
-    else this.clock.after(Math.ceil(next.dueAt - now), () => this.run(ms, queue));
+    while (head.next.dueAt <= now && !this.throttle.isFull) {
+      const timer = head.next;
+      timer.remove();
+      timer.callback();
+    }
+    const { next } = head;
+    if (next === head) this.heads.delete(ms);
+    else if (next.dueAt <= now) this.throttle.whenFree(() => this.run(ms, head));
+    else this.clock.after(Math.ceil(next.dueAt - now), () => this.run(ms, head));
   }
 }
