@@ -62,6 +62,11 @@ const RESPONSE_RESERVE_SECONDS = 2;
 /** How Node.js, Bun and Deno report that no connection was established. */
 const NOT_CONNECTED =
   /connect E[A-Z]+|ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|ConnectionRefused|\(Connect\)/;
+/**
+ * How Deno reports that an HTTP/2 server has not processed a request, which followed its GOAWAY frame or got
+ * REFUSED_STREAM (RFC 9113, section 8.7). Deno cannot resend it, because the body is a Blob (http.ts).
+ */
+const NOT_PROCESSED = /connection error received: not a result of an error|stream error received: refused stream/;
 
 export class Transport {
   private readonly endpoints: readonly Endpoint[];
@@ -175,7 +180,7 @@ async function send(
       ? ['timeout', `${url} did not respond within ${seconds.toFixed(1)} seconds`]
       : ['unreachable', `the request to ${url} failed: ${describe(cause)}`];
     const error = new LumeshError({ code, message, retry: true }, { cause });
-    if (wasNeverSent(error)) error.executed = false;
+    if (wasNotProcessed(error)) error.executed = false;
     throw error;
   } finally {
     clearTimeout(timer);
@@ -199,6 +204,6 @@ function describe(error: unknown): string {
   return cause === undefined ? own : `${own}: ${describe(cause)}`;
 }
 
-function wasNeverSent({ code, cause }: LumeshError): boolean {
-  return code === 'unreachable' && NOT_CONNECTED.test(describe(cause));
+function wasNotProcessed({ code, cause }: LumeshError): boolean {
+  return code === 'unreachable' && [NOT_CONNECTED, NOT_PROCESSED].some((pattern) => pattern.test(describe(cause)));
 }
