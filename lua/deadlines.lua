@@ -10,9 +10,7 @@
 local host = mix.deadlines
 local POLL_SECONDS = 1
 local MAX_SECONDS = 1000000000
-local MAX_CONFLICTS = 100
 local ATTEMPT = setmetatable({}, { __close = host.close })
-local CHANGE = setmetatable({}, { __close = host.end_change })
 
 local function check_seconds(seconds, name)
   if type(seconds) == "number" and math.abs(seconds) <= MAX_SECONDS then return end
@@ -30,7 +28,7 @@ end
 -- Runs the handler of the next due deadline, unless another node is first.
 local function run_next(channel, handler)
   local _ <close> = ATTEMPT
-  local name, json, key = host.claim(channel)
+  local name, json, key, is_last = host.claim(channel)
   if not name then return end
 
   local result, second, third = handler(name, mix.json_decode(json), key)
@@ -40,77 +38,8 @@ local function run_next(channel, handler)
     if again then check_seconds(again, "again") end
     err = host.finish(again)
   end
-  if err ~= nil then error(("the deadline %s of %s failed and will be retried: %s"):format(name, channel, tostring(err)), 0) end
-end
-
--- Returns true if an attempt of the stored deadline has begun.
-local function has_started(value)
-  local _, attempts = host.decode(value or "")
-  return attempts ~= nil and attempts > 0
-end
-
--- Returns the reason why the option `only` forbids replacing the value `old`, or nil.
-local function refusal(only, old)
-  if only == "new" then return old and "key_exists" or nil end
-  if only and not old then return "key_not_found" end
-  if only == "waiting" and has_started(old) then return "started" end
-end
-
--- Replaces a deadline with `value`, or removes it if that is false. The write depends on the value that was read, so
--- no attempt can begin unnoticed in between.
-local function replace(channel, name, value, only)
-  local started, reason
-  local result, err, code, outcome = mix.map.update(channel, name, function(old)
-    started, reason = has_started(old), refusal(only, old)
-    if not reason then return value, "text" end
-  end)
-  if not result then return nil, err, code, outcome end
-  result.started, result.reason = started, reason or result.reason
-  return result
-end
-
--- Like `replace`, for the options of mix.map.set that mix.map.update lacks.
-local function replace_with_options(channel, name, value, options)
-  for _ = 1, MAX_CONFLICTS do
-    local map, read_error, read_code = mix.map.get(channel, { key = name })
-    if not map then return nil, read_error, read_code, "refused" end
-    local old = map.entries[1] and map.entries[1].data
-    local write = {}
-    for option, setting in pairs(options) do write[option] = setting end
-    if options.only == "waiting" then
-      if has_started(old) then
-        return { applied = false, duplicate = false, started = true, reason = "started", position = map.position }
-      end
-      write.only = "exists"
-    end
-    local has_own_condition = options.if_unchanged_since or options.as_client or refusal(options.only, old)
-    if not has_own_condition then
-      write.only, write.if_unchanged_since = not old and "new" or nil, old and map.position
-    end
-    local result, err, code, outcome = mix.map.set(channel, name, value, "text", write)
-    if not result then return nil, err, code, outcome end
-    result.started = not result.duplicate and has_started(old)
-    if has_own_condition or result.applied or result.reason == "version" then return result end
-  end
-  return nil, ("other writers changed the deadline %s during each of %d attempts"):format(name, MAX_CONFLICTS), "conflict"
-end
-
-local function change_in_turn(channel, name, value, only, options)
-  local _ <close> = CHANGE
-  host.begin_change(channel, name, options)
-  if options then return replace_with_options(channel, name, value, options) end
-  return replace(channel, name, value, only)
-end
-
-local function rethrow(ok, ...)
-  if not ok then error((...), 0) end
-  return ...
-end
-
--- Changes a deadline after the script's earlier changes of it. The pcall ends the turn after an error in a coroutine,
--- which does not close its variables.
-local function change(...)
-  return rethrow(pcall(change_in_turn, ...))
+  if err == nil then return end
+  error(("the deadline %s of %s failed%s: %s"):format(name, channel, is_last and "" or " and will be retried", tostring(err)), 0)
 end
 
 return function(channel, handler, settings)
@@ -143,10 +72,11 @@ return function(channel, handler, settings)
     if not json then return nil, err end
     host.check_clock()
     local value = host.encode(seconds, json)
-    for option in pairs(options or {}) do
-      if option ~= "only" then return change(channel, name, value, only, options) end
-    end
-    return change(channel, name, value, only)
+    if only ~= "waiting" then return host.set(channel, name, value, "text", options) end
+    local write = {}
+    for option, setting in pairs(options) do write[option] = setting end
+    write.only = "exists"
+    return host.set(channel, name, value, "text", write, true)
   end
 
   function deadlines.every(name, seconds)
@@ -166,7 +96,7 @@ return function(channel, handler, settings)
   function deadlines.cancel(name)
     -- A cancel must not overtake a `set` that waits for the clock.
     host.check_clock()
-    return change(channel, name, false)
+    return host.cancel(channel, name)
   end
 
   return deadlines

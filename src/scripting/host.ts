@@ -65,7 +65,7 @@ export interface ScriptHost {
   /** Acknowledges messages for a connection's named consumer. A host without a cluster omits it. */
   readonly acknowledge?: Mesh['subscriptions']['acknowledge'];
   /** A host without a cluster omits it. */
-  readonly maps?: Pick<Mesh['maps'], 'ruleOf' | 'read' | 'write' | 'writeAsClient'>;
+  readonly maps?: Pick<Mesh['maps'], 'ruleOf' | 'read' | 'write' | 'writeAsClient' | 'hasValueConditions'>;
   /** Compares the node's wall clock with the other members' (node/cluster-clock.ts). A host without a cluster omits it. */
   readonly clusterClock?: { errorMs(): number; check(done: () => void): void };
   /** Returns the node's API, or undefined until the node has created it. A host without a node omits it. */

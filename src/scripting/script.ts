@@ -64,7 +64,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     log: host.log,
     meter: host.meter,
     where: (L) => vm.where(L),
-    now: () => timers.now(),
+    now: () => deadlines.scriptTime(),
     wait: (L, start) => scheduler.wait(L, start),
     connection: () => current()?.connection ?? null,
   };
@@ -82,7 +82,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
   );
   const errors = new ScriptErrors(host);
   stack.onInvalidUtf8 = (L) => errors.warnOfInvalidUtf8(vm.where(L));
-  const deadlines = new Deadlines(host, scheduler, errors, moduleHost.now);
+  const deadlines = new Deadlines(host, scheduler, errors, () => timers.now());
   const modules: LuaModule[] = [
     ...library(options, host, access, deadlines, () => scheduler.running),
     connectionLookups(options.protocol === 'socket' ? 'socket' : 'websocket', current, connections, host),
@@ -254,6 +254,11 @@ export class Script extends Callbacks {
   /** Returns the state of each map of deadlines that the running version uses. */
   deadlines(): ScheduleStatus[] {
     return this.components.deadlines.status();
+  }
+
+  /** Resolves once the script's time is corrected, if it has deadlines and the node's clock is wrong. */
+  checkClock(): Promise<void> {
+    return this.components.deadlines.checkClock();
   }
 
   /** The attempts of this script's deadlines, which a shutdown stops and waits for. */

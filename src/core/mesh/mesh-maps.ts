@@ -1,5 +1,5 @@
 /** Reads and writes maps on behalf of backends, scripts and subscribers. To subscribe, use `SubscribeOptions.map`. */
-import { MAP_WRITE_OPTIONS } from '../features.js';
+import { MAP_VALUE_CONDITION, MAP_WRITE_OPTIONS } from '../features.js';
 import { validateKey } from '../history/client/query.js';
 import { validateMapCondition } from '../history/log/condition.js';
 import { parsePosition } from '../history/log/position.js';
@@ -40,6 +40,11 @@ export class MeshMaps {
   /** Returns null unless the channel is a map. */
   ruleOf(channel: string): MapRule | null {
     return this.parts.history?.policies.of(channel)?.map ?? null;
+  }
+
+  /** Returns true if every member can evaluate the `ifContains` of a write. Other leaders refuse such a write. */
+  hasValueConditions(): boolean {
+    return this.parts.peers.lacking(MAP_VALUE_CONDITION).length === 0;
   }
 
   /** The memory of the in-memory maps on this node, including replicas. */
@@ -245,7 +250,8 @@ function validateWrite(write: MapWrite): string | null {
 function messageOf(channel: string, write: MapWrite, writer: string | undefined): Message {
   const since = write.op === 'clear' ? undefined : write.ifUnchangedSince;
   const ifUnchangedSince = since === undefined ? undefined : parsePosition(since)!;
-  const options = ifUnchangedSince || writer ? { ifUnchangedSince, writer } : undefined;
+  const ifContains = write.op === 'clear' ? undefined : write.ifContains;
+  const options = ifUnchangedSince || writer || ifContains ? { ifUnchangedSince, writer, ifContains } : undefined;
   if (write.op !== 'set') {
     const mark: MapMark = write.op === 'clear' ? ['clear'] : ['remove', write.key, 0];
     return { channel, data: NO_DATA, binary: false, headers: encodeMapWrite('always', mark, '', options) };

@@ -72,6 +72,8 @@ export interface WriteOptions {
   readonly ifUnchangedSince?: Position;
   /** Identifies the user or the anonymous connection that sets a key. */
   readonly writer?: string;
+  /** Also needs the feature `map-value-condition`. */
+  readonly ifContains?: string;
 }
 
 export interface DecodedWrite extends MapHeaders, WriteOptions {
@@ -80,15 +82,19 @@ export interface DecodedWrite extends MapHeaders, WriteOptions {
 
 export const isMapWrite = (headers: string): boolean => headers.startsWith(WRITE_PREFIX);
 
-/** The options are a line of JSON before the mark. A leader of release 0.6.0 then finds no mark, and refuses the write. */
+/**
+ * The options are a line of JSON before the mark. A leader of release 0.6.0 then finds no mark, and refuses the write.
+ * With `ifContains`, an empty line precedes them, so that a leader before 0.12.0 refuses it too.
+ */
 export function encodeMapWrite(only: KeyCondition, mark: MapMark, headers?: string, options?: WriteOptions): string {
   const line = options === undefined ? '' : `${JSON.stringify(options)}\n`;
-  return `${WRITE_PREFIX}${only} ${line}${encodeMapHeaders(mark, headers)}`;
+  const emptyLine = options?.ifContains === undefined ? '' : '\n';
+  return `${WRITE_PREFIX}${only} ${emptyLine}${line}${encodeMapHeaders(mark, headers)}`;
 }
 
 export function decodeMapWrite(text: string): DecodedWrite | null {
   const optionsAt = text.indexOf(' ', WRITE_PREFIX.length) + 1;
-  const markAt = text.startsWith(PREFIX, optionsAt) ? optionsAt : text.indexOf('\n', optionsAt) + 1;
+  const markAt = text.startsWith(PREFIX, optionsAt) ? optionsAt : text.indexOf('\n', optionsAt + 1) + 1;
   const options = markAt === optionsAt ? {} : (parseJsonOrNull(text.slice(optionsAt, markAt)) as WriteOptions | null);
   const decoded = options && decodeMapHeaders(text.slice(markAt));
   return decoded && { ...options, ...decoded, only: text.slice(WRITE_PREFIX.length, optionsAt - 1) as KeyCondition };

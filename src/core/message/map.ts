@@ -23,6 +23,8 @@ interface KeyWrite {
   readonly key: string;
   /** Writes only if the key exists and has not been written after this position of the map. */
   readonly ifUnchangedSince?: string;
+  /** Suppresses the write with `key_changed` if the key has a value that does not contain this text. */
+  readonly ifContains?: string;
   readonly idempotencyKey?: string;
 }
 

@@ -71,6 +71,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
     mesh.start(config.cluster.seeds, resolve);
   })
     .then(() => Promise.race([components.revocations.catchUp(), closed]))
+    .then(() => Promise.race([Promise.all(components.scripts.map((script) => script.checkClock())), closed]))
     .then(() => (closing === undefined ? openClients(components, clients) : Promise.reject(closedEarly())))
     .then(() => witness.update())
     .catch(async (error) => {

@@ -6,7 +6,14 @@ import { formatPosition } from '../../core/history/log/position.js';
 import type { MapWrite } from '../../core/message/map.js';
 import { CompletedWrites } from './completed-writes.js';
 import type { DueDeadline, Maps } from './schedule.js';
-import { decodeDeadline, encodeDeadline, newDeadline, retryDelayMs, type StoredDeadline } from './stored-deadline.js';
+import {
+  decodeDeadline,
+  encodeDeadline,
+  newDeadline,
+  retryDelayMs,
+  type StoredDeadline,
+  withRecurrence,
+} from './stored-deadline.js';
 
 /** Maximum number of writes that conflict with the claims of other attempts. */
 const MAX_CONFLICTS = 100;
@@ -34,6 +41,8 @@ export class Attempt {
     private readonly maps: Maps,
     readonly channel: string,
     readonly deadline: DueDeadline,
+    /** True for a recurring deadline that is no longer declared. Its code may be gone, so a failure removes it too. */
+    readonly isLast: boolean,
   ) {
     this.current = deadline;
     this.writes.merge(deadline.headers);
@@ -58,7 +67,7 @@ export class Attempt {
   /** Removes the deadline, or repeats it with a new key at the time `againAt`. */
   finish(againAt: number | undefined, done: Done): void {
     const change = ({ json }: StoredDeadline): Change =>
-      againAt === undefined ? null : { stored: newDeadline(againAt, json) };
+      againAt === undefined ? null : { stored: newDeadline(againAt, this.isLast ? withRecurrence(json, false) : json) };
     this.update(change, (problem) => {
       this.isFinished = problem === null;
       done(problem);
@@ -72,6 +81,7 @@ export class Attempt {
   close(done: Done): void {
     const { writes, retryAt, deadline } = this;
     if (this.isFinished) return done(null);
+    if (this.isLast) return this.finish(undefined, done);
     // The claim of a later attempt must keep its time.
     const isOwnClaim = ({ attempts }: StoredDeadline): boolean => attempts === deadline.stored.attempts + 1;
     const change = (stored: StoredDeadline): Change => ({

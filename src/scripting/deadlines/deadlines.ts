@@ -12,8 +12,7 @@ import type { AttemptResult } from './due-queue.js';
 import { type DeadlineClock, type MapSettings, PolledMap } from './polled-map.js';
 import { Recurrence } from './recurring.js';
 import type { Maps, ScheduleStatus } from './schedule.js';
-import { decodeDeadline, encodeDeadline, FIRST_RETRY_MS, newDeadline } from './stored-deadline.js';
-import { WriteOrder } from './write-order.js';
+import { decodeDeadline, encodeDeadline, FIRST_RETRY_MS, isRecurring, newDeadline } from './stored-deadline.js';
 
 /** The name of a handler's callback in logs and metrics. */
 const CALLBACK = 'deadline';
@@ -46,14 +45,32 @@ export class Deadlines {
     private readonly host: Pick<ScriptHost, 'maps' | 'meter' | 'clusterClock' | 'fakes'>,
     private readonly scheduler: Pick<Scheduler<ConnectionState>, 'running' | 'generation'>,
     private readonly errors: ScriptErrors,
-    now: () => number,
+    private readonly localTime: () => number,
   ) {
     const { clusterClock = { errorMs: () => 0, check: (done) => done() } } = host;
     this.clock = {
-      now: () => Math.floor(now() - clusterClock.errorMs()),
+      now: () => Math.floor(localTime() - clusterClock.errorMs()),
       isWrong: () => clusterClock.errorMs() !== 0,
       check: (done) => clusterClock.check(done),
     };
+  }
+
+  /**
+   * Returns the time of `mix.now_ms`, `os.time` and `os.date`. A script with deadlines sees the time by which they run,
+   * because it computes their delays from it.
+   */
+  scriptTime(): number {
+    return this.isInUse ? this.clock.now() : this.localTime();
+  }
+
+  /** Resolves once `scriptTime` is reliable. After that, each poll keeps it so. */
+  async checkClock(): Promise<void> {
+    if (this.isInUse) await new Promise<void>((resolve) => this.clock.check(resolve));
+  }
+
+  private get isInUse(): boolean {
+    for (const map of this.maps.values()) if (this.settingsOf(map) !== undefined) return true;
+    return false;
   }
 
   /** Claims no further deadlines. The running attempts continue. */
@@ -86,7 +103,6 @@ export class Deadlines {
   readonly module: ModuleFactory = (module) => ({
     functions: {
       ...this.valueFunctions(module),
-      ...orderFunctions(module),
       ...this.pollFunctions(module),
       ...this.attemptFunctions(module),
     },
@@ -167,6 +183,8 @@ export class Deadlines {
 
   private poll(map: PolledMap | undefined, done: (count: number) => void): void {
     const settings = this.settingsOf(map);
+    // The script's time must stay correct while the map is unavailable.
+    if (map?.isPolling || !map?.isReadable) this.clock.check(() => {});
     if (map === undefined || settings === undefined || map.isPolling) return done(0);
     const now = this.clock.now();
     for (const handler of this.handlers.values())
@@ -194,7 +212,10 @@ export class Deadlines {
 
   private attemptFunctions({ stack, wait }: ModuleHost): Record<string, HostFunction> {
     return {
-      /** claim(channel) takes the next due deadline, and returns its name, data and key unless another node is first. */
+      /**
+       * claim(channel) takes the next due deadline. Unless another node is first, it returns the name, the data, the key
+       * and whether this is the last attempt.
+       */
       'mix.deadlines.claim': (L) => {
         const map = this.maps.get(stack.checkText(L, 1));
         if (map === undefined) return 0;
@@ -205,7 +226,8 @@ export class Deadlines {
               stack.pushText(L, attempt.deadline.name);
               stack.pushBytes(L, Buffer.from(attempt.deadline.stored.json, 'latin1'));
               stack.pushText(L, attempt.deadline.stored.key);
-              return 3;
+              stack.pushBoolean(L, Number(attempt.isLast));
+              return 4;
             }),
           ),
         );
@@ -233,8 +255,10 @@ export class Deadlines {
 
   private claim(map: PolledMap, done: (attempt: Attempt | null) => void): void {
     if (this.countStartable(map) === 0) return done(null);
-    const { concurrency, attemptMs } = this.settingsOf(map)!;
-    const attempt = new Attempt(this.host.maps!, map.schedule.channel, map.queue.take(concurrency)!);
+    const { concurrency, attemptMs, recurrences } = this.settingsOf(map)!;
+    const deadline = map.queue.take(concurrency)!;
+    const isLast = isRecurring(deadline.stored) && !recurrences.has(deadline.name);
+    const attempt = new Attempt(this.host.maps!, map.schedule.channel, deadline, isLast);
     const thread = this.scheduler.running!;
     // The tests of a script must be able to predict each retry.
     const jitter = this.host.fakes === undefined ? Math.random() : 0;
@@ -270,6 +294,8 @@ export class Deadlines {
   private close({ attempt, map, startedAt }: Running): void {
     const result: AttemptResult = { isSuccess: attempt.isFinished, durationMs: performance.now() - startedAt };
     map.queue.release(attempt.deadline, result);
+    if (attempt.isLast && !attempt.isFinished)
+      this.warn(attempt, 'is not retried, because the script no longer declares it with every');
     attempt.close((problem) => {
       this.unfinished--;
       if (problem !== null)
@@ -283,34 +309,6 @@ export class Deadlines {
   private warn({ channel, deadline }: Attempt, text: string): void {
     this.errors.warn(CALLBACK, `the deadline ${deadline.name} of ${channel} ${text}`, undefined);
   }
-}
-
-function orderFunctions({ stack, wait }: ModuleHost): Record<string, HostFunction> {
-  const order = new WriteOrder();
-  /** Ends the change that a Lua thread is making. */
-  const ends = new Map<number, () => void>();
-  return {
-    /** begin_change(channel, name [, options]) waits for the earlier changes of a deadline. */
-    'mix.deadlines.begin_change'(L) {
-      const key = `${stack.checkText(L, 1)} ${stack.checkText(L, 2)}`;
-      const isShared = stack.isNil(L, 3);
-      return wait(
-        L,
-        (resume) =>
-          void ends.set(
-            L,
-            order.enter(key, isShared, () => resume(() => 0)),
-          ),
-      );
-    },
-    /** end_change() lets the next changes begin. It is a `__close` metamethod. */
-    'mix.deadlines.end_change'(L) {
-      const end = ends.get(L);
-      ends.delete(L);
-      end?.();
-      return 0;
-    },
-  };
 }
 
 function pushCount(stack: Stack, L: number, count: number): 1 {

@@ -1,7 +1,7 @@
 /** One map of deadlines on this node. A poll updates the copy, stores the recurring deadlines and queues the due ones. */
 import type { MapFailure } from '../../core/message/map.js';
 import { DueQueue } from './due-queue.js';
-import type { Recurrence } from './recurring.js';
+import { type Recurrence, UndeclaredDeadlines } from './recurring.js';
 import { type Maps, Schedule } from './schedule.js';
 
 /** What one version of a script has declared for a map. */
@@ -30,7 +30,10 @@ export class PolledMap {
   /** The settings of each script version that uses the map. A reload keeps the schedule and the queue. */
   readonly versions = new Map<number, MapSettings>();
   isPolling = false;
+  /** True if the last poll could read the map. */
+  isReadable = false;
   loggedProblem: string | null = null;
+  private readonly undeclared = new UndeclaredDeadlines();
 
   constructor(
     channel: string,
@@ -45,8 +48,9 @@ export class PolledMap {
     const { schedule, queue, clock } = this;
     const finish = (isReadable: boolean, failure: MapFailure | null): void => {
       this.isPolling = false;
-      const due = isReadable && !clock.isWrong() ? schedule.due(clock.now(), queue.batchSize) : null;
-      queue.fill(due?.firstAttempts ?? [], due?.retries ?? []);
+      this.isReadable = isReadable;
+      const due = isReadable && !clock.isWrong() ? schedule.due(clock.now()) : [];
+      queue.fill(this.undeclared.filter(due, recurrences, clock.now()));
       done(failure);
     };
     this.isPolling = true;

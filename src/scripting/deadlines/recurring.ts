@@ -1,10 +1,12 @@
 /** Deadlines that a script declares with `every`. They are due at the multiples of their interval in Unix time. */
 import type { MapWrite } from '../../core/message/map.js';
-import type { Schedule } from './schedule.js';
-import { encodeDeadline, newDeadline } from './stored-deadline.js';
+import type { DueDeadline, Schedule } from './schedule.js';
+import { encodeDeadline, isRecurring, newDeadline, type StoredDeadline, withRecurrence } from './stored-deadline.js';
 
 /** A stored time may exceed the interval by this much, because the clocks of the nodes differ. */
 const CLOCK_MARGIN_MS = 60_000;
+/** How long a node leaves a due deadline that it does not declare to the nodes that do. */
+const UNDECLARED_WAIT_MS = 20_000;
 
 export class Recurrence {
   /** The time of the declaration, until a poll has found the deadline stored. */
@@ -22,12 +24,18 @@ export class Recurrence {
     return (Math.floor(time / this.intervalMs) + 1) * this.intervalMs;
   }
 
-  /** Returns the write that creates a missing deadline, or moves one that was stored with a longer interval. */
+  /** Returns the write that creates a missing deadline, moves one that has a longer interval, or marks one as recurring. */
   correction(schedule: Schedule, now: number): MapWrite | null {
     const key = this.name;
     const found = schedule.find(key);
-    const set = (time: number) =>
-      ({ op: 'set', key, data: encodeDeadline(newDeadline(this.timeAfter(time), 'null')), binary: false }) as const;
+    const write = (stored: StoredDeadline) =>
+      ({
+        op: 'set',
+        key,
+        data: encodeDeadline({ ...stored, json: withRecurrence(stored.json, true) }),
+        binary: false,
+      }) as const;
+    const set = (time: number) => write(newDeadline(this.timeAfter(time), 'null'));
     // The clock may have been wrong at the declaration, so that time is used only within the last interval.
     if (found === undefined)
       return { ...set(Math.min(now, Math.max(this.declaredAt ?? now, now - this.intervalMs))), only: 'new' };
@@ -35,6 +43,28 @@ export class Recurrence {
     if (this.declaredAt !== null && attempts === 0 && at > now + this.intervalMs + CLOCK_MARGIN_MS)
       return { ...set(now), ifUnchangedSince: found.position };
     this.declaredAt = null;
-    return null;
+    return attempts > 0 || isRecurring(found.stored)
+      ? null
+      : { ...write(found.stored), ifUnchangedSince: found.position };
+  }
+}
+
+/** Delays the recurring deadlines that this node does not declare, because other nodes may do so during a rollout. */
+export class UndeclaredDeadlines {
+  /** When this node first found each of them due, by its key and attempt. */
+  private foundAt = new Map<string, number>();
+
+  /** Takes all due deadlines, and returns those that this node may run. */
+  filter(due: readonly DueDeadline[], declared: ReadonlyMap<string, Recurrence>, now: number): DueDeadline[] {
+    const before = this.foundAt;
+    const idOf = ({ stored }: DueDeadline): string => `${stored.key} ${stored.attempts}`;
+    const isUndeclared = ({ name, stored }: DueDeadline): boolean => isRecurring(stored) && !declared.has(name);
+    this.foundAt = new Map(
+      due
+        .filter(isUndeclared)
+        .map(idOf)
+        .map((id) => [id, before.get(id) ?? now]),
+    );
+    return due.filter((one) => !isUndeclared(one) || now - this.foundAt.get(idOf(one))! >= UNDECLARED_WAIT_MS);
   }
 }

@@ -4,7 +4,7 @@ import type { ScriptHost } from '../host.js';
 import type { Attempt } from './attempt.js';
 import type { Maps } from './schedule.js';
 
-type CurrentAttempt = () => Attempt | undefined;
+export type CurrentAttempt = () => Attempt | undefined;
 
 /** Returns a host that behaves differently only while `current` returns an attempt. */
 export function withoutRepeatedWrites(host: ScriptHost, current: CurrentAttempt): ScriptHost {
@@ -13,8 +13,9 @@ export function withoutRepeatedWrites(host: ScriptHost, current: CurrentAttempt)
     publish: publishOnce(host, current),
     maps: maps && {
       ruleOf: (channel) => maps.ruleOf(channel),
+      hasValueConditions: () => maps.hasValueConditions(),
       read: (...args) => maps.read(...args),
-      write: writeOnce(maps, current),
+      write: writeOnce((...args) => maps.write(...args), current),
       writeAsClient: (...args) => maps.writeAsClient(...args),
     },
   };
@@ -41,15 +42,15 @@ function publishOnce(host: ScriptHost, current: CurrentAttempt): ScriptHost['pub
   };
 }
 
-function writeOnce(maps: Maps, current: CurrentAttempt): Maps['write'] {
+export function writeOnce(send: Maps['write'], current: CurrentAttempt): Maps['write'] {
   return (channel, write, done) => {
     const { idempotencyKey: key } = write;
     const writes = current()?.writes;
-    if (writes === undefined || key === undefined) return maps.write(channel, write, done);
+    if (writes === undefined || key === undefined) return send(channel, write, done);
     const position = writes.find(channel, key)?.position;
     if (position !== undefined) return done({ ok: true, position, suppressed: 'duplicate' });
     const end = writes.begin(channel, key);
-    maps.write(channel, write, (outcome) => {
+    send(channel, write, (outcome) => {
       end(outcome.ok && (outcome.suppressed === null || outcome.suppressed === 'duplicate') ? outcome : null);
       done(outcome);
     });

@@ -84,19 +84,14 @@ export class Schedule {
     return true;
   }
 
-  /** Returns up to `limit` due deadlines of each kind, with the oldest first. */
-  due(now: number, limit: number): { firstAttempts: DueDeadline[]; retries: DueDeadline[] } | null {
-    if (now < this.earliest || this.position === undefined) return null;
+  /** Returns the due deadlines, with the oldest first. */
+  due(now: number): DueDeadline[] {
+    if (now < this.earliest || this.position === undefined) return [];
     const position = formatPosition(this.position);
-    const due = this.items
+    return this.items
       .filter(({ stored }) => stored !== null && stored.at <= now)
-      .sort((a, b) => a.stored!.at - b.stored!.at);
-    const [firstAttempts, retries]: DueDeadline[][] = [[], []];
-    for (const { key, stored, headers } of due) {
-      const list = stored!.attempts === 0 ? firstAttempts : retries;
-      if (list.length < limit) list.push({ name: key, stored: stored!, headers, position });
-    }
-    return { firstAttempts, retries };
+      .sort((a, b) => a.stored!.at - b.stored!.at)
+      .map(({ key, stored, headers }) => ({ name: key, stored: stored!, headers, position }));
   }
 
   find(name: string): DueDeadline | undefined {

@@ -11,6 +11,8 @@ const DOUBLINGS = 4;
 const HEAD = /^\{"at":(\d+),"key":"([\dA-Fa-f-]+)","attempts": *(\d+),"data":/;
 /** The count is padded, so that a claim does not enlarge the value, which a full map would refuse. */
 const ATTEMPTS_WIDTH = 9;
+/** A value contains this text until its first attempt. The data cannot, because it has no spaces outside of strings. */
+export const NOT_STARTED = `"attempts":${'0'.padStart(ATTEMPTS_WIDTH)},`;
 /** A key is a UUID of version 8, whose last group is the deadline's original time. Earlier releases write version 4. */
 const KEY_WITH_TIME = /^.{14}8.{9}([\da-f]{12})$/;
 
@@ -29,6 +31,10 @@ export function newDeadline(at: number, json: string): StoredDeadline {
   const time = Math.max(0, at).toString(16).padStart(12, '0');
   return { at, key: `${random.slice(0, 14)}8${random.slice(15, 24)}${time}`, attempts: 0, json };
 }
+
+/** The data of a recurring deadline ends with a space, which earlier releases ignore and preserve. */
+export const isRecurring = ({ json }: StoredDeadline): boolean => json.endsWith(' ');
+export const withRecurrence = (json: string, recurs: boolean): string => json.trimEnd() + (recurs ? ' ' : '');
 
 export function encodeDeadline({ at, key, attempts, json }: StoredDeadline): Buffer {
   const count = String(attempts).padStart(ATTEMPTS_WIDTH);

@@ -1,4 +1,6 @@
 /**
+ * Serves copies of the deadlines.lua of release 0.11.0. The current module uses change-queue.ts instead.
+ *
  * Keeps a script's changes of one deadline in the order of their calls. Each change reads the key before it writes, so
  * concurrent changes could otherwise overtake each other, or conflict until they fail. The changes that use
  * `mix.map.update` share a turn, because that function orders and batches them itself.

@@ -1,6 +1,7 @@
 /** Lists the Lua API modules other than connections and timers, in the order in which their Lua files run. */
 
 import type { ScriptAccess } from '../connections/script-access.js';
+import { changes } from '../deadlines/changes.js';
 import type { Deadlines } from '../deadlines/deadlines.js';
 import { withoutRepeatedWrites } from '../deadlines/repeated-writes.js';
 import type { ScriptHost } from '../host.js';
@@ -57,5 +58,6 @@ export function library(
     queue(host),
     api(host),
     deadlines.module,
+    changes(host, scriptAccess.listener, deadlines.current),
   ];
 }

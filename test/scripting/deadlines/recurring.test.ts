@@ -32,7 +32,24 @@ t.test('Deadlines: a recurring deadline follows the declaration of the running v
   t.strictSame(await state(), [1, origin + 4 * DAY], 'a canceled job is stored again');
   load('');
   await advance(DAY);
+  t.strictSame(await state(), [0, origin + 4 * DAY], 'the node leaves the job to the nodes that may still declare it');
+  await advance(20);
   t.strictSame(await state(), [1, false], 'a job that is no longer declared runs a last time');
   load('jobs.set("job", 60)');
   t.match(script.about().refused, 'to declare a recurring job, call every(name, seconds)');
 });
+
+for (const [origin, before] of Object.entries({ 'this release': '', 'release 0.11.0': 'deadlines.set("job", 3600)' }))
+  t.test(`Deadlines: a removed job that ${origin} stored is not retried if its code is gone`, async (t) => {
+    const { lua, set, advance, script, lines } = await start(t);
+    await lua(`${before} deadlines.every("job", 3600)`);
+    await set('other', 'error("down")');
+    await advance(1);
+    await advance(3600);
+    t.ok((await lua('return deadlines.get("job").attempts')) > 0, 'a declared job is kept after a failure');
+    script.reload();
+    for (const seconds of [160, 20]) await advance(seconds);
+    t.equal(await lua('return deadlines.get("job")'), undefined);
+    t.ok(await lua('return deadlines.get("other")'));
+    t.match(JSON.stringify(lines), 'the deadline job of deadlines is not retried');
+  });

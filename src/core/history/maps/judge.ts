@@ -7,15 +7,19 @@ import type { MapIndex, Value } from './map-index.js';
 import type { LedMap } from './map-log.js';
 import { sizeOf } from './snapshot.js';
 
+const decoder = new TextDecoder();
+
 /** Returns the headers of the entry to append, or why nothing is stored. `ifGrowing` is why the map must not grow. */
 export function judge(
   { index, rule, channelLog }: LedMap,
-  { mark, headers, only, ifUnchangedSince: since }: DecodedWrite,
+  { mark, headers, only, ifUnchangedSince: since, ifContains }: DecodedWrite,
   { data, binary }: Pick<StoredEntry, 'data' | 'binary'>,
   ifGrowing: Unstored | null,
 ): MapHeaders | Unstored {
   if (mark[0] !== 'set' && mark[0] !== 'remove') return { mark: ['clear'], headers: '' };
   const old = index.get(mark[1]);
+  if (ifContains !== undefined && old !== undefined && !decoder.decode(old.data).includes(ifContains))
+    return 'key_changed';
   if (since) {
     if (old === undefined) return 'key_not_found';
     // After a reset or a restore, the same offset can belong to another value.
@@ -34,7 +38,7 @@ export function judge(
   return { mark: version === '' ? ['set', key] : ['set', key, version, versionEpoch], headers };
 }
 
-function isNewer(version: string, epoch: string, old: Value): boolean {
+export function isNewer(version: string, epoch: string, old: Pick<Value, 'version' | 'versionEpoch'>): boolean {
   return (epoch !== '' && epoch !== old.versionEpoch) || BigInt(version) > BigInt(old.version);
 }
 

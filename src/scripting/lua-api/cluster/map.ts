@@ -23,9 +23,10 @@ import { Options, pushTable, type TableValue } from '../tables.js';
 import { acceptsText, NOT_UTF8 } from '../utf8.js';
 
 /** A write and its options, or the reason that an argument is invalid. */
-type WriteArguments = readonly [MapWrite, Options] | string;
+export type WriteArguments<Write = MapWrite> = readonly [Write, Options] | string;
 
-type KeyWrite = Exclude<MapWrite, { op: 'clear' }>;
+export type KeyWrite = Exclude<MapWrite, { op: 'clear' }>;
+type Maps = NonNullable<ScriptHost['maps']>;
 
 export const KEY_NOT_UTF8 = 'a key must be UTF-8';
 
@@ -72,22 +73,33 @@ function writing(
     const args = channelProblem(stack, L) ?? read(stack, L);
     if (typeof args === 'string') return stack.pushFailure(L, args);
     const [write, options] = args;
-    const client = options.flag('as_client') ? connection() : undefined;
-    if (client === null)
-      throw new ScriptError('as_client needs a current connection, which this callback does not have');
+    const client = clientOf(options, connection);
     const { maps } = host;
     if (maps === undefined) return pushFailure(stack, L, notAMap(channel));
-    return wait(L, (resume) => {
-      const done = (outcome: MapWriteOutcome): void => {
-        if (!outcome.ok && outcome.reason === 'forbidden')
-          client?.refused({ action: 'publish', reason: 'rule', channel, text: outcome.problem });
-        resume((L) => pushOutcome(stack, L, outcome));
-      };
-      const denial = client && access.mapWriteDenial(channel, client);
-      if (denial) done({ ok: false, kind: 'refused', reason: 'forbidden', problem: denial });
-      else if (client === undefined || write.op === 'clear') maps.write(channel, write, done);
-      else maps.writeAsClient(client, client.user, channel, withScopedKey(write, client, maps.ruleOf(channel)), done);
-    });
+    const send = writerFor(maps, access, client);
+    return wait(L, (resume) => send(channel, write, (outcome) => resume((L) => pushOutcome(stack, L, outcome))));
+  };
+}
+
+/** Returns the current connection if the option `as_client` is set. */
+export function clientOf(options: Options, connection: ModuleHost['connection']): ScriptConnection | undefined {
+  const client = options.flag('as_client') ? connection() : undefined;
+  if (client === null) throw new ScriptError('as_client needs a current connection, which this callback does not have');
+  return client;
+}
+
+/** Returns the function that writes with the permissions of `client`, or with those of the script. */
+export function writerFor(maps: Maps, access: ClientAccess, client: ScriptConnection | undefined): Maps['write'] {
+  return (channel, write, written) => {
+    const done = (outcome: MapWriteOutcome): void => {
+      if (!outcome.ok && outcome.reason === 'forbidden')
+        client?.refused({ action: 'publish', reason: 'rule', channel, text: outcome.problem });
+      written(outcome);
+    };
+    const denial = client && access.mapWriteDenial(channel, client);
+    if (denial) done({ ok: false, kind: 'refused', reason: 'forbidden', problem: denial });
+    else if (client === undefined || write.op === 'clear') maps.write(channel, write, done);
+    else maps.writeAsClient(client, client.user, channel, withScopedKey(write, client, maps.ruleOf(channel)), done);
   };
 }
 
@@ -100,7 +112,7 @@ function withScopedKey(write: KeyWrite, { id, user }: ScriptConnection, rule: Ma
 }
 
 /** Reads the arguments (channel, key, data [, type [, options]]). */
-function readSet(stack: Stack, L: number): WriteArguments {
+export function readSet(stack: Stack, L: number): WriteArguments<KeyWrite> {
   const options = new Options(stack, L, 5, 'mix.map.set');
   options.only('only', 'version', 'version_epoch', 'if_unchanged_since', 'idempotency_key', 'as_client');
   const binary = isBinary(stack, L, 4);
@@ -122,7 +134,7 @@ function readSet(stack: Stack, L: number): WriteArguments {
 }
 
 /** Reads the arguments (channel, key [, options]). */
-function readRemove(stack: Stack, L: number): WriteArguments {
+export function readRemove(stack: Stack, L: number): WriteArguments<KeyWrite> {
   const options = new Options(stack, L, 3, 'mix.map.remove').only('if_unchanged_since', 'idempotency_key', 'as_client');
   if (!acceptsText(stack, L, stack.checkBytes(L, 2))) return KEY_NOT_UTF8;
   const ifUnchangedSince = options.utf8('if_unchanged_since');
@@ -139,6 +151,11 @@ export function pushOutcome(stack: Stack, L: number, outcome: MapWriteOutcome): 
 }
 
 export function pushWriteResult(stack: Stack, L: number, position: Position, suppressed: string | null): 1 {
+  pushTable(stack, L, writeResult(position, suppressed));
+  return 1;
+}
+
+export function writeResult(position: Position, suppressed: string | null): Map<string, TableValue> {
   const duplicate = suppressed === 'duplicate';
   const reason = duplicate ? null : suppressed;
   const result = new Map<string, TableValue>([
@@ -146,8 +163,7 @@ export function pushWriteResult(stack: Stack, L: number, position: Position, sup
     ['duplicate', duplicate],
     ['position', formatPosition(position)],
   ]);
-  pushTable(stack, L, reason === null ? result : result.set('reason', reason));
-  return 1;
+  return reason === null ? result : result.set('reason', reason);
 }
 
 function pushState(stack: Stack, L: number, { position, entries }: MapState): 1 {

@@ -76,3 +76,63 @@ t.test('Deadlines: a set that raises an error in a coroutine does not block late
   t.equal(await lua('return coroutine.resume(coroutine.create(deadlines.set), "a", 1, nil, { unknown = 1 })'), false);
   t.has(await lua('return deadlines.set("a", 1000)'), { applied: true });
 });
+
+t.test('Deadlines: changes of a waiting deadline take one write each, and no read', async (t) => {
+  const { together, mesh } = await startRemote(t);
+  const [reads, writes] = ['read', 'write'].map((method) => t.capture(mesh.maps, method, mesh.maps[method]));
+  const calls = ['set("a", 1000)', 'set("a", 1000, 1, { only = "waiting", idempotency_key = "1" })', 'cancel("a")'];
+  t.strictSame(await together(calls), [true, true, true]);
+  t.strictSame([reads().filter(({ args }) => args[1].key).length, writes().length], [0, 3]);
+});
+
+const STARTED = `mix.map.set("deadlines", "a", '{"at":99999999999999,"key":"0","attempts":        1,"data":0}')`;
+
+t.test('Deadlines: a change does not undo a later one if the attempt ends between their writes', async (t) => {
+  const { lua, together, mesh } = await startRemote(t);
+  const { write } = mesh.maps;
+  for (const [later, data] of Object.entries({ 'set("a", 1000, 2)': 2, 'cancel("a")': undefined })) {
+    await lua(STARTED);
+    mesh.maps.write = (...args) => {
+      mesh.maps.write = write;
+      write(...args);
+      write('deadlines', { op: 'remove', key: 'a' }, () => {});
+    };
+    t.strictSame(await together(['set("a", 1000, 1)', later]), [true, true]);
+    t.equal((await lua('return deadlines.get("a")'))?.data, data);
+  }
+});
+
+for (const hasOlderNodes of [false, true])
+  t.test(
+    `Deadlines: concurrent changes have the results of consecutive ones (older nodes: ${hasOlderNodes})`,
+    async (t) => {
+      const { lua, mesh } = await startRemote(t);
+      const options = [
+        '',
+        'only = "new"',
+        'only = "exists"',
+        'only = "waiting"',
+        'version = 1',
+        'only = "waiting", version = 2',
+      ];
+      const calls = ['cancel("a")', ...options.map((option) => `set("a", 1000, i, { ${option} })`)];
+      await lua(`calls = { ${calls.map((call) => `function(i) return deadlines.${call} end`)} }`);
+      const run = async (setup: string, chosen: number[], runner: string) => {
+        await lua(`mix.map.remove("deadlines", "a") ${setup}
+        results, left = {}, 3
+        for i, n in ipairs { ${chosen} } do
+          ${runner} function() results[i] = calls[n](i); results[i].position = nil; left = left - 1 end)
+        end`);
+        await until(() => lua('return left == 0'));
+        return lua('return { results, (deadlines.get("a") or {}).data }');
+      };
+      for (const setup of ['', STARTED])
+        for (let i = 0; i < 49; i++) {
+          const chosen = [i, Math.floor(i / 7), Math.floor(i / 3)].map((n) => (n % 7) + 1);
+          mesh.maps.hasValueConditions = () => true;
+          const expected = await run(setup, chosen, 'pcall(');
+          mesh.maps.hasValueConditions = () => !hasOlderNodes;
+          t.strictSame(await run(setup, chosen, 'mix.timer.after(0,'), expected, `${chosen} ${setup}`);
+        }
+    },
+  );

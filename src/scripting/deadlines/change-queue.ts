@@ -1,0 +1,208 @@
+/**
+ * Writes a script's changes of one deadline in the order of their calls, and finds out whether an attempt had begun.
+ *
+ * Each write has the condition that the deadline has not started. Such writes do not conflict with each other, so all
+ * waiting changes are sent at once. Only the changes that fail this condition need a read and a compare-and-set.
+ */
+import { setImmediate } from 'node:timers/promises';
+import { formatPosition, parsePosition } from '../../core/history/log/position.js';
+import { isNewer } from '../../core/history/maps/judge.js';
+import type {
+  MapReadOutcome,
+  MapState,
+  MapSuppression,
+  MapWriteFailure,
+  MapWriteOutcome,
+} from '../../core/message/map.js';
+import type { Position } from '../../core/message/message.js';
+import type { KeyWrite } from '../lua-api/cluster/map.js';
+import { UpdateBatcher, type Value } from '../lua-api/cluster/update-batcher.js';
+import type { Maps } from './schedule.js';
+import { decodeDeadline, NOT_STARTED } from './stored-deadline.js';
+
+const MAX_CONFLICTS = 100;
+
+export type ChangeOutcome =
+  | {
+      readonly ok: true;
+      readonly position: Position;
+      readonly suppressed: MapSuppression | 'started' | null;
+      readonly started?: boolean;
+    }
+  | MapWriteFailure
+  | { readonly ok: false; readonly reason: 'conflict'; readonly attempts: number };
+
+export interface Change {
+  readonly write: KeyWrite;
+  /** True for `only = "waiting"`. The write then requires an existing key. */
+  readonly needsWaiting: boolean;
+  /** True for `as_client`, with which the map's rule can replace the key. */
+  readonly isClient: boolean;
+  send(write: KeyWrite): Promise<MapWriteOutcome>;
+  done(outcome: ChangeOutcome): void;
+}
+
+export class ChangeQueue {
+  /** The changes of each deadline that wait for the next round. `lua.waitingCallbacks` limits their number. */
+  private readonly queues = new Map<string, Change[]>();
+  private readonly batcher: UpdateBatcher;
+
+  constructor(private readonly maps: Maps) {
+    this.batcher = new UpdateBatcher(maps);
+  }
+
+  add(channel: string, change: Change): void {
+    const name = `${channel} ${change.write.key}`;
+    const queue = this.queues.get(name);
+    if (queue === undefined) void this.drain(name, channel, [change]);
+    else queue.push(change);
+  }
+
+  private async drain(name: string, channel: string, queue: Change[]): Promise<void> {
+    this.queues.set(name, queue);
+    try {
+      while (queue.length > 0) {
+        // A single node responds synchronously, so the rounds would otherwise block the event loop.
+        await setImmediate();
+        await this.runRound(channel, queue.splice(0));
+      }
+    } finally {
+      this.queues.delete(name);
+    }
+  }
+
+  /** Each step of a round returns the changes that it has not finished. */
+  private async runRound(channel: string, changes: Change[]): Promise<void> {
+    let left = changes;
+    let conflicts = 0;
+    while (left.length > 0) {
+      const [first] = left;
+      if (this.maps.hasValueConditions()) left = await this.writeAfterRead(channel, await writeUnlessStarted(left));
+      else left = await this.writeWithOlderNodes(channel, left);
+      conflicts = left[0] === first ? conflicts + 1 : 0;
+      if (conflicts < MAX_CONFLICTS) continue;
+      left.shift()!.done({ ok: false, reason: 'conflict', attempts: conflicts });
+      conflicts = 0;
+    }
+  }
+
+  private async writeAfterRead(channel: string, changes: Change[]): Promise<Change[]> {
+    if (changes.length === 0) return changes;
+    const { key } = changes[0].write;
+    const read = await new Promise<MapReadOutcome>((resolve) => this.maps.read(channel, { key }, resolve));
+    if (!read.ok) {
+      for (const change of changes) change.done({ ...read, kind: 'refused' });
+      return [];
+    }
+    // A write that may apply makes the read outdated, so the changes after it wait for the next step.
+    const count = changes.findIndex((change) => mayApply(change, read.state)) + 1 || changes.length;
+    const sent = changes.slice(0, count).map((change) => compareAndSet(change, read.state));
+    return finish(changes, await Promise.all(sent));
+  }
+
+  /** Without the condition, the writes of different nodes conflict, so consecutive changes share one if possible. */
+  private async writeWithOlderNodes(channel: string, changes: Change[]): Promise<Change[]> {
+    const index = changes.findIndex(needsOwnWrite);
+    if (index === 0) return this.writeAfterRead(channel, changes);
+    const shared = index < 0 ? changes : changes.slice(0, index);
+    return finish(changes, await Promise.all(shared.map((change) => this.update(channel, change))));
+  }
+
+  private update(channel: string, change: Change): Promise<ChangeOutcome> {
+    const { write } = change;
+    let old: Value = null;
+    return new Promise((resolve) =>
+      this.batcher.add(channel, write.key, {
+        compute(value) {
+          old = value;
+          if (refusalOf(change, old) !== null) return 'declined';
+          return write.op === 'set' ? { data: write.data, binary: false } : null;
+        },
+        done(outcome) {
+          if (outcome.kind === 'failed') return resolve(outcome.failure);
+          if (outcome.kind === 'conflict')
+            return resolve({ ok: false, reason: 'conflict', attempts: outcome.attempts });
+          resolve({
+            ok: true,
+            position: outcome.position,
+            suppressed: refusalOf(change, old),
+            started: hasStarted(old),
+          });
+        },
+      }),
+    );
+  }
+}
+
+/** Reports the outcomes, and returns the changes that have none. */
+function finish(changes: Change[], outcomes: readonly (ChangeOutcome | null)[]): Change[] {
+  for (const [i, outcome] of outcomes.entries()) if (outcome) changes[i].done(outcome);
+  return changes.filter((_, i) => !outcomes[i]);
+}
+
+async function writeUnlessStarted(changes: Change[]): Promise<Change[]> {
+  const outcomes = await Promise.all(changes.map(({ write, send }) => send({ ...write, ifContains: NOT_STARTED })));
+  const lastApplied = outcomes.findLastIndex((outcome) => outcome.ok && outcome.suppressed === null);
+  let isBlocked = false;
+  const results = outcomes.map((outcome, i): ChangeOutcome | null => {
+    if (!outcome.ok || outcome.suppressed === null || outcome.suppressed === 'duplicate') return outcome;
+    // The repetition of an earlier change can make this one apply.
+    if (outcome.suppressed !== 'key_changed') return isBlocked && i > lastApplied ? null : outcome;
+    const result = i < lastApplied ? overtaken(changes[i], changes[lastApplied].write, outcome.position) : null;
+    isBlocked ||= result === null;
+    return result;
+  });
+  return finish(changes, results);
+}
+
+/**
+ * Returns the outcome of a change that found the deadline started, although a later one applied because the attempt
+ * ended in between. A repetition would undo the later change, so this one counts as made and then overwritten. Returns
+ * null if a repetition has the same effect as the right order.
+ */
+function overtaken({ write, needsWaiting }: Change, later: KeyWrite, position: Position): ChangeOutcome | null {
+  const refusal = needsWaiting ? 'started' : onlyOf(write) === 'new' ? 'key_exists' : null;
+  if (write.ifUnchangedSince !== undefined) return null;
+  if (refusal === null && (onlyOf(later) === 'new' || (hasVersion(write) && hasVersion(later)))) return null;
+  return { ok: true, position, suppressed: refusal, started: true };
+}
+
+/** Writes if the deadline still has the value that was read. Returns null after a conflict. */
+async function compareAndSet(change: Change, { entries, position }: MapState): Promise<ChangeOutcome | null> {
+  const { write } = change;
+  const old = entries.at(0) ?? null;
+  const refusal = refusalOf(change, old);
+  if (refusal === 'started') return { ok: true, position, suppressed: refusal, started: true };
+  const hasOwnCondition = change.isClient || write.ifUnchangedSince !== undefined || onlyOf(write) === 'new';
+  const condition =
+    old === null && refusal === null ? { only: 'new' as const } : { ifUnchangedSince: formatPosition(position) };
+  const outcome = await change.send(hasOwnCondition ? write : { ...write, ...condition });
+  if (!outcome.ok || outcome.suppressed === 'duplicate') return outcome;
+  const isFinal = hasOwnCondition || [null, 'version', refusal].includes(outcome.suppressed);
+  return isFinal ? { ...outcome, started: hasStarted(old) } : null;
+}
+
+/** Returns false if the leader would suppress the change in this state. */
+function mayApply(change: Change, { entries }: MapState): boolean {
+  const { write } = change;
+  const old = entries.at(0) ?? null;
+  if (change.isClient) return true;
+  if (refusalOf(change, old) !== null) return false;
+  if (old === null || write.op !== 'set') return true;
+  if (write.version !== undefined && !isNewer(String(write.version), write.versionEpoch ?? '', old)) return false;
+  return old.offset <= (parsePosition(write.ifUnchangedSince ?? '')?.offset ?? old.offset);
+}
+
+/** Returns the reason why the option `only`, or a missing key, prevents the change of the value `old`. */
+function refusalOf({ write, needsWaiting }: Change, old: Value): 'key_exists' | 'key_not_found' | 'started' | null {
+  if (old === null) return onlyOf(write) === 'exists' ? 'key_not_found' : null;
+  if (onlyOf(write) === 'new') return 'key_exists';
+  return needsWaiting && hasStarted(old) ? 'started' : null;
+}
+
+const onlyOf = (write: KeyWrite): 'new' | 'exists' | undefined => (write.op === 'set' ? write.only : 'exists');
+const hasVersion = (write: KeyWrite): boolean =>
+  write.op === 'set' && (write.version ?? write.versionEpoch) !== undefined;
+const hasStarted = (value: Value): boolean => value !== null && (decodeDeadline(value.data)?.attempts ?? 0) > 0;
+const needsOwnWrite = ({ write, isClient }: Change): boolean =>
+  isClient || hasVersion(write) || (write.idempotencyKey ?? write.ifUnchangedSince) !== undefined;

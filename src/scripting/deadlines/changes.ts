@@ -1,0 +1,99 @@
+/** The host functions with which lua/deadlines.lua sets and cancels deadlines. */
+import type { ClientAccess } from '../../access/client-access.js';
+import { notAMap } from '../../core/message/map.js';
+import type { ScriptHost } from '../host.js';
+import {
+  channelProblem,
+  clientOf,
+  type KeyWrite,
+  pushOutcome,
+  readRemove,
+  readSet,
+  type WriteArguments,
+  writeResult,
+  writerFor,
+} from '../lua-api/cluster/map.js';
+import type { HostFunction, ModuleFactory, ModuleHost } from '../lua-api/module.js';
+import { pushTable } from '../lua-api/tables.js';
+import type { Stack } from '../vm/stack.js';
+import { type ChangeOutcome, ChangeQueue } from './change-queue.js';
+import { type CurrentAttempt, writeOnce } from './repeated-writes.js';
+import { WriteOrder } from './write-order.js';
+
+export function changes({ maps }: ScriptHost, access: ClientAccess, current: CurrentAttempt): ModuleFactory {
+  return (module) => {
+    const { stack, wait, connection } = module;
+    const queue = maps && new ChangeQueue(maps);
+
+    function change(L: number, given: WriteArguments<KeyWrite>, needsWaiting: boolean): ReturnType<HostFunction> {
+      const channel = stack.checkText(L, 1);
+      const args = channelProblem(stack, L) ?? given;
+      if (typeof args === 'string')
+        return pushOutcome(stack, L, { ok: false, kind: 'refused', reason: 'invalid', problem: args });
+      if (maps === undefined) return pushOutcome(stack, L, { ...notAMap(channel), kind: 'refused' });
+      const [write, options] = args;
+      const client = clientOf(options, connection);
+      // The write is sent later, when the caller is no longer the running callback.
+      const attempt = current();
+      const send = writeOnce(writerFor(maps, access, client), () => attempt);
+      return wait(L, (resume) =>
+        queue!.add(channel, {
+          write,
+          needsWaiting,
+          isClient: client !== undefined,
+          send: (conditional) => new Promise((resolve) => send(channel, conditional, resolve)),
+          done: (outcome) => resume((L) => pushChange(stack, L, write.key, outcome)),
+        }),
+      );
+    }
+
+    return {
+      functions: {
+        /** set(channel, name, value, type [, options [, waiting]]) is `mix.map.set` with the result `started`. */
+        'mix.deadlines.set': (L) => change(L, readSet(stack, L), !stack.isNil(L, 6)),
+        /** cancel(channel, name) is `mix.map.remove` with the result `started`. */
+        'mix.deadlines.cancel': (L) => change(L, readRemove(stack, L), false),
+        ...orderFunctions(module),
+      },
+    };
+  };
+}
+
+function pushChange(stack: Stack, L: number, name: string, outcome: ChangeOutcome): number {
+  if (outcome.ok) {
+    pushTable(stack, L, writeResult(outcome.position, outcome.suppressed).set('started', outcome.started ?? false));
+    return 1;
+  }
+  if (outcome.reason !== 'conflict') return pushOutcome(stack, L, outcome);
+  const problem = `other writers changed the deadline ${name} during each of ${outcome.attempts} attempts`;
+  return stack.pushFailure(L, problem) + stack.pushTextOrNil(L, 'conflict');
+}
+
+/** Only an application's own copy of the deadlines.lua of release 0.11.0 calls these functions. */
+function orderFunctions({ stack, wait }: ModuleHost): Record<string, HostFunction> {
+  const order = new WriteOrder();
+  /** Ends the change that a Lua thread is making. */
+  const ends = new Map<number, () => void>();
+  return {
+    /** begin_change(channel, name [, options]) waits for the earlier changes of a deadline. */
+    'mix.deadlines.begin_change'(L) {
+      const key = `${stack.checkText(L, 1)} ${stack.checkText(L, 2)}`;
+      const isShared = stack.isNil(L, 3);
+      return wait(
+        L,
+        (resume) =>
+          void ends.set(
+            L,
+            order.enter(key, isShared, () => resume(() => 0)),
+          ),
+      );
+    },
+    /** end_change() lets the next changes begin. It is a `__close` metamethod. */
+    'mix.deadlines.end_change'(L) {
+      const end = ends.get(L);
+      ends.delete(L);
+      end?.();
+      return 0;
+    },
+  };
+}
