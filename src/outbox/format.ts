@@ -17,7 +17,7 @@ export interface Call {
   readonly method: string;
   /** The parameters as JSON text. */
   readonly params: string;
-  /** The call waits for the earlier rows of these channels. */
+  /** The call waits for the earlier rows of these channels. No name is repeated. */
   readonly channels: readonly string[];
   /** A barrier changes the access of clients, so all later rows wait for it. */
   readonly isBarrier: boolean;

@@ -25,6 +25,14 @@ export interface Entry {
   /** Number of earlier attempts that have failed. */
   readonly failures: number;
   isSent: boolean;
+  /** Number of its channels that have an earlier entry. */
+  blockedChannels: number;
+}
+
+interface Channel {
+  readonly entries: Entry[];
+  /** The fraction of the queue's capacity that these entries use. */
+  share: number;
 }
 
 export interface Finished extends Pick<Entry, 'row' | 'call' | 'failures'> {
@@ -49,6 +57,7 @@ const shareOf = ({ bytes }: Row): number => Math.max(1 / MAX_ROWS, bytes / MAX_B
 export class RowQueue {
   /** By row ID, in the order in which the rows were read. */
   private readonly entries = new Map<string, Entry>();
+  private readonly channels = new Map<string, Channel>();
   /** The outcomes that have not been written to the table, by row ID. */
   private readonly unsaved = new Map<string, Finished>();
   private readonly retries = new Map<string, Retry>();
@@ -57,14 +66,15 @@ export class RowQueue {
     return this.entries.size === 0 && this.unsaved.size === 0;
   }
 
-  /** True if nothing remains but to save outcomes. */
-  get isDrained(): boolean {
-    return this.entries.size === 0;
+  /** True if the outcomes should be saved now, because no other rows remain or because they take the room of new rows. */
+  get isSaveDue(): boolean {
+    return this.entries.size === 0 || this.unsaved.size >= MAX_ROWS / 3;
   }
 
   get hasRoom(): boolean {
     let used = 0;
-    for (const { row } of [...this.entries.values(), ...this.unsaved.values()]) used += shareOf(row);
+    for (const { row } of this.entries.values()) used += shareOf(row);
+    for (const { row } of this.unsaved.values()) used += shareOf(row);
     return used < 1;
   }
 
@@ -76,7 +86,7 @@ export class RowQueue {
       if (now < retry.dueAt || this.entries.has(id)) exclude(excluded, id, retry);
       else if (now > retry.dueAt + FORGET_MS) this.retries.delete(id);
     }
-    for (const [channel, share] of this.channelShares()) if (share > CHANNEL_SHARE / 2) excluded.channels.add(channel);
+    for (const [channel, { share }] of this.channels) if (share > CHANNEL_SHARE / 2) excluded.channels.add(channel);
     return excluded;
   }
 
@@ -85,9 +95,8 @@ export class RowQueue {
    * these exclusions would add nothing.
    */
   add(rows: readonly Row[], parse: (row: Row) => Call, excluded: Exclusions): boolean {
-    const shares = this.channelShares();
     const isBlocked = (channel: string): boolean =>
-      excluded.channels.has(channel) || (shares.get(channel) ?? 0) > CHANNEL_SHARE;
+      excluded.channels.has(channel) || (this.channels.get(channel)?.share ?? 0) > CHANNEL_SHARE;
     for (const row of rows) {
       if (excluded.barrier !== null && BigInt(row.id) > excluded.barrier) return false;
       if (Math.max(excluded.channels.size, excluded.ids.length) > MAX_SKIPPED) return false;
@@ -97,8 +106,7 @@ export class RowQueue {
         continue;
       }
       const failures = this.retries.get(row.id)?.failures ?? 0;
-      this.entries.set(row.id, { row, call, failures, isSent: false });
-      addShare(shares, row, call);
+      this.append(row, call, failures);
       // A retry often fails again, so the rows behind it stay in the table.
       if (failures > 0) exclude(excluded, row.id, call);
       else excluded.ids.push(row.id);
@@ -109,15 +117,13 @@ export class RowQueue {
   /** Returns the unsent rows that wait for no other row. No two of them share a channel. */
   ready(): Entry[] {
     const ready: Entry[] = [];
-    const busy = new Set<string>();
     let hasFirstAttempts = false;
     for (const entry of this.entries.values()) {
-      const { channels, isBarrier } = entry.call;
+      const { isBarrier } = entry.call;
       // A barrier does not wait for retries, so a failing channel cannot postpone a revocation.
-      const mustWait = (isBarrier && hasFirstAttempts) || channels.some((channel) => busy.has(channel));
+      const mustWait = (isBarrier && hasFirstAttempts) || entry.blockedChannels > 0;
       if (!entry.isSent && !mustWait) ready.push(entry);
       if (isBarrier) break;
-      for (const channel of channels) busy.add(channel);
       hasFirstAttempts ||= entry.failures === 0;
     }
     return ready;
@@ -130,7 +136,7 @@ export class RowQueue {
   finish({ row, call, failures }: Entry, outcome: Outcome): boolean {
     this.unsaved.set(row.id, { row, call, failures, outcome });
     if (outcome.kind !== 'confirmed' || !outcome.isDeduplicated) return true;
-    this.entries.delete(row.id);
+    this.remove(row.id);
     return false;
   }
 
@@ -149,7 +155,7 @@ export class RowQueue {
         setBounded(this.retries, row.id, retry, MAX_SKIPPED);
         retried.add(row.id);
       } else {
-        this.entries.delete(row.id);
+        this.remove(row.id);
         this.retries.delete(row.id);
       }
     }
@@ -157,12 +163,13 @@ export class RowQueue {
   }
 
   removeUnsent(): void {
-    for (const [id, { isSent }] of this.entries) if (!isSent) this.entries.delete(id);
+    for (const [id, { isSent }] of this.entries) if (!isSent) this.remove(id);
   }
 
   /** Forgets all rows, because another relay may now send them. */
   clear(): void {
     this.entries.clear();
+    this.channels.clear();
     this.unsaved.clear();
   }
 
@@ -172,18 +179,34 @@ export class RowQueue {
       const isSuccessor = removed.barrier !== null || call.channels.some((channel) => removed.channels.has(channel));
       if (ids.has(id) || isSuccessor) exclude(removed, id, call);
     }
-    for (const id of removed.ids) this.entries.delete(id);
+    for (const id of removed.ids) this.remove(id);
   }
 
-  private channelShares(): Map<string, number> {
-    const shares = new Map<string, number>();
-    for (const { row, call } of this.entries.values()) addShare(shares, row, call);
-    return shares;
+  private append(row: Row, call: Call, failures: number): void {
+    const entry: Entry = { row, call, failures, isSent: false, blockedChannels: 0 };
+    this.entries.set(row.id, entry);
+    for (const name of call.channels) {
+      const channel = this.channels.get(name) ?? { entries: [], share: 0 };
+      if (channel.entries.length === 0) this.channels.set(name, channel);
+      else entry.blockedChannels++;
+      channel.entries.push(entry);
+      channel.share += shareOf(row);
+    }
   }
-}
 
-function addShare(shares: Map<string, number>, row: Row, { channels }: Call): void {
-  for (const channel of channels) shares.set(channel, (shares.get(channel) ?? 0) + shareOf(row));
+  private remove(id: string): void {
+    const entry = this.entries.get(id);
+    if (entry === undefined) return;
+    this.entries.delete(id);
+    for (const name of entry.call.channels) {
+      const channel = this.channels.get(name)!;
+      const index = channel.entries.indexOf(entry);
+      channel.entries.splice(index, 1);
+      channel.share -= shareOf(entry.row);
+      if (channel.entries.length === 0) this.channels.delete(name);
+      else if (index === 0) channel.entries[0].blockedChannels--;
+    }
+  }
 }
 
 /** Excludes a row and all rows that must wait for it. */

@@ -97,11 +97,12 @@ export class Relay {
       }
       await this.updateStats(table);
       this.hasBacklog = false;
-      this.nextReadAt = performance.now() + pollMs;
+      const startedAt = performance.now();
       // The working relay releases the lock for an instant at each commit. Looking first makes it unlikely to be taken just then.
       isStandby &&= await table.isLocked();
-      if (!isStandby && !this.nodes.isPaused && (await table.hasPendingRows()))
-        isStandby = !(await this.takeTurn(table));
+      const hasWork: boolean = !isStandby && !this.nodes.isPaused && (await table.hasPendingRows());
+      this.scheduleRead(startedAt);
+      if (hasWork) isStandby = !(await this.takeTurn(table));
       this.databaseFailures = 0;
       if (this.isStopping) return;
       this.wakeUp = new AbortController();
@@ -130,7 +131,7 @@ export class Relay {
       nodes,
       format: this.options.format,
       maySend: () => !this.isStopping && performance.now() < this.lockedUntil,
-      onBlocked: () => this.wakeUp.abort(),
+      onSaveDue: () => this.wakeUp.abort(),
     });
     try {
       let hasLock = await this.lock(() => table.begin());
@@ -170,10 +171,14 @@ export class Relay {
       sender.schedule();
       if (hasMore && canAddMore) continue;
       this.hasBacklog = !this.queue.isEmpty && (excluded.channels.size > 0 || excluded.barrier !== null);
-      // Skipping a long backlog is expensive for the database, so such reads take at most half of the time.
-      this.nextReadAt = startedAt + Math.max(this.options.pollMs, 2 * (performance.now() - startedAt));
+      this.scheduleRead(startedAt);
       return;
     }
+  }
+
+  /** Skipping many waiting, failed or deleted rows is expensive for the database, so such reads take at most half of the time. */
+  private scheduleRead(lastStartedAt: number): void {
+    this.nextReadAt = lastStartedAt + Math.max(this.options.pollMs, 2 * (performance.now() - lastStartedAt));
   }
 
   private parse(table: OutboxTable, row: Row): Call {

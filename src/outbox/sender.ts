@@ -3,7 +3,8 @@ import type { Format, Outcome } from './format.js';
 import type { Nodes } from './nodes.js';
 import type { Entry, RowQueue } from './queue.js';
 
-const MAX_BATCH_ROWS = 250;
+/** With several moderate batches in flight, the node works on one while the relay prepares the next. */
+const MAX_BATCH_ROWS = 100;
 const MAX_BATCH_BYTES = 256 * 1024;
 /** Maximum number of concurrent requests in each lane. */
 const MAX_REQUESTS = 32;
@@ -19,8 +20,8 @@ interface SenderOptions {
   readonly nodes: Nodes;
   readonly format: Format;
   maySend(): boolean;
-  /** Called when sending cannot continue until the outcomes are saved or more rows are read. */
-  onBlocked(): void;
+  /** Called when the outcomes should be saved without further delay. */
+  onSaveDue(): void;
 }
 
 export class Sender {
@@ -92,8 +93,8 @@ export class Sender {
   }
 
   private finish(entry: Entry, outcome: Outcome): void {
-    const { queue, onBlocked } = this.options;
+    const { queue, onSaveDue } = this.options;
     const mustBeSaved = queue.finish(entry, outcome);
-    if (mustBeSaved || queue.isDrained) onBlocked();
+    if (mustBeSaved || queue.isSaveDue) onSaveDue();
   }
 }

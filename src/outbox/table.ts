@@ -35,6 +35,9 @@ export interface TableStats {
   readonly oldestSeconds: number | null;
 }
 
+/** Formats an array parameter of IDs or stamps. They need no quoting, which pg would spend time on. */
+const arrayOf = (items: readonly string[]): string => `{${items.join(',')}}`;
+
 export class OutboxTable {
   private readonly tableKey: number;
   /** SQL expressions that depend on the optional columns. */
@@ -124,7 +127,7 @@ export class OutboxTable {
        ) AS sized
        WHERE total - bytes < ${MAX_READ_BYTES} ORDER BY sized.id`,
       // PostgreSQL's text cannot contain NUL.
-      [ids, barrier, [...channels].filter((name) => !name.includes('\0')), this.format.channelMethods],
+      [arrayOf(ids), barrier, [...channels].filter((name) => !name.includes('\0')), this.format.channelMethods],
     );
     const hasMore = rows.length === this.readRows || rows.reduce((sum, { bytes }) => sum + bytes, 0) >= MAX_READ_BYTES;
     if (hasMore) this.readRows = Math.min(MAX_READ_ROWS, 2 * rows.length);
@@ -156,7 +159,7 @@ export class OutboxTable {
     const { name } = this.layout;
     // IS TRUE makes the planner look the stamps up in a hash table instead of choosing a join.
     const where = `WHERE id = ANY ($1::bigint[]) AND (id || ':' || ${this.stamp} IN (SELECT unnest($2::text[]))) IS TRUE`;
-    const keys = [rows.map(({ id }) => id), rows.map(({ id, stamp }) => `${id}:${stamp}`)];
+    const keys = [rows.map(({ id }) => id), rows.map(({ id, stamp }) => `${id}:${stamp}`)].map(arrayOf);
     const changed = await this.client.query(`${statement} ${where}`, [...keys, ...values]);
     if (changed.rowCount === rows.length) return;
     const remaining = await this.client.query(`SELECT id FROM ${name} ${where} AND ${this.isPending} LIMIT 1`, keys);

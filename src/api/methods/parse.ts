@@ -37,8 +37,13 @@ export function parseParams<Params extends z.ZodObject>(
   return new ParameterError(field, issue.message, value === undefined ? `${field} is required` : undefined);
 }
 
-export const withoutNulls = (params: Fields): Fields =>
-  Object.fromEntries(Object.entries(params).filter(([, value]) => value !== null && value !== undefined));
+const isPresent = (value: unknown): boolean => value !== null && value !== undefined;
+
+/** Returns the same object if it has nothing to remove. */
+export function withoutNulls(params: Fields): Fields {
+  if (Object.values(params).every(isPresent)) return params;
+  return Object.fromEntries(Object.entries(params).filter(([, value]) => isPresent(value)));
+}
 
 function unknownField(params: z.ZodObject, path: readonly PropertyKey[], name: string): ParameterError {
   const owner = path.reduce<z.ZodType>(

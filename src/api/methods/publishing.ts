@@ -102,6 +102,14 @@ function parseTextPublication(params: Fields): Publication | null {
   return { channel, data, idempotencyKey, exclude, ifPosition, wait } as Publication;
 }
 
+/** Accepts a batch that consists only of such messages. */
+function parseTextBatch({ publishes, ...others }: Fields): { publishes: Publication[] } | null {
+  if (!Array.isArray(publishes) || Object.keys(others).length > 0) return null;
+  if (publishes.length === 0 || publishes.length > MAX_NAMES_PER_CALL) return null;
+  const parsed = publishes.map((item) => (isObject(item) ? parseTextPublication(item) : null));
+  return parsed.every((item) => item !== null) ? { publishes: parsed } : null;
+}
+
 const receipt = z.object({
   delivered: count(
     'Number of subscribers whose connection accepted the message. It is a lower bound if `unconfirmed` is not empty.',
@@ -222,6 +230,7 @@ export const PUBLISH_METHODS = {
         isObject(item) ? withoutNulls(withTypedData(item, () => sourceOf(i))) : item;
       return { ...params, publishes: publishes.map(prepare) };
     },
+    parseQuickly: parseTextBatch,
     result: results,
     example: {
       params: { publishes: [{ channel: 'orders.17', data: 'shipped', idempotencyKey: 'order-17' }] },

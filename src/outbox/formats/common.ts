@@ -14,8 +14,8 @@ export function parsePayload(text: string): JsonObject | null {
 }
 
 export function channelsOf(method: string, { channel, channels }: JsonObject): string[] {
-  const names: unknown = method === 'broadcast' ? channels : [channel];
-  return Array.isArray(names) ? names.filter((name) => typeof name === 'string' && name !== '') : [];
+  const names = method === 'broadcast' ? [...new Set(listOf(channels))] : [channel];
+  return names.filter((name): name is string => typeof name === 'string' && name !== '');
 }
 
 /** Appends a member to the text of a JSON object. It overrides an earlier member with the same name. */

@@ -78,6 +78,16 @@ t.test('publish: the quick validator agrees with the schema', async (t) => {
   t.ok(accepted > 200 && accepted < 900, `${accepted} of 1000 inputs took the quick path`);
 });
 
+t.test('batch: the quick validator leaves every invalid batch to the schema', async (t) => {
+  const { params, parseQuickly } = METHODS.batch;
+  const item = { channel: 'a', data: 'b', idempotencyKey: 'c' };
+  const valid = { publishes: [item, { ...item, wait: false }] };
+  t.strictSame(JSON.parse(JSON.stringify(parseQuickly(valid))), parseParams({ params }, valid));
+  t.equal(parseQuickly({ ...valid, other: 1 }), null);
+  for (const publishes of [item, [], Array(1001).fill(item), [item, null], [item, { ...item, erases: ['a-1:7'] }]])
+    t.equal(parseQuickly({ publishes }), null);
+});
+
 t.test('Dispatcher: a bug in a handler fails one call, and is logged and counted', async (t) => {
   const { call, mesh } = inProcess();
   mesh.admin['links.list'] = () => {

@@ -26,7 +26,7 @@ test('runs every method in order, and keeps the digits of numbers', async (t) =>
   const client = await Client.open(nodes[1].addresses.clients[0]);
   await client.request({ op: 'subscribe', channel: 'a' });
   await outbox.insert('{"channel": "a", "data": [12345678901234567890, 1.10], "idempotencyKey": null}');
-  await outbox.insert({ channels: ['a', 'b'], data: 'both' }, 'broadcast');
+  await outbox.insert({ channels: ['a', 'b', 'a'], data: 'both' }, 'broadcast');
   for (const data of ['first', 'repeated']) await outbox.insert({ channel: 'b', data, idempotencyKey: 'own' });
   for (const key of ['x', 'y']) await outbox.insert({ channel: 'map:1', key, data: 1 }, 'map.set');
   await outbox.insert({ channel: 'map:1', key: 'y', data: 2, only: 'new' }, 'map.set');
