@@ -1,12 +1,10 @@
 /** Starts real lumesh nodes with the default Lua script. Publishers use the WebSocket API. */
-import { fileURLToPath } from 'node:url';
+import { resolve as resolvePath } from 'node:path';
 import { RawClient, textFrame } from '../clients/websocket.mjs';
 import { IMAGE_ENV, NODE_ARGS } from '../lib/node-options.mjs';
 import { accepts, freePorts, startProgram } from '../lib/process.mjs';
 import { waitFor } from '../lib/wait.mjs';
 import { selectedMain } from './release.mjs';
-
-const FOLDER = fileURLToPath(new URL('../..', import.meta.url));
 
 /**
  * Starts a cluster and resolves when it is ready. `settings` are passed with `--set`, and can be a function of the node's
@@ -72,8 +70,9 @@ export function launch({ main = selectedMain(), env, ...settings }, flags = []) 
   const sets = Object.entries(settings)
     .filter(([, value]) => value !== '')
     .flatMap(([key, value]) => ['--set', `${key}=${value}`]);
-  return startProgram(process.execPath, [...NODE_ARGS, main, 'start', ...flags, ...sets], null, {
-    cwd: FOLDER,
+  return startProgram(process.execPath, [...NODE_ARGS, resolvePath(main), 'start', ...flags, ...sets], null, {
+    // A node prefers the scripts in its working directory, and an earlier release cannot run the current ones.
+    cwd: resolvePath(main, '../..'),
     env: { ...process.env, ...IMAGE_ENV, ...env },
   });
 }
