@@ -16,12 +16,15 @@ end
 
 -- True if a token key is set.
 access.needs_token = needs_token
+local is_enforced = false
 
 -- Makes the node check the login, the channel rules and the rate limit at each call that a client's callback makes.
 -- options.login is "handshake", "message" or "script" (docs/scripting.md). Returns this module. If you add grants to the
 -- functions below, the node honors each one for the call that follows it.
 function access.enforce(options)
-  return mix.access.enforce(access, options)
+  mix.access.enforce(access, options)
+  is_enforced = true
+  return access
 end
 
 -- Calls `fn` without the checks of access.enforce, and returns its results.
@@ -97,7 +100,8 @@ end
 -- The actions "history" and "presence" follow the subscribe rule.
 function access.refusal(conn, action, channel)
   -- A script without access.enforce may have its own login, which sets this context value.
-  local logged_in = not needs_token or conn:context_value("logged_in")
+  local logged_in
+  if needs_token and not is_enforced then logged_in = conn:context_value("logged_in") end
   local text, code, reason = mix.access.denial(conn:client_id(), action, channel, logged_in)
   if text then return access.report(action, channel, text, reason), code end
   if action == "publish" then return rate_refusal(conn, channel) end

@@ -22,6 +22,13 @@ function coroutine.yield(...)
   return yield(...)
 end
 
+-- The unedited access.lua allows only what the node does, so its decisions need not be recorded.
+local is_edited
+local function has_grants()
+  if is_edited == nil then is_edited = host.has_edited_module() end
+  return is_edited
+end
+
 -- Users edit access.lua to add custom logins and grants. The node therefore runs the module's logins as the
 -- server, and allows each operation that the module has allowed.
 local function trust(access)
@@ -33,7 +40,7 @@ local function trust(access)
 
   function access.sse(client_id, request)
     local accepted, status, body = as_server(sse, client_id, request)
-    if not accepted then return accepted, status, body end
+    if not (accepted and has_grants()) then return accepted, status, body end
     for _, channel in ipairs(request.channels) do grant(client_id, "subscribe", channel) end
     return accepted
   end
@@ -41,21 +48,20 @@ local function trust(access)
   function access.refusal(conn, action, channel)
     local err, code = refusal(conn, action, channel)
     if err then return err, code end
-    grant(conn:client_id(), action, channel)
+    if has_grants() then grant(conn:client_id(), action, channel) end
   end
 
   function access.map_refusal(conn, channel)
     local err, code = map_refusal(conn, channel)
     if err then return err, code end
-    grant(conn:client_id(), "map_write", channel)
+    if has_grants() then grant(conn:client_id(), "map_write", channel) end
   end
 end
 
 function internal.enforce(access, options)
   local login = host.enforce(options)
-  if login == nil then return access end
+  if login == nil then return end
   trust(access)
   -- dispatch.lua calls these functions before on_handshake and on_sse.
   if login == "handshake" then internal.before_handshake, internal.before_sse = access.handshake, access.sse end
-  return access
 end

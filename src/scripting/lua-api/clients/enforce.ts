@@ -56,9 +56,12 @@ export function enforce(script: ScriptAccess, host: ScriptHost, permissions: Per
           rights.setExempt(L, stack.toBoolean(L, 1) === 1);
           return 1;
         },
-        /** grant(client_id, action, channel) allows one operation. The unedited module allows only what the node does. */
+        has_edited_module(L) {
+          stack.pushBoolean(L, Number(script.hasEditedModule));
+          return 1;
+        },
+        /** grant(client_id, action, channel) allows one operation. */
         grant(L) {
-          if (!script.hasEditedModule) return 0;
           const action = stack.checkText(L, 2);
           const operation = action === 'map_write' ? action : operationOf(script, action);
           if (operation === null) return 0;
