@@ -31,3 +31,9 @@ t.test('Configuration: warns about quotation marks around a value, and keeps the
   t.notMatch(warnings.join(), 'backend also reads');
   t.strictSame(load({ env: { LUMESH_HISTORY_0_CHANNELS: '["user:*"]' } }).warnings, []);
 });
+
+t.test('Configuration: accepts a random secret in quotation marks that resembles a variable', async (t) => {
+  const random = 'K7Q2M9X4TB8W3ZR6NV5HJ1PD0FC4LS7G';
+  for (const value of [`'$${random}'`, `"%${random}%"`, `"\${SECRET:-${random}}"`])
+    t.equal(load({ env: { LUMESH_CLIENTS_TOKEN_HMACSECRET: value } }).config.clients.token.hmacSecret, value);
+});

@@ -1,4 +1,5 @@
 /** Expands `${NAME}` and `${NAME:-default}` in configuration values. `$${` is a literal `${`. */
+import { isSecretName } from '../redact.js';
 import { unquoted } from './quotes.js';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -45,10 +46,14 @@ const FOREIGN_REFERENCE =
 
 /** Returns true if the text was probably meant as a variable reference, but in a syntax that is not expanded. */
 export function looksUnexpanded(text: string, env: Environment): boolean {
-  const bare = unquoted(text.trim());
-  if (bare !== text.trim() && WHOLE_REFERENCE.test(bare)) return true;
-  const name = /^\$([A-Za-z_]\w*)$/.exec(bare)?.[1];
-  if (name === undefined) return FOREIGN_REFERENCE.test(bare);
+  const trimmed = text.trim();
+  if (unquoted(trimmed) !== trimmed) {
+    // People quote a random secret because it contains a dollar sign, so only a name such as JWT_SECRET counts here.
+    const quotedName = /^\$\{?(\w+)\}?$/.exec(unquoted(trimmed))?.[1];
+    if (quotedName !== undefined && isSecretName(quotedName)) return true;
+  }
+  const name = /^\$([A-Za-z_]\w*)$/.exec(trimmed)?.[1];
+  if (name === undefined) return FOREIGN_REFERENCE.test(trimmed);
   // A password may begin with a dollar sign, as in $uperSecret.
   return name === name.toUpperCase() || /^(secret|[a-z]+(_[a-z]+)+)$/.test(name) || Object.hasOwn(env, name);
 }
