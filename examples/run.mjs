@@ -18,15 +18,13 @@ const here = dirname(fileURLToPath(import.meta.url));
 const main = join(here, '..', 'dist', 'main.js');
 const schemaOf = (name) => join(here, name, 'schema.sql');
 
-const postgresHelp = (
-  name,
-) => `This example needs PostgreSQL's programs initdb and postgres. Add them to the PATH, or install them:
+const POSTGRES_HELP = `This example needs PostgreSQL's programs initdb and postgres. Add them to the PATH, or install them:
 
   Debian, Ubuntu, WSL:  sudo apt install postgresql
   Fedora:               sudo dnf install postgresql-server
   macOS:                brew install postgresql@17
 
-You can also use Docker: docker compose --file examples/${name}/compose.yaml up --build`;
+You can also use Docker: docker compose --file examples/payments/compose.yaml up --build`;
 
 /** Forks a program and waits until it sends `{ kind: 'ready', … }` over its IPC channel. */
 async function started(children, name, file, args, env) {
@@ -106,7 +104,7 @@ async function run([name, ...flags]) {
     return 2;
   }
   if (existsSync(schemaOf(name)) && !findPostgres()) {
-    console.error(postgresHelp(name));
+    console.error(POSTGRES_HELP);
     return 2;
   }
   // The handlers stay installed, because npm repeats the terminal's SIGINT, which would interrupt the cleanup.

@@ -25,6 +25,7 @@ services:
       LUMESH_STORAGE_DIRECTORY: /var/lib/lumesh
       LUMESH_NODE_ID: node-1
       LUMESH_API_BIND: 0.0.0.0
+      LUMESH_ACCESS_METRICS: open # Only the other containers can reach the API.
       LUMESH_ACCESS_USERS_0_USERNAME: relay
       LUMESH_ACCESS_USERS_0_PASSWORD: only-for-this-example
       LUMESH_ACCESS_USERS_0_ROLES: publish,sessions
