@@ -154,6 +154,7 @@ export const CALL_SCENARIOS: Scenarios = {
     proxy.faults.push('reset', { status: 502, body: '<h1>Bad Gateway</h1>' }, 'hang');
     t.match(await client.run('publish', { channel, data: 'once' }), { duplicate: true, position: /:1$/ });
     t.equal(new Set(proxy.calls.map(({ params }) => params.idempotencyKey)).size, 1);
+    t.match(proxy.calls[0].params.idempotencyKey, /^lumesh-retry:.{20}$/);
     t.strictSame(await storedIn(context, channel), ['once']);
   },
 

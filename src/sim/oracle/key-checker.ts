@@ -7,6 +7,7 @@ import type { Cluster } from '../world/cluster.js';
 import { before } from '../world/override.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { DeliveryModel, Moment, Publication } from './delivery-model.js';
+import { observeReservations, type Reservation } from './key-reservations.js';
 import type { ViewHistory } from './view-history.js';
 
 /** The publishes that share one key. */
@@ -17,12 +18,14 @@ export interface KeyedCall {
 }
 
 /** An attempt that its node has passed to the router. */
-interface Sent {
+interface Sent extends Reservation {
   readonly publication: Publication;
   readonly at: Moment;
-  /** The replicas of the key in that node's view. */
-  readonly replicas: readonly SimNode[];
+  readonly sentMs: number;
 }
+
+/** The time for which a node may delay the commit of a retry key. */
+const COMMIT_DELAY_MS = 50;
 
 export class KeyChecker {
   readonly calls: KeyedCall[] = [];
@@ -37,13 +40,14 @@ export class KeyChecker {
   ) {}
 
   started(node: SimNode): void {
-    const { router, keyReplicas, deduplicator } = node.mesh.components;
+    const { router, deduplicator } = node.mesh.components;
+    const reservationOf = observeReservations(node, this.cluster);
     before(deduplicator.quorums, 'majorityOf', () => this.count('keys: reservations on a majority'));
     before(router, 'publish', ({ channel, data }) => {
       if (!channel.startsWith('k')) return;
       const publication = this.oracle.publications[new DataView(data.buffer, data.byteOffset).getUint32(0)];
-      const replicas = keyReplicas.instanceIdsOf(keyReplicas.of(channel)).map((boot) => this.cluster.ofBoot(boot)!);
-      this.sent.set(publication, { publication, at: this.oracle.moment(), replicas });
+      const sentMs = this.cluster.world.time.now;
+      this.sent.set(publication, { ...reservationOf(channel), publication, at: this.oracle.moment(), sentMs });
     });
   }
 
@@ -80,7 +84,7 @@ export class KeyChecker {
     const involved = [node, second.publication.node, ...first.replicas, ...second.replicas];
     if (views.splits.wasDeclaredDead(involved, from, second.at) || views.wasPartitioned(channel, from, second.at))
       return 'of a partition';
-    if (!first.replicas.some((replica) => second.replicas.includes(replica))) return 'all replicas were replaced';
+    if (lostAllReplicas(first, second)) return 'all replicas were replaced or unreachable';
     const hasCrashed = node.mesh.phase !== 'left' && this.views.endOf(node) < second.at;
     return hasCrashed && this.unrecorded.has(first.publication) ? 'the publishing node crashed' : null;
   }
@@ -93,6 +97,21 @@ export class KeyChecker {
         if (attempt.node === node && this.sent.get(attempt)?.replicas.some(lacksKey)) this.unrecorded.add(attempt);
     }
   }
+}
+
+/**
+ * Returns true if a replica of the first attempt was replaced, and each of the others was replaced too or was unreachable
+ * for one of the attempts. A replica that an attempt merely did not ask excuses nothing.
+ */
+function lostAllReplicas(first: Sent, second: Sent): boolean {
+  const wasReplaced = (replica: SimNode): boolean => !second.replicas.includes(replica);
+  const isCommitOverdue = second.startedMs > first.sentMs + COMMIT_DELAY_MS;
+  const wasUnreachable = ({ nodeId }: SimNode): boolean => {
+    const [toFirst, toSecond] = [first, second].map(({ responded }) => responded.get(nodeId));
+    const missedCommit = toFirst === undefined && toSecond === true && isCommitOverdue;
+    return toFirst === false || toSecond === false || missedCommit;
+  };
+  return first.replicas.some(wasReplaced) && first.replicas.every((one) => wasReplaced(one) || wasUnreachable(one));
 }
 
 function describe({ publication: { id, node, time }, replicas }: Sent): string {

@@ -1,4 +1,5 @@
 /** Idempotency keys on two real processes, in the cases where the history cannot recognize a repeated publish. */
+import { Lumesh } from 'lumesh-client';
 import t from 'tap';
 import { Raw, words } from '../../adapters/redis/raw.js';
 import { Cluster } from '../../processes/cluster.js';
@@ -77,3 +78,17 @@ for (const { api, publish, when, channel, fillers = 0, skipHistory = false } of 
     await expectDelivered(4, 4);
   });
 }
+
+t.test('Idempotency: an application’s key is still a duplicate after a broadcast to 200,000 users', async (t) => {
+  const [first, second] = nodes.map((node) => new Lumesh({ url: `http://${node.addresses.api}`, timeoutSeconds: 200 }));
+  const device = await Raw.open(t, nodes[1].addresses.redis);
+  await device.subscribe('user:7');
+  await first.publish('user:7', 1, { idempotencyKey: 'order-7' });
+  for (let from = 0; from < 200_000; from += 1000) {
+    const channels = Array.from({ length: 1000 }, (_, i) => `user:${from + i}`);
+    await first.broadcast(channels, 2);
+  }
+  t.equal((await second.publish('user:7', 1, { idempotencyKey: 'order-7' })).duplicate, true);
+  await second.publish('user:7', 3);
+  await device.expect([1, 2, 3].map((n) => words('message', 'user:7', `${n}`)).join(''));
+});

@@ -1,0 +1,162 @@
+import t from 'tap';
+import { RETRY_KEYS } from '../../../src/core/features.js';
+import { bytes, HistoryStage } from '../../sim/stages/history-stage.js';
+
+const CHANNEL = 'plain';
+const KEY = 'lumesh-retry:1';
+
+/** Starts a cluster in which the first node has a subscriber, and every node knows that all keys have been copied. */
+function setUp(nodes = 3, tuning = {}) {
+  const stage = new HistoryStage({
+    nodes,
+    tuning: { profile: 'wan', replicas: 3, replicateAllUpTo: 8, ...tuning },
+  }).ready();
+  const client = stage.client(0);
+  stage.join(0, client, CHANNEL);
+  const start = (index, key, channel = CHANNEL) => {
+    const results = [];
+    const node = stage.node(index);
+    const message = { channel, data: bytes(key), binary: false };
+    stage.sim.time.turn(node, () => node.mesh.publish(message, { key }, (result) => results.push(result)));
+    return results;
+  };
+  const finish = (results) => {
+    stage.until('the publish has a result', () => results.length > 0);
+    return results[0].kind;
+  };
+  const publish = (index, key, channel = CHANNEL) => finish(start(index, key, channel));
+  const indexes = Array.from({ length: nodes }, (_, index) => index);
+  for (const index of indexes) publish(index, `lumesh-retry:warm-up-${index}`);
+  const requests = stage.run(100).frames('rpcRequest');
+  client.got.length = 0;
+  const count = (op) => requests.filter((request) => request.op === `idempotency.${op}`).length;
+  const keysOn = (index) => stage.node(index).mesh.components.keyReplicas;
+  const holders = () => indexes.filter((index) => keysOn(index).store.find(CHANNEL, KEY));
+  return { stage, got: client.got, start, finish, publish, count, keysOn, holders };
+}
+
+t.test(
+  'Retry keys: a publish that reaches nobody sends no request, unlike one with an application’s key',
+  async (t) => {
+    const { stage, publish, count } = setUp();
+    t.equal(publish(1, KEY, 'offline'), 'accepted');
+    stage.run(100);
+    t.equal(count('reserve') + count('commit'), 0);
+    t.strictSame([publish(1, 'own', 'offline'), publish(2, 'own', 'offline')], ['accepted', 'duplicate']);
+    t.strictSame([publish(1, KEY, 'h1'), publish(2, KEY, 'h1')], ['accepted', 'duplicate'], 'with history');
+
+    const late = stage.client(0);
+    stage.join(0, late, 'offline');
+    t.strictSame([publish(2, KEY, 'offline'), publish(1, KEY, 'offline')], ['accepted', 'duplicate']);
+    t.strictSame(late.got, [KEY]);
+  },
+);
+
+t.test('Retry keys: one request reserves a key, and the commits follow with the message or after 50 ms', async (t) => {
+  const { stage, got, start, count, holders } = setUp();
+  start(1, KEY);
+  stage.until('the message is delivered', () => got.length > 0);
+  t.equal(count('reserve'), 1);
+  t.strictSame(holders(), [0, 1]);
+  stage.run(55);
+  t.strictSame(holders(), [0, 1, 2]);
+});
+
+t.test('Retry keys: a retry is a duplicate if the publishing node crashed right after the delivery', async (t) => {
+  const { stage, got, start, publish } = setUp();
+  start(1, KEY);
+  stage.until('the message is delivered', () => got.length > 0).sim.cluster.crash(stage.site(1), false);
+  t.equal(publish(2, KEY), 'duplicate');
+});
+
+t.test('Retry keys: another replica is asked if the first one does not respond', async (t) => {
+  const { stage, publish } = setUp();
+  for (const silent of [1, 2]) {
+    stage.hold(silent, 0);
+    t.equal(publish(0, `${KEY}${silent}`), 'accepted');
+    stage.heal();
+  }
+});
+
+t.test('Retry keys: all replicas are asked while a member runs an earlier release', async (t) => {
+  const { stage, publish, count } = setUp();
+  stage.left(2).site(2).lacks = [RETRY_KEYS];
+  stage.sim.cluster.start(stage.site(2), [stage.site(0)]);
+  for (const key of [KEY, `${KEY}2`]) {
+    stage.ready().run(600);
+    publish(1, key);
+  }
+  t.equal(count('reserve'), 4);
+  t.equal(publish(2, `${KEY}2`), 'duplicate');
+});
+
+/** Returns five nodes, a channel whose replicas exclude the first node, and a function that makes replicas begin to leave. */
+function setUpHandover() {
+  const cluster = setUp(5);
+  const { stage, keysOn } = cluster;
+  const channel = Array.from({ length: 50 }, (_, i) => `plain${i}`).find((name) => !keysOn(0).of(name).includes('n1'));
+  const replicasOn = (index) =>
+    keysOn(index)
+      .of(channel)
+      .map((nodeId) => Number(nodeId.slice(1)) - 1);
+  const client = stage.client(0);
+  stage.join(0, client, channel);
+  const replace = (leaving, observer) => {
+    for (const index of leaving)
+      stage.sim.cluster.leave(
+        stage.site(index),
+        () => {},
+        () => {},
+      );
+    stage.until('the replicas have changed', () => !replicasOn(observer).some((index) => leaving.includes(index)));
+  };
+  return { ...cluster, got: client.got, channel, replicas: replicasOn(0), replace };
+}
+
+/** Repeats a publish after the majority that reserved its key has been replaced, and before its commits have arrived. */
+function repeatAfterHandover(asksFormerReplicas) {
+  const { stage, got, start, finish, publish, channel, replicas, replace } = setUpHandover();
+  const [first, second, third] = replicas;
+  if (!asksFormerReplicas) stage.node(third).mesh.components.deduplicator.quorums.formerReplicas = () => [];
+  publish(0, KEY, channel);
+  stage.partition([0], [1, 2, 3, 4]);
+  replace([first, second], third);
+  const repeat = start(third, KEY, channel);
+  stage.run(400).heal();
+  finish(repeat);
+  return got;
+}
+
+t.test('Retry keys: former replicas are asked until all members share the new view', async (t) => {
+  t.strictSame(repeatAfterHandover(true), [KEY]);
+  t.strictSame(repeatAfterHandover(false), [KEY, KEY], 'without them, the message is delivered twice');
+});
+
+t.test('Retry keys: a reservation starts again if a replica is added while it waits', async (t) => {
+  const { stage, got, start, finish, count, channel, replicas, replace } = setUpHandover();
+  stage.hold(replicas[0], 0);
+  const results = start(0, KEY, channel);
+  replace([replicas[2]], 0);
+  stage.heal();
+  t.equal(finish(results), 'accepted');
+  t.equal(count('release'), 3);
+  t.strictSame(got, [KEY]);
+});
+
+t.test('Retry keys: a flood of them does not evict an application’s key, with or without history', async (t) => {
+  const { stage, start, finish, publish } = setUp(3, { idempotencyBytes: 5000 });
+  publish(1, 'own');
+  for (const channel of [CHANNEL, 'h1'])
+    for (const results of Array.from({ length: 30 }, (_, i) => start(1, `${KEY}${i}`, channel))) finish(results);
+  stage.run(300);
+  t.ok(stage.node(2).counters.get('idempotency_keys_total evicted') > 40);
+  t.equal(publish(2, 'own'), 'duplicate');
+});
+
+t.test('Retry keys: they still protect a call if an application’s keys fill the memory', async (t) => {
+  const { publish, keysOn } = setUp(1, { idempotencyBytes: 5000 });
+  publish(0, KEY);
+  for (let i = 0; i < 30; i++) publish(0, `own${i}`);
+  t.equal(publish(0, KEY), 'duplicate');
+  t.ok(keysOn(0).store.bytes <= 5000);
+});
