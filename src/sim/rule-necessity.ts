@@ -41,7 +41,7 @@ const PROFILE_OF: Partial<Readonly<Record<SafetyRule, Profile>>> = {
   'history-keep-older': 'history-split',
   'read-after-acknowledgement': 'history',
   'hold-while-reading': 'history',
-  'key-proof-of-nobody': 'calm',
+  'key-skip-needs-proof': 'calm',
   'key-majority': 'calm',
   'presence-roll': 'presence',
   'presence-of-the-dead': 'presence',
@@ -108,7 +108,7 @@ const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
   'history-keep-older': 55,
   'read-after-acknowledgement': 318,
   'hold-while-reading': 1,
-  'key-proof-of-nobody': 1,
+  'key-skip-needs-proof': 1,
   'key-majority': 1,
   'presence-roll': 17,
   'presence-of-the-dead': 1,
@@ -203,7 +203,7 @@ const EXPECTED_VIOLATION: Readonly<Record<SafetyRule, string>> = {
   // The early read confirms the subscribe before the owners know of it. It can also lose a message, but the next message on the
   // channel reveals the gap and repairs it, so the loss needs the scripted scenario in test/slow/sim/history-rules.test.ts.
   'read-after-acknowledgement': 'synced directory is complete',
-  'key-proof-of-nobody': 'a key is published once',
+  'key-skip-needs-proof': 'a key is published once',
   'key-majority': 'a key is published once',
   'presence-roll': 'convergence',
   'presence-of-the-dead': 'presence lists are accurate',

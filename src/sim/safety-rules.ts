@@ -60,7 +60,7 @@ export const RULES = {
     without: 'subscribers to join and leave events are not sent the events that they missed during a gap',
   },
   'hold-while-reading': { rule: 'recover 3', without: 'live messages are not buffered while missed messages are read' },
-  'key-proof-of-nobody': { rule: 'K1', without: 'a retry key is not reserved if the channel has no local subscriber' },
+  'key-skip-needs-proof': { rule: 'K1', without: 'a retry key is not reserved if the channel has no local subscriber' },
   'key-majority': { rule: 'K2', without: 'a retry key is reserved on one replica' },
   'durable-sync-first': { rule: 'D1', without: 'a message is acknowledged before the replicas have synced it' },
   'durable-majority': { rule: 'D2', without: 'a roster forms without a majority of the earlier voters' },

@@ -19,7 +19,8 @@ export class Quorums {
     const current = keyCount === 0 ? [] : this.replicas.of(channel);
     if (retryKeyCount === 0) return allOf(current);
     const instanceIds = this.replicas.instanceIdsOf(current);
-    const isOutdated = (): boolean => this.hasNewReplica(channel, instanceIds);
+    const { digest } = this.peers;
+    const isOutdated = (): boolean => digest !== this.peers.digest && this.hasNewReplica(channel, instanceIds);
     if (this.peers.lacking(RETRY_KEYS).length === 0) {
       this.barrier.poll();
       if (this.barrier.isComplete && retryKeyCount === keyCount) return { ...this.majorityOf(current), isOutdated };
@@ -27,10 +28,14 @@ export class Quorums {
     return { ...allOf([...new Set([...current, ...this.formerReplicas(channel)])]), isOutdated };
   }
 
-  /** Prefers this node, which needs no request. */
+  /**
+   * Prefers this node, which needs no request, and then the nodes whose IDs follow its own. The order is the same for all
+   * channels, so that concurrent reservations share their writes.
+   */
   majorityOf(replicas: readonly string[]): Quorum {
     const { selfId } = this.peers;
-    const nodes = replicas.includes(selfId) ? [selfId, ...replicas.filter((nodeId) => nodeId !== selfId)] : replicas;
+    const sorted = replicas.toSorted();
+    const nodes = [...sorted.filter((nodeId) => nodeId >= selfId), ...sorted.filter((nodeId) => nodeId < selfId)];
     return { nodes, askedFirst: Math.floor(nodes.length / 2) + 1 };
   }
 
@@ -43,7 +48,7 @@ export class Quorums {
   }
 
   /** Another node may reserve the same key on a majority of the new replicas as soon as this node has confirmed their view. */
-  hasNewReplica(channel: string, instanceIds: readonly number[]): boolean {
+  private hasNewReplica(channel: string, instanceIds: readonly number[]): boolean {
     return this.replicas.instanceIdsOf(this.replicas.of(channel)).some((boot) => !instanceIds.includes(boot));
   }
 }

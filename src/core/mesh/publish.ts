@@ -93,7 +93,7 @@ function needsNoReservation(
   channel: string,
   key: string,
 ): boolean {
-  if (deduplicator.isBlocked(channel) || !router.reachesNobody(channel)) return false;
+  if (deduplicator.isBlocked(channel) || !router.hasNoRecipient(channel)) return false;
   return keyReplicas.store.find(channel, key) === undefined;
 }
 

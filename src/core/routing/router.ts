@@ -103,7 +103,7 @@ export class Router implements Forwarding {
    * Returns true if a message that is published now would be neither delivered here nor sent to a peer. Only an owner of
    * the channel can prove that without a lookup.
    */
-  reachesNobody(name: string): boolean {
+  hasNoRecipient(name: string): boolean {
     const { peers, channels } = this;
     const channel = channels.find(name);
     if (channel?.localSubscribers || channel?.publisher?.queue.length) return false;

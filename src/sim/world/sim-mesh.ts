@@ -232,8 +232,8 @@ const OVERRIDES: Readonly<Record<Exclude<SafetyRule, DurableRule | MapSafetyRule
       (complete) => (recovery, position) => complete(recovery, position, recovery.replay),
     );
   },
-  'key-proof-of-nobody': ({ router, channels }) => {
-    router.reachesNobody = (name) => !channels.find(name)?.localSubscribers;
+  'key-skip-needs-proof': ({ router, channels }) => {
+    router.hasNoRecipient = (name) => !channels.find(name)?.localSubscribers;
   },
   'key-majority': ({ deduplicator }) =>
     override(deduplicator.quorums, 'majorityOf', (majorityOf) => (replicas) => allOf([majorityOf(replicas).nodes[0]])),

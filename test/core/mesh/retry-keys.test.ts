@@ -5,7 +5,7 @@ import { bytes, HistoryStage } from '../../sim/stages/history-stage.js';
 const CHANNEL = 'plain';
 const KEY = 'lumesh-retry:1';
 
-/** Starts a cluster in which the first node has a subscriber, and every node knows that all keys have been copied. */
+/** Starts a cluster in which the first node has a subscriber, and the copy barrier is complete on every node. */
 function setUp(nodes = 3, tuning = {}) {
   const stage = new HistoryStage({
     nodes,
@@ -35,22 +35,19 @@ function setUp(nodes = 3, tuning = {}) {
   return { stage, got: client.got, start, finish, publish, count, keysOn, holders };
 }
 
-t.test(
-  'Retry keys: a publish that reaches nobody sends no request, unlike one with an application’s key',
-  async (t) => {
-    const { stage, publish, count } = setUp();
-    t.equal(publish(1, KEY, 'offline'), 'accepted');
-    stage.run(100);
-    t.equal(count('reserve') + count('commit'), 0);
-    t.strictSame([publish(1, 'own', 'offline'), publish(2, 'own', 'offline')], ['accepted', 'duplicate']);
-    t.strictSame([publish(1, KEY, 'h1'), publish(2, KEY, 'h1')], ['accepted', 'duplicate'], 'with history');
+t.test('Retry keys: a publish without recipients sends no request, unlike one with an application’s key', async (t) => {
+  const { stage, publish, count } = setUp();
+  t.equal(publish(1, KEY, 'offline'), 'accepted');
+  stage.run(100);
+  t.equal(count('reserve') + count('commit'), 0);
+  t.strictSame([publish(1, 'own', 'offline'), publish(2, 'own', 'offline')], ['accepted', 'duplicate']);
+  t.strictSame([publish(1, KEY, 'h1'), publish(2, KEY, 'h1')], ['accepted', 'duplicate'], 'with history');
 
-    const late = stage.client(0);
-    stage.join(0, late, 'offline');
-    t.strictSame([publish(2, KEY, 'offline'), publish(1, KEY, 'offline')], ['accepted', 'duplicate']);
-    t.strictSame(late.got, [KEY]);
-  },
-);
+  const late = stage.client(0);
+  stage.join(0, late, 'offline');
+  t.strictSame([publish(2, KEY, 'offline'), publish(1, KEY, 'offline')], ['accepted', 'duplicate']);
+  t.strictSame(late.got, [KEY]);
+});
 
 t.test('Retry keys: one request reserves a key, and the commits follow with the message or after 50 ms', async (t) => {
   const { stage, got, start, count, holders } = setUp();
@@ -110,7 +107,7 @@ function setUpHandover() {
       );
     stage.until('the replicas have changed', () => !replicasOn(observer).some((index) => leaving.includes(index)));
   };
-  return { ...cluster, got: client.got, channel, replicas: replicasOn(0), replace };
+  return { ...cluster, got: client.got, channel, replicas: replicasOn(0).sort(), replace };
 }
 
 /** Repeats a publish after the majority that reserved its key has been replaced, and before its commits have arrived. */

@@ -13,7 +13,8 @@ function repeatAfterReplacement(change) {
   const replicasOf = (name) => stage.node(0).mesh.components.keyReplicas.of(name);
   const channel = Array.from({ length: 50 }, (_, i) => `k${i}`).find((name) => !replicasOf(name).includes('n4'));
   const attempts = [];
-  const attempt = (index) => time.turn(stage.node(index), () => attempts.push(workload.publish(stage.node(index), channel, 'own')));
+  const attempt = (index) =>
+    time.turn(stage.node(index), () => attempts.push(workload.publish(stage.node(index), channel, 'own')));
   keys.checker.calls.push({ channel, key: 'own', attempts });
   stage.subscribed(0, channel);
   stage.partition([0], [2, 3]);
