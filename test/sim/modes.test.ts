@@ -7,7 +7,7 @@ import { runSeed } from '../../src/sim/run-seeds.js';
 const SEED = 2;
 
 const IN_MEMORY = {
-  'routing and idempotency keys': { keys: true },
+  routing: {},
   history: { history: true },
   presence: { presence: true },
   maps: { maps: true },
