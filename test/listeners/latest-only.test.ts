@@ -2,6 +2,7 @@
 import t from 'tap';
 import { loadConfig } from '../../src/config/load.js';
 import { patternName } from '../../src/core/channels/pattern.js';
+import { Arrivals } from '../../src/listeners/latest-only/arrivals.js';
 import { start } from './latest-only-harness.js';
 
 const SKIPPED = 'latest_only_skipped_total';
@@ -163,4 +164,13 @@ t.test('latestOnly: a rule that can match a map is refused', async (t) => {
   for (const pattern of ['*', 'board:1', '*:price'])
     t.throws(load(pattern), /clients\.latestOnly\.0\.channels.* can match the maps "board:\*" of history\.1/);
   for (const pattern of ['price:*', 'board:cursors:*']) t.doesNotThrow(load(pattern));
+});
+
+t.test('Arrivals: lists the clients after a number, newest first, while clients leave and return', async (t) => {
+  const arrivals = new Arrivals();
+  for (const client of 'abcdeb') arrivals.add(client);
+  t.strictSame(arrivals.after(3), [...'bed']);
+  for (const client of 'bdax') arrivals.delete(client);
+  arrivals.add('f');
+  t.strictSame(arrivals.after(0), [...'fec']);
 });
