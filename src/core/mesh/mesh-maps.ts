@@ -18,7 +18,7 @@ import {
 } from '../message/map.js';
 import { encodeMapWrite, type MapMark } from '../message/map-headers.js';
 import { type Message, READ_ERRORS } from '../message/message.js';
-import { type PublishResult, refusedResult, type WriteFailure } from '../message/outcome.js';
+import { NO_COUNTS, type PublishResult, refusedResult, type WriteFailure } from '../message/outcome.js';
 import type { PublishRefusal } from '../message/publish-refusal.js';
 import type { Subscriber } from '../ports.js';
 import { convertOnce } from '../util/shared-value.js';
@@ -168,7 +168,9 @@ export class MeshMaps {
       const rule = history!.ruleFor(channel);
       // The rule can be removed while a write waits for its idempotency key.
       if (!rule?.map) return { reason: 'invalid_argument', text: notAMap(channel).problem };
-      return history!.publish(message, rule, key, sent);
+      if (write.op === 'clear' || write.supersededAt === undefined) return history!.publish(message, rule, key, sent);
+      sent?.({ ...NO_COUNTS, position: write.supersededAt });
+      return null;
     };
     traffic.published(channel);
     mesh.onPublish?.(channel, message.data.length);

@@ -25,6 +25,8 @@ interface KeyWrite {
   readonly ifUnchangedSince?: string;
   /** Suppresses the write with `key_changed` if the key has a value that does not contain this text. */
   readonly ifContains?: string;
+  /** Stores nothing, because a later write has superseded this one, but records the idempotency key with this position. */
+  readonly supersededAt?: Position;
   readonly idempotencyKey?: string;
 }
 

@@ -144,27 +144,31 @@ async function writeUnlessStarted(changes: Change[]): Promise<Change[]> {
   const outcomes = await Promise.all(changes.map(({ write, send }) => send({ ...write, ifContains: NOT_STARTED })));
   const lastApplied = outcomes.findLastIndex((outcome) => outcome.ok && outcome.suppressed === null);
   let isBlocked = false;
-  const results = outcomes.map((outcome, i): ChangeOutcome | null => {
+  const results = outcomes.map((outcome, i): Promise<ChangeOutcome> | ChangeOutcome | null => {
     if (!outcome.ok || outcome.suppressed === null || outcome.suppressed === 'duplicate') return outcome;
-    // The repetition of an earlier change can make this one apply.
+    // If an earlier change must be sent again, it can alter the result of this one, so this one is sent again too.
     if (outcome.suppressed !== 'key_changed') return isBlocked && i > lastApplied ? null : outcome;
     const result = i < lastApplied ? overtaken(changes[i], changes[lastApplied].write, outcome.position) : null;
     isBlocked ||= result === null;
     return result;
   });
-  return finish(changes, results);
+  return finish(changes, await Promise.all(results));
 }
 
 /**
- * Returns the outcome of a change that found the deadline started, although a later one applied because the attempt
- * ended in between. A repetition would undo the later change, so this one counts as made and then overwritten. Returns
- * null if a repetition has the same effect as the right order.
+ * Handles a change that found the deadline started, while a later change applied because the attempt ended in between.
+ * Sending the change again would undo the later one, so it counts as applied and then overwritten. Returns null if its
+ * conditions make it safe to send again.
  */
-function overtaken({ write, needsWaiting }: Change, later: KeyWrite, position: Position): ChangeOutcome | null {
+function overtaken(change: Change, later: KeyWrite, position: Position): Promise<ChangeOutcome> | ChangeOutcome | null {
+  const { write, needsWaiting } = change;
   const refusal = needsWaiting ? 'started' : onlyOf(write) === 'new' ? 'key_exists' : null;
   if (write.ifUnchangedSince !== undefined) return null;
   if (refusal === null && (onlyOf(later) === 'new' || (hasVersion(write) && hasVersion(later)))) return null;
-  return { ok: true, position, suppressed: refusal, started: true };
+  if (refusal !== null) return { ok: true, position, suppressed: refusal, started: true };
+  return change
+    .send({ ...write, supersededAt: position })
+    .then((outcome) => (outcome.ok && outcome.suppressed === null ? { ...outcome, started: true } : outcome));
 }
 
 /** Writes if the deadline still has the value that was read. Returns null after a conflict. */

@@ -22,8 +22,8 @@ export class RetryQueue {
   }
 
   /**
-   * Replaces the waiting retries with up to `count` of `oldestFirst`. Every other place goes to the newest retry with
-   * the fewest attempts, so that a single failure does not wait behind a backlog that keeps failing.
+   * Replaces the waiting retries with up to `count` of `oldestFirst`. The order alternates between the oldest retry and
+   * the newest with the fewest attempts, so that a single failure does not wait behind a backlog that keeps failing.
    */
   fill(oldestFirst: readonly DueDeadline[], count: number): void {
     const newestFirst = oldestFirst.toReversed().sort((a, b) => a.stored.attempts - b.stored.attempts);

@@ -59,6 +59,27 @@ export async function start(t: Test, settings = {}, deadlineOptions = 'nil') {
   };
 }
 
+/** Starts a node whose map responds asynchronously, as a map on another node does. */
+export async function startRemote(t: Test) {
+  const node = await start(t);
+  const { maps } = node.mesh;
+  for (const method of ['read', 'write']) {
+    const original = maps[method].bind(maps);
+    maps[method] = (...args) => original(...args.slice(0, -1), (outcome) => setImmediate(args.at(-1), outcome));
+  }
+  /** Starts each call in its own callback, in order, and returns whether each was applied. */
+  const together = async (calls: string[]) => {
+    const functions = calls.map((call) => `function() return deadlines.${call} end`);
+    await node.lua(`results, left = {}, ${calls.length}
+      for i, call in ipairs { ${functions} } do
+        mix.timer.after(0, function() local result = call(); results[i] = result ~= nil and result.applied; left = left - 1 end)
+      end`);
+    await until(() => node.lua('return left == 0'));
+    return node.lua('return results');
+  };
+  return { ...node, together };
+}
+
 /** Starts an HTTP server that holds each request until the test responds. `handler` is the Lua code that calls it. */
 export async function startService(t: Test) {
   const names: string[] = [];

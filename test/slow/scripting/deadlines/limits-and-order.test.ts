@@ -1,6 +1,6 @@
 /** Handlers that never return, and concurrent changes of one deadline. */
-import t, { type Test } from 'tap';
-import { start, startService } from '../../../scripting/deadlines/harness.js';
+import t from 'tap';
+import { start, startRemote, startService } from '../../../scripting/deadlines/harness.js';
 import { until } from '../../../support/until.js';
 
 /** Gives the request of a service's handler a timeout that outlasts the test. */
@@ -34,27 +34,6 @@ t.test('Deadlines: a handler that never returns shortens the drain of the only n
   await close();
   t.equal(drains()[0].args[0], 0);
 });
-
-/** Starts a node whose map responds asynchronously, as a map on another node does. */
-async function startRemote(t: Test) {
-  const node = await start(t);
-  const { maps } = node.mesh;
-  for (const method of ['read', 'write']) {
-    const original = maps[method].bind(maps);
-    maps[method] = (...args) => original(...args.slice(0, -1), (outcome) => setImmediate(args.at(-1), outcome));
-  }
-  /** Starts each call in its own callback, in order, and returns whether each was applied. */
-  const together = async (calls: string[]) => {
-    const functions = calls.map((call) => `function() return deadlines.${call} end`);
-    await node.lua(`results, left = {}, ${calls.length}
-      for i, call in ipairs { ${functions} } do
-        mix.timer.after(0, function() local result = call(); results[i] = result ~= nil and result.applied; left = left - 1 end)
-      end`);
-    await until(() => node.lua('return left == 0'));
-    return node.lua('return results');
-  };
-  return { ...node, together };
-}
 
 t.test('Deadlines: changes with and without options take effect in the order of their calls', async (t) => {
   const { lua, together } = await startRemote(t);
@@ -100,6 +79,21 @@ t.test('Deadlines: a change does not undo a later one if the attempt ends betwee
     t.strictSame(await together(['set("a", 1000, 1)', later]), [true, true]);
     t.equal((await lua('return deadlines.get("a")'))?.data, data);
   }
+});
+
+t.test('Deadlines: a change that a later one has overtaken still uses up its idempotency key', async (t) => {
+  const { lua, together, mesh } = await startRemote(t);
+  const { write } = mesh.maps;
+  await lua(STARTED);
+  mesh.maps.write = (...args) => {
+    mesh.maps.write = write;
+    write(...args);
+    write('deadlines', { op: 'remove', key: 'a' }, () => {});
+  };
+  const first = 'set("a", 1000, 1, { idempotency_key = "1" })';
+  t.strictSame(await together([first, 'set("a", 1000, 2)']), [true, true]);
+  t.has(await lua(`return deadlines.${first}`), { duplicate: true });
+  t.has(await lua('return deadlines.get("a")'), { data: 2 });
 });
 
 for (const hasOlderNodes of [false, true])
