@@ -42,6 +42,7 @@ export const SHARED_CONSUMERS = 'shared-consumers';
 export const SHARED_RULES = 'shared-rules';
 export const PUSHER_CONNECTIONS = 'pusher-connections';
 export const REBALANCE = 'rebalance';
+export const RECURRING_DEADLINES = 'recurring-deadlines';
 export const RETRY_KEYS = 'retry-keys';
 export const REVOCATIONS = 'revocations';
 export const SESSION_REVOCATIONS = 'session-revocations';
@@ -125,6 +126,7 @@ export const FEATURES_BY_RELEASE: Readonly<Record<string, readonly string[]>> = 
   ],
   '0.12.0': [
     MAP_VALUE_CONDITION, // A write to a map can require that the value which it replaces contains a text.
+    RECURRING_DEADLINES, // The request that asks whether a node declares a recurring deadline.
     RETRY_KEYS, // A retry key can be reserved on just a majority of its replicas, and its commit can share a message's write.
   ],
 };

@@ -8,6 +8,7 @@ import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, SubscribeOptions } from '../core/message/message.js';
 import { packagePath } from '../runtime/package-path.js';
 import { firstMessages as defaultFirstMessages } from '../scripting/connections/map-state.js';
+import { Declarations } from '../scripting/deadlines/declarations.js';
 import type { ScriptHost } from '../scripting/host.js';
 import { createScript, type Script } from '../scripting/script.js';
 import { namedChannelsOf, reachesBackendOnly } from './clients/client-permissions.js';
@@ -82,6 +83,7 @@ export function createScriptHost(
     history: mesh.history,
     maps: mesh.maps,
     clusterClock: new ClusterClock(mesh.cluster, passThrough.log),
+    declarations: new Declarations(mesh.cluster),
     presence: mesh.presence,
     shown: (connection) => mesh.presence.set(connection, { user: connection.user, info: connection.info }),
     unsubscribe: (connection, channel) => void subscriptions.unsubscribe(connection, channel),

@@ -10,6 +10,7 @@ import type { Log, Meter } from '../core/ports.js';
 import type { MeshError } from '../errors.js';
 import type { InboundBudget } from '../flow-control/inbound-budget.js';
 import type { HttpFake } from '../net/http-connections.js';
+import type { Declarations } from './deadlines/declarations.js';
 
 /** The part of a client connection that scripts use. */
 export type ScriptConnection = Omit<
@@ -68,6 +69,8 @@ export interface ScriptHost {
   readonly maps?: Pick<Mesh['maps'], 'ruleOf' | 'read' | 'write' | 'writeAsClient' | 'hasValueConditions'>;
   /** Compares the node's wall clock with the other members' (node/cluster-clock.ts). A host without a cluster omits it. */
   readonly clusterClock?: { errorMs(): number; check(done: () => void): void };
+  /** Tells whether any member declares a recurring deadline. A host without a cluster omits it. */
+  readonly declarations?: Declarations;
   /** Returns the node's API, or undefined until the node has created it. A host without a node omits it. */
   api?(): ScriptApi | undefined;
   /** The node-wide limit on unprocessed client input. If absent, only per-connection limits apply. */

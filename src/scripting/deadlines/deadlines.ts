@@ -10,9 +10,9 @@ import { ScriptError, type Stack } from '../vm/stack.js';
 import { Attempt } from './attempt.js';
 import type { AttemptResult } from './due-queue.js';
 import { type DeadlineClock, type MapSettings, PolledMap } from './polled-map.js';
-import { Recurrence } from './recurring.js';
+import { Recurrence, UndeclaredDeadlines } from './recurring.js';
 import type { Maps, ScheduleStatus } from './schedule.js';
-import { decodeDeadline, encodeDeadline, FIRST_RETRY_MS, isRecurring, newDeadline } from './stored-deadline.js';
+import { decodeDeadline, encodeDeadline, FIRST_RETRY_MS, newDeadline } from './stored-deadline.js';
 
 /** The name of a handler's callback in logs and metrics. */
 const CALLBACK = 'deadline';
@@ -42,7 +42,7 @@ export class Deadlines {
   private readonly clock: DeadlineClock;
 
   constructor(
-    private readonly host: Pick<ScriptHost, 'maps' | 'meter' | 'clusterClock' | 'fakes'>,
+    private readonly host: Pick<ScriptHost, 'maps' | 'meter' | 'clusterClock' | 'declarations' | 'fakes'>,
     private readonly scheduler: Pick<Scheduler<ConnectionState>, 'running' | 'generation'>,
     private readonly errors: ScriptErrors,
     private readonly localTime: () => number,
@@ -53,6 +53,12 @@ export class Deadlines {
       isWrong: () => clusterClock.errorMs() !== 0,
       check: (done) => clusterClock.check(done),
     };
+    host.declarations?.scripts.add(this);
+  }
+
+  /** Returns true if the running version has declared the deadline with `every`. */
+  declares(channel: string, name: string): boolean {
+    return this.settingsOf(this.maps.get(channel))?.recurrences.has(name) ?? false;
   }
 
   /**
@@ -174,7 +180,11 @@ export class Deadlines {
   }
 
   private open(channel: string): PolledMap {
-    const map = this.maps.get(channel) ?? new PolledMap(channel, this.host.maps ?? NO_MAPS, this.clock);
+    const { maps = NO_MAPS, declarations } = this.host;
+    const undeclared = new UndeclaredDeadlines((name, confirmed) =>
+      declarations?.confirmRemoved([channel, name], confirmed),
+    );
+    const map = this.maps.get(channel) ?? new PolledMap(channel, maps, this.clock, undeclared);
     this.maps.set(channel, map);
     // Start the error counter at 0, or Prometheus would miss its first increase.
     this.host.meter.count('lua_errors_total', 0, CALLBACK);
@@ -257,7 +267,7 @@ export class Deadlines {
     if (this.countStartable(map) === 0) return done(null);
     const { concurrency, attemptMs, recurrences } = this.settingsOf(map)!;
     const deadline = map.queue.take(concurrency)!;
-    const isLast = isRecurring(deadline.stored) && !recurrences.has(deadline.name);
+    const isLast = map.undeclared.isRemoved(deadline) && !recurrences.has(deadline.name);
     const attempt = new Attempt(this.host.maps!, map.schedule.channel, deadline, isLast);
     const thread = this.scheduler.running!;
     // The tests of a script must be able to predict each retry.
@@ -295,7 +305,7 @@ export class Deadlines {
     const result: AttemptResult = { isSuccess: attempt.isFinished, durationMs: performance.now() - startedAt };
     map.queue.release(attempt.deadline, result);
     if (attempt.isLast && !attempt.isFinished)
-      this.warn(attempt, 'is not retried, because the script no longer declares it with every');
+      this.warn(attempt, 'is not retried, because no node declares it with every() anymore');
     attempt.close((problem) => {
       this.unfinished--;
       if (problem !== null)

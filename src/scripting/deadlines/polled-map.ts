@@ -1,7 +1,7 @@
 /** One map of deadlines on this node. A poll updates the copy, stores the recurring deadlines and queues the due ones. */
 import type { MapFailure } from '../../core/message/map.js';
 import { DueQueue } from './due-queue.js';
-import { type Recurrence, UndeclaredDeadlines } from './recurring.js';
+import type { Recurrence, UndeclaredDeadlines } from './recurring.js';
 import { type Maps, Schedule } from './schedule.js';
 
 /** What one version of a script has declared for a map. */
@@ -33,12 +33,12 @@ export class PolledMap {
   /** True if the last poll could read the map. */
   isReadable = false;
   loggedProblem: string | null = null;
-  private readonly undeclared = new UndeclaredDeadlines();
 
   constructor(
     channel: string,
     private readonly maps: Pick<Maps, 'read' | 'write'>,
     private readonly clock: DeadlineClock,
+    readonly undeclared: UndeclaredDeadlines,
   ) {
     this.schedule = new Schedule(channel, maps);
   }

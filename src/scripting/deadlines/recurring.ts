@@ -5,7 +5,7 @@ import { encodeDeadline, isRecurring, newDeadline, type StoredDeadline, withRecu
 
 /** A stored time may exceed the interval by this much, because the clocks of the nodes differ. */
 const CLOCK_MARGIN_MS = 60_000;
-/** How long a node leaves a due deadline that it does not declare to the nodes that do. */
+/** The delay before a node asks the others about a due deadline that it does not declare. One of them may be restarting. */
 const UNDECLARED_WAIT_MS = 20_000;
 
 export class Recurrence {
@@ -49,22 +49,41 @@ export class Recurrence {
   }
 }
 
-/** Delays the recurring deadlines that this node does not declare, because other nodes may do so during a rollout. */
+interface Undeclared {
+  /** The time at which this node next asks whether any member declares the deadline. */
+  askAt: number;
+  isRemoved: boolean;
+}
+
+const attemptIdOf = ({ stored }: DueDeadline): string => `${stored.key} ${stored.attempts}`;
+
+/** Leaves the recurring deadlines that this node does not declare to the nodes that do, as during a rollout. */
 export class UndeclaredDeadlines {
-  /** When this node first found each of them due, by its key and attempt. */
-  private foundAt = new Map<string, number>();
+  private due = new Map<string, Undeclared>();
+
+  /** `confirmRemoved` calls its callback only if no member declares the name. */
+  constructor(private readonly confirmRemoved: (name: string, confirmed: () => void) => void) {}
+
+  /** Returns true if all members have confirmed that they do not declare this due deadline. */
+  isRemoved(deadline: DueDeadline): boolean {
+    return this.due.get(attemptIdOf(deadline))?.isRemoved ?? false;
+  }
 
   /** Takes all due deadlines, and returns those that this node may run. */
   filter(due: readonly DueDeadline[], declared: ReadonlyMap<string, Recurrence>, now: number): DueDeadline[] {
-    const before = this.foundAt;
-    const idOf = ({ stored }: DueDeadline): string => `${stored.key} ${stored.attempts}`;
     const isUndeclared = ({ name, stored }: DueDeadline): boolean => isRecurring(stored) && !declared.has(name);
-    this.foundAt = new Map(
-      due
-        .filter(isUndeclared)
-        .map(idOf)
-        .map((id) => [id, before.get(id) ?? now]),
-    );
-    return due.filter((one) => !isUndeclared(one) || now - this.foundAt.get(idOf(one))! >= UNDECLARED_WAIT_MS);
+    const before = this.due;
+    this.due = new Map();
+    for (const deadline of due.filter(isUndeclared)) {
+      const id = attemptIdOf(deadline);
+      const state = before.get(id) ?? { askAt: now + UNDECLARED_WAIT_MS, isRemoved: false };
+      this.due.set(id, state);
+      if (state.isRemoved || now < state.askAt) continue;
+      state.askAt = now + UNDECLARED_WAIT_MS;
+      this.confirmRemoved(deadline.name, () => {
+        state.isRemoved = true;
+      });
+    }
+    return due.filter((deadline) => !isUndeclared(deadline) || this.isRemoved(deadline));
   }
 }
