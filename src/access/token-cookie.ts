@@ -2,12 +2,14 @@
  * Reads a client's token from the cookie that `clients.token.cookie` names. A browser also attaches cookies to requests that other
  * sites cause, so the cookie counts only if the request comes from an allowed page.
  */
-import { decodeJwt, errors } from 'jose';
 import { Rejected } from '../jwt/verification-key.js';
 import { hasWildcardHost, matchesOrigin } from '../net/origins.js';
 
 type RequestHeader = 'Cookie' | 'Origin' | 'Referer' | 'Sec-Fetch-Site' | 'Sec-Fetch-Mode';
 type HeaderReader = (name: RequestHeader) => string | undefined;
+
+/** Limits the number of tokens that one request can make the node verify. */
+const MAX_COOKIES = 4;
 
 export class TokenCookie {
   private readonly origins: readonly string[];
@@ -29,11 +31,14 @@ export class TokenCookie {
     );
   }
 
-  /** Returns the token, or the reason why the request has none. */
-  read(header: HeaderReader): string | Rejected {
-    const token = chooseToken(cookieValues(header('Cookie') ?? '', this.name));
-    if (token === '') return this.missing;
-    return this.isFromAllowedPage(header) ? token : this.foreign;
+  /**
+   * Returns the request's tokens, or the reason why it has none. There can be several, because a browser keeps cookies of the
+   * same name if their Path or Domain differs.
+   */
+  read(header: HeaderReader): string[] | Rejected {
+    const tokens = cookieValues(header('Cookie') ?? '', this.name).slice(0, MAX_COOKIES);
+    if (tokens.length === 0) return this.missing;
+    return this.isFromAllowedPage(header) ? tokens : this.foreign;
   }
 
   private isFromAllowedPage(header: HeaderReader): boolean {
@@ -57,27 +62,4 @@ function cookieValues(cookies: string, name: string): string[] {
     .filter((pair) => pair.startsWith(`${name}=`))
     .map((pair) => pair.slice(name.length + 1).replace(/^"(.*)"$/, '$1'))
     .filter((value) => value !== '');
-}
-
-/** Limits the number of cookies that one request can make the node decode. */
-const MAX_CANDIDATES = 8;
-
-/**
- * Returns the first token that has not expired, because a browser keeps the old cookie if a backend changes its Path or Domain.
- * Otherwise it prefers an expired token to a malformed one, so that the client retries. The caller must verify the result.
- */
-function chooseToken(values: readonly string[]): string {
-  if (values.length <= 1) return values[0] ?? '';
-  const states = values.slice(0, MAX_CANDIDATES).map(stateOf);
-  return values[states.indexOf('current')] ?? values[states.indexOf('expired')] ?? values[0];
-}
-
-function stateOf(token: string): 'current' | 'expired' | 'malformed' {
-  try {
-    const { exp } = decodeJwt(token);
-    return typeof exp === 'number' && exp <= Date.now() / 1000 ? 'expired' : 'current';
-  } catch (error) {
-    if (error instanceof errors.JWTInvalid) return 'malformed';
-    throw error;
-  }
 }

@@ -131,7 +131,23 @@ export class TokenVerifier {
     return this.subscription.keys.length > 0;
   }
 
-  async verifyConnection(token: string): Promise<VerifiedToken | Rejected> {
+  /** Verifies a connection token. Of a list, which must not be empty, it returns the first valid token. */
+  verifyConnection(tokens: string | string[]): Promise<VerifiedToken | Rejected> {
+    return typeof tokens === 'string' ? this.verifyOne(tokens) : this.firstValid(tokens);
+  }
+
+  private async firstValid(tokens: readonly string[]): Promise<VerifiedToken | Rejected> {
+    const rejections: Rejected[] = [];
+    for (const token of tokens) {
+      const verified = await this.verifyOne(token);
+      if (!(verified instanceof Rejected) || verified.bug !== undefined) return verified;
+      rejections.push(verified);
+    }
+    // Clients stop reconnecting after an invalid token, so prefer a temporary reason such as expiry.
+    return rejections.find(({ reason }) => reason !== 'invalid') ?? rejections[0];
+  }
+
+  private async verifyOne(token: string): Promise<VerifiedToken | Rejected> {
     const verified = await this.verify(token, this.connection);
     if (verified instanceof Rejected) return verified;
     if ((verified.claims.channel ?? '') !== '')

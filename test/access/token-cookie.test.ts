@@ -66,19 +66,21 @@ t.test('Token cookie: a WebSocket client is logged in by it', async (t) => {
   await t.rejects(Client.open(node.addresses.clients[0], '/', { headers: { cookie } }), /401/);
 });
 
-t.test('Token cookie: the first unexpired token counts if several cookies have the name', async (t) => {
+t.test('Token cookie: the first valid token counts if several cookies have the name', async (t) => {
   const [ann, bob, expired] = await Promise.all([
     sign({ sub: 'ann' }),
     sign({ sub: 'bob' }),
     sign({ sub: 'ann', exp: 1 }),
   ]);
+  const wronglySigned = ann.replace(/[^.]+$/, bob.split('.')[2]);
   for (const address of node.addresses.clients) {
     const open = (...values: string[]) =>
       openEvents(address, { origin: PAGE, cookie: values.map((value) => `live=${value}`).join('; ') });
-    for (const stale of [expired, '', 'deleted']) t.equal(await open(stale, ann), '200');
+    for (const stale of [expired, wronglySigned, '', 'deleted']) t.equal(await open(stale, ann), '200');
     t.match(await open(bob, ann), /^403/);
     t.match(await open('deleted', expired), /^401 .*expired/);
-    t.match(await open(expired, ann.replace(/[^.]+$/, bob.split('.')[2])), /^401/, 'the chosen token is verified');
+    t.match(await open(expired, wronglySigned), /^401 .*expired/);
+    t.match(await open(...Array(4).fill(wronglySigned), ann), /^401/, 'only four cookies are verified');
   }
 });
 

@@ -59,8 +59,8 @@ export class Tokens {
     return this.access.explain(rule, channel, socket);
   }
 
-  /** Returns the token in the request's cookie, or the reason why there is none. */
-  fromCookie(headers: Headers): string | Rejected {
+  /** Returns the tokens in the request's cookies, or the reason why there are none. */
+  fromCookie(headers: Headers): string[] | Rejected {
     const header = (wanted: string): string | undefined => {
       const values = headers.filter(([name]) => name === wanted.toLowerCase()).map(([, value]) => value);
       return values.length === 0 ? undefined : values.join('; ');
@@ -73,7 +73,7 @@ export class Tokens {
   }
 
   /** Returns the claims of a connection token. On a refresh, `currentUser` is the user that the token must name. */
-  connect(token: string, socket: Socket, currentUser?: string): Promise<ConnectClaims | Rejected> {
+  connect(token: string | string[], socket: Socket, currentUser?: string): Promise<ConnectClaims | Rejected> {
     const { tokens } = this.access.policy;
     return this.read(tokens.verifyConnection(token), socket, ({ user, sid, claims }) => {
       if (tokens.userClaim === 'sub' && typeof (claims.sub ?? '') !== 'string')

@@ -29,8 +29,8 @@ function validateUser(user: string, currentUser: string | undefined): Rejected |
 /** Returns the error code that a client of the default protocol receives. */
 const codeOf = ({ reason }: Rejected): string => (reason === 'keys_unavailable' ? 'unavailable' : `token_${reason}`);
 
-/** Returns the token in the cookie of the headers that were passed to `verify`, or the reason why there is none. */
-function cookieToken(stack: Stack, L: number, { listener }: ScriptAccess): string | Rejected {
+/** Returns the tokens in the cookies of the headers that were passed to `verify`, or the reason why there are none. */
+function cookieToken(stack: Stack, L: number, { listener }: ScriptAccess): string[] | Rejected {
   const headers = new Options(stack, L, 3, 'mix.access.verify');
   return listener.policy.cookie?.read((name) => headers.text(name)) ?? Rejected.MISSING;
 }
