@@ -268,10 +268,12 @@ export class Authenticator {
           notExecuted(new MeshError('overloaded', 'too many logins are in progress; retry later', 1)),
           ANONYMOUS,
         );
-      if (outcome === 'right' && user !== undefined && this.users.get(name) === user) {
+      // A reload during the check invalidates its result only if the user's credentials have changed.
+      const current = user && this.userOf(user);
+      if (outcome === 'right' && current !== undefined) {
         this.throttle.succeeded(throttleKey);
-        this.cacheLogin(login, user);
-        return done(null, user);
+        this.cacheLogin(login, current);
+        return done(null, current);
       }
       setBounded(rejected, attempt, true, MAX_CACHED_LOGINS);
       this.onFailure(name.slice(0, MAX_NAME), address);

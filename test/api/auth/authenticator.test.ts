@@ -309,6 +309,16 @@ t.test('Authenticator: refuses a password that a reload replaces while it is bei
   t.equal(await login, 'not_authorised');
 });
 
+t.test('Authenticator: accepts a password that a reload keeps while it is being checked', async (t) => {
+  const config = accessOf({ users: [{ username: 'a', passwordHash: hashOf('b') }] });
+  const access = new Authenticator(config, () => 0);
+  const login = new Promise((resolve) =>
+    access.login('Bearer a:b', '10.0.0.1', (error, caller) => resolve(error?.kind ?? caller.name)),
+  );
+  access.reload(config);
+  t.equal(await login, 'a');
+});
+
 t.test('Authenticator: remembers accepted credentials only for their address and form, until a reload', async (t) => {
   const withPassword = (password: string) => accessOf({ users: [{ username: 'a', password, host: '2001:db8::1' }] });
   const access = new Authenticator(
