@@ -102,5 +102,6 @@ export const PUBLISHED = Object.fromEntries(
     'inboxes',
     'inboxes-full-100',
     'consumers',
+    'outbox',
   ].map((name) => [name, SCENARIOS[name]]),
 );
