@@ -130,6 +130,11 @@ function valuesOf({ kind, text, separators }: CompiledPart, { user, claims }: Su
 
 /** Tracks every offset at which the parts so far can end. Unlike a regular expression, this never backtracks. */
 function matches(pattern: CompiledPattern, channel: string, subject: Subject): boolean {
+  // Most patterns begin with fixed text, which often decides the result without the arrays below.
+  if (pattern[0]?.kind === 'text') {
+    if (!channel.startsWith(pattern[0].text)) return false;
+    if (pattern.length === 2 && pattern[1].kind === 'wildcard') return true;
+  }
   let offsets = [0];
   let followsWildcard = false;
   for (const part of pattern) {
