@@ -89,22 +89,15 @@ function access.report(action, channel, text, reason)
   return text
 end
 
-local function rate_refusal(conn, channel)
-  local limit = mix.access.exceeded_rate(conn:user(), conn:client_id())
-  if limit then
-    return access.report("publish", channel, "more than " .. limit .. " publishes per second", "rate_limit"), "rate_limited"
-  end
-end
-
 -- Returns the reason and an error code if the client may not "subscribe" or "publish" to the channel, and nil if it may.
--- The actions "history" and "presence" follow the subscribe rule.
+-- The actions "history" and "presence" follow the subscribe rule. An allowed "publish" counts toward the rate limit.
 function access.refusal(conn, action, channel)
-  -- A script without access.enforce may have its own login, which sets this context value.
-  local logged_in
-  if needs_token and not is_enforced then logged_in = conn:context_value("logged_in") end
-  local text, code, reason = mix.access.denial(conn:client_id(), action, channel, logged_in)
+  -- Without access.enforce, the login is part of the context, so a script can log a client out by clearing the context.
+  if needs_token and not is_enforced and not conn:context_value("logged_in") then
+    return access.report(action, channel, "log in first", "unauthenticated"), "token_missing"
+  end
+  local text, code, reason = mix.access.denial(conn:client_id(), action, channel)
   if text then return access.report(action, channel, text, reason), code end
-  if action == "publish" then return rate_refusal(conn, channel) end
 end
 
 -- Returns the reason and an error code if the client may not write to a map now. The map's own `clients` setting and
@@ -112,7 +105,10 @@ end
 function access.map_refusal(conn, channel)
   local refusal, code = access.refusal(conn, "subscribe", channel)
   if refusal then return refusal, code end
-  return rate_refusal(conn, channel)
+  local limit = mix.access.exceeded_rate(conn:user(), conn:client_id())
+  if limit then
+    return access.report("publish", channel, "more than " .. limit .. " publishes per second", "rate_limit"), "rate_limited"
+  end
 end
 
 -- Implements on_sse. The client must be allowed to subscribe to every requested channel.

@@ -85,18 +85,31 @@ t.test('enforce: refuses a call that it cannot honor', async (t) => {
 });
 
 t.test('Script without enforce: gets one warning, and makes its own checks', async (t) => {
-  const { script, open, warnings } = await load(t, CHECKING);
-  const { call, connection } = await open('ann');
+  const { open, warnings } = await load(t, CHECKING);
+  const { call } = await open('ann');
   t.equal(await call('conn:subscribe("secret")'), 'nil');
   t.match(await call('access.enforce()'), /must be called at the top level/);
   for (const action of ['history', 'presence']) {
     t.match(await call(`check("${action}", "secret")`), /forbidden$/);
     t.equal(await call(`mix.access.allows("${action}", "secret")`), 'false', 'an older access.lua');
   }
-  await new Promise((done) => script.setContext(connection, {}, done));
-  t.equal(await call('check("history", "news.a")'), '', 'a new context keeps the login');
+  t.equal(await call('check("history", "news.a")'), '');
   await call('check("read", "a"), check("read", "b")');
   t.match(warnings(), [/Call access\.enforce\(\)/, /unknown action "read"/]);
+});
+
+t.test('Script without enforce: logs a client out by clearing its context', async (t) => {
+  const { script, open } = await load(t, CHECKING);
+  for (const logOut of [
+    ({ call }) => call('conn:set_context({})'),
+    ({ call }) => call('conn:set_context_value("logged_in", nil)'),
+    ({ connection }) => new Promise((done) => script.setContext(connection, {}, done)),
+  ]) {
+    const ann = await open('ann');
+    t.equal(await ann.call('check("publish", "news.a")'), '');
+    await logOut(ann);
+    t.equal(await ann.call('check("publish", "news.a")'), 'log in first|token_missing');
+  }
 });
 
 t.test('Bundled entries: get no warning for a rule without a key', async (t) => {

@@ -83,18 +83,18 @@ function advanceChecks(
 ): Record<string, HostFunction> {
   return {
     /**
-     * denial(client_id, action, channel, logged_in) returns the text, the error code and the reason if the login or a rule
-     * denies the action. Without enforcement, a `logged_in` other than nil overrides the node's record of the login.
+     * denial(client_id, action, channel) returns the text, the error code and the reason if the login, a rule or the rate
+     * limit denies the action. Without `access.enforce`, access.lua checks the login itself.
      */
     'mix.access.denial'(L) {
-      const client = (clientOf(host, stack.checkText(L, 1), connection())?.scriptState ??
-        null) as ConnectionState | null;
-      const isOverridden = !isEnforced(permissions.callback().rights.enforcement) && !stack.isNil(L, 4);
-      const isLoggedIn = isOverridden ? stack.toBoolean(L, 4) === 1 : permissions.isLoggedIn(client);
+      const clientId = stack.checkText(L, 1);
+      const client = (clientOf(host, clientId, connection())?.scriptState ?? null) as ConnectionState | null;
+      const needsLogin = isEnforced(permissions.callback().rights.enforcement) && !permissions.isLoggedIn(client);
       const operation = operationOf(script, stack.checkText(L, 2));
-      const denial = isLoggedIn
-        ? operation && permissions.ruleDenial(client, operation, stack.checkText(L, 3))
-        : NOT_LOGGED_IN;
+      let denial = needsLogin
+        ? NOT_LOGGED_IN
+        : operation && permissions.ruleDenial(client, operation, stack.checkText(L, 3));
+      if (operation === 'publish') denial ??= permissions.countInAdvance(client?.connection.user ?? '', clientId);
       if (denial === null) return 0;
       for (const value of [denial.text, denial.code, denial.reason]) stack.pushText(L, value);
       return 3;
