@@ -7,7 +7,8 @@ const MIN_IDLE_SHARE = 0.3;
 
 function cpuTimes() {
   const sum = (select) => cpus().reduce((total, { times }) => total + select(times), 0);
-  return { idle: sum(({ idle }) => idle), busy: sum(({ user, nice, sys, irq }) => user + nice + sys + irq) };
+  // Processes with a lower priority give way to the tests, so their time is available too.
+  return { idle: sum(({ idle, nice }) => idle + nice), busy: sum(({ user, sys, irq }) => user + sys + irq) };
 }
 
 /** Calls `onIdle` after each sample in which the machine had CPU time to spare. Returns a function that stops the sampling. */
