@@ -1,5 +1,5 @@
 /** Runs tasks in parallel, and adds more while the CPUs are idle. */
-import { cpus } from 'node:os';
+import { cpus, getPriority } from 'node:os';
 
 const SAMPLE_MS = 500;
 /** A further task starts if at least this share of the CPU time was unused during the last sample. */
@@ -7,8 +7,9 @@ const MIN_IDLE_SHARE = 0.3;
 
 function cpuTimes() {
   const sum = (select) => cpus().reduce((total, { times }) => total + select(times), 0);
-  // Processes with a lower priority give way to the tests, so their time is available too.
-  return { idle: sum(({ idle, nice }) => idle + nice), busy: sum(({ user, sys, irq }) => user + sys + irq) };
+  // Processes with a lower priority give way to the tests, so their time is available too, unless the tests are among them.
+  const idle = sum((times) => times.idle + (getPriority() > 0 ? 0 : times.nice));
+  return { idle, total: sum((times) => times.idle + times.nice + times.user + times.sys + times.irq) };
 }
 
 /** Calls `onIdle` after each sample in which the machine had CPU time to spare. Returns a function that stops the sampling. */
@@ -16,10 +17,9 @@ function watchCpus(onIdle) {
   let last = cpuTimes();
   const timer = setInterval(() => {
     const now = cpuTimes();
-    const idle = now.idle - last.idle;
-    const busy = now.busy - last.busy;
+    const idleShare = (now.idle - last.idle) / (now.total - last.total);
     last = now;
-    if (idle / (idle + busy) >= MIN_IDLE_SHARE) onIdle();
+    if (idleShare >= MIN_IDLE_SHARE) onIdle();
   }, SAMPLE_MS);
   return () => clearInterval(timer);
 }
