@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { resolve } from 'node:path';
 import t, { type Test } from 'tap';
 import { Agent, fetch } from 'undici';
+import { connect } from '../adapters/centrifuge/servers.js';
 import { lumeshClient, publishStream } from '../api/grpc/lumesh-client.js';
 import { startBrowser } from '../external/console/browser.js';
 import { finishOrder, notices, placeOrder } from '../external/examples/orders-page.js';
@@ -277,6 +278,20 @@ async function startContainer(t: Test, options: string, command: string): Promis
 }
 
 const healthOf = (id: string) => sh(`docker inspect --format '{{.State.Health.Status}}' ${id}`);
+
+test('The payments example: a committed payment reaches a subscriber', async (t) => {
+  useComposeFile(t, 'examples/payments/compose.yaml');
+  await sh('docker compose up --build --wait');
+  const requestToken = () => api('http://127.0.0.1:8080/token?team=acme&user=ann');
+  await until(async () => (await requestToken()).status === 200);
+  const { token } = await requestToken();
+  const client = connect(t, 'ws://127.0.0.1:6790/connection/websocket', { token });
+  const subscription = client.newSubscription('team:acme');
+  subscription.subscribe();
+  // The example's simulated customers keep paying.
+  const [{ data }] = await once(subscription, 'publication');
+  t.match(data, { version: Number });
+});
 
 test('Image: the health check follows readiness with any API settings', async (t) => {
   const settings = '--set api.port=7000 --set access.metrics=users --set "access.users=[{username: a, password: b}]"';
