@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import t from 'tap';
 import type { Outcome } from '../../src/outbox/format.js';
+import { CENTRIFUGO_FORMAT } from '../../src/outbox/formats/centrifugo.js';
 import { type Entry, RowQueue } from '../../src/outbox/queue.js';
 import fc from '../support/property.js';
 
@@ -79,6 +80,17 @@ t.test('RowQueue: a barrier waits for a first attempt, but not for a failing cha
   queue.finish(first[0], RETRY);
   save();
   t.strictSame(idsOf(send()), [2]);
+});
+
+t.test("RowQueue: of Centrifugo's barriers, only subscribe waits for its failing channel", async (t) => {
+  for (const method of ['subscribe', 'unsubscribe', 'disconnect', 'refresh']) {
+    const { queue, rows, read, send, save } = setUp(['a', '!']);
+    rows[1].call = CENTRIFUGO_FORMAT.parse({ method, payload: '{"user":"ann","channel":"a"}' }, 'key');
+    read();
+    queue.finish(send()[0], RETRY);
+    save();
+    t.strictSame(idsOf(send()), method === 'subscribe' ? [] : [1], method);
+  }
 });
 
 t.test('RowQueue: a row that is not deduplicated holds its channel until its outcome is saved', async (t) => {

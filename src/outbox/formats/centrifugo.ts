@@ -36,6 +36,11 @@ const FIELD_TYPES: Readonly<Record<string, Readonly<Record<string, string>>>> = 
 
 const BAD_REQUEST = 107;
 const NOT_AVAILABLE = 108;
+/** By method, the node's errors for calls that Centrifugo refuses too. Centrifugo does accept a broadcast to a map. */
+const DROPPED_ERRORS: Readonly<Record<string, RegExp>> = {
+  publish: /use map_publish$/,
+  history_remove: /(use map_clear|has no history)$/,
+};
 
 export const CENTRIFUGO_FORMAT: Format = {
   channelMethods: ['publish', 'history_remove'],
@@ -78,20 +83,24 @@ function decode(payload: string): { readonly text: string; readonly fields: Json
 
 function parse(method: string, payload: string, key: string): Call {
   const { text, fields } = decode(payload);
-  const channels = channelsOf(method, fields ?? {});
-  const call = { method, params: text, channels, isBarrier: BARRIERS.includes(method) };
+  const isBarrier = BARRIERS.includes(method);
+  // A failing channel must not postpone an unsubscribe. A subscribe does wait, or its user would receive the earlier rows.
+  const waitsForChannels = !isBarrier || method === 'subscribe';
+  const channels = waitsForChannels ? channelsOf(method, fields ?? {}) : [];
+  const call = { method, params: text, channels, isBarrier };
   const dropped = (problem: string): Call => ({ ...call, failure: { kind: 'failed', problem, isDiscardable: true } });
   if (!Object.hasOwn(FIELD_TYPES, method))
     return dropped(`unknown method ${excerpt(method)}; expected one of ${Object.keys(FIELD_TYPES).join(', ')}`);
   if (fields === null) return dropped(`the payload must be a JSON object with the parameters of ${method}`);
   const problem = typeProblem(method, fields);
   if (problem !== null) return dropped(problem);
-  if (channels.length === 0 && (!call.isBarrier || method === 'subscribe')) return dropped('a channel is required');
+  if (waitsForChannels && channels.length === 0) return dropped('a channel is required');
   if (!PUBLISHES.includes(method)) return call;
 
+  // An explicitly empty b64data is kept, because Centrifugo delivers it if the channel's publication_data_format is binary.
+  if (fields.b64data == null && fields.data === undefined) return dropped('data or b64data is required');
   // PostgreSQL's encode() breaks base64 into lines, which Centrifugo accepts.
   const base64 = String(fields.b64data ?? '').replace(/[\r\n]/g, '');
-  if (base64 === '' && fields.data === undefined) return dropped('data or b64data is required');
   if (!isBase64(base64)) return dropped('b64data must be valid base64');
   if (fields.b64data && base64 !== fields.b64data)
     call.params = text.replace(memberText(text, ['b64data']), `"${base64}"`);
@@ -116,18 +125,17 @@ function typeProblem(method: string, fields: JsonObject): string | null {
 
 function replyOutcome(method: string, reply: unknown, resultField = method): Outcome | null {
   if (!isObject(reply)) return null;
-  if (reply.error !== undefined) return errorOutcome(reply.error);
+  if (reply.error !== undefined) return errorOutcome(reply.error, DROPPED_ERRORS[resultField]);
   const result = reply[resultField];
   if (!isObject(result)) return null;
   if (method !== 'broadcast') return { kind: 'confirmed', isDeduplicated: method === 'publish' };
   return broadcastOutcome(listOf(result.responses).map((response) => replyOutcome('publish', response, 'result')));
 }
 
-function errorOutcome(error: unknown): Outcome | null {
+function errorOutcome(error: unknown, dropped?: RegExp): Outcome | null {
   if (!isObject(error) || typeof error.code !== 'number' || typeof error.message !== 'string') return null;
   const { code, message } = error;
   const problem = `error ${code}: ${message}`;
   if (code !== BAD_REQUEST && code !== NOT_AVAILABLE) return { kind: 'retry', problem };
-  // Centrifugo also refuses to publish to a map, and to remove the history of a channel that has none.
-  return { kind: 'failed', problem, isDiscardable: /(use map_publish|use map_clear|has no history)$/.test(message) };
+  return { kind: 'failed', problem, isDiscardable: dropped?.test(message) };
 }

@@ -29,7 +29,6 @@ export function broadcastOutcome(outcomes: readonly (Outcome | null)[]): Outcome
   if (outcomes.length === 0 || outcomes.includes(null)) return null;
   return (
     outcomes.find((outcome) => outcome?.kind === 'retry') ??
-    outcomes.find((outcome) => outcome?.kind === 'failed' && !outcome.isDiscardable) ??
     outcomes.find((outcome) => outcome?.kind === 'failed') ??
     outcomes[0]
   );
