@@ -13,7 +13,13 @@ t.test('Configuration: refuses a secret that anyone could guess, also in quotati
     t.match(errorOf({ env }).message, /token\.hmacSecret: .*(must be a secret text|was not expanded)/, value);
   }
   t.match(errorOf({ yaml, env: { PASSWORD: '""' } }).message, /users\.0\.password: .*quotation marks/);
-  t.match(errorOf({ env: { LUMESH_CLUSTER_SECRET: '""' } }).message, /cluster\.secret: .*quotation marks/);
+});
+
+t.test('Configuration: refuses a cluster secret of empty quotation marks only if a secret is needed', async (t) => {
+  const env = { LUMESH_CLUSTER_SECRET: '""' };
+  t.equal(load({ env }).config.cluster.secret, '""');
+  for (const flag of ['cluster.bind=0.0.0.0', 'cluster.witnessUrl=http://127.0.0.1/readyz'])
+    t.match(errorOf({ env, flags: [flag] }).message, /cluster\.secret: .*quotation marks/, flag);
 });
 
 t.test('Configuration: warns about quotation marks around a value, and keeps them', async (t) => {

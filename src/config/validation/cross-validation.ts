@@ -10,7 +10,7 @@ import { pusherHistory, validatePusherApps } from '../sections/pusher.js';
 import { storage as storageSchema } from '../sections/storage.js';
 import { validateForwarding, validateWebhookConsumers, validateWebhookSecrets } from './forward-validation.js';
 import { validateMaps } from './map-validation.js';
-import { validateSecrets } from './secrets.js';
+import { EMPTY_QUOTES, validateSecrets } from './secrets.js';
 import { validateStreams } from './streams-validation.js';
 import { validateTokenCookie } from './token-cookie.js';
 
@@ -40,9 +40,17 @@ export function crossValidate(config: Config, isSet: (path: string) => boolean =
   pemFiles(config, report);
   validatePusherApps(config.servers, report);
   validateStreams(config, report);
-  validateSecrets(config, report);
+  secrets(config, report);
   validateTokenCookie(config, isSet, report);
   return violations;
+}
+
+/** A cluster that needs no secret may have one of empty quotation marks, which is as safe as having none. */
+function secrets(config: Config, report: Reporter): void {
+  const { bind, tls, witnessUrl, secret } = config.cluster;
+  const isOptional = (isLoopback(bind) || tls.ca !== '') && witnessUrl === undefined;
+  const isHarmless = isOptional && EMPTY_QUOTES.test(secret);
+  validateSecrets(isHarmless ? { ...config, cluster: { ...config.cluster, secret: '' } } : config, report);
 }
 
 /** Rejects a pattern that can never apply because an earlier pattern matches all its channels. */

@@ -11,7 +11,7 @@ const FLAG_WORD =
 const WORD_BOUNDARY = /[^a-zA-Z]+|(?<=[a-z])(?=[A-Z])/;
 /** Booleans, and the words that templates and other languages write for a missing value. */
 const PLACEHOLDER = /^\s*(true|false|yes|no|on|off|0|none|null|nil|undefined)\s*$/i;
-const EMPTY_QUOTES = /^\s*(["'])\s*\1\s*$/;
+export const EMPTY_QUOTES = /^\s*(["'])\s*\1\s*$/;
 
 const BOOLEAN = /^\s*(true|false)\s*$/i;
 /** The names of credentials that are usually sent to another service, which may really expect a word such as "none". */
