@@ -1,6 +1,9 @@
 /** Runs the proxy configurations in docs/proxies.md in front of full nodes. The folder `failover` tests them during failures. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { Centrifuge } from 'centrifuge';
+import { exportJWK, generateKeyPair, SignJWT } from 'jose';
 import t, { type Test } from 'tap';
 import { status } from '../../cli/running.js';
 import { Client, post, startNode } from '../../node/cluster.js';
@@ -104,4 +107,33 @@ t.test('Documented proxies: pass on the refusals of full nodes, and the clients 
     );
   });
   makeRoom();
+});
+
+t.test('Documented proxies: clients log in although one node cannot reach the key set', async (t) => {
+  const [port, closedPort, ...fronts] = await claimPorts(2 + INSTALLED.length);
+  const { publicKey, privateKey } = await generateKeyPair('ES256');
+  const keySet = JSON.stringify({ keys: [await exportJWK(publicKey)] });
+  const provider = createServer((_, response) => response.end(keySet));
+  await once(provider.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => void provider.close());
+  for (const [i, bind] of NODES.entries()) {
+    const jwksUrl = `http://127.0.0.1:${i === 0 ? closedPort : provider.address().port}/`;
+    const node = await startNode(`node-${i + 1}`, { servers: [{ port, bind }], clients: { token: { jwksUrl } } });
+    t.teardown(() => node.close());
+  }
+  const token = await new SignJWT({ sub: 'ann' })
+    .setProtectedHeader({ alg: 'ES256' })
+    .setExpirationTime('1h')
+    .sign(privateKey);
+  for (const [i, name] of INSTALLED.entries()) {
+    await startProxy(t, name, fronts[i], port);
+    // The clients stay connected, so the failing node has the fewest connections.
+    const clients = [];
+    for (let attempt = 0; attempt < 18; attempt++) {
+      const client = await Client.open(`127.0.0.1:${fronts[i]}`, `/?token=${token}`).catch(() => null);
+      if (client !== null) clients.push(client);
+    }
+    t.ok(clients.length >= 9 && clients.length < 18, `${name}: ${clients.length} of 18 attempts succeed`);
+    for (const client of clients) client.close();
+  }
 });
