@@ -23,15 +23,16 @@ export interface Exclusion {
   readonly wasMember: boolean;
 }
 
-export type WitnessResponse = Exclusion | { readonly kind: 'member' | 'not_ready' };
+export type WitnessResponse = Exclusion | { readonly kind: 'member' | 'not_ready'; readonly nodeId: string };
 export type WitnessOutcome = WitnessResponse | { readonly kind: 'failed'; readonly problem: string };
 
 /**
  * - `complete`: all members and seeds respond.
  * - `failing`: a member is suspected or not connected.
  * - `reduced`: a member has recently been declared dead, or a seed cannot be reached.
+ * - `machine_cut_off`: another worker process has found that this machine is cut off.
  */
-export type Contact = 'complete' | 'failing' | 'reduced';
+export type Contact = 'complete' | 'failing' | 'reduced' | 'machine_cut_off';
 
 export interface CutOffDeps {
   readonly clock: Pick<Clock, 'now' | 'after'>;
@@ -68,6 +69,10 @@ export class CutOffDetector {
   /** The time of the first failure since the last response from this cluster. */
   private failingSince: number | null = null;
   private hasProblem = false;
+  /** True from the response of another cluster until a witness counts this node as a member. */
+  private leadsToOtherCluster = false;
+  /** True while this node is cut off from a side that has remembered it as a member. That side may forget it later. */
+  private isFormerMember = false;
   private cancelTick: Cancel = () => {};
   private cancelResume: Cancel = () => {};
 
@@ -101,7 +106,7 @@ export class CutOffDetector {
   }
 
   private isRequestDue(now: number): boolean {
-    if (this.state === 'cut_off' || this.contact === 'failing') return true;
+    if (this.state === 'cut_off' || this.contact === 'failing' || this.contact === 'machine_cut_off') return true;
     if (this.contact === 'reduced' && now < this.urgentUntil) return true;
     if (this.failingSince !== null && !this.hasProblem) return true;
     const isQuiet = this.contact === 'complete' && !this.hasProblem;
@@ -111,17 +116,24 @@ export class CutOffDetector {
   private received(outcome: WitnessOutcome): void {
     if (this.state === 'stopped') return;
     if (outcome.kind === 'failed') return this.failed(outcome.problem);
-    if (outcome.kind === 'excluded' && this.isFromOtherCluster(outcome))
-      return this.failed(`${outcome.nodeId} responded, which has the same secret but belongs to another cluster`);
+    if (outcome.kind !== 'not_ready')
+      this.leadsToOtherCluster = outcome.kind === 'excluded' && this.isFromOtherCluster(outcome);
+    if (this.leadsToOtherCluster)
+      return this.failed(`${outcome.nodeId} of another cluster with the same name and secret responded`);
     this.failingSince = null;
     if (this.hasProblem) this.deps.problemChanged(null);
     this.hasProblem = false;
     if (outcome.kind === 'excluded') this.compareSides(outcome);
   }
 
-  /** If neither side misses a node, the witness belongs to a separate deployment, which must not stop this one. */
+  /**
+   * If neither side misses a node, the witness belongs to a separate deployment, which must not stop this one. That
+   * remains true when either deployment loses a node later.
+   */
   private isFromOtherCluster({ wasMember }: Exclusion): boolean {
-    return this.state === 'serving' && !wasMember && this.deps.contact() === 'complete';
+    const contact = this.deps.contact();
+    if (this.isFormerMember || contact === 'machine_cut_off') return false;
+    return this.leadsToOtherCluster || (!wasMember && contact === 'complete');
   }
 
   private failed(problem: string): void {
@@ -136,6 +148,7 @@ export class CutOffDetector {
     this.deps.measureSide((own, nodeIds) => {
       const hasRejoined = nodeIds.includes(witness.nodeId);
       if (this.state === 'stopped' || hasRejoined || !isStronger(witness.side, own)) return;
+      this.isFormerMember ||= witness.wasMember;
       this.cancelResume();
       this.cancelResume = this.deps.clock.after(RESUME_MS, () => this.resume());
       if (this.state === 'cut_off') return;
@@ -146,6 +159,7 @@ export class CutOffDetector {
 
   private resume(): void {
     this.state = 'serving';
+    this.isFormerMember = false;
     this.urgentUntil = this.deps.clock.now() + URGENT_MS;
     this.deps.cutOffChanged(null);
   }

@@ -48,8 +48,8 @@ export class MeshPartition {
   ): void {
     const { membership, context } = this.parts;
     const withoutSide = (): WitnessResponse | null => {
-      if (membership.memberByBoot(boot)?.nodeId === nodeId) return { kind: 'member' };
-      return isReady() ? null : { kind: 'not_ready' };
+      if (membership.memberByBoot(boot)?.nodeId === nodeId) return { kind: 'member', nodeId: context.selfId };
+      return isReady() ? null : { kind: 'not_ready', nodeId: context.selfId };
     };
     const response = withoutSide();
     if (response !== null) return done(response);

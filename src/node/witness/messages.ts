@@ -10,7 +10,7 @@ import { type Keys, MAX_KEYS } from '../../peer-transport/key-derivation.js';
 
 const requestSchema = z.object({ nodeId: z.string(), boot: z.number(), nonce: z.string() });
 const responseSchema = z.union([
-  z.object({ kind: z.enum(['member', 'not_ready']) }),
+  z.object({ kind: z.enum(['member', 'not_ready']), nodeId: z.string() }),
   z.object({
     kind: z.literal('excluded'),
     nodeId: z.string(),

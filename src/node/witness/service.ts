@@ -1,5 +1,5 @@
 /** Runs the detector of core/membership/cut-off-detector.ts, and stops and resumes serving as it decides. */
-import { type Contact, CutOffDetector } from '../../core/membership/cut-off-detector.js';
+import { type Contact, CutOffDetector, type WitnessOutcome } from '../../core/membership/cut-off-detector.js';
 import { CUT_OFF } from '../../core/message/publish-refusal.js';
 import { createRandom } from '../../runtime/clock.js';
 import type { NodeComponents } from '../build.js';
@@ -47,11 +47,11 @@ export class WitnessService {
   }
 
   private createDetector(): CutOffDetector {
-    const { config, clock, mesh, links } = this.node;
+    const { clock, mesh } = this.node;
     return new CutOffDetector({
       clock,
       random: createRandom(),
-      ask: (done) => void askWitness(config.cluster.witnessUrl!, links.keys, mesh).then(done),
+      ask: (done) => void this.ask().then(done),
       contact: () => this.contact(),
       measureSide: (done) => mesh.partition.measureOwnSide(done),
       cutOffChanged: (witness) => (witness === null ? this.resumeServing() : this.stopServing(witness)),
@@ -59,10 +59,21 @@ export class WitnessService {
     });
   }
 
+  /** Counts a response from this machine as a failure, so that a URL that reaches no other machine is reported. */
+  private async ask(): Promise<WitnessOutcome> {
+    const { config, mesh, links } = this.node;
+    const outcome = await askWitness(config.cluster.witnessUrl!, links.keys, mesh);
+    if (outcome.kind !== 'member' || this.contact() === 'failing') return outcome;
+    const isLocal = ({ nodeId }: { nodeId: string }): boolean =>
+      nodeId === mesh.nodeId || (this.siblings?.nodeIds().includes(nodeId) ?? false);
+    if (!isLocal(outcome) || mesh.cluster.members().every(isLocal)) return outcome;
+    return { kind: 'failed', problem: 'only this machine responds there' };
+  }
+
   /** Only the first worker process dials the configured seeds, so the others may not know that nodes are missing. */
   private contact(): Contact {
-    const isSiblingCutOff = this.siblings?.reasons().some((reason) => reason.includes(CUT_OFF));
-    return isSiblingCutOff ? 'failing' : this.node.mesh.partition.contact();
+    const isFirstWorkerCutOff = this.siblings?.reasons().includes(`${this.siblings.machine}: ${CUT_OFF}`);
+    return isFirstWorkerCutOff ? 'machine_cut_off' : this.node.mesh.partition.contact();
   }
 
   private stopServing(witness: string): void {

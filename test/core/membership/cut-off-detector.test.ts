@@ -52,6 +52,33 @@ t.test('CutOffDetector: stops a node only for a ready witness on a strictly stro
   }
 });
 
+t.test(
+  'CutOffDetector: ignores another cluster when either one loses a node, until the URL is corrected',
+  async (t) => {
+    const { world, pass } = start({ contact: 'complete', outcome: excluded(side(5), false) });
+    for (const change of [{}, { contact: 'failing' }, { contact: 'reduced' }, { outcome: excluded(side(4)) }]) {
+      Object.assign(world, change);
+      pass(20_000);
+    }
+    t.strictSame(world.changes, []);
+    world.outcome = { kind: 'member' };
+    pass(6000);
+    world.outcome = excluded(side(2));
+    pass(6000);
+    t.strictSame(world.changes, ['b']);
+  },
+);
+
+t.test('CutOffDetector: resumes once no node is missing, unless the other side had known this node', async (t) => {
+  for (const wasMember of [false, true]) {
+    const { world, pass } = start({ outcome: excluded(side(5), wasMember) });
+    pass(3000);
+    Object.assign(world, { contact: 'complete', outcome: excluded(side(5), false) });
+    pass(20_000);
+    t.strictSame(world.changes, wasMember ? ['b'] : ['b', null]);
+  }
+});
+
 t.test('CutOffDetector: resumes five seconds after the last response of the stronger side', async (t) => {
   const { world, pass } = start({ outcome: excluded(side(2)) });
   pass(3000);

@@ -14,8 +14,8 @@ t.test('Witness header: is valid if the nodes share one secret, as they do durin
 });
 
 t.test('Witness header: a cached, echoed or malformed response is invalid', async (t) => {
-  const header = encodeResponse([NEW], 'one', { kind: 'member' });
-  t.strictSame(decodeResponse([NEW], 'one', header), { kind: 'member' });
+  const header = encodeResponse([NEW], 'one', { kind: 'member', nodeId: 'b' });
+  t.strictSame(decodeResponse([NEW], 'one', header), { kind: 'member', nodeId: 'b' });
   t.equal(decodeResponse([NEW], 'two', header), null);
   const incomplete = encodeResponse([NEW], 'one', { kind: 'excluded' });
   for (const text of ['', '..', header.slice(0, -4), header.slice(4), encodeRequest([NEW], REQUEST), incomplete])

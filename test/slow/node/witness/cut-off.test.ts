@@ -57,7 +57,7 @@ const PROTOCOLS = {
 
 const connectAll = ({ addresses }) => Promise.all(Object.values(PROTOCOLS).map((open) => open(addresses)));
 
-t.jobs = 3;
+t.jobs = 4;
 
 t.test('Witness: a node that is cut off sends everyone away, and serves again as the last survivor', async (t) => {
   let targets = [];
@@ -123,14 +123,27 @@ t.test('Witness: a reload applies a new secret, and removing the URL makes the n
   t.strictSame(alone.notReadyReasons(), []);
 });
 
+t.test('Witness: a node warns if the URL always leads to itself', async (t) => {
+  const port = await claimPort();
+  const cluster = { secret: 'shared', witnessUrl: `http://127.0.0.1:${port}/readyz` };
+  const other = await startNode('other', { cluster: { secret: 'shared' } });
+  const node = await startNode('asking', { api: { port }, cluster: { ...cluster, seeds: [other.addresses.peers] } });
+  t.teardown(() => Promise.all([node.close(), other.close()]));
+  const warnings = async () => (await call(node, 'nodes.list')).nodes.find(({ self }) => self).warnings;
+  await until(warnings);
+  t.match(await warnings(), [/only this machine responds/]);
+  await other.close();
+  await until(async () => (await warnings()) === undefined, 'a single node does not warn');
+});
+
 t.test('Witness: all worker processes of a machine stop serving, and reopen their shared port', async (t) => {
-  const nodes = await startMesh(3, { cluster: { secret: 'shared' } });
-  const closeAll = () => Promise.all(nodes.map((node) => node.close()));
-  t.teardown(closeAll);
+  const nodes = await startMesh(4, { cluster: { secret: 'shared' } });
+  const seedPort = await claimPort();
+  t.teardown(() => Promise.all(nodes.map((node) => node.close())));
   const settings = [
     DEFAULT_TIMEOUTS,
     'cluster.secret=shared',
-    `cluster.seeds=127.0.0.1:${await claimPort()}`,
+    `cluster.seeds=127.0.0.1:${seedPort}`,
     `cluster.witnessUrl=http://${nodes[0].addresses.clients[0]}/readyz`,
   ];
   const running = run(t, ['node.id=w', ...ALONE, ...settings], { args: ['--workers', '2'], group: true });
@@ -140,7 +153,8 @@ t.test('Witness: all worker processes of a machine stop serving, and reopen thei
   await bothLog('cut_off');
   t.equal(await status(api, '/readyz'), 503);
   await t.rejects(Client.open(clients[0]));
-  await closeAll();
+  // Once the seed responds, no node is missing, so the URL must lead to another cluster.
+  nodes.push(await startNode('seed', { cluster: { secret: 'shared', port: seedPort } }));
   await bothLog('serving_again');
   await until(async () => (await status(clients[0], '/readyz')) === 200);
 });
