@@ -259,8 +259,9 @@ t.test('History: the command-line tool shows messages and replicas and subscribe
   await until(() => lines.length === 2);
   t.match(lines.splice(0), [/:2\troom.o\to2$/, `${last}\troom.o\to3\\x1b[2J`]);
   follow('b-1:3');
-  await until(() => received.length === 1);
-  t.match(received[0], /cannot recover all messages since b-1:3 \(unknown_epoch\); continuing with live messages/);
+  await until(() => received.length === 3);
+  t.strictSame(received.slice(0, 2), Array(2).fill('subscribed to room.o; waiting for messages'));
+  t.match(received[2], /cannot recover all messages since b-1:3 \(unknown_epoch\); continuing with live messages/);
   await t.rejects(subscribe({ ...options, since: first }, ['a', 'b'], print), {
     code: 2,
     message: /is a position in one channel/,
