@@ -20,6 +20,7 @@ import {
   type StoredKey,
   type UsedKey,
 } from './key-store.js';
+import { isRetryKey } from './retry-key.js';
 
 /** One attempt to reserve keys of one channel. */
 export interface Claim extends Claimant {
@@ -29,16 +30,23 @@ export interface Claim extends Claimant {
   readonly isLookup?: boolean;
 }
 
-/** The nodes that decide a claim. A majority of them must respond. */
+/** The nodes that decide a claim. */
 export interface Quorum {
   readonly nodes: readonly string[];
   /** The number of nodes that are asked at once. The others are asked only if one of those fails or is slow. */
   readonly askedFirst: number;
+  /** Returns true if the responses of these nodes are enough for a decision. */
+  readonly isReached: (responders: readonly string[]) => boolean;
   /** Returns true if the replicas have changed, so that the responses of these nodes are no longer enough. */
   readonly isOutdated?: () => boolean;
 }
 
-export const allOf = (nodes: readonly string[]): Quorum => ({ nodes, askedFirst: nodes.length });
+/** Returns a quorum that asks all of the nodes, and needs responses from a majority. */
+export const allOf = (nodes: readonly string[]): Quorum => ({
+  nodes,
+  askedFirst: nodes.length,
+  isReached: (responders) => 2 * responders.length > nodes.length,
+});
 
 type Commit = readonly (UsedKey & { readonly ttlMs: number })[];
 
@@ -105,7 +113,10 @@ export class KeyReplicas {
     };
     this.commitRequest = new PeerRequest(rpc, ofFeature(IDEMPOTENCY, 'commit'), onCommit);
     const sharedCommit = { ...ofFeature(RETRY_KEYS, 'commit'), mayWait: () => true };
-    this.sharedCommitRequest = new PeerRequest(rpc, sharedCommit, onCommit);
+    this.sharedCommitRequest = new PeerRequest(rpc, sharedCommit, (keys, respond) => {
+      // FlushScheduler sends the delivery counts one event-loop iteration later, so the response waits equally long.
+      onCommit(keys, () => ports.clock.defer(() => ports.clock.defer(() => respond(true))));
+    });
     this.retryCommits = new DelayedCommits(ports.clock, (nodeId, batch) => this.sendCommit(nodeId, batch));
   }
 
@@ -133,29 +144,38 @@ export class KeyReplicas {
 
   /**
    * Reserves the keys on a quorum. Calls `done` once, possibly synchronously, with one result per key, or with null
-   * if no majority responded.
+   * if too few nodes responded.
    */
-  reserve({ nodes, askedFirst }: Quorum, claim: Claim, done: (verdicts: ClaimResult[] | null) => void): void {
+  reserve(
+    { nodes, askedFirst, isReached }: Quorum,
+    claim: Claim,
+    done: (verdicts: ClaimResult[] | null) => void,
+  ): void {
     const responses: ClaimResult[][] = [];
+    const responders: string[] = [];
     let asked = 0;
     let answered = 0;
     let waitForAll = true;
     let finished = false;
     let cancel: Cancel = ignore;
     const decide = (): void => {
-      const hasMajority = 2 * responses.length > nodes.length;
-      const mustWait = hasMajority ? waitForAll && answered < askedFirst : answered < nodes.length;
+      const hasQuorum = isReached(responders);
+      const mustWait = hasQuorum ? waitForAll && answered < askedFirst : answered < nodes.length;
       if (finished || mustWait) return;
       finished = true;
       cancel();
-      done(hasMajority ? claim.keys.map((_, i) => combine(responses.map((verdicts) => verdicts[i]))) : null);
+      done(hasQuorum ? claim.keys.map((_, i) => combine(responses.map((verdicts) => verdicts[i]))) : null);
     };
     const askUpTo = (count: number): void => {
       while (asked < count && !finished) {
-        this.reserveRequest.send(nodes[asked++], claim, (verdicts) => {
+        const nodeId = nodes[asked++];
+        this.reserveRequest.send(nodeId, claim, (verdicts) => {
           answered++;
           if (verdicts === null) askUpTo(nodes.length);
-          else responses.push(verdicts.map((verdict) => this.verified(claim, verdict)));
+          else {
+            responders.push(nodeId);
+            responses.push(verdicts.map((verdict) => this.verified(claim, verdict)));
+          }
           decide();
         });
       }
@@ -247,7 +267,14 @@ export class KeyReplicas {
   }
 
   private sendCommit(nodeId: string, batch: Commit, request = this.commitRequest): void {
-    request.send(nodeId, batch, (response) => response ?? this.keepUnconfirmed(batch));
+    request.send(nodeId, batch, (response, failure) => {
+      if (response !== null) return;
+      this.keepUnconfirmed(batch);
+      // A retry key is checked on just a majority, so it must reach one. A lost connection starts a transfer when it is
+      // restored, but nothing else would start one after a full queue.
+      if (failure?.reason === 'queue_full' && batch.some(({ key }) => isRetryKey(key)))
+        this.transferAfter(TRANSFER_RETRY_MS);
+    });
   }
 
   /** Makes the next transfer send these keys to all replicas. */
@@ -265,11 +292,14 @@ export class KeyReplicas {
     // The unsent commits are addressed to the earlier replicas.
     for (const batch of this.commits.values()) this.keepUnconfirmed(batch);
     this.flush();
-    if (this.store.size === 0) return;
+    if (this.store.size > 0) this.transferAfter(0);
+  }
+
+  private transferAfter(delayMs: number): void {
     this.stale = true;
     if (this.transferring) return;
     this.transferring = true;
-    this.ports.clock.after(0, () => this.startTransfer());
+    this.ports.clock.after(delayMs, () => this.startTransfer());
   }
 
   stop(): void {

@@ -48,7 +48,10 @@ interface KeyGroup {
   bytes: number;
 }
 
-/** Retry keys are evicted first, but keep this share of the memory, so that other keys cannot leave retries unprotected. */
+/**
+ * Retry keys use the memory that the application's keys leave free, and never evict those. They always get this share of
+ * the limit, in addition to it if necessary, so that retries stay protected.
+ */
 const MIN_RETRY_SHARE = 0.1;
 const MAX_RESERVATIONS = 262_144;
 /** The approximate memory of a stored key, excluding its strings. */
@@ -151,15 +154,17 @@ export class KeyStore {
   }
 
   private evict(now: number): void {
-    this.evictFrom(this.retry, MIN_RETRY_SHARE * this.limits.idempotencyBytes, now);
-    this.evictFrom(this.application, 0, now);
+    const limit = this.limits.idempotencyBytes;
+    this.evictFrom(this.application, limit, now);
+    this.evictFrom(this.retry, Math.max(limit - this.application.bytes, MIN_RETRY_SHARE * limit), now);
   }
 
   /** Frees 1% more than necessary, because restarting the iteration of a Map for every key would take quadratic time. */
-  private evictFrom(group: KeyGroup, keptBytes: number, now: number): void {
+  private evictFrom(group: KeyGroup, maxBytes: number, now: number): void {
+    if (group.bytes <= maxBytes) return;
     let early = 0;
     for (const [id, stored] of group.keys) {
-      if (this.bytes <= 0.99 * this.limits.idempotencyBytes || group.bytes <= keptBytes) break;
+      if (group.bytes <= 0.99 * maxBytes) break;
       if (stored.expiresAt > now) early++;
       this.remove(id, stored);
     }

@@ -7,6 +7,9 @@ import type { PeerTable } from '../peers/peer-table.js';
 import type { CopyBarrier } from './copy-barrier.js';
 import { allOf, type KeyReplicas, type Quorum } from './key-replicas.js';
 
+const isMajority = (nodes: readonly string[], isCounted: (nodeId: string) => boolean): boolean =>
+  2 * nodes.filter(isCounted).length > nodes.length;
+
 export class Quorums {
   constructor(
     private readonly replicas: KeyReplicas,
@@ -25,7 +28,7 @@ export class Quorums {
       this.barrier.poll();
       if (this.barrier.isComplete && retryKeyCount === keyCount) return { ...this.majorityOf(current), isOutdated };
     }
-    return { ...allOf([...new Set([...current, ...this.formerReplicas(channel)])]), isOutdated };
+    return { ...this.jointQuorum(current, this.formerReplicas(channel)), isOutdated };
   }
 
   /**
@@ -36,15 +39,29 @@ export class Quorums {
     const { selfId } = this.peers;
     const sorted = replicas.toSorted();
     const nodes = [...sorted.filter((nodeId) => nodeId >= selfId), ...sorted.filter((nodeId) => nodeId < selfId)];
-    return { nodes, askedFirst: Math.floor(nodes.length / 2) + 1 };
+    return { ...allOf(nodes), askedFirst: Math.floor(nodes.length / 2) + 1 };
   }
 
-  /** A member that still has an earlier view can reserve a key on a majority that includes none of the current replicas. */
-  formerReplicas(channel: string): string[] {
+  /** Returns the channel's replicas in each earlier view that another member may still use. */
+  formerReplicas(channel: string): (readonly string[])[] {
+    return this.barrier.confirmedViews.map(({ ring }) => ring.replicas(channel));
+  }
+
+  /**
+   * Asks all current replicas, and the former replicas that are still members. A majority of the current replicas must
+   * respond. The quorum also waits while a majority of a former set is silent, because a member that still has the
+   * earlier view may have reserved the key on exactly those nodes.
+   */
+  private jointQuorum(current: readonly string[], formerSets: readonly (readonly string[])[]): Quorum {
     const { peers } = this;
-    return this.barrier.confirmedViews
-      .flatMap(({ ring }) => ring.replicas(channel))
-      .filter((nodeId) => nodeId === peers.selfId || peers.find(nodeId)?.inView);
+    const former = formerSets.flat().filter((nodeId) => nodeId === peers.selfId || peers.find(nodeId)?.inView);
+    const nodes = [...new Set([...current, ...former])];
+    const isReached = (responders: readonly string[]): boolean => {
+      const hasResponded = (nodeId: string): boolean => responders.includes(nodeId);
+      const isSilent = (nodeId: string): boolean => nodes.includes(nodeId) && !hasResponded(nodeId);
+      return isMajority(current, hasResponded) && !formerSets.some((set) => isMajority(set, isSilent));
+    };
+    return { nodes, askedFirst: nodes.length, isReached };
   }
 
   /** Another node may reserve the same key on a majority of the new replicas as soon as this node has confirmed their view. */

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { allOf } from '../../../src/core/idempotency/key-replicas.js';
 import { drawKeys } from '../../../src/sim/scenario/keys.js';
 import { Stage } from '../stages/stage.js';
 
@@ -37,7 +38,7 @@ t.test('KeyChecker: a duplicate is allowed if one replica was replaced and the o
 
 t.test('KeyChecker: it is a violation if the repeat did not ask the replica that has the key', async (t) => {
   const outcome = repeatAfterReplacement((stage) => {
-    stage.node(2).mesh.components.deduplicator.quorums.choose = () => ({ nodes: ['n3', 'n4', 'n1'], askedFirst: 2 });
+    stage.node(2).mesh.components.deduplicator.quorums.choose = () => ({ ...allOf(['n3', 'n4', 'n1']), askedFirst: 2 });
   });
   t.match(outcome, { deliveries: 2, violations: [/^a key is published once/] });
 });
