@@ -84,7 +84,10 @@ export class KeyChecker {
     const involved = [node, second.publication.node, ...first.replicas, ...second.replicas];
     if (views.splits.wasDeclaredDead(involved, from, second.at) || views.wasPartitioned(channel, from, second.at))
       return 'of a partition';
-    if (lostAllReplicas(first, second)) return 'all replicas were replaced or unreachable';
+    // The attempt that was sent second may have begun its reservation first, and then it has the earlier replicas.
+    const [earlier, later] = second.startedMs < first.startedMs ? [second, first] : [first, second];
+    if (lostAllReplicas(first, second) || lostAllReplicas(earlier, later))
+      return 'all replicas were replaced or unreachable';
     const hasCrashed = node.mesh.phase !== 'left' && this.views.endOf(node) < second.at;
     return hasCrashed && this.unrecorded.has(first.publication) ? 'the publishing node crashed' : null;
   }
