@@ -1,22 +1,56 @@
-/** Formats the fields of parameters, results and events as Markdown lists for the API reference. */
+/** Formats errors and the fields of parameters, results and events as Markdown lists for the API reference. */
 import type { Schema } from './json-schema.js';
 
 /** A field whose entry has at most this many words is repeated, because a link to it would be no shorter. */
 const MAX_REPEATED_WORDS = 6;
 
+/** An error's condition is worth reading in place, so it is repeated up to this many words. */
+const MAX_REPEATED_CONDITION_WORDS = 8;
+
 const code = (value: unknown): string => `\`${value}\``;
 
-/** Describes each field once. A later method with an identical field links to the first one. */
+interface Place {
+  /** The link to a section of the page. */
+  readonly section: string;
+  /** The name of the enclosing field, as Markdown. */
+  readonly parent?: string;
+}
+
+/** Describes each field and error once. An identical one later on the page refers to the first. */
 export class FieldLists {
-  /** The link to the section that describes a field, by the field's entry. */
-  private readonly describedIn = new Map<string, string>();
+  /** The place that describes a field or error, by its entry. */
+  private readonly describedIn = new Map<string, Place>();
 
   /** `section` is the link to the section that will contain the list. */
   list(schema: Schema, section: string, isParameter: boolean): string {
     return this.items(schema, section, isParameter).join('\n');
   }
 
-  private items({ properties = {}, required = [] }: Schema, section: string, isParameter: boolean): string[] {
+  /** Lists a method's errors, given the condition of each error code. */
+  errors(conditions: Readonly<Record<string, string>>, section: string): string {
+    const lines = Object.entries(conditions).map(([error, condition]) => {
+      const entry = `${code(error)}: ${condition}`;
+      const earlier = this.findOrRecord(entry, { section });
+      const isShort = condition.split(' ').length <= MAX_REPEATED_CONDITION_WORDS;
+      return earlier === undefined || isShort ? `- ${entry}` : `- ${code(error)}: As in ${earlier}.`;
+    });
+    return lines.join('\n');
+  }
+
+  /** Returns a reference to the earlier description of `key`. A new key is recorded as described `here`. */
+  private findOrRecord(key: string, here: Place): string | undefined {
+    const first = this.describedIn.get(key);
+    if (first !== undefined) return first.section === here.section ? first.parent : first.section;
+    this.describedIn.set(key, here);
+    return undefined;
+  }
+
+  private items(
+    { properties = {}, required = [] }: Schema,
+    section: string,
+    isParameter: boolean,
+    parent?: string,
+  ): string[] {
     const lines: string[] = [];
     const repeated = new Map<string, string[]>();
     for (const [name, field] of Object.entries(properties)) {
@@ -24,12 +58,11 @@ export class FieldLists {
       const inner = field.anyOf?.[0] ?? field;
       const children = isParameter ? {} : (inner.items ?? inner);
       const key = entry + JSON.stringify(children.properties);
-      const earlier = this.describedIn.get(key) ?? section;
-      this.describedIn.set(key, earlier);
+      const earlier = this.findOrRecord(key, { section, parent });
       const isRequiredParameter = isParameter && required.includes(name);
       const isShort = entry.split(' ').length <= MAX_REPEATED_WORDS && children.properties === undefined;
-      if (earlier === section || isRequiredParameter || isShort)
-        lines.push(`- ${entry}`, ...this.items(children, section, false).map((line) => `  ${line}`));
+      if (earlier === undefined || isRequiredParameter || isShort)
+        lines.push(`- ${entry}`, ...this.items(children, section, false, code(name)).map((line) => `  ${line}`));
       else repeated.set(earlier, [...(repeated.get(earlier) ?? []), code(name)]);
     }
     return [...lines, ...[...repeated].map(([earlier, names]) => `- ${names.join(', ')}: As in ${earlier}.`)];

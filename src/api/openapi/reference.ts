@@ -73,7 +73,6 @@ function describeMethod(method: Method, fields: FieldLists): (string | undefined
     `Role: ${roles.map(code).join(' or ')}${channels === undefined ? ', for all channels' : ''}.`,
     needsConnection ? 'WebSocket only.' : kind === 'read' && 'Accepts `GET`.',
   ];
-  const conditions = Object.entries(errors).map(([error, condition]) => `- ${code(error)}: ${condition}`);
   const titled = (title: string, list: string): string => list && `**${title}**\n\n${list}`;
   return [
     `### ${name}`,
@@ -82,7 +81,7 @@ function describeMethod(method: Method, fields: FieldLists): (string | undefined
     facts.filter((fact) => fact).join(' '),
     titled('Parameters', fields.list(fromZod(method.params), link(name), true)),
     titled('Result', fields.list(fromZod(method.result), link(name), false)),
-    titled('Errors', conditions.join('\n')),
+    titled('Errors', fields.errors(errors, link(name))),
     exampleOf(method),
   ];
 }

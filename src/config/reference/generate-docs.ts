@@ -1,5 +1,6 @@
 /** Generates docs/reference/configuration.md from the schema. A test checks that the committed file is current. */
 
+import { isDeepStrictEqual } from 'node:util';
 import { SECRET_FILE } from '../sections/fields.js';
 import { documentedPath } from '../sources/renamed.js';
 import { type Setting, settings } from './introspection.js';
@@ -29,7 +30,7 @@ servers:
 - A flag sets one setting by its path: \`--set cluster.seeds=a:6788,b:6788 --set servers.0.port=7000\`.
 - [\`lumesh config print\`](cli.md#config-print) shows the effective settings, and [\`lumesh config check\`](cli.md#config-check) validates them.
 - If any settings are unknown, invalid or in conflict, the node lists all errors and exits with code 2 without starting.
-- A setting that is listed with a second name ending in \`File\` can be read from a file, whose surrounding blank lines are ignored. If different sources set both forms, the source with the higher precedence wins. Secrets are never printed or logged.
+- A setting that is listed with a second name ending in \`File\` can be read from a file, whose surrounding blank lines are ignored. The file of a previous secret may be empty, which means that there is none. If different sources set both forms, the source with the higher precedence wins. Secrets are never printed or logged.
 - Settings marked *live* can be [changed without a restart](../deployment.md#reloading-the-configuration).
 - Boolean settings and listener options accept \`true\`, \`yes\`, \`on\` or \`1\`, and \`false\`, \`no\`, \`off\` or \`0\`.
 - Relative paths are resolved from the configuration file's directory, or from the working directory if there is no file. TLS files are always resolved from the working directory.
@@ -38,24 +39,41 @@ servers:
 `;
 
 const TOP_LEVEL = 'Top-level settings';
-const SAME_WEBHOOKS = '`occupancy.webhooks` has the same settings as [`presence.webhooks`](#presence).';
+const PRESENCE_WEBHOOKS = '[`presence.webhooks`](#presence)';
 
 /** Returns the configuration reference as Markdown. */
 export function configurationDoc(): string {
   const all = settings();
-  const files = new Set(all.filter(({ doc }) => doc === SECRET_FILE).map(({ path }) => path));
-  const groups = new Map<string, string[]>([[TOP_LEVEL, []]]);
-  for (const setting of all) {
-    if (files.has(setting.path) || setting.path.startsWith('occupancy.webhooks.')) continue;
-    const group = setting.path.includes('.') ? setting.path.split('.')[0] : TOP_LEVEL;
-    groups.set(group, [...(groups.get(group) ?? []), row(setting, files.has(`${setting.path}File`))]);
-  }
-  groups.get('occupancy')!.push('', SAME_WEBHOOKS);
-  const parts = [...groups].map(
-    ([group, rows]) =>
-      `## ${group}\n\n| Setting | Default | Values | Description |\n|---|---|---|---|\n${rows.join('\n')}\n`,
-  );
+  const files = new Set(all.filter(isFileForm).map(({ path }) => path));
+  const listed = all.filter(({ path }) => !files.has(path) && !path.startsWith('occupancy.webhooks.'));
+  const parts = [...new Set([TOP_LEVEL, ...listed.map(groupOf)])].map((group) => {
+    const members = listed.filter((setting) => groupOf(setting) === group);
+    const repeated = members.filter((setting) => isLiveCopyOfPresenceWebhook(setting, all));
+    const rows = members
+      .filter((setting) => !repeated.includes(setting))
+      .map((setting) => row(setting, files.has(`${setting.path}File`)));
+    if (repeated.length > 0) {
+      const names = repeated.map(({ path }) => `\`${path}\``).join(', ');
+      rows.push('', `These settings are the same as in ${PRESENCE_WEBHOOKS}, and all are *live*: ${names}.`);
+    }
+    if (group === 'occupancy') rows.push('', `\`occupancy.webhooks\` has the same settings as ${PRESENCE_WEBHOOKS}.`);
+    return `## ${group}\n\n| Setting | Default | Values | Description |\n|---|---|---|---|\n${rows.join('\n')}\n`;
+  });
   return `${HEAD}\n${parts.join('\n')}`;
+}
+
+/** The introduction describes the settings that only name a file with another setting's value, so they need no row. */
+const isFileForm = ({ doc }: Setting): boolean =>
+  doc.startsWith(SECRET_FILE) || /^A file that contains `\w+`\.$/.test(doc);
+
+const groupOf = ({ path }: Setting): string => (path.includes('.') ? path.split('.')[0] : TOP_LEVEL);
+
+/** Returns true for a live setting of another kind of webhook that is otherwise equal to one of `presence.webhooks`. */
+function isLiveCopyOfPresenceWebhook(setting: Setting, all: readonly Setting[]): boolean {
+  const path = setting.path.replace(/^.+\.webhooks\./, 'presence.webhooks.');
+  if (path === setting.path) return false;
+  const original = all.find((other) => other.path === path);
+  return isDeepStrictEqual({ ...original, live: true }, { ...setting, path });
 }
 
 function row(setting: Setting, hasFile: boolean): string {
