@@ -14,6 +14,8 @@ const ALL_USERS = 10 * ONLINE_USERS;
 const BROADCAST_USERS = 1000;
 const IN_FLIGHT = 64;
 const TURN_MS = quick ? 300 : 1500;
+/** The systems also warm up in turns. Otherwise, the first one would be idle for the longest time before it is measured. */
+const WARM_UP_TURNS = quick ? 1 : 6;
 const TEXT = 'x'.repeat(100);
 const VARIANT = { protocols: [], isLiveOnly: true, hasPassword: true };
 
@@ -73,15 +75,15 @@ class Workload {
 
 /** A load has a warm-up for the JIT compiler, and a turn, which is measured. Both take the function that makes one call. */
 const STEADY = {
-  warmUp: (send) => repeat(quick ? 100 : 6000, 8, send),
+  warmUp: (send) => repeat(quick ? 100 : 1000, 8, send),
   turn: (send) => sleep(TURN_MS).then(atRate(500, send)),
 };
 const SATURATED = {
-  warmUp: (send) => repeat(quick ? 100 : 15_000, IN_FLIGHT, send),
+  warmUp: (send) => repeat(quick ? 100 : 4000, IN_FLIGHT, send),
   turn: (send) => repeat(quick ? 200 : 4000, IN_FLIGHT, send),
 };
 const SEQUENTIAL = {
-  warmUp: (send) => repeat(quick ? 1 : 30, 1, send),
+  warmUp: (send) => repeat(quick ? 1 : 5, 1, send),
   turn: (send) => repeat(quick ? 2 : 10, 1, send),
 };
 
@@ -113,7 +115,8 @@ async function runRounds(starts, rounds) {
   for (const workload of workloads) await workload.connectDevices();
   const results = Array.from({ length: rounds }, () => workloads.map(() => ({})));
   for (const [name, { load, senderOf }] of cases) {
-    for (const workload of workloads) await workload.costOf(() => load.warmUp(senderOf(workload)));
+    for (let turn = 0; turn < WARM_UP_TURNS; turn++)
+      for (const workload of workloads) await workload.costOf(() => load.warmUp(senderOf(workload)));
     for (let round = 0; round < rounds; round++) {
       for (let turn = 0; turn < workloads.length; turn++) {
         const i = (round + turn) % workloads.length;
