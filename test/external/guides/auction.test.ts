@@ -55,7 +55,7 @@ async function startOrderProxy(t, backend: string) {
   return proxy;
 }
 
-/** An order service that completes 20 requests per second in the order of their arrival, even if the sender has gone. */
+/** An order service that completes 20 requests per second in the order of their arrival, even if the sender has disconnected. */
 async function startSlowService(t) {
   const lots: string[] = [];
   const queue: ServerResponse[] = [];
