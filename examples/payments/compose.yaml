@@ -48,7 +48,8 @@ services:
     environment: { DATABASE_URL: *database, BIND: 0.0.0.0 }
     volumes: ["..:/app/examples:ro"]
     ports: ["127.0.0.1:8080:8080"]
-    healthcheck: { disable: true } # The image's check is for a node.
+    # The image's own health check is for a node.
+    healthcheck: { test: [CMD, node, --eval, "fetch('http://127.0.0.1:8080/config')"] }
     depends_on: { postgres: { condition: service_healthy } }
 
 volumes:
