@@ -120,10 +120,10 @@ function simulator(root: Command): void {
     .command('sim')
     .description('run the deterministic cluster simulator with injected faults and check every guarantee')
     .option('--seeds <n>', 'number of seeds to run', atLeastOne, 1000)
-    .option('--from <s>', 'first seed to run (default: 1, or a random one with --minutes)', count)
+    .option('--from <s>', 'first seed to run (default: 1, or a random one with --minutes)', seedNumber)
     .addOption(
       new Option('--seed <s>', 'replay one seed and print its transcript')
-        .argParser(count)
+        .argParser(seedNumber)
         .conflicts(['seeds', 'from']),
     )
     .addOption(
@@ -513,6 +513,12 @@ function collect(value: string, before: readonly string[]): string[] {
 
 function count(value: string): number {
   if (!/^[0-9]{1,9}$/.test(value)) throw new InvalidArgumentError('expected a whole number');
+  return Number(value);
+}
+
+function seedNumber(value: string): number {
+  if (!/^[0-9]+$/.test(value) || Number(value) >= 2 ** 32)
+    throw new InvalidArgumentError('expected a whole number below 4294967296');
   return Number(value);
 }
 

@@ -27,6 +27,11 @@ for (const flags of MODES)
     t.match(await sim(...flags, '--seeds', '3'), /^3 seeds passed/m);
   });
 
+t.test('lumesh sim: --from and --seed accept the ten-digit seeds of a timed run', async (t) => {
+  t.match(await sim('--mix', '--from', '1524865000', '--seeds', '2'), /^2 seeds passed/m);
+  t.match(await sim('--mix', '--seed', '1524865000'), /no invariant was violated/);
+});
+
 t.test('lumesh sim --mix: --seed replays one seed', async (t) => {
   t.match(await sim('--mix', '--seed', '2'), /^seed 2, trace \w{16}\nno invariant was violated$/m);
 });
