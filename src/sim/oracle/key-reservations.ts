@@ -13,7 +13,10 @@ export interface Reservation {
   readonly responded: ReadonlyMap<string, boolean>;
 }
 
-/** Returns a function that describes the reservation of the message that the node is sending. Without one, no node was asked. */
+/**
+ * Returns a function that describes the reservation of the message that the node is currently sending. If that message
+ * needed no reservation, `responded` is empty.
+ */
 export function observeReservations(node: SimNode, cluster: Cluster): (channel: string) => Reservation {
   const { keyReplicas } = node.mesh.components;
   const { reserveRequest } = keyReplicas as unknown as { reserveRequest: PeerRequest<Claim, unknown> };

@@ -53,7 +53,7 @@ export class KeyLoad {
   private attempt({ channel, key, attempts }: KeyedCall): void {
     this.onRandomNode((node) => {
       attempts.push(this.workload.publish(node, channel, key));
-      // This message must not overtake the attempt.
+      // Sometimes add a publish without a key, to check that it does not overtake the attempt while the key is reserved.
       if (this.random.chance(0.1)) this.workload.publish(node, channel);
     });
   }

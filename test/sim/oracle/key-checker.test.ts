@@ -42,3 +42,18 @@ t.test('KeyChecker: it is a violation if the repeat did not ask the replica that
   });
   t.match(outcome, { deliveries: 2, violations: [/^a key is published once/] });
 });
+
+t.test('KeyChecker: the attempt that began its reservation first has the earlier replicas', async (t) => {
+  const stage = new Stage({ nodes: 3, keys: drawKeys(1) }).ready();
+  const [a, b, c] = stage.sim.cluster.nodes;
+  const at = stage.sim.oracle.moment();
+  const sent = (node, startedMs, replicas, responded) => {
+    const publication = { channel: 'k0', node, at };
+    return { publication, at, startedMs, sentMs: 300, replicas, responded: new Map(Object.entries(responded)) };
+  };
+  const first = sent(a, 100, [a], { n1: true });
+  const exceptionIfSecondBeganAt = (ms) =>
+    stage.sim.keys.checker.exceptionFor(first, sent(b, ms, [a, b, c], { n1: false, n2: true, n3: true }));
+  t.equal(exceptionIfSecondBeganAt(0), 'all replicas were replaced or unreachable', 'two replicas were removed');
+  t.equal(exceptionIfSecondBeganAt(200), null, 'two replicas were added');
+});
