@@ -2,11 +2,11 @@
 
 import { randomInt } from 'node:crypto';
 import { runDurableSim } from '../sim/durable/run-seeds.js';
-import { FIRST_SEED_WITH_KEYS } from '../sim/mix.js';
 import { runRules } from '../sim/rule-necessity.js';
 import { replayMix, runMixes } from '../sim/run-mixes.js';
 import { type Print, runSim, type SimEnd, type SimOptions } from '../sim/run-seeds.js';
 import { isDurableRule, isKeyRule, isMapRule } from '../sim/safety-rules.js';
+import { FIRST_SEED_WITH_KEYS } from '../sim/scenario/keys.js';
 import { CommandError, EXIT } from './exit.js';
 
 interface SimulateOptions extends SimOptions {

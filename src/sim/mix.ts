@@ -2,6 +2,7 @@
  * Draws the simulator, the workloads and the faults of a run from its seed. The fixed profiles combine only features
  * that someone has thought of combining, and most bugs need a combination that no one has.
  */
+
 import {
   DURABLE_PROFILES,
   type DurableScenario,
@@ -10,6 +11,7 @@ import {
   type FaultKind,
 } from './durable/scenario.js';
 import { type Faults, isHistory, isPresence, PROFILES, type Profile } from './scenario/fault-plan.js';
+import { FIRST_SEED_WITH_KEYS } from './scenario/keys.js';
 import { drawSwarm, type Swarm } from './scenario/swarm.js';
 import { SeededRandom } from './world/random.js';
 
@@ -49,9 +51,6 @@ const DURABLE_FAULTS: readonly FaultKind[] = [
 ];
 
 const MAX_ADDED_FAULTS = 3;
-
-/** Lower seeds have no workload with idempotency keys, so that the seeds in regression tests keep their scenarios. */
-export const FIRST_SEED_WITH_KEYS = 1e9;
 
 export function drawMix(seed: number): Mix {
   const random = new SeededRandom(seed, 'mix');

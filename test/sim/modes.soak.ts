@@ -7,7 +7,7 @@ import { randomInt } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import t from 'tap';
-import { FIRST_SEED_WITH_KEYS } from '../../src/sim/mix.js';
+import { FIRST_SEED_WITH_KEYS } from '../../src/sim/scenario/keys.js';
 import { failuresOf, PROTOCOLS, samplePairs, singleFaults } from './stages/handovers.js';
 
 /** A large heap makes garbage collection rare. It runs on the main thread, because other processes use the other cores. */

@@ -3,6 +3,7 @@
  * view. Until then, a new replica may lack keys, so a key must be checked on all replicas.
  */
 import { LEADER_KEYS } from '../features.js';
+import type { RpcFailure } from '../message/message.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import { ofFeature, PeerRequest } from '../peers/request.js';
 import type { PeerRpc } from '../peers/rpc.js';
@@ -39,6 +40,11 @@ export class CopyBarrier {
 
   get isComplete(): boolean {
     return this.completeGeneration === this.replicas.generation;
+  }
+
+  /** Asks one member whether it has this node's view and has finished copying keys. */
+  ask(nodeId: string, done: (hasCopied: boolean | null, failure?: RpcFailure) => void): void {
+    this.copied.send(nodeId, this.peers.digest, done);
   }
 
   /** Asks the members, unless the barrier is complete or they were asked recently. */

@@ -2,7 +2,7 @@
  * Replicates idempotency keys. The keys of a channel are held by the nodes that would hold its history. A publisher reserves a key on a
  * majority of them, publishes, and then commits the key to all of them. When the replica set changes, the keys are copied to its new members.
  */
-import { IDEMPOTENCY, RETRY_KEYS } from '../features.js';
+import { IDEMPOTENCY, LEADER_KEYS, RETRY_KEYS } from '../features.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
@@ -28,6 +28,8 @@ export interface Claim extends Claimant {
   readonly keys: readonly string[];
   /** True if the keys are only looked up. It requires the feature `leader-keys`. */
   readonly isLookup?: boolean;
+  /** True if another replica has forwarded the lookup, so that it must not be forwarded again. */
+  readonly isForwarded?: boolean;
 }
 
 /** The nodes that decide a claim. */
@@ -69,6 +71,8 @@ export class KeyReplicas {
   readonly store: KeyStore;
   /** Increases whenever the replicas may have changed, or a commit may have been lost. */
   generation = 0;
+  /** The instance IDs of the earlier replicas whose keys this node may still lack, by node ID (initial-copy.ts). */
+  readonly uncopiedReplicas = new Map<string, number>();
   private readonly reserveRequest: PeerRequest<Claim, ClaimResult[]>;
   private readonly releaseRequest: PeerRequest<Claim, true>;
   private readonly commitRequest: PeerRequest<Commit, true>;
@@ -99,9 +103,11 @@ export class KeyReplicas {
     this.store = store;
     this.reserveRequest = new PeerRequest(rpc, ofFeature(IDEMPOTENCY, 'reserve'), (claim, respond) => {
       const { channel, keys, isLookup, ...claimant } = claim;
-      respond(
-        keys.map((key) => (isLookup ? resultOf(store.find(channel, key)) : store.reserve(channel, key, claimant))),
+      const own = keys.map((key) =>
+        isLookup ? resultOf(store.find(channel, key)) : store.reserve(channel, key, claimant),
       );
+      if (this.uncopiedReplicas.size === 0 || claim.isForwarded) respond(own);
+      else this.forwardLookup(claim, own, respond);
     });
     this.releaseRequest = new PeerRequest(rpc, ofFeature(IDEMPOTENCY, 'release'), (claim, respond) => {
       for (const key of claim.keys) store.release(claim.channel, key, claim);
@@ -188,6 +194,16 @@ export class KeyReplicas {
       askUpTo(nodes.length);
       decide();
     });
+  }
+
+  /** Adds the results of `uncopiedReplicas` to this node's own. A new key is busy if one of those nodes is unreachable. */
+  private forwardLookup(claim: Claim, own: ClaimResult[], respond: (results: ClaimResult[]) => void): void {
+    const older = this.peers.lacking(LEADER_KEYS).map(({ nodeId }) => nodeId);
+    const nodes = [...this.uncopiedReplicas.keys()].filter((nodeId) => !older.includes(nodeId));
+    const isReached = (responders: readonly string[]): boolean => responders.length === nodes.length;
+    this.reserve({ ...allOf(nodes), isReached }, { ...claim, isLookup: true, isForwarded: true }, (results) =>
+      respond(own.map((result, i) => combine([result, results?.[i] ?? 'busy']))),
+    );
   }
 
   /** A replica may not know yet that its key is outdated. A reservation waits until this node can tell. */
@@ -304,6 +320,7 @@ export class KeyReplicas {
 
   stop(): void {
     this.flush();
+    this.uncopiedReplicas.clear();
     this.stopped = true;
   }
 

@@ -90,9 +90,10 @@ export class LeaderKeys {
     const claim = { boot: 0, attempt: 0, channel, keys: publishes.map(({ key }) => key), isLookup: true };
     this.barrier.poll();
     this.replicas.reserve(allOf(this.replicas.of(channel)), claim, (results) => {
-      for (const [i, result] of results?.entries() ?? []) this.results.set(publishes[i], result);
+      const hasSucceeded = results !== null && !results.includes('busy');
+      if (hasSucceeded) for (const [i, result] of results.entries()) this.results.set(publishes[i], result);
       this.lookups.delete(channel);
-      lookup.resume(results !== null);
+      lookup.resume(hasSucceeded);
     });
   }
 }

@@ -13,6 +13,7 @@ import type { HistoryPolicies } from '../history/log/policy.js';
 import type { HistoryHost, LogConsumer } from '../history/ports.js';
 import { CopyBarrier } from '../idempotency/copy-barrier.js';
 import { Deduplicator } from '../idempotency/deduplicator.js';
+import { InitialCopy } from '../idempotency/initial-copy.js';
 import { KeyReplicas } from '../idempotency/key-replicas.js';
 import { LeaderKeys } from '../idempotency/leader-keys.js';
 import { Quorums } from '../idempotency/quorums.js';
@@ -94,6 +95,7 @@ export class MeshComponents implements HistoryHost {
   readonly rpc: PeerRpc;
   readonly earlySubscribes: EarlySubscribes;
   readonly keyReplicas: KeyReplicas;
+  readonly initialKeyCopy: InitialCopy;
   readonly leaderKeys: LeaderKeys;
   readonly deduplicator: Deduplicator;
   readonly canaries: Canaries;
@@ -161,6 +163,7 @@ export class MeshComponents implements HistoryHost {
     this.keyReplicas = this.createKeyReplicas();
     this.earlySubscribes = new EarlySubscribes(this, clock, (peer, why) => mesh.gaps.raise(null, peer, why));
     const barrier = new CopyBarrier(this.keyReplicas, this.peers, this.rpc, clock);
+    this.initialKeyCopy = new InitialCopy(this.peers.selfId, this.keyReplicas, barrier, clock);
     this.leaderKeys = new LeaderKeys(this.keyReplicas, this.peers, barrier, ports, this.supports(LEADER_KEYS));
     this.deduplicator = this.createDeduplicator(barrier);
     this.canaries = new Canaries(this.peers, clock, tuning.canaryEveryMs);

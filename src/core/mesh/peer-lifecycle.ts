@@ -2,6 +2,7 @@
 
 import type { MemberRecord } from '../frames/index.js';
 import type { History } from '../history/history.js';
+import type { InitialCopy } from '../idempotency/initial-copy.js';
 import type { KeyReplicas } from '../idempotency/key-replicas.js';
 import type { JoinGate } from '../membership/join-gate.js';
 import type { Membership } from '../membership/membership.js';
@@ -38,6 +39,7 @@ export interface PeerLifecycleDeps {
   readonly leases: LeaseGrants;
   readonly lookups: Lookups;
   readonly keyReplicas: Pick<KeyReplicas, 'rebalance'>;
+  readonly initialKeyCopy: Pick<InitialCopy, 'viewChanged'>;
   readonly rpc: PeerRpc;
   readonly canaries: Canaries;
   readonly relays: RelayedLinks;
@@ -99,6 +101,7 @@ export class PeerLifecycle {
     const before = new Map(gone.map(({ member }) => [member, peers.find(member.nodeId)]));
     const newcomers = [...peers.all()].filter((peer) => !peer.inView && !this.departed.has(peer));
     for (const record of view.members) if (record.nodeId !== peers.selfId) this.adopt(record);
+    this.parts.initialKeyCopy.viewChanged(lastView, view);
     peers.installView(view, returned);
     // Install the view first, because publishes that wait for a removed member are routed immediately and must use the
     // new view.

@@ -34,7 +34,7 @@ export class Ring {
    * forms a separate zone.
    */
   constructor(
-    private readonly ids: readonly string[],
+    readonly ids: readonly string[],
     private readonly shape: RingShape,
     zones?: ReadonlyMap<string, string>,
   ) {

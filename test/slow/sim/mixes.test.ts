@@ -48,6 +48,7 @@ const SEEDS = [
   ['a pattern subscriber on a drained node needs no later message', 771287234],
   ['a former leader waits for the copy of a follower after its successor has crashed', 771286345],
   ['a merge may keep the younger of two histories whose ages differ by less than a delay', 911000065],
+  ['two nodes that join a single slow node do not accept its idempotency keys again', 1288302422],
 ];
 
 for (const [name, seed] of SEEDS)
