@@ -30,7 +30,7 @@ const STAMP = join(OUTPUT, 'stamp.json');
  */
 const V8_FLAGS = [
   '--min-semi-space-size=16',
-  '--initial-old-space-size=64',
+  '--initial-old-space-size=256',
   '--single-threaded-gc',
   '--interrupt-budget=2000000',
   '--invocation-count-for-turbofan=30000',
@@ -56,16 +56,39 @@ const BUNDLED = {
   yaml: `export { ${Object.keys(yaml)} } from 'yaml';`,
 };
 
-/** Writes the script behind `NODE` in program.ts. It keeps tap's loader if the run measures coverage. */
+/**
+ * Node.js compiles its built-in modules in every process unless its startup snapshot was made with the same V8 flags. This writes
+ * such a snapshot, and returns the option that loads it. Other versions than 22 can refuse to start if a test adds a flag.
+ */
+function writeSnapshot(name, flags) {
+  if (!process.versions.node.startsWith('22.') || process.platform === 'win32') return '';
+  const option = `--snapshot-blob=${resolve(OUTPUT, `${name}.snapshot`)}`;
+  const entry = join(OUTPUT, 'empty.cjs');
+  writeFileSync(entry, '');
+  execFileSync(process.execPath, [...flags, option, '--build-snapshot', entry]);
+  return `'${option}'`;
+}
+
+/**
+ * Writes the script behind `NODE` in program.ts. If the run measures coverage, the script keeps tap's loader and uses no cached code.
+ * runner/process.mjs starts test files with `--single-threaded`, so they have their own snapshot.
+ */
 function writeNodeScript() {
   // The flags differ between versions of V8, and an unknown flag is fatal.
   const known = execFileSync(process.execPath, ['--v8-options'], { encoding: 'utf8' });
   const flags = V8_FLAGS.filter((flag) => known.includes(`  ${flag.split('=')[0]} (`));
+  mkdirSync(OUTPUT, { recursive: true });
   const script = `#!/bin/sh
-[ "$_TAPJS_PROCESSINFO_COVERAGE_" = 1 ] || unset NODE_OPTIONS
+if [ "$_TAPJS_PROCESSINFO_COVERAGE_" != 1 ]; then
+  unset NODE_OPTIONS
+  export NODE_COMPILE_CACHE='${resolve(OUTPUT, 'compile-cache')}'
+  case $1 in
+    --single-threaded) set -- ${writeSnapshot('tests', [...flags, '--single-threaded'])} "$@" ;;
+    *) set -- ${writeSnapshot('programs', flags)} "$@" ;;
+  esac
+fi
 exec '${process.execPath}' ${flags.join(' ')} "$@"
 `;
-  mkdirSync(OUTPUT, { recursive: true });
   writeFileSync(join(OUTPUT, 'node'), script, { mode: 0o755 });
 }
 
@@ -185,7 +208,12 @@ async function buildChanged() {
   const previous = existsSync(STAMP) ? JSON.parse(readFileSync(STAMP, 'utf8')) : {};
   const isFull = previous.setup !== setup;
   rmSync(isFull ? OUTPUT : STAMP, { recursive: true, force: true });
-  if (isFull) writeNodeScript();
+  if (isFull) {
+    writeNodeScript();
+    // Node.js reads the nearest package.json for every import, and the project's own has an `exports` field to parse.
+    mkdirSync(join(OUTPUT, 'src'));
+    writeFileSync(join(OUTPUT, 'src/package.json'), JSON.stringify({ type: 'module' }));
+  }
   const current = new Set(paths);
   const removed = isFull ? [] : previous.paths.filter((path) => !current.has(path));
   for (const path of removed) rmSync(join(OUTPUT, path.replace(/\.ts$/, '.js')), { force: true });

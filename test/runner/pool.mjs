@@ -6,7 +6,8 @@ const SAMPLE_MS = 500;
 const MIN_IDLE_SHARE = 0.3;
 
 function cpuTimes() {
-  const sum = (select) => cpus().reduce((total, { times }) => total + select(times), 0);
+  const cores = cpus();
+  const sum = (select) => cores.reduce((total, { times }) => total + select(times), 0);
   // Processes with a lower priority give way to the tests, so their time is available too, unless the tests are among them.
   const idle = sum((times) => times.idle + (getPriority() > 0 ? 0 : times.nice));
   return { idle, total: sum((times) => times.idle + times.nice + times.user + times.sys + times.irq) };

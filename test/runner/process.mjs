@@ -10,7 +10,7 @@ import { addTest, collectPoints, emptyResult, repeatCommand } from './results.mj
 /** build.mjs writes this script, which starts Node.js with the V8 flags for tests. Windows cannot run it. */
 const NODE = process.platform === 'win32' ? process.execPath : resolve('build/node');
 // Test processes run in parallel, so V8's background threads only compete with them.
-const FLAGS = ['--enable-source-maps', '--single-threaded'];
+const FLAGS = ['--single-threaded', '--enable-source-maps'];
 /** A shared process runs for long enough that a larger heap pays off, by about 10% of its CPU time. */
 const SHARED_FLAGS = ['--min-semi-space-size=48', '--max-semi-space-size=48', '--initial-old-space-size=384'];
 /** tap's own limit for a whole process. It cannot end a test that blocks the event loop. */
