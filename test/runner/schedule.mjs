@@ -12,22 +12,31 @@ const defaultSecondsOf = (file) => (suiteOf(file) === 'main' ? 0.5 : 30);
 
 /** A file whose text matches changes or measures the state of its process, so it cannot share one. */
 const USES_PROCESS_STATE =
-  /\bprocess\.(on|once|chdir|std\w+|memoryUsage|getActiveResourcesInfo|env\.\w+ =)\W|globalThis|setGlobal|\.prototype\.\w+ =|HeaderLimit|maxHeaderBytes|t\.plan\(0/;
+  /\bprocess\.(on|once|chdir|execArgv|std\w+|memoryUsage|getActiveResourcesInfo|env\.\w+ =)\W|globalThis|setGlobal|\.prototype\.\w+ =|HeaderLimit|maxHeaderBytes|t\.plan\(0/;
 
 /** These tests add a network interface, which makes Chromium abort its requests, so they run after all others. */
 const CHANGES_NETWORK = /(kubernetes|seed-resolution|silent-names)\.test\.ts$/;
 
-/** Only the main suite shares processes. The files of the others are long or mostly wait, so they run in parallel. */
-const canShare = (file) => suiteOf(file) === 'main' && !USES_PROCESS_STATE.test(readFileSync(file, 'utf8'));
+/** Most tests in these folders run lumesh in the test process, so a short file spends much of its time loading and optimizing it. */
+const SHARED_SLOW_FOLDERS = /^test\/slow\/(core|sim|node|scripting|storage)\//;
+const MAX_SHARED_FILE_SECONDS = 10;
+/** A longer process of the slow suite could delay the end of the run. */
+const MAX_SLOW_GROUP_SECONDS = 100;
+
+const isShortSlowFile = (file) => SHARED_SLOW_FOLDERS.test(file) && DURATIONS[file] <= MAX_SHARED_FILE_SECONDS;
+/** The remaining files are long or mostly wait, so they run in parallel. */
+const canShare = (file) =>
+  (suiteOf(file) === 'main' || isShortSlowFile(file)) && !USES_PROCESS_STATE.test(readFileSync(file, 'utf8'));
 const secondsOf = (files) => files.reduce((sum, file) => sum + (DURATIONS[file] ?? defaultSecondsOf(file)), 0);
 
 /** Returns the files of each process. Neighboring files share one, because they load the same modules. */
 function groupFiles(files, { jobs, isolate }) {
   const groups = [];
   // Each process loads and optimizes lumesh again, so there is only about one for each job.
-  const maxSeconds = secondsOf(files) / jobs;
+  const secondsPerJob = secondsOf(files) / jobs;
   let shared;
   for (const file of files) {
+    const maxSeconds = suiteOf(file) === 'main' ? secondsPerJob : MAX_SLOW_GROUP_SECONDS;
     if (isolate || !canShare(file)) groups.push([file]);
     else if (shared && secondsOf([...shared, file]) <= maxSeconds) shared.push(file);
     else {
