@@ -45,7 +45,10 @@ export function crossValidate(config: Config, isSet: (path: string) => boolean =
   return violations;
 }
 
-/** A cluster that needs no secret may have one of empty quotation marks, which is as safe as having none. */
+/**
+ * Refuses secrets that are placeholders. If `cluster.secret` is optional, it may consist of just two quotation marks, as
+ * `docker run --env-file` passes them on. Anyone can guess that value, but the cluster would also run without a secret.
+ */
 function secrets(config: Config, report: Reporter): void {
   const { bind, tls, witnessUrl, secret } = config.cluster;
   const isOptional = (isLoopback(bind) || tls.ca !== '') && witnessUrl === undefined;

@@ -42,7 +42,10 @@ export class MeshMaps {
     return this.parts.history?.policies.of(channel)?.map ?? null;
   }
 
-  /** Returns true if every member can evaluate the `ifContains` of a write. Other leaders refuse such a write. */
+  /**
+   * Returns true if all members support the `ifContains` condition. If a map's leader runs a release before 0.12.0, it
+   * refuses every write with that condition.
+   */
   hasValueConditions(): boolean {
     return this.parts.peers.lacking(MAP_VALUE_CONDITION).length === 0;
   }
