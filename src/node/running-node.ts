@@ -74,6 +74,8 @@ export interface NodeOptions {
   readonly processes?: number;
   /** The other workers that share the ports. Responses on the shared API port cover all of them. */
   readonly siblings?: WorkerGroup;
+  /** True in `lumesh demo`, which has few clients and therefore needs no warning about the open-file limit. */
+  readonly isDemo?: boolean;
   /** The logger. Defaults to one created from the `logging` settings. */
   readonly log?: NodeLog;
   /** Called for each event that `events.list` reports. */

@@ -12,7 +12,7 @@ import { packagePath } from '../../runtime/package-path.js';
 import { stopGracefully } from '../../runtime/platform.js';
 import { CommandError, EXIT } from '../exit.js';
 import { onSignals } from '../start/signals.js';
-import type { Report } from '../supervisor/ipc-messages.js';
+import { DEMO, type Report } from '../supervisor/ipc-messages.js';
 import { instructions } from './instructions.js';
 import { demoLogText } from './log.js';
 
@@ -133,7 +133,7 @@ class DemoCluster {
     const implicitPort = shifted(this.loaded.config.servers[IMPLICIT_INDEX]?.port ?? 0, index);
     // Use a separate process group, so that Ctrl-C reaches only the demo, which then stops the nodes gracefully.
     const child = fork(MAIN, ['start', ...this.fileArguments, ...flagsOf(index, seeds, this.loaded)], {
-      env: { ...process.env, [IMPLICIT_PORT_VARIABLE]: String(implicitPort) },
+      env: { ...process.env, [DEMO]: '1', [IMPLICIT_PORT_VARIABLE]: String(implicitPort) },
       detached: true,
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });

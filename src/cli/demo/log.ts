@@ -11,16 +11,14 @@ const formatter = lazy(prettyFormatter);
 
 /** Returns the text to print for a line of a node's output, or null. Errors, reloads and the output of scripts are always shown. */
 export function demoLogText(line: string, { showsWarnings }: { showsWarnings: boolean }): string | null {
-  let record: { level: number; event?: string; script?: string; maxConnections?: number };
+  let record: { level: number; event?: string; script?: string };
   try {
     record = Object(JSON.parse(line));
   } catch {
     // Node.js options can print text, and a killed node can leave half a line.
     return line;
   }
-  const { level, event, script, maxConnections } = record;
-  // The warning that the open-file limit is too low for `maxConnections` concerns only a production node.
-  if (level === WARN && maxConnections !== undefined) return null;
+  const { level, event, script } = record;
   const isRelevant = event === undefined ? level === WARN && showsWarnings : RELOADS.includes(event);
   return level >= ERROR || script !== undefined || isRelevant ? formatter()(line).trimEnd() : null;
 }

@@ -9,7 +9,7 @@ import { balancesSharedPorts } from '../../runtime/platform.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import { CommandError, EXIT, startFailure } from '../exit.js';
 import { checkDataDirectory, storageFlags } from '../supervisor/data-directories.js';
-import { type Report, SHARING, WORKER_INDEX } from '../supervisor/ipc-messages.js';
+import { DEMO, type Report, SHARING, WORKER_INDEX } from '../supervisor/ipc-messages.js';
 import { SupervisedNode } from '../supervisor/worker-ipc.js';
 import { exitSoon } from './force-exit.js';
 import { allowYoungGenerationGrowth, disablePretenuring, limitHeapGrowth } from './gc-tuning.js';
@@ -26,8 +26,8 @@ export interface StartOptions {
   readonly temporary?: boolean;
 }
 
-/** The supervisor sets these variables to the number of workers and this worker's index. */
-const { [SHARING]: sharing, [WORKER_INDEX]: workerIndex, ...env } = process.env;
+/** The supervisor or the demo sets these variables for its child processes. They are not settings. */
+const { [SHARING]: sharing, [WORKER_INDEX]: workerIndex, [DEMO]: demo, ...env } = process.env;
 
 /** Runs until a signal stops the node. Throws before starting anything if the configuration is invalid. */
 export async function start(options: StartOptions): Promise<void> {
@@ -63,6 +63,7 @@ export async function start(options: StartOptions): Promise<void> {
       share: siblings !== undefined,
       siblings,
       processes: Number(sharing ?? 1),
+      isDemo: demo !== undefined,
       // lumesh's own tests extend the timeouts with this variable, because a busy machine can stall a node for seconds.
       tuning: JSON.parse(env.LUMESH_INTERNAL_TUNING || '{}'),
     });

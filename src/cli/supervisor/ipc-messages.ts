@@ -6,6 +6,8 @@ import type { Sibling, SiblingState } from '../../node/workers/worker-group.js';
 export const SHARING = 'LUMESH_INTERNAL_SHARING';
 /** The environment variable with a worker's index, which starts at 1. */
 export const WORKER_INDEX = 'LUMESH_INTERNAL_WORKER';
+/** The environment variable that marks a process as a node of `lumesh demo`. */
+export const DEMO = 'LUMESH_INTERNAL_DEMO';
 
 /** Sent when a node is ready. `lumesh demo` and the tests also wait for it. */
 export interface Report {

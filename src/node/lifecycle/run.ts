@@ -28,7 +28,7 @@ import { leave } from './shutdown.js';
 export function run(components: NodeComponents, cleanup: CleanupStack, options: NodeOptions = {}): RunningNode {
   const { config, log, mesh, listeners, router, store } = components;
   registerGauges(components);
-  cleanup.add(guardDescriptors(components));
+  cleanup.add(guardDescriptors(components, options));
   cleanup.add(() => listeners.close());
   listeners.isReady = components.api.isReady;
   mesh.presence.onEvent(createPresenceSink(components, cleanup));
@@ -176,10 +176,10 @@ async function openClients(components: NodeComponents, clients: string[]) {
  * Pauses the client listeners while the process is out of file descriptors. Returns a function that stops the
  * monitoring.
  */
-function guardDescriptors({ config, log, metrics, listeners }: NodeComponents): () => void {
+function guardDescriptors({ config, log, metrics, listeners }: NodeComponents, { isDemo }: NodeOptions): () => void {
   const limit = descriptorLimit();
   const maxConnections = config.servers.reduce((sum, server) => sum + server.maxConnections, 0);
-  if (maxConnections >= descriptorShares().clients) {
+  if (!isDemo && maxConnections >= descriptorShares().clients) {
     log.warn('the open-file limit is too low for maxConnections; raise it with ulimit -n or lower maxConnections', {
       openFiles: limit,
       maxConnections,
