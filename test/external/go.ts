@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 
 const TESTS = fileURLToPath(new URL('..', import.meta.url));
 
-/** Disables optimization and debug information to shorten the build. */
+/** Disables optimization and debug information to shorten the build. guides/grpc/install.sh uses the same flags. */
 const QUICKLY = ['-gcflags=all=-N -l -dwarf=false', '-ldflags=-s -w'];
 
 /**

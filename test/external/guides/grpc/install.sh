@@ -3,4 +3,6 @@
 set -e
 cd "$(dirname "$0")"
 go mod download
-GOBIN=$PWD/../../../../node_modules/.cache/protoc-plugins go install tool
+# These are the settings of test/external/go.ts, so the tests reuse the compiled standard library and protobuf packages.
+export CGO_ENABLED=0 GOBIN="$PWD/../../../../node_modules/.cache/protoc-plugins"
+go install -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' tool
