@@ -30,7 +30,7 @@ console.log(delivered);`;
   const installed = readdirSync(join(project, 'node_modules')).filter((name) => !name.startsWith('.'));
   t.strictSame(installed, ['lumesh-client']);
   const tsc = join(root, 'node_modules/typescript-7/bin/tsc');
-  await run(project, process.execPath, tsc, '--strict', '--module', 'nodenext', 'program.ts');
+  await run(project, process.execPath, tsc, '--strict', '--skipDefaultLibCheck', '--module', 'nodenext', 'program.ts');
   t.equal(await run(project, process.execPath, 'program.js'), '1');
 }
 
@@ -38,7 +38,7 @@ async function worksInPython(t: Test, specifier: string): Promise<void> {
   const project = temporaryDirectory(t);
   await run(project, 'python3', '-m', 'venv', '--without-pip', 'venv');
   const python = join(project, 'venv/bin/python');
-  await run(project, 'python3', '-m', 'pip', '--python', python, 'install', '--no-compile', specifier);
+  await run(project, 'python3', '-m', 'pip', '--python', python, 'install', specifier);
   const program = `from importlib.resources import files
 from lumesh_client import Lumesh
 with Lumesh("${url}") as lumesh:

@@ -16,6 +16,10 @@ export const env = {
   npm_config_prefer_offline: 'true',
   npm_config_audit: 'false',
   npm_config_fund: 'false',
+  npm_config_update_notifier: 'false',
+  // Unlike `--no-compile`, this also applies to the build tools that pip installs.
+  PIP_COMPILE: 'false',
+  PIP_DISABLE_PIP_VERSION_CHECK: 'true',
 };
 
 export async function run(cwd: string, command: string, ...args: string[]): Promise<string> {
@@ -28,11 +32,13 @@ export async function run(cwd: string, command: string, ...args: string[]): Prom
  */
 export async function copyLastCommit(t: Test): Promise<string> {
   const copy = temporaryDirectory(t);
-  await run(copy, 'git', 'clone', '--quiet', root, '.');
-  rmSync(join(copy, '.git'), { recursive: true });
-  await run(copy, 'git', 'init', '--quiet');
-  await run(copy, 'git', 'add', '--all', '--force');
+  const git = (...args: string[]) => run(copy, 'git', ...args);
+  await git('init', '--quiet');
+  // The objects arrive in one pack, which later clones reuse without compressing the files again.
+  await git('fetch', '--quiet', '--depth=1', '--no-tags', root, 'HEAD');
   const author = ['-c', 'user.name=test', '-c', 'user.email=test@example.com'];
-  await run(copy, 'git', ...author, 'commit', '--quiet', '--no-gpg-sign', '--message=Copy');
+  const commit = await git(...author, 'commit-tree', '--no-gpg-sign', '-m', 'Copy', 'FETCH_HEAD^{tree}');
+  await git('reset', '--quiet', '--hard', commit);
+  rmSync(join(copy, '.git/shallow'));
   return copy;
 }
