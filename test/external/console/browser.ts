@@ -1,6 +1,7 @@
 /** Starts Chromium with playwright-core for the console tests. Prefers the headless shell, which is cheaper to run. */
 import { existsSync } from 'node:fs';
-import { type Browser, chromium } from 'playwright-core';
+import { createRequire } from 'node:module';
+import type { Browser, LaunchOptions } from 'playwright-core';
 
 const NAMES = ['chromium-headless-shell', 'chromium', 'chromium-browser', 'google-chrome'];
 export const browserPath = NAMES.map((name) => `/usr/bin/${name}`).find((path) => existsSync(path)) ?? null;
@@ -13,8 +14,17 @@ const ARGUMENTS = [
   '--disable-background-networking',
 ];
 
+/** Loads Playwright on first use. Source maps are disabled meanwhile, because scanning its files for them is slow. */
+function launch(options: LaunchOptions): Promise<Browser> {
+  const { sourceMapsEnabled } = process;
+  process.setSourceMapsEnabled(false);
+  const { chromium } = createRequire(import.meta.url)('playwright-core');
+  process.setSourceMapsEnabled(sourceMapsEnabled);
+  return chromium.launch({ args: ARGUMENTS, ...options });
+}
+
 export function startBrowser(): Promise<Browser> {
-  return chromium.launch({ executablePath: browserPath ?? '', args: ARGUMENTS });
+  return launch({ executablePath: browserPath ?? '' });
 }
 
 const FULL_BROWSER = '/usr/bin/chromium';
@@ -23,5 +33,5 @@ export const fullBrowserIsMissing = !existsSync(FULL_BROWSER) && "Debian's chrom
 /** Starts the full browser with its back/forward cache, which Playwright disables by default. */
 export function startBrowserWithPageCache(): Promise<Browser> {
   const ignoreDefaultArgs = ['--disable-back-forward-cache'];
-  return chromium.launch({ executablePath: FULL_BROWSER, args: ARGUMENTS, ignoreDefaultArgs });
+  return launch({ executablePath: FULL_BROWSER, ignoreDefaultArgs });
 }

@@ -118,7 +118,8 @@ export class Guide {
   start(part: string): Running {
     const command = this.find(part)
       .command.replace(/^npx lumesh/, `${NODE} ${MAIN}`)
-      .replace(/^node /, `${NODE} `);
+      .replace(/^node /, `${NODE} `)
+      .replace(/^java /, 'java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC ');
     const env = {
       ...PYTHON_ENV,
       ...LONG_TIMEOUTS,

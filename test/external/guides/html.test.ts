@@ -22,7 +22,7 @@ const COUNT_FAILURES = `window.EventSource = class extends EventSource {
   }
 }`;
 
-/** Waits until at least `count` elements match, and returns their texts. It accepts a page of either browser's driver. */
+/** Waits until at least `count` elements match, and returns the text of each. `tab` is a Playwright or Puppeteer page. */
 async function textsOf(tab, selector: string, count = 1): Promise<string[]> {
   const read = () => tab.evaluate(`[...document.querySelectorAll('${selector}')].map((one) => one.textContent)`);
   await until(async () => (await read()).length >= count, `${tab.url()} has ${count} of ${selector}`);

@@ -15,6 +15,8 @@ import { baselineMissing, buildBaseline, CHECKOUT, luaReferenceOf, RELEASES, typ
 
 // Each build that this process imports adds an exit listener.
 process.setMaxListeners(process.getMaxListeners() + RELEASES.length);
+// Node.js would parse and keep the source maps of all those builds.
+process.setSourceMapsEnabled(false);
 
 interface Baseline {
   readonly release: Release;
@@ -233,6 +235,9 @@ async function libraryNames(root: string): Promise<string[]> {
   ];
 }
 
+let currentLibraryNames: string[] | undefined;
+
 testReleases('library exports, types and node methods', async (t, { root }) => {
-  assertKept(t, await libraryNames(root), await libraryNames(CHECKOUT), 'node.publish');
+  currentLibraryNames ??= await libraryNames(CHECKOUT);
+  assertKept(t, await libraryNames(root), currentLibraryNames, 'node.publish');
 });
