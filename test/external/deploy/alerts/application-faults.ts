@@ -152,12 +152,14 @@ export async function applicationFaults(t: Test): Promise<void> {
   // A first attempt after the jump would make the deadline count as late only from then on.
   await until(async () => (await metric(node, 'lua_errors_total{callback="deadline"}')) > 0);
   node.signal('SIGUSR2');
+  // After the jump, the node closes its connections as idle, which fails a request that is just being sent.
+  const read = (name: string) => metric(node, name).catch(() => Number.NaN);
   for (const name of [
     'forward_overdue_seconds{target="archive"}',
     'consumer_oldest_age_seconds{consumer="jobs/workers"}',
   ])
-    await until(async () => (await metric(node, name)) > 600, `${name} has risen`);
-  await until(async () => (await metric(node, 'lua_deadline_overdue_seconds{map="deadlines"}')) > 60);
+    await until(async () => (await read(name)) > 600, `${name} has risen`);
+  await until(async () => (await read('lua_deadline_overdue_seconds{map="deadlines"}')) > 60);
   await prometheus.record(11 * 60);
   await expectAlerts(
     t,
