@@ -14,6 +14,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
+import { createRequire } from 'node:module';
 import { dirname, join, relative, resolve, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build, transform } from 'esbuild';
@@ -54,6 +55,20 @@ const BUNDLED = {
   jose: "export * from 'jose';",
   // yaml is a CommonJS package, so its exports must be named.
   yaml: `export { ${Object.keys(yaml)} } from 'yaml';`,
+};
+
+/**
+ * CommonJS packages that every node loads, with their entry points. To find the exports of such a package, `import` parses it a
+ * second time. Each therefore gets a wrapper in `build/node_modules` that loads it with `require` and names its exports.
+ */
+const WRAPPED = {
+  '@grpc/grpc-js': ['.'],
+  '@grpc/proto-loader': ['.'],
+  hashring: ['.'],
+  pino: ['.'],
+  'prom-client': ['.'],
+  protobufjs: ['.', './minimal.js', './ext/descriptor/index.js'],
+  ws: ['.'],
 };
 
 /**
@@ -171,6 +186,23 @@ async function bundlePackage(name, contents) {
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ name, type: 'module', exports: './index.js' }));
 }
 
+function wrapPackage(name, entryPoints) {
+  const require = createRequire(import.meta.url);
+  const folder = join(OUTPUT, 'node_modules', name);
+  mkdirSync(folder, { recursive: true });
+  const exports = Object.fromEntries(entryPoints.map((entryPoint, i) => [entryPoint, `./${i}.js`]));
+  for (const [entryPoint, file] of Object.entries(exports)) {
+    const path = require.resolve(name + entryPoint.slice(1));
+    const names = Object.keys(require(path)).filter((key) => key !== 'default');
+    const code = `${REQUIRE_BANNER}
+      const wrapped = require(${JSON.stringify(path)});
+      export default wrapped;
+      export const { ${names} } = wrapped;`;
+    writeFileSync(join(folder, file), code);
+  }
+  writeFileSync(join(folder, 'package.json'), JSON.stringify({ name, type: 'module', exports }));
+}
+
 /** Compiles one TypeScript file into the output folder. `text` replaces the file's contents in mutation tests. */
 export async function compile(path, output = OUTPUT, text = readFileSync(path, 'utf8')) {
   const setup = `./${relative(dirname(path), 'test/setup.js').replaceAll(sep, '/')}`;
@@ -210,6 +242,7 @@ async function buildChanged() {
   rmSync(isFull ? OUTPUT : STAMP, { recursive: true, force: true });
   if (isFull) {
     writeNodeScript();
+    for (const [name, entryPoints] of Object.entries(WRAPPED)) wrapPackage(name, entryPoints);
     // Node.js reads the nearest package.json for every import, and the project's own has an `exports` field to parse.
     mkdirSync(join(OUTPUT, 'src'));
     writeFileSync(join(OUTPUT, 'src/package.json'), JSON.stringify({ type: 'module' }));
