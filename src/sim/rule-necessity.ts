@@ -288,6 +288,21 @@ const DIRECT_CHECK: Partial<Readonly<Record<SafetyRule, string>>> = {
   'durable-erase-committed': 'rule E1',
 };
 
+/** The seed at which the search for a failure of the direct check starts, if it is not 1. */
+const FIRST_BREACH_SEED: Partial<Readonly<Record<SafetyRule, number>>> = {
+  'history-fence': 3,
+  'map-purge-committed': 2,
+  'durable-majority': 7,
+  'durable-witness': 4,
+  'durable-away-witness': 13,
+  'durable-backfill-before-settle': 21,
+  'durable-commit-suffix': 3,
+  'durable-confirmed-downtime': 27,
+  'durable-downtime-once': 3,
+  'durable-generous-rules': 6,
+  'durable-confirm-reads': 8,
+};
+
 export interface RuleProof {
   readonly rule: SafetyRule;
   readonly choice: Omit<SimOptions, 'seeds'>;
@@ -333,7 +348,7 @@ function scenariosFor(rule: SafetyRule): RuleScenarios {
  */
 export function findCounterexample(rule: SafetyRule, tries: number, goal: 'breach' | 'consequence'): RuleProof {
   const direct = goal === 'breach' ? DIRECT_CHECK[rule] : undefined;
-  const first = direct === undefined ? FIRST_SEED[rule] : 1;
+  const first = direct === undefined ? FIRST_SEED[rule] : (FIRST_BREACH_SEED[rule] ?? 1);
   const { choice, run } = scenariosFor(rule);
   for (let seed = first; seed < first + tries; seed++) {
     const [violation] = run(seed, rule, direct !== undefined);
