@@ -18,7 +18,7 @@ const USES_PROCESS_STATE =
 const CHANGES_NETWORK = /(kubernetes|seed-resolution|silent-names)\.test\.ts$/;
 
 /** Most tests in these folders run lumesh in the test process, so a short file spends much of its time loading and optimizing it. */
-const SHARED_SLOW_FOLDERS = /^test\/slow\/(core|sim|node|scripting|storage)\//;
+const SHARED_SLOW_FOLDERS = /^test\/slow\/(core|sim|scripting|storage)\//;
 const MAX_SHARED_FILE_SECONDS = 10;
 /** A longer process of the slow suite could delay the end of the run. */
 const MAX_SLOW_GROUP_SECONDS = 100;
