@@ -55,7 +55,8 @@ t.test('lumesh-client: compiles to CommonJS and runs in Jest', { skip: missing('
     [JEST, '--runInBand', '--forceExit'],
   ]) {
     const env = { PATH: process.env.PATH, LUMESH_COMMAND: `'${NODE}' '${MAIN}'` };
-    const program = new Running(spawn(NODE, args, { cwd, env }), false);
+    // Jest needs the class `Console`, which is missing under the startup snapshot of `NODE`.
+    const program = new Running(spawn(process.execPath, args, { cwd, env }), false);
     t.equal(await program.ended, 0, args[0], { output: program.output });
   }
 });
