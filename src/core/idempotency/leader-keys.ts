@@ -25,6 +25,9 @@ interface Lookup {
 
 /** The maximum number of keys in one lookup. Further publishes join the next one when they are retried. */
 const MAX_KEYS = 1000;
+/** A lookup is repeated while a new replica cannot reach the node that has the earlier keys (initial-copy.ts). */
+const RETRY_MS = 200;
+const MAX_RETRIES = 25;
 
 export class LeaderKeys {
   private readonly lookups = new Map<string, Lookup>();
@@ -85,12 +88,17 @@ export class LeaderKeys {
     return this.barrier.isComplete && replicas.of(channel).includes(peers.selfId);
   }
 
-  private send(channel: string, lookup: Lookup): void {
+  private send(channel: string, lookup: Lookup, retries = 0): void {
     const publishes = [...lookup.publishes];
     const claim = { boot: 0, attempt: 0, channel, keys: publishes.map(({ key }) => key), isLookup: true };
     this.barrier.poll();
     this.replicas.reserve(allOf(this.replicas.of(channel)), claim, (results) => {
-      const hasSucceeded = results !== null && !results.includes('busy');
+      const isBusy = results?.includes('busy');
+      if (isBusy && retries < MAX_RETRIES) {
+        this.ports.clock.after(RETRY_MS, () => this.send(channel, lookup, retries + 1));
+        return;
+      }
+      const hasSucceeded = results !== null && !isBusy;
       if (hasSucceeded) for (const [i, result] of results.entries()) this.results.set(publishes[i], result);
       this.lookups.delete(channel);
       lookup.resume(hasSucceeded);

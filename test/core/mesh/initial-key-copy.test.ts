@@ -60,6 +60,16 @@ for (const fault of ['blocked', 'reset'])
     for (const result of stored) t.equal(result().position.offset, 1);
   });
 
+t.test('Initial key copy: a leader repeats its lookup, so the result still reports the duplicate', async (t) => {
+  const { stage, start } = grow('own', HISTORY_CHANNELS);
+  const channel = HISTORY_CHANNELS.find((name) => stage.node(1).mesh.replicasOf(name)[0] !== 'n1');
+  for (const index of [1, 2]) stage.sim.cluster.reset(stage.site(0), stage.site(index));
+  stage.partition([0], [1, 2]);
+  const repeat = start(1, 'own', channel);
+  stage.run(400).heal();
+  t.equal(repeat().kind, 'duplicate');
+});
+
 t.test('Initial key copy: the new nodes decide alone once they have the keys', async (t) => {
   const { stage, start, copy } = grow('own');
   copy();
