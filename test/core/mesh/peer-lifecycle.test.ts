@@ -39,6 +39,7 @@ function setup(...names: string[]) {
   const noop = new Proxy({}, { get: () => () => {} });
   const parts = {
     keyReplicas: { rebalance: () => {} },
+    initialKeyCopy: noop,
     ...Object.fromEntries(
       ['interests', 'directory', 'leases', 'lookups', 'rpc', 'relays', 'flusher'].map((one) => [one, noop]),
     ),
