@@ -3,45 +3,78 @@
  * the replicas before they have received its keys. A node that joins such a cluster therefore also looks each key up on the
  * earlier replicas, until they confirm that they have copied their keys.
  */
+import { LEADER_KEYS } from '../features.js';
+import type { PeerTable } from '../peers/peer-table.js';
 import type { View } from '../peers/view.js';
-import type { Clock } from '../ports.js';
+import type { Ports } from '../ports.js';
 import type { CopyBarrier } from './copy-barrier.js';
-import type { KeyReplicas } from './key-replicas.js';
+import { allOf, type Claim, combineResults, type KeyReplicas } from './key-replicas.js';
+import type { ClaimResult } from './key-store.js';
 
 const POLL_MS = 100;
+const WARN_EVERY_MS = 60_000;
 
 export class InitialCopy {
+  /** The instance IDs of the earlier replicas whose keys this node may still lack, by node ID. */
+  private readonly sources = new Map<string, number>();
+
   constructor(
-    private readonly selfId: string,
-    private readonly replicas: Pick<KeyReplicas, 'uncopiedReplicas'>,
+    private readonly peers: Pick<PeerTable, 'selfId' | 'lacking'>,
+    private readonly replicas: Pick<KeyReplicas, 'reserve'>,
     private readonly barrier: Pick<CopyBarrier, 'ask'>,
-    private readonly clock: Pick<Clock, 'after'>,
+    private readonly ports: Pick<Ports, 'clock' | 'log'>,
   ) {}
 
   viewChanged(before: View, view: View): void {
-    const selfId = this.selfId;
-    const { uncopiedReplicas } = this.replicas;
-    for (const [nodeId, boot] of uncopiedReplicas)
-      if (!view.members.some((member) => member.boot === boot)) uncopiedReplicas.delete(nodeId);
+    const { selfId } = this.peers;
+    for (const [nodeId, boot] of this.sources)
+      if (!view.members.some((member) => member.boot === boot)) this.sources.delete(nodeId);
     if (before.ring.ids.includes(selfId) || !view.ring.ids.includes(selfId)) return;
     const earlier = view.members.filter(({ nodeId }) => nodeId !== selfId && view.ring.ids.includes(nodeId));
     const areInEveryMajority = 2 * earlier.length >= view.shape.replicas;
     if (areInEveryMajority) return;
     for (const { nodeId, boot } of earlier) {
-      uncopiedReplicas.set(nodeId, boot);
-      this.pollLater(nodeId);
+      this.sources.set(nodeId, boot);
+      this.pollLater(nodeId, this.ports.clock.now());
     }
   }
 
-  /** Asks the node until it has copied its keys or is no longer a member. */
-  private pollLater(nodeId: string): void {
-    const { uncopiedReplicas } = this.replicas;
-    this.clock.after(POLL_MS, () => {
-      if (!uncopiedReplicas.has(nodeId)) return;
+  /**
+   * Combines this node's results for a claim with those of the earlier replicas. If one of them does not respond, the keys
+   * that this node lacks get the result `busy`, which makes the publisher retry.
+   */
+  completeResults(claim: Claim, own: ClaimResult[], respond: (results: ClaimResult[]) => void): void {
+    if (this.sources.size === 0 || claim.isForwarded) return respond(own);
+    // A release without lookups would reserve the keys instead.
+    const older = this.peers.lacking(LEADER_KEYS).map(({ nodeId }) => nodeId);
+    const nodes = [...this.sources.keys()].filter((nodeId) => !older.includes(nodeId));
+    const isReached = (responders: readonly string[]): boolean => responders.length === nodes.length;
+    this.replicas.reserve({ ...allOf(nodes), isReached }, { ...claim, isLookup: true, isForwarded: true }, (results) =>
+      respond(own.map((result, i) => combineResults([result, results?.[i] ?? 'busy']))),
+    );
+  }
+
+  stop(): void {
+    this.sources.clear();
+  }
+
+  /**
+   * Asks the node until it has copied its keys or is no longer a member. A timeout would allow duplicates, so a long wait is
+   * logged instead. `quietSince` is the time of the join or of the last warning.
+   */
+  private pollLater(nodeId: string, quietSince: number): void {
+    const { clock, log } = this.ports;
+    clock.after(POLL_MS, () => {
+      if (!this.sources.has(nodeId)) return;
+      const mustWarn = clock.now() - quietSince >= WARN_EVERY_MS;
+      if (mustWarn)
+        log.warn(
+          `${nodeId} has not finished copying its idempotency keys, so publishes with a key still need its response; check its load and its connections to the other nodes`,
+        );
       this.barrier.ask(nodeId, (hasCopied, failure) => {
         // Releases before 0.7.0 support neither this request nor lookups.
-        if (hasCopied || failure?.reason === 'unsupported') uncopiedReplicas.delete(nodeId);
-        else this.pollLater(nodeId);
+        if (hasCopied || failure?.reason === 'unsupported') this.sources.delete(nodeId);
+        else this.pollLater(nodeId, mustWarn ? clock.now() : quietSince);
       });
     });
   }

@@ -2,7 +2,7 @@
  * Replicates idempotency keys. The keys of a channel are held by the nodes that would hold its history. A publisher reserves a key on a
  * majority of them, publishes, and then commits the key to all of them. When the replica set changes, the keys are copied to its new members.
  */
-import { IDEMPOTENCY, LEADER_KEYS, RETRY_KEYS } from '../features.js';
+import { IDEMPOTENCY, RETRY_KEYS } from '../features.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
@@ -50,6 +50,14 @@ export const allOf = (nodes: readonly string[]): Quorum => ({
   isReached: (responders) => 2 * responders.length > nodes.length,
 });
 
+/** The functions that the key replicas need from the other parts of the node. */
+export interface KeyReplicasHost {
+  readonly validity: KeyValidity;
+  isLeaving(): boolean;
+  /** Adds the keys that this node has not received yet to its results for a claim (initial-copy.ts). */
+  completeResults(claim: Claim, own: ClaimResult[], respond: (results: ClaimResult[]) => void): void;
+}
+
 type Commit = readonly (UsedKey & { readonly ttlMs: number })[];
 
 /** After this time a majority of the replicas is enough, so a paused replica delays a publish but does not fail it. */
@@ -71,8 +79,6 @@ export class KeyReplicas {
   readonly store: KeyStore;
   /** Increases whenever the replicas may have changed, or a commit may have been lost. */
   generation = 0;
-  /** The instance IDs of the earlier replicas whose keys this node may still lack, by node ID (initial-copy.ts). */
-  readonly uncopiedReplicas = new Map<string, number>();
   private readonly reserveRequest: PeerRequest<Claim, ClaimResult[]>;
   private readonly releaseRequest: PeerRequest<Claim, true>;
   private readonly commitRequest: PeerRequest<Commit, true>;
@@ -95,19 +101,17 @@ export class KeyReplicas {
     rpc: PeerRpc,
     private readonly ports: Pick<Ports, 'clock' | 'log' | 'meter'>,
     private readonly tuning: Tuning,
-    private readonly validity: KeyValidity,
-    private readonly isLeaving: () => boolean,
+    private readonly host: KeyReplicasHost,
   ) {
     const isAlive = (process: number): boolean => peers.view.members.some((member) => member.boot === process);
-    const store = new KeyStore(ports.clock, tuning, isAlive, (count) => this.evicted(count), validity);
+    const store = new KeyStore(ports.clock, tuning, isAlive, (count) => this.evicted(count), host.validity);
     this.store = store;
     this.reserveRequest = new PeerRequest(rpc, ofFeature(IDEMPOTENCY, 'reserve'), (claim, respond) => {
       const { channel, keys, isLookup, ...claimant } = claim;
       const own = keys.map((key) =>
         isLookup ? resultOf(store.find(channel, key)) : store.reserve(channel, key, claimant),
       );
-      if (this.uncopiedReplicas.size === 0 || claim.isForwarded) respond(own);
-      else this.forwardLookup(claim, own, respond);
+      host.completeResults(claim, own, respond);
     });
     this.releaseRequest = new PeerRequest(rpc, ofFeature(IDEMPOTENCY, 'release'), (claim, respond) => {
       for (const key of claim.keys) store.release(claim.channel, key, claim);
@@ -170,7 +174,7 @@ export class KeyReplicas {
       if (finished || mustWait) return;
       finished = true;
       cancel();
-      done(hasQuorum ? claim.keys.map((_, i) => combine(responses.map((verdicts) => verdicts[i]))) : null);
+      done(hasQuorum ? claim.keys.map((_, i) => combineResults(responses.map((verdicts) => verdicts[i]))) : null);
     };
     const askUpTo = (count: number): void => {
       while (asked < count && !finished) {
@@ -196,19 +200,9 @@ export class KeyReplicas {
     });
   }
 
-  /** Adds the results of `uncopiedReplicas` to this node's own. A new key is busy if one of those nodes is unreachable. */
-  private forwardLookup(claim: Claim, own: ClaimResult[], respond: (results: ClaimResult[]) => void): void {
-    const older = this.peers.lacking(LEADER_KEYS).map(({ nodeId }) => nodeId);
-    const nodes = [...this.uncopiedReplicas.keys()].filter((nodeId) => !older.includes(nodeId));
-    const isReached = (responders: readonly string[]): boolean => responders.length === nodes.length;
-    this.reserve({ ...allOf(nodes), isReached }, { ...claim, isLookup: true, isForwarded: true }, (results) =>
-      respond(own.map((result, i) => combine([result, results?.[i] ?? 'busy']))),
-    );
-  }
-
   /** A replica may not know yet that its key is outdated. A reservation waits until this node can tell. */
   private verified({ channel, isLookup }: Claim, result: ClaimResult): ClaimResult {
-    const validity = typeof result === 'object' ? this.validity(channel, result.position) : 'valid';
+    const validity = typeof result === 'object' ? this.host.validity(channel, result.position) : 'valid';
     if (validity === 'outdated') return 'granted';
     return validity === 'unknown' && !isLookup ? 'busy' : result;
   }
@@ -244,7 +238,7 @@ export class KeyReplicas {
     const entry = { ...used, ttlMs: this.tuning.idempotencyWindowMs };
     this.commitRequest.send(selfId, [entry], ignore);
     // A leaving node waits until it is idle, which a steady stream of delayed commits would prevent.
-    if (this.isLeaving()) return this.commit(reservedOn, used);
+    if (this.host.isLeaving()) return this.commit(reservedOn, used);
     for (const nodeId of reservedOn) if (nodeId !== selfId) this.retryCommits.add(nodeId, entry);
   }
 
@@ -320,7 +314,6 @@ export class KeyReplicas {
 
   stop(): void {
     this.flush();
-    this.uncopiedReplicas.clear();
     this.stopped = true;
   }
 
@@ -421,7 +414,7 @@ export class KeyReplicas {
  * Combines the replicas' results for one key. The publish is a duplicate if any replica has stored the key. Otherwise
  * the key is granted only if every responding replica granted it.
  */
-function combine(verdicts: readonly ClaimResult[]): ClaimResult {
+export function combineResults(verdicts: readonly ClaimResult[]): ClaimResult {
   return (
     verdicts.find((claimResult) => typeof claimResult === 'object') ?? (verdicts.includes('busy') ? 'busy' : 'granted')
   );

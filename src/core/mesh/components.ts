@@ -163,7 +163,7 @@ export class MeshComponents implements HistoryHost {
     this.keyReplicas = this.createKeyReplicas();
     this.earlySubscribes = new EarlySubscribes(this, clock, (peer, why) => mesh.gaps.raise(null, peer, why));
     const barrier = new CopyBarrier(this.keyReplicas, this.peers, this.rpc, clock);
-    this.initialKeyCopy = new InitialCopy(this.peers.selfId, this.keyReplicas, barrier, clock);
+    this.initialKeyCopy = new InitialCopy(this.peers, this.keyReplicas, barrier, ports);
     this.leaderKeys = new LeaderKeys(this.keyReplicas, this.peers, barrier, ports, this.supports(LEADER_KEYS));
     this.deduplicator = this.createDeduplicator(barrier);
     this.canaries = new Canaries(this.peers, clock, tuning.canaryEveryMs);
@@ -326,15 +326,11 @@ export class MeshComponents implements HistoryHost {
 
   private createKeyReplicas(): KeyReplicas {
     const { mesh, ports, tuning } = this;
-    return new KeyReplicas(
-      mesh.boot,
-      this.peers,
-      this.rpc,
-      ports,
-      tuning,
-      (channel, position) => (position && this.history?.keyValidity(channel, position.epoch)) ?? 'valid',
-      () => this.phase !== 'ready',
-    );
+    return new KeyReplicas(mesh.boot, this.peers, this.rpc, ports, tuning, {
+      validity: (channel, position) => (position && this.history?.keyValidity(channel, position.epoch)) ?? 'valid',
+      isLeaving: () => this.phase !== 'ready',
+      completeResults: (claim, own, respond) => this.initialKeyCopy.completeResults(claim, own, respond),
+    });
   }
 
   private createDeduplicator(barrier: CopyBarrier): Deduplicator {

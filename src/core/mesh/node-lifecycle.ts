@@ -76,6 +76,7 @@ export class NodeLifecycle {
       this.parts;
     this.parts.deduplicator.stop();
     this.parts.keyReplicas.stop();
+    this.parts.initialKeyCopy.stop();
     this.parts.earlySubscribes.stop();
     subscriptions.stop();
     history?.stop();

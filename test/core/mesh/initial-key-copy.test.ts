@@ -78,6 +78,19 @@ t.test('Initial key copy: the new nodes decide alone once they have the keys', a
   t.equal(stage.node(1).mesh.components.peers.inView.length, 2);
 });
 
+t.test('Initial key copy: a new node warns once per minute until the copy is complete', async (t) => {
+  const { stage, copy } = grow('own');
+  const warnings = t.capture(stage.node(1).mesh.components.ports.log, 'warn').calls;
+  stage.run(50_000);
+  t.equal(warnings.length, 0);
+  stage.run(80_000);
+  t.equal(warnings.length, 2);
+  t.match(warnings[0].args[0], /^n1 has not finished copying its idempotency keys/);
+  copy();
+  stage.run(70_000);
+  t.equal(warnings.length, 2);
+});
+
 t.test('Initial key copy: the new nodes stop waiting for a node that has crashed', async (t) => {
   const { stage, start } = grow('own');
   stage.sim.cluster.crash(stage.site(0), false);
