@@ -3,6 +3,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { Client, QueryResult } from 'pg';
+import { OUTBOX_KEY_PREFIX } from '../core/idempotency/outbox-key.js';
 import { QUERY_TIMEOUT_MS } from './database.js';
 import { type Format, MAX_ROW_BYTES, type Row } from './format.js';
 import type { Layout } from './layout.js';
@@ -58,7 +59,7 @@ export class OutboxTable {
 
   /** Includes the table, because one transaction can insert rows with the same ID and time into two tables. */
   idempotencyKey({ id, stamp }: Row): string {
-    return `outbox:${this.tableKey.toString(36)}:${id}:${stamp}`;
+    return `${OUTBOX_KEY_PREFIX}${this.tableKey.toString(36)}:${id}:${stamp}`;
   }
 
   async hasPendingRows(): Promise<boolean> {

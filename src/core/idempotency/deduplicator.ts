@@ -11,6 +11,7 @@ import type { Ports } from '../ports.js';
 import { KEY_RESERVATION_MS } from '../timeouts.js';
 import type { Claim, KeyReplicas } from './key-replicas.js';
 import type { ClaimResult } from './key-store.js';
+import { suppressedOutboxPosition } from './outbox-key.js';
 import type { Quorums } from './quorums.js';
 
 type Done = ((result: PublishResult) => void) | null;
@@ -159,9 +160,10 @@ export class Deduplicator {
       return;
     }
     const settle = (result: PublishResult): void => {
-      if (!isSuccess(result)) return this.replicas.release(replicas, { ...claim, keys: [key] });
+      const position = isSuccess(result) ? (result.position ?? null) : suppressedOutboxPosition(key, result);
+      if (position === undefined) return this.replicas.release(replicas, { ...claim, keys: [key] });
       meter.count('idempotency_keys_total', 1, 'new');
-      const used = { channel: claim.channel, key, position: result.position ?? null };
+      const used = { channel: claim.channel, key, position };
       if (item.hasRetryKey) this.replicas.commitRetryKey(replicas, used);
       else this.replicas.commit(replicas, used);
     };

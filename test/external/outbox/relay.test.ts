@@ -135,6 +135,25 @@ test('keeps the rows while another server responds, and delivers them once after
   t.match(relay.log(), /ECONNREFUSED.*status 200: the response is not from a lumesh API/s);
 });
 
+test('a delayed attempt of a suppressed map row does not undo later rows', async (t) => {
+  const outbox = await createOutbox(t, postgres.url);
+  const proxy = await startProxy(t, api);
+  const channel = 'map:delayed';
+  await outbox.insert({ channel, key: 'k' }, 'map.remove');
+  await outbox.insert({ channel, key: 'k', data: 'old', only: 'exists' }, 'map.set');
+  await outbox.insert({ channel, key: 'k', data: 'new' }, 'map.set');
+  outbox.relay([proxy.url]);
+  await outbox.drained();
+  // A node that was frozen runs the requests that the relay has abandoned.
+  for (const { method, params } of proxy.calls.toReversed()) {
+    await post(`${otherApi}/v2/${method}`, params);
+    t.strictSame((await post(`${api}/v2/map.get`, { channel })).entries, [{ key: 'k', data: 'new' }], method);
+  }
+  const own = { channel, key: 'k', data: 'own', idempotencyKey: 'outbox:1' };
+  t.has(await post(`${api}/v2/map.set`, { ...own, only: 'new' }), { applied: false });
+  t.has(await post(`${api}/v2/map.set`, own), { applied: true }, "an application's key stays unused");
+});
+
 test('a wrong password leaves the rows to another relay, and a missing grant holds only its channel', async (t) => {
   const users = [
     { username: 'all', password: 'right' },

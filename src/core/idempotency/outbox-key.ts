@@ -1,0 +1,17 @@
+/**
+ * An outbox key is the idempotency key that the outbox relay gives to one row. Unlike other keys, it is recorded even if a
+ * map suppresses the write. Otherwise a frozen node could apply an abandoned attempt of that row after later rows.
+ */
+import { isMapLimit } from '../message/map.js';
+import type { Position } from '../message/message.js';
+import type { WriteFailure } from '../message/outcome.js';
+
+/** The relay sends this prefix, so it must never change. */
+export const OUTBOX_KEY_PREFIX = 'lumesh-outbox:';
+
+/** Returns the position to record for the key of a write that was not stored, or undefined if the key stays unused. */
+export function suppressedOutboxPosition(key: string, { map }: WriteFailure): Position | undefined {
+  // An operator can retry a row that has exceeded a limit.
+  const isSuppressed = map !== undefined && !isMapLimit(map.verdict);
+  return isSuppressed && key.startsWith(OUTBOX_KEY_PREFIX) ? map.position : undefined;
+}
