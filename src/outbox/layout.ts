@@ -5,7 +5,10 @@ import type { Format } from './format.js';
 export interface Layout {
   /** The name with its schema, quoted for use in SQL. */
   readonly name: string;
+  readonly payloadType: 'json' | 'jsonb';
   readonly hasErrorColumn: boolean;
+  /** The SQL type of the `error` column, including its maximum length. */
+  readonly errorType: string | null;
   readonly hasCreatedAt: boolean;
 }
 
@@ -25,6 +28,7 @@ const COLUMN_TYPES: Readonly<Record<string, readonly string[]>> = {
 const DESCRIBE = `
   SELECT format('%s.%I', relnamespace::regnamespace, relname) AS name,
     (SELECT json_object_agg(attname, atttypid::regtype::text) FROM pg_attribute WHERE attrelid = c.oid) AS columns,
+    (SELECT format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = c.oid AND attname = 'error') AS "errorType",
     row_security_active(c.oid) AND NOT EXISTS (
       SELECT FROM pg_policy, unnest(polroles) AS grantee
       WHERE polrelid = c.oid AND polcmd IN ('d', '*') AND (grantee = 0 OR pg_has_role(grantee, 'USAGE'))
@@ -34,6 +38,7 @@ const DESCRIBE = `
 interface Description {
   readonly name: string;
   readonly columns: Readonly<Record<string, string>>;
+  readonly errorType: string | null;
   readonly lacksPolicy: boolean;
 }
 
@@ -44,7 +49,7 @@ export async function readLayout(client: Client, table: string, format: Format):
     throw new LayoutError(
       `the table ${table} does not exist; name another with --table, or create it:\n\n${statement}`,
     );
-  const [{ name, columns, lacksPolicy }] = rows;
+  const [{ name, columns, errorType, lacksPolicy }] = rows;
   const has = (column: string): boolean => COLUMN_TYPES[column]?.includes(columns[column]) ?? column in columns;
   const wrong = format.requiredColumns.find((column) => !has(column));
   if (wrong !== undefined) {
@@ -55,5 +60,6 @@ export async function readLayout(client: Client, table: string, format: Format):
   }
   if (lacksPolicy)
     throw new Error(`row-level security does not let this role delete from ${name}; create a policy for the role`);
-  return { name, hasErrorColumn: has('error'), hasCreatedAt: has('created_at') };
+  const payloadType = columns.payload === 'json' ? 'json' : 'jsonb';
+  return { name, payloadType, hasErrorColumn: has('error'), errorType, hasCreatedAt: has('created_at') };
 }

@@ -27,6 +27,12 @@ const BEGIN = `BEGIN ISOLATION LEVEL READ COMMITTED; ${USE_INDEX};
   SET LOCAL tcp_user_timeout = ${LOCK_TIMEOUT_MS};
   SET LOCAL statement_timeout = ${QUERY_TIMEOUT_MS}`;
 
+/**
+ * A `json` column accepts escaped NUL characters and unpaired surrogates, but its operators fail on them. This expression
+ * replaces such escapes with spaces. It is used only to find a row's channels.
+ */
+const READABLE_JSON = String.raw`regexp_replace(payload::text, '\\u(0000|[dD][89a-fA-F][0-9a-fA-F]{2})', '\\u0020', 'g')::json`;
+
 export interface TableStats {
   readonly pending: number;
   readonly failed: number;
@@ -105,10 +111,12 @@ export class OutboxTable {
    * The result can include rows of excluded channels, such as a broadcast that also has other channels.
    */
   async read({ ids, channels, barrier }: Exclusions): Promise<{ readonly rows: Row[]; readonly hasMore: boolean }> {
+    const { payloadType } = this.layout;
+    const fields = payloadType === 'json' ? READABLE_JSON : 'payload';
     const { rows } = await this.client.query<Row>(
       `SELECT id::text, stamp, method, bytes,
          CASE WHEN bytes <= ${MAX_ROW_BYTES} THEN body
-           ELSE json_build_object('channel', payload->'channel', 'channels', payload->'channels')::text END AS payload
+           ELSE json_build_object('channel', ${fields}->'channel', 'channels', ${fields}->'channels')::text END AS payload
        FROM (
          SELECT *, octet_length(body) AS bytes, sum(octet_length(body)) OVER (ORDER BY id ROWS UNBOUNDED PRECEDING) AS total
          FROM (
@@ -118,10 +126,10 @@ export class OutboxTable {
            WHERE ${this.isPending} AND id NOT IN (SELECT unnest($1::bigint[])) AND ($2::bigint IS NULL OR id < $2)
              AND CASE
                WHEN cardinality($3::text[]) = 0 THEN true
-               WHEN method::text = ANY ($4::text[]) THEN coalesce(payload->>'channel', '') NOT IN (SELECT unnest($3))
-               WHEN method::text = 'broadcast' AND jsonb_typeof(payload::jsonb->'channels') = 'array' THEN (
+               WHEN method::text = ANY ($4::text[]) THEN coalesce(${fields}->>'channel', '') NOT IN (SELECT unnest($3))
+               WHEN method::text = 'broadcast' AND ${payloadType}_typeof(${fields}->'channels') = 'array' THEN (
                  SELECT bool_and(name IN (SELECT unnest($3))) IS NOT true
-                 FROM jsonb_array_elements_text(payload::jsonb->'channels') AS name)
+                 FROM ${payloadType}_array_elements_text(${fields}->'channels') AS name)
                ELSE true END
            ORDER BY id LIMIT ${this.readRows}
          ) AS candidates
@@ -140,7 +148,9 @@ export class OutboxTable {
   }
 
   async setError(row: Row, problem: string): Promise<void> {
-    await this.change(`UPDATE ${this.layout.name} SET error = $3`, [row], problem.replaceAll('\0', ''));
+    const { name, errorType } = this.layout;
+    // An explicit cast truncates the text if the column has a maximum length.
+    await this.change(`UPDATE ${name} SET error = $3::${errorType}`, [row], problem.replaceAll('\0', ''));
   }
 
   async stats(): Promise<TableStats> {

@@ -154,6 +154,32 @@ test('a delayed attempt of a suppressed map row does not undo later rows', async
   t.has(await post(`${api}/v2/map.set`, own), { applied: true }, "an application's key stays unused");
 });
 
+test('values that a json column accepts, but jsonb does not, hold no other rows', async (t) => {
+  const outbox = await createOutbox(t, postgres.url);
+  await outbox.sql('ALTER TABLE $table ALTER payload TYPE json');
+  await outbox.fill(1000, "'backlog'");
+  const proxy = await startProxy(t, api);
+  const relay = outbox.relay([proxy.url]);
+  const release = await proxy.holdCall('publish', 1);
+  const values = [String.raw`["\u0000"]`, String.raw`["\uD800"]`, String.raw`["\\u0000"]`, '[1e999999]'];
+  for (const data of values) {
+    await outbox.insert(`{"channel": "json1", "data": ${data}}`);
+    await outbox.insert(`{"channels": ["json2"], "data": ${data}}`, 'broadcast');
+  }
+  await until(async () => /cannot use/.test(relay.log()) || (await outbox.ids('id > 1000')).length === 0);
+  for (const channel of ['json1', 'json2']) t.strictSame(await historyOf(api, channel), values);
+  release();
+});
+
+test('truncates an error to the length of its column', async (t) => {
+  const outbox = await createOutbox(t, postgres.url);
+  await outbox.sql('ALTER TABLE $table ALTER error TYPE varchar(14)');
+  await outbox.insert({}, 'publsh');
+  const relay = outbox.relay([api]);
+  await until(async () => /cannot use/.test(relay.log()) || (await outbox.ids('error IS NULL')).length === 0);
+  t.strictSame(await outbox.sql('SELECT error FROM $table'), [{ error: 'unknown method' }]);
+});
+
 test('a wrong password leaves the rows to another relay, and a missing grant holds only its channel', async (t) => {
   const users = [
     { username: 'all', password: 'right' },
