@@ -1,8 +1,8 @@
 /**
  * Writes a script's changes of one deadline in the order of their calls, and finds out whether an attempt had begun.
  *
- * Each write has the condition that the deadline has not started. Such writes do not conflict with each other, so all
- * waiting changes are sent at once. Only the changes that fail this condition need a read and a compare-and-set.
+ * Each write has the condition that the deadline has not started. Such writes do not conflict with each other, so the
+ * waiting changes are sent together. Only the changes that fail this condition need a read and a compare-and-set.
  */
 import { setImmediate } from 'node:timers/promises';
 import { formatPosition, parsePosition } from '../../core/history/log/position.js';
@@ -77,7 +77,7 @@ export class ChangeQueue {
     let conflicts = 0;
     while (left.length > 0) {
       const [first] = left;
-      if (this.maps.hasValueConditions()) left = await this.writeAfterRead(channel, await writeUnlessStarted(left));
+      if (this.maps.hasValueConditions()) left = await this.writeWithCondition(channel, left);
       else left = await this.writeWithOlderNodes(channel, left);
       conflicts = left[0] === first ? conflicts + 1 : 0;
       if (conflicts < MAX_CONFLICTS) continue;
@@ -86,16 +86,25 @@ export class ChangeQueue {
     }
   }
 
+  private async writeWithCondition(channel: string, changes: Change[]): Promise<Change[]> {
+    const count = countUntilRepeatedKey(changes, () => true);
+    const unfinished = await writeUnlessStarted(changes.slice(0, count));
+    const left = unfinished.concat(changes.slice(count));
+    return unfinished.length === 0 ? left : this.writeAfterRead(channel, left);
+  }
+
   private async writeAfterRead(channel: string, changes: Change[]): Promise<Change[]> {
-    if (changes.length === 0) return changes;
     const { key } = changes[0].write;
     const read = await new Promise<MapReadOutcome>((resolve) => this.maps.read(channel, { key }, resolve));
     if (!read.ok) {
       for (const change of changes) change.done({ ...read, kind: 'refused' });
       return [];
     }
+    const old = read.state.entries.at(0) ?? null;
+    const isSent = (change: Change): boolean => refusalOf(change, old) !== 'started';
+    const batch = changes.slice(0, countUntilRepeatedKey(changes, isSent));
     // A write that may apply makes the read outdated, so the changes after it wait for the next step.
-    const count = changes.findIndex((change) => mayApply(change, read.state)) + 1 || changes.length;
+    const count = batch.findIndex((change) => mayApply(change, read.state)) + 1 || batch.length;
     const sent = changes.slice(0, count).map((change) => compareAndSet(change, read.state));
     return finish(changes, await Promise.all(sent));
   }
@@ -140,8 +149,42 @@ function finish(changes: Change[], outcomes: readonly (ChangeOutcome | null)[]):
   return changes.filter((_, i) => !outcomes[i]);
 }
 
+/**
+ * Returns the number of changes that can be handled before an idempotency key would be sent twice. Writes with the same key
+ * run one at a time, and a long queue of them would time out.
+ */
+function countUntilRepeatedKey(changes: readonly Change[], isSent: (change: Change) => boolean): number {
+  const keys = new Set<string>();
+  for (const [i, change] of changes.entries()) {
+    const key = change.write.idempotencyKey;
+    if (key === undefined || !isSent(change)) continue;
+    if (keys.has(key)) return i;
+    keys.add(key);
+  }
+  return changes.length;
+}
+
+/** Returns true if `next` overwrites the change, and has the same condition and size, so that both get the same outcome. */
+function isReplacedBy(change: Change, next: Change | undefined): boolean {
+  if (next === undefined || needsOwnWrite(change) || needsOwnWrite(next)) return false;
+  const [first, second] = [change.write, next.write];
+  if (first.op !== 'set' || second.op !== 'set') return false;
+  return first.only !== 'new' && first.only === second.only && first.data.length === second.data.length;
+}
+
+/** Returns an outcome for each change. A change that the next one replaces is not sent, and shares that one's outcome. */
+function sendUnlessStarted(changes: readonly Change[]): Promise<MapWriteOutcome[]> {
+  const outcomes: Promise<MapWriteOutcome>[] = [];
+  for (const [i, change] of changes.entries()) {
+    if (isReplacedBy(change, changes.at(i + 1))) continue;
+    const outcome = change.send({ ...change.write, ifContains: NOT_STARTED });
+    while (outcomes.length <= i) outcomes.push(outcome);
+  }
+  return Promise.all(outcomes);
+}
+
 async function writeUnlessStarted(changes: Change[]): Promise<Change[]> {
-  const outcomes = await Promise.all(changes.map(({ write, send }) => send({ ...write, ifContains: NOT_STARTED })));
+  const outcomes = await sendUnlessStarted(changes);
   const lastApplied = outcomes.findLastIndex((outcome) => outcome.ok && outcome.suppressed === null);
   let isBlocked = false;
   const results = outcomes.map((outcome, i): Promise<ChangeOutcome> | ChangeOutcome | null => {

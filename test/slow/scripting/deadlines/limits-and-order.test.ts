@@ -66,6 +66,38 @@ t.test('Deadlines: changes of a waiting deadline take one write each, and no rea
 
 const STARTED = `mix.map.set("deadlines", "a", '{"at":99999999999999,"key":"0","attempts":        1,"data":0}')`;
 
+t.test('Deadlines: concurrent moves share one write, but not the failure of a larger value', async (t) => {
+  const { lua, together, mesh } = await startRemote(t, {
+    history: [{ channels: ['deadlines'], map: { maxBytes: 4096 } }],
+  });
+  const writes = t.capture(mesh.maps, 'write', mesh.maps.write);
+  const moves = Array.from({ length: 50 }, (_, i) => `set("a", 1000, ${10 + i})`);
+  t.strictSame(await together([...moves, 'set("a", 1000, ("x"):rep(5000))']), [...Array(50).fill(true), false]);
+  t.has(await lua('return deadlines.get("a")'), { data: 59 });
+  t.ok(writes().length < moves.length);
+});
+
+t.test('Deadlines: changes with the same idempotency key do not wait for it at the same time', async (t) => {
+  const { lua, together, mesh } = await startRemote(t);
+  const { write } = mesh.maps;
+  let [pending, maxPending] = [0, 0];
+  mesh.maps.write = (channel, change, done) => {
+    maxPending = Math.max(maxPending, ++pending);
+    write(channel, change, (outcome) => {
+      pending--;
+      done(outcome);
+    });
+  };
+  for (const setup of ['mix.map.remove("deadlines", "a")', STARTED])
+    for (const only of ['waiting', 'new']) {
+      await lua(setup);
+      maxPending = 0;
+      const key = `${only} ${setup === STARTED}`;
+      await together(Array(20).fill(`set("a", 1000, nil, { only = "${only}", idempotency_key = "${key}" })`));
+      t.equal(maxPending, 1, key);
+    }
+});
+
 t.test('Deadlines: a change does not undo a later one if the attempt ends between their writes', async (t) => {
   const { lua, together, mesh } = await startRemote(t);
   const { write } = mesh.maps;
