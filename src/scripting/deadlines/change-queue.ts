@@ -7,40 +7,15 @@
 import { setImmediate } from 'node:timers/promises';
 import { formatPosition, parsePosition } from '../../core/history/log/position.js';
 import { isNewer } from '../../core/history/maps/judge.js';
-import type {
-  MapReadOutcome,
-  MapState,
-  MapSuppression,
-  MapWriteFailure,
-  MapWriteOutcome,
-} from '../../core/message/map.js';
+import type { MapReadOutcome, MapState } from '../../core/message/map.js';
 import type { Position } from '../../core/message/message.js';
 import type { KeyWrite } from '../lua-api/cluster/map.js';
 import { UpdateBatcher, type Value } from '../lua-api/cluster/update-batcher.js';
+import { type Change, type ChangeOutcome, countUntilRepeatedKey, mergeRepeats } from './change.js';
 import type { Maps } from './schedule.js';
 import { decodeDeadline, NOT_STARTED } from './stored-deadline.js';
 
 const MAX_CONFLICTS = 100;
-
-export type ChangeOutcome =
-  | {
-      readonly ok: true;
-      readonly position: Position;
-      readonly suppressed: MapSuppression | 'started' | null;
-      readonly started?: boolean;
-    }
-  | MapWriteFailure
-  | { readonly ok: false; readonly reason: 'conflict'; readonly attempts: number };
-
-export interface Change {
-  readonly write: KeyWrite;
-  /** True for `only = "waiting"`. The write then requires an existing key. */
-  readonly needsWaiting: boolean;
-  /** True for `as_client`, with which the map's rule can replace the key. */
-  readonly isClient: boolean;
-  send(write: KeyWrite): Promise<MapWriteOutcome>;
-  done(outcome: ChangeOutcome): void;
-}
 
 export class ChangeQueue {
   /** The changes of each deadline that wait for the next round. `lua.waitingCallbacks` limits their number. */
@@ -64,7 +39,7 @@ export class ChangeQueue {
       while (queue.length > 0) {
         // A single node responds synchronously, so the rounds would otherwise block the event loop.
         await setImmediate();
-        await this.runRound(channel, queue.splice(0));
+        await this.runRound(channel, mergeRepeats(queue.splice(0)));
       }
     } finally {
       this.queues.delete(name);
@@ -101,8 +76,8 @@ export class ChangeQueue {
       return [];
     }
     const old = read.state.entries.at(0) ?? null;
-    const isSent = (change: Change): boolean => refusalOf(change, old) !== 'started';
-    const batch = changes.slice(0, countUntilRepeatedKey(changes, isSent));
+    const needsWrite = (change: Change): boolean => refusalOf(change, old) !== 'started';
+    const batch = changes.slice(0, countUntilRepeatedKey(changes, needsWrite));
     // A write that may apply makes the read outdated, so the changes after it wait for the next step.
     const count = batch.findIndex((change) => mayApply(change, read.state)) + 1 || batch.length;
     const sent = changes.slice(0, count).map((change) => compareAndSet(change, read.state));
@@ -149,42 +124,8 @@ function finish(changes: Change[], outcomes: readonly (ChangeOutcome | null)[]):
   return changes.filter((_, i) => !outcomes[i]);
 }
 
-/**
- * Returns the number of changes that can be handled before an idempotency key would be sent twice. Writes with the same key
- * run one at a time, and a long queue of them would time out.
- */
-function countUntilRepeatedKey(changes: readonly Change[], isSent: (change: Change) => boolean): number {
-  const keys = new Set<string>();
-  for (const [i, change] of changes.entries()) {
-    const key = change.write.idempotencyKey;
-    if (key === undefined || !isSent(change)) continue;
-    if (keys.has(key)) return i;
-    keys.add(key);
-  }
-  return changes.length;
-}
-
-/** Returns true if `next` overwrites the change, and has the same condition and size, so that both get the same outcome. */
-function isReplacedBy(change: Change, next: Change | undefined): boolean {
-  if (next === undefined || needsOwnWrite(change) || needsOwnWrite(next)) return false;
-  const [first, second] = [change.write, next.write];
-  if (first.op !== 'set' || second.op !== 'set') return false;
-  return first.only !== 'new' && first.only === second.only && first.data.length === second.data.length;
-}
-
-/** Returns an outcome for each change. A change that the next one replaces is not sent, and shares that one's outcome. */
-function sendUnlessStarted(changes: readonly Change[]): Promise<MapWriteOutcome[]> {
-  const outcomes: Promise<MapWriteOutcome>[] = [];
-  for (const [i, change] of changes.entries()) {
-    if (isReplacedBy(change, changes.at(i + 1))) continue;
-    const outcome = change.send({ ...change.write, ifContains: NOT_STARTED });
-    while (outcomes.length <= i) outcomes.push(outcome);
-  }
-  return Promise.all(outcomes);
-}
-
 async function writeUnlessStarted(changes: Change[]): Promise<Change[]> {
-  const outcomes = await sendUnlessStarted(changes);
+  const outcomes = await Promise.all(changes.map(({ write, send }) => send({ ...write, ifContains: NOT_STARTED })));
   const lastApplied = outcomes.findLastIndex((outcome) => outcome.ok && outcome.suppressed === null);
   let isBlocked = false;
   const results = outcomes.map((outcome, i): Promise<ChangeOutcome> | ChangeOutcome | null => {

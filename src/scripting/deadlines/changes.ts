@@ -16,7 +16,8 @@ import {
 import type { HostFunction, ModuleFactory, ModuleHost } from '../lua-api/module.js';
 import { pushTable } from '../lua-api/tables.js';
 import type { Stack } from '../vm/stack.js';
-import { type ChangeOutcome, ChangeQueue } from './change-queue.js';
+import type { ChangeOutcome } from './change.js';
+import { ChangeQueue } from './change-queue.js';
 import { type CurrentAttempt, writeOnce } from './repeated-writes.js';
 import { WriteOrder } from './write-order.js';
 
@@ -41,6 +42,7 @@ export function changes({ maps }: ScriptHost, access: ClientAccess, current: Cur
           write,
           needsWaiting,
           isClient: client !== undefined,
+          isFromHandler: attempt !== undefined,
           send: (conditional) => new Promise((resolve) => send(channel, conditional, resolve)),
           done: (outcome) => resume((L) => pushChange(stack, L, write.key, outcome)),
         }),

@@ -60,8 +60,8 @@ export async function start(t: Test, settings = {}, deadlineOptions = 'nil') {
 }
 
 /** Starts a node whose map responds asynchronously, as a map on another node does. */
-export async function startRemote(t: Test, settings = {}) {
-  const node = await start(t, settings);
+export async function startRemote(t: Test) {
+  const node = await start(t);
   const { maps } = node.mesh;
   for (const method of ['read', 'write']) {
     const original = maps[method].bind(maps);

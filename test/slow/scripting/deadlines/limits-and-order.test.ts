@@ -1,5 +1,7 @@
 /** Handlers that never return, and concurrent changes of one deadline. */
 import t from 'tap';
+import { ChangeQueue } from '../../../../src/scripting/deadlines/change-queue.js';
+import { NOT_STARTED } from '../../../../src/scripting/deadlines/stored-deadline.js';
 import { start, startRemote, startService } from '../../../scripting/deadlines/harness.js';
 import { until } from '../../../support/until.js';
 
@@ -66,15 +68,24 @@ t.test('Deadlines: changes of a waiting deadline take one write each, and no rea
 
 const STARTED = `mix.map.set("deadlines", "a", '{"at":99999999999999,"key":"0","attempts":        1,"data":0}')`;
 
-t.test('Deadlines: concurrent moves share one write, but not the failure of a larger value', async (t) => {
-  const { lua, together, mesh } = await startRemote(t, {
-    history: [{ channels: ['deadlines'], map: { maxBytes: 4096 } }],
-  });
+t.test('Deadlines: concurrent repeats of a call share one write, and other calls get their own outcome', async (t) => {
+  const { mesh } = await startRemote(t);
+  const queue = new ChangeQueue(mesh.maps);
   const writes = t.capture(mesh.maps, 'write', mesh.maps.write);
-  const moves = Array.from({ length: 50 }, (_, i) => `set("a", 1000, ${10 + i})`);
-  t.strictSame(await together([...moves, 'set("a", 1000, ("x"):rep(5000))']), [...Array(50).fill(true), false]);
-  t.has(await lua('return deadlines.get("a")'), { data: 59 });
-  t.ok(writes().length < moves.length);
+  const send = (write) => new Promise((resolve) => mesh.maps.write('board', write, resolve));
+  const set = (options, isFromHandler = false) => {
+    const write = { op: 'set', key: 'a', data: Buffer.from(`{${NOT_STARTED}}`), binary: false, ...options };
+    return new Promise((done) => queue.add('board', { write, isFromHandler, send, done }));
+  };
+  const [move, create] = [{ idempotencyKey: 'k', only: 'exists' }, { idempotencyKey: 'k' }];
+  const outcomes = await Promise.all([set(move), set(move), set(create), set(create), set(create, true), set(), set()]);
+  t.strictSame(
+    outcomes.map(({ suppressed }) => suppressed),
+    ['key_not_found', 'key_not_found', null, 'duplicate', 'duplicate', null, null],
+  );
+  const offsets = outcomes.slice(2).map(({ position }) => position.offset - outcomes[2].position.offset);
+  t.strictSame(offsets, [0, 0, 0, 1, 2]);
+  t.equal(writes().length, 5);
 });
 
 t.test('Deadlines: changes with the same idempotency key do not wait for it at the same time', async (t) => {
@@ -93,7 +104,8 @@ t.test('Deadlines: changes with the same idempotency key do not wait for it at t
       await lua(setup);
       maxPending = 0;
       const key = `${only} ${setup === STARTED}`;
-      await together(Array(20).fill(`set("a", 1000, nil, { only = "${only}", idempotency_key = "${key}" })`));
+      const call = (i) => `set("a", 1000, "${'x'.repeat(i)}", { only = "${only}", idempotency_key = "${key}" })`;
+      await together(Array.from({ length: 20 }, (_, i) => call(i)));
       t.equal(maxPending, 1, key);
     }
 });
