@@ -157,16 +157,18 @@ test('a delayed attempt of a suppressed map row does not undo later rows', async
 test('values that a json column accepts, but jsonb does not, hold no other rows', async (t) => {
   const outbox = await createOutbox(t, postgres.url);
   await outbox.sql('ALTER TABLE $table ALTER payload TYPE json');
-  await outbox.fill(1000, "'backlog'");
+  // The backlog exceeds the number of rows that the relay can skip, so the query must recognize the escaped channel.
+  const backlog = String.raw`{"channel": "backlog\ud83d\uDE00", "data": 1}`;
+  await outbox.sql('INSERT INTO $table (payload) SELECT $1 FROM generate_series(1, 25000)', [backlog]);
   const proxy = await startProxy(t, api);
   const relay = outbox.relay([proxy.url]);
   const release = await proxy.holdCall('publish', 1);
-  const values = [String.raw`["\u0000"]`, String.raw`["\uD800"]`, String.raw`["\\u0000"]`, '[1e999999]'];
+  const values = [String.raw`["\u0000"]`, String.raw`["\uD800"]`, String.raw`["\\ud83d\ude00"]`, '[1e999999]'];
   for (const data of values) {
     await outbox.insert(`{"channel": "json1", "data": ${data}}`);
     await outbox.insert(`{"channels": ["json2"], "data": ${data}}`, 'broadcast');
   }
-  await until(async () => /cannot use/.test(relay.log()) || (await outbox.ids('id > 1000')).length === 0);
+  await until(async () => /cannot use/.test(relay.log()) || (await outbox.ids('id > 25000')).length === 0);
   for (const channel of ['json1', 'json2']) t.strictSame(await historyOf(api, channel), values);
   release();
 });
