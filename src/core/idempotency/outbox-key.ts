@@ -6,12 +6,12 @@ import { isMapLimit } from '../message/map.js';
 import type { Position } from '../message/message.js';
 import type { WriteFailure } from '../message/outcome.js';
 
-/** The relay sends this prefix, so it must never change. */
+/** Relays and nodes of different releases must agree on this prefix, so it must never change. */
 export const OUTBOX_KEY_PREFIX = 'lumesh-outbox:';
 
 /** Returns the position to record for the key of a write that was not stored, or undefined if the key stays unused. */
 export function suppressedOutboxPosition(key: string, { map }: WriteFailure): Position | undefined {
-  // An operator can retry a row that has exceeded a limit.
+  // An operator can retry a row that has exceeded a limit, so its key must stay unused.
   const isSuppressed = map !== undefined && !isMapLimit(map.verdict);
   return isSuppressed && key.startsWith(OUTBOX_KEY_PREFIX) ? map.position : undefined;
 }
