@@ -33,6 +33,7 @@ jobs:
       - run: npm run build
       - run: npm run test:fast
       - run: node dist/main.js sim --seeds 300
+      - run: node dist/main.js sim --keys --seeds 50
 
   docs:
     name: documentation site and library reference

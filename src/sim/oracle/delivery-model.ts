@@ -56,8 +56,8 @@ export interface Publication {
   readonly time: number;
   doneAt: Moment;
   result: DeliveryCounts | null;
-  /** True if the publish was dropped because of its idempotency key. */
-  isDuplicate?: boolean;
+  /** The moment at which the publish was dropped because of its idempotency key. */
+  duplicateAt?: Moment;
   /** The subscriptions that were acknowledged and not degraded when the publish started. */
   readonly expected: readonly Subscription[];
   readonly got: Subscription[];
@@ -211,6 +211,8 @@ export class DeliveryModel {
   /** Records that the node rejected the publish before sending anything. */
   refused(publication: Publication, why: string): void {
     this.trace.note(this.now(), publication.node.name, `refused #${publication.id}: ${why}`, publication.channel);
+    if (publication.result !== null)
+      return this.reportViolation('one result per publish', `#${publication.id} had two results`, publication.channel);
     publication.doneAt = publication.at;
     publication.result = { success: 0, fail: 0, unconfirmed: ['refused'] };
     if (publication.got.length > 0)

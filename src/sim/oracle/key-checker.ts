@@ -7,6 +7,7 @@ import type { Cluster } from '../world/cluster.js';
 import { before } from '../world/override.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { DeliveryModel, Moment, Publication } from './delivery-model.js';
+import { COMMIT_DELAY_MS, type Commit, commitCutoff, observeCommits } from './key-commits.js';
 import { observeReservations, type Reservation } from './key-reservations.js';
 import type { ViewHistory } from './view-history.js';
 
@@ -22,15 +23,17 @@ interface Sent extends Reservation {
   readonly publication: Publication;
   readonly at: Moment;
   readonly sentMs: number;
+  /** All commits of the attempt's node. */
+  readonly commits: readonly Commit[];
 }
 
-/** The time for which a node may delay the commit of a retry key. */
-const COMMIT_DELAY_MS = 50;
+/** A replica counts as unreachable if a commit takes longer than this to arrive. */
+const MAX_TRANSIT_MS = 50;
 
 export class KeyChecker {
   readonly calls: KeyedCall[] = [];
   private readonly sent = new Map<Publication, Sent>();
-  private readonly unrecorded = new Set<Publication>();
+  private readonly unrecordedOn = new Map<Sent, SimNode[]>();
 
   constructor(
     private readonly cluster: Cluster,
@@ -42,12 +45,13 @@ export class KeyChecker {
   started(node: SimNode): void {
     const { router, deduplicator } = node.mesh.components;
     const reservationOf = observeReservations(node, this.cluster);
+    const commits = observeCommits(node, this.cluster.world.time);
     before(deduplicator.quorums, 'majorityOf', () => this.count('keys: reservations on a majority'));
     before(router, 'publish', ({ channel, data }) => {
       if (!channel.startsWith('k')) return;
       const publication = this.oracle.publications[new DataView(data.buffer, data.byteOffset).getUint32(0)];
       const sentMs = this.cluster.world.time.now;
-      this.sent.set(publication, { ...reservationOf(channel), publication, at: this.oracle.moment(), sentMs });
+      this.sent.set(publication, { ...reservationOf(channel), publication, at: this.oracle.moment(), sentMs, commits });
     });
   }
 
@@ -57,27 +61,30 @@ export class KeyChecker {
 
   private check({ channel, key, attempts }: KeyedCall): void {
     const sent = attempts.flatMap((attempt) => this.sent.get(attempt) ?? []).sort((a, b) => a.at - b.at);
-    for (const { id, isDuplicate } of attempts) {
-      if (!isDuplicate) continue;
+    for (const { id, duplicateAt } of attempts) {
+      if (duplicateAt === undefined) continue;
       this.count('keys: duplicates suppressed');
-      if (sent.length === 0)
+      if (!sent.some(({ at }) => at < duplicateAt))
         this.oracle.reportViolation(
           'a duplicate has an original',
-          `#${id} was dropped, but ${key} was never sent`,
+          `#${id} was dropped, but ${key} had not been sent`,
           channel,
         );
     }
     // An attempt with a retry key counts only if it reached a subscriber.
     const effective = isRetryKey(key) ? sent.filter(({ publication }) => publication.got.length > 0) : sent;
-    if (effective.length < 2) return;
-    const [first, second] = effective;
-    const exception = this.exceptionFor(first, second);
-    if (exception !== null) return this.count(`keys: duplicates allowed because ${exception}`);
-    const text = `${key} was published as ${describe(first)}, and again as ${describe(second)}`;
-    this.oracle.reportViolation('a key is published once', text, channel);
+    for (const [i, second] of effective.entries())
+      for (const first of effective.slice(0, i)) this.checkPair(first, second, key);
   }
 
-  private exceptionFor(first: Sent, second: Sent): string | null {
+  private checkPair(first: Sent, second: Sent, key: string): void {
+    const exception = this.exceptionFor(first, second, key);
+    if (exception !== null) return this.count(`keys: duplicates allowed because ${exception}`);
+    const text = `${key} was published as ${describe(first)}, and again as ${describe(second)}`;
+    this.oracle.reportViolation('a key is published once', text, first.publication.channel);
+  }
+
+  private exceptionFor(first: Sent, second: Sent, key: string): string | null {
     const { views } = this;
     const { channel, node } = first.publication;
     const from = Math.min(first.publication.at, second.publication.at);
@@ -86,35 +93,64 @@ export class KeyChecker {
       return 'of a partition';
     // The attempt that was sent second may have begun its reservation first, and then it has the earlier replicas.
     const [earlier, later] = second.startedMs < first.startedMs ? [second, first] : [first, second];
-    if (lostAllReplicas(first, second) || lostAllReplicas(earlier, later))
+    if (lostAllReplicas(first, second, key) || lostAllReplicas(earlier, later, key))
       return 'all replicas were replaced or unreachable';
     const hasCrashed = node.mesh.phase !== 'left' && this.views.endOf(node) < second.at;
-    return hasCrashed && this.unrecorded.has(first.publication) ? 'the publishing node crashed' : null;
+    const unrecordedOn = this.unrecordedOn.get(first) ?? [];
+    if (!hasCrashed || unrecordedOn.length === 0) return null;
+    // A key that has reached a majority is recorded, unless the second attempt could use none of those replicas.
+    const others = first.replicas.filter((one) => !unrecordedOn.includes(one));
+    const isRecorded =
+      others.length > unrecordedOn.length && others.some((one) => one !== node && !wasLost(one, first, second));
+    return isRecorded ? null : 'the publishing node crashed';
   }
 
-  /** Records the attempts whose keys had not reached all replicas when their node exited. */
+  /** Records the replicas that lack a key when its node exits, if their commit was not yet due or was lost or in transit. */
   ended(node: SimNode): void {
+    const { now } = this.cluster.world.time;
     for (const { channel, key, attempts } of this.calls) {
-      const lacksKey = ({ mesh }: SimNode): boolean => !mesh.components.keyReplicas.store.find(channel, key);
-      for (const attempt of attempts)
-        if (attempt.node === node && this.sent.get(attempt)?.replicas.some(lacksKey)) this.unrecorded.add(attempt);
+      for (const attempt of attempts) {
+        const sent = this.sent.get(attempt);
+        if (attempt.node !== node || sent === undefined) continue;
+        const isDue = sent.sentMs < commitCutoff(node, now);
+        const awaitsKey = (replica: SimNode): boolean =>
+          !replica.mesh.components.keyReplicas.store.find(channel, key) &&
+          (!isDue || timelyCommit(sent, key, replica)?.confirmedMs === Infinity);
+        this.unrecordedOn.set(sent, sent.replicas.filter(awaitsKey));
+      }
     }
   }
 }
 
 /**
  * Returns true if a replica of the first attempt was replaced, and each of the others was replaced too or was unreachable
- * for one of the attempts. A replica that an attempt merely did not ask excuses nothing.
+ * for a reservation or for the commit. A replica that an attempt merely did not ask excuses nothing.
  */
-function lostAllReplicas(first: Sent, second: Sent): boolean {
-  const wasReplaced = (replica: SimNode): boolean => !second.replicas.includes(replica);
-  const isCommitOverdue = second.startedMs > first.sentMs + COMMIT_DELAY_MS;
-  const wasUnreachable = ({ nodeId }: SimNode): boolean => {
-    const [toFirst, toSecond] = [first, second].map(({ responded }) => responded.get(nodeId));
-    const missedCommit = toFirst === undefined && toSecond === true && isCommitOverdue;
-    return toFirst === false || toSecond === false || missedCommit;
+function lostAllReplicas(first: Sent, second: Sent, key: string): boolean {
+  const missedCommit = (replica: SimNode): boolean => {
+    if (first.responded.has(replica.nodeId) || !second.responded.has(replica.nodeId)) return false;
+    const commit = timelyCommit(first, key, replica);
+    if (commit === undefined || commit.confirmedMs <= second.startedMs) return false;
+    // A paused node sends its commit late, and reaches no replica until then.
+    const waitingSinceMs = Math.min(commit.sentMs, first.sentMs + COMMIT_DELAY_MS);
+    return second.startedMs > Math.min(commit.failedMs, waitingSinceMs + MAX_TRANSIT_MS);
   };
-  return first.replicas.some(wasReplaced) && first.replicas.every((one) => wasReplaced(one) || wasUnreachable(one));
+  return (
+    first.replicas.some((one) => !second.replicas.includes(one)) &&
+    first.replicas.every((one) => wasLost(one, first, second) || missedCommit(one))
+  );
+}
+
+/** Returns true if the replica was replaced, or did not respond to one of the reservations. */
+function wasLost(replica: SimNode, first: Sent, second: Sent): boolean {
+  const wasSilent = [first, second].some(({ responded }) => responded.get(replica.nodeId) === false);
+  return wasSilent || !second.replicas.includes(replica);
+}
+
+/** Returns the attempt's commit to the replica, if its node sent one within the allowed delay. */
+function timelyCommit({ commits, sentMs }: Sent, key: string, { nodeId }: SimNode): Commit | undefined {
+  const timely = commits.filter((commit) => commit.cutoffMs <= sentMs && sentMs <= commit.sentMs);
+  return timely.find(({ to, keys }) => to === nodeId && keys.some((used) => used.key === key));
 }
 
 function describe({ publication: { id, node, time }, replicas }: Sent): string {

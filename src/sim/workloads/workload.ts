@@ -161,7 +161,7 @@ export class Workload {
     const data = new Uint8Array(ID_BYTES + this.random.below(this.load.maxPayload));
     new DataView(data.buffer).setUint32(0, id);
     const refused = node.mesh.publish({ channel, data, binary: id % 2 === 0 }, { key }, (result) => {
-      publication.isDuplicate = result.kind === 'duplicate';
+      if (result.kind === 'duplicate') publication.duplicateAt = this.oracle.moment();
       if (result.kind === 'duplicate' || result.kind === 'refused') this.oracle.refused(publication, result.kind);
       else this.oracle.done(publication, result);
     });

@@ -1,5 +1,6 @@
 import t from 'tap';
 import { allOf } from '../../../src/core/idempotency/key-replicas.js';
+import { RETRY_KEY_PREFIX } from '../../../src/core/idempotency/retry-key.js';
 import { drawKeys } from '../../../src/sim/scenario/keys.js';
 import { Stage } from '../stages/stage.js';
 
@@ -57,3 +58,107 @@ t.test('KeyChecker: the attempt that began its reservation first has the earlier
   t.equal(exceptionIfSecondBeganAt(0), 'all replicas were replaced or unreachable', 'two replicas were removed');
   t.equal(exceptionIfSecondBeganAt(200), null, 'two replicas were added');
 });
+
+const ONCE = 'a key is published once';
+
+/** Three replicas and one call with a retry key. n1 reserves the key on itself and n2. */
+class KeyStage extends Stage {
+  call = { channel: 'k0', key: `${RETRY_KEY_PREFIX}own`, attempts: [] };
+
+  constructor() {
+    super({ nodes: 3, tuning: { profile: 'wan', replicas: 3 }, keys: { ...drawKeys(1), olderShare: 0 } });
+    this.ready().sim.keys.checker.calls.push(this.call);
+    this.subscribed(0, 'k0');
+    this.sim.workload.publish(this.node(0), 'k0', `${RETRY_KEY_PREFIX}warm-up`);
+    this.run(1000);
+  }
+
+  attempt(index) {
+    const { channel, key, attempts } = this.call;
+    const node = this.node(index);
+    this.sim.time.turn(node, () => attempts.push(this.sim.workload.publish(node, channel, key)));
+    return this.until('the attempt has a result', () => attempts.at(-1).result !== null);
+  }
+
+  /** Makes n1 omit its commits to these nodes. */
+  omitCommits(...nodeIds) {
+    for (const nodeId of nodeIds) this.node(0).mesh.components.keyReplicas.retryCommits.take(nodeId);
+    return this;
+  }
+
+  crash() {
+    this.sim.cluster.crash(this.site(0), true);
+    return this;
+  }
+
+  /** Sends the message again from n3, with these replicas in its view and a reservation on n3 alone. */
+  repeat(...replicas) {
+    const { keyReplicas, deduplicator } = this.node(2).mesh.components;
+    keyReplicas.of = () => replicas;
+    keyReplicas.store.reserve = () => 'granted';
+    deduplicator.quorums.choose = () => allOf(['n3']);
+    const { channel, key, attempts } = this.call;
+    const publication = this.sim.workload.publish(this.node(2), channel, key);
+    // Record a delivery, because the subscriber's node may have crashed.
+    publication.got.push(attempts[0].got[0]);
+    attempts.push(publication);
+    return this;
+  }
+
+  check() {
+    this.sim.keys.checker.checkFinal();
+    return this.sim.oracle.violations.map(({ invariant }) => invariant);
+  }
+}
+
+for (const [name, act, expected] of [
+  ['is blocked', (stage) => stage.hold(0, 2).run(200), []],
+  ['was omitted', (stage) => stage.omitCommits('n3').run(200), [ONCE]],
+  ['has arrived', (stage) => stage.run(200), [ONCE]],
+])
+  t.test(`KeyChecker: the commit to the only remaining replica ${name}`, async (t) => {
+    t.strictSame(act(new KeyStage().attempt(0)).repeat('n3').check(), expected);
+  });
+
+function pause(stage) {
+  stage.sim.cluster.stall(stage.site(0), 300);
+  return stage.run(200);
+}
+
+for (const [name, act, expected] of [
+  ['within 50 ms', (stage) => stage.run(40), []],
+  ['during a pause', pause, []],
+  ['while its commits are blocked', (stage) => stage.partition([0], [1, 2]).run(200), []],
+  ['after its commits were due', (stage) => stage.omitCommits('n2', 'n3').run(60), [ONCE]],
+  ['during a pause that began too late', (stage) => pause(stage.omitCommits('n2', 'n3').run(60)), [ONCE]],
+  ['after a majority has the key', (stage) => stage.hold(0, 2).run(200), [ONCE]],
+])
+  t.test(`KeyChecker: the publishing node crashes ${name}`, async (t) => {
+    t.strictSame(act(new KeyStage().attempt(0)).crash().repeat('n2', 'n3').check(), expected);
+  });
+
+t.test('KeyChecker: an allowed duplicate does not hide a third send', async (t) => {
+  const stage = new KeyStage().attempt(0).crash().repeat('n2', 'n3');
+  t.strictSame(stage.check(), []);
+  t.strictSame(stage.repeat('n2', 'n3').check(), [ONCE]);
+});
+
+t.test('KeyChecker: a later send is not the original of a duplicate', async (t) => {
+  const stage = new KeyStage();
+  const results = t.capture(stage.node(1).mesh.components.keyReplicas.store, 'reserve', () => ({ position: null }));
+  stage.attempt(0);
+  results.restore();
+  t.strictSame(stage.attempt(0).check(), ['a duplicate has an original']);
+});
+
+for (const kind of ['duplicate', 'refused'])
+  t.test(`Workload: a second result is a violation if it is "${kind}"`, async (t) => {
+    const stage = new KeyStage();
+    stage.node(0).mesh.publish = (_message, _options, done) => {
+      done({ kind });
+      done({ kind });
+      return null;
+    };
+    const { id } = stage.publish(0, 'k0');
+    t.strictSame(stage.violations, [`one result per publish: #${id} had two results`]);
+  });
