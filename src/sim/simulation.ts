@@ -47,6 +47,8 @@ const CONVERGENCE_MS = 60_000;
 const WAN_CONVERGENCE_MS = 240_000;
 /** The time allowed for the final publishes to complete. */
 const FINAL_PUBLISH_MS = 2500;
+/** An upper bound for the bytes that a message takes in a queue, in addition to its payload. */
+const MESSAGE_OVERHEAD_BYTES = 100;
 /** A publish with history waits for the leader, the replicas, the lookup of subscribers and their delivery counts. */
 const PUBLISH_ROUND_TRIPS = 4;
 
@@ -419,13 +421,18 @@ export class Simulation {
     this.deliveryChecker.lossless = this.isFastNetwork();
     const floods = (node: SimNode): number => node.counters.get('floods_total') ?? 0;
     const before = cluster.nodes.map(floods);
-    for (const node of cluster.nodes.slice(0, 40)) {
-      time.turn(node, () => {
-        for (const channel of oracle.channels)
-          if (!workload.others.some((other) => other.has(channel))) workload.publish(node, channel);
-      });
-    }
-    if (!this.runUntil(time.now + FINAL_PUBLISH_MS)) return;
+    const channels = [...oracle.channels].filter((channel) => !workload.others.some((other) => other.has(channel)));
+    // A node may drop the part of a burst that exceeds a peer's queue.
+    const { queueBytes } = { ...DEFAULTS, ...this.swarm.tuning };
+    const burstSize = Math.ceil(queueBytes / (this.swarm.load.maxPayload + MESSAGE_OVERHEAD_BYTES));
+    do {
+      const burst = channels.splice(0, burstSize);
+      for (const node of cluster.nodes.slice(0, 40))
+        time.turn(node, () => {
+          for (const channel of burst) workload.publish(node, channel);
+        });
+      if (!this.runUntil(time.now + FINAL_PUBLISH_MS)) return;
+    } while (channels.length > 0);
     if (!this.isFastNetwork()) return;
     cluster.nodes.forEach((node, i) => {
       if (floods(node) > before[i])

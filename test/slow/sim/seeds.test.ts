@@ -107,6 +107,7 @@ const REGRESSIONS: readonly (readonly [title: string, seed: number, choice?: Swa
   ['History: a backfilled message is counted after its subscriber has left', 931885, ALL_FEATURES],
   ['History: a backfilled message is counted after its subscriber has reconnected', 5550107, ALL_FEATURES],
   ['History: a backfilled message from an old epoch is counted once', 1730, { ...ALL_FEATURES, patterns: true }],
+  ['Simulation: the final publishes to many channels fit a small queue', 693, { keys: true }],
 ];
 
 for (const [title, seed, choice = {}] of REGRESSIONS) {
