@@ -47,7 +47,7 @@ const CONVERGENCE_MS = 60_000;
 const WAN_CONVERGENCE_MS = 240_000;
 /** The time allowed for the final publishes to complete. */
 const FINAL_PUBLISH_MS = 2500;
-/** An upper bound for the bytes that a message takes in a queue, in addition to its payload. */
+/** The number of bytes to allow for each queued message, in addition to its payload. */
 const MESSAGE_OVERHEAD_BYTES = 100;
 /** A publish with history waits for the leader, the replicas, the lookup of subscribers and their delivery counts. */
 const PUBLISH_ROUND_TRIPS = 4;

@@ -9,7 +9,7 @@ import type { WriteFailure } from '../message/outcome.js';
 /** Relays and nodes of different releases must agree on this prefix, so it must never change. */
 export const OUTBOX_KEY_PREFIX = 'lumesh-outbox:';
 
-/** Returns the position to record for the key of a write that was not stored, or undefined if the key stays unused. */
+/** Returns the map's position if it suppressed a write with an outbox key. Otherwise returns undefined. */
 export function suppressedOutboxPosition(key: string, { map }: WriteFailure): Position | undefined {
   // An operator can retry a row that has exceeded a limit, so its key must stay unused.
   const isSuppressed = map !== undefined && !isMapLimit(map.verdict);

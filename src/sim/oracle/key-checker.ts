@@ -98,7 +98,7 @@ export class KeyChecker {
     const hasCrashed = node.mesh.phase !== 'left' && this.views.endOf(node) < second.at;
     const unrecordedOn = this.unrecordedOn.get(first) ?? [];
     if (!hasCrashed || unrecordedOn.length === 0) return null;
-    // A key that has reached a majority is recorded, unless the second attempt could use none of those replicas.
+    // The crash does not excuse a duplicate if a majority should have the key, and the second attempt could reach one of them.
     const others = first.replicas.filter((one) => !unrecordedOn.includes(one));
     const isRecorded =
       others.length > unrecordedOn.length && others.some((one) => one !== node && !wasLost(one, first, second));
@@ -131,7 +131,7 @@ function lostAllReplicas(first: Sent, second: Sent, key: string): boolean {
     if (first.responded.has(replica.nodeId) || !second.responded.has(replica.nodeId)) return false;
     const commit = timelyCommit(first, key, replica);
     if (commit === undefined || commit.confirmedMs <= second.startedMs) return false;
-    // A paused node sends its commit late, and reaches no replica until then.
+    // A paused node sends its commit late. The replica also counts as unreachable during that delay.
     const waitingSinceMs = Math.min(commit.sentMs, first.sentMs + COMMIT_DELAY_MS);
     return second.startedMs > Math.min(commit.failedMs, waitingSinceMs + MAX_TRANSIT_MS);
   };

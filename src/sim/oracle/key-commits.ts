@@ -15,8 +15,9 @@ export interface Commit {
   readonly sentMs: number;
   /** The commit is late for messages that were sent before this time. */
   readonly cutoffMs: number;
-  /** These times are infinite until the request has that outcome. */
+  /** The time of the replica's confirmation, or `Infinity` if none has arrived. */
   confirmedMs: number;
+  /** The time at which the request failed, or `Infinity` if it has not failed. */
   failedMs: number;
 }
 
