@@ -3,7 +3,7 @@ import t from 'tap';
 import { missing } from '../../../support/missing.js';
 import { RULES, withoutPrometheus } from '../../prometheus.js';
 import { applicationFaults } from './application-faults.js';
-import { clusterFaults } from './cluster-faults.js';
+import { clusterFaults, rollingRestart } from './cluster-faults.js';
 import { checkedAlerts } from './monitored.js';
 import { slowFaults } from './slow-faults.js';
 import { storageFaults } from './storage-faults.js';
@@ -19,6 +19,7 @@ await Promise.all([
   t.test('Alerts: report failing disks and internal errors', { skip }, storageFaults),
   t.test('Alerts: report a slow node', { skip }, slowFaults),
   t.test('Alerts: report a wrong witness URL and a node that is cut off', { skip }, witnessFaults),
+  t.test('Alerts: do not fire during a rolling restart of a cluster without disks', { skip }, rollingRestart),
 ]);
 
 t.test('Alerts: every rule has a case', { skip }, async (t) => {

@@ -1,10 +1,12 @@
 /** Failures of scripts, backends and workers, and of the services that a node depends on. */
-import { execFileSync } from 'node:child_process';
+
+import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { generateKeyPair, SignJWT } from 'jose';
 import type { Test } from 'tap';
 import { WebSocket } from 'ws';
@@ -46,7 +48,7 @@ async function startNode(t: Test) {
   const folder = temporaryDirectory(t);
   const tls = { cert: join(folder, 'cert.pem'), key: join(folder, 'key.pem') };
   const request = 'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 3 -subj /CN=localhost';
-  execFileSync('openssl', [...request.split(' '), '-keyout', tls.key, '-out', tls.cert], { stdio: 'ignore' });
+  await promisify(execFile)('openssl', [...request.split(' '), '-keyout', tls.key, '-out', tls.cert]);
   const entry = writeScript(
     t,
     readFileSync(new URL('../../../../lua/entry.websocket.lua', import.meta.url), 'utf8') + SCRIPT,

@@ -5,25 +5,28 @@ import { until } from '../../../support/until.js';
 import { chartLabels } from './labels.js';
 import { apiOf, checkedAlerts, expectAlerts, metric, monitor, writeScript } from './monitored.js';
 
-export async function clusterFaults(t: Test): Promise<void> {
-  const cluster = await Cluster.start(4, (id) => [
-    DEFAULT_TIMEOUTS,
-    'drainSeconds=0',
-    ...(id === 'node-4' ? ['node.role=gateway'] : []),
-  ]);
+/** Starts and monitors three full nodes and a gateway. */
+async function startMonitored(t: Test, settings: readonly string[], { direct = false } = {}) {
+  const settingsOf = (id: string) => (id === 'node-4' ? [...settings, 'node.role=gateway'] : settings);
+  const cluster = await Cluster.start(4, settingsOf, { direct });
   t.teardown(() => cluster.stop());
-  const { nodes } = cluster;
-  const [one, two, three, gateway] = nodes;
   // A second release in the same namespace has another size and another version of the script.
   const entry = writeScript(t, 'function on_message() end');
   const other = await Cluster.start(1, [`servers=[{port: 0, bind: 127.0.0.1, entry: '${entry}'}]`]);
   t.teardown(() => other.stop());
-  const otherTargets = chartLabels('blog')('blog-0').map((labels) => ({ address: apiOf(other.nodes[0]), labels }));
-  const prometheus = await monitor(t, nodes, { others: otherTargets });
+  const labelsOf = await chartLabels('blog');
+  const others = labelsOf('blog-0').map((labels) => ({ address: apiOf(other.nodes[0]), labels }));
+  return { cluster, prometheus: await monitor(t, cluster.nodes, { others }) };
+}
+
+export async function rollingRestart(t: Test): Promise<void> {
+  // The nodes have long timeouts and no fault proxies. Otherwise a pause of this process would be a real partition.
+  const { cluster, prometheus } = await startMonitored(t, ['drainSeconds=0'], { direct: true });
+  const { nodes } = cluster;
 
   await prometheus.record(60);
   for (const node of nodes) {
-    await node.end('SIGTERM');
+    t.equal(await node.end('SIGTERM'), 0, `${node.id} exits normally`);
     await prometheus.record(45, { down: [apiOf(node)] });
     await node.start();
     await cluster.agrees();
@@ -31,14 +34,26 @@ export async function clusterFaults(t: Test): Promise<void> {
   }
   await prometheus.record(20 * 60);
   await expectAlerts(t, prometheus, 'a rolling restart', []);
+  t.strictSame(
+    nodes.flatMap((node) => node.logged('messages may have been missed')),
+    [],
+    'no node logs a gap',
+  );
+}
+
+export async function clusterFaults(t: Test): Promise<void> {
+  const { cluster, prometheus } = await startMonitored(t, [DEFAULT_TIMEOUTS]);
+  const { nodes } = cluster;
+  const [one, two, three, gateway] = nodes;
 
   await prometheus.record(15);
+  const gapsBefore = await metric(one, 'gaps_total');
   for (const node of [one, two]) for (const peer of [three, gateway]) cluster.cut(node, peer);
   await Promise.all([cluster.agrees([one, two]), cluster.agrees([three, gateway])]);
   await prometheus.record(180);
   cluster.heal();
   await cluster.agrees();
-  await until(async () => (await metric(one, 'gaps_total')) > 0);
+  await until(async () => (await metric(one, 'gaps_total')) > gapsBefore);
   await prometheus.record(15);
   const split = nodes.map(({ id }) => `LumeshViewsDiffer ${id}`);
   await expectAlerts(t, prometheus, 'an even split', [...split, 'LumeshGaps node-1'], ['LumeshGaps']);

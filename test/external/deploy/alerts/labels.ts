@@ -1,6 +1,7 @@
 /** The labels that Prometheus adds to the series of a node in each kind of deployment. */
-import { execFileSync } from 'node:child_process';
+import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { parseAllDocuments } from 'yaml';
 import type { Labels } from '../../prometheus.js';
 
@@ -15,9 +16,12 @@ const asLabels = (entries: [string, string][]): Labels =>
  * Renders a release of the chart. The returned function gives the labels of one of its pods, first as the Prometheus
  * Operator derives them from the ServiceMonitor, and then as the usual job for annotated pods does.
  */
-export function chartLabels(release: string): (pod: string, kind?: 'StatefulSet' | 'Deployment') => Labels[] {
-  const text = execFileSync('helm', ['template', release, CHART, '--set', VALUES], { encoding: 'utf8' });
-  const objects = parseAllDocuments(text).map((document) => document.toJS());
+export async function chartLabels(
+  release: string,
+): Promise<(pod: string, kind?: 'StatefulSet' | 'Deployment') => Labels[]> {
+  // A synchronous call would block the fault proxies of the concurrent tests, and so partition their clusters.
+  const { stdout } = await promisify(execFile)('helm', ['template', release, CHART, '--set', VALUES]);
+  const objects = parseAllDocuments(stdout).map((document) => document.toJS());
   const {
     jobLabel,
     podTargetLabels = [],

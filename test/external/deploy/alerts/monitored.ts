@@ -43,12 +43,12 @@ export function writeScript(t: Test, source: string): string {
 }
 
 /** Starts a Prometheus in which each node has the labels of each kind of deployment. */
-export function monitor(
+export async function monitor(
   t: Test,
   nodes: readonly NodeProcess[],
   { others = [] as readonly Target[], scrapeSeconds = 1 } = {},
 ): Promise<Prometheus> {
-  const labelsOf = chartLabels('shop');
+  const labelsOf = await chartLabels('shop');
   const targets = nodes.flatMap((node) => {
     const kind = node.flags.includes('node.role=gateway') ? 'Deployment' : 'StatefulSet';
     return [{}, ...labelsOf(node.id, kind)].map((labels) => ({ address: apiOf(node), labels }));
