@@ -27,13 +27,13 @@ const BEGIN = `BEGIN ISOLATION LEVEL READ COMMITTED; ${USE_INDEX};
   SET LOCAL tcp_user_timeout = ${LOCK_TIMEOUT_MS};
   SET LOCAL statement_timeout = ${QUERY_TIMEOUT_MS}`;
 
-/** Matches JSON text whose escaped surrogates are all paired. It avoids lookahead, which is slow in PostgreSQL. */
-const PAIRED_SURROGATES = String.raw`^(?:[^\\]|\\[^u]|\\u[^d]|\\ud[0-7]|\\ud[89ab]..\\ud[c-f])*$`;
+/** Matches JSON text without an escaped NUL or unpaired surrogate. It avoids lookahead, which is slow in PostgreSQL. */
+const VALID_ESCAPES = String.raw`^(?:[^\\]|\\[^u]|\\u[^d0]|\\u0{1,3}[^0]|\\ud[0-7]|\\ud[89ab]..\\ud[c-f])*$`;
 /**
  * A `json` column accepts escaped NUL characters and unpaired surrogates, but its operators fail on them. This expression is
  * null for such a payload, so that a read returns the row whatever its channels are.
  */
-const READABLE_JSON = String.raw`(CASE WHEN strpos(payload::text, '\u0000') = 0 AND payload::text ~* '${PAIRED_SURROGATES}' THEN payload END)`;
+const READABLE_JSON = `(CASE WHEN payload::text ~* '${VALID_ESCAPES}' THEN payload END)`;
 
 export interface TableStats {
   readonly pending: number;

@@ -158,7 +158,7 @@ test('values that a json column accepts, but jsonb does not, hold no other rows'
   const outbox = await createOutbox(t, postgres.url);
   await outbox.sql('ALTER TABLE $table ALTER payload TYPE json');
   // The backlog exceeds the number of rows that the relay can skip, so the query must recognize the escaped channel.
-  const backlog = String.raw`{"channel": "backlog\ud83d\uDE00", "data": 1}`;
+  const backlog = String.raw`{"channel": "backlog\ud83d\uDE00", "data": "\\u0000 \u0001 \u00e9"}`;
   await outbox.sql('INSERT INTO $table (payload) SELECT $1 FROM generate_series(1, 25000)', [backlog]);
   const proxy = await startProxy(t, api);
   const relay = outbox.relay([proxy.url]);
