@@ -35,24 +35,32 @@ export class ChangeQueue {
 
   private async drain(name: string, channel: string, queue: Change[]): Promise<void> {
     this.queues.set(name, queue);
+    const releasedKeys = new Set<string>();
     try {
       while (queue.length > 0) {
         // A single node responds synchronously, so the rounds would otherwise block the event loop.
         await setImmediate();
-        await this.runRound(channel, mergeRepeats(queue.splice(0)));
+        await this.runRound(channel, mergeRepeats(queue.splice(0)), releasedKeys);
       }
     } finally {
       this.queues.delete(name);
     }
   }
 
-  /** Each step of a round returns the changes that it has not finished. */
-  private async runRound(channel: string, changes: Change[]): Promise<void> {
-    let left = changes;
+  /**
+   * Each step of a round returns the changes that it has not finished. `releasedKeys` has the idempotency keys of the changes
+   * that the previous step suppressed. A change that repeats one begins with a read, during which other nodes can reserve the key.
+   */
+  private async runRound(channel: string, changes: Change[], releasedKeys: Set<string>): Promise<void> {
+    let left = changes.map((change) => trackRelease(change, releasedKeys));
     let conflicts = 0;
     while (left.length > 0) {
       const [first] = left;
-      if (this.maps.hasValueConditions()) left = await this.writeWithCondition(channel, left);
+      const { idempotencyKey } = first.write;
+      const repeatsKey = idempotencyKey !== undefined && releasedKeys.has(idempotencyKey);
+      releasedKeys.clear();
+      if (repeatsKey) left = await this.writeAfterRead(channel, left);
+      else if (this.maps.hasValueConditions()) left = await this.writeWithCondition(channel, left);
       else left = await this.writeWithOlderNodes(channel, left);
       conflicts = left[0] === first ? conflicts + 1 : 0;
       if (conflicts < MAX_CONFLICTS) continue;
@@ -116,6 +124,18 @@ export class ChangeQueue {
       }),
     );
   }
+}
+
+/** Returns an equivalent change that adds its idempotency key to `releasedKeys` if it is suppressed. */
+function trackRelease(change: Change, releasedKeys: Set<string>): Change {
+  const { idempotencyKey } = change.write;
+  if (idempotencyKey === undefined) return change;
+  const done = (outcome: ChangeOutcome): void => {
+    if (outcome.ok && outcome.suppressed !== null && outcome.suppressed !== 'duplicate')
+      releasedKeys.add(idempotencyKey);
+    change.done(outcome);
+  };
+  return { ...change, done };
 }
 
 /** Reports the outcomes, and returns the changes that have none. */

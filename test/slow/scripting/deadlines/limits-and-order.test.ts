@@ -110,6 +110,24 @@ t.test('Deadlines: changes with the same idempotency key do not wait for it at t
     }
 });
 
+t.test('Deadlines: a repeat of a suppressed change reads first, and reserves its idempotency key once', async (t) => {
+  const { lua, together, mesh } = await startRemote(t);
+  for (const [setup, only, writeCount] of [
+    ['mix.map.remove("deadlines", "a")', 'waiting', 10],
+    [STARTED, 'new', 11],
+  ]) {
+    await lua(setup);
+    const [reads, writes] = ['read', 'write'].map((method) => t.capture(mesh.maps, method, mesh.maps[method]));
+    const call = (i) => `set("a", 1000, "${'x'.repeat(i)}", { only = "${only}", idempotency_key = "k" })`;
+    t.strictSame(await together(Array.from({ length: 10 }, (_, i) => call(i))), Array(10).fill(false));
+    t.strictSame(
+      [reads().filter(({ args }) => args[1].key).length, writes().length],
+      [writeCount - 1, writeCount],
+      only,
+    );
+  }
+});
+
 t.test('Deadlines: a change does not undo a later one if the attempt ends between their writes', async (t) => {
   const { lua, together, mesh } = await startRemote(t);
   const { write } = mesh.maps;
