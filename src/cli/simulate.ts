@@ -6,7 +6,6 @@ import { runRules } from '../sim/rule-necessity.js';
 import { replayMix, runMixes } from '../sim/run-mixes.js';
 import { type Print, runSim, type SimEnd, type SimOptions } from '../sim/run-seeds.js';
 import { isDurableRule, isKeyRule, isMapRule } from '../sim/safety-rules.js';
-import { FIRST_SEED_WITH_KEYS } from '../sim/scenario/keys.js';
 import { CommandError, EXIT } from './exit.js';
 
 interface SimulateOptions extends SimOptions {
@@ -49,8 +48,5 @@ function simulateMixes({ seed, seeds, from, minutes }: SimulateOptions, print: P
   if (seed !== undefined) return replayMix(seed, print);
   if (minutes === undefined) return runMixes({ from: from ?? 1, hasMore: (done) => done < seeds }, print);
   const deadline = performance.now() + minutes * 60_000;
-  return runMixes(
-    { from: from ?? randomInt(FIRST_SEED_WITH_KEYS, MAX_FIRST_SEED), hasMore: () => performance.now() < deadline },
-    print,
-  );
+  return runMixes({ from: from ?? randomInt(1, MAX_FIRST_SEED), hasMore: () => performance.now() < deadline }, print);
 }

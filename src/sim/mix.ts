@@ -11,7 +11,6 @@ import {
   type FaultKind,
 } from './durable/scenario.js';
 import { type Faults, isHistory, isPresence, PROFILES, type Profile } from './scenario/fault-plan.js';
-import { FIRST_SEED_WITH_KEYS } from './scenario/keys.js';
 import { drawSwarm, type Swarm } from './scenario/swarm.js';
 import { SeededRandom } from './world/random.js';
 
@@ -70,7 +69,7 @@ function drawMemoryMix(seed: number, random: SeededRandom): Swarm {
     maps: random.chance(0.3),
     zones: random.chance(0.3),
     gateways: random.chance(0.3),
-    keys: seed >= FIRST_SEED_WITH_KEYS && random.chance(0.4),
+    keys: random.chance(0.4),
   });
   if (swarm.lossless) return swarm;
   const added = random

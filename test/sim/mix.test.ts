@@ -2,9 +2,8 @@ import t from 'tap';
 import { DURABLE_PROFILES } from '../../src/sim/durable/scenario.js';
 import { drawMix } from '../../src/sim/mix.js';
 import { PROFILES } from '../../src/sim/scenario/fault-plan.js';
-import { FIRST_SEED_WITH_KEYS } from '../../src/sim/scenario/keys.js';
 
-const mixes = Array.from({ length: 3000 }, (_, i) => drawMix(FIRST_SEED_WITH_KEYS + i));
+const mixes = Array.from({ length: 3000 }, (_, i) => drawMix(i + 1));
 const swarms = mixes.flatMap((mix) => (mix.kind === 'memory' ? mix.swarm : []));
 const scenarios = mixes.flatMap((mix) => (mix.kind === 'durable' ? mix.scenario : []));
 

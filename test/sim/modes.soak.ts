@@ -7,7 +7,6 @@ import { randomInt } from 'node:crypto';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import t from 'tap';
-import { FIRST_SEED_WITH_KEYS } from '../../src/sim/scenario/keys.js';
 import { failuresOf, PROTOCOLS, samplePairs, singleFaults } from './stages/handovers.js';
 
 /** A large heap makes garbage collection rare. It runs on the main thread, because other processes use the other cores. */
@@ -21,7 +20,7 @@ const { values } = parseArgs({
   options: { minutes: { type: 'string' }, from: { type: 'string' }, only: { type: 'string' } },
 });
 const minutes = Number(values.minutes ?? 60);
-const firstSeed = Number(values.from ?? FIRST_SEED_WITH_KEYS + randomInt(1e9));
+const firstSeed = Number(values.from ?? randomInt(1, 2e9));
 const parts = PARTS.filter((part) => part === (values.only ?? part));
 if (!(Number.isInteger(minutes) && minutes > 0) || !Number.isInteger(firstSeed) || parts.length === 0)
   throw new Error(`--minutes takes a positive integer, --from a seed, and --only one of ${PARTS.join(', ')}`);

@@ -1,9 +1,6 @@
 /** Draws the workload with idempotency keys. It uses separate random streams, so it does not affect a seed's other draws. */
 import { SeededRandom } from '../world/random.js';
 
-/** Lower seeds of `--mix` have no workload with idempotency keys, so that the seeds in regression tests keep their scenarios. */
-export const FIRST_SEED_WITH_KEYS = 1e9;
-
 export interface KeyShape {
   readonly channels: number;
   /** The mean interval between calls. */

@@ -8,7 +8,7 @@ import type { ChannelSubscribers, Delivered, Log, LogFields, Meter, Ports } from
 import type { PresenceEvent } from '../../core/presence/entry-codec.js';
 import type { OccupancySink } from '../../core/presence/occupancy.js';
 import type { SafetyRule } from '../safety-rules.js';
-import { FIRST_SEED_WITH_KEYS, type KeyShape, lacksRetryKeys } from '../scenario/keys.js';
+import { type KeyShape, lacksRetryKeys } from '../scenario/keys.js';
 import { lacksRoles, type RoleShape } from '../scenario/roles.js';
 import { lacksZones, type ZoneShape } from '../scenario/zones.js';
 import type { Trace } from '../trace.js';
@@ -121,9 +121,6 @@ export class SimNode implements Host {
     this.clock = new SkewedClock(world.time, this, site.clockRate, (world.uptimeMs ?? 0) + random.between(0, 1e9));
     this.endpoint = world.network.listen(site.address, this, site.nodeId);
     this.mesh = new SimMesh(this.options(), this.ports(random), this.world.without);
-    // The requests of the initial key copy would change the timing of the recorded seeds, so those seeds run without it.
-    if (world.keys === undefined && world.seed < FIRST_SEED_WITH_KEYS)
-      this.mesh.components.initialKeyCopy.viewChanged = () => {};
     this.endpoint.attach(this.mesh);
     this.mesh.onNameTaken(() => world.events.replaced(this));
     if (world.hooks)

@@ -1,6 +1,5 @@
 import t from 'tap';
 import { LEADER_KEYS } from '../../../src/core/features.js';
-import { FIRST_SEED_WITH_KEYS } from '../../../src/sim/scenario/keys.js';
 import { bytes, HISTORY, HistoryStage } from '../../sim/stages/history-stage.js';
 
 const HISTORY_CHANNELS = ['h0', 'h1', 'h2', 'h3', 'h4'];
@@ -12,7 +11,7 @@ const HISTORY_CHANNELS = ['h0', 'h1', 'h2', 'h3', 'h4'];
 function grow(key, channels = ['plain']) {
   const tuning = { profile: 'wan', replicas: 3, replicateAllUpTo: 8 };
   const history = { ...HISTORY, size: 1 };
-  const stage = new HistoryStage({ seed: FIRST_SEED_WITH_KEYS, nodes: 1, tuning, history }).ready();
+  const stage = new HistoryStage({ nodes: 1, tuning, history }).ready();
   const { cluster, time } = stage.sim;
   const start = (index, key, channel = 'plain') => {
     const results = [];
