@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { centrifugeAddress, subscribeCentrifuge } from '../clients/centrifuge.mjs';
 import { openBatches } from '../clients/centrifugo-api.mjs';
+import { atDistance } from '../lib/distance.mjs';
 import { accepts, freePort, startProgram, temporaryFolder } from '../lib/process.mjs';
 import { CENTRIFUGO_SERVER, programVersion } from '../lib/programs.mjs';
 import { redisVersion, startRedis } from './redis.mjs';
@@ -13,15 +14,19 @@ export function centrifugoVersion() {
   return versions.includes(null) ? null : versions.join(', ');
 }
 
-/** A single node uses the memory engine, and a cluster uses Redis. `channels` extends the options of all channels. */
-export async function startCentrifugo(count = 1, channels = {}) {
+/**
+ * A single node uses the memory engine, and a cluster uses Redis, which is a round trip of `roundTripMs` away.
+ * `channels` extends the options of all channels.
+ */
+export async function startCentrifugo(count = 1, channels = {}, { roundTripMs = 0 } = {}) {
   const redis = count > 1 ? await startRedis() : null;
+  const broker = redis && (await atDistance([redis.address().port], roundTripMs));
   const folder = temporaryFolder();
   const nodes = [];
   for (let i = 0; i < count; i++) {
     const [port, grpc] = await Promise.all([freePort(), freePort()]);
     const file = join(folder, `${i}.json`);
-    writeFileSync(file, JSON.stringify(configOf(port, grpc, redis?.address().port, channels)));
+    writeFileSync(file, JSON.stringify(configOf(port, grpc, broker?.ports[0], channels)));
     const server = await startProgram(CENTRIFUGO_SERVER, ['-c', file], null, { cwd: folder });
     await Promise.all([accepts(port), accepts(grpc)]);
     nodes.push({ server, port, grpc });
@@ -35,7 +40,7 @@ export async function startCentrifugo(count = 1, channels = {}) {
     subscribe,
     subscribeAll: subscribeCentrifuge,
     publisher: (node = 0) => openBatches(nodes[node % count].grpc),
-    stop: () => Promise.all(servers.map((one) => one.stop())),
+    stop: () => Promise.all(servers.map((one) => one.stop())).then(() => broker?.stop()),
   };
 }
 

@@ -1,6 +1,7 @@
 /** Starts real lumesh nodes with the default Lua script. Publishers use the WebSocket API. */
 import { resolve as resolvePath } from 'node:path';
 import { RawClient, textFrame } from '../clients/websocket.mjs';
+import { atDistance } from '../lib/distance.mjs';
 import { IMAGE_ENV, NODE_ARGS } from '../lib/node-options.mjs';
 import { accepts, freePorts, startProgram } from '../lib/process.mjs';
 import { waitFor } from '../lib/wait.mjs';
@@ -63,6 +64,22 @@ export async function startLumesh(count = 1, settings = {}, server = {}, spares 
       );
     },
   };
+}
+
+/** Like `startLumesh`, but with a round trip of `roundTripMs` between any two nodes. The cluster cannot be restarted. */
+export async function startLumeshAtDistance(roundTripMs, count, settings = {}, server = {}) {
+  const [peers] = await freePorts(1, count);
+  const proxies = await atDistance(peers, roundTripMs);
+  const addresses = proxies.ports.map((port) => `127.0.0.1:${port}`);
+  const settingsOf = (node) => ({
+    'cluster.port': peers[node],
+    'cluster.advertise': addresses[node],
+    'cluster.seeds': addresses.join(','),
+    'cluster.profile': 'lan',
+    ...(typeof settings === 'function' ? settings(node) : settings),
+  });
+  const cluster = await startLumesh(count, settingsOf, server);
+  return { ...cluster, stop: () => cluster.stop().then(proxies.stop) };
 }
 
 /** Starts one process with `settings` and further command-line `flags`, without waiting for it. `main` selects another build. */

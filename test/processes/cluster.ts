@@ -21,20 +21,21 @@ export class Cluster {
   private constructor(
     private readonly settings: Settings,
     private readonly direct: boolean,
+    private readonly roundTripMs: number,
   ) {}
 
   /**
    * Starts `count` processes named node-1 to node-n, each behind a fault proxy, and waits until they agree on the
    * membership. Killed nodes are detected immediately in any profile. Tests that pause or partition nodes must name
    * a profile. With `direct`, nodes bypass the proxies, so that a busy test process does not delay their
-   * traffic.
+   * traffic. Otherwise, the proxies add a round trip of `roundTripMs` between any two nodes.
    */
   static async start(
     count: number,
     settings: Settings = [],
-    { direct = false, program = MAIN } = {},
+    { direct = false, program = MAIN, roundTripMs = 0 } = {},
   ): Promise<Cluster> {
-    const cluster = new Cluster(settings, direct);
+    const cluster = new Cluster(settings, direct, roundTripMs);
     try {
       for (let i = 1; i <= count; i++) await cluster.add(`node-${i}`);
       for (const node of cluster.nodes) node.program = program;
@@ -53,6 +54,7 @@ export class Cluster {
   async add(id: string): Promise<NodeProcess> {
     const [front, peers, api, grpc, redis, clients] = await claimPorts(6);
     const proxy = new FaultProxy(front, peers, (port) => this.dialer(port, front), this.direct);
+    proxy.delay(this.roundTripMs);
     const flags = [
       `node.id=${id}`,
       `cluster.port=${peers}`,
@@ -75,6 +77,12 @@ export class Cluster {
     const expected = nodes.map(({ id }) => id).sort();
     const sees = async (node: NodeProcess) => String(await node.members()) === String(expected);
     await Promise.all(nodes.map((node) => until(() => sees(node), `${node.id} sees ${expected}`)));
+  }
+
+  /** Sets the round trip between a node, which need not be running yet, and each of the other nodes. */
+  delay(node: NodeProcess, roundTripMs: number): void {
+    node.proxy.delay(roundTripMs);
+    for (const { proxy } of this.nodes) proxy.delay(roundTripMs, node.id);
   }
 
   /** Resets the connections between two nodes and refuses new ones in both directions. */

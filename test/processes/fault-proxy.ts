@@ -1,5 +1,5 @@
 /**
- * A fault-injecting TCP proxy in front of one node's cluster port. It can cut, reset or block one direction of all
+ * A fault-injecting TCP proxy in front of one node's cluster port. It can delay, cut, reset or block all
  * connections or those of one dialer. Either node of a pair may dial, so a fault between two nodes involves both
  * proxies (cluster.ts). Blocking stops reading, so the sender's TCP window fills as it would on a real network.
  */
@@ -35,7 +35,25 @@ class DialerSet {
   }
 }
 
+/** Runs actions in order, each after its delay. */
+class DelayLine {
+  private readonly waiting: { dueAt: number; action: () => void }[] = [];
+
+  add(delayMs: number, action: () => void): void {
+    this.waiting.push({ dueAt: performance.now() + delayMs, action });
+    if (this.waiting.length === 1) this.runDue();
+  }
+
+  private runDue(): void {
+    const { waiting } = this;
+    while (waiting.length > 0 && waiting[0].dueAt <= performance.now()) waiting.shift()!.action();
+    if (waiting.length > 0) setTimeout(() => this.runDue(), waiting[0].dueAt - performance.now());
+  }
+}
+
 export class FaultProxy {
+  private roundTripMs = 0;
+  private readonly roundTripMsByDialer = new Map<string | null, number>();
   private readonly pairs = new Set<Pair>();
   private readonly blocked = { in: new DialerSet(), out: new DialerSet() };
   private readonly refused = new DialerSet();
@@ -70,6 +88,12 @@ export class FaultProxy {
   /** Number of open connections. */
   get size(): number {
     return this.pairs.size;
+  }
+
+  /** Adds half of the round trip to each direction of current and new connections. `heal` does not remove the delay. */
+  delay(roundTripMs: number, dialer?: string): void {
+    if (dialer === undefined) this.roundTripMs = roundTripMs;
+    else this.roundTripMsByDialer.set(dialer, roundTripMs);
   }
 
   /** Blocks one direction of current and new connections: `in` is towards the node and `out` is from it. */
@@ -116,12 +140,17 @@ export class FaultProxy {
       [target, client],
     ]) {
       from.setNoDelay(true);
-      from.on('data', (bytes) => {
-        if (!to.write(bytes)) from.pause();
-      });
+      const line = new DelayLine();
+      const later = (action: () => void) =>
+        line.add((this.roundTripMsByDialer.get(dialer) ?? this.roundTripMs) / 2, action);
+      from.on('data', (bytes) =>
+        later(() => {
+          if (to.writable && !to.write(bytes)) from.pause();
+        }),
+      );
       to.on('drain', () => this.flow(pair));
-      from.on('end', () => to.end());
-      from.on('error', () => this.end(pair));
+      from.on('end', () => later(() => to.end()));
+      from.on('error', () => later(() => this.end(pair)));
       from.on('close', () => {
         if (client.destroyed && target.destroyed) this.pairs.delete(pair);
       });

@@ -53,6 +53,21 @@ t.test('Fault proxy: forwards bytes in both directions', async (t) => {
   t.equal(proxy.size, 1);
 });
 
+t.test('Fault proxy: a delay holds bytes for the round trip, and keeps their order when it is removed', async (t) => {
+  const { proxy, dial, received } = await setUp(t);
+  const socket = await dial();
+  proxy.delay(40);
+  const sentAt = performance.now();
+  await roundTrip(socket, 'one');
+  t.ok(performance.now() - sentAt >= 40);
+  socket.setNoDelay().write('two');
+  for (let i = 0; i < 5; i++) await new Promise((resolve) => setImmediate(resolve));
+  proxy.delay(0);
+  socket.end('three');
+  await until(() => received().length === 11);
+  t.equal(received(), 'onetwothree');
+});
+
 t.test('Fault proxy: cut resets open and new connections until it is healed', async (t) => {
   const { proxy, dial } = await setUp(t);
   const socket = await dial();
