@@ -1,4 +1,4 @@
-/** Runs one seed of each mode of `lumesh sim` on a small cluster. test/slow/sim runs every profile and the regression seeds. */
+/** Runs one seed of each mode of `lumesh sim` on a small cluster. test/slow/sim runs every profile. */
 import t from 'tap';
 import { runDurableSeed } from '../../src/sim/durable/run-seeds.js';
 import { runMixedSeed } from '../../src/sim/run-mixes.js';

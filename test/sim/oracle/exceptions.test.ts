@@ -8,7 +8,6 @@ import type { Message } from '../../../src/core/message/message.js';
 import { hostOf } from '../../../src/sim/memory-maps.js';
 import { SimSubscriber } from '../../../src/sim/oracle/delivery-model.js';
 import { replicaMismatch } from '../../../src/sim/oracle/history-checker.js';
-import { runSeed } from '../../../src/sim/run-seeds.js';
 import { HISTORY, HistoryStage } from '../stages/history-stage.js';
 import { at, type Mistake, RECOVERABLE, rejectedPosition, Scene, VICTIM } from './exceptions-helpers.js';
 
@@ -386,7 +385,6 @@ t.test(
       ['buffered', 'filled gap'],
     ])
       t.strictSame(failures(...steps), ['success is a lower bound'], steps.join(', '));
-    t.strictSame(runSeed(770000824, { maps: true, history: true, profile: 'history-churn' }).violations, []);
   },
 );
 

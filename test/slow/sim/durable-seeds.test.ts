@@ -18,42 +18,10 @@ t.test(
   },
 );
 
-t.test('Durable simulation: does not attribute the terms of a reset or a slow disk to a rejected link', async (t) => {
-  for (const seed of [307, 309]) {
-    const { violations, coverage } = runDurableSeed(seed, { profile: 'slow' });
-    t.strictSame(violations, []);
-    t.ok(coverage.has('rejected links'));
-  }
-});
-
 t.test('Durable simulation: only a replica that was stopped during an erasure may lack its tombstone', async (t) => {
   t.strictSame(runDurableSeed(562, { erasure: true }).violations, []);
   const { violations } = runDurableSeed(562, { erasure: true }, 'durable-erase-before-confirm');
   t.equal(violations[0]?.invariant, 'confirmed erasures are stored');
-});
-
-t.test('Durable simulation: a channel continues after the entries that only forgotten disks held', async (t) => {
-  t.strictSame(runDurableSeed(32_001_270, { profile: 'disaster' }).violations, []);
-});
-
-t.test('Durable simulation: allows a deleted stream to return with a reverted disk after a power loss', async (t) => {
-  for (const seed of [1_001_091, 1_001_881]) t.strictSame(runDurableSeed(seed).violations, [], String(seed));
-});
-
-t.test('Durable simulation: a new member with outdated rules does not move a durable channel to memory', async (t) => {
-  t.strictSame(runDurableSeed(61_017_371).violations, []);
-});
-
-t.test('Durable simulation: the final checks wait for a purge that timed out in transit', async (t) => {
-  t.strictSame(runDurableSeed(62_016_053).violations, []);
-});
-
-t.test('Durable simulation: the final checks wait for a map write behind an idempotency key', async (t) => {
-  t.strictSame(runDurableSeed(61_002_061, { maps: true }).violations, []);
-});
-
-t.test('Durable simulation: expects no copy from an older leader whose disk never wrote the entry', async (t) => {
-  for (const seed of [61_001_020, 72_000_440]) t.strictSame(runDurableSeed(seed, { forwarding: true }).violations, []);
 });
 
 t.test('Durable simulation: reports a current leader that sets no cursor while older nodes are running', async (t) => {

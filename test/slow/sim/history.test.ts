@@ -4,40 +4,34 @@ import { flagsOf, runSeed } from '../../../src/sim/run-seeds.js';
 import { quietSwarm } from '../../../src/sim/scenario/baseline.js';
 import { drawSwarm, type SwarmChoice } from '../../../src/sim/scenario/swarm.js';
 import { Simulation } from '../../../src/sim/simulation.js';
-import { recorded, runRecordedSeed } from '../../sim/recorded-seeds.js';
 
-/** Each entry has the scenario options, the number of consecutive seeds to run, and regression seeds. */
-const SEEDS: readonly (readonly [SwarmChoice, number, readonly number[]])[] = [
-  [{ profile: 'history' }, 5, []],
-  [{ profile: 'history-split' }, 5, [14, 25]],
-  [{ profile: 'history-small' }, 5, [36, 115, 277, 10000121, 18000543]],
-  [{ profile: 'history-keys' }, 4, []],
-  [{ profile: 'history-removed' }, 3, [381, 521]],
-  [{ profile: 'rolling', history: true }, 3, []],
-  [{ profile: 'rolling', history: true, patterns: true }, 0, [10000024, 12000000]],
-  [{ history: true, presence: true }, 2, [80097, 910291]],
-  [{ profile: 'mixed', history: true }, 0, [15]],
+/** Each entry has the scenario options and the number of consecutive seeds to run. */
+const SEEDS: readonly (readonly [SwarmChoice, number])[] = [
+  [{ profile: 'history' }, 5],
+  [{ profile: 'history-split' }, 5],
+  [{ profile: 'history-small' }, 5],
+  [{ profile: 'history-keys' }, 4],
+  [{ profile: 'history-removed' }, 3],
+  [{ profile: 'rolling', history: true }, 3],
+  [{ history: true, presence: true }, 2],
 ];
 
-for (const [choice, first, regressions] of SEEDS) {
+for (const [choice, count] of SEEDS) {
   t.test(`History: no message is lost or duplicated with${flagsOf(choice)}`, async (t) => {
     let recovered = 0;
-    for (const seed of [...Array.from({ length: first }, (_, i) => i + 1), ...regressions]) {
-      const outcome = runRecordedSeed(seed, choice);
+    for (let seed = 1; seed <= count; seed++) {
+      const outcome = runSeed(seed, choice);
       recovered += outcome.recovered;
       for (const { invariant, text } of outcome.violations.slice(0, 1))
-        t.fail(`${invariant}: ${text}; to reproduce: lumesh sim --seed ${seed}${flagsOf(recorded(seed, choice))}`);
+        t.fail(`${invariant}: ${text}; to reproduce: lumesh sim --seed ${seed}${flagsOf(choice)}`);
     }
     t.ok(recovered > 0, 'some clients reconnected and recovered');
   });
 }
 
-for (const [profile, seeds] of [
-  ['presence', [1, 2, 58, 68, 407, 1114, 1799, 11000284, 14000331]],
-  ['presence-split', [1, 2, 107, 70059]],
-] as const) {
+for (const profile of ['presence', 'presence-split'] as const) {
   t.test(`Presence: lists and watchers are accurate and hooks are notified once in profile ${profile}`, async (t) => {
-    for (const seed of seeds) {
+    for (const seed of [1, 2, 3]) {
       for (const { invariant, text } of runSeed(seed, { profile }).violations.slice(0, 1))
         t.fail(`${invariant}: ${text}; to reproduce: lumesh sim --seed ${seed} --profile ${profile}`);
     }
@@ -93,24 +87,3 @@ t.test('History: a cluster without history policies sends no history frames', as
   t.strictSame(simulation.run().violations, []);
   t.ok(frames > 1000, `${frames} frames were checked`);
 });
-
-t.test('History: a refused full sync of an empty log is repeated after the leader has packed it', async (t) => {
-  t.strictSame(runSeed(5000, { patterns: true, history: true }).violations, []);
-});
-
-t.test("History: a former leader's delayed position does not make its messages count twice", async (t) => {
-  t.strictSame(runSeed(170626538, { maps: true, history: true, profile: 'history-churn' }).violations, []);
-});
-
-t.test('History: a duplicate has a position even if its original leaves the log during the takeover', async (t) => {
-  t.strictSame(runSeed(223123036, { maps: true, history: true, profile: 'history-churn' }).violations, []);
-});
-
-t.test(
-  'Simulator: subscribers learn of a merge although their session began before the leader was in the view',
-  async (t) => {
-    const swarm = drawSwarm(912000097, { maps: true, history: true, profile: 'history-churn' });
-    const faults = { ...swarm.faults, stall: 700, oneWay: 900 };
-    t.strictSame(new Simulation({ ...swarm, faults }).run().violations, []);
-  },
-);

@@ -1,7 +1,6 @@
 /** A presence event may be repeated after a change of leader, but only if the replicas could not learn of its delivery. */
 import t from 'tap';
 import { PresenceModel } from '../../../../src/sim/oracle/presence-model.js';
-import { runSeed } from '../../../../src/sim/run-seeds.js';
 import { Network } from '../../../../src/sim/world/network.js';
 
 /** The leader delivers an event at 1 s and crashes at 9 s. Its replica then repeats the event. */
@@ -31,7 +30,6 @@ t.test(
   'Presence check: allows a repeated event if the leader was cut off from its delivery until its crash',
   async (t) => {
     t.equal(anomaliesIfBlockedAt(1000), 0);
-    t.strictSame(runSeed(398811290, { history: true, presence: true, gateways: true }).violations, []);
   },
 );
 

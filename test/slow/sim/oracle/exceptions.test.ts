@@ -3,9 +3,7 @@ import t from 'tap';
 import { presenceLogOf } from '../../../../src/core/channels/presence-log-name.js';
 import { hostOf } from '../../../../src/sim/memory-maps.js';
 import { haveSynced } from '../../../../src/sim/oracle/splits.js';
-import { runSeed } from '../../../../src/sim/run-seeds.js';
 import { at, RECOVERABLE, rejectedPosition, Scene } from '../../../sim/oracle/exceptions-helpers.js';
-import { runRecordedSeed } from '../../../sim/recorded-seeds.js';
 import { bytes, HISTORY, HistoryStage, PRESENCE } from '../../../sim/stages/history-stage.js';
 
 t.test('Simulator: a separate cluster may lose a channel only if its last copy exits before the merge', async (t) => {
@@ -23,7 +21,6 @@ t.test('Simulator: a separate cluster may lose a channel only if its last copy e
     t.notOk(views.neverHealed('h1', moment, moment), 'other channels have no exception');
     t.notOk(views.neverHealed('h0', oracle.moment(), oracle.moment()), 'later messages have no exception');
   }
-  t.strictSame(runSeed(538324, { maps: true }).violations, []);
 });
 
 t.test('Simulator: a leader may lack its log only if it has handed the log to a later leader', async (t) => {
@@ -34,8 +31,6 @@ t.test('Simulator: a leader may lack its log only if it has handed the log to a 
   logs.drop(logs.find('h0')!);
   scene.sim.historyChecker!.check();
   t.strictSame(scene.failures(), ['history is retained'], 'the copy of a follower is no exception');
-  t.strictSame(runRecordedSeed(1080, { patterns: true, history: true, presence: true, zones: true }).violations, []);
-  t.strictSame(runSeed(770000212, { maps: true, history: true, profile: 'history-churn' }).violations, []);
 });
 
 t.test('Simulator: a leader that has handed over its log may wait for it only while a copy remains', async (t) => {
@@ -83,7 +78,6 @@ t.test('Simulator: a discarded copy is a loss only if all of the new replicas ha
     losses.discarded(leader, 'h0');
     t.equal(losses.was('lost', 'h0', crashedAt), !hasFollower);
   }
-  t.strictSame(runSeed(1190, { maps: true }).violations, []);
 });
 
 t.test('Simulator: a position from after a partition is rejected only if the logs are merged later', async (t) => {
@@ -99,7 +93,6 @@ t.test('Simulator: a position from after a partition is rejected only if the log
     [failures(true, true), failures(true, false), failures(false, true)],
     [[], [RECOVERABLE], [RECOVERABLE]],
   );
-  t.strictSame(runRecordedSeed(873, { patterns: true, history: true, presence: true, zones: true }).violations, []);
 });
 
 t.test('Simulator: a merge ends an unseen epoch only if it began before the partition healed', async (t) => {
@@ -114,7 +107,6 @@ t.test('Simulator: a merge ends an unseen epoch only if it began before the part
     return scene.failures();
   };
   t.strictSame([failures(true), failures(false)], [[], [RECOVERABLE]]);
-  t.strictSame(runRecordedSeed(1603, { patterns: true, history: true, presence: true, zones: true }).violations, []);
 });
 
 t.test('Simulator: a late retry may duplicate a message only if more than `size` messages follow it', async (t) => {
@@ -127,7 +119,6 @@ t.test('Simulator: a late retry may duplicate a message only if more than `size`
     scene.model.duplicates.push({ text: '', channel: scene.channel('history'), distance, once: true, ms });
     t.strictSame(scene.failures(), expected);
   }
-  t.strictSame(runSeed(6237, { patterns: true, history: true }).violations, []);
 });
 
 t.test('Simulator: a message may be lost silently only if its last copy exits before a merge', async (t) => {

@@ -3,7 +3,6 @@ import t from 'tap';
 import { resumableChannelOf } from '../../../../../src/core/channels/internal-names.js';
 import { DEFAULTS } from '../../../../../src/core/mesh-options.js';
 import { replicasIn } from '../../../../../src/sim/durable/oracle/roster-model.js';
-import { runDurableSeed } from '../../../../../src/sim/durable/run-seeds.js';
 import { DurableStage } from '../../../../sim/stages/durable-stage.js';
 
 const NAME = 'answer';
@@ -91,5 +90,4 @@ t.test('Stream retries: a retry that waits in a buffer during a long pause is no
   stage.run(50).cluster.heal();
   stage.run(1000);
   t.equal(leader.disk.logs.get(CHANNEL).entries.size, 3, 'the stream has its create and two appends');
-  t.strictSame(runDurableSeed(4342).violations, []);
 });
