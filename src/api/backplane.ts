@@ -24,7 +24,7 @@ export type FollowOutcome = PresenceOutcome | { readonly ok: false; readonly rea
 
 export interface Backplane extends Pick<Mesh, 'nodeId' | 'publish'> {
   readonly subscriptions: Pick<Mesh['subscriptions'], 'newClientId' | 'checkSubscribe' | 'subscribe' | 'unsubscribe'>;
-  readonly rules: Pick<Mesh['rules'], 'isDurable'>;
+  readonly rules: Pick<Mesh['rules'], 'isDurable' | 'historyRule'>;
   readonly history: Pick<Mesh['history'], 'read' | 'remove' | 'positionOf'>;
   readonly presence: Pick<Mesh['presence'], 'list'>;
   readonly admin: Admin;

@@ -65,7 +65,7 @@ export function validateAndPublish(
   return null;
 }
 
-function coreOptions({
+export function coreOptions({
   idempotencyKey: key,
   exclude,
   ifPosition,

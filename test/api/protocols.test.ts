@@ -29,7 +29,7 @@ const users = [
   { username: 'shop', channels: ['shop.*'] },
 ].map((user) => ({ ...user, password: `${user.username}-secret` }));
 const history = [
-  { channels: ['full'], durable: true, size: 1, whenFull: 'refuse' },
+  { channels: ['full*'], durable: true, size: 1, whenFull: 'refuse' },
   { channels: ['shop.*', 'other', 'jobs*'], durable: true, presence: true },
   { channels: ['memory.*'] },
 ];
@@ -318,4 +318,25 @@ t.test('whenFull: a refused publish has its own code in version 2, and the code 
   t.match(await call('publish', { channel: 'full', data: 2 }), { error: { code: 'channel_full', retry: true } });
   const response = await post('app', '/v1/publish', { channel: 'full', data: 2, idempotencyKey: 'k' });
   t.match([response.status, await response.json()], [429, { E: { c: 104, retryAfter: 1 } }]);
+});
+
+t.test('batch: with ordered, a rejected message stops the later ones of its channel only', async (t) => {
+  await call('consumers.pull', { channel: 'full.ordered', consumer: 'w' });
+  for (const [channel, options, code] of [
+    ['memory.condition', { ifPosition: '0' }, 'conflict'],
+    ['jobs.erasure', { erases: ['other-1:9'] }, 'invalid_argument'],
+    ['full.ordered', {}, 'channel_full'],
+  ] as const) {
+    const message = { channel, data: 'x', wait: false };
+    const publishes = [message, { ...message, ...options }, { channel: 'plain', data: 'x' }, message];
+    t.match((await call('batch', { publishes, ordered: true })).results, [
+      { position: /:1$/ },
+      { error: { code } },
+      { channel: 'plain', delivered: 0 },
+      { channel, error: { code: 'overloaded', message: /an earlier message/, retry: true, executed: false } },
+    ]);
+    t.match(await call('history', { channel }), { position: /:1$/ });
+  }
+  const invalid = await call('batch', { publishes: [{ channel: 'plain', data: 'x' }], ordered: 'yes' });
+  t.match(invalid, { error: { code: 'invalid_argument', field: 'ordered' } });
 });

@@ -322,6 +322,30 @@ export const CALL_SCENARIOS: Scenarios = {
     t.strictSame(await client.run('broadcast', { channels: [], data: 'x' }), { results: [] });
   },
 
+  async 'resumes an ordered batch at a temporary failure, and stops a channel at a permanent one'(t, context) {
+    const { client, channel, urls } = context;
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: proxy.url, ...LOGIN });
+    const messages = [
+      { channel, data: 'a' },
+      { channel, data: 'b', ifPosition: 'other-1:9' },
+      { channel, data: 'c' },
+      { channel: `${channel}.other`, data: 'd' },
+    ];
+    const error = { code: 'not_ready', message: 'not ready', retry: true };
+    const failures = messages.map(({ channel }) => ({ channel, error }));
+    proxy.faults.push({ status: 200, body: JSON.stringify({ results: failures }) });
+    const { results } = await client.run('batch', { messages, ordered: true });
+    const first = { position: /:1$/ };
+    t.match(results, [first, { error: { code: 'conflict' } }, { error: { code: 'overloaded' } }, first]);
+    t.strictSame(await storedIn(context, channel), ['a']);
+    await client.run('batch', { messages: [messages[0]], ordered: false });
+    t.strictSame(
+      proxy.calls.map(({ params }) => params.ordered),
+      [true, true, undefined],
+    );
+  },
+
   async 'stores each of 200 publishes once while its node is killed'(t, context) {
     const { client, channel, cluster } = context;
     await client.run('connect', { url: context.urls, timeoutSeconds: 100, ...LOGIN });

@@ -40,7 +40,7 @@ const OPERATIONS = {
   },
   publish: ({ channel, data, ...options }) => lumesh.publish(channel, payloadOf(data), options),
   broadcast: ({ channels, data, ...options }) => lumesh.broadcast(channels, data, options),
-  batch: ({ messages }) => lumesh.batch(messages),
+  batch: ({ messages, ...options }) => lumesh.batch(messages, options),
   history: ({ channel, ...options }) => lumesh.history(channel, options),
   purgeHistory: ({ channel }) => lumesh.purgeHistory(channel),
   presence: ({ channel }) => lumesh.presence(channel),

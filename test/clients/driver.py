@@ -95,7 +95,7 @@ OPERATIONS = {
     "connect": connect,
     "publish": lambda data, **args: lumesh.publish(data=payload_of(data), **args),
     "broadcast": lambda **args: lumesh.broadcast(**args),
-    "batch": lambda messages: lumesh.batch([library.Message(**to_arguments(one)) for one in messages]),
+    "batch": lambda messages, **args: lumesh.batch([library.Message(**to_arguments(one)) for one in messages], **args),
     "history": lambda **args: lumesh.history(**args),
     "purgeHistory": lambda **args: lumesh.purge_history(**args),
     "presence": lambda **args: lumesh.presence(**args),

@@ -15,6 +15,7 @@ type Supplied = 'channel' | 'channels' | 'data' | 'base64' | 'idempotencyKey';
 export type PublishOptions = Omit<api.PublishParams, Supplied> & KeyOption & CallOptions;
 export type BroadcastOptions = Omit<api.BroadcastParams, Supplied> & KeyOption & CallOptions;
 export type BatchItem = Omit<api.PublishParams, Supplied> & KeyOption & { channel: string; data: unknown };
+export type BatchOptions = Pick<api.BatchParams, 'ordered'> & CallOptions;
 export type MessagesOptions = Pick<api.HistoryParams, 'since' | 'withTimes'> & CallOptions;
 export type CallScriptOptions = Pick<api.ScriptsCallParams, 'script'> & CallOptions;
 
@@ -75,14 +76,19 @@ export class Lumesh {
     );
   }
 
-  /** Publishes several messages in one request. Returns a result or an error for each message, in the same order. */
-  async batch(messages: readonly BatchItem[], options: CallOptions = {}): Promise<api.BatchResult> {
-    const { signal, timeoutSeconds, ...others } = options;
+  /**
+   * Publishes several messages in one request. Returns a result or an error for each message, in the same order. With
+   * `ordered`, a message is published only after the earlier ones of its channel, also if it is retried.
+   */
+  async batch(messages: readonly BatchItem[], options: BatchOptions = {}): Promise<api.BatchResult> {
+    const { signal, timeoutSeconds, ordered, ...others } = options;
     checkNoOthers('batch', others);
     const publishes = messages.map(toParams);
     const retry = { signal, timeoutSeconds, isRepeatable: publishes.every((one) => one.idempotencyKey !== undefined) };
-    return this.publishEach(publishes.map(toJson), retry, (send, pending) =>
-      send('batch', `{"publishes":[${pending.join(',')}]}`),
+    // Nodes before 0.13.0 refuse the parameter even if it is false.
+    const orderedField = ordered ? `,"ordered":${JSON.stringify(ordered)}` : '';
+    return this.publishEach(publishes.map(toJson), { ...retry, ordered }, (send, pending) =>
+      send('batch', `{"publishes":[${pending.join(',')}]${orderedField}}`),
     );
   }
 
@@ -174,9 +180,9 @@ export class Lumesh {
   }
 
   /** Sends a call that has one result for each item, and repeats it with the items that failed temporarily. */
-  private async publishEach<Result extends object>(
+  private async publishEach<Result extends { channel: string; error?: api.ApiError }>(
     items: readonly string[],
-    options: RetryOptions,
+    { ordered, ...options }: RetryOptions & Pick<BatchOptions, 'ordered'>,
     request: (send: Send, pending: string[]) => Promise<unknown>,
   ): Promise<{ results: Result[] }> {
     const results: Result[] = [];
@@ -193,8 +199,13 @@ export class Lumesh {
         })) as { results: Result[] };
         pending.forEach(({ index }, i) => (results[index] = response.results[i]!));
         for (const { index } of pending) if (errorOf(results[index]!)?.executed !== false) uncertain.add(index);
-        pending = pending.filter(({ index }) => errorOf(results[index]!)?.retry);
-        if (!options.isRepeatable) pending = pending.filter(({ index }) => !uncertain.has(index));
+        const stoppedChannels = new Set<string>();
+        pending = pending.filter(({ index }) => {
+          const { channel, error } = results[index]!;
+          const mayRetry = error?.retry && (options.isRepeatable || !uncertain.has(index));
+          if (ordered && error && !mayRetry) stoppedChannels.add(channel);
+          return mayRetry && !stoppedChannels.has(channel);
+        });
         const errors = pending.map(({ index }) => errorOf(results[index]!)!);
         const [slowest] = errors.sort((a, b) => (b.retryAfterSeconds ?? 0) - (a.retryAfterSeconds ?? 0));
         if (slowest) throw new LumeshError(slowest);

@@ -2,6 +2,7 @@
 
 export {
   type BatchItem,
+  type BatchOptions,
   type BroadcastOptions,
   type CallScriptOptions,
   type History,

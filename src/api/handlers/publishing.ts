@@ -19,6 +19,7 @@ import {
   tracedBackplane,
   validateAndPublish,
 } from '../publisher.js';
+import { publishOrderedBatch } from './ordered-batch.js';
 
 type Results = ResultOf<'batch'>;
 
@@ -39,7 +40,8 @@ export function publishHandlers(backplane: Backplane): Handlers<keyof typeof PUB
       const all = [...new Set(params.channels)].map((channel) => [{ channel, ...payload }, params] as const);
       publishAll(tracedBackplane(backplane, context), all, done, params.stopsAtRefusal && fail);
     },
-    batch({ publishes }, done, _fail, context) {
+    batch({ publishes, ordered }, done, _fail, context) {
+      if (ordered) return publishOrderedBatch(tracedBackplane(backplane, context), publishes, done);
       const all = publishes.map((one) => [{ channel: one.channel, ...decodePayload(one) }, one] as const);
       publishAll(tracedBackplane(backplane, context), all, done);
     },

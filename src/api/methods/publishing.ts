@@ -52,7 +52,7 @@ const options = {
   wait: option
     .default(true)
     .describe(
-      'If false, the call returns zero counts as soon as the node accepts the message. A durable, conditional or erasing publish always waits.',
+      'If false, the call returns zero counts as soon as the node accepts the message. A durable, conditional, erasing or ordered publish always waits.',
     ),
 };
 
@@ -103,11 +103,16 @@ function parseTextPublication(params: Fields): Publication | null {
 }
 
 /** Accepts a batch that consists only of such messages. */
-function parseTextBatch({ publishes, ...others }: Fields): { publishes: Publication[] } | null {
+function parseTextBatch({
+  publishes,
+  ordered,
+  ...others
+}: Fields): { publishes: Publication[]; ordered?: boolean } | null {
+  if (ordered !== undefined && typeof ordered !== 'boolean') return null;
   if (!Array.isArray(publishes) || Object.keys(others).length > 0) return null;
   if (publishes.length === 0 || publishes.length > MAX_NAMES_PER_CALL) return null;
   const parsed = publishes.map((item) => (isObject(item) ? parseTextPublication(item) : null));
-  return parsed.every((item) => item !== null) ? { publishes: parsed } : null;
+  return parsed.every((item) => item !== null) ? { publishes: parsed, ordered } : null;
 }
 
 const receipt = z.object({
@@ -205,7 +210,7 @@ export const PUBLISH_METHODS = {
     ...common,
     summary: 'Publishes several messages, and returns a result or an error for each.',
     details:
-      'Messages to the same channel keep their order. A batch is not atomic: one publish can fail while the others succeed. If a parameter is invalid, nothing is published.',
+      'A batch is not atomic: one publish can fail while the others succeed. Messages to the same channel keep their order, but a retry of a failed one follows the later ones, unless you set `ordered`. If a parameter is invalid, nothing is published.',
     extraRoles: ({ publishes }) => (publishes.some(({ erases }) => erases) ? ERASERS : null),
     channels: ({ publishes }) => publishes.map(({ channel }) => channel),
     params: z.strictObject({
@@ -214,6 +219,9 @@ export const PUBLISH_METHODS = {
         .min(1)
         .max(MAX_NAMES_PER_CALL)
         .describe('Each item has the parameters of [publish](#publish).'),
+      ordered: option
+        .optional()
+        .describe('If true, a failed message [stops the later ones](../history.md#ordered-batches) of its channel.'),
     }),
     keepSource(params, source) {
       const { publishes } = params;

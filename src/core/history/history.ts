@@ -12,7 +12,7 @@ import { WHEN_FULL } from '../features.js';
 import type { Append, HistoryDataFrame, Read, StreamPosition } from '../frames/history.js';
 import type { HistoryRule } from '../mesh-options.js';
 import { isAMap } from '../message/map.js';
-import type { HistoryOutcome, Message } from '../message/message.js';
+import type { HistoryOutcome, Message, PublishOptions } from '../message/message.js';
 import { isSuccess, type PublishResult } from '../message/outcome.js';
 import { notReady, type PublishRefusal } from '../message/publish-refusal.js';
 import type { Peer } from '../peers/peer.js';
@@ -132,6 +132,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     rule: HistoryRule,
     key: string | undefined,
     done: ((result: PublishResult) => void) | null,
+    cancellation?: PublishOptions['cancellation'],
   ): PublishRefusal | null {
     const { channel } = message;
     if (!this.hasReplicas)
@@ -139,7 +140,8 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
         `no node can store the history of ${channel} because all nodes are shutting down; retry when a node is ready`,
       );
     return (
-      this.groupFor(channel, rule).refusal(channel, message.headers) ?? this.producer.publish(message, rule, key, done)
+      this.groupFor(channel, rule).refusal(channel, message.headers) ??
+      this.producer.publish(message, rule, key, done, cancellation)
     );
   }
 

@@ -11,6 +11,7 @@ import type { PeerRpc } from '../peers/rpc.js';
 import type { Cancel, Ports } from '../ports.js';
 import { LogLimiter } from '../util/log-limiter.js';
 import { timeoutAfterIo } from '../util/timeout.js';
+import { isRetryKey } from './automatic-key.js';
 import { DelayedCommits } from './delayed-commits.js';
 import {
   type Claimant,
@@ -20,7 +21,6 @@ import {
   type StoredKey,
   type UsedKey,
 } from './key-store.js';
-import { isRetryKey } from './retry-key.js';
 
 /** One attempt to reserve keys of one channel. */
 export interface Claim extends Claimant {

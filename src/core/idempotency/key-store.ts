@@ -3,7 +3,7 @@ import type { Tuning } from '../mesh-options.js';
 import type { Position } from '../message/message.js';
 import type { Clock } from '../ports.js';
 import { KEY_RESERVATION_MS } from '../timeouts.js';
-import { isRetryKey } from './retry-key.js';
+import { isRetryKey } from './automatic-key.js';
 
 /** The key of an accepted publish. `position` is null if the message was not stored in a history. */
 export interface UsedKey {

@@ -2,7 +2,7 @@
 
 import { IDEMPOTENCY, RETRY_KEYS } from '../features.js';
 import { formatPosition } from '../history/log/position.js';
-import { isRetryKey } from '../idempotency/retry-key.js';
+import { isRetryKey } from '../idempotency/automatic-key.js';
 import type { HistoryRule } from '../mesh-options.js';
 import { encodeMetadata } from '../message/codec.js';
 import { encodeCondition } from '../message/condition-headers.js';
@@ -101,9 +101,11 @@ function send(
   { history, router, peers, earlySubscribes }: MeshComponents,
   message: Message,
   policy: HistoryRule | null,
-  { key, skipHistory, steps, allNodes, ifPosition, erases }: PublishOptions,
+  { key, skipHistory, steps, allNodes, ifPosition, erases, cancellation }: PublishOptions,
   done: Done,
 ): PublishRefusal | null {
+  const canceled = cancellation?.();
+  if (canceled) return canceled;
   if (policy?.map)
     return { reason: 'invalid_argument', text: isAMap(message.channel, 'set a key instead of publishing') };
   const rule = skipHistory ? null : policy;
@@ -120,5 +122,6 @@ function send(
   const sent = ifPosition
     ? { ...message, headers: encodeCondition(formatPosition(ifPosition), message.headers) }
     : message;
-  return history!.publish(erases ? { ...sent, headers: encodeErasure(erases, sent.headers) } : sent, rule, key, done);
+  const appended = erases ? { ...sent, headers: encodeErasure(erases, sent.headers) } : sent;
+  return history!.publish(appended, rule, key, done, cancellation);
 }

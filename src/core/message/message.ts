@@ -2,6 +2,7 @@
 
 import type { MapChange, MapState, MapSubscribeOptions } from './map.js';
 import type { WriterMetadata } from './metadata.js';
+import type { PublishRefusal } from './publish-refusal.js';
 import type { Format } from './subscription-record.js';
 
 /** A published message. It owns `data`, so the creator must copy borrowed bytes. */
@@ -193,6 +194,8 @@ export interface PublishOptions {
    * Receives the trace of the publish. Channels with history are not traced, because their leader routes the message.
    */
   readonly steps?: TraceStep[];
+  /** Called before a publish that has waited is sent or resent. If it returns a refusal, the publish fails with it. */
+  readonly cancellation?: () => PublishRefusal | null;
 }
 
 /**

@@ -2,7 +2,7 @@
  * Checks idempotency keys on channels without history, with the exceptions under "Duplicates" in docs/guarantees.md. The
  * delivery checker covers the order, counts and recipients of each attempt.
  */
-import { isRetryKey } from '../../core/idempotency/retry-key.js';
+import { isRetryKey } from '../../core/idempotency/automatic-key.js';
 import type { Cluster } from '../world/cluster.js';
 import { before } from '../world/override.js';
 import type { SimNode } from '../world/sim-node.js';

@@ -2,7 +2,7 @@
  * Publishes with idempotency keys to channels without history. Each call has several attempts on random nodes, which
  * race or follow each other. Each channel has one device, which moves between the nodes and is sometimes offline.
  */
-import { RETRY_KEY_PREFIX } from '../../core/idempotency/retry-key.js';
+import { RETRY_KEY_PREFIX } from '../../core/idempotency/automatic-key.js';
 import type { SimSubscriber } from '../oracle/delivery-model.js';
 import type { KeyChecker, KeyedCall } from '../oracle/key-checker.js';
 import type { KeyShape } from '../scenario/keys.js';

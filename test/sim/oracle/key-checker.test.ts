@@ -1,6 +1,6 @@
 import t from 'tap';
+import { RETRY_KEY_PREFIX } from '../../../src/core/idempotency/automatic-key.js';
 import { allOf } from '../../../src/core/idempotency/key-replicas.js';
-import { RETRY_KEY_PREFIX } from '../../../src/core/idempotency/retry-key.js';
 import { drawKeys } from '../../../src/sim/scenario/keys.js';
 import { Stage } from '../stages/stage.js';
 

@@ -137,11 +137,16 @@ class Lumesh(_Client):
             return api.BroadcastResult(results=[])
         return Attempts(self._cluster, call, timeout_seconds).run(self._pools)
 
-    def batch(self, messages: Sequence[Message], *, timeout_seconds: float | None = None) -> api.BatchResult:
-        """Publishes several messages in one request. Returns a result or an error for each, in the same order."""
+    def batch(
+        self, messages: Sequence[Message], *, ordered: bool = False, timeout_seconds: float | None = None
+    ) -> api.BatchResult:
+        """Publishes several messages in one request. Returns a result or an error for each, in the same order.
+
+        With `ordered`, a message is published only after the earlier ones of its channel, also if it is retried.
+        """
         if not messages:
             return api.BatchResult(results=[])
-        return Attempts(self._cluster, batch_call(messages), timeout_seconds).run(self._pools)
+        return Attempts(self._cluster, batch_call(messages, ordered), timeout_seconds).run(self._pools)
 
     def history(
         self,
@@ -290,11 +295,17 @@ class AsyncLumesh(_Client):
             return api.BroadcastResult(results=[])
         return await Attempts(self._cluster, call, timeout_seconds).run_async(self._async_pools)
 
-    async def batch(self, messages: Sequence[Message], *, timeout_seconds: float | None = None) -> api.BatchResult:
-        """Publishes several messages in one request. Returns a result or an error for each, in the same order."""
+    async def batch(
+        self, messages: Sequence[Message], *, ordered: bool = False, timeout_seconds: float | None = None
+    ) -> api.BatchResult:
+        """Publishes several messages in one request. Returns a result or an error for each, in the same order.
+
+        With `ordered`, a message is published only after the earlier ones of its channel, also if it is retried.
+        """
         if not messages:
             return api.BatchResult(results=[])
-        return await Attempts(self._cluster, batch_call(messages), timeout_seconds).run_async(self._async_pools)
+        call = batch_call(messages, ordered)
+        return await Attempts(self._cluster, call, timeout_seconds).run_async(self._async_pools)
 
     async def history(
         self,

@@ -60,9 +60,10 @@ def publish_params(message: Message) -> api.PublishParams:
 class ListCall(Call[ListResultT]):
     """A call that has one result for each item of the list parameter `field`."""
 
-    def __init__(self, params: Any, field: str, is_repeatable: bool) -> None:
+    def __init__(self, params: Any, field: str, is_repeatable: bool, is_ordered: bool = False) -> None:
         super().__init__(params)
         self.is_repeatable = is_repeatable
+        self._is_ordered = is_ordered
         self._field = field
         self._original = params
         self._pending = list(range(len(getattr(params, field))))
@@ -79,15 +80,27 @@ class ListCall(Call[ListResultT]):
             results[index] = one
             if (failure := _error_of(one)) and failure.executed is not False:
                 self._uncertain.add(index)
-        self._pending = [index for index in self._pending if (error := _error_of(results[index])) and error.retry]
-        if not self.is_repeatable:
-            self._pending = [index for index in self._pending if index not in self._uncertain]
+        self._pending = self._to_retry(results)
         if not self._pending:
             return self._finish(merged)
         items = getattr(self._original, self._field)
         self.params = dataclasses.replace(self._original, **{self._field: [items[index] for index in self._pending]})
         errors = (results[index].error for index in self._pending)
         raise to_exception(max(errors, key=lambda error: error.retry_after_seconds or 0))
+
+    def _to_retry(self, results: list[Any]) -> list[int]:
+        """In an ordered batch, a failure that cannot be retried also stops the later messages of its channel."""
+        indexes: list[int] = []
+        stopped_channels: set[str] = set()
+        for index in self._pending:
+            error = _error_of(results[index])
+            if error is None or results[index].channel in stopped_channels:
+                continue
+            if error.retry and (self.is_repeatable or index not in self._uncertain):
+                indexes.append(index)
+            elif self._is_ordered:
+                stopped_channels.add(results[index].channel)
+        return indexes
 
     def failed(self, error: LumeshError) -> None:
         if error.executed is not False:
@@ -121,7 +134,8 @@ def broadcast_call(
     return ListCall[api.BroadcastResult](params, "channels", is_repeatable=key is not None)
 
 
-def batch_call(messages: Sequence[Message]) -> Call[api.BatchResult]:
-    params = api.BatchParams(publishes=[publish_params(message) for message in messages])
+def batch_call(messages: Sequence[Message], ordered: bool) -> Call[api.BatchResult]:
+    # Nodes before 0.13.0 refuse the parameter even if it is false.
+    params = api.BatchParams(publishes=[publish_params(message) for message in messages], ordered=ordered or None)
     is_repeatable = all(message.idempotency_key is not None for message in messages)
-    return ListCall[api.BatchResult](params, "publishes", is_repeatable)
+    return ListCall[api.BatchResult](params, "publishes", is_repeatable, ordered)

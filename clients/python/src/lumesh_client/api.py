@@ -58,7 +58,7 @@ class PublishParams(Params[PublishResult]):
     exclude: str | None = None
     """The client ID of a connection that does not receive the message."""
     wait: bool | None = None
-    """If false, the call returns zero counts as soon as the node accepts the message. A durable, conditional or erasing publish always waits."""
+    """If false, the call returns zero counts as soon as the node accepts the message. A durable, conditional, erasing or ordered publish always waits."""
     if_position: str | None = None
     """Publishes only if this is the last position of the channel. `\"0\"` means that it never had a message."""
     erases: list[str] | None = None
@@ -115,7 +115,7 @@ class BroadcastParams(Params[BroadcastResult]):
     exclude: str | None = None
     """The client ID of a connection that does not receive the message."""
     wait: bool | None = None
-    """If false, the call returns zero counts as soon as the node accepts the message. A durable, conditional or erasing publish always waits."""
+    """If false, the call returns zero counts as soon as the node accepts the message. A durable, conditional, erasing or ordered publish always waits."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -132,6 +132,8 @@ class BatchParams(Params[BatchResult]):
     _is_repeatable = False
     publishes: list[PublishParams]
     """Each item has the parameters of publish."""
+    ordered: bool | None = None
+    """If true, a failed message stops the later ones of its channel."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -43,7 +43,7 @@ export interface PublishParams {
   idempotencyKey?: string | undefined;
   /** The client ID of a connection that does not receive the message. */
   exclude?: string | undefined;
-  /** If false, the call returns zero counts as soon as the node accepts the message. A durable, conditional or erasing publish always waits. */
+  /** If false, the call returns zero counts as soon as the node accepts the message. A durable, conditional, erasing or ordered publish always waits. */
   wait?: boolean | undefined;
   /** Publishes only if this is the last position of the channel. `"0"` means that it never had a message. */
   ifPosition?: string | undefined;
@@ -92,7 +92,7 @@ export interface BroadcastParams {
   idempotencyKey?: string | undefined;
   /** The client ID of a connection that does not receive the message. */
   exclude?: string | undefined;
-  /** If false, the call returns zero counts as soon as the node accepts the message. A durable, conditional or erasing publish always waits. */
+  /** If false, the call returns zero counts as soon as the node accepts the message. A durable, conditional, erasing or ordered publish always waits. */
   wait?: boolean | undefined;
 }
 
@@ -104,6 +104,8 @@ export interface BatchResult {
 export interface BatchParams {
   /** Each item has the parameters of publish. */
   publishes: Array<PublishParams>;
+  /** If true, a failed message stops the later ones of its channel. */
+  ordered?: boolean | undefined;
 }
 
 export interface RouteStep {

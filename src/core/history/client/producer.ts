@@ -9,8 +9,8 @@ import { ERASE, MAPS } from '../../features.js';
 import type { Append, Appended } from '../../frames/history.js';
 import type { HistoryRule } from '../../mesh-options.js';
 import { isErasureRequest } from '../../message/erasure.js';
-import { bytesOf, type Message } from '../../message/message.js';
-import type { PublishResult, WriteFailure } from '../../message/outcome.js';
+import { bytesOf, type Message, type PublishOptions } from '../../message/message.js';
+import { type PublishResult, refusedResult, type WriteFailure } from '../../message/outcome.js';
 import { overloaded, type PublishRefusal } from '../../message/publish-refusal.js';
 import { recordDrop } from '../../monitoring/drop-reasons.js';
 import type { Peer, Session } from '../../peers/peer.js';
@@ -74,6 +74,7 @@ export class Producer {
     rule: HistoryRule,
     key: string | undefined,
     done: ((result: PublishResult) => void) | null,
+    cancellation?: PublishOptions['cancellation'],
   ): PublishRefusal | null {
     const { historyQueue, historyQueueBytes } = this.context.tuning;
     const { channel } = message;
@@ -94,6 +95,7 @@ export class Producer {
       seq: ++this.lastSeq,
       startedAt: this.context.clock.now(),
       done,
+      cancellation,
       id: 0,
       attempts: 0,
       superseded: 0,
@@ -155,6 +157,9 @@ export class Producer {
   }
 
   private sendItem(item: PendingPublish, peer: Peer | null): void {
+    const canceled = item.cancellation?.();
+    if (canceled)
+      return this.abandon(item, { ...refusedResult(canceled), kind: item.attempts > 0 ? 'unknown' : 'refused' });
     const { key, seq, before } = item;
     const { rule } = item.queue;
     const { channel, binary, data, headers = '' } = item.message;

@@ -1,6 +1,6 @@
 /** The pending publishes of one channel, oldest first, and the leader to which they were sent. Used by producer.ts. */
 import type { HistoryRule } from '../../mesh-options.js';
-import type { Message } from '../../message/message.js';
+import type { Message, PublishOptions } from '../../message/message.js';
 import type { PublishResult } from '../../message/outcome.js';
 import type { Peer, Session } from '../../peers/peer.js';
 
@@ -13,6 +13,7 @@ export interface PendingPublish {
   readonly seq: number;
   readonly startedAt: number;
   readonly done: ((result: PublishResult) => void) | null;
+  readonly cancellation: PublishOptions['cancellation'];
   /** The ID of the latest attempt, or 0 if no attempt is in flight. */
   id: number;
   attempts: number;
