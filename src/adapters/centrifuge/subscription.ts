@@ -13,6 +13,8 @@ import type { Payload } from './wire/payload.js';
 export interface Expirable {
   /** Unix seconds. Zero means no expiry. */
   expireAt: number;
+  /** The expiry time in the latest token, or zero. A callback may have given `expireAt` another value. */
+  tokenExpireAt: number;
   /** True if the client refreshes with a new token. Otherwise the script is called at expiry. */
   refreshes: boolean;
   /** Visible to other clients. A subscription's info is shown in addition to the connection's. */
@@ -42,6 +44,7 @@ export type CommitSubscribe = (rest?: SubscribeOutcome) => { readonly joined: Jo
 
 export class Subscription implements Expirable {
   expireAt = 0;
+  tokenExpireAt = 0;
   refreshes = false;
   info: Payload | null = null;
   /** The client receives join and leave events. */

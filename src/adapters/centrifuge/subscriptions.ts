@@ -111,6 +111,7 @@ export class Subscriptions {
     subscription.filter = delivery.filter;
     subscription.info = grant.info;
     subscription.expireAt = grant.expireAt;
+    subscription.tokenExpireAt = grant.tokenExpireAt ?? 0;
     if (grant.expireAt > 0) client.hasExpiring = true;
     const { mesh } = this.context;
     const begin = (startJoinLeave: () => void): void => {
