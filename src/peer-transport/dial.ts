@@ -104,8 +104,7 @@ export class Dial {
   }
 
   private open(lane: 'control' | 'data'): Lane {
-    const window = lane === 'data' ? this.limits.windowBytes : 65_535;
-    const options = { ...grpcOptions(this.limits, window), ...this.target.options };
+    const options = { ...grpcOptions(this.limits), ...this.target.options };
     const client = new Client(this.target.name, this.credentials, options);
     this.clients.push(client);
     const stream = client.makeBidiStreamRequest(PATHS[lane], identity, identity) as unknown as GrpcStream;

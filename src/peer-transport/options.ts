@@ -24,7 +24,7 @@ export interface LinkLimits {
   readonly keepaliveMs: number;
   /** Maximum number of incoming connections that have not authenticated yet. */
   readonly maxOpening: number;
-  /** Flow control window of the data lane. It should cover the bandwidth-delay product to the most distant peer. */
+  /** Flow control window of each lane. It should cover the bandwidth-delay product to the most distant peer. */
   readonly windowBytes: number;
 }
 
@@ -66,14 +66,14 @@ const BATCH_OVERHEAD = 64;
  * Returns the grpc-js options for both ends of a connection. Retries are disabled because they would buffer and resend
  * stream data. A 64 KiB buffer is enough to start a stream.
  */
-export function grpcOptions(limits: LinkLimits, windowBytes: number): ChannelOptions {
+export function grpcOptions(limits: LinkLimits): ChannelOptions {
   return {
     'grpc.max_receive_message_length': limits.maxFrameBytes + BATCH_OVERHEAD,
     'grpc.max_send_message_length': limits.maxFrameBytes + BATCH_OVERHEAD,
     'grpc.keepalive_time_ms': limits.keepaliveMs,
     'grpc.keepalive_timeout_ms': limits.keepaliveMs,
     'grpc.max_concurrent_streams': 4,
-    'grpc-node.flow_control_window': windowBytes,
+    'grpc-node.flow_control_window': limits.windowBytes,
     // Each lane gets its own connection.
     'grpc.use_local_subchannel_pool': 1,
     'grpc.enable_retries': 0,

@@ -53,11 +53,12 @@ export class PeerListener {
     events: ListenerEvents,
   ) {
     const called = (lane: 'control' | 'data', call: PeerCall) => {
+      setReceiveWindow(call, limits.windowBytes);
       const remote = call.getPeer();
       events.called(lane, call as unknown as GrpcStream, remote, this.certificateErrors.get(remote) ?? null);
     };
     this.handshakes = new HandshakeLimiter(limits, log, meter);
-    this.server = new Server(grpcOptions(limits, limits.windowBytes));
+    this.server = new Server(grpcOptions(limits));
     this.server.addService(
       {
         Control: { path: PATHS.control, ...METHODS, ...CODEC },
@@ -65,10 +66,7 @@ export class PeerListener {
       },
       {
         Control: (call: PeerCall) => called('control', call),
-        Data: (call: PeerCall) => {
-          setReceiveWindow(call, limits.windowBytes);
-          called('data', call);
-        },
+        Data: (call: PeerCall) => called('data', call),
       },
     );
     this.injector = this.server.createConnectionInjector(ServerCredentials.createInsecure());

@@ -2,7 +2,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { connect } from 'node:http2';
+import { connect, createServer } from 'node:http2';
 import { createRequire } from 'node:module';
 import type { Socket } from 'node:net';
 import { Client, status } from '@grpc/grpc-js';
@@ -20,21 +20,35 @@ t.test('grpc-js: package.json pins the installed version exactly', async (t) => 
   t.equal(dependencies['@grpc/grpc-js'], createRequire(import.meta.url)('@grpc/grpc-js/package.json').version);
 });
 
-t.test('grpc-js: the listener enlarges the stream and connection windows of a data lane', async (t) => {
-  const node = await startRecording(t, 'node-b');
-  const session = connect(`http://${node.links.address()}`);
-  t.teardown(() => session.destroy());
-  const stream = session.request({
-    ':method': 'POST',
-    ':path': PATHS.data,
-    'content-type': 'application/grpc',
-    te: 'trailers',
+for (const lane of ['control', 'data'] as const)
+  t.test(`grpc-js: the listener enlarges the stream and connection windows of a ${lane} lane`, async (t) => {
+    const node = await startRecording(t, 'node-b');
+    const session = connect(`http://${node.links.address()}`);
+    t.teardown(() => session.destroy());
+    const stream = session.request({
+      ':method': 'POST',
+      ':path': PATHS[lane],
+      'content-type': 'application/grpc',
+      te: 'trailers',
+    });
+    // The listener rejects this empty message, after it has set the windows.
+    stream.end(Buffer.alloc(5)).resume();
+    await once(stream, 'close');
+    t.equal(session.remoteSettings.initialWindowSize, DEFAULT_LIMITS.windowBytes);
+    t.ok((session.state.remoteWindowSize ?? 0) > DEFAULT_LIMITS.windowBytes / 2);
   });
-  // The listener rejects this empty message, after it has set the windows.
-  stream.end(Buffer.alloc(5)).resume();
-  await once(stream, 'close');
-  t.equal(session.remoteSettings.initialWindowSize, DEFAULT_LIMITS.windowBytes);
-  t.ok((session.state.remoteWindowSize ?? 0) > DEFAULT_LIMITS.windowBytes / 2);
+
+t.test('grpc-js: the dialer enlarges the window of the control lane', async (t) => {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const self = { clusterName: 'test', nodeId: 'a', keys: [] };
+  const dial = new Dial(`127.0.0.1:${server.address().port}`, self, DEFAULT_LIMITS, null, { opened() {}, failed() {} });
+  const [stream, headers] = await once(server, 'stream');
+  t.equal(headers[':path'], PATHS.control);
+  t.equal(stream.session.remoteSettings.initialWindowSize, DEFAULT_LIMITS.windowBytes);
+  stream.session.destroy();
+  dial.cancel();
+  server.close();
 });
 
 t.test('grpc-js: a channel uses the socket that DialCredentials can destroy', async (t) => {
