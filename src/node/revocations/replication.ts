@@ -20,6 +20,8 @@ import type { AppliedBatch, LocalRevocations } from './local-revocations.js';
 
 /** Half of the smallest `cluster.maxFrameBytes`. */
 const PAGE_BYTES = 32_768;
+/** The number of buckets that are read from one peer at a time, so that each does not take its own round trip. */
+const CONCURRENT_BUCKETS = 16;
 const CATCH_UP_ATTEMPTS = 3;
 const FEATURES: Readonly<Record<ListName, string>> = { users: REVOCATIONS, sessions: SESSION_REVOCATIONS };
 
@@ -65,6 +67,8 @@ export class RevocationReplication {
   private fetched = new Set<number>();
   private readonly fetching = new Map<number, Promise<void>>();
   private round = 0;
+  /** A fetch that follows a failed one reads one bucket at a time, because concurrent pages can time out on a slow link. */
+  private concurrency = CONCURRENT_BUCKETS;
   private readonly list: RevocationList;
   private readonly feature: string;
   private readonly requests: { readonly [N in Name]: PeerRequest<Request<N>, Response<N>> };
@@ -184,18 +188,30 @@ export class RevocationReplication {
     const differs = digests.map((digest, bucket) => digest !== '0' && digest !== list.digest(bucket));
     // Concurrent fetches begin at different buckets, so each skips those that the others have completed.
     const start = Math.floor(Math.random() * BUCKETS);
-    for (let i = 0; i < digests.length; i++) {
-      const bucket = (start + i) % digests.length;
-      let hasMore = differs[bucket] && digests[bucket] !== list.digest(bucket);
-      for (let after = ''; hasMore; ) {
-        const page = await this.send(nodeId, 'read', { bucket, after });
-        if (page === null) return false;
-        void this.apply(page.records);
-        hasMore = page.hasMore;
-        after = page.records.at(-1)?.user ?? '';
+    const remaining = digests.map((_, i) => (start + i) % digests.length).filter((bucket) => differs[bucket]);
+    let hasFailed = false;
+    const readRemaining = async (): Promise<void> => {
+      while (remaining.length > 0 && !hasFailed) {
+        const bucket = remaining.shift()!;
+        if (digests[bucket] === list.digest(bucket)) continue;
+        const isComplete = await this.fetchBucket(nodeId, bucket);
+        hasFailed ||= !isComplete;
       }
+    };
+    await Promise.all(Array.from({ length: this.concurrency }, readRemaining));
+    this.concurrency = hasFailed ? 1 : CONCURRENT_BUCKETS;
+    return !hasFailed;
+  }
+
+  /** Returns false if a request failed. */
+  private async fetchBucket(nodeId: string, bucket: number): Promise<boolean> {
+    for (let after = ''; ; ) {
+      const page = await this.send(nodeId, 'read', { bucket, after });
+      if (page === null) return false;
+      void this.apply(page.records);
+      if (!page.hasMore) return true;
+      after = page.records.at(-1)?.user ?? '';
     }
-    return true;
   }
 
   private async sendToAll<N extends Name>(name: N, request: Request<N>) {

@@ -64,3 +64,21 @@ t.test('Revocations: the nodes do not compare while their clocks may disagree ab
   });
   t.strictSame(counts, [1, 0, 0, 1]);
 });
+
+t.test('Revocations: a node fetches 2,000 missing records in 17 round trips', async (t) => {
+  const { mine, lists } = await startPair(t, 1);
+  t.capture(mine, 'repair');
+  await mine.catchUp();
+  for (const record of recordsOf('missed', 2000, START + 1e6)) lists[0].merge(record);
+  const { send } = mine;
+  let roundTrips = 0;
+  t.capture(mine, 'send', async (...request) => {
+    const before = roundTrips;
+    const response = await send.apply(mine, request);
+    roundTrips = Math.max(roundTrips, before + 1);
+    return response;
+  });
+  t.ok(await mine.fetch('source'));
+  t.equal(lists[1].size, 2001);
+  t.ok(roundTrips <= 17, `${roundTrips} round trips`);
+});
