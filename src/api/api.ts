@@ -132,7 +132,8 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const discover = serveDiscovery(guard, options.discovery ?? new Map());
   const http1: ConnectionHandler = (socket, client) => listener.adopt(socket, client, discover);
   const grpcAdapters = (options.httpAdapters ?? []).flatMap((adapter) => adapter.grpc ?? []);
-  const rpc = new GrpcApi({ ...deps, certificate, http1, adapters: grpcAdapters });
+  const windowBudgetBytes = (options.unfinished?.maxBytes ?? Infinity) / 4;
+  const rpc = new GrpcApi({ ...deps, windowBudgetBytes, certificate, http1, adapters: grpcAdapters });
   listener.ticking.add(sockets);
   const hostFor: Api['hostFor'] = (transport) => createAdapterHost(guard, certificate, scheduler, outbound, transport);
   const adapters = options.adapters?.(hostFor) ?? [];

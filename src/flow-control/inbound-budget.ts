@@ -23,7 +23,7 @@ export class InboundBudget {
   private totalBytes = 0;
 
   constructor(
-    private readonly maxBytes = Number.POSITIVE_INFINITY,
+    readonly maxBytes = Number.POSITIVE_INFINITY,
     private readonly reporter?: { readonly log: Log; readonly meter: Pick<Meter, 'count'> },
   ) {}
 

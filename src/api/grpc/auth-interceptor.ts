@@ -5,6 +5,7 @@ import { ERRORS, type MeshError } from '../../errors.js';
 import { remoteEndpoint } from '../../net/address.js';
 import { ANONYMOUS, NO_CHANNELS, type Principal } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
+import type { Remote } from './receive-windows.js';
 import { addRetryPushback, type NodeState } from './retry-pushback.js';
 
 export interface CallerInfo {
@@ -30,18 +31,24 @@ export function addressOf(guard: RequestGuard, stream: ServerHttp2Stream, header
   }));
 }
 
+export interface LoginEvents {
+  /** Runs before each health check, to refresh the status. */
+  beforeHealth(): void;
+  authenticated(remote: Remote): void;
+}
+
 /**
- * Creates the interceptor that authenticates each call and completes its status. `beforeHealth` runs before each health check to
- * refresh the status. Reflection needs no role, because it only describes the public API.
+ * Creates the interceptor that authenticates each call and completes its status. Reflection needs no role, because it only
+ * describes the public API.
  */
-export function loginInterceptor(guard: RequestGuard, callers: Callers, beforeHealth: () => void): ServerInterceptor {
+export function loginInterceptor(guard: RequestGuard, callers: Callers, events: LoginEvents): ServerInterceptor {
   const nodeState = (): NodeState => {
     if (guard.refusesConnections) return 'draining';
     return guard.notReadyReasons().length === 0 ? 'ready' : 'unavailable';
   };
   return (method, call) => {
     const isHealth = method.path.startsWith(HEALTH_PATH);
-    if (isHealth) beforeHealth();
+    if (isHealth) events.beforeHealth();
     let request: Metadata | undefined;
     const intercepted: grpc.ServerInterceptingCall = new grpc.ServerInterceptingCall(call, {
       sendStatus(status, next) {
@@ -52,7 +59,8 @@ export function loginInterceptor(guard: RequestGuard, callers: Callers, beforeHe
         next({
           onReceiveMetadata(metadata, proceed) {
             request = metadata;
-            const address = guard.clients.of(remoteEndpoint(call.getConnectionInfo()), () => ({
+            const remote = call.getConnectionInfo();
+            const address = guard.clients.of(remoteEndpoint(remote), () => ({
               xForwardedFor: metadata.get('x-forwarded-for').join(', '),
               forwarded: metadata.get('forwarded').join(', '),
             }));
@@ -65,6 +73,7 @@ export function loginInterceptor(guard: RequestGuard, callers: Callers, beforeHe
                 return intercepted.sendStatus(statusOf(refused));
               }
               callers.set(metadata, { caller, address });
+              events.authenticated(remote);
               proceed(metadata);
             });
           },

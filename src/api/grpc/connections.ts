@@ -6,6 +6,7 @@ import type { Cancel, LogFields } from '../../core/ports.js';
 import { TokenBucket } from '../../core/util/token-bucket.js';
 import { setIoTimeout, setLongTimeout } from '../../runtime/timers.js';
 import type { Backplane } from '../backplane.js';
+import { ReceiveWindows } from './receive-windows.js';
 
 export const MAX_CALLS_PER_CONNECTION = 1000;
 
@@ -38,6 +39,8 @@ const SURVIVES_GOAWAY = /\bgrpc-(go|c|java[\w-]*)\//;
 export interface ConnectionDeps {
   readonly backplane: Backplane;
   readonly limits: ApiConfig;
+  /** The memory budget for large receive windows. */
+  readonly windowBudgetBytes: number;
   now(): number;
 }
 
@@ -131,13 +134,18 @@ class Connection {
     const { session } = this;
     // A session also closes when the client sends a GOAWAY. TCP keepalive then detects a lost client.
     if (session.closed || session.destroyed) return;
-    this.cancelTimer = setIoTimeout(this.deps.limits.grpcKeepAliveTimeoutSeconds * 1000, () => {
-      this.recordDrop('silent_back_end', { limit: 'api.grpcKeepAliveTimeoutSeconds' });
-      session.destroy();
-    });
+    this.cancelTimer = this.expectResponse();
     session.ping(() => {
       this.cancelTimer();
       if (!session.destroyed) this.schedulePing();
+    });
+  }
+
+  /** Closes the connection after the keepalive timeout, unless the returned function is called first. */
+  expectResponse(): Cancel {
+    return setIoTimeout(this.deps.limits.grpcKeepAliveTimeoutSeconds * 1000, () => {
+      this.recordDrop('silent_back_end', { limit: 'api.grpcKeepAliveTimeoutSeconds' });
+      this.session.destroy();
     });
   }
 
@@ -148,8 +156,14 @@ class Connection {
 
 export class GrpcConnections {
   private readonly open = new Map<Http2Session, Connection>();
+  readonly windows: ReceiveWindows;
 
-  constructor(private readonly deps: ConnectionDeps) {}
+  constructor(private readonly deps: ConnectionDeps) {
+    this.windows = new ReceiveWindows({
+      budgetBytes: deps.windowBudgetBytes,
+      expectResponse: (session) => this.open.get(session)!.expectResponse(),
+    });
+  }
 
   get sessions(): Http2Session[] {
     return [...this.open.keys()];
@@ -158,11 +172,14 @@ export class GrpcConnections {
   add(session: Http2Session): void {
     const hasRoom = (): boolean => this.open.size <= this.deps.limits.maxConnections / 2;
     this.open.set(session, new Connection(session, this.deps, hasRoom));
+    this.windows.addConnection(session);
     session.once('close', () => this.open.delete(session));
   }
 
   /** Counts a new call. Returns false if the call must not start. */
   admit(session: Http2Session, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): boolean {
-    return this.open.get(session)?.admit(stream, headers) ?? false;
+    const isAdmitted = this.open.get(session)?.admit(stream, headers) ?? false;
+    if (isAdmitted) this.windows.addRequest(session, stream);
+    return isAdmitted;
   }
 }

@@ -1,6 +1,6 @@
 /**
  * A PublishStream call. Requests are handled under the fair scheduler, and each gets one reply, in order. Reading stops
- * while replies are backed up, and HTTP/2 flow control then limits the client to one 64 KB window.
+ * while replies are backed up, and HTTP/2 flow control then limits the client to one receive window.
  */
 
 import { NO_COUNTS, type WriteSuccess } from '../../core/message/outcome.js';

@@ -3,7 +3,6 @@
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import grpc, { type ServerUnaryCall, type ServerWritableStream, type sendUnaryData } from '@grpc/grpc-js';
 import { loadSync } from '@grpc/proto-loader';
-import type { ApiConfig } from '../../config/schema.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import { recordDrop } from '../../core/monitoring/drop-reasons.js';
 import type { LogFields } from '../../core/ports.js';
@@ -20,7 +19,6 @@ import { withTimeout } from '../../runtime/with-timeout.js';
 import { readStrictly } from '../../wire/text-encoding.js';
 import { type ChannelScope, NO_CHANNELS, type Principal, type Roles } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
-import type { Backplane } from '../backplane.js';
 import type { Dispatcher } from '../dispatcher.js';
 import { tooLarge } from '../http/exchange.js';
 import { invalid } from '../json.js';
@@ -40,7 +38,7 @@ import {
   statusOf,
 } from './auth-interceptor.js';
 import { validatePayload } from './codec.js';
-import { GrpcConnections, MAX_CALLS_PER_CONNECTION, NGHTTP2_RESET_LIMIT } from './connections.js';
+import { type ConnectionDeps, GrpcConnections, MAX_CALLS_PER_CONNECTION, NGHTTP2_RESET_LIMIT } from './connections.js';
 import { GrpcFrameDecoder } from './frame-decoder.js';
 import { type StreamHandler, serializeBatch, setHttp2Options } from './grpc-js-internals.js';
 import { GrpcHealth, healthCheck } from './health.js';
@@ -55,18 +53,15 @@ import { interceptStreams } from './stream-dispatcher.js';
 import { GrpcSubscription, type SubscribeRequest } from './subscribe-stream.js';
 import { paramsOf, replyOf, UNARY_METHODS, type UnaryMethod } from './unary-methods.js';
 
-export interface GrpcDeps {
+export interface GrpcDeps extends ConnectionDeps {
   readonly guard: RequestGuard;
   readonly dispatcher: Dispatcher;
-  readonly backplane: Backplane;
-  readonly limits: ApiConfig;
   readonly scheduler: FairScheduler;
   readonly outbound: SharedBudget;
   readonly certificate: TlsContext;
   /** Takes over connections that use HTTP/1.1. */
   readonly http1: ConnectionHandler;
   readonly adapters: readonly GrpcAdapter[];
-  now(): number;
 }
 
 /** A deserialized request, or the error to respond with if the message is malformed or too large. */
@@ -134,7 +129,12 @@ export class GrpcApi {
       // code.
       'grpc.max_receive_message_length': limits.maxBodyBytes * 2,
       'grpc.max_concurrent_streams': MAX_CALLS_PER_CONNECTION,
-      interceptors: [loginInterceptor(guard, this.callers, () => this.health.update())],
+      interceptors: [
+        loginInterceptor(guard, this.callers, {
+          beforeHealth: () => this.health.update(),
+          authenticated: (remote) => this.connections.windows.enlarge(remote),
+        }),
+      ],
     });
     setHttp2Options(this.server, NGHTTP2_RESET_LIMIT);
     this.buffers = new StreamBuffers(deps.outbound, () =>
@@ -399,6 +399,7 @@ export class GrpcApi {
 
   private readPublishes(call: GrpcCall, headers: IncomingHttpHeaders, caller: Principal, address: string): void {
     const { limits, backplane, guard, scheduler } = this.deps;
+    this.connections.windows.enlarge(call.stream.session?.socket ?? {});
     const rate = guard.connectionRate();
     const messages = new GrpcFrameDecoder(limits.maxBodyBytes, String(headers['grpc-encoding'] ?? 'identity'));
     const publishes = new PublishStream(call, messages, {
