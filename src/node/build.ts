@@ -377,7 +377,7 @@ function buildBackplane(
   };
   if (siblings !== undefined) {
     shareQueue(queue, siblings, (fn) => components.clock.defer(fn));
-    siblings.report(() => ({ reasons: reasons(), leaving: state.leaving }));
+    siblings.report(() => ({ reasons: reasons(), leaving: state.leaving, isCutOff: mesh.partition.isCutOff }));
   }
   return {
     nodeId: mesh.nodeId,

@@ -36,6 +36,7 @@ export type SupervisorMessage =
       /** The running workers that have become ready, in slot order. Includes the recipient once it is ready. */
       readonly siblings: readonly Sibling[];
       readonly you: string;
+      readonly isFirstWorkerCutOff: boolean;
       /** The reasons why other workers are not ready, each with the worker's name. */
       readonly reasons: readonly string[];
     }

@@ -271,8 +271,16 @@ class Supervisor {
     for (const slot of this.slots) {
       const others = this.slots.filter((other) => other !== slot);
       const reasons = others.flatMap((other) => other.problems());
-      const machine = this.slots[0].nodeId;
-      slot.sendIfChanged({ kind: 'siblings', machine, siblings, you: slot.key, reasons });
+      const [first] = this.slots;
+      const isFirstWorkerCutOff = slot !== first && !first.isSilent && first.reportedState?.isCutOff === true;
+      slot.sendIfChanged({
+        kind: 'siblings',
+        machine: first.nodeId,
+        siblings,
+        you: slot.key,
+        isFirstWorkerCutOff,
+        reasons,
+      });
     }
   }
 }

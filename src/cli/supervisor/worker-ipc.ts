@@ -26,6 +26,7 @@ interface WorkerResponse {
 
 export class SupervisedNode implements WorkerGroup {
   machine = '';
+  isFirstWorkerCutOff = false;
   private ownKey = '';
   private siblings: readonly Sibling[] = [];
   private othersReasons: readonly string[] = ['waiting for the list of worker processes from the supervisor'];
@@ -109,6 +110,7 @@ export class SupervisedNode implements WorkerGroup {
   private onSupervisorMessage(message: SupervisorMessage): void {
     if (message.kind === 'from') return this.messageHandlers.get(message.op)?.(message.from, message.body);
     this.machine = message.machine;
+    this.isFirstWorkerCutOff = message.isFirstWorkerCutOff;
     this.ownKey = message.you;
     this.siblings = message.siblings;
     this.othersReasons = message.reasons;

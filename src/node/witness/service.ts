@@ -72,8 +72,7 @@ export class WitnessService {
 
   /** Only the first worker process dials the configured seeds, so the others may not know that nodes are missing. */
   private contact(): Contact {
-    const isFirstWorkerCutOff = this.siblings?.reasons().includes(`${this.siblings.machine}: ${CUT_OFF}`);
-    return isFirstWorkerCutOff ? 'machine_cut_off' : this.node.mesh.partition.contact();
+    return this.siblings?.isFirstWorkerCutOff ? 'machine_cut_off' : this.node.mesh.partition.contact();
   }
 
   private stopServing(witness: string): void {

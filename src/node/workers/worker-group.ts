@@ -16,11 +16,15 @@ export interface SiblingState {
   readonly reasons: readonly string[];
   /** True if new connections should go to other workers. */
   readonly leaving: boolean;
+  /** True if the worker has stopped serving because it is cut off from the cluster. */
+  readonly isCutOff: boolean;
 }
 
 export interface WorkerGroup {
   /** The machine's name. */
   readonly machine: string;
+  /** True if the first worker is another process, and is cut off from the cluster. */
+  readonly isFirstWorkerCutOff: boolean;
   /** Returns the node IDs of all running workers, including this one. */
   nodeIds(): readonly string[];
   /** Returns the other running workers. */
