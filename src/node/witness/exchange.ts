@@ -14,6 +14,7 @@ import { decodeRequest, decodeResponse, encodeRequest, encodeResponse } from './
 const TIMEOUT_MS = 4000;
 /** Maximum number of requests that wait for those pings. Further requests get a plain response. */
 const MAX_WAITING = 1024;
+const MAX_LOCATION_LENGTH = 200;
 
 /** Sends one request. It uses a new connection, so that a TCP load balancer also chooses a node each time. */
 export function askWitness(witnessUrl: string, keys: Keys, { nodeId, boot }: Requester): Promise<WitnessOutcome> {
@@ -36,9 +37,17 @@ export function askWitness(witnessUrl: string, keys: Keys, { nodeId, boot }: Req
         received.destroy();
         const response = decodeResponse(keys, nonce, String(received.headers[WITNESS_HEADER] ?? ''));
         if (response !== null) resolve(response);
-        else fail(`the response (status ${received.statusCode}) has no valid ${WITNESS_HEADER} header`);
+        else fail(describeInvalid(received));
       });
   });
+}
+
+function describeInvalid({ statusCode = 0, headers: { location } }: http.IncomingMessage): string {
+  if (statusCode < 300 || statusCode >= 400 || location === undefined)
+    return `the response (status ${statusCode}) has no valid ${WITNESS_HEADER} header`;
+  // The query is omitted because it can repeat a credential from the setting.
+  const target = JSON.stringify(location.split('?')[0].slice(0, MAX_LOCATION_LENGTH));
+  return `the response is a redirect (status ${statusCode}) to ${target}, which the node does not follow, so set the public URL that clients use`;
 }
 
 /** Every node with a secret responds, whether or not it has a `cluster.witnessUrl` itself. */

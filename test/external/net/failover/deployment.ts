@@ -19,6 +19,8 @@ function writeConfig(folder: string): void {
   const text = codeBlock('production.md', 'yaml', 'trustedProxies');
   const config = parse(text.replaceAll(/\/etc\/lumesh\/secrets\/\w+/g, join(folder, 'secret')));
   if (process.env.DRAIN_SECONDS) config.drainSeconds = Number(process.env.DRAIN_SECONDS);
+  // The proxies of these tests have no domain, so they serve plain HTTP.
+  config.cluster.witnessUrl = 'http://10.0.1.1/readyz';
   config.api.grpcEnabled = true;
   config.access.metrics = 'open';
   config.access.users.find(({ username }) => username === 'backend').host = CLIENT_ADDRESS;
