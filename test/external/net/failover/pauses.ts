@@ -1,6 +1,5 @@
 /** Collects the measured pauses, and formats the table in docs/failures.md. */
 
-import { PROXIES } from '../manual.js';
 import { EVENTS } from './events.js';
 import { INTERVAL_MS } from './publishers.js';
 import type { TrafficClient } from './traffic.js';
@@ -21,12 +20,13 @@ export class Pauses {
     }
   }
 
-  /** Each cell lists the proxies in the order of docs/proxies.md. */
+  /** Each cell has the range over the proxies. */
   toMarkdown(): string {
     const row = (cells: readonly string[]) => `| ${cells.join(' | ')} |`;
     const cell = (byProxy: Record<string, number> = {}) => {
-      const values = Object.keys(PROXIES).flatMap((name) => byProxy[name] ?? []);
-      return values.map((value) => value.toFixed(value < 0.95 ? 1 : 0)).join(' / ');
+      const values = Object.values(byProxy).sort((a, b) => a - b);
+      const texts = values.map((value) => value.toFixed(value < 0.95 ? 1 : 0));
+      return [...new Set([texts[0], texts.at(-1)])].join('–');
     };
     const rows = Object.entries(this.seconds).map(([kind, byEvent]) => [
       kind,
