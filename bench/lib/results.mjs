@@ -96,7 +96,16 @@ export function recordedMetrics(scenarios, results) {
       if (!samples) return [];
       const setup = setups.find(({ names }) => names.includes(name));
       return [
-        { name, title, metric, samples, setup, comparison: compare(metric, samples), aim: checkAim(metric, samples) },
+        {
+          name,
+          key,
+          title,
+          metric,
+          samples,
+          setup,
+          comparison: compare(metric, samples),
+          aim: checkAim(metric, samples),
+        },
       ];
     }),
   );
@@ -105,6 +114,13 @@ export function recordedMetrics(scenarios, results) {
 /** Returns the metrics that have a comparison, from the largest loss to the largest win. */
 export const worstFirst = (rows) =>
   rows.filter(({ comparison }) => comparison).sort((a, b) => byOutcome(a.comparison, b.comparison));
+
+/** A loss against a count of 0 has no ratio and would always rank first, so it is omitted if it meets its aim. */
+const isLoss = ({ comparison, aim }) => comparison?.outcome === 'loss' && !(comparison.advantage === 0 && aim?.met);
+const isFirstOfScenario = (row, _, rows) => rows.find(({ name }) => name === row.name) === row;
+
+/** Returns the largest loss of each scenario that has one, the worst first. */
+export const largestLosses = (rows) => worstFirst(rows.filter(isLoss)).filter(isFirstOfScenario);
 
 /** Of the metrics that share a headline, keeps only the one in which lumesh does worst. */
 export const mergeHeadlines = (rows) =>

@@ -41,7 +41,6 @@ export const CONNECTIONS = {
       }),
       'MB after': lower('Memory with connections, MB', {
         headline: '10,000 connections: memory of all servers, MB',
-        inReadme: 'clients',
       }),
     },
     rounds: CPU_AIM_ROUNDS,

@@ -15,6 +15,13 @@ async function remoteFanOut(system) {
   return { batched: batched[COST], single: single[COST] };
 }
 
+async function latency(start) {
+  const afterWarmUp = (warmUp) =>
+    onNodes(2, (system) => measureLatency(system, { node: 1, warmUp, messages: quick ? 200 : 1400 }))(start);
+  const fresh = await afterWarmUp(300);
+  return { ...(await afterWarmUp(quick ? 500 : 5000)), 'fresh p99 ms': fresh['p99 ms'] };
+}
+
 async function largeMessages(system) {
   // The message rate is low, so the JIT compiler needs a longer warm-up.
   const load = { node: 1, subscribers: quick ? 10 : 100, size: LARGE_BYTES, window: 32, warmUpMs: 2 * WARM_UP_MS };
@@ -42,7 +49,6 @@ export const DELIVERY = {
       batched: lower('CPU µs per delivery, batched', {
         aim: { limit: 0.4, of: NATS.name },
         headline: 'Fan-out to 500: CPU µs per delivery, 512 in flight',
-        inReadme: 'clients',
       }),
       single: lower('CPU µs per delivery, one at a time', {
         aim: { limit: 0.75, of: NATS.name },
@@ -77,7 +83,6 @@ export const DELIVERY = {
       [COST]: lower('CPU µs per message', {
         aim: { limit: 0.7, of: NATS.name },
         headline: 'WebSocket API, no password or keys: CPU µs each, 512 in flight',
-        inReadme: 'main',
       }),
     },
     rounds: CPU_AIM_ROUNDS,
@@ -86,7 +91,7 @@ export const DELIVERY = {
   latency: {
     title: 'Latency',
     description:
-      "Node 1 publishes 200 messages per second for 7 seconds to 100 subscribers on node 2, after a warm-up of 5,000 messages. Latency is the time from the publisher's write to a subscriber's read. The p99.9 depends on the slowest two or three messages, so it varies widely. lumesh's slow deliveries come from V8's background JIT compilation, which continues after the warm-up and competes for the cores, rather than from garbage collection.",
+      "Node 1 publishes 200 messages per second for 7 seconds to 100 subscribers on node 2, after a warm-up of 5,000 messages. Fresh servers are new processes with a warm-up of only 300 messages. Latency is the time from the publisher's write to a subscriber's read. The p99.9 depends on the slowest two or three messages, so it varies widely. lumesh's slow deliveries come from V8's background JIT compilation, which continues after the warm-up and competes for the cores, rather than from garbage collection.",
     caveat: NO_RESPONSE,
     systems: [...SYSTEMS, BARE_CLUSTER],
     metrics: {
@@ -94,12 +99,10 @@ export const DELIVERY = {
       'p99 ms': lower('p99 ms', {
         aim: { limit: 1, of: NATS.name },
         headline: 'Latency across nodes: p99 ms',
-        inReadme: 'clients',
       }),
       'p99.9 ms': lower('p99.9 ms', { aim: { limit: 1, of: NATS.name }, headline: 'Latency across nodes: p99.9 ms' }),
+      'fresh p99 ms': lower('p99 ms, fresh servers'),
     },
-    run: onNodes(2, (system) =>
-      measureLatency(system, { node: 1, warmUp: quick ? 500 : 5000, messages: quick ? 200 : 1400 }),
-    ),
+    run: latency,
   },
 };

@@ -81,7 +81,6 @@ export const DURABLE_PUBLISHES = {
       manyRate: higher('Publishes per second, 256 in flight', {
         aim: aim(1, MANY_STREAMS),
         headline: 'Durable, 12 channels: publishes/s, 256 in flight',
-        inReadme: 'history',
       }),
       manyCpu: lower('CPU µs per publish, 256 in flight', { aim: aim(0.6, PREVIOUS) }),
       manyP99: lower('p99 ms, 256 in flight'),

@@ -20,9 +20,8 @@ import { DEVICE_SCENARIOS } from './devices.mjs';
 import { DURABLE } from './durable.mjs';
 import { DURABLE_PUBLISHES } from './durable-publishes.mjs';
 import { erasure } from './erasure.mjs';
-import { failover } from './failover.mjs';
 import { FORWARDING } from './forwarding.mjs';
-import { frozenCases } from './frozen-cases.mjs';
+import { frozenNode } from './frozen-node.mjs';
 import { handover } from './handover.mjs';
 import { httpPublish } from './http-publish.mjs';
 import { inboxCosts } from './inbox-costs.mjs';
@@ -62,7 +61,7 @@ export const SCENARIOS = {
   erasure,
   ...DEVICE_SCENARIOS,
   'publish-pauses': publishPauses,
-  'frozen-cases': frozenCases,
+  'frozen-node': frozenNode,
   isolation,
   'inbox-costs': inboxCosts,
   ...DURABLE,
@@ -71,7 +70,6 @@ export const SCENARIOS = {
   ...OUTBOX,
   ...STORED,
   ...RESTARTS,
-  failover,
   'stalled-replays': stalledReplays,
   streams,
   'one-node': oneNode,

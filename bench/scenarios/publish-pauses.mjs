@@ -19,7 +19,7 @@ const WARM_UP_MS = 1000;
 const MIN_OBSERVATION_MS = quick ? 1000 : 6000;
 const TIMEOUT_MS = 60_000;
 const PAUSE_MS = 1000;
-const FROZEN_FOLLOWER = { headline: 'Frozen follower: publish pause in ms', inReadme: 'failures' };
+const FROZEN_FOLLOWER = { headline: 'Frozen follower: publish pause in ms' };
 const aimAt = (limit) => ({ aim: { limit, of: 'lumesh 0.8.0' } });
 
 const FAULTS = {
@@ -112,7 +112,6 @@ export const publishPauses = {
   metrics: {
     killLeader: lower('Pause in ms, killed leader', {
       headline: 'Killed leader: publish pause in ms',
-      inReadme: 'failures',
     }),
     killFollower: lower('Pause in ms, killed follower'),
     freezeLeader: lower('Pause in ms, frozen leader', aimAt(0.2)),

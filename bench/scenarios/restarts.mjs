@@ -1,8 +1,7 @@
-/** The cost of a rolling restart and of a frozen node in a cluster with durable history. */
-import { awaitPublishes, CHANNELS, publishingTo } from '../lib/durable-load.mjs';
+/** The cost of a rolling restart in a cluster with durable history. */
+import { awaitPublishes, publishingTo } from '../lib/durable-load.mjs';
 import { sleep } from '../lib/fanout.mjs';
 import { lower } from '../lib/measure.mjs';
-import { freezeFor } from '../lib/process.mjs';
 import { waitFor } from '../lib/wait.mjs';
 import { using } from '../lib/workloads.mjs';
 import { LUMESH } from '../systems/index.mjs';
@@ -11,7 +10,6 @@ import { equalChannels, scaled, startStored } from '../systems/stored.mjs';
 
 const LIMIT_MS = 45 * 60_000;
 const MESSAGE_BYTES = 128;
-const FREEZE_MS = 5000;
 /** A node that has just started was busy, and is therefore slower to suspect others. */
 const WARM_UP_MS = 10_000;
 
@@ -86,25 +84,6 @@ const rollingRestart = (channels, messages) => async (system) => {
   return { share: (100 * bytes) / (channels * messages * MESSAGE_BYTES), ...result };
 };
 
-async function frozenNode(system) {
-  await awaitPublishes(system);
-  await publishingTo(system, 2, CHANNELS, () => sleep(scaled(WARM_UP_MS)));
-  const steps = [];
-  for (const server of system.servers.slice(0, 2)) {
-    const freeze = async () => {
-      await sleep(1000);
-      await freezeFor(server, FREEZE_MS);
-      await sleep(1000);
-      await system.settled();
-    };
-    steps.push(await publishingTo(system, 2, CHANNELS, freeze));
-  }
-  return {
-    slowest: Math.max(...steps.map(({ slowest }) => slowest)),
-    failed: steps.reduce((sum, { failed }) => sum + failed, 0),
-  };
-}
-
 const FILLED = 'The stores are [filled offline](README.md#large-stores).';
 const FAILED = lower('Failed publishes', { aim: { limit: 0 } });
 const SLOWEST = lower('Slowest publish, ms');
@@ -149,12 +128,5 @@ export const RESTARTS = {
       failed: FAILED,
     },
     run: (start) => using(start, restartSettled, LIMIT_MS),
-  }),
-  'frozen-node': scenario({
-    title: 'One frozen node',
-    description:
-      'Two of three nodes, starting with the coordinator, are stopped in turn with SIGSTOP for 5 seconds, while the third receives 100 publishes per second to 1,000 durable channels. The nodes first warm up under that load for 10 seconds.',
-    metrics: { slowest: lower('Slowest publish, ms', { aim: { limit: 3000 } }), failed: FAILED },
-    run: withCluster(frozenNode),
   }),
 };

@@ -59,9 +59,9 @@ t.test(
   'bench report: shows medians, ranges and aims, calls overlapping ranges a tie, and has the largest loss in the README',
   async (t) => {
     const metrics = {
-      cost: lower('Cost', { aim: { limit: 0.5, of: 'NATS' }, headline: 'Headline cost', inReadme: 'history' }),
+      cost: lower('Cost', { aim: { limit: 0.5, of: 'NATS' }, headline: 'Headline cost' }),
       rate: higher('Rate', { aim: { limit: 2, of: 'NATS' } }),
-      delay: lower('Delay', { inReadme: 'main' }),
+      delay: lower('Delay'),
       size: lower('Size'),
       failures: lower('Failures', { aim: { limit: 0 } }),
     };
@@ -99,24 +99,16 @@ t.test(
       '| `sample`, release 0.2.0, 3 rounds | lumesh | NATS | Centrifugo |\n',
       'an earlier release has no column',
     );
-    t.match(files['README.md'], 'medians for lumesh 0.2.0 on two cores');
-    t.match(files['README.md'], '| Headline cost | **2** | 5 | 9 | 2.50× better |');
-    t.match(files['README.md'], '| Sample: Rate | 20 | **40** |  | 2.00× worse |');
-    t.match(files['README.md'], '| Sample: Delay | 2 | 6 |  | tie |');
-    t.match(
-      files['README.md'],
-      /Delay.*\n\| \*\*History\*\* \|\n\| Headline cost.*\n\| \*\*Other\*\* \|\n\| Sample: Rate/,
-    );
-    t.notMatch(files['README.md'], /performance aims|Sample: Size/);
+    t.match(files['README.md'], /Of the 1 scenarios.*behind in 1\].*"Rate" in \[Sample\].* 2.00× worse than NATS/);
   },
 );
 
 t.test('bench report: names the setup of each figure, and merges the rows that share a headline', async (t) => {
-  const pause = lower('Pause', { headline: 'Pause', inReadme: 'main' });
+  const pause = lower('Pause', { headline: 'Pause' });
   const files = renderReport(
     {
       old: { title: 'Old', description: '', metrics: { short: pause, long: pause } },
-      new: { title: 'New', description: '', metrics: { cost: lower('Cost', { inReadme: 'main' }) } },
+      new: { title: 'New', description: '', metrics: { cost: lower('Cost') } },
     },
     {
       scenarios: {
@@ -136,17 +128,30 @@ t.test('bench report: names the setup of each figure, and merges the rows that s
       },
     },
   );
-  t.match(files['README.md'], 'Setup A is lumesh 0.10.0 on four cores. Setup B is lumesh 0.9.0 on two cores.');
-  t.strictSame(files['README.md'].match(/^\| (Pause|New).*/gm), [
-    '| Pause | 6 | **2** |  | 3.00× worse | B |',
-    '| New: Cost | **1** | 2 |  | 2.00× better | A |',
-  ]);
   t.match(
     files['bench/results.md'],
     'on two cores, with Node.js 24 and the default options of Node.js. **It had no warm-up.**',
   );
   t.match(files['bench/results.md'], 'on four cores, with Node.js 24 and `--flag`.');
   t.strictSame(files['docs/figures/performance-headlines.svg'].match(/>Pause.*</g), ['>Pause ↓ (B)<']);
+});
+
+t.test('bench report: the README compares with one peer, and still names a loss to another system', async (t) => {
+  const values = { cpu: { lumesh: [2], NATS: [5], Centrifugo: [1] } };
+  const { 'README.md': readme } = renderReport(
+    { 'inbox-messages': { title: 'Inbox', description: '', metrics: { cpu: lower('Cost') } } },
+    { scenarios: { 'inbox-messages': { ...SETUP, values } } },
+  );
+  t.match(readme, 'medians for lumesh 0.2.0 on two cores');
+  t.match(readme, '(CPU ms) | **2** | 5 | 2.50× better |');
+  t.match(readme, '2.00× worse than Centrifugo');
+});
+
+t.test('bench report: every row of the README names a published metric', async (t) => {
+  const { PUBLISHED } = await load('bench/scenarios/index.mjs');
+  const { README_TABLES } = await load('bench/lib/readme.mjs');
+  for (const [name, key, label] of README_TABLES.flatMap(({ rows }) => rows))
+    t.ok(PUBLISHED[name].metrics[key]?.lowerIsBetter, label);
 });
 
 t.test('bench: the nodes run with the options of the image', async (t) => {

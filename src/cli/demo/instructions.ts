@@ -54,7 +54,7 @@ function browserInstructions(nodes: readonly Addresses[], listener: number): str
   const ports = nodes.map(({ clients }) => clients[listener]?.split(':').at(-1));
   if (ports.includes(undefined)) return '';
   return `
-To try a browser client, save this as news.html, open it, and publish to the channel news.
+To try a browser client, save this as messages.html, open it, and publish to the channel user:1001.
 If you kill a node by its PID, the page reconnects to another one.
 <script src="http://${nodes[0].api}/centrifuge.js"></script>
 <script>
@@ -62,7 +62,7 @@ If you kill a node by its PID, the page reconnects to another one.
     const node = new Centrifuge(\`ws://127.0.0.1:\${port}/connection/websocket\`);
     const next = () => { node.disconnect(); follow([...others, port]); };
     node.on('connecting', ({ code }) => code && next()).on('error', next).connect();
-    node.newSubscription('news').on('publication', ({ data }) => document.body.append(data, document.createElement('hr'))).subscribe();
+    node.newSubscription('user:1001').on('publication', ({ data }) => document.body.append(data, document.createElement('hr'))).subscribe();
   })([${ports.join(', ')}]);
 </script>
 `;

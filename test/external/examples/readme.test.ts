@@ -98,7 +98,7 @@ async function openPages(
   );
   return async (data, only = [...tabs.keys()]) => {
     await until(async () => {
-      const body = JSON.stringify({ channel: 'news', data });
+      const body = JSON.stringify({ channel: 'user:1001', data });
       const headers = { 'content-type': 'application/json' };
       await (await fetch(`http://127.0.0.1:${portOf(6809)}/v2/publish`, { method: 'POST', headers, body })).text();
       return (await Promise.all(only.map((index) => tabs[index].content()))).every((content) => content.includes(data));
@@ -129,7 +129,8 @@ t.test('README: the quick start works in a fresh clone', { skip: missing('curl',
   t.equal(backend.output, 'Delivered to 1 subscriber(s)\n');
 
   const clients = await Promise.all([6800, 6810].map((port) => Client.open(`127.0.0.1:${portOf(port)}`)));
-  for (const client of clients) t.match(await client.request({ op: 'subscribe', channel: 'news' }), { success: true });
+  for (const client of clients)
+    t.match(await client.request({ op: 'subscribe', channel: 'user:1001' }), { success: true });
   t.match(JSON.parse(runPublish()), { delivered: 3, failed: 0 });
   for (const client of clients) t.equal(await client.text(), 'Hello');
 

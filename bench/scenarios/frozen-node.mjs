@@ -1,4 +1,5 @@
-/** Checks that the early exclusion of a silent node also helps, or at least does no harm, outside the simplest cluster. */
+/** How long publishes and new subscribes wait beside a frozen node, in several kinds of cluster. */
+import { RawClient } from '../clients/websocket.mjs';
 import { awaitPublishes, CHANNELS, publishingTo, publishWhile, untilAvailable } from '../lib/durable-load.mjs';
 import { sleep } from '../lib/fanout.mjs';
 import { higher, lower, quick } from '../lib/measure.mjs';
@@ -12,8 +13,10 @@ const WARM_UP_MS = quick ? 500 : 12_000;
 const SATURATION_MS = quick ? 1000 : 30_000;
 const FREEZE_MS = 3000;
 const IN_FLIGHT = 256;
+const HEALTHY = 2;
 
 const CLUSTERS = {
+  'three nodes': () => startStored(),
   '200,000 channels': async () => {
     const system = await startStored();
     await system.fill(equalChannels(scaled(200_000), 1));
@@ -29,10 +32,23 @@ const CLUSTERS = {
   },
 };
 
+async function timeSubscribe(system, client) {
+  const began = performance.now();
+  await system.subscribe(client, 'orders.new');
+  return performance.now() - began;
+}
+
 async function freeze(system) {
   await awaitPublishes(system);
-  await publishingTo(system, 2, CHANNELS, () => sleep(WARM_UP_MS));
-  return publishingTo(system, 2, CHANNELS, () => freezeFor(system.servers[0], FREEZE_MS).then(() => sleep(FREEZE_MS)));
+  await publishingTo(system, HEALTHY, CHANNELS, () => sleep(WARM_UP_MS));
+  const client = await RawClient.open(system.address(HEALTHY));
+  let subscribe;
+  const publishes = await publishingTo(system, HEALTHY, CHANNELS, async () => {
+    [, subscribe] = await Promise.all([freezeFor(system.servers[0], FREEZE_MS), timeSubscribe(system, client)]);
+    await sleep(FREEZE_MS);
+  });
+  client.close();
+  return { ...publishes, subscribe };
 }
 
 async function saturate(system) {
@@ -47,20 +63,26 @@ async function saturate(system) {
 async function run() {
   const result = { failed: 0 };
   for (const [name, start] of Object.entries(CLUSTERS)) {
-    const { slowest, failed } = await using(start, freeze);
+    const { slowest, subscribe, failed } = await using(start, freeze);
     result[name] = slowest;
+    result[`subscribe, ${name}`] = subscribe;
     result.failed += failed;
   }
   return { ...result, ...(await using(() => startStored(), saturate)) };
 }
 
-export const frozenCases = {
-  title: 'A frozen node in other clusters',
+export const frozenNode = {
+  title: 'A frozen node',
   description:
-    'The first node is frozen for 3 seconds, while the third receives 100 publishes per second to 1,000 durable channels. A last cluster has no fault, and is saturated for 30 seconds with 256 publishes in flight.',
+    'The first node is frozen for 3 seconds, while the third receives 100 publishes per second to 1,000 durable channels. A client subscribes there at the moment of the freeze. A last cluster has no fault, and is saturated for 30 seconds with 256 publishes in flight.',
   systems: [LUMESH],
   metrics: {
-    ...Object.fromEntries(Object.keys(CLUSTERS).map((name) => [name, lower(`Slowest publish in ms, ${name}`)])),
+    ...Object.fromEntries(
+      Object.keys(CLUSTERS).flatMap((name) => [
+        [name, lower(`Slowest publish in ms, ${name}`)],
+        [`subscribe, ${name}`, lower(`Subscribe in ms, ${name}`)],
+      ]),
+    ),
     failed: lower('Failed publishes', { aim: { limit: 0 } }),
     rate: higher('Saturated: publishes per second'),
     exclusions: lower('Saturated: exclusions of healthy nodes', { aim: { limit: 0 } }),
