@@ -79,6 +79,6 @@ t.test('Revocations: a node fetches 2,000 missing records in 17 round trips', as
     return response;
   });
   t.ok(await mine.fetch('source'));
-  t.equal(lists[1].size, 2001);
+  t.equal(lists[1].digest(), lists[0].digest());
   t.ok(roundTrips <= 17, `${roundTrips} round trips`);
 });
