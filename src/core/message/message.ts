@@ -71,6 +71,8 @@ export interface SubscribeOptions {
   readonly fallback?: { readonly since: Since; onUse(reason: RecoveryFailure): void };
   /** Reduces the replay to its last message. Only core/subscriptions sets this field. */
   readonly isLatest?: true;
+  /** Replays from `since` even if the subscription is live, because the subscriber has dropped the later messages. */
+  readonly rewinds?: true;
   /**
    * If the channel cannot report its position or replay its messages, subscribe to its later messages instead of failing.
    * This is for clients that do not track positions, most of which never retry a subscribe.
