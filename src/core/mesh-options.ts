@@ -106,8 +106,8 @@ export interface Tuning {
   /** The maximum number of publishes that wait for lookups on all channels together. */
   readonly lookupQueueTotal: number;
   /**
-   * `lookupHedgeMs` is the delay before a lookup is also sent to the second owner. `lookupGiveUpMs` is the lookup
-   * timeout (rule 17).
+   * If an owner is silent for `lookupHedgeMs` plus its round trip, its lookups also go to the next owner. After
+   * `lookupGiveUpMs` plus the round trip without a response from any of them, the publishes are flooded (rule 17).
    */
   readonly lookupHedgeMs: number;
   readonly lookupGiveUpMs: number;

@@ -218,6 +218,12 @@ export interface Meter {
   observe(name: HistogramName, value: number): void;
 }
 
+/** Counts the publishes without history that wait for another node before they are sent, so that publishers can be slowed. */
+export interface PublishBacklog {
+  /** Counts the message until the returned function is called, which must happen once. */
+  add(message: Message): () => void;
+}
+
 /** All external dependencies of the mesh. */
 export interface Ports {
   readonly clock: Clock;
@@ -229,4 +235,6 @@ export interface Ports {
   readonly meter: Meter;
   /** Absent if the node has no data directory. */
   readonly store?: Store;
+  /** Absent if the node has no admission control. */
+  readonly backlog?: PublishBacklog;
 }

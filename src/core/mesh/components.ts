@@ -155,9 +155,10 @@ export class MeshComponents implements HistoryHost {
     this.subscriptions = new Subscriptions(this, this.subscribers);
     this.directory = this.createDirectory();
     this.router = new Router(this.channels, this.peers, this.owners, this, ports, { ...tuning, ...timeouts });
-    this.lookups = new Lookups(this.channels, this.peers, this.owners, this.router, ports, tuning, (owner, channel) =>
-      this.earlySubscribes.mayAsk(owner, channel),
-    );
+    this.lookups = new Lookups(this.channels, this.peers, this.owners, this.router, ports, tuning, {
+      mayAsk: (owner, channel) => this.earlySubscribes.mayAsk(owner, channel),
+      roundTripTo: (owner) => this.canaries.lastEcho(owner)?.roundTripMs,
+    });
     this.traffic = new ChannelStats(clock);
     this.rpc = new PeerRpc(this.peers, ports, { ...tuning, requestTimeoutMs: timeouts.requestMs });
     this.keyReplicas = this.createKeyReplicas();

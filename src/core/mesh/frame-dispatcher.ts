@@ -62,6 +62,9 @@ const RESPONSE_KINDS: ReadonlySet<DataFrame['kind']> = new Set<DataFrame['kind']
   'canaryEcho',
 ]);
 
+const DROPPED =
+  'the peer dropped messages because its send queue was full or it could not find their subscribers in time';
+
 export class FrameDispatcher {
   constructor(
     private readonly to: DispatchTargets,
@@ -171,9 +174,8 @@ export class FrameDispatcher {
         if (!peer.inbox.accepts(frame.seq)) return this.resetOnUnexpected(peer, frame);
         peer.inbox.count(0, 0);
         if (peer.inbox.isRepeated) return;
-        if (frame.channels.length === 0) this.deps.gap(null, peer, 'the peer’s send queue for this node was full');
-        for (const channel of frame.channels)
-          this.deps.gap(channel, peer, 'the peer’s send queue for this node was full');
+        if (frame.channels.length === 0) this.deps.gap(null, peer, DROPPED);
+        for (const channel of frame.channels) this.deps.gap(channel, peer, DROPPED);
         return;
       case 'sequenceStart':
         return this.onSequenceStart(peer, frame);

@@ -117,7 +117,7 @@ function send(
   // The rule has been removed since the condition was accepted.
   if (!rule && ifPosition) return conditionRefusal(message.channel, false, peers);
   if (skipHistory && policy?.durable) earlySubscribes.unstored.published(message.channel);
-  if (!rule) return router.publish(message, done, steps, allNodes);
+  if (!rule) return router.publish(message, done, { steps, allNodes });
   router.entered();
   const sent = ifPosition
     ? { ...message, headers: encodeCondition(formatPosition(ifPosition), message.headers) }

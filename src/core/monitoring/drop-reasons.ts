@@ -282,6 +282,10 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     what: 'A stored message was not forwarded, because too many publishes were waiting for this node to find their subscribers. Other nodes fetch it from the history, and their pattern subscribers get a gap.',
     cure: 'Find the overloaded link or node with `lumesh members`.',
   },
+  lookup_timeout: {
+    what: 'This node could not find the subscribers of a channel in time. The publish failed, or other nodes report a gap.',
+    cure: 'Find the unresponsive node with `lumesh members`.',
+  },
   peer_denied: {
     what: 'A peer connection was rejected because of a mismatched cluster name, secret or protocol, an untrusted certificate, or a duplicate `node.id`.',
     cure: 'Compare the `cluster` settings and `node.id` of both nodes.',

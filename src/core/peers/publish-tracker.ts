@@ -1,7 +1,8 @@
 /** Sums the delivery counts of one publish from the acknowledgements of its recipients (rule 13). */
 
 import type { TraceStep } from '../message/message.js';
-import type { PublishResult } from '../message/outcome.js';
+import { type PublishResult, refusedResult } from '../message/outcome.js';
+import type { PublishRefusal } from '../message/publish-refusal.js';
 
 const COMPLETE: readonly string[] = [];
 
@@ -10,6 +11,7 @@ export class PublishTracker {
   private success = 0;
   private fail = 0;
   private unconfirmed: string[] | null = null;
+  private refusal: PublishRefusal | null = null;
 
   /**
    * Starts with one pending result, for the publishing node. Call `settle` or `unconfirm` once for each pending result.
@@ -39,7 +41,13 @@ export class PublishTracker {
     if (--this.waiting === 0) this.finish();
   }
 
+  /** Replaces the counts of a publish that has reached nobody. The pending results must still be completed. */
+  refuse(refusal: PublishRefusal): void {
+    this.refusal = refusal;
+  }
+
   private finish(): void {
+    if (this.refusal !== null) return this.done(refusedResult(this.refusal));
     this.done({ kind: 'accepted', success: this.success, fail: this.fail, unconfirmed: this.unconfirmed ?? COMPLETE });
   }
 }

@@ -2,6 +2,7 @@
 
 import type { Pattern } from '../channels/pattern.js';
 import type { Message, SubscribeOutcome } from '../message/message.js';
+import type { PublishRefusal } from '../message/publish-refusal.js';
 import type { Counted } from '../peers/outbox.js';
 import type { Peer, Session } from '../peers/peer.js';
 import type { PublishTracker } from '../peers/publish-tracker.js';
@@ -144,15 +145,9 @@ export type GrantedLeases = Map<string, Grant>;
 /** The publisher's state for one channel. */
 export interface LookupState {
   lease: HeldLease | null;
-  readonly queue: Waiting[];
+  readonly queue: Queued[];
   /** The total number of publishes that have left the queue. */
   left: number;
-  /** When the current lookup started, or null if there is none. */
-  startedAt: number | null;
-  /** The ID of the latest lookup. IDs are never reused, so a late response or timer cannot affect a later lookup. */
-  lookupId: number;
-  /** The owners that the current lookup has been sent to. */
-  readonly queriedOwners: Set<string>;
   /** The number of publishes in the second that began at `since`. */
   count: number;
   since: number;
@@ -164,11 +159,22 @@ export interface Queued {
   readonly pending: PublishTracker | null;
   /** See `PublishOptions.allNodes`. */
   readonly allNodes?: boolean;
+  /** Set while the publish is in its channel's queue. */
+  wait: Wait | null;
 }
 
-/** A publish that has waited for the channel's lookup since `at`. */
-export interface Waiting extends Queued {
-  readonly at: number;
+export interface Wait {
+  readonly since: number;
+  /** Set by router.ts if the message is not stored and has reached no local subscriber, so it has had no effect yet. */
+  refusable: RouteCallbacks | null;
+  leaveBacklog: (() => void) | undefined;
+}
+
+export interface RouteCallbacks {
+  /** Called before a waiting publish that has had no effect yet is sent. If it returns a refusal, the publish fails. */
+  readonly cancellation?: () => PublishRefusal | null;
+  /** Called once, before the result: with null when the publish can no longer be refused, and otherwise with the refusal. */
+  readonly onRouted?: (refusal: PublishRefusal | null) => void;
 }
 
 /** A cached lookup response that is valid until `until`. */

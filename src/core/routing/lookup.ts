@@ -6,27 +6,22 @@
 
 import type { LeaseRevoke, LeaseUpdate, LookupAnswer } from '../frames/index.js';
 import type { Tuning } from '../mesh-options.js';
-import { overloaded, type PublishRefusal } from '../message/publish-refusal.js';
-import type { Peer, Session } from '../peers/peer.js';
+import { notReady, overloaded, type PublishRefusal } from '../message/publish-refusal.js';
+import { recordDrop } from '../monitoring/drop-reasons.js';
+import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
-import type { Ports } from '../ports.js';
+import type { Cancel, Ports } from '../ports.js';
 import { timeoutAfterIo } from '../util/timeout.js';
-import type { ChannelState, HeldLease, LookupState, Queued, RouteEntry, Waiting } from './channel-state.js';
+import type { ChannelState, HeldLease, LookupState, Queued, RouteEntry, Wait } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
+import { OwnerRequests, type SentRequest } from './owner-requests.js';
 import type { Owners } from './owners.js';
+import { type Owner, PendingLookup } from './pending-lookup.js';
 
-/**
- * A lookup request to one owner. The response applies only to publishes that were queued before the request was sent.
- * `covers` is their number, including those that have already left the channel's queue.
- */
-interface LookupRequest {
-  readonly channel: ChannelState;
-  readonly owner: Peer;
-  readonly session: Session;
-  readonly sentAt: number;
-  readonly lookupId: number;
-  readonly covers: number;
-}
+/** A check visits every lookup, so the minimum interval between checks grows by 1 ms for this many lookups. */
+const LOOKUPS_PER_CHECK_MS = 200;
+
+const STOPPED = notReady('the message was not published because the node stopped');
 
 type LookupLimits = Pick<
   Tuning,
@@ -49,20 +44,27 @@ export interface Forwarding {
   forwardToAll(queued: Queued): boolean;
   /** Routes from the local directory, because this node has become an owner. */
   forwardAsOwner(channel: ChannelState, queued: Queued): boolean;
-  /** Fails a publish that timed out, and reports every member as unconfirmed. */
-  giveUp(queued: Queued): void;
+  /** Ends a publish without sending it to any member. */
+  giveUp(queued: Queued, refusal: PublishRefusal): void;
+}
+
+export interface LookupHost {
+  /** Returns false for an owner whose directory may be incomplete for the channel. */
+  mayAsk(owner: Peer, channel: string): boolean;
+  roundTripTo(owner: Peer): number | undefined;
 }
 
 export class Lookups {
   /** The number of publishes waiting for lookups. */
   queued = 0;
-  private readonly inProgress = new Set<ChannelState>();
+  private readonly inProgress = new Map<ChannelState, PendingLookup>();
   private readonly tracked = new Set<ChannelState>();
   /** The channels with a lease, which may have expired. */
   private readonly held = new Set<ChannelState>();
-  private readonly requests = new Map<number, LookupRequest>();
+  private readonly requests = new Map<Peer, Owner>();
   private lastRequestId = 0;
-  private lastLookupId = 0;
+  private checkAt = Number.POSITIVE_INFINITY;
+  private cancelCheck: Cancel = () => {};
   private sweeping = false;
 
   constructor(
@@ -70,10 +72,9 @@ export class Lookups {
     private readonly peers: PeerTable,
     private readonly owners: Owners,
     private readonly forwarding: Forwarding,
-    private readonly ports: Pick<Ports, 'clock' | 'meter'>,
+    private readonly ports: Pick<Ports, 'clock' | 'log' | 'meter' | 'backlog'>,
     private readonly limits: LookupLimits,
-    /** Returns false for an owner whose directory may be incomplete for the channel. */
-    private readonly mayAsk: (owner: Peer, channel: string) => boolean = () => true,
+    private readonly host: LookupHost,
   ) {}
 
   get size(): number {
@@ -101,9 +102,14 @@ export class Lookups {
       );
     }
     queued.pending?.expect(null);
-    state.queue.push({ ...queued, at: now });
+    const wait: Wait = { since: now, refusable: null, leaveBacklog: undefined };
+    queued.wait = wait;
+    state.queue.push(queued);
     this.queued++;
-    if (state.startedAt === null) this.begin(channel, state);
+    if (!this.inProgress.has(channel)) this.begin(channel, state, now);
+    // A stored message was already counted on the node that received it from the publisher.
+    if (queued.wait !== null && queued.message.position === undefined)
+      wait.leaveBacklog = this.ports.backlog?.add(queued.message);
     return null;
   }
 
@@ -140,16 +146,7 @@ export class Lookups {
 
   private stateOf(channel: ChannelState, now: number): LookupState {
     if (channel.publisher === null) {
-      channel.publisher = {
-        lease: null,
-        queue: [],
-        left: 0,
-        startedAt: null,
-        lookupId: 0,
-        queriedOwners: new Set(),
-        count: 0,
-        since: now,
-      };
+      channel.publisher = { lease: null, queue: [], left: 0, count: 0, since: now };
       this.tracked.add(channel);
       this.sweepLater();
     }
@@ -164,77 +161,91 @@ export class Lookups {
 
   // ── One lookup at a time per channel (rule 8) ──
 
-  private begin(channel: ChannelState, state: LookupState): void {
+  private begin(channel: ChannelState, state: LookupState, now: number): void {
     this.ports.meter.count('lookups_total');
-    this.inProgress.add(channel);
-    state.startedAt = this.ports.clock.now();
-    const lookupId = ++this.lastLookupId;
-    state.lookupId = lookupId;
-    state.queriedOwners.clear();
-    const { lookupHedgeMs, lookupGiveUpMs } = this.limits;
-    const ifOpen = (then: () => void) => () => {
-      if (state.lookupId === lookupId && state.startedAt !== null) then();
-    };
-    this.ports.clock.after(
-      lookupHedgeMs,
-      ifOpen(() => this.sendLookup(channel, state)),
-    );
-    timeoutAfterIo(
-      this.ports.clock,
-      lookupGiveUpMs,
-      ifOpen(() => this.flood(channel, state)),
-    );
-    this.sendLookup(channel, state);
+    this.start(new PendingLookup(channel, state, now));
   }
 
-  /** Asks the next owner in the current view, or routes locally if this node is an owner. */
-  private sendLookup(channel: ChannelState, state: LookupState): void {
-    if (this.owners.owns(channel)) {
-      this.serve(channel, state, state.queue.length, (queued) => this.forwarding.forwardAsOwner(channel, queued));
-      return;
-    }
-    for (const ownerId of this.owners.toAsk(channel)) {
-      const owner = this.peers.find(ownerId);
-      if (!owner?.session || state.queriedOwners.has(ownerId) || !this.mayAsk(owner, channel.name)) continue;
-      state.queriedOwners.add(ownerId);
-      const id = ++this.lastRequestId;
-      const { session } = owner;
-      const sentAt = this.ports.clock.now();
-      this.requests.set(id, {
-        channel,
-        owner,
-        session,
-        sentAt,
-        lookupId: state.lookupId,
-        covers: state.left + state.queue.length,
-      });
-      this.ports.clock.after(this.limits.publishTimeoutMs, () => this.requests.delete(id));
-      const lease = state.count >= this.limits.leaseFromPerSecond;
-      owner.outbox.sendControl({ kind: 'lookup', id, channel: channel.name, digest: this.peers.digest, lease });
-      return;
-    }
+  private start(lookup: PendingLookup): void {
+    this.inProgress.set(lookup.channel, lookup);
+    this.proceed(lookup);
   }
+
+  private proceed(lookup: PendingLookup): void {
+    this.askNextOwner(lookup);
+    if (this.isOpen(lookup)) this.checkBy(this.nextCheckOf(lookup));
+  }
+
+  private isOpen(lookup: PendingLookup): boolean {
+    return this.inProgress.get(lookup.channel) === lookup;
+  }
+
+  /** Asks one more owner, preferably one that is not silent, or routes locally if this node is an owner. */
+  private askNextOwner(lookup: PendingLookup): void {
+    const { channel, state } = lookup;
+    if (this.owners.owns(channel)) {
+      this.serve(lookup, state.queue.length, (queued) => this.forwarding.forwardAsOwner(channel, queued));
+      return;
+    }
+    let silent: Owner | undefined;
+    for (const ownerId of this.owners.toAsk(channel)) {
+      const peer = this.peers.find(ownerId);
+      if (!peer?.session || !this.host.mayAsk(peer, channel.name)) continue;
+      const owner = this.requestsTo(peer);
+      if (lookup.hasAsked(owner)) continue;
+      if (!owner.isSilent) return lookup.ask(owner);
+      silent ??= owner;
+    }
+    if (silent !== undefined) lookup.ask(silent);
+  }
+
+  private requestsTo(peer: Peer): Owner {
+    let owner = this.requests.get(peer);
+    if (owner === undefined || owner.session !== peer.session) {
+      const sender = { clock: this.ports.clock, send: this.sendRequest, roundTripTo: this.host.roundTripTo };
+      owner = new OwnerRequests(peer, peer.session!, sender);
+      this.requests.set(peer, owner);
+    }
+    return owner;
+  }
+
+  private readonly sendRequest = (owner: Peer, lookup: PendingLookup): SentRequest<PendingLookup> => {
+    const { channel, state } = lookup;
+    const id = ++this.lastRequestId;
+    const lease = state.count >= this.limits.leaseFromPerSecond;
+    owner.outbox.sendControl({ kind: 'lookup', id, channel: channel.name, digest: this.peers.digest, lease });
+    return {
+      lookup,
+      id,
+      digest: this.peers.digest,
+      sentAt: this.ports.clock.now(),
+      covers: state.left + state.queue.length,
+    };
+  };
 
   onAnswer(peer: Peer, { id, digest, valid, nodes, leaseMs }: LookupAnswer): void {
-    const request = this.requests.get(id);
-    if (request === undefined || request.session !== peer.session) return;
-    this.requests.delete(id);
-    const { channel, covers, lookupId, sentAt } = request;
-    const state = channel.publisher;
-    if (state === null || state.lookupId !== lookupId || state.startedAt === null) return;
+    const owner = this.requests.get(peer);
+    if (owner === undefined || owner.session !== peer.session) return;
+    const request = owner.complete(id);
+    if (request === undefined || !this.isOpen(request.lookup)) return;
+    const { lookup, covers, sentAt } = request;
+    const { channel, state } = lookup;
     if (!valid || !this.fits(digest)) {
-      this.sendLookup(channel, state);
-      return;
+      // After a view change, the lookup waits for a newer request.
+      if (!this.fits(request.digest)) return;
+      lookup.stopAwaiting(owner);
+      return this.proceed(lookup);
     }
     const rows = this.rowsOf(nodes);
     if (leaseMs > 0) {
       const until = this.leaseExpiry(sentAt, leaseMs);
-      this.keep(channel, { owner: peer, session: request.session, digest, until, rows });
+      this.keep(channel, { owner: peer, session: owner.session, digest, until, rows });
     }
     const leased = this.leased(channel);
     const served = leased === null ? covers - state.left : state.queue.length;
     // Prefer a valid lease, even from another owner. A lease is kept up to date, whereas this response may be stale.
-    this.serve(channel, state, served, (queued) => this.forwarding.forwardTo(leased ?? rows, queued));
+    this.serve(lookup, served, (queued) => this.forwarding.forwardTo(leased ?? rows, queued));
+    if (this.isOpen(lookup)) lookup.stopAwaiting(owner);
   }
 
   private rowsOf(nodes: readonly string[]): RouteEntry[] {
@@ -246,38 +257,84 @@ export class Lookups {
     return rows;
   }
 
-  /** Sends the first `count` queued publishes, and starts another lookup for any that remain. */
-  private serve(channel: ChannelState, state: LookupState, count: number, send: (queued: Waiting) => boolean): void {
-    let sent = 0;
-    while (sent < count && send(state.queue[sent])) state.queue[sent++].pending?.settle(0, 0, null);
-    state.queue.splice(0, sent);
-    state.left += sent;
-    this.queued -= sent;
-    if (sent < count) return;
-    state.startedAt = null;
+  /**
+   * Ends the first `count` queued publishes, and starts another lookup for any that remain. `send` returns true if it has
+   * sent the publish, false if the publish must keep waiting, or the reason to give up.
+   */
+  private serve(lookup: PendingLookup, count: number, send: (queued: Queued) => boolean | PublishRefusal): void {
+    const { channel, state } = lookup;
+    let ended = 0;
+    for (; ended < count; ended++) {
+      const queued = state.queue[ended];
+      const { refusable, leaveBacklog } = queued.wait!;
+      const outcome = refusable?.cancellation?.() ?? send(queued);
+      if (outcome === false) break;
+      if (outcome !== true) this.forwarding.giveUp(queued, outcome);
+      queued.wait = null;
+      leaveBacklog?.();
+      refusable?.onRouted?.(outcome === true ? null : outcome);
+      queued.pending?.settle(0, 0, null);
+    }
+    state.queue.splice(0, ended);
+    state.left += ended;
+    this.queued -= ended;
+    if (ended < count) return;
+    lookup.forgetOwners();
     this.inProgress.delete(channel);
-    if (state.queue.length > 0) this.begin(channel, state);
+    if (state.queue.length > 0) this.begin(channel, state, this.ports.clock.now());
   }
 
-  /**
-   * Handles a lookup timeout by sending to the whole view. Publishes over the flood budget wait for the next attempt
-   * (rule 17).
-   */
-  private flood(channel: ChannelState, state: LookupState): void {
-    const tooOld = this.ports.clock.now() - this.limits.publishTimeoutMs;
-    const { lookupId } = state;
-    this.serve(channel, state, state.queue.length, (queued) => {
+  // ── Silent owners (rule 17) ──
+
+  private nextCheckOf(lookup: PendingLookup): number {
+    let time = lookup.floodAt(this.limits.lookupGiveUpMs);
+    for (const owner of lookup.awaited)
+      if (!owner.isSilent) time = Math.min(time, owner.silentAt(this.limits.lookupHedgeMs));
+    return time;
+  }
+
+  /** All lookups share one timer. */
+  private checkBy(time: number): void {
+    if (time >= this.checkAt) return;
+    const { clock } = this.ports;
+    const now = clock.now();
+    const delayMs = Math.max(time - now, 1, this.inProgress.size / LOOKUPS_PER_CHECK_MS);
+    if (now + delayMs >= this.checkAt) return;
+    this.cancelCheck();
+    this.checkAt = now + delayMs;
+    this.cancelCheck = timeoutAfterIo(clock, delayMs, () => this.check());
+  }
+
+  private check(): void {
+    // Responses that arrived after the timer was due may still be unread, so later silence does not count.
+    const now = this.checkAt;
+    let next = Number.POSITIVE_INFINITY;
+    this.checkAt = next;
+    for (const owner of this.requests.values()) owner.checkSilence(now, this.limits.lookupHedgeMs);
+    for (const lookup of this.inProgress.values()) {
+      if (now >= lookup.floodAt(this.limits.lookupGiveUpMs)) this.flood(lookup, now);
+      if (this.isOpen(lookup) && lookup.isStalled) this.askNextOwner(lookup);
+      if (this.isOpen(lookup)) next = Math.min(next, this.nextCheckOf(lookup));
+    }
+    this.checkBy(next);
+  }
+
+  /** Sends the publishes to the whole view. Those over the flood budget wait for a response or for the next attempt. */
+  private flood(lookup: PendingLookup, now: number): void {
+    const { publishTimeoutMs, lookupHedgeMs } = this.limits;
+    this.serve(lookup, lookup.state.queue.length, (queued) => {
       if (this.forwarding.forwardToAll(queued)) return true;
-      if (queued.at > tooOld) return false;
-      this.forwarding.giveUp(queued);
-      return true;
+      if (now < lookup.overdueFrom(queued.wait!.since) + publishTimeoutMs) return false;
+      const channel = lookup.channel.name;
+      recordDrop(this.ports, 'lookup_timeout', { channel });
+      return overloaded(
+        `the message was not published because this node could not find the subscribers of ${channel} in time; retry later`,
+      );
     });
-    if (state.lookupId !== lookupId || state.startedAt === null) return;
-    state.queriedOwners.clear();
-    this.sendLookup(channel, state);
-    this.ports.clock.after(this.limits.lookupHedgeMs, () => {
-      if (state.lookupId === lookupId && state.startedAt !== null) this.flood(channel, state);
-    });
+    lookup.retryAt = now + lookupHedgeMs;
+    // A new round begins only when the last one has ended. Otherwise an endless series of unusable responses could
+    // postpone the timeout.
+    if (lookup.isStalled) lookup.responded = [];
   }
 
   // ── Lease updates and revocation (rules 9 and 10) ──
@@ -299,14 +356,16 @@ export class Lookups {
   /** Drops all leases and resends pending lookups to the new owners. */
   viewChanged(): void {
     this.dropLeases();
-    for (const channel of [...this.inProgress]) this.restart(channel);
+    for (const lookup of [...this.inProgress.values()]) {
+      lookup.forgetOwners();
+      this.proceed(lookup);
+    }
   }
 
   /** Drops the leases of the selected channels, and repeats their pending lookups. */
   invalidate(isSelected: (channel: string) => boolean): void {
     for (const channel of this.held) if (isSelected(channel.name)) this.drop(channel);
-    for (const [id, { channel }] of this.requests) if (isSelected(channel.name)) this.requests.delete(id);
-    for (const channel of [...this.inProgress]) if (isSelected(channel.name)) this.restart(channel);
+    for (const lookup of [...this.inProgress.values()]) if (isSelected(lookup.channel.name)) this.restart(lookup);
   }
 
   dropLeases(): void {
@@ -315,29 +374,26 @@ export class Lookups {
 
   /** Moves the lookups that wait for this peer to the next owner. */
   sessionLost(peer: Peer): void {
-    for (const [id, request] of this.requests) {
-      if (request.owner !== peer) continue;
-      this.requests.delete(id);
-      const state = request.channel.publisher;
-      if (state?.lookupId === request.lookupId && state.startedAt !== null) this.sendLookup(request.channel, state);
+    const owner = this.requests.get(peer);
+    if (owner === undefined) return;
+    this.requests.delete(peer);
+    for (const lookup of this.inProgress.values()) {
+      if (!lookup.awaited.includes(owner)) continue;
+      lookup.stopAwaiting(owner);
+      this.proceed(lookup);
     }
   }
 
   /** Fails all queued publishes. */
   stop(): void {
-    for (const channel of [...this.inProgress]) {
-      const state = channel.publisher!;
-      this.serve(channel, state, state.queue.length, (queued) => {
-        this.forwarding.giveUp(queued);
-        return true;
-      });
-    }
+    for (const lookup of [...this.inProgress.values()]) this.serve(lookup, lookup.state.queue.length, () => STOPPED);
+    this.cancelCheck();
   }
 
-  private restart(channel: ChannelState): void {
-    const state = channel.publisher!;
-    state.queriedOwners.clear();
-    this.sendLookup(channel, state);
+  /** Replaces a lookup, so that the responses to its requests are ignored. */
+  private restart(lookup: PendingLookup): void {
+    lookup.forgetOwners();
+    this.start(new PendingLookup(lookup.channel, lookup.state, lookup.startedAt));
   }
 
   /** Schedules the removal of state for channels without recent publishes. */
@@ -349,7 +405,7 @@ export class Lookups {
       const now = this.ports.clock.now();
       for (const channel of this.tracked) {
         const state = channel.publisher!;
-        if (state.startedAt !== null || now - state.since < 1000 || this.leased(channel) !== null) continue;
+        if (this.inProgress.has(channel) || now - state.since < 1000 || this.leased(channel) !== null) continue;
         channel.publisher = null;
         this.tracked.delete(channel);
         this.channels.release(channel);

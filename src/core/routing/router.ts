@@ -18,7 +18,7 @@ import type { Cancel, Delivered, Ports } from '../ports.js';
 import type { Timeouts } from '../timeouts.js';
 import { timeoutAfterIo } from '../util/timeout.js';
 import { TokenBucket } from '../util/token-bucket.js';
-import type { ChannelState, Queued, RouteEntry } from './channel-state.js';
+import type { ChannelState, Queued, RouteCallbacks, RouteEntry } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
 import type { Forwarding, Lookups } from './lookup.js';
 import type { Owners } from './owners.js';
@@ -28,6 +28,15 @@ import { planAsOwner, planFlood, planFromLookup, type RoutePlan, recipients } fr
 const EXPIRY_STEPS = 20;
 /** One in this many publishes is timed for the histogram. */
 const TIMED = 16;
+
+export interface RouteOptions extends RouteCallbacks {
+  /** Receives a trace. */
+  readonly steps?: TraceStep[];
+  /** See `PublishOptions.allNodes`. */
+  readonly allNodes?: boolean;
+}
+
+const NO_OPTIONS: RouteOptions = {};
 
 /** The parts of the node that are constructed after the router. */
 export interface RouterHost {
@@ -62,21 +71,24 @@ export class Router implements Forwarding {
   // ── Publish ──
 
   /**
-   * Returns the refusal if the publish is rejected, and null otherwise. `done` receives the counts once, possibly
-   * synchronously. `steps` receives a trace.
+   * Returns the refusal if the publish is rejected at once. Otherwise it returns null, and `done` receives the result once,
+   * possibly synchronously.
    */
   publish(
     message: Message,
     done: ((result: PublishResult) => void) | null,
-    steps?: TraceStep[],
-    allNodes = false,
+    options: RouteOptions = NO_OPTIONS,
   ): PublishRefusal | null {
-    const pending = done === null ? null : this.countsFor(done, steps);
+    const pending = done === null ? null : this.countsFor(done, options.steps);
     const channel = this.channels.find(message.channel);
-    const problem = this.route(channel, { message, pending, allNodes });
+    const queued: Queued = { message, pending, allNodes: options.allNodes, wait: null };
+    const problem = this.route(channel, queued);
     if (problem !== null) return problem;
-    if (message.position === undefined) this.entered();
+    const isStored = message.position !== undefined;
+    if (!isStored) this.entered();
     const { success, fail } = this.node.deliver(channel, message);
+    if (queued.wait !== null && !isStored && success + fail === 0) queued.wait.refusable = options;
+    else options.onRouted?.(null);
     pending?.settle(success, fail, this.peers.selfId);
     return null;
   }
@@ -87,7 +99,7 @@ export class Router implements Forwarding {
    */
   abandon(message: Message): void {
     recordDrop(this.ports, 'lookup_queue_full', { channel: message.channel });
-    this.giveUp({ message, pending: null, allNodes: false });
+    this.reportLoss(message, null);
     this.node.deliver(this.channels.find(message.channel), message);
   }
 
@@ -141,10 +153,14 @@ export class Router implements Forwarding {
     return true;
   }
 
-  /**
-   * Fails a publish that waited too long. Every routable member is reported as unconfirmed and is notified of the drop.
-   */
-  giveUp({ message, pending }: Queued): void {
+  /** Refuses a publish that has had no effect, so that its publisher can retry. Any other publish is reported as lost. */
+  giveUp({ message, pending, wait }: Queued, refusal: PublishRefusal): void {
+    if (pending !== null && wait?.refusable) pending.refuse(refusal);
+    else this.reportLoss(message, pending);
+  }
+
+  /** Reports every routable member as unconfirmed, and notifies it of the drop. */
+  private reportLoss(message: Message, pending: PublishTracker | null): void {
     for (const { nodeId, outbox, isRoutable } of this.peers.inView) {
       if (!isRoutable) continue;
       outbox.refuse(message.channel);

@@ -28,14 +28,15 @@ t.test('Mesh publish: times out for an unresponsive node even without other traf
   t.strictSame(stage.end(), []);
 });
 
-t.test('Mesh publish: counts every node as failed if no owner responds and the flood budget is spent', async (t) => {
+t.test('Mesh publish: is refused if no owner responds and the flood budget is spent', async (t) => {
   const tuning = { ...ONE_OWNER, floodBurst: 1, floodsPerSecond: 0.1 };
   const stage = new Stage({ nodes: 3, tuning }).ready();
   const channel = stage.channelOwnedBy(2);
   stage.run(1000).hold(0, 2);
   const publications = [1, 2].map(() => stage.publish(0, channel));
-  stage.until('both have their counts', () => publications.every(({ result }) => result !== null), 5000);
-  t.strictSame(publications[1].result, { success: 0, fail: 2, unconfirmed: ['n2', 'n3'] });
+  stage.until('both have their results', () => publications.every(({ result }) => result !== null), 5000);
+  t.strictSame(publications[1].result, { success: 0, fail: 0, unconfirmed: ['refused'] });
+  t.equal(stage.node(0).counters.get('drops_total lookup_timeout'), 1);
   stage.release(0, 2);
   t.strictSame(stage.end(), []);
 });

@@ -20,14 +20,35 @@ t.test('Gap: is reported if a node is unreachable for longer than messages stay 
   t.strictSame(stage.end(), []);
 });
 
-t.test('Gap: is reported if no owner answers a lookup and the flood budget is exhausted', async (t) => {
+/** n1 can neither reach the channel's only owner nor flood, and n2 has a subscriber. */
+function withSilentOwner() {
   const tuning = { replicateAllUpTo: 0, replicas: 1, floodsPerSecond: 0.001, floodBurst: 0, profile: 'lan' } as const;
   const stage = new Stage({ nodes: 4, tuning }).ready();
   const channel = stage.channelOwnedBy(3);
+  stage.subscribed(0, channel);
   stage.subscribed(1, channel);
-  stage.hold(0, 3).hold(3, 0);
-  t.strictSame(stage.published(0, channel).unconfirmed, ['n2', 'n3', 'n4']);
+  return { stage: stage.partition([0], [3]), channel };
+}
+
+t.test('Gap: is reported if a lookup times out after the message has reached a local subscriber', async (t) => {
+  const { stage, channel } = withSilentOwner();
+  t.strictSame(stage.published(0, channel), { success: 1, fail: 3, unconfirmed: ['n2', 'n3', 'n4'] });
   t.strictSame(gaps(stage.run(1100)), [`n2 n1 ${channel}`], 'only the node with a subscriber reports a gap');
-  stage.release(0, 3).release(3, 0);
-  t.strictSame(stage.end(), []);
+  t.strictSame(stage.heal().end(), []);
+});
+
+t.test('Gap: is reported if a lookup times out and the publisher does not wait for the result', async (t) => {
+  const { stage, channel } = withSilentOwner();
+  stage.unsubscribe(0, channel);
+  const node = stage.node(0);
+  stage.sim.time.turn(node, () => node.mesh.publish({ channel, data: new Uint8Array(4), binary: true }));
+  t.strictSame(gaps(stage.run(3100)), [`n2 n1 ${channel}`]);
+});
+
+t.test('Gap: is not reported if a lookup times out and the publish is refused', async (t) => {
+  const { stage, channel } = withSilentOwner();
+  stage.unsubscribe(0, channel);
+  t.strictSame(stage.published(0, channel).unconfirmed, ['refused']);
+  t.strictSame(gaps(stage.run(1100)), []);
+  t.strictSame(stage.heal().end(), []);
 });

@@ -6,12 +6,13 @@ import type { PeerTable } from '../../../src/core/peers/peer-table.js';
 import { PublishTracker } from '../../../src/core/peers/publish-tracker.js';
 import { ChannelTable } from '../../../src/core/routing/channel-table.js';
 import { Lookups } from '../../../src/core/routing/lookup.js';
+import { MAX_OUTSTANDING } from '../../../src/core/routing/owner-requests.js';
 import type { Owners } from '../../../src/core/routing/owners.js';
 import { testClock } from '../test-clock.js';
 
 const LIMITS = {
   lookupQueue: 100,
-  lookupQueueTotal: 100,
+  lookupQueueTotal: 10_000,
   lookupHedgeMs: 50,
   lookupGiveUpMs: 150,
   publishTimeoutMs: 2000,
@@ -23,7 +24,7 @@ const LIMITS = {
  * Creates a publisher whose channels are owned by `x` and then `y`, with `z` interested. `run` returns the outcome of
  * each publish.
  */
-function setup() {
+function setup(roundTripMs = 0) {
   const { clock, pass } = testClock();
   const did: string[] = [];
   const sent: { to: string; frame: Frame & { id: number } }[] = [];
@@ -49,14 +50,15 @@ function setup() {
       forwardAsOwner: (_, queued) => did.push(`${textOf(queued)} as owner`) > 0,
       giveUp: (queued) => void did.push(`${textOf(queued)} given up`),
     },
-    { clock, meter: { count: () => {}, observe: () => {} } },
+    { clock, log: { debug() {}, info() {}, warn() {}, error() {} }, meter: { count: () => {}, observe: () => {} } },
     LIMITS,
+    { mayAsk: () => true, roundTripTo: () => roundTripMs },
   );
   const ended: number[] = [];
   const publish = (number: number, name = 'c'): void => {
     const pending = new PublishTracker(() => ended.push(number));
     const message = { channel: name, binary: false, data: new Uint8Array([number]) };
-    const refused = lookups.publish(channels.get(name), { message, pending });
+    const refused = lookups.publish(channels.get(name), { message, pending, wait: null });
     if (refused !== null) throw new Error(refused.text);
     pending.settle(0, 0, 'self');
   };
@@ -138,15 +140,71 @@ t.test('Lookups: retries without flood budget until the publish times out', asyn
   publish(1);
   publish(2);
   t.strictSame(run(150), ['1 to all']);
-  t.strictSame(takeRequests(), ['x', 'y for a lease', 'x for a lease']);
+  t.strictSame(takeRequests(), ['x', 'y for a lease']);
   run(50);
-  t.strictSame(takeRequests(), ['x for a lease'], 'the owners are asked again');
+  t.strictSame(takeRequests(), [], 'an outstanding request is not repeated');
   budget.floods = 1;
   t.strictSame(run(50), ['2 to all']);
   budget.floods = 0;
   publish(3);
   t.strictSame(run(1999), []);
   t.strictSame(run(1), ['3 given up']);
+});
+
+t.test('Lookups: waits for an owner that is still responding to earlier requests', async (t) => {
+  const { sent, publish, answer, run } = setup();
+  for (let i = 0; i < 100; i++) publish(i, `c${i}`);
+  const outcomes = sent.flatMap((_, i) => {
+    answer({}, i);
+    return run(45);
+  });
+  t.strictSame(
+    outcomes,
+    Array.from({ length: 100 }, (_, i) => `${i} to z`),
+  );
+  t.equal(sent.length, 100);
+});
+
+t.test('Lookups: bypasses a silent owner one round trip later if it is far away', async (t) => {
+  const { publish, run, takeRequests } = setup(150);
+  publish(1);
+  t.strictSame([run(199), takeRequests()], [[], ['x']]);
+  t.strictSame([run(1), takeRequests()], [[], ['y']]);
+  t.strictSame([run(99), run(1)], [[], ['1 to all']]);
+});
+
+t.test('Lookups: skips a silent owner until it responds again', async (t) => {
+  const { publish, answer, run, takeRequests } = setup();
+  publish(1, 'a');
+  run(50);
+  publish(2, 'b');
+  answer();
+  publish(3, 'c');
+  t.strictSame(takeRequests(), ['x', 'y', 'y', 'x']);
+});
+
+t.test('Lookups: limits the outstanding requests, and sends none for a lookup that has ended', async (t) => {
+  const { lookups, budget, sent, publish, answer, run } = setup();
+  for (let i = 0; i < MAX_OUTSTANDING + 5; i++) publish(1, `c${i}`);
+  t.equal(sent.length, MAX_OUTSTANDING);
+  answer();
+  t.equal(sent.length, MAX_OUTSTANDING + 1);
+  budget.floods = Number.POSITIVE_INFINITY;
+  run(200);
+  answer({}, 1);
+  t.strictSame([lookups.queued, sent.filter(({ to }) => to === 'x').length], [0, MAX_OUTSTANDING + 1]);
+});
+
+t.test('Lookups: times out although distant owners keep sending unusable responses', async (t) => {
+  const { budget, sent, publish, answer, run } = setup(70);
+  budget.floods = 0;
+  publish(1);
+  const outcomes: string[] = [];
+  for (let i = 0; i < 35; i++) {
+    outcomes.push(...run(70));
+    answer({ valid: false }, sent.length - 1);
+  }
+  t.strictSame(outcomes, ['1 given up']);
 });
 
 t.test('Lookups: a lease is timed from its request and avoids further lookups', async (t) => {

@@ -87,7 +87,7 @@ function routing(count = 3, limits: object = {}) {
   const results: PublishResult[] = [];
   const publish = (channel = 'c', steps?: TraceStep[]): string[] => {
     const message = { channel, binary: false, data: new Uint8Array(1) };
-    const refused = router.publish(message, (result) => results.push(result), steps);
+    const refused = router.publish(message, (result) => results.push(result), { steps });
     return refused === null ? sent.splice(0) : [refused.reason];
   };
   return { router, channels, inView, state, waiting, refused, results, counted, observed, lookupCalls, publish, run };
@@ -149,18 +149,10 @@ t.test('Router: a non-owner uses lookups and reports overload, and a single node
   t.strictSame(lookupCalls, ['c', 'c', 'c', 'c']);
   t.equal(results.length, 3);
   state.owns = true;
-  const side = {
-    lease: null,
-    left: 0,
-    startedAt: 0,
-    lookupId: 1,
-    queriedOwners: new Set<string>(),
-    count: 0,
-    since: 0,
-  };
+  const side = { lease: null, left: 0, count: 0, since: 0 };
   channels.get('c').publisher = {
     ...side,
-    queue: [{ message: { channel: 'c', binary: false, data: new Uint8Array() }, pending: null, at: 0 }],
+    queue: [{ message: { channel: 'c', binary: false, data: new Uint8Array() }, pending: null, wait: null }],
   };
   t.strictSame(publish(), ['overloaded'], 'an owner queues behind waiting publishes');
   channels.get('c').publisher = null;
@@ -171,7 +163,7 @@ t.test('Router: a non-owner uses lookups and reports overload, and a single node
 t.test('Router: reports an abandoned publish as dropped to every routable peer', async (t) => {
   const { router, inView, refused } = routing();
   inView[1].isRoutable = false;
-  router.giveUp({ message: { channel: 'c', binary: false, data: new Uint8Array() }, pending: null });
+  router.abandon({ channel: 'c', binary: false, data: new Uint8Array() });
   t.strictSame(refused, ['n1 c', 'n3 c']);
 });
 
