@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { readVariable } from '../config/sources/variables.js';
 import { createStderrLog } from '../observability/log.js';
-import { databaseUrlProblem } from '../outbox/database.js';
+import { checkDatabaseUrl } from '../outbox/database.js';
 import { CENTRIFUGO_FORMAT } from '../outbox/formats/centrifugo.js';
 import { LUMESH_FORMAT } from '../outbox/formats/lumesh.js';
 import { LayoutError, TABLE_NAME } from '../outbox/layout.js';
@@ -40,11 +40,12 @@ export async function outbox(options: OutboxOptions): Promise<void> {
   if (metricsBind !== undefined && metricsPort === undefined)
     throw usageError('--metrics-bind requires --metrics-port');
   const nodes = nodeOptions(options);
-  const database = databaseUrl(options);
-  const problem = databaseUrlProblem(database);
-  if (problem !== null) throw usageError(`invalid database URL: ${problem}`);
+  const database = checkDatabaseUrl(databaseUrl(options), process.env);
+  if (typeof database === 'string') throw usageError(`invalid database URL: ${database}`);
 
   const log = createStderrLog();
+  if (database.ignored.length > 0)
+    log.warn('these parameters of the database URL have no effect', { parameters: database.ignored.join(', ') });
   const reporter = new Reporter(log);
   let monitor: Monitor | undefined;
   if (metricsPort !== undefined) {

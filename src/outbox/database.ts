@@ -1,55 +1,73 @@
 /** Connects to PostgreSQL. This is the only file that loads the `pg` package. */
+import type { ConnectionOptions } from 'node:tls';
 import type { Client } from 'pg';
 import { lazyPackage } from '../runtime/lazy.js';
+import { isTlsOptional, serverHasNoTls, tlsAdvice, tlsOptions } from './database-tls.js';
+import { type DatabaseUrl, MALFORMED_URL, parseDatabaseUrl } from './database-url.js';
+import { describeCause } from './reporter.js';
 
 const pg = lazyPackage<typeof import('pg')>('pg');
 
 const CONNECT_TIMEOUT_MS = 10_000;
 /** Detects a server that has disappeared without closing the connection. */
 export const QUERY_TIMEOUT_MS = 30_000;
-const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full', 'no-verify'];
+/** The SQLSTATE classes of a refused login: 28 in PostgreSQL, and 08 in PgBouncer. */
+const LOGIN_REFUSED = /^(28|08)/;
 
-const parameterOf = (url: string, name: string): string | undefined =>
-  new URLSearchParams(url.split('?')[1]).getAll(name).at(-1);
-
-function createClient(url: string): Client {
-  // By default, pg treats most values of sslmode as verify-full. `no-verify` exists only in that default mode.
-  const needsFlag = (parameterOf(url, 'sslmode') ?? 'no-verify') !== 'no-verify' && !parameterOf(url, 'uselibpqcompat');
+function createClient({ connectionString }: DatabaseUrl, ssl: ConnectionOptions | false): Client {
   return new (pg().Client)({
-    connectionString: needsFlag ? `${url}&uselibpqcompat=true` : url,
+    connectionString,
+    ssl,
     fallback_application_name: 'lumesh outbox',
     connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
     query_timeout: QUERY_TIMEOUT_MS,
   });
 }
 
-/** Returns the reason why a connection URL is invalid, without quoting its password, or null if it is valid. */
-export function databaseUrlProblem(url: string): string | null {
-  const expected = 'expected a postgres:// URL in which the special characters of the password are percent-encoded';
-  // An unencoded /, ? or # would turn a part of the password into a host or database name, which errors quote.
-  if (!/^postgres(ql)?:\/\/[^/?#\n]*(\/[^?#@\n]*)?(\?\w+=[^#\n]*)?$/.test(url)) return expected;
-  if (!SSL_MODES.includes(parameterOf(url, 'sslmode') ?? 'disable'))
-    return `sslmode must be one of ${SSL_MODES.join(', ')}`;
+/** Like `parseDatabaseUrl`, but also checks that pg accepts the URL and that its certificate files are readable. */
+export function checkDatabaseUrl(text: string, env: NodeJS.ProcessEnv): DatabaseUrl | string {
+  const url = parseDatabaseUrl(text, env);
+  if (typeof url === 'string') return url;
   try {
-    createClient(url);
-    return null;
+    createClient(url, tlsOptions(url.tls));
+    return url;
   } catch (error) {
-    return error instanceof TypeError || error instanceof URIError ? expected : (error as Error).message;
+    return error instanceof TypeError || error instanceof URIError ? MALFORMED_URL : (error as Error).message;
   }
 }
 
 /** `onLost` is called if the connection fails later. */
-export async function connect(url: string, onLost: (error: Error) => void): Promise<Client> {
-  const isTlsOptional = ['allow', 'prefer'].includes(parameterOf(url, 'sslmode') ?? '');
-  const client = createClient(isTlsOptional ? `${url}&sslmode=prefer` : url);
-  client.on('error', () => undefined);
+export async function connect(url: DatabaseUrl, onLost: (error: Error) => void): Promise<Client> {
+  const client = await open(url, tlsOptions(url.tls)).catch((error: Error) => {
+    if (isTlsOptional(url.tls) && mayBeCausedByTls(error)) return openWithoutTls(url, error);
+    const advice = tlsAdvice(error, url.tls);
+    throw advice === null ? error : new Error(`${error.message}; ${advice}`);
+  });
+  return client.once('error', onLost);
+}
+
+async function open(url: DatabaseUrl, ssl: ConnectionOptions | false): Promise<Client> {
+  const client = createClient(url, ssl).on('error', () => undefined);
   try {
     await client.connect();
+    return client;
   } catch (error) {
     void client.end();
-    if (isTlsOptional && /does not support SSL/.test((error as Error).message))
-      return connect(`${url}&sslmode=disable`, onLost);
     throw error;
   }
-  return client.once('error', onLost);
+}
+
+/** As in psql, a failed handshake or login leads to an attempt without TLS, but an unreachable or busy server does not. */
+function mayBeCausedByTls(error: NodeJS.ErrnoException): boolean {
+  if (error instanceof pg().DatabaseError) return LOGIN_REFUSED.test(error.code ?? '');
+  const isUnreachable = error instanceof AggregateError || ['connect', 'getaddrinfo'].includes(error.syscall ?? '');
+  return !isUnreachable && error.message !== 'timeout expired';
+}
+
+/** Reports both errors, because a server that requires TLS would otherwise hide a wrong password. */
+function openWithoutTls(url: DatabaseUrl, tlsError: Error): Promise<Client> {
+  return open(url, false).catch((error: Error) => {
+    if (serverHasNoTls(tlsError) || tlsError.message === error.message) throw error;
+    throw new Error(`with TLS: ${tlsError.message}; without TLS: ${describeCause(error)}`);
+  });
 }

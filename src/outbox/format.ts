@@ -21,12 +21,12 @@ export interface Call {
   readonly channels: readonly string[];
   /** A barrier changes the access of clients, so all later rows wait for it. */
   readonly isBarrier: boolean;
-  /** Set if the row is invalid and must not be sent. */
-  readonly failure?: Failure;
+  /** Set if the row must not be sent, because it is invalid or has no effect. */
+  readonly outcome?: Outcome;
 }
 
 /** The row can never succeed as it is. */
-export interface Failure {
+interface Failure {
   readonly kind: 'failed';
   readonly problem: string;
   /** True if Centrifugo would drop the row too, which allows deleting it from a table without an `error` column. */

@@ -9,10 +9,11 @@ import { setBounded } from '../core/util/bounded-map.js';
 import { backoffMs } from './backoff.js';
 import type { Call, Outcome, Row } from './format.js';
 
-/** No more rows are read while the queue has this many rows or bytes. */
+/** No more rows are read while the queue has this many rows, bytes or different channels. */
 const MAX_ROWS = 3000;
 const MAX_BYTES = 16 * 1024 * 1024;
-/** The fraction of those limits that one channel may use, so that its backlog leaves room for the other channels. */
+const MAX_CHANNELS = 50_000;
+/** The fraction of those rows and bytes that one channel may use, so that its backlog leaves room for the other channels. */
 const CHANNEL_SHARE = 1 / 8;
 /** Maximum number of channels that a read skips, and of rows that wait for a retry. */
 const MAX_SKIPPED = 20_000;
@@ -75,7 +76,7 @@ export class RowQueue {
     let used = 0;
     for (const { row } of this.entries.values()) used += shareOf(row);
     for (const { row } of this.unsaved.values()) used += shareOf(row);
-    return used < 1;
+    return used < 1 && this.channels.size < MAX_CHANNELS;
   }
 
   /** Starts a series of reads. `saved` must not be called until the series has ended. */
@@ -98,6 +99,8 @@ export class RowQueue {
     const isBlocked = (channel: string): boolean =>
       excluded.channels.has(channel) || (this.channels.get(channel)?.share ?? 0) > CHANNEL_SHARE;
     for (const row of rows) {
+      // One read of broadcasts can have many times this number of channels.
+      if (this.channels.size >= MAX_CHANNELS) break;
       if (excluded.barrier !== null && BigInt(row.id) > excluded.barrier) return false;
       if (Math.max(excluded.channels.size, excluded.ids.length) > MAX_SKIPPED) return false;
       const call = parse(row);

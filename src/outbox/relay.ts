@@ -9,8 +9,9 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Client } from 'pg';
 import { backoffMs } from './backoff.js';
 import { connect } from './database.js';
+import type { DatabaseUrl } from './database-url.js';
 import { type Call, type Format, MAX_ROW_BYTES, type Row } from './format.js';
-import { LayoutError, readLayout } from './layout.js';
+import { LayoutError, LayoutReader } from './layout.js';
 import { type NodeOptions, Nodes } from './nodes.js';
 import { type Finished, RowQueue } from './queue.js';
 import type { Reporter } from './reporter.js';
@@ -25,7 +26,7 @@ const STANDBY_MS = 250;
 const INSPECT_MS = 5000;
 
 interface RelayOptions {
-  readonly database: string;
+  readonly database: DatabaseUrl;
   readonly table: string;
   readonly format: Format;
   readonly pollMs: number;
@@ -38,6 +39,7 @@ interface RelayOptions {
 export class Relay {
   private readonly queue = new RowQueue();
   private readonly nodes: Nodes;
+  private readonly layouts: LayoutReader;
   private state: 'starting' | 'running' | 'stopping' = 'starting';
   private databaseFailures = 0;
   /** The lock is certainly held until this time. A relay that was frozen for longer must not send the rows in its queue. */
@@ -51,6 +53,7 @@ export class Relay {
 
   constructor(private readonly options: RelayOptions) {
     this.nodes = new Nodes(options.nodes, options.format, options.reporter);
+    this.layouts = new LayoutReader(options.table, options.database.schemas, options.format);
   }
 
   /** Runs until `stop` is called. Throws a LayoutError if the table is unusable at the start, and retries all other errors. */
@@ -113,7 +116,8 @@ export class Relay {
 
   private async inspect(client: Client, known?: OutboxTable): Promise<OutboxTable> {
     const { format, reporter } = this.options;
-    const layout = await readLayout(client, this.options.table, format);
+    const layout = await this.layouts.read(client);
+    reporter.tableInspected(layout.warnings);
     if (known !== undefined && isDeepStrictEqual(layout, known.layout)) return known;
     const table = new OutboxTable(client, layout, format);
     await table.checkWritable();
@@ -185,7 +189,7 @@ export class Relay {
     const call = this.options.format.parse(row, table.idempotencyKey(row));
     if (row.bytes <= MAX_ROW_BYTES) return call;
     const problem = `too_large: the payload has ${row.bytes} bytes, and the relay's limit is ${MAX_ROW_BYTES}`;
-    return { ...call, failure: { kind: 'failed', problem } };
+    return { ...call, outcome: { kind: 'failed', problem } };
   }
 
   /** Commits the outcomes, and returns true if the relay still has the lock. */

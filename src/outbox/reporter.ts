@@ -13,6 +13,7 @@ export class Reporter {
   readonly attempts = { confirmed: 0, retry: 0, failed: 0, dropped: 0 };
   isDatabaseUp = false;
   private readonly failingNodes = new Set<string>();
+  private tableWarnings: readonly string[] = [];
   private readonly limiter = new LogLimiter(REPEAT_MS);
 
   constructor(private readonly log: Log) {}
@@ -20,6 +21,12 @@ export class Reporter {
   databaseWorks(table: string): void {
     if (!this.isDatabaseUp) this.log.info('outbox relay is ready', { table });
     this.isDatabaseUp = true;
+  }
+
+  /** Logs the warnings that the previous inspection did not have. */
+  tableInspected(warnings: readonly string[]): void {
+    for (const warning of warnings) if (!this.tableWarnings.includes(warning)) this.log.warn(warning);
+    this.tableWarnings = warnings;
   }
 
   databaseFailed(error: Error): void {

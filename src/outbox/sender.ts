@@ -51,9 +51,11 @@ export class Sender {
   private sendReady(): void {
     const ready = this.options.queue.ready();
     for (const entry of ready) {
-      if (entry.call.failure === undefined) continue;
+      if (entry.call.outcome === undefined) continue;
       entry.isSent = true;
-      this.finish(entry, entry.call.failure);
+      this.finish(entry, entry.call.outcome);
+      // A barrier may have waited for this row.
+      this.schedule();
     }
     for (const lane of this.lanes) {
       const entries = ready.filter(({ isSent, failures }) => !isSent && failures > 0 === lane.isForRetries);

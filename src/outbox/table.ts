@@ -3,7 +3,6 @@
  */
 import { createHash } from 'node:crypto';
 import type { Client, QueryResult } from 'pg';
-import { OUTBOX_KEY_PREFIX } from '../core/idempotency/outbox-key.js';
 import { QUERY_TIMEOUT_MS } from './database.js';
 import { type Format, MAX_ROW_BYTES, type Row } from './format.js';
 import type { Layout } from './layout.js';
@@ -13,6 +12,8 @@ import type { Exclusions } from './queue.js';
 export const LOCK_TIMEOUT_MS = 15_000;
 /** The first key of the advisory lock, which is "lume" in ASCII. The second identifies the table. */
 const LOCK_CLASS = 0x6c756d65;
+/** Nodes recognize the keys of rows by this prefix, so it must never change. */
+const KEY_PREFIX = 'lumesh-outbox:';
 
 const FIRST_READ_ROWS = 100;
 const MAX_READ_ROWS = 1000;
@@ -29,11 +30,17 @@ const BEGIN = `BEGIN ISOLATION LEVEL READ COMMITTED; ${USE_INDEX};
 
 /** Matches JSON text without an escaped NUL or unpaired surrogate. It avoids lookahead, which is slow in PostgreSQL. */
 const VALID_ESCAPES = String.raw`^(?:[^\\]|\\[^u]|\\u[^d0]|\\u0{1,3}[^0]|\\ud[0-7]|\\ud[89ab]..\\ud[c-f])*$`;
+/** Matches JSON text that escapes only ASCII characters other than NUL, which every encoding has. */
+const ASCII_ESCAPES = String.raw`^(?:[^\\]|\\[^u]|\\u00[1-7]|\\u000[^0])*$`;
 /**
- * A `json` column accepts escaped NUL characters and unpaired surrogates, but its operators fail on them. This expression is
- * null for such a payload, so that a read returns the row whatever its channels are.
+ * A `json` column accepts the escapes of characters that the database cannot represent, but its operators fail on them. This
+ * expression is null for such a payload, so that a read returns the row whatever its channels are.
  */
-const READABLE_JSON = `(CASE WHEN payload::text ~* '${VALID_ESCAPES}' THEN payload END)`;
+const readableJson = (isUtf8: boolean): string =>
+  `(CASE WHEN payload::text ~* '${isUtf8 ? VALID_ESCAPES : ASCII_ESCAPES}' THEN payload END)`;
+
+const escapeNonAscii = (text: string): string =>
+  text.replace(/[\u0080-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
 export interface TableStats {
   readonly pending: number;
@@ -67,7 +74,7 @@ export class OutboxTable {
 
   /** Includes the table, because one transaction can insert rows with the same ID and time into two tables. */
   idempotencyKey({ id, stamp }: Row): string {
-    return `${OUTBOX_KEY_PREFIX}${this.tableKey.toString(36)}:${id}:${stamp}`;
+    return `${KEY_PREFIX}${this.tableKey.toString(36)}:${id}:${stamp}`;
   }
 
   async hasPendingRows(): Promise<boolean> {
@@ -96,14 +103,13 @@ export class OutboxTable {
 
   /** Throws if outcomes could not be saved, because the same rows would then be published again and again. */
   async checkWritable(): Promise<void> {
-    const { name, hasErrorColumn } = this.layout;
+    const { name, hasErrorColumn, role } = this.layout;
     const update = hasErrorColumn ? `UPDATE ${name} SET error = error WHERE false` : '';
     try {
       await this.client.query(`DELETE FROM ${name} WHERE false RETURNING id; ${update}`);
     } catch (error) {
       if ((error as { code?: string }).code !== INSUFFICIENT_PRIVILEGE) throw error;
       const rights = `SELECT, DELETE${hasErrorColumn ? ', UPDATE (error)' : ''}`;
-      const role = this.client.escapeIdentifier(this.client.user ?? '');
       throw new Error(`${(error as Error).message}; run GRANT ${rights} ON ${name} TO ${role}`);
     }
   }
@@ -113,8 +119,10 @@ export class OutboxTable {
    * The result can include rows of excluded channels, such as a broadcast that also has other channels.
    */
   async read({ ids, channels, barrier }: Exclusions): Promise<{ readonly rows: Row[]; readonly hasMore: boolean }> {
-    const { payloadType } = this.layout;
-    const fields = payloadType === 'json' ? READABLE_JSON : 'payload';
+    const { payloadType, isUtf8 } = this.layout;
+    const fields = payloadType === 'json' ? readableJson(isUtf8) : 'payload';
+    // Names are compared as bytes, because text cannot contain NUL or characters that the database's encoding lacks.
+    const isExcluded = (name: string): string => `convert_to(${name}, 'UTF8') IN (SELECT unnest($3))`;
     const { rows } = await this.client.query<Row>(
       `SELECT id::text, stamp, method, bytes,
          CASE WHEN bytes <= ${MAX_ROW_BYTES} THEN body
@@ -127,18 +135,17 @@ export class OutboxTable {
            FROM ${this.layout.name}
            WHERE ${this.isPending} AND id NOT IN (SELECT unnest($1::bigint[])) AND ($2::bigint IS NULL OR id < $2)
              AND CASE
-               WHEN cardinality($3::text[]) = 0 THEN true
-               WHEN method::text = ANY ($4::text[]) THEN coalesce(${fields}->>'channel', '') NOT IN (SELECT unnest($3))
+               WHEN cardinality($3::bytea[]) = 0 THEN true
+               WHEN method::text = ANY ($4::text[]) THEN (${isExcluded(`${fields}->>'channel'`)}) IS NOT true
                WHEN method::text = 'broadcast' AND ${payloadType}_typeof(${fields}->'channels') = 'array' THEN (
-                 SELECT bool_and(name IN (SELECT unnest($3))) IS NOT true
+                 SELECT bool_and(${isExcluded('name')}) IS NOT true
                  FROM ${payloadType}_array_elements_text(${fields}->'channels') AS name)
                ELSE true END
            ORDER BY id LIMIT ${this.readRows}
          ) AS candidates
        ) AS sized
        WHERE total - bytes < ${MAX_READ_BYTES} ORDER BY sized.id`,
-      // PostgreSQL's text cannot contain NUL.
-      [arrayOf(ids), barrier, [...channels].filter((name) => !name.includes('\0')), this.format.channelMethods],
+      [arrayOf(ids), barrier, [...channels].map((name) => Buffer.from(name)), this.format.channelMethods],
     );
     const hasMore = rows.length === this.readRows || rows.reduce((sum, { bytes }) => sum + bytes, 0) >= MAX_READ_BYTES;
     if (hasMore) this.readRows = Math.min(MAX_READ_ROWS, 2 * rows.length);
@@ -150,9 +157,10 @@ export class OutboxTable {
   }
 
   async setError(row: Row, problem: string): Promise<void> {
-    const { name, errorType } = this.layout;
+    const { name, errorType, isUtf8 } = this.layout;
+    const text = (isUtf8 ? problem : escapeNonAscii(problem)).replaceAll('\0', '');
     // An explicit cast truncates the text if the column has a maximum length.
-    await this.change(`UPDATE ${name} SET error = $3::${errorType}`, [row], problem.replaceAll('\0', ''));
+    await this.change(`UPDATE ${name} SET error = $3::${errorType}`, [row], text);
   }
 
   async stats(): Promise<TableStats> {

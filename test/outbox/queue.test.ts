@@ -102,6 +102,14 @@ t.test('RowQueue: a row that is not deduplicated holds its channel until its out
   t.strictSame(idsOf(send()), [1]);
 });
 
+t.test('RowQueue: limits the channels that it takes from one read', async (t) => {
+  const { queue, rows, send } = setUp(Array(200).fill(''));
+  const parse = ({ id }) => ({ channels: Array.from({ length: 1000 }, (_, i) => `${id}:${i}`) });
+  queue.add(rows, parse, queue.exclusions(0));
+  t.equal(send().length, 50);
+  t.equal(queue.hasRoom, false);
+});
+
 t.test('RowQueue: stops reading at its byte limit', async (t) => {
   const { read, send } = setUp([...'abcdefghijkl'], 3 << 20);
   read();

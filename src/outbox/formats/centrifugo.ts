@@ -8,7 +8,8 @@ import { excerpt, isObject } from '../../api/json.js';
 import { memberText, memberTexts } from '../../core/util/raw-json.js';
 import { isBase64 } from '../../wire/text-encoding.js';
 import type { Call, Format, JsonObject, Outcome } from '../format.js';
-import { broadcastOutcome, channelsOf, listOf, parsePayload, withMember } from './common.js';
+import { broadcastOutcome, channelsOf, listOf, parsePayload, payloadProblem, withMember } from './common.js';
+import { withoutLineBreaks } from './sql-values.js';
 
 const PUBLISHES = ['publish', 'broadcast'];
 const BARRIERS = ['subscribe', 'unsubscribe', 'disconnect', 'refresh'];
@@ -88,10 +89,10 @@ function parse(method: string, payload: string, key: string): Call {
   const waitsForChannels = !isBarrier || method === 'subscribe';
   const channels = waitsForChannels ? channelsOf(method, fields ?? {}) : [];
   const call = { method, params: text, channels, isBarrier };
-  const dropped = (problem: string): Call => ({ ...call, failure: { kind: 'failed', problem, isDiscardable: true } });
+  const dropped = (problem: string): Call => ({ ...call, outcome: { kind: 'failed', problem, isDiscardable: true } });
   if (!Object.hasOwn(FIELD_TYPES, method))
     return dropped(`unknown method ${excerpt(method)}; expected one of ${Object.keys(FIELD_TYPES).join(', ')}`);
-  if (fields === null) return dropped(`the payload must be a JSON object with the parameters of ${method}`);
+  if (fields === null) return dropped(payloadProblem(method, payload));
   const problem = typeProblem(method, fields);
   if (problem !== null) return dropped(problem);
   if (waitsForChannels && channels.length === 0) return dropped('a channel is required');
@@ -99,8 +100,7 @@ function parse(method: string, payload: string, key: string): Call {
 
   // An explicitly empty b64data is kept, because Centrifugo delivers it if the channel's publication_data_format is binary.
   if (fields.b64data == null && fields.data === undefined) return dropped('data or b64data is required');
-  // PostgreSQL's encode() breaks base64 into lines, which Centrifugo accepts.
-  const base64 = String(fields.b64data ?? '').replace(/[\r\n]/g, '');
+  const base64 = withoutLineBreaks(String(fields.b64data ?? ''));
   if (!isBase64(base64)) return dropped('b64data must be valid base64');
   if (fields.b64data && base64 !== fields.b64data)
     call.params = text.replace(memberText(text, ['b64data']), `"${base64}"`);

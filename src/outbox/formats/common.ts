@@ -13,6 +13,13 @@ export function parsePayload(text: string): JsonObject | null {
   }
 }
 
+/** Explains why `parsePayload` has returned null. */
+export function payloadProblem(method: string, text: string): string {
+  const expected = `the payload must be a JSON object with the parameters of ${method}`;
+  if (!/^\s*"\s*\{/.test(text)) return expected;
+  return `${expected}, but it is a string with JSON that was encoded twice; pass the object to your database driver without serializing it`;
+}
+
 export function channelsOf(method: string, { channel, channels }: JsonObject): string[] {
   const names = method === 'broadcast' ? [...new Set(listOf(channels))] : [channel];
   return names.filter((name): name is string => typeof name === 'string' && name !== '');

@@ -1,11 +1,14 @@
 /** The default table format, whose rows are calls of version 2 of the API. */
 import { excerpt, isObject } from '../../api/json.js';
 import type { Call, Format, JsonObject, Outcome, Row } from '../format.js';
-import { broadcastOutcome, channelsOf, listOf, parsePayload, withMember } from './common.js';
+import { broadcastOutcome, channelsOf, listOf, parsePayload, payloadProblem, withMember } from './common.js';
+import { convertSqlValues } from './sql-values.js';
 
 const CHANNEL_METHODS = ['publish', 'map.set', 'map.remove'];
 const BARRIERS = ['tokens.revoke', 'connections.close'];
 const METHODS = ['broadcast', ...CHANNEL_METHODS, ...BARRIERS];
+/** The API's limit. The relay checks it too, because a row with a million channels would exhaust its memory in the queue. */
+const MAX_BROADCAST_CHANNELS = 1000;
 
 /** `map_full` is permanent because a retry would block the later rows that remove keys from the map. */
 const PERMANENT_ERRORS = ['invalid_argument', 'too_large', 'conflict', 'map_full'];
@@ -34,15 +37,29 @@ export const LUMESH_FORMAT: Format = {
 
 function parse({ method, payload }: Row, key: string): Call {
   const isBarrier = BARRIERS.includes(method);
-  const call = { method, params: payload, channels: [], isBarrier };
-  const invalid = (problem: string): Call => ({ ...call, failure: { kind: 'failed', problem } });
+  const unsent = (outcome: Outcome): Call => ({ method, params: payload, channels: [], isBarrier, outcome });
+  const invalid = (problem: string): Call => unsent({ kind: 'failed', problem });
   if (!METHODS.includes(method))
     return invalid(`unknown method ${excerpt(method)}; expected one of ${METHODS.join(', ')}`);
-  const fields = parsePayload(payload);
-  if (fields === null) return invalid(`the payload must be a JSON object with the parameters of ${method}`);
-  if (fields.wait === false) return invalid('wait cannot be false, because a row is deleted only after a confirmation');
-  if (isBarrier) return call;
-  const params = fields.idempotencyKey == null ? withMember(payload, 'idempotencyKey', key) : payload;
+  const original = parsePayload(payload);
+  if (original === null) return invalid(payloadProblem(method, payload));
+  if (original.wait === false)
+    return invalid('wait cannot be false, because a row is deleted only after a confirmation');
+  if (method === 'broadcast') {
+    const { channels } = original;
+    const count = listOf(channels).length;
+    // An SQL aggregate over no rows returns null instead of an empty array.
+    if (count === 0 && (channels === null || Array.isArray(channels)) && original.channel == null)
+      return unsent({ kind: 'confirmed', isDeduplicated: true });
+    if (count > MAX_BROADCAST_CHANNELS)
+      return invalid(
+        `invalid_argument: channels has ${count} names, and the limit is ${MAX_BROADCAST_CHANNELS}; insert several rows`,
+      );
+  }
+  const text = convertSqlValues(payload, original) ?? payload;
+  if (isBarrier) return { method, params: text, channels: [], isBarrier };
+  const fields: JsonObject = text === payload ? original : JSON.parse(text);
+  const params = fields.idempotencyKey == null ? withMember(text, 'idempotencyKey', key) : text;
   return { method, params, channels: channelsOf(method, fields), isBarrier };
 }
 

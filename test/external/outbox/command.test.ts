@@ -1,10 +1,9 @@
-/** Runs `lumesh outbox` as a process: its options, TLS, signals, metrics and alerts. */
+/** Runs `lumesh outbox` as a process: its options, signals, metrics and alerts. */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import t, { type Test } from 'tap';
 import { parse, stringify } from 'yaml';
-import { connect, databaseUrlProblem } from '../../../src/outbox/database.js';
 import { CENTRIFUGO_FORMAT } from '../../../src/outbox/formats/centrifugo.js';
 import { type Running, status } from '../../cli/running.js';
 import { startProxy } from '../../clients/http-proxy.js';
@@ -17,11 +16,8 @@ import { pgBouncerIsMissing as skip, startPgBouncer, startPostgres } from './pos
 
 const PAGE = readFileSync('docs/outbox.md', 'utf8');
 const RULES_FILE = resolve('deploy/prometheus/outbox-alerts.yml');
-const pem = (name: string) => resolve(`test/api/fixtures/${name}.pem`);
 
-const files = { cert: readFileSync(pem('first.cert')), key: readFileSync(pem('first.key')) };
-const settings = { ssl: 'on', ssl_cert_file: '../cert', ssl_key_file: '../key' };
-const postgres = skip ? null : await startPostgres({ files, settings });
+const postgres = skip ? null : await startPostgres();
 const bouncer = skip ? null : await startPgBouncer(postgres);
 const node = await startNode('node-1', { history: [{ channels: ['*'], size: 100, ttlSeconds: 3600 }] });
 const api = `http://${node.addresses.api}`;
@@ -58,7 +54,7 @@ t.test(
   async (t) => {
     const { name } = await createOutbox(t, postgres.url, CENTRIFUGO_FORMAT);
     for (const [args, expected] of [
-      [[], /CREATE TABLE.*?;/s.exec(PAGE)[0]],
+      [[], /CREATE TABLE.*?END \$\$;/s.exec(PAGE)[0]],
       [['--table', name], 'pass --format centrifugo'],
       [['--table', 'a; b'], '--table must be an SQL name'],
       [['--database', 'host=127.0.0.1 password=hunter2'], 'expected a postgres:// URL'],
@@ -71,23 +67,6 @@ t.test(
     }
   },
 );
-
-t.test('Outbox: uses TLS as the URL asks', { skip }, async (t) => {
-  const isEncrypted = async (mode: string, { url } = postgres) => {
-    const client = await connect(`${url}?sslmode=${mode}`, () => {});
-    const { rows } = await client.query('SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()');
-    await client.end();
-    return rows[0].ssl;
-  };
-  for (const mode of ['prefer', 'require', `verify-ca&sslrootcert=${pem('first.cert')}`])
-    t.equal(await isEncrypted(mode), true, mode);
-  t.equal(await isEncrypted('disable'), false);
-  t.equal(await isEncrypted('prefer', bouncer), false);
-  await t.rejects(isEncrypted('require', bouncer), /does not support SSL/);
-  await t.rejects(isEncrypted('verify-full'), /certificate/);
-  t.match(databaseUrlProblem(`${postgres.url}?sslmode=requir`), /sslmode must be one of/);
-  t.match(databaseUrlProblem('postgres://app:12/34@db/app'), /percent-encoded/);
-});
 
 t.test('Outbox: reads the URL from a file, reports readiness, and exits with 0 on SIGTERM', { skip }, async (t) => {
   const outbox = await createOutbox(t, postgres.url, undefined, '"Out box"');

@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process';
 import pg from 'pg';
 import type { Test } from 'tap';
+import { checkDatabaseUrl } from '../../../src/outbox/database.js';
 import { LUMESH_FORMAT } from '../../../src/outbox/formats/lumesh.js';
 import { Relay } from '../../../src/outbox/relay.js';
 import { Reporter } from '../../../src/outbox/reporter.js';
@@ -43,7 +44,14 @@ export async function createOutbox(t: Test, url: string, format = LUMESH_FORMAT,
       const reporter = new Reporter(quietLog(lines));
       const headers = user === '' ? {} : { authorization: `Basic ${btoa(user)}` };
       const nodes = { origins, headers, tls: {}, timeoutMs: 120_000 };
-      const relay = new Relay({ database, table: name, format, pollMs: 10, nodes, reporter });
+      const relay = new Relay({
+        database: checkDatabaseUrl(database, {}),
+        table: name,
+        format,
+        pollMs: 10,
+        nodes,
+        reporter,
+      });
       const running = relay.run();
       const stop = () => {
         relay.stop();

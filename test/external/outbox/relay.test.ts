@@ -1,5 +1,6 @@
 /** Runs the outbox relay between a real PostgreSQL and real nodes. */
 import t, { type Test } from 'tap';
+import { MAX_NAMES_PER_CALL } from '../../../src/api/methods/params.js';
 import { startProxy } from '../../clients/http-proxy.js';
 import { Client, startMesh, startNode } from '../../node/cluster.js';
 import { extendDeadlines } from '../../support/long-timeouts.js';
@@ -99,11 +100,13 @@ test('sets the error of rows that can never succeed, and retries a row when it i
     [/wait cannot be false/, { channel: 'bad', data: 1, wait: false }],
     [/is a map/, { channel: 'map:2', data: 1 }],
     [/is a map/, { channels: ['map:2', 'partial'], data: 1 }, 'broadcast'],
-    [/invalid_argument/, { channels: [], data: 1 }, 'broadcast'],
+    [/channels is required/, { data: 1 }, 'broadcast'],
+    [/1001 names, and the limit is 1000/, { channels: numbers(MAX_NAMES_PER_CALL + 1), data: 1 }, 'broadcast'],
+    [/encoded twice/, JSON.stringify('{"channel": "bad", "data": 1}')],
     [/conflict/, { channel: 'good0', data: 1, ifPosition: '0' }],
     [/too_large/, { channel: 'bad', data: 'x'.repeat(5 << 20) }],
     [/relay's limit/, { channel: 'bad', data: 'x'.repeat(16 << 20) }],
-    [/invalid_argument: .*user/, { user: 7 }, 'tokens.revoke'],
+    [/invalid_argument: .*user/, { user: 7.5 }, 'tokens.revoke'],
   ];
   await outbox.fill(6, "'good' || n % 3");
   for (const [, payload, method] of cases) await outbox.insert(payload, method);
@@ -216,7 +219,7 @@ test('publishes nothing until its role may delete rows', async (t) => {
   await outbox.sql('CREATE POLICY everything ON $table TO reader USING (true)');
   await relay.logs(/permission denied/);
   t.strictSame(await historyOf(api, 'granted'), []);
-  await outbox.sql(/GRANT.*reader\\"/.exec(relay.log())[0].replaceAll('\\', ''));
+  await outbox.sql(/GRANT.*reader/.exec(relay.log())[0]);
   await outbox.drained();
   t.strictSame(await historyOf(api, 'granted'), ['1']);
 });

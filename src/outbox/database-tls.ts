@@ -1,0 +1,106 @@
+/** Translates psql's TLS parameters and environment variables to the options of Node.js (docs/outbox.md#database-url). */
+import { existsSync, readFileSync } from 'node:fs';
+import tls, { type ConnectionOptions } from 'node:tls';
+
+export const TLS_PARAMETERS = ['ssl', 'sslmode', 'sslrootcert', 'sslcert', 'sslkey', 'uselibpqcompat'];
+
+const MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full', 'no-verify'] as const;
+type Mode = (typeof MODES)[number];
+
+/** Other drivers have the parameter `ssl`, which takes one of these values or a mode. */
+const SSL_FLAGS = new Map<string, Mode>([
+  ['true', 'verify-full'],
+  ['1', 'verify-full'],
+  ['false', 'disable'],
+  ['0', 'disable'],
+]);
+/** This value of `sslrootcert` selects the certificate authorities of the operating system. */
+const SYSTEM = 'system';
+
+export interface TlsSettings {
+  readonly mode: Mode;
+  /** The setting that has selected the mode, for error messages. */
+  readonly source: string;
+  readonly rootCert?: string;
+  readonly cert?: string;
+  readonly key?: string;
+}
+
+type Values = Readonly<Record<string, string | undefined>>;
+
+const isMode = (text: string): text is Mode => (MODES as readonly string[]).includes(text);
+/** psql continues without a file that does not exist, unless the mode requires it. */
+const ifExists = (file?: string): string | undefined => (file && existsSync(file) ? file : undefined);
+
+/** Returns the reason as a string if the settings are invalid. */
+export function readTlsSettings(parameters: Values, env: Values): TlsSettings | string {
+  const namedRoot = parameters.sslrootcert || env.PGSSLROOTCERT || undefined;
+  const { mode, source } = selectMode(parameters, env, namedRoot);
+  if (!isMode(mode))
+    return `${source === 'ssl' ? 'replace ssl with sslmode, which' : source} must be one of ${MODES.join(', ')}`;
+  if (namedRoot === SYSTEM && mode !== 'verify-full')
+    return `${parameters.sslrootcert ? 'sslrootcert' : 'PGSSLROOTCERT'}=system requires sslmode=verify-full, not ${mode}`;
+  if (namedRoot === undefined && mode === 'verify-ca')
+    return 'sslmode=verify-ca requires sslrootcert=FILE; for a public certificate authority, use sslmode=verify-full';
+  return {
+    mode,
+    source,
+    rootCert: parameters.sslrootcert || mode.startsWith('verify-') ? namedRoot : ifExists(namedRoot),
+    cert: parameters.sslcert || ifExists(env.PGSSLCERT),
+    key: parameters.sslkey || ifExists(env.PGSSLKEY),
+  };
+}
+
+/**
+ * Several settings select `verify-full` although psql would verify less. They have that meaning in pg, and so in release 0.12.0, and
+ * an upgrade must not turn verification off.
+ */
+function selectMode(parameters: Values, { PGSSLMODE }: Values, rootCert?: string): { mode: string; source: string } {
+  const verifying = (source: string) => ({ mode: 'verify-full', source });
+  const { sslmode, ssl, uselibpqcompat } = parameters;
+  if ((sslmode === 'require' || sslmode === 'verify-ca') && uselibpqcompat && uselibpqcompat !== 'true')
+    return verifying('uselibpqcompat');
+  if (sslmode !== undefined) return { mode: sslmode, source: 'sslmode' };
+  const file = ['sslrootcert', 'sslcert', 'sslkey'].find((name) => parameters[name]);
+  if (file !== undefined) return verifying(file);
+  if (ssl) return { mode: SSL_FLAGS.get(ssl) ?? ssl, source: 'ssl' };
+  if (parameters.sslnegotiation === 'direct') return verifying('sslnegotiation');
+  if (!PGSSLMODE) return rootCert === SYSTEM ? verifying('PGSSLROOTCERT') : { mode: 'prefer', source: 'sslmode' };
+  if (PGSSLMODE === 'prefer' || (['require', 'verify-ca'].includes(PGSSLMODE) && !ifExists(rootCert)))
+    return verifying('PGSSLMODE');
+  return { mode: PGSSLMODE, source: 'PGSSLMODE' };
+}
+
+export const isTlsOptional = ({ mode }: TlsSettings): boolean => mode === 'allow' || mode === 'prefer';
+
+/** Reads the files on every call, so that a new connection uses renewed certificates. */
+export function tlsOptions({ mode, rootCert, cert, key }: TlsSettings): ConnectionOptions | false {
+  if (mode === 'disable') return false;
+  const read = (file?: string): string | undefined => file && readFileSync(file, 'utf8');
+  const options = { ca: rootCert === SYSTEM ? systemAuthorities() : read(rootCert), cert: read(cert), key: read(key) };
+  // Node.js would trust its own authorities instead.
+  if (options.ca === '') throw new Error(`the root certificate file ${rootCert} is empty`);
+  if (mode === 'verify-full') return options;
+  if (mode === 'verify-ca' || (mode === 'require' && rootCert !== undefined))
+    return { ...options, checkServerIdentity: () => undefined };
+  return { ...options, rejectUnauthorized: false };
+}
+
+/** Returns undefined, which selects the authorities of Node.js, before Node.js 22.15 and on a system that has none. */
+function systemAuthorities(): string[] | undefined {
+  const certificates = (tls as { getCACertificates?(type: string): string[] }).getCACertificates?.('system');
+  return certificates?.length ? certificates : undefined;
+}
+
+export const serverHasNoTls = ({ message }: Error): boolean => message.includes('does not support SSL');
+
+/** Returns the URL parameter that solves a connection error, or null if the TLS settings are not its cause. */
+export function tlsAdvice(error: NodeJS.ErrnoException, { source, rootCert }: TlsSettings): string | null {
+  if (serverHasNoTls(error)) return `${source} requires TLS; to connect without it, set sslmode=disable in the URL`;
+  if (error.code === 'ERR_TLS_CERT_ALTNAME_INVALID')
+    return 'connect to a host that the certificate names, or set sslmode=verify-ca and sslrootcert=FILE in the URL';
+  if (!/SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)/.test(error.code ?? '')) return null;
+  const advice = "set sslrootcert=FILE in the URL to your provider's root certificate";
+  if (rootCert !== undefined) return `no authority in "${rootCert}" has signed the server's certificate; ${advice}`;
+  return `${source} makes the relay verify the server; ${advice}, or sslmode=require to encrypt without verification`;
+}

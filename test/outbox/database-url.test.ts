@@ -1,0 +1,38 @@
+import t from 'tap';
+import { checkDatabaseUrl } from '../../src/outbox/database.js';
+
+const BASE = 'postgres://app:hunter2@db/app';
+
+t.test('checkDatabaseUrl: names the cause of an invalid URL, but not its password', async (t) => {
+  for (const [url, expected, env = {}] of [
+    ['postgres://app:hunter2@one:5432,two:5432/app', /^several hosts/],
+    ['postgres://app:hunter2@one,two/app', /^several hosts/],
+    ['postgres:///app?host=one,two', /^several hosts/],
+    ['jdbc:postgresql://db/app?password=hunter2', /remove the prefix "jdbc:"/],
+    ['postgresql+psycopg://app:hunter2@db/app', /remove "\+psycopg"/],
+    ['mysql://app:hunter2@db/app', /must begin with postgres:/],
+    [`"${BASE}"`, /remove the quotes/],
+    ['Host=db;Password=hunter2', /not a list of keywords/],
+    ['postgres://app:1,2/hunter2@db/app', /percent-encoded/],
+    ['postgres://app:hunter2@db:port/app', /HOST:PORT/],
+    [`${BASE}?sslmode=requir`, /^sslmode must be one of/],
+    [`${BASE}?ssl=on`, /^replace ssl with sslmode/],
+    [BASE, /^PGSSLMODE must be one of/, { PGSSLMODE: 'on' }],
+    [`${BASE}?sslmode=verify-ca`, /requires sslrootcert/],
+    [`${BASE}?sslmode=require&sslrootcert=missing.pem`, /ENOENT.*missing.pem/],
+  ]) {
+    const problem = checkDatabaseUrl(url, env);
+    t.match(problem, expected, url);
+    t.notMatch(problem, 'hunter2');
+  }
+});
+
+t.test('checkDatabaseUrl: reads the schemas, and lists the parameters without an effect', async (t) => {
+  const schemasOf = (query: string) => checkDatabaseUrl(`${BASE}?${query}`, {}).schemas;
+  t.strictSame(schemasOf('schema=My,App'), ['My,App']);
+  t.strictSame(schemasOf('currentSchema=App,%20"My,""App"'), ['app', 'My,"App']);
+  t.has(checkDatabaseUrl('postgres://app:a,b@c@db/app?sslmode=require&options=-c%20a%3Db&sslMode=x', {}), {
+    connectionString: 'postgres://app:a,b@c@db/app?options=-c%20a%3Db&sslMode=x',
+    ignored: ['sslMode'],
+  });
+});
