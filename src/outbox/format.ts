@@ -34,8 +34,13 @@ interface Failure {
 }
 
 export type Outcome =
-  /** `isDeduplicated` is true if the cluster has recorded an idempotency key, so that repeating the call has no effect. */
-  | { readonly kind: 'confirmed'; readonly isDeduplicated: boolean }
+  | {
+      readonly kind: 'confirmed';
+      /** True if the cluster has recorded an idempotency key, so that repeating the call has no effect. */
+      readonly isDeduplicated: boolean;
+      /** True if the next rows of the call's channel may share an ordered batch. */
+      readonly allowsOrderedBatch?: boolean;
+    }
   | { readonly kind: 'retry'; readonly problem: string }
   | Failure;
 
@@ -49,7 +54,8 @@ export interface Format {
   /** `key` is the idempotency key for a payload that has none. */
   parse(row: Row, key: string): Call;
   canBatch(call: Call): boolean;
-  request(calls: readonly Call[]): { readonly path: string; readonly body: string };
+  /** `isOrdered` is true if several calls have the same channel, which only happens after `allowsOrderedBatch`. */
+  request(calls: readonly Call[], isOrdered: boolean): { readonly path: string; readonly body: string };
   /** Reads a response with status 200. An outcome is null if the response is not what the API returns for that call. */
   outcomes(calls: readonly Call[], body: JsonObject): readonly (Outcome | null)[];
   /** Reads a response with another status. Returns null unless it is an API error that the calls can have caused. */

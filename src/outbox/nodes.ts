@@ -10,6 +10,11 @@ const CONNECT_TIMEOUT_MS = 3000;
 const MAX_RESPONSE_BYTES = 32 * 1024 * 1024;
 /** One call can make a node or a proxy refuse its whole batch with these statuses. */
 const CONTENT_STATUSES = [400, 403, 413];
+/** The error of releases up to 0.12.0 for an ordered batch. They publish none of its messages. */
+const ORDERED_IS_UNKNOWN = 'unknown field "ordered";';
+/** Time after that error until the relay checks whether the nodes have been upgraded. */
+const UPGRADE_CHECK_MS = 60_000;
+const NOT_SENT: Outcome = { kind: 'retry', problem: 'an earlier row of the channel was not confirmed' };
 
 export interface NodeOptions {
   readonly origins: readonly string[];
@@ -20,7 +25,7 @@ export interface NodeOptions {
 
 type Attempt =
   | { readonly kind: 'answered'; readonly outcomes: readonly Outcome[] }
-  /** The node has refused a batch because of a call that it does not identify. */
+  /** The node has refused a batch because of a call that it does not identify, or because it is ordered. */
   | { readonly kind: 'refused' }
   /** `status` is set if some server has responded. */
   | { readonly kind: 'unusable'; readonly problem: string; readonly status?: number };
@@ -33,6 +38,7 @@ export class Nodes {
   private pauses = 0;
   private pausedUntil = 0;
   private hasReachedNode = false;
+  private unorderedUntil = 0;
 
   constructor(
     private readonly options: NodeOptions,
@@ -52,8 +58,14 @@ export class Nodes {
     return performance.now() < this.pausedUntil;
   }
 
+  /** This is not tracked by address, because one address can be a load balancer for nodes of different releases. */
+  get acceptOrderedBatches(): boolean {
+    return performance.now() >= this.unorderedUntil;
+  }
+
   /** Returns an outcome for each call. The number of earlier `failures` selects the first node, so retries visit all nodes. */
   async send(calls: readonly Call[], failures: number, mayContinue: () => boolean): Promise<readonly Outcome[]> {
+    if (!this.acceptOrderedBatches && repeatsChannel(calls)) return this.sendHalves(calls, failures, mayContinue);
     const { origins } = this.options;
     const first = this.preferred + failures;
     let problem = 'the relay was interrupted';
@@ -87,14 +99,17 @@ export class Nodes {
 
   private async sendHalves(calls: readonly Call[], failures: number, mayContinue: () => boolean): Promise<Outcome[]> {
     const middle = calls.length >> 1;
-    return [
-      ...(await this.send(calls.slice(0, middle), failures, mayContinue)),
-      ...(await this.send(calls.slice(middle), failures, mayContinue)),
-    ];
+    const first = await this.send(calls.slice(0, middle), failures, mayContinue);
+    const stopped = new Set(first.flatMap(({ kind }, i) => (kind === 'confirmed' ? [] : calls[i].channels)));
+    const rest = calls.slice(middle);
+    const sent = rest.filter(({ channels }) => !stopped.has(channels[0]));
+    const second = sent.length === 0 ? [] : await this.send(sent, failures, mayContinue);
+    return [...first, ...rest.map((call) => second[sent.indexOf(call)] ?? NOT_SENT)];
   }
 
   private async attempt(origin: string, calls: readonly Call[]): Promise<Attempt> {
-    const { path, body } = this.format.request(calls);
+    const isOrdered = repeatsChannel(calls);
+    const { path, body } = this.format.request(calls, isOrdered);
     const headers = {
       ...this.options.headers,
       'content-type': 'application/json',
@@ -116,11 +131,21 @@ export class Nodes {
         return { kind: 'answered', outcomes };
     } else {
       const outcome = this.format.refusal(status, result);
+      if (isOrdered && outcome?.kind === 'failed' && outcome.problem.includes(ORDERED_IS_UNKNOWN)) {
+        if (this.unorderedUntil === 0) this.reporter.nodeLacksOrderedBatches(origin);
+        this.unorderedUntil = performance.now() + UPGRADE_CHECK_MS;
+      }
       if (outcome !== null && calls.length > 1 && CONTENT_STATUSES.includes(status)) return { kind: 'refused' };
       if (outcome !== null) return { kind: 'answered', outcomes: calls.map(() => outcome) };
     }
     return { kind: 'unusable', problem: `status ${status}: ${describeResponse(status, result)}`, status };
   }
+}
+
+/** The calls of a batch have at most one channel each. */
+function repeatsChannel(calls: readonly Call[]): boolean {
+  const names = calls.map(({ channels }) => channels[0]).filter((name) => name !== undefined);
+  return new Set(names).size < names.length;
 }
 
 /** Does not quote the body of an unknown server, which could repeat the request's credentials. */

@@ -25,6 +25,8 @@ export interface Entry {
   readonly call: Call;
   /** Number of earlier attempts that have failed. */
   readonly failures: number;
+  /** Number of barriers that were added before it. */
+  readonly barriers: number;
   isSent: boolean;
   /** Number of its channels that have an earlier entry. */
   blockedChannels: number;
@@ -34,6 +36,8 @@ interface Channel {
   readonly entries: Entry[];
   /** The fraction of the queue's capacity that these entries use. */
   share: number;
+  /** From the last outcome. It is forgotten when the channel has no entries, so it follows changes of the history rules. */
+  allowsOrderedBatch: boolean;
 }
 
 export interface Finished extends Pick<Entry, 'row' | 'call' | 'failures'> {
@@ -62,6 +66,9 @@ export class RowQueue {
   /** The outcomes that have not been written to the table, by row ID. */
   private readonly unsaved = new Map<string, Finished>();
   private readonly retries = new Map<string, Retry>();
+  private barriers = 0;
+  /** Number of rows that have ever been added. */
+  added = 0;
 
   get isEmpty(): boolean {
     return this.entries.size === 0 && this.unsaved.size === 0;
@@ -132,11 +139,32 @@ export class RowQueue {
     return ready;
   }
 
+  /** Returns up to `limit` rows that may follow a ready row in an ordered batch, because they wait only for it and each other. */
+  successors({ call, barriers }: Entry, limit: number): Entry[] {
+    const channel = this.onlyChannel(call);
+    if (!channel?.allowsOrderedBatch) return [];
+    const next = channel.entries.slice(1, 1 + limit);
+    const end = next.findIndex(
+      (entry) =>
+        entry.barriers !== barriers || entry.failures > 0 || entry.call.isBarrier || entry.call.channels.length > 1,
+    );
+    return end < 0 ? next : next.slice(0, end);
+  }
+
   /**
    * Records an outcome, and returns true if later rows wait until it is saved. After a crash, all rows with unsaved outcomes are sent
-   * again, and one that the cluster does not deduplicate would then take effect after its successors.
+   * again, and one that the cluster does not deduplicate would then take effect after its successors. The rows of a batch must
+   * finish in order.
    */
-  finish({ row, call, failures }: Entry, outcome: Outcome): boolean {
+  finish(entry: Entry, outcome: Outcome): boolean {
+    // An earlier row of its ordered batch has failed, so this was not an attempt of its own.
+    if (entry.blockedChannels > 0) {
+      entry.isSent = false;
+      return false;
+    }
+    const { row, call, failures } = entry;
+    const channel = this.onlyChannel(call);
+    if (channel) channel.allowsOrderedBatch = outcome.kind === 'confirmed' && outcome.allowsOrderedBatch === true;
     this.unsaved.set(row.id, { row, call, failures, outcome });
     if (outcome.kind !== 'confirmed' || !outcome.isDeduplicated) return true;
     this.remove(row.id);
@@ -176,6 +204,10 @@ export class RowQueue {
     this.unsaved.clear();
   }
 
+  private onlyChannel({ channels }: Call): Channel | undefined {
+    return channels.length === 1 ? this.channels.get(channels[0]) : undefined;
+  }
+
   private removeWithSuccessors(ids: ReadonlySet<string>): void {
     const removed: Exclusions = { ids: [], channels: new Set(), barrier: null };
     for (const [id, { call }] of this.entries) {
@@ -186,10 +218,12 @@ export class RowQueue {
   }
 
   private append(row: Row, call: Call, failures: number): void {
-    const entry: Entry = { row, call, failures, isSent: false, blockedChannels: 0 };
+    const entry: Entry = { row, call, failures, barriers: this.barriers, isSent: false, blockedChannels: 0 };
+    this.added++;
+    if (call.isBarrier) this.barriers++;
     this.entries.set(row.id, entry);
     for (const name of call.channels) {
-      const channel = this.channels.get(name) ?? { entries: [], share: 0 };
+      const channel = this.channels.get(name) ?? { entries: [], share: 0, allowsOrderedBatch: false };
       if (channel.entries.length === 0) this.channels.set(name, channel);
       else entry.blockedChannels++;
       channel.entries.push(entry);

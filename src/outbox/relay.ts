@@ -24,6 +24,7 @@ const COMMIT_MS = 50;
 const STANDBY_MS = 250;
 /** Time between checks of the table's columns and statistics. */
 const INSPECT_MS = 5000;
+const MIN_READ_ROWS = 100;
 
 interface RelayOptions {
   readonly database: DatabaseUrl;
@@ -45,7 +46,11 @@ export class Relay {
   /** The lock is certainly held until this time. A relay that was frozen for longer must not send the rows in its queue. */
   private lockedUntil = 0;
   private nextReadAt = 0;
+  /** When the relay may next search behind a channel's backlog for other rows. That can read the whole table. */
+  private nextSearchAt = 0;
   private nextStatsAt = 0;
+  /** A little more than the queue took last time, because the rows that it has no room for must be read again. */
+  private expectedRows = MIN_READ_ROWS;
   /** True if the last read has left rows in the table that can follow those in the queue. */
   private hasBacklog = false;
   /** Ends the current `sleep`, or else the next one. */
@@ -166,16 +171,29 @@ export class Relay {
   }
 
   private async fillQueue(table: OutboxTable, sender: Sender): Promise<void> {
+    const { queue } = this;
     const startedAt = performance.now();
-    const excluded = this.queue.exclusions(startedAt);
+    const excluded = queue.exclusions(startedAt);
+    const addedBefore = queue.added;
+    let rowsRead = 0;
     this.hasBacklog = true;
-    while (this.queue.hasRoom) {
-      const { rows, hasMore } = await table.read(excluded);
-      const canAddMore = this.queue.add(rows, (row) => this.parse(table, row), excluded);
+    for (let limit = this.expectedRows; queue.hasRoom; limit *= 2) {
+      // Search only when it is due, or every few batches of a busy channel would wait for a scan of its backlog.
+      const isSearch = rowsRead > queue.added - addedBefore;
+      if (isSearch && startedAt < this.nextSearchAt) {
+        this.hasBacklog = !queue.isEmpty;
+        this.nextReadAt = this.nextSearchAt;
+        return;
+      }
+      const { rows, hasMore } = await table.read(excluded, limit);
+      const canAddMore = queue.add(rows, (row) => this.parse(table, row), excluded);
+      rowsRead += rows.length;
+      this.expectedRows = Math.max(MIN_READ_ROWS, Math.ceil(1.1 * (queue.added - addedBefore)));
       sender.schedule();
       if (hasMore && canAddMore) continue;
-      this.hasBacklog = !this.queue.isEmpty && (excluded.channels.size > 0 || excluded.barrier !== null);
+      this.hasBacklog = !queue.isEmpty && (excluded.channels.size > 0 || excluded.barrier !== null);
       this.scheduleRead(startedAt);
+      this.nextSearchAt = this.nextReadAt;
       return;
     }
   }

@@ -59,7 +59,8 @@ export class Sender {
     }
     for (const lane of this.lanes) {
       const entries = ready.filter(({ isSent, failures }) => !isSent && failures > 0 === lane.isForRetries);
-      for (const batch of this.batches(entries).slice(0, MAX_REQUESTS - lane.requests)) void this.send(batch, lane);
+      for (const batch of this.batches(entries).slice(0, MAX_REQUESTS - lane.requests))
+        void this.send(this.withSuccessors(batch), lane);
     }
   }
 
@@ -81,6 +82,25 @@ export class Sender {
       bytes += entry.row.bytes;
     }
     return batches;
+  }
+
+  /** Shares the remaining room of a batch among the next rows of its channels. */
+  private withSuccessors(ready: readonly Entry[]): readonly Entry[] {
+    const { queue, nodes, format } = this.options;
+    if (ready.length === MAX_BATCH_ROWS || !format.canBatch(ready[0].call) || !nodes.acceptOrderedBatches) return ready;
+    const batch = [...ready];
+    let bytes = ready.reduce((sum, { row }) => sum + row.bytes, 0);
+    const busy = ready.filter((entry) => queue.successors(entry, 1).length > 0);
+    for (const [i, first] of busy.entries()) {
+      const limit = Math.ceil((MAX_BATCH_ROWS - batch.length) / (busy.length - i));
+      for (const entry of queue.successors(first, limit)) {
+        const { call, row } = entry;
+        if (call.outcome !== undefined || !format.canBatch(call) || bytes + row.bytes > MAX_BATCH_BYTES) break;
+        batch.push(entry);
+        bytes += row.bytes;
+      }
+    }
+    return batch;
   }
 
   private async send(batch: readonly Entry[], lane: Lane): Promise<void> {

@@ -3,6 +3,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { Client, QueryResult } from 'pg';
+import { OUTBOX_KEY_PREFIX } from '../core/idempotency/automatic-key.js';
 import { QUERY_TIMEOUT_MS } from './database.js';
 import { type Format, MAX_ROW_BYTES, type Row } from './format.js';
 import type { Layout } from './layout.js';
@@ -12,8 +13,6 @@ import type { Exclusions } from './queue.js';
 export const LOCK_TIMEOUT_MS = 15_000;
 /** The first key of the advisory lock, which is "lume" in ASCII. The second identifies the table. */
 const LOCK_CLASS = 0x6c756d65;
-/** Nodes recognize the keys of rows by this prefix, so it must never change. */
-const KEY_PREFIX = 'lumesh-outbox:';
 
 const FIRST_READ_ROWS = 100;
 const MAX_READ_ROWS = 1000;
@@ -74,7 +73,7 @@ export class OutboxTable {
 
   /** Includes the table, because one transaction can insert rows with the same ID and time into two tables. */
   idempotencyKey({ id, stamp }: Row): string {
-    return `${KEY_PREFIX}${this.tableKey.toString(36)}:${id}:${stamp}`;
+    return `${OUTBOX_KEY_PREFIX}${this.tableKey.toString(36)}:${id}:${stamp}`;
   }
 
   async hasPendingRows(): Promise<boolean> {
@@ -118,7 +117,11 @@ export class OutboxTable {
    * Reads the first pending rows. Every read starts at the lowest ID, because a cursor would skip a transaction that commits late.
    * The result can include rows of excluded channels, such as a broadcast that also has other channels.
    */
-  async read({ ids, channels, barrier }: Exclusions): Promise<{ readonly rows: Row[]; readonly hasMore: boolean }> {
+  async read(
+    { ids, channels, barrier }: Exclusions,
+    maxRows: number,
+  ): Promise<{ readonly rows: Row[]; readonly hasMore: boolean }> {
+    const limit = Math.min(maxRows, this.readRows);
     const { payloadType, isUtf8 } = this.layout;
     const fields = payloadType === 'json' ? readableJson(isUtf8) : 'payload';
     // Names are compared as bytes, because text cannot contain NUL or characters that the database's encoding lacks.
@@ -141,13 +144,13 @@ export class OutboxTable {
                  SELECT bool_and(${isExcluded('name')}) IS NOT true
                  FROM ${payloadType}_array_elements_text(${fields}->'channels') AS name)
                ELSE true END
-           ORDER BY id LIMIT ${this.readRows}
+           ORDER BY id LIMIT ${limit}
          ) AS candidates
        ) AS sized
        WHERE total - bytes < ${MAX_READ_BYTES} ORDER BY sized.id`,
       [arrayOf(ids), barrier, [...channels].map((name) => Buffer.from(name)), this.format.channelMethods],
     );
-    const hasMore = rows.length === this.readRows || rows.reduce((sum, { bytes }) => sum + bytes, 0) >= MAX_READ_BYTES;
+    const hasMore = rows.length === limit || rows.reduce((sum, { bytes }) => sum + bytes, 0) >= MAX_READ_BYTES;
     if (hasMore) this.readRows = Math.min(MAX_READ_ROWS, 2 * rows.length);
     return { rows, hasMore };
   }

@@ -5,7 +5,7 @@ import { CENTRIFUGO_FORMAT } from '../../src/outbox/formats/centrifugo.js';
 import { type Entry, RowQueue } from '../../src/outbox/queue.js';
 import fc from '../support/property.js';
 
-const CONFIRMED: Outcome = { kind: 'confirmed', isDeduplicated: true };
+const CONFIRMED: Outcome = { kind: 'confirmed', isDeduplicated: true, allowsOrderedBatch: true };
 const RETRY: Outcome = { kind: 'retry', problem: 'timeout' };
 
 /** A queue with a table of rows. Each letter of a row's description is a channel, and `!` makes it a barrier. */
@@ -38,33 +38,47 @@ const idsOf = (entries: Entry[]) => entries.map(({ row }) => Number(row.id));
 
 t.test('RowQueue: sends every row, and only after the earlier barriers and rows of its channels', async (t) => {
   const descriptions = fc.array(fc.constantFrom('a', 'a', 'b', 'c', 'ab', 'bc', '!', '!a'), { minLength: 10 });
-  const steps = fc.array(fc.constantFrom('read', 'confirm', 'retry', 'save', 'pause'), { minLength: 40 });
+  const steps = fc.array(fc.constantFrom('read', 'confirm', 'retry', 'confirmFirst', 'save', 'pause'), {
+    minLength: 40,
+  });
   const property = fc.property(descriptions, steps, fc.constantFrom(10, 1_500_000), (descriptions, steps, bytes) => {
     const { queue, rows, table, read, send, save } = setUp(descriptions, bytes);
     const confirmed = new Set();
-    const inFlight: Entry[] = [];
+    const inFlight: Entry[][] = [];
     let now = 0;
-    const respond = (entry: Entry | undefined, outcome: Outcome) => {
-      if (entry === undefined) return;
-      if (outcome === CONFIRMED) confirmed.add(entry.row);
-      queue.finish(entry, outcome);
+    const respond = (batch: Entry[] | undefined, successes: number) => {
+      for (const [i, entry] of (batch ?? []).entries()) {
+        if (i < successes) confirmed.add(entry.row);
+        queue.finish(entry, i < successes ? CONFIRMED : RETRY);
+      }
     };
     const actions = {
       read: () => read(now, actions.confirm),
-      confirm: () => respond(inFlight.pop(), CONFIRMED),
-      retry: () => respond(inFlight.shift(), RETRY),
+      confirm: () => respond(inFlight.pop(), rows.length),
+      confirmFirst: () => respond(inFlight.pop(), 1),
+      retry: () => respond(inFlight.shift(), 0),
       save: () => save(now),
       pause: () => queue.removeUnsent(),
     };
     for (const [i, step] of [...steps, ...[0, ...rows].flatMap(() => ['save', 'read', 'confirm']), 'save'].entries()) {
       now += i < steps.length ? 30 : 5000;
       actions[step]();
-      for (const entry of send()) {
-        assert(!confirmed.has(entry.row) && !inFlight.some(({ row }) => row === entry.row), 'a row is sent twice');
-        for (const earlier of rows.slice(0, Number(entry.row.id)))
-          if (earlier.call.isBarrier || earlier.call.channels.some((name) => entry.call.channels.includes(name)))
-            assert(confirmed.has(earlier), `row ${entry.row.id} overtakes row ${earlier.id}`);
-        inFlight.push(entry);
+      for (const first of send()) {
+        const batch: Entry[] = [];
+        inFlight.push(batch);
+        for (const entry of [first, ...(first.call.isBarrier ? [] : queue.successors(first, 3))]) {
+          assert(
+            !confirmed.has(entry.row) && !inFlight.flat().some(({ row }) => row === entry.row),
+            'a row is sent twice',
+          );
+          for (const earlier of rows.slice(0, Number(entry.row.id)))
+            if (earlier.call.isBarrier || earlier.call.channels.some((name) => entry.call.channels.includes(name)))
+              assert(
+                confirmed.has(earlier) || batch.some(({ row }) => row === earlier),
+                `row ${entry.row.id} overtakes row ${earlier.id}`,
+              );
+          batch.push(Object.assign(entry, { isSent: true }));
+        }
       }
     }
     assert.equal(table.size, 0);
@@ -100,6 +114,17 @@ t.test('RowQueue: a row that is not deduplicated holds its channel until its out
   t.strictSame(send(), []);
   save();
   t.strictSame(idsOf(send()), [1]);
+});
+
+t.test('RowQueue: an ordered batch ends before a barrier or a row of several channels', async (t) => {
+  for (const obstacle of ['!', '!a', 'ab']) {
+    const { queue, read, send } = setUp(['a', 'a', 'a', obstacle, 'a']);
+    read();
+    const [first] = send();
+    t.strictSame(queue.successors(first, 10), [], 'the first row is sent alone');
+    queue.finish(first, CONFIRMED);
+    t.strictSame(idsOf(queue.successors(send()[0], 10)), [2], obstacle);
+  }
 });
 
 t.test('RowQueue: limits the channels that it takes from one read', async (t) => {

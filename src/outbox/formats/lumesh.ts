@@ -26,9 +26,10 @@ export const LUMESH_FORMAT: Format = {
   error text);`,
   parse,
   canBatch: ({ method }) => method === 'publish',
-  request(calls) {
+  request(calls, isOrdered) {
     if (calls.length === 1) return { path: `/v2/${calls[0].method}`, body: calls[0].params };
-    return { path: '/v2/batch', body: `{"publishes":[${calls.map(({ params }) => params).join(',')}]}` };
+    const publishes = calls.map(({ params }) => params).join(',');
+    return { path: '/v2/batch', body: `{${isOrdered ? '"ordered":true,' : ''}"publishes":[${publishes}]}` };
   },
   outcomes: (calls, body) =>
     calls.length === 1 ? [callOutcome(calls[0], body)] : listOf(body.results).map(publishOutcome),
@@ -75,7 +76,8 @@ function publishOutcome(result: unknown): Outcome | null {
   if (!isObject(result)) return null;
   if (result.error !== undefined) return errorOutcome(result.error);
   if (typeof result.delivered !== 'number' || typeof result.duplicate !== 'boolean') return null;
-  return { kind: 'confirmed', isDeduplicated: true };
+  // Without history, a node's crash can repeat or lose every message in flight, so such a channel sends one row at a time.
+  return { kind: 'confirmed', isDeduplicated: true, allowsOrderedBatch: typeof result.position === 'string' };
 }
 
 function barrierOutcome({ closed, unconfirmed, unsupported }: JsonObject): Outcome | null {

@@ -19,7 +19,7 @@ const RULES_FILE = resolve('deploy/prometheus/outbox-alerts.yml');
 
 const postgres = skip ? null : await startPostgres();
 const bouncer = skip ? null : await startPgBouncer(postgres);
-const node = await startNode('node-1', { history: [{ channels: ['*'], size: 100, ttlSeconds: 3600 }] });
+const node = await startNode('node-1', { history: [{ channels: ['*'], size: 1000, ttlSeconds: 3600 }] });
 const api = `http://${node.addresses.api}`;
 const env = { LUMESH_OUTBOX_DATABASE: bouncer?.url, LUMESH_API: api };
 t.teardown(() => Promise.all([bouncer?.stop(), postgres?.stop(), node.close()]));
@@ -29,22 +29,22 @@ t.jobs = 2;
 
 t.test('Outbox: another relay replaces a frozen one, which then sends none of its old rows', { skip }, async (t) => {
   const outbox = await createOutbox(t, postgres.url);
-  await outbox.fill(20, "'frozen'");
+  await outbox.fill(200, "'frozen'");
   const proxy = await startProxy(t, api);
   const frozen = runCommand(t, ['--table', outbox.name, '--api', proxy.url, '--timeout', '600'], env);
-  const release = await proxy.holdCall('publish', 3);
+  const release = await proxy.holdCall('batch', 1);
   frozen.signal('SIGSTOP');
   const other = outbox.relay([api], { database: bouncer.url });
   await outbox.drained();
   await other.stop();
   release();
   frozen.signal('SIGCONT');
-  await outbox.insert({ channel: 'frozen', data: 21 });
+  await outbox.insert({ channel: 'frozen', data: 201 });
   await outbox.drained();
-  t.strictSame(await historyOf(api, 'frozen'), numbers(21));
+  t.strictSame(await historyOf(api, 'frozen'), numbers(201));
   t.strictSame(
-    proxy.calls.map(({ params }) => params.data),
-    [1, 2, 3, 21],
+    proxy.calls.flatMap(({ params }) => params.publishes ?? params).map(({ data }) => String(data)),
+    [...numbers(101), '201'],
   );
 });
 

@@ -1,0 +1,93 @@
+/** Checks that the relay keeps the order of a channel when it sends several of its rows in one batch. */
+import t, { type Test } from 'tap';
+import { startProxy } from '../../clients/http-proxy.js';
+import { startNode } from '../../node/cluster.js';
+import { Cluster } from '../../processes/cluster.js';
+import { baselineMissing, buildBaseline } from '../upgrade/baseline.js';
+import { createOutbox, historyOf, numbers, runCommand } from './fixture.js';
+import { postgresIsMissing, startPostgres } from './postgres.js';
+
+const test = (name: string, run: (t: Test) => Promise<void>, skip = postgresIsMissing) =>
+  t.test(`Outbox: ${name}`, { skip }, run);
+
+const postgres = postgresIsMissing ? null : await startPostgres();
+const history = [{ channels: ['stored:*'], size: 1000, ttlSeconds: 3600 }];
+const node = await startNode('node-1', { history });
+const api = `http://${node.addresses.api}`;
+t.teardown(() => Promise.all([postgres?.stop(), node.close()]));
+
+const sizesOf = ({ calls }): number[] => calls.map(({ params }) => params.publishes?.length ?? 1);
+
+test('sends several rows of a channel only after it has returned a position', async (t) => {
+  const outbox = await createOutbox(t, postgres.url);
+  await outbox.fill(4, "'live'");
+  await outbox.fill(20, "'stored:' || n % 2");
+  const proxy = await startProxy(t, api);
+  outbox.relay([proxy.url]);
+  await outbox.drained();
+  t.strictSame(sizesOf(proxy), [3, 19, 1, 1]);
+  t.strictSame(
+    proxy.calls.map(({ params }) => params.ordered),
+    [undefined, true, undefined, undefined],
+  );
+  t.strictSame(await historyOf(api, 'stored:0'), numbers(10, 2, 2));
+});
+
+test('a failed row of an ordered batch gets an error, and the later rows follow without a retry', async (t) => {
+  const outbox = await createOutbox(t, postgres.url);
+  await outbox.fill(30, "'stored:failing'");
+  await outbox.sql(`UPDATE $table SET payload = payload || '{"ordered": true}' WHERE id = 10;
+    UPDATE $table SET payload = payload || '{"ifPosition": "0"}' WHERE id = 20;
+    UPDATE $table SET method = 'broadcast', payload = '{"channels": ["stored:failing"], "data": 25}' WHERE id = 25`);
+  const relay = outbox.relay([api]);
+  await outbox.drained('error IS NULL');
+  await relay.stop();
+  t.strictSame(await outbox.ids(), [10, 20]);
+  t.strictSame(await historyOf(api, 'stored:failing'), [...numbers(9), ...numbers(9, 11), ...numbers(10, 21)]);
+  t.strictSame(relay.attempts, { confirmed: 28, retry: 0, failed: 2, dropped: 0 });
+  t.notMatch(relay.log(), /no ordered batches/);
+});
+
+test('the second half of a split batch does not overtake a first half that has failed', async (t) => {
+  const outbox = await createOutbox(t, postgres.url);
+  await outbox.fill(20, "'stored:split'");
+  const proxy = await startProxy(t, api);
+  proxy.faults.push(undefined, { status: 413, body: '' }, { status: 502, body: '' }, undefined, 'reset');
+  outbox.relay([proxy.url]);
+  await outbox.drained();
+  t.strictSame(await historyOf(api, 'stored:split'), numbers(20));
+});
+
+test('another relay repeats the batch of a killed one without duplicates', async (t) => {
+  const outbox = await createOutbox(t, postgres.url);
+  await outbox.fill(1000, "'stored:killed'");
+  const proxy = await startProxy(t, api);
+  const killed = runCommand(t, ['--database', postgres.url, '--table', outbox.name, '--api', proxy.url]);
+  const release = await proxy.holdCall('batch', 2);
+  killed.signal('SIGKILL');
+  release();
+  outbox.relay([api]);
+  await outbox.drained();
+  t.strictSame(await historyOf(api, 'stored:killed'), numbers(1000));
+});
+
+test(
+  'sends one row at a time after an earlier release has refused an ordered batch',
+  async (t) => {
+    const cluster = await Cluster.start(1, [`history=${JSON.stringify(history)}`], {
+      program: buildBaseline('0.11.0'),
+    });
+    t.teardown(() => cluster.stop());
+    const older = `http://${cluster.nodes[0].addresses.api}`;
+    const outbox = await createOutbox(t, postgres.url);
+    await outbox.fill(120, "'stored:older'");
+    const proxy = await startProxy(t, older);
+    const relay = outbox.relay([proxy.url]);
+    await outbox.drained('error IS NULL');
+    t.strictSame(await historyOf(older, 'stored:older'), numbers(120));
+    t.equal(proxy.count('batch'), 1);
+    t.equal(relay.attempts.retry, 0);
+    t.match(relay.log(), /no ordered batches/);
+  },
+  postgresIsMissing || baselineMissing,
+);
