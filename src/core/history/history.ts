@@ -30,6 +30,7 @@ import { LogService } from './durable/service/log-service.js';
 import type { GroupOwner, LogObserver, ReplicationGroup } from './leader/group.js';
 import type { MapWriter } from './leader/led-log.js';
 import type { ReadReply, ReadRequest } from './leader/read-handler.js';
+import { recordingSuppression } from './leader/suppressions.js';
 import type { AnyChannelLog } from './log/channel-log.js';
 import { ClusterRules } from './log/cluster-rules.js';
 import type { AppendCallback } from './log/leader-state.js';
@@ -306,6 +307,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
   }
   /** Passes batched entries and acknowledgements to the outboxes at the end of a tick. */
   flush(): void {
+    this.host.leaderKeys.flush();
     for (const group of this.groups) group.flush();
   }
 
@@ -339,7 +341,8 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
       const outcome = result === 'full' && !peer.supports(WHEN_FULL) ? 'refused' : result;
       peer.outbox.sendUnsequenced({ kind: 'appended', id, outcome, epoch, offset, success, fail, unconfirmed });
     };
-    (frame.durable ? this.durable : this.memory).append(peer, frame, respond);
+    const group = frame.durable ? this.durable : this.memory;
+    group.append(peer, frame, recordingSuppression(this.host.leaderKeys, group, frame, respond));
   }
 
   private onRead(peer: Peer, { kind: _, id, ...request }: Read): void {

@@ -4,6 +4,7 @@ import type { Pattern } from '../channels/pattern.js';
 import type { JoinGate } from '../membership/join-gate.js';
 import type { Membership } from '../membership/membership.js';
 import type { HistoryRule, MeshOptions } from '../mesh-options.js';
+import type { SuppressedWrite } from '../message/map.js';
 import type { Message, Position, SubscribeOutcome } from '../message/message.js';
 import type { Phase } from '../monitoring/mesh-status.js';
 import type { PeerTable } from '../peers/peer-table.js';
@@ -57,7 +58,7 @@ export interface HistoryHost {
   mapCleared(channel: string): void;
 }
 
-type KeyedPublish = { readonly channel: string; readonly key: string };
+type KeyedPublish = { readonly channel: string; readonly key: string; readonly headers: string };
 
 /** The idempotency keys whose window has not ended, including those whose messages have left the log. */
 export interface RememberedKeys {
@@ -66,8 +67,16 @@ export interface RememberedKeys {
   /** Asks other nodes for the key. The channel's latest `resume` is called later, once for all its waiting publishes. */
   lookUp(publish: KeyedPublish, resume: (hasSucceeded: boolean) => void): void;
   /** Returns the earlier publish with this key. Its position is null if it bypassed the history. */
-  find(publish: KeyedPublish): { readonly position: Position | null } | undefined;
-  committed(channel: string, key: string, position: Position): void;
+  find(
+    publish: KeyedPublish,
+  ): { readonly position: Position | null; readonly suppressed?: SuppressedWrite } | undefined;
+  committed(channel: string, key: string, position: Position, isMap: boolean): void;
+  /** Records the suppression if the key is automatic. */
+  suppressed(channel: string, key: string, write: SuppressedWrite): void;
+  /** Called when the entries up to this offset may leave the replicas' logs, which then need their keys. */
+  removing(channel: string, upTo: number): void;
+  /** Sends those keys, so that they precede the frames that remove their entries. */
+  flush(): void;
 }
 
 /** Selects at most `limit` entries, starting at offset `from`. The page ends once its payloads exceed `maxBytes`. */

@@ -13,3 +13,6 @@ export const OUTBOX_KEY_PREFIX = 'lumesh-outbox:';
 export const isRetryKey = (key: string): boolean => key.startsWith(RETRY_KEY_PREFIX);
 
 export const isAutomaticKey = (key: string): boolean => isRetryKey(key) || key.startsWith(OUTBOX_KEY_PREFIX);
+
+/** Returns a key of the same length that stays unused after a suppression, for a caller that then changes its condition. */
+export const asApplicationKey = (key: string): string => (isAutomaticKey(key) ? key.replace(':', '/') : key);

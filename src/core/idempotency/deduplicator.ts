@@ -10,11 +10,18 @@ import { notReady, overloaded, type PublishRefusal } from '../message/publish-re
 import type { Ports } from '../ports.js';
 import { KEY_RESERVATION_MS } from '../timeouts.js';
 import type { Claim, KeyReplicas } from './key-replicas.js';
+import { type KeyResult, suppressedResult } from './key-result.js';
 import type { ClaimResult } from './key-store.js';
-import { suppressedOutboxPosition } from './outbox-key.js';
 import type { Quorums } from './quorums.js';
 
 type Done = ((result: PublishResult) => void) | null;
+
+interface SendCallbacks {
+  /** See `PublishOptions.cancellation`. */
+  readonly cancellation: () => PublishRefusal | null;
+  /** Called once unless `send` returns a refusal: with null when the message is sent, or with a later refusal. */
+  readonly onRouted: (refusal: PublishRefusal | null) => void;
+}
 
 export interface PublishRequest {
   readonly key: string | undefined;
@@ -23,19 +30,32 @@ export interface PublishRequest {
   /** True if the message is stored in a history, so that its result has a position. */
   readonly stored: boolean;
   /** Publishes the message without deduplication. Returns the refusal, or null. */
-  readonly send: (done: Done) => PublishRefusal | null;
+  readonly send: (done: Done, callbacks?: SendCallbacks) => PublishRefusal | null;
+  readonly cancellation?: SendCallbacks['cancellation'];
   readonly done: Done;
 }
 
 interface QueuedPublish extends PublishRequest {
   readonly bytes: number;
   readonly deadline: number;
+  readonly leaveBacklog: (() => void) | undefined;
+}
+
+interface Reservation {
+  readonly claim: Claim;
+  readonly replicas: readonly string[];
+  /** Returns true if the reservation may have expired, for example because this process was paused. */
+  readonly isLate: () => boolean;
 }
 
 /** The maximum number of queued publishes covered by one reservation. */
 const MAX_BATCH = 500;
 /** A failed reservation is retried after a random delay of up to this time, so that competing nodes do not collide again. */
 const RETRY_MS = 40;
+
+const RESERVATION_EXPIRED = overloaded(
+  'the message was not published because finding its subscribers outlasted the reservation of its idempotency key; retry with the same key',
+);
 
 export class Deduplicator {
   /** The number of publishes that are waiting. */
@@ -48,7 +68,7 @@ export class Deduplicator {
     private readonly boot: number,
     private readonly replicas: KeyReplicas,
     readonly quorums: Quorums,
-    private readonly ports: Pick<Ports, 'clock' | 'meter' | 'random'>,
+    private readonly ports: Pick<Ports, 'clock' | 'meter' | 'random' | 'backlog'>,
     private readonly limits: Pick<Tuning, 'publishTimeoutMs' | 'lookupQueueTotal' | 'queueBytes'>,
   ) {}
 
@@ -66,7 +86,8 @@ export class Deduplicator {
       );
     this.queued++;
     this.bytes += bytes;
-    const item = { ...request, bytes, deadline: this.ports.clock.now() + this.limits.publishTimeoutMs };
+    const leaveBacklog = request.stored ? undefined : this.ports.backlog?.add(message);
+    const item = { ...request, bytes, leaveBacklog, deadline: this.ports.clock.now() + this.limits.publishTimeoutMs };
     const waiting = this.queues.get(message.channel);
     if (waiting !== undefined) waiting.push(item);
     else {
@@ -86,7 +107,10 @@ export class Deduplicator {
   private take(queue: QueuedPublish[], count: number): QueuedPublish[] {
     const items = queue.splice(0, count);
     this.queued -= items.length;
-    for (const { bytes } of items) this.bytes -= bytes;
+    for (const { bytes, leaveBacklog } of items) {
+      this.bytes -= bytes;
+      leaveBacklog?.();
+    }
     return items;
   }
 
@@ -116,10 +140,9 @@ export class Deduplicator {
     const replicas = quorum.nodes;
     const claim: Claim = { boot: this.boot, attempt: ++this.attempts, channel, keys };
     const startedAt = clock.now();
+    const isLate = (): boolean => clock.now() - startedAt > KEY_RESERVATION_MS / 2;
     const decided = (verdicts: ClaimResult[] | null): void => {
-      // If this process was paused, its reservations may have expired.
-      const isLate = clock.now() - startedAt > KEY_RESERVATION_MS / 2;
-      if (verdicts === null || verdicts.includes('busy') || isLate || quorum.isOutdated?.()) {
+      if (verdicts === null || verdicts.includes('busy') || isLate() || quorum.isOutdated?.()) {
         this.replicas.release(replicas, claim);
         this.expire(channel, queue);
         clock.after(RETRY_MS * random.fraction(), next);
@@ -131,7 +154,7 @@ export class Deduplicator {
       // The batch stays in the queue while it is sent, so a publish made by a callback is ordered behind it.
       for (const item of queue.slice(0, count)) {
         if (item.key === undefined) this.send(item);
-        else this.resolve(item, item.key, verdicts[at++], replicas, claim);
+        else this.resolve(item, item.key, verdicts[at++], { claim, replicas, isLate });
       }
       this.take(queue, count);
       next();
@@ -148,38 +171,46 @@ export class Deduplicator {
     item: QueuedPublish,
     key: string,
     claimResult: ClaimResult,
-    replicas: readonly string[],
-    claim: Claim,
+    { claim, replicas, isLate }: Reservation,
   ): void {
     const { meter } = this.ports;
     if (typeof claimResult === 'object') {
       meter.count('idempotency_keys_total', 1, 'duplicate');
       meter.count('publishes_total');
-      const { position } = claimResult;
-      item.done?.({ ...NO_COUNTS, kind: 'duplicate', ...(position === null ? {} : { position }) });
+      item.done?.(repeatedResult(claim.channel, claimResult));
       return;
     }
     const settle = (result: PublishResult): void => {
-      const position = isSuccess(result) ? (result.position ?? null) : suppressedOutboxPosition(key, result);
-      if (position === undefined) return this.replicas.release(replicas, { ...claim, keys: [key] });
+      const recorded = isSuccess(result) ? { position: result.position ?? null } : suppressedResult(key, result.map);
+      if (recorded === null) return this.replicas.release(replicas, { ...claim, keys: [key] });
       meter.count('idempotency_keys_total', 1, 'new');
-      const used = { channel: claim.channel, key, position };
+      const used = { channel: claim.channel, key, ...recorded };
       if (item.hasRetryKey) this.replicas.commitRetryKey(replicas, used);
       else this.replicas.commit(replicas, used);
     };
-    // Without a history, commit the key as soon as the message is sent, because the delivery counts may take much
-    // longer to arrive.
-    if (!item.stored) {
-      const refusal = item.send(item.done);
-      settle(refusal === null ? NO_COUNTS : refusedResult(refusal));
-      if (refusal !== null) this.fail(item, refusal);
-      return;
-    }
+    if (!item.stored) return this.route(item, isLate, settle);
     const finished = (result: PublishResult): void => {
       settle(result);
       item.done?.(result);
     };
     this.send({ ...item, done: finished });
+  }
+
+  /**
+   * Sends a message without history, and settles its key as soon as it is sent or refused, because the delivery counts may
+   * take much longer to arrive. The key stays reserved while the message waits for a lookup of its subscribers.
+   */
+  private route(item: QueuedPublish, isLate: () => boolean, settle: (result: PublishResult) => void): void {
+    const settled = this.replicas.expectCommit();
+    const cancellation = (): PublishRefusal | null => item.cancellation?.() ?? (isLate() ? RESERVATION_EXPIRED : null);
+    const onRouted = (refusal: PublishRefusal | null): void => {
+      settle(refusal === null ? NO_COUNTS : refusedResult(refusal));
+      settled();
+    };
+    const refusal = item.send(item.done, { cancellation, onRouted });
+    if (refusal === null) return;
+    onRouted(refusal);
+    this.fail(item, refusal);
   }
 
   private send(item: QueuedPublish): void {
@@ -210,6 +241,12 @@ export class Deduplicator {
     this.ports.meter.count('idempotency_keys_total', 1, 'failed');
     done?.(refusedResult(refusal));
   }
+}
+
+function repeatedResult(channel: string, { position, suppressed }: KeyResult): PublishResult {
+  if (suppressed === undefined) return { ...NO_COUNTS, kind: 'duplicate', ...(position === null ? {} : { position }) };
+  const problem = `the write did not change ${channel} (${suppressed.verdict})`;
+  return { ...NO_COUNTS, kind: 'refused', reason: 'conflict', problem, map: suppressed };
 }
 
 /** Returns the longest prefix of the queue in which no key occurs twice. */

@@ -12,7 +12,8 @@ import type { Cancel, Ports } from '../ports.js';
 import { LogLimiter } from '../util/log-limiter.js';
 import { timeoutAfterIo } from '../util/timeout.js';
 import { isRetryKey } from './automatic-key.js';
-import { DelayedCommits } from './delayed-commits.js';
+import { COMMIT_DELAY_MS, CommitBatcher } from './commit-batcher.js';
+import { supersedes } from './key-result.js';
 import {
   type Claimant,
   type ClaimResult,
@@ -65,14 +66,11 @@ const STRAGGLER_MS = 250;
 /** The number of keys that one step of a transfer sends to a node, and the number that it examines. */
 const TRANSFER_KEYS = 1000;
 const EXAMINED_KEYS = 5000;
-/** The time for which the commits of keys that are also in a history are batched. */
-const COMMIT_DELAY_MS = 250;
 const TRANSFER_RETRY_MS = 250;
 const WARN_EVERY_MS = 60_000;
 
 const NO_REPLICAS: readonly number[] = [];
 
-const resultOf = (used: UsedKey | undefined): ClaimResult => (used ? { position: used.position } : 'granted');
 const ignore = (): void => {};
 
 export class KeyReplicas {
@@ -84,11 +82,10 @@ export class KeyReplicas {
   private readonly commitRequest: PeerRequest<Commit, true>;
   /** A commit that shares its write with a message. The response shares a write too, usually with the delivery counts. */
   private readonly sharedCommitRequest: PeerRequest<Commit, true>;
-  private readonly retryCommits: DelayedCommits<Commit[number]>;
-  /** The commits that have not been sent, by node ID. */
-  private readonly commits = new Map<string, Commit[number][]>();
+  private readonly commits: CommitBatcher<Commit[number]>;
   private readonly bootLists = new WeakMap<readonly string[], { digest: string; boots: readonly number[] }>();
-  private isFlushDeferred = false;
+  /** The number of reserved keys whose messages are being routed, and how many of them are from an earlier generation. */
+  private readonly expected = { total: 0, earlier: 0 };
   private transferring = false;
   /** True if the replicas may have changed or a transfer failed, so the stored keys must be scanned again. */
   private stale = false;
@@ -109,7 +106,7 @@ export class KeyReplicas {
     this.reserveRequest = new PeerRequest(rpc, ofFeature(IDEMPOTENCY, 'reserve'), (claim, respond) => {
       const { channel, keys, isLookup, ...claimant } = claim;
       const own = keys.map((key) =>
-        isLookup ? resultOf(store.find(channel, key)) : store.reserve(channel, key, claimant),
+        isLookup ? (store.resultOf(channel, key) ?? 'granted') : store.reserve(channel, key, claimant),
       );
       host.completeResults(claim, own, respond);
     });
@@ -127,12 +124,12 @@ export class KeyReplicas {
       // FlushScheduler sends the delivery counts one event-loop iteration later, so the response waits equally long.
       onCommit(keys, () => ports.clock.defer(() => ports.clock.defer(() => respond(true))));
     });
-    this.retryCommits = new DelayedCommits(ports.clock, (nodeId, batch) => this.sendCommit(nodeId, batch));
+    this.commits = new CommitBatcher(ports.clock, (nodeId, batch) => this.sendCommit(nodeId, batch));
   }
 
   /** True if no key is waiting to be sent to a replica. */
   get idle(): boolean {
-    return !this.transferring && this.commits.size === 0 && this.retryCommits.isEmpty;
+    return !this.transferring && this.commits.isEmpty && this.expected.earlier === 0;
   }
 
   /** Returns the node IDs of a channel's replicas. Members that do not support idempotency keys are skipped. */
@@ -212,39 +209,51 @@ export class KeyReplicas {
   }
 
   /**
-   * Records a key on the replicas that reserved it and on the channel's current replicas. Remote commits are batched
-   * until the end of the event-loop iteration.
+   * Notes a reserved key until the returned function is called. Reservations are not copied to new replicas, so after a change
+   * this node is not idle until then, and the other members keep asking the former replicas (copy-barrier.ts).
    */
-  commit(reservedOn: readonly string[], used: UsedKey): void {
-    this.queueCommit(new Set([...reservedOn, ...this.of(used.channel)]), used);
-    if (this.commits.size === 0 || this.isFlushDeferred) return;
-    this.isFlushDeferred = true;
-    this.ports.clock.defer(() => this.flush());
+  expectCommit(): () => void {
+    const { generation, expected } = this;
+    expected.total++;
+    return () => {
+      expected.total--;
+      if (generation !== this.generation) expected.earlier--;
+    };
   }
 
-  /** Like `commit`, for a key that the channel's leader already has. The commits are batched for longer. */
-  commitLater(used: UsedKey): void {
-    const wasEmpty = this.commits.size === 0;
-    this.queueCommit(this.of(used.channel), used);
-    if (wasEmpty && this.commits.size > 0) this.ports.clock.after(COMMIT_DELAY_MS, () => this.flush());
+  /** Records a key on the replicas that reserved it and on the channel's current replicas. */
+  commit(reservedOn: readonly string[], used: UsedKey, delayMs: number = COMMIT_DELAY_MS.none): void {
+    const entry = { ...used, ttlMs: this.tuning.idempotencyWindowMs };
+    const current = this.of(used.channel);
+    // A leaving node waits until it is idle, which a steady stream of delayed commits would prevent.
+    const allowedMs = this.host.isLeaving() ? COMMIT_DELAY_MS.none : delayMs;
+    for (const nodeId of reservedOn.length === 0 ? current : new Set([...reservedOn, ...current])) {
+      if (nodeId === this.peers.selfId) this.commitRequest.send(nodeId, [entry], ignore);
+      else this.commits.add(nodeId, entry, allowedMs);
+    }
   }
 
   /**
-   * Like `commit`, for a retry key. Each replica receives it with the next message, or after a short delay. This node stores
-   * the key even if it is not a replica, so that it copies the key if the replicas change before the commits arrive.
+   * Like `commit`, for the retry key of a message that has just been routed. A replica receives the commit with the message, so
+   * the others can wait. A recipient that is not a replica would leave no record of its deliveries if this node crashed.
    */
   commitRetryKey(reservedOn: readonly string[], used: UsedKey): void {
-    const { selfId } = this.peers;
-    const entry = { ...used, ttlMs: this.tuning.idempotencyWindowMs };
-    this.commitRequest.send(selfId, [entry], ignore);
-    // A leaving node waits until it is idle, which a steady stream of delayed commits would prevent.
-    if (this.host.isLeaving()) return this.commit(reservedOn, used);
-    for (const nodeId of reservedOn) if (nodeId !== selfId) this.retryCommits.add(nodeId, entry);
+    const { selfId, inView } = this.peers;
+    const replicas = this.of(used.channel);
+    const reachesOnlyReplicas =
+      replicas.includes(selfId) &&
+      inView.every(({ nodeId, outbox }) => !outbox.hasUnsentMessages || replicas.includes(nodeId));
+    // This node stores the key even if it is not a replica, to copy it if the replicas change before the commits arrive.
+    this.commit(
+      [selfId, ...reservedOn],
+      used,
+      reachesOnlyReplicas ? COMMIT_DELAY_MS.untilMessage : COMMIT_DELAY_MS.none,
+    );
   }
 
-  /** Adds the delayed commits for a peer to the write that is about to carry messages to it. */
+  /** Adds the waiting commits for a peer to the write that is about to carry messages to it. */
   commitWithMessages(peer: Peer): void {
-    const batch = this.retryCommits.take(peer.nodeId);
+    const batch = this.commits.take(peer.nodeId, COMMIT_DELAY_MS.untilMessage);
     if (batch === undefined) return;
     this.sendCommit(peer.nodeId, batch, peer.supports(RETRY_KEYS) ? this.sharedCommitRequest : this.commitRequest);
   }
@@ -254,26 +263,9 @@ export class KeyReplicas {
     this.store.commit(used, this.tuning.idempotencyWindowMs, NO_REPLICAS);
   }
 
-  private queueCommit(nodeIds: Iterable<string>, used: UsedKey): void {
-    let isFull = false;
-    const entry = { ...used, ttlMs: this.tuning.idempotencyWindowMs };
-    for (const nodeId of nodeIds) {
-      if (nodeId === this.peers.selfId) {
-        this.commitRequest.send(nodeId, [entry], ignore);
-        continue;
-      }
-      const batch = this.commits.get(nodeId) ?? [];
-      this.commits.set(nodeId, batch);
-      if (batch.push(entry) >= TRANSFER_KEYS) isFull = true;
-    }
-    if (isFull) this.flush();
-  }
-
-  flush(): void {
-    this.isFlushDeferred = false;
-    for (const [nodeId, batch] of this.commits) this.sendCommit(nodeId, batch);
-    this.commits.clear();
-    this.retryCommits.flush();
+  /** Sends the waiting commits, or only the batches that have one with at most `maxDelayMs`. */
+  flush(maxDelayMs?: number): void {
+    this.commits.flush(maxDelayMs);
   }
 
   private sendCommit(nodeId: string, batch: Commit, request = this.commitRequest): void {
@@ -299,8 +291,9 @@ export class KeyReplicas {
   /** Copies the stored keys to replicas that may lack them. Called when the view or the features of a member change. */
   rebalance(): void {
     this.generation++;
+    this.expected.earlier = this.expected.total;
     // The unsent commits are addressed to the earlier replicas.
-    for (const batch of this.commits.values()) this.keepUnconfirmed(batch);
+    this.keepUnconfirmed(this.commits.unsent());
     this.flush();
     if (this.store.size > 0) this.transferAfter(0);
   }
@@ -340,8 +333,8 @@ export class KeyReplicas {
     for (const [nodeId, batch] of batches) {
       const boot = this.bootOf(nodeId);
       const now = clock.now();
-      const commit = batch.map(({ channel, key, position, expiresAt }) => {
-        return { channel, key, position, ttlMs: expiresAt - now };
+      const commit = batch.map(({ channel, key, position, suppressed, expiresAt }) => {
+        return { channel, key, position, suppressed, ttlMs: expiresAt - now };
       });
       this.commitRequest.send(nodeId, commit, (response) => {
         if (response === null) this.stale = true;
@@ -415,7 +408,7 @@ export class KeyReplicas {
  * the key is granted only if every responding replica granted it.
  */
 export function combineResults(verdicts: readonly ClaimResult[]): ClaimResult {
-  return (
-    verdicts.find((claimResult) => typeof claimResult === 'object') ?? (verdicts.includes('busy') ? 'busy' : 'granted')
-  );
+  const recorded = verdicts.filter((verdict) => typeof verdict === 'object');
+  if (recorded.length > 0) return recorded.reduce((best, result) => (supersedes(result, best) ? result : best));
+  return verdicts.includes('busy') ? 'busy' : 'granted';
 }

@@ -3,13 +3,12 @@ import type { Tuning } from '../mesh-options.js';
 import type { Position } from '../message/message.js';
 import type { Clock } from '../ports.js';
 import { KEY_RESERVATION_MS } from '../timeouts.js';
-import { isRetryKey } from './automatic-key.js';
+import { isAutomaticKey, isRetryKey } from './automatic-key.js';
+import { type KeyResult, supersedes } from './key-result.js';
 
-/** The key of an accepted publish. `position` is null if the message was not stored in a history. */
-export interface UsedKey {
+export interface UsedKey extends KeyResult {
   readonly channel: string;
   readonly key: string;
-  readonly position: Position | null;
 }
 
 export interface StoredKey extends UsedKey {
@@ -36,7 +35,7 @@ export interface Claimant {
  * - `busy`: the key is reserved for another claimant, or the replica has too many reservations.
  * - An object: an earlier publish had this key.
  */
-export type ClaimResult = 'granted' | 'busy' | { readonly position: Position | null };
+export type ClaimResult = 'granted' | 'busy' | KeyResult;
 
 interface Reservation extends Claimant {
   readonly expiresAt: number;
@@ -49,24 +48,28 @@ interface KeyGroup {
 }
 
 /**
- * Retry keys use the memory that the application's keys leave free, and never evict those. They always get this share of
- * the limit, in addition to it if necessary, so that retries stay protected.
+ * Automatic keys use the memory that the application's keys leave free, and never evict those. Each group always gets this
+ * share of the limit, in addition to it if necessary, so that retries stay protected.
  */
-const MIN_RETRY_SHARE = 0.1;
+const MIN_SHARE = 0.1;
 const MAX_RESERVATIONS = 262_144;
 /** The approximate memory of a stored key, excluding its strings. */
 const ENTRY_BYTES = 250;
+const SUPPRESSION_BYTES = 40;
 const SWEEP_MS = 1000;
 
 /** A channel name cannot contain a space, so the result is unambiguous. */
 const idOf = (channel: string, key: string): string => `${channel} ${key}`;
 const sweepOf = ({ expiresAt }: StoredKey): number => Math.ceil(expiresAt / SWEEP_MS);
-const sizeOf = ({ channel, key }: UsedKey): number => ENTRY_BYTES + 2 * (channel.length + key.length);
+const sizeOf = ({ channel, key, suppressed }: UsedKey): number =>
+  ENTRY_BYTES + (suppressed ? SUPPRESSION_BYTES : 0) + 2 * (channel.length + key.length);
 
 export class KeyStore {
-  /** These three collections are in insertion order, which is close to the order of expiry. */
-  private readonly application: KeyGroup = { keys: new Map(), bytes: 0 };
-  private readonly retry: KeyGroup = { keys: new Map(), bytes: 0 };
+  /**
+   * The application's keys, the keys of outbox rows and retry keys. A group never evicts an earlier one. A row can be retried
+   * for much longer than a call. The groups and `reserved` are in insertion order, which is close to the order of expiry.
+   */
+  private readonly groups: readonly KeyGroup[] = Array.from({ length: 3 }, () => ({ keys: new Map(), bytes: 0 }));
   private readonly reserved = new Map<string, Reservation>();
   /** The IDs of the copied keys that expire before keys that were stored earlier, by the sweep that removes them. */
   private readonly unordered = new Map<number, Set<string>>();
@@ -83,25 +86,30 @@ export class KeyStore {
   ) {}
 
   get size(): number {
-    return this.application.keys.size + this.retry.keys.size;
+    return this.groups.reduce((sum, { keys }) => sum + keys.size, 0);
   }
 
   get bytes(): number {
-    return this.application.bytes + this.retry.bytes;
+    return this.groups.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
   *keys(): IterableIterator<StoredKey> {
-    yield* this.application.keys.values();
-    yield* this.retry.keys.values();
+    for (const { keys } of this.groups) yield* keys.values();
   }
 
   private groupOf(key: string): KeyGroup {
-    return isRetryKey(key) ? this.retry : this.application;
+    return this.groups[isRetryKey(key) ? 2 : isAutomaticKey(key) ? 1 : 0];
   }
 
   find(channel: string, key: string): StoredKey | undefined {
     const used = this.groupOf(key).keys.get(idOf(channel, key));
     return used !== undefined && this.isInEffect(used) ? used : undefined;
+  }
+
+  /** Returns the recorded result of a key, without the fields that only this store needs. */
+  resultOf(channel: string, key: string): KeyResult | undefined {
+    const used = this.find(channel, key);
+    return used && { position: used.position, suppressed: used.suppressed };
   }
 
   private isInEffect({ channel, position, expiresAt }: StoredKey): boolean {
@@ -111,8 +119,8 @@ export class KeyStore {
   reserve(channel: string, key: string, claimant: Claimant): ClaimResult {
     const id = idOf(channel, key);
     const now = this.clock.now();
-    const used = this.find(channel, key);
-    if (used !== undefined) return { position: used.position };
+    const result = this.resultOf(channel, key);
+    if (result !== undefined) return result;
     const held = this.reserved.get(id);
     if (held !== undefined && held.expiresAt > now && this.isAlive(held.boot)) return 'busy';
     this.reserved.delete(id);
@@ -128,17 +136,18 @@ export class KeyStore {
     if (held?.boot === boot && held.attempt === attempt) this.reserved.delete(id);
   }
 
-  /** Stores a key for `ttlMs`. A key that is already stored keeps its position and expiry. */
-  commit({ channel, key, position }: UsedKey, ttlMs: number, replicas: readonly number[]): void {
+  /** Stores a key for `ttlMs`. A key that is already stored keeps its result and expiry, unless `used` supersedes it. */
+  commit(used: UsedKey, ttlMs: number, replicas: readonly number[]): void {
+    const { channel, key, position, suppressed } = used;
     const id = idOf(channel, key);
     const now = this.clock.now();
     this.reserved.delete(id);
     if (ttlMs <= 0) return;
     const group = this.groupOf(key);
     const before = group.keys.get(id);
-    if (before !== undefined && this.isInEffect(before)) return;
+    if (before !== undefined && this.isInEffect(before) && !supersedes(used, before)) return;
     if (before !== undefined) this.remove(id, before);
-    const stored = { channel, key, position, expiresAt: now + ttlMs, replicas };
+    const stored = { channel, key, position, suppressed, expiresAt: now + ttlMs, replicas };
     group.keys.set(id, stored);
     group.bytes += sizeOf(stored);
     this.indexIfUnordered(id, stored);
@@ -155,8 +164,11 @@ export class KeyStore {
 
   private evict(now: number): void {
     const limit = this.limits.idempotencyBytes;
-    this.evictFrom(this.application, limit, now);
-    this.evictFrom(this.retry, Math.max(limit - this.application.bytes, MIN_RETRY_SHARE * limit), now);
+    let free = limit;
+    for (const group of this.groups) {
+      this.evictFrom(group, Math.max(free, MIN_SHARE * limit), now);
+      free -= group.bytes;
+    }
   }
 
   /** Frees 1% more than necessary, because restarting the iteration of a Map for every key would take quadratic time. */
@@ -187,7 +199,7 @@ export class KeyStore {
 
   private sweep(): void {
     const now = this.clock.now();
-    for (const { keys } of [this.application, this.retry]) {
+    for (const { keys } of this.groups) {
       for (const [id, stored] of keys) {
         if (stored.expiresAt > now) break;
         this.remove(id, stored);
@@ -195,7 +207,7 @@ export class KeyStore {
     }
     for (const [sweep, ids] of this.unordered) {
       if (sweep * SWEEP_MS > now) continue;
-      for (const id of ids) this.remove(id, this.application.keys.get(id) ?? this.retry.keys.get(id)!);
+      for (const id of ids) this.remove(id, this.groups.find(({ keys }) => keys.has(id))!.keys.get(id)!);
     }
     for (const [id, { expiresAt }] of this.reserved) {
       if (expiresAt > now) break;

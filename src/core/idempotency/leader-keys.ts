@@ -2,20 +2,33 @@
  * Lets a channel's leader check idempotency keys, so that a publish to a history needs no reservation. The leader finds a
  * key in its log, and otherwise asks this class. The local key store suffices if this node is a replica of the channel's
  * keys and all members have finished copying keys to it. Otherwise the key is looked up on the replicas.
+ *
+ * The publisher of a write to a map has reserved its key. The leader still checks an automatic key, because a frozen
+ * publisher can outlast its reservation, and a suppressed write leaves no entry in the log.
  */
 import { LEADER_KEYS } from '../features.js';
+import type { SuppressedWrite } from '../message/map.js';
+import { isMapWrite } from '../message/map-headers.js';
 import type { Position } from '../message/message.js';
 import { isSuccess, type PublishResult } from '../message/outcome.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { Ports } from '../ports.js';
+import { isAutomaticKey } from './automatic-key.js';
+import { COMMIT_DELAY_MS } from './commit-batcher.js';
 import type { CopyBarrier } from './copy-barrier.js';
 import { allOf, type KeyReplicas } from './key-replicas.js';
+import { type KeyResult, suppressedResult } from './key-result.js';
 import type { ClaimResult } from './key-store.js';
+import { RecentKeys } from './recent-keys.js';
 
 interface KeyedPublish {
   readonly channel: string;
   readonly key: string;
+  readonly headers: string;
 }
+
+const needsCheck = ({ key, headers }: KeyedPublish): boolean =>
+  key !== '' && (!isMapWrite(headers) || isAutomaticKey(key));
 
 /** The publishes of one channel that wait for a lookup, and the function that retries or refuses them. */
 interface Lookup {
@@ -32,6 +45,7 @@ const MAX_RETRIES = 25;
 export class LeaderKeys {
   private readonly lookups = new Map<string, Lookup>();
   private readonly results = new WeakMap<KeyedPublish, ClaimResult>();
+  private readonly recent: RecentKeys;
 
   constructor(
     private readonly replicas: KeyReplicas,
@@ -39,7 +53,9 @@ export class LeaderKeys {
     private readonly barrier: CopyBarrier,
     private readonly ports: Pick<Ports, 'clock' | 'meter'>,
     private readonly isSupported: boolean,
-  ) {}
+  ) {
+    this.recent = new RecentKeys(ports.clock);
+  }
 
   /** False while a member runs a release before 0.7.0. All publishers then reserve their keys. */
   get isEnabled(): boolean {
@@ -47,38 +63,52 @@ export class LeaderKeys {
   }
 
   /** Called on the publishing node with the leader's result. Records a new key on its replicas. */
-  published({ channel, key }: KeyedPublish, result: PublishResult, isLeaving: boolean): void {
+  published(channel: string, key: string, result: PublishResult): void {
     if (!isSuccess(result)) return;
     this.ports.meter.count('idempotency_keys_total', 1, result.kind === 'duplicate' ? 'duplicate' : 'new');
     if (result.kind === 'duplicate') return;
-    const used = { channel, key, position: result.position ?? null };
-    if (isLeaving) this.replicas.commit([], used);
-    else this.replicas.commitLater(used);
+    this.replicas.commit([], { channel, key, position: result.position ?? null }, COMMIT_DELAY_MS.inHistory);
   }
 
-  committed(channel: string, key: string, position: Position): void {
-    if (this.isSupported) this.replicas.keep({ channel, key, position });
+  committed(channel: string, key: string, position: Position, isMap: boolean): void {
+    if (!this.isSupported || (isMap && !isAutomaticKey(key))) return;
+    this.replicas.keep({ channel, key, position });
+    if (!isMap && this.peers.inView.length > 0) this.recent.add(channel, key, position);
   }
 
-  find(publish: KeyedPublish): { readonly position: Position | null } | undefined {
-    const result =
-      this.isSupported && (this.replicas.store.find(publish.channel, publish.key) ?? this.results.get(publish));
+  suppressed(channel: string, key: string, write: SuppressedWrite): void {
+    const result = suppressedResult(key, write);
+    if (this.isSupported && result !== null) this.replicas.keep({ channel, key, ...result });
+  }
+
+  removing(channel: string, upTo: number): void {
+    for (const { key, position } of this.recent.take(channel, upTo))
+      this.replicas.commit([], { channel, key, position });
+  }
+
+  flush(): void {
+    this.replicas.flush(COMMIT_DELAY_MS.none);
+  }
+
+  find(publish: KeyedPublish): KeyResult | undefined {
+    if (!this.isSupported || !needsCheck(publish)) return undefined;
+    const result = this.replicas.store.find(publish.channel, publish.key) ?? this.results.get(publish);
     return typeof result === 'object' ? result : undefined;
   }
 
   mustLookUp(publish: KeyedPublish): boolean {
     // A publish also waits for the lookups of earlier ones, which preserves their order.
     if (this.lookups.size > 0 && this.lookups.has(publish.channel)) return true;
-    return publish.key !== '' && !this.results.has(publish) && !this.hasAllKeys(publish.channel) && this.isEnabled;
+    return needsCheck(publish) && !this.results.has(publish) && !this.hasAllKeys(publish.channel) && this.isEnabled;
   }
 
   lookUp(publish: KeyedPublish, resume: Lookup['resume']): void {
-    const { channel, key } = publish;
+    const { channel } = publish;
     const lookup = this.lookups.get(channel) ?? { publishes: new Set(), resume };
     if (!this.lookups.has(channel)) this.ports.clock.defer(() => this.send(channel, lookup));
     this.lookups.set(channel, lookup);
     lookup.resume = resume;
-    if (key !== '' && lookup.publishes.size < MAX_KEYS) lookup.publishes.add(publish);
+    if (needsCheck(publish) && lookup.publishes.size < MAX_KEYS) lookup.publishes.add(publish);
   }
 
   /** Returns true if the local store has every key of the channel that an earlier leader has accepted. */

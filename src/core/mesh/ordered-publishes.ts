@@ -21,7 +21,7 @@ export interface OrderedMessage {
   readonly options?: PublishOptions;
 }
 
-/** Limits the time for messages that are sent one by one, so that the caller gets its results before it times out. */
+/** Limits the time for messages that wait for earlier results, so that the caller gets its results before it times out. */
 const MAX_SENDING_MS = 5000;
 
 const CANCELED: PublishRefusal = {
@@ -43,14 +43,21 @@ export function publishInOrder(
   new OrderedPublishes(target, clock, messages, done).advance();
 }
 
+function maxInFlightOf(rule: HistoryRule | null): number {
+  if (rule === null || rule.size === 0) return Number.POSITIVE_INFINITY;
+  // A full channel can reject one message and accept the next. On other channels, an unconfirmed message must stay in the
+  // history, or a new leader would store it again after the later ones.
+  return rule.whenFull === 'refuse' ? 1 : rule.size;
+}
+
 class OrderedPublishes {
   private readonly results: PublishResult[] = [];
   private readonly deadline: number;
   private started = 0;
+  /** The number of messages at the start of the list that all have a result. */
   private finished = 0;
   private firstFailure = Number.POSITIVE_INFINITY;
-  /** The index of the message whose result must arrive before the next one is sent. */
-  private awaited: number | null = null;
+  private readonly maxInFlight: number;
   /** Prevents recursion if results arrive synchronously. */
   private isAdvancing = false;
 
@@ -61,12 +68,13 @@ class OrderedPublishes {
     private readonly done: (results: PublishResult[]) => void,
   ) {
     this.deadline = clock.now() + MAX_SENDING_MS;
+    this.maxInFlight = maxInFlightOf(target.rules.historyRule(messages[0].message.channel));
   }
 
   advance(): void {
     if (this.isAdvancing) return;
     this.isAdvancing = true;
-    while (this.started < this.messages.length && this.awaited === null) this.start(this.started++);
+    while (this.started < this.messages.length && !this.mustWait()) this.start(this.started++);
     this.isAdvancing = false;
     if (this.finished === this.messages.length) this.done(this.results.map((_, index) => this.reportedResult(index)));
   }
@@ -74,7 +82,6 @@ class OrderedPublishes {
   private start(index: number): void {
     const { message, options } = this.messages[index];
     const cancellation = (): PublishRefusal | null => (index > this.firstFailure ? CANCELED : null);
-    if (this.mayBeRejectedAlone(this.messages[index])) this.awaited = index;
     const refusal =
       cancellation() ??
       (this.clock.now() > this.deadline ? OUT_OF_TIME : null) ??
@@ -82,17 +89,18 @@ class OrderedPublishes {
     if (refusal !== null) this.finish(index, refusedResult(refusal));
   }
 
-  /** Returns true if the leader can reject this message and still accept the next one. */
-  private mayBeRejectedAlone({ message, options }: OrderedMessage): boolean {
-    if ((options?.ifPosition ?? options?.erases) !== undefined) return true;
-    return this.target.rules.historyRule(message.channel)?.whenFull === 'refuse';
+  private mustWait(): boolean {
+    const inFlight = this.started - this.finished;
+    if (inFlight === 0) return false;
+    // The leader can reject a message with one of these options, and still accept the next one.
+    const { options } = this.messages[this.started - 1];
+    return inFlight >= this.maxInFlight || (options?.ifPosition ?? options?.erases) !== undefined;
   }
 
   private finish(index: number, result: PublishResult): void {
     this.results[index] = result;
-    this.finished++;
+    while (this.results[this.finished] !== undefined) this.finished++;
     if (!isSuccess(result)) this.firstFailure = Math.min(this.firstFailure, index);
-    if (this.awaited === index) this.awaited = null;
     this.advance();
   }
 

@@ -12,6 +12,7 @@ import type { Message, PublishOptions } from '../message/message.js';
 import type { Metadata } from '../message/metadata.js';
 import type { PublishResult } from '../message/outcome.js';
 import { notReady, type PublishRefusal } from '../message/publish-refusal.js';
+import type { RouteCallbacks } from '../routing/channel-state.js';
 import type { MeshComponents } from './components.js';
 import { conditionRefusal } from './condition-refusal.js';
 import { editRefusal, erasureRefusal } from './erasure-refusal.js';
@@ -68,7 +69,7 @@ export function publish(
   const { key } = options;
   if (key !== undefined && stored && !deduplicator.isBlocked(channel) && parts.leaderKeys.isEnabled)
     return send(parts, message, rule, options, (result) => {
-      parts.leaderKeys.published({ channel, key }, result, parts.phase !== 'ready');
+      parts.leaderKeys.published(channel, key, result);
       done?.(result);
     });
   const hasRetryKey = key !== undefined && rule === null && isRetryKey(key) && parts.supports(RETRY_KEYS);
@@ -79,7 +80,8 @@ export function publish(
     hasRetryKey,
     stored,
     // The rule can change while the publish waits for its idempotency key.
-    send: (finished) => send(parts, message, parts.ruleFor(channel), options, finished),
+    send: (finished, callbacks) => send(parts, message, parts.ruleFor(channel), { ...options, ...callbacks }, finished),
+    cancellation: options.cancellation,
     done,
   });
 }
@@ -101,7 +103,7 @@ function send(
   { history, router, peers, earlySubscribes }: MeshComponents,
   message: Message,
   policy: HistoryRule | null,
-  { key, skipHistory, steps, allNodes, ifPosition, erases, cancellation }: PublishOptions,
+  { key, skipHistory, steps, allNodes, ifPosition, erases, cancellation, onRouted }: PublishOptions & RouteCallbacks,
   done: Done,
 ): PublishRefusal | null {
   const canceled = cancellation?.();
@@ -117,11 +119,14 @@ function send(
   // The rule has been removed since the condition was accepted.
   if (!rule && ifPosition) return conditionRefusal(message.channel, false, peers);
   if (skipHistory && policy?.durable) earlySubscribes.unstored.published(message.channel);
-  if (!rule) return router.publish(message, done, { steps, allNodes });
+  if (!rule) return router.publish(message, done, { steps, allNodes, cancellation, onRouted });
   router.entered();
   const sent = ifPosition
     ? { ...message, headers: encodeCondition(formatPosition(ifPosition), message.headers) }
     : message;
   const appended = erases ? { ...sent, headers: encodeErasure(erases, sent.headers) } : sent;
-  return history!.publish(appended, rule, key, done, cancellation);
+  const historyRefusal = history!.publish(appended, rule, key, done, cancellation);
+  // `onRouted` is set here only if the channel has gained a history while the publish waited for its key.
+  if (historyRefusal === null) onRouted?.(null);
+  return historyRefusal;
 }

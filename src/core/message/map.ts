@@ -47,8 +47,9 @@ export type MapWrite =
   | (KeyWrite & { readonly op: 'remove' })
   | { readonly op: 'clear'; readonly idempotencyKey?: string };
 
+const SUPPRESSIONS = ['key_exists', 'key_not_found', 'key_changed', 'version'] as const;
 /** Why a write changed nothing. `duplicate` means that an earlier write had the same idempotency key. */
-export type MapSuppression = 'key_exists' | 'key_not_found' | 'key_changed' | 'version' | 'duplicate';
+export type MapSuppression = (typeof SUPPRESSIONS)[number] | 'duplicate';
 
 /** The last three are the memory limits of all maps, all clients and one client. */
 const LIMITS = ['too_many_keys', 'map_too_large', 'maps_full', 'client_maps_full', 'client_limit'] as const;
@@ -56,6 +57,15 @@ export type MapLimit = (typeof LIMITS)[number];
 
 /** Why a leader did not store a write. */
 export type MapVerdict = Exclude<MapSuppression, 'duplicate'> | MapLimit;
+
+/** Why a map's leader suppressed a write, and where the map ended at that time. */
+export interface SuppressedWrite {
+  readonly verdict: Exclude<MapSuppression, 'duplicate'>;
+  readonly position: Position;
+}
+
+export const isSuppression = (outcome: string): outcome is SuppressedWrite['verdict'] =>
+  SUPPRESSIONS.some((verdict) => verdict === outcome);
 
 export const isMapLimit = (verdict: MapVerdict): verdict is MapLimit => LIMITS.includes(verdict as MapLimit);
 

@@ -4,7 +4,7 @@
  */
 import { isRetryKey } from '../../core/idempotency/automatic-key.js';
 import type { Cluster } from '../world/cluster.js';
-import { before } from '../world/override.js';
+import { before, override } from '../world/override.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { DeliveryModel, Moment, Publication } from './delivery-model.js';
 import { COMMIT_DELAY_MS, type Commit, commitCutoff, observeCommits } from './key-commits.js';
@@ -18,7 +18,7 @@ export interface KeyedCall {
   readonly attempts: Publication[];
 }
 
-/** An attempt that its node has passed to the router. */
+/** An attempt that its node has sent or delivered. */
 interface Sent extends Reservation {
   readonly publication: Publication;
   readonly at: Moment;
@@ -47,11 +47,19 @@ export class KeyChecker {
     const reservationOf = observeReservations(node, this.cluster);
     const commits = observeCommits(node, this.cluster.world.time);
     before(deduplicator.quorums, 'majorityOf', () => this.count('keys: reservations on a majority'));
-    before(router, 'publish', ({ channel, data }) => {
-      if (!channel.startsWith('k')) return;
+    override(router, 'publish', (publish) => (message, done, options) => {
+      const { channel, data } = message;
+      if (!channel.startsWith('k')) return publish(message, done, options);
       const publication = this.oracle.publications[new DataView(data.buffer, data.byteOffset).getUint32(0)];
-      const sentMs = this.cluster.world.time.now;
-      this.sent.set(publication, { ...reservationOf(channel), publication, at: this.oracle.moment(), sentMs, commits });
+      const attempt = { ...reservationOf(channel), publication, commits };
+      return publish(message, done, {
+        ...options,
+        onRouted: (refusal) => {
+          const sentMs = this.cluster.world.time.now;
+          if (refusal === null) this.sent.set(publication, { ...attempt, at: this.oracle.moment(), sentMs });
+          options?.onRouted?.(refusal);
+        },
+      });
     });
   }
 

@@ -26,3 +26,22 @@ t.test('KeyStore: copied keys expire on time although newer keys were stored bef
   t.strictSame(keysAt(303_000), []);
   t.equal(store.bytes, 0);
 });
+
+t.test('KeyStore: outbox rows evict no application’s key, and retry keys evict neither', async (t) => {
+  const store = new KeyStore(
+    { now: () => 0, after() {} },
+    { idempotencyBytes: 10_000 },
+    () => true,
+    () => {},
+  );
+  const commit = (prefix, count) => {
+    for (let i = 0; i < count; i++) store.commit({ channel: 'c', key: `${prefix}${i}`, position: null }, 1000, []);
+  };
+  commit('own', 10);
+  commit('lumesh-outbox:', 100);
+  commit('lumesh-retry:', 100);
+  for (const key of ['own0', 'lumesh-outbox:80', 'lumesh-retry:99']) t.ok(store.find('c', key), key);
+  commit('own', 100);
+  for (const key of ['lumesh-outbox:99', 'lumesh-retry:99']) t.ok(store.find('c', key), key);
+  t.ok(store.bytes <= 12_000);
+});

@@ -6,9 +6,10 @@ const CHANNEL = 'plain';
 const KEY = 'lumesh-retry:1';
 
 /** Starts a cluster in which the first node has a subscriber, and the copy barrier is complete on every node. */
-function setUp(nodes = 3, tuning = {}) {
+function setUp(nodes = 3, tuning = {}, gateways = []) {
   const stage = new HistoryStage({
     nodes,
+    roles: { gateways, olderShare: 0 },
     tuning: { profile: 'wan', replicas: 3, replicateAllUpTo: 8, ...tuning },
   }).ready();
   const client = stage.client(0);
@@ -66,6 +67,59 @@ t.test('Retry keys: a retry is a duplicate if the publishing node crashed right 
   t.equal(publish(2, KEY), 'duplicate');
 });
 
+for (const [name, publisher] of [
+  ['a replica', 1],
+  ['another gateway', 4],
+])
+  t.test(
+    `Retry keys: a gateway's client gets no duplicate if ${name} crashes right after it has published`,
+    async (t) => {
+      const { stage, start, publish } = setUp(5, { profile: 'lan' }, [3, 4]);
+      const client = stage.client(3);
+      stage.join(3, client, 'edge');
+      start(publisher, KEY, 'edge');
+      stage.until('the message is delivered', () => client.got.length > 0).run(5);
+      stage.sim.cluster.crash(stage.site(publisher), false);
+      stage.run(3000);
+      t.equal(publish(2, KEY, 'edge'), 'duplicate');
+    },
+  );
+
+/** Starts a publish on a gateway that receives no responses to its lookups until the stage is healed. */
+function setUpLookup(key) {
+  const cluster = setUp(4, { floodsPerSecond: 0.001, floodBurst: 0 }, [3]);
+  const { stage, start } = cluster;
+  for (const index of [0, 1, 2]) stage.sim.cluster.hold(stage.site(index), stage.site(3), ['control']);
+  const results = start(3, key);
+  stage.until('the publish waits for a lookup', () => stage.node(3).mesh.components.lookups.queued > 0);
+  return { ...cluster, results };
+}
+
+for (const key of [KEY, 'own'])
+  t.test(`Retry keys: a publish that was sent to nobody leaves the key ${key} unused`, async (t) => {
+    const { stage, got, finish, publish, keysOn, results } = setUpLookup(key);
+    keysOn(3).rebalance();
+    stage.run(100);
+    t.notOk(keysOn(3).idle, 'the reservation delays the copy barrier');
+    t.equal(finish(results), 'refused');
+    t.ok(keysOn(3).idle);
+    stage.heal();
+    t.strictSame([publish(3, key), publish(1, key)], ['accepted', 'duplicate']);
+    t.strictSame(got, [key]);
+  });
+
+t.test(
+  'Retry keys: a node that was frozen during a lookup does not send after its reservation has expired',
+  async (t) => {
+    const { stage, got, finish, publish, results } = setUpLookup(KEY);
+    stage.run(5).sim.cluster.stall(stage.site(3), 11_000);
+    stage.heal().run(10_100);
+    t.equal(publish(1, KEY), 'accepted');
+    t.equal(finish(results), 'refused');
+    t.strictSame(got, [KEY]);
+  },
+);
+
 t.test('Retry keys: another replica is asked if the first one does not respond', async (t) => {
   const { stage, publish } = setUp();
   for (const silent of [1, 2]) {
@@ -112,10 +166,11 @@ function setUpHandover() {
 
 /** Repeats a publish after the majority that reserved its key has been replaced, and before its commits have arrived. */
 function repeatAfterHandover(asksFormerReplicas) {
-  const { stage, got, start, finish, publish, channel, replicas, replace } = setUpHandover();
+  const { stage, got, start, finish, channel, replicas, replace } = setUpHandover();
   const [first, second, third] = replicas;
   if (!asksFormerReplicas) stage.node(third).mesh.components.deduplicator.quorums.formerReplicas = () => [];
-  publish(0, KEY, channel);
+  stage.node(0).mesh.components.keyReplicas.commits.add = () => {};
+  finish(start(0, KEY, channel));
   stage.partition([0], [1, 2, 3, 4]);
   replace([first, second], third);
   const repeat = start(third, KEY, channel);

@@ -20,6 +20,7 @@ export const COMMITS = {
   '0.9.0': '8b69ecca17c6c023c24703d844a803b1d7634686',
   '0.10.0': '4d0fdd6bbdffa5e8872e47cb90b487c4c088c421',
   '0.11.0': 'a56a5f5b8b9cad42463978e86e7e7666a77a3081',
+  '0.12.0': '8e82c10648f6d0aff610568b85fd245880b56e6e',
 };
 
 export type Release = keyof typeof COMMITS;

@@ -82,7 +82,7 @@ class KeyStage extends Stage {
 
   /** Makes n1 omit its commits to these nodes. */
   omitCommits(...nodeIds) {
-    for (const nodeId of nodeIds) this.node(0).mesh.components.keyReplicas.retryCommits.take(nodeId);
+    for (const nodeId of nodeIds) this.node(0).mesh.components.keyReplicas.commits.take(nodeId);
     return this;
   }
 

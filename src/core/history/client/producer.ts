@@ -17,6 +17,7 @@ import type { Peer, Session } from '../../peers/peer.js';
 import { Fifo } from '../../util/fifo.js';
 import { timeoutAfterIo } from '../../util/timeout.js';
 import { APPEND_REFUSED } from '../leader/leader.js';
+import { recordingSuppression } from '../leader/suppressions.js';
 import type { AppendResult } from '../log/leader-state.js';
 import { formatPosition } from '../log/position.js';
 import type { ClientParts } from './parts.js';
@@ -173,9 +174,12 @@ export class Producer {
     const group = this.history.groupFor(channel, rule);
     const durable = group.isDurable;
     const frame: Append = { kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers, durable };
-    if (peer === null) group.append(null, frame, (result) => this.onResult(null, id, result));
+    if (peer === null) {
+      const respond = (result: AppendResult): void => this.onResult(null, id, result);
+      return group.append(null, frame, recordingSuppression(this.history.host.leaderKeys, group, frame, respond));
+    }
     // An older leader would confirm the publish without erasing anything.
-    else if (isErasureRequest(headers) && !peer.supports(ERASE)) this.onResult(peer, id, APPEND_REFUSED);
+    if (isErasureRequest(headers) && !peer.supports(ERASE)) this.onResult(peer, id, APPEND_REFUSED);
     else peer.outbox.sendUnsequenced(frame);
   }
 

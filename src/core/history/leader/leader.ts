@@ -10,7 +10,7 @@ import type { CoreContext } from '../../context.js';
 import { ERASE } from '../../features.js';
 import type { Append, StoredEntry } from '../../frames/history.js';
 import { withTargets } from '../../message/erasure.js';
-import { isMapWrite, withoutSnapshotData } from '../../message/map-headers.js';
+import { withoutSnapshotData } from '../../message/map-headers.js';
 import { bytesOf } from '../../message/message.js';
 import type { DeliveryCounts } from '../../message/outcome.js';
 import type { Peer } from '../../peers/peer.js';
@@ -145,15 +145,18 @@ export class Leader {
 
     // A publish without a key and with a new sequence number cannot be a duplicate, so skip the lookup.
     const offset = key === '' && !isRetry ? undefined : channelLog.log.find(write.entry);
-    if (offset !== undefined) this.respondToDuplicate(publish, offset, isRetry);
+    if (offset !== undefined) return this.respondToDuplicate(publish, offset, isRetry);
+    const earlier = this.owner.host.leaderKeys.find(request);
+    if (earlier?.suppressed)
+      respond({ ...APPEND_REFUSED, outcome: earlier.suppressed.verdict, ...earlier.suppressed.position });
+    else if (earlier !== undefined) respond({ ...APPEND_REFUSED, outcome: 'known', ...earlier.position });
     else if (write.isToMap) this.writeToMap(publish, write.entry, lastSeq - seq);
     else this.writeToLog(publish, write, isRetry);
   }
 
-  /** A write to a map needs no lookup, because its publisher has reserved the key. */
   private awaitsKeyLookup(channelLog: AnyChannelLog, request: AppendRequest): boolean {
     const { leaderKeys } = this.owner.host;
-    if (!leaderKeys.mustLookUp(request) || isMapWrite(request.headers)) return false;
+    if (!leaderKeys.mustLookUp(request)) return false;
     leaderKeys.lookUp(request, (hasSucceeded) =>
       hasSucceeded ? this.unpark(channelLog) : this.refuseParked(channelLog),
     );
@@ -212,9 +215,6 @@ export class Leader {
   /** Stores a message that the log does not contain, unless it was stored earlier or its condition fails. */
   private writeToLog(publish: Publish, { entry, condition, erasure }: Write, isRetry: boolean): void {
     const { channelLog, state, request, respond } = publish;
-    const earlier = request.key === '' ? undefined : this.owner.host.leaderKeys.find(request);
-    if (earlier !== undefined) return respond({ ...APPEND_REFUSED, outcome: 'known', ...earlier.position });
-
     const position = condition && parsePosition(condition.position);
     // This is a retry of a publish whose entry has already been trimmed from the log. A conditional publish can only have
     // been stored right after its position, so if that entry is retained, it was a conflict.
@@ -316,7 +316,14 @@ export class Leader {
     uncommitted.push(new UncommittedEntry(offset, entry, respond));
     this.uncommittedBytes += uncommittedBytesOf(entry);
     this.context.meter.count('history_appends_total');
+    this.saveDisplacedKeys(channelLog);
     this.protocol.replicator.appended(channelLog, leaderState);
+  }
+
+  /** A replica applies the size limit as soon as it receives an entry, even if that is not committed. */
+  private saveDisplacedKeys({ name, firstOffset, lastOffset, maxEntries }: AnyChannelLog): void {
+    const upTo = Math.max(firstOffset - 1, lastOffset - maxEntries);
+    if (upTo > 0) this.owner.host.leaderKeys.removing(name, upTo);
   }
 
   /**
@@ -362,7 +369,10 @@ export class Leader {
     }
     leaderState.delivering = false;
     if (channelLog.leaderState !== leaderState) return;
-    if (leaderState.committed > before) this.logs.trim(channelLog);
+    if (leaderState.committed > before) {
+      this.logs.trim(channelLog);
+      this.saveDisplacedKeys(channelLog);
+    }
     this.completePurges(channelLog, leaderState);
     if (hasInherited) this.unparkIfConfirmed(channelLog, leaderState);
   }
@@ -387,8 +397,10 @@ export class Leader {
     leaderState.committed = offset;
     const position = positionAt(channelLog.epochHistory, offset);
     const { epoch } = position;
-    if (entry.key !== '' && !isInternalChannel(channelLog.name) && !this.owner.ruleFor(channelLog.name)?.map)
-      this.owner.host.leaderKeys.committed(channelLog.name, entry.key, position);
+    if (entry.key !== '' && !isInternalChannel(channelLog.name)) {
+      const isMap = this.owner.ruleFor(channelLog.name)?.map !== undefined;
+      this.owner.host.leaderKeys.committed(channelLog.name, entry.key, position, isMap);
+    }
     if (entry.key !== '') leaderState.unansweredKeys++;
     const respond = ({ success, fail, unconfirmed }: DeliveryCounts): void => {
       if (entry.key !== '') leaderState.unansweredKeys--;
@@ -421,6 +433,7 @@ export class Leader {
     leaderState.pendingPurges = [...leaderState.pendingPurges, { upTo, done }];
     // Read the sequence numbers before the entries are deleted, so that retries are still recognized.
     leaderState.lastSeqs ??= channelLog.log.lastSeqByPublisher();
+    this.owner.host.leaderKeys.removing(channelLog.name, upTo);
     this.logs.remove(channelLog, upTo, cause);
     this.protocol.replicator.removed(channelLog, leaderState);
     this.commit(channelLog);

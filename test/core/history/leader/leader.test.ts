@@ -24,7 +24,7 @@ function setup(historyQueueBytes = 1e9) {
             return null;
           },
         },
-        leaderKeys: { mustLookUp: () => false, find: () => undefined, committed: () => {} },
+        leaderKeys: { mustLookUp: () => false, find: () => undefined, committed: () => {}, removing: () => {} },
         logConsumer: { committed: () => true },
         peers: { view: { members: [{ boot: 1 }, { boot: 2 }] } },
       },

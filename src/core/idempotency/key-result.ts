@@ -1,0 +1,32 @@
+/** The result that an idempotency key records for the repeats of its write. */
+import { isMapLimit, type SuppressedWrite } from '../message/map.js';
+import type { Position } from '../message/message.js';
+import type { WriteFailure } from '../message/outcome.js';
+import { isAutomaticKey, isRetryKey } from './automatic-key.js';
+
+export interface KeyResult {
+  /** Null if the message was not stored in a history. */
+  readonly position: Position | null;
+  /** Set if a map suppressed the write. Only an automatic key records that, and releases before 0.13.0 drop the field. */
+  readonly suppressed?: SuppressedWrite;
+}
+
+/**
+ * Returns the result to record for a write that was not stored, or null if its key stays unused. An application may use its
+ * own key again, and any write that has exceeded a limit can be retried.
+ */
+export function suppressedResult(key: string, map: WriteFailure['map']): KeyResult | null {
+  if (map === undefined || isMapLimit(map.verdict) || !isAutomaticKey(key)) return null;
+  const { verdict, position } = map;
+  // An older node reports a key with a position as applied, and one without as not confirmed. A backend must get the
+  // latter, so that it retries on another node. The outbox relay only needs to know that its row is finished.
+  return { position: isRetryKey(key) ? null : position, suppressed: { verdict, position } };
+}
+
+/**
+ * Returns true if `result` takes precedence over another result of the same key. A stored write does so over a suppression,
+ * which can come from an attempt whose response was lost. Both do so over a result from which an older node dropped the verdict.
+ */
+export const supersedes = (result: KeyResult, other: KeyResult): boolean => rankOf(result) > rankOf(other);
+
+const rankOf = ({ position, suppressed }: KeyResult): number => (suppressed ? 1 : position === null ? 0 : 2);
