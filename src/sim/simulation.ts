@@ -31,6 +31,7 @@ import { Trace } from './trace.js';
 import { ERASURE_CHANNEL, ERASURE_RULE, ErasureLoad } from './workloads/erasure-load.js';
 import { HistoryLoad } from './workloads/history-load.js';
 import { KeyLoad } from './workloads/key-load.js';
+import { ORDERED_CHANNEL, ORDERED_RULE, OrderedLoad } from './workloads/ordered-load.js';
 import { PresenceLoad } from './workloads/presence-load.js';
 import { Workload } from './workloads/workload.js';
 import { Cluster } from './world/cluster.js';
@@ -51,6 +52,8 @@ const FINAL_PUBLISH_MS = 2500;
 const MESSAGE_OVERHEAD_BYTES = 100;
 /** A publish with history waits for the leader, the replicas, the lookup of subscribers and their delivery counts. */
 const PUBLISH_ROUND_TRIPS = 4;
+
+const hasOrderedBatches = ({ keys, history }: Swarm): boolean => keys !== undefined && history !== null;
 
 export interface SimResult {
   readonly violations: readonly Violation[];
@@ -96,6 +99,7 @@ export class Simulation {
   /** Null if the scenario has no maps. */
   readonly maps: MemoryMaps | null = null;
   private readonly keys: KeyLoad | null;
+  private readonly ordered: OrderedLoad | null;
   private readonly erasure: ErasureLoad | null = null;
   readonly coverage = new Map<string, number>();
   private readonly byEndpoint = new Map<unknown, SimNode>();
@@ -166,6 +170,7 @@ export class Simulation {
       this.workload.others.push(this.maps);
     }
     this.keys = this.createKeyLoad();
+    this.ordered = this.createOrderedLoad();
     this.connect();
   }
 
@@ -175,11 +180,20 @@ export class Simulation {
     return new KeyLoad(swarm.keys, cluster, workload, new KeyChecker(cluster, oracle, views, hostOf(this).count));
   }
 
+  private createOrderedLoad(): OrderedLoad | null {
+    if (!hasOrderedBatches(this.swarm)) return null;
+    const load = new OrderedLoad(hostOf(this));
+    this.views.splits.logs.push(ORDERED_CHANNEL);
+    this.workload.others.push(load);
+    return load;
+  }
+
   private world(without: SafetyRule | undefined): World {
     const { seed, tuning, turns, history, presence, uptimeMs, aliases, olderNodes } = this.swarm;
     const rules: HistoryRule[] = mapRulesOf(this.swarm.maps);
     if (history !== null) rules.push({ channels: ['h*'], size: history.size, ttlMs: history.ttlMs });
     if (history?.hasErasure) rules.push(ERASURE_RULE);
+    if (hasOrderedBatches(this.swarm)) rules.push(ORDERED_RULE);
     if (presence !== null) rules.push({ channels: ['p*'], size: 0, ttlMs: 0, presence: true });
     return {
       seed,
@@ -280,6 +294,7 @@ export class Simulation {
       this.presence?.begin();
       this.maps?.begin();
       this.keys?.begin();
+      this.ordered?.begin();
       this.nemesis.begin();
       this.runUntil(this.time.now + this.swarm.activeMs);
       this.finish();
@@ -332,6 +347,7 @@ export class Simulation {
     this.workload.stopped = true;
     if (this.history !== null) this.history.stopped = true;
     if (this.erasure !== null) this.erasure.stopped = true;
+    if (this.ordered !== null) this.ordered.stopped = true;
     if (this.presence !== null) this.presence.stopped = true;
     // Frames that are still in flight on a slow route would delay later ones.
     if (this.swarm.faults.slow > 0) this.runUntil(this.time.now + SLOWEST_MS);

@@ -189,6 +189,7 @@ export interface DurableScenario {
   readonly hasErasure?: boolean;
   readonly hasPatterns?: boolean;
   readonly hasRetries?: boolean;
+  readonly hasOrderedBatches?: boolean;
   readonly hasBackwardReads?: boolean;
   readonly maps?: MapShape;
   /** Whether each safety rule is checked directly. By default, a run without a rule omits that, to show the consequence. */
@@ -275,6 +276,7 @@ function drawVariations({ seed, channels, startsOlder, profile }: DurableScenari
     hasPatterns,
     hasRetries,
     hasBackwardReads,
+    hasOrderedBatches: random.chance(0.15),
     channels: channels.map((one) => (hasNoTtl && one.ttlMs >= HOUR_MS ? { ...one, ttlMs: NO_TTL_MS } : one)),
   };
 }

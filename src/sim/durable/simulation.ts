@@ -13,6 +13,7 @@ import type { Violation } from '../oracle/delivery-model.js';
 import { reportInvalidFrames } from '../oracle/invalid-frames.js';
 import type { SafetyRule } from '../safety-rules.js';
 import { Trace } from '../trace.js';
+import { ORDERED_RULE, type OrderedLoad } from '../workloads/ordered-load.js';
 import { NameService } from '../world/dns.js';
 import type { Endpoint } from '../world/endpoint.js';
 import { Network } from '../world/network.js';
@@ -35,6 +36,7 @@ import { ConsumerWorkload } from './workloads/consumer-workload.js';
 import { durableMaps } from './workloads/durable-maps.js';
 import { ERASURE_RULES, ErasureWorkload, isErasureChannel } from './workloads/erasure-workload.js';
 import { ForwardWorkload, forwardRulesOf, isForwardChannel } from './workloads/forward-workload.js';
+import { durableOrderedBatches } from './workloads/ordered-batches.js';
 import { PatternListeners } from './workloads/pattern-listeners.js';
 import { RETRY_RULE, RetryWorkload } from './workloads/retry-workload.js';
 import { Rooms } from './workloads/rooms.js';
@@ -74,6 +76,7 @@ export class DurableSimulation {
   private readonly forwarding: ForwardWorkload | null;
   private readonly rooms: Rooms | null;
   private readonly erasure: ErasureWorkload | null;
+  private readonly ordered: OrderedLoad | null;
   private readonly retries: RetryWorkload | null;
   private readonly patterns: PatternListeners | null;
   private readonly nemesis: DurableNemesis;
@@ -114,6 +117,7 @@ export class DurableSimulation {
     this.rooms = scenario.hasPresence ? new Rooms(this) : null;
     this.erasure = scenario.hasErasure ? new ErasureWorkload(this) : null;
     if (this.erasure) this.nemesis.backups.models.push(this.erasure);
+    this.ordered = scenario.hasOrderedBatches ? durableOrderedBatches(this) : null;
     this.retries = scenario.hasRetries ? new RetryWorkload(this) : null;
     this.patterns = scenario.hasPatterns ? new PatternListeners(this) : null;
     this.rules = (scenario.checksRules ?? without === undefined) ? new RuleChecker(this) : null;
@@ -146,6 +150,7 @@ export class DurableSimulation {
         ...forwardRulesOf(this.scenario),
         ...(this.scenario.hasErasure ? ERASURE_RULES : []),
         ...(this.scenario.hasRetries ? [RETRY_RULE] : []),
+        ...(this.scenario.hasOrderedBatches ? [{ ...ORDERED_RULE, durable: true }] : []),
         ...(this.scenario.profile === 'slow' ? [FREEZE_RULE] : []),
       ],
       hooks: false,
@@ -208,6 +213,7 @@ export class DurableSimulation {
             !this.maps?.has(channel) &&
             !isForwardChannel(channel) &&
             !isErasureChannel(channel) &&
+            !this.ordered?.has(channel) &&
             !RETRY_RULE.channels.includes(channel)
           )
             this.workload.onSynced(site.nodeId, data);
@@ -265,6 +271,7 @@ export class DurableSimulation {
     this.rooms?.begin();
     this.erasure?.begin();
     this.retries?.begin();
+    this.ordered?.begin();
     this.nemesis.begin();
     while (!this.nemesis.isDone && this.runFor(POLL_MS)) this.closeFailedPurges();
     // After a disaster, the clients keep trying for longer than the cluster waits for the lost nodes.
@@ -313,6 +320,7 @@ export class DurableSimulation {
     this.consumers.clients.isDraining = true;
     this.forwarding?.stop();
     this.erasure?.stop();
+    if (this.ordered !== null) this.ordered.stopped = true;
     for (const { site } of cluster.nodes) if (site.lacks !== undefined) cluster.crash(site, false);
     for (const site of cluster.sites) if (site.node !== null && this.random.chance(0.5)) cluster.boot(site);
     let operatorAt = this.time.now + this.scenario.coldStartMs + OPERATOR_MS;

@@ -54,6 +54,8 @@ export class MapModel {
   /** The set writes by their ID. */
   readonly sets: MapSet[] = [];
   private readonly reference = new Reference();
+  /** The retry keys of the calls whose result was a suppression, and the moment of the map's state before each call. */
+  private readonly suppressedCalls = new Map<string, number>();
   private snapshotAt = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -243,6 +245,21 @@ export class MapModel {
       (write.op === 'clear' || key === write.key) &&
       (write.op !== 'set' || content.get(key)?.id === idOf(write.data));
     if (isStored && !isThisWrite) this.fail('acknowledged writes are stored', text);
+  }
+
+  reportedAsSuppressed(retryKey: string, { latest }: Baseline): void {
+    this.oracle.count('map calls that were suppressed');
+    this.suppressedCalls.set(retryKey, latest.moment);
+  }
+
+  /** No attempt of a suppressed call may be among the changes that have led to the final state. */
+  checkSuppressed(final: Revision): void {
+    for (let revision: Revision | null = final; revision !== null; revision = revision.parent) {
+      const { op, key, writer } = revision;
+      const since = this.suppressedCalls.get(writer.key);
+      if (since !== undefined && !this.oracle.mayHaveForked(this.name, since))
+        this.fail('a suppressed write is never applied', `a ${op} of ${key} with ${writer.key} was applied`);
+    }
   }
 
   /** A leader may lose track of a retry only if the map has a recent snapshot, or if the write would be out of order. */

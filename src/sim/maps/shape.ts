@@ -31,6 +31,8 @@ export interface MapShape {
   /** The mean intervals between compare-and-set updates and between compactions. 0 disables them. */
   readonly updateMs: number;
   readonly compactMs: number;
+  /** The mean interval between the calls of a backend that uses retry keys and abandons slow attempts. 0 disables them. */
+  readonly callMs: number;
 }
 
 /** A few values of up to this size need a snapshot in several parts. */
@@ -73,6 +75,7 @@ export function drawMaps(seed: number, isDurable: boolean): MapShape {
     evictMs: !isDurable && random.chance(0.1) ? random.logUniform(500, 4000) : 0,
     updateMs: random.chance(0.3) ? random.logUniform(30, 600) : 0,
     compactMs: random.chance(0.2) ? random.logUniform(200, 3000) : 0,
+    callMs: random.chance(0.3) ? random.logUniform(30, 300) : 0,
   };
 }
 

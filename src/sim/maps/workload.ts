@@ -1,7 +1,8 @@
 /** The map workload of `lumesh sim --maps`, in memory and on disk. Clients write, retry, read and subscribe. */
 import { MAPS } from '../../core/features.js';
 import { formatPosition } from '../../core/history/log/position.js';
-import type { MapQuery, MapSet, MapWrite } from '../../core/message/map.js';
+import { RETRY_KEY_PREFIX } from '../../core/idempotency/automatic-key.js';
+import type { MapQuery, MapSet, MapWrite, MapWriteOutcome } from '../../core/message/map.js';
 import type { Position } from '../../core/message/message.js';
 import { FASTEST_TIMER } from '../oracle/history-guarantees.js';
 import type { Cluster } from '../world/cluster.js';
@@ -80,6 +81,7 @@ export class MapWorkload {
       for (let left = random.integer(1, shape.burst); left > 0; left--) this.write(node, model, this.drawWrite(model));
     });
     if (shape.updateMs > 0) this.repeat(shape.updateMs, (node, model) => this.update(node, model));
+    if (shape.callMs > 0) this.repeat(shape.callMs, (_node, model) => this.call(model));
     if (shape.compactMs > 0)
       this.repeat(shape.compactMs, (node, { name }) =>
         node.mesh.maps.compact(name, (failure) => this.host.count(`map compactions: ${failure?.reason ?? 'ok'}`)),
@@ -193,7 +195,47 @@ export class MapWorkload {
 
   /** A client repeats a write that has an idempotency key if it fails, and sometimes because it lost the response. */
   private write(node: SimNode, model: MapModel, write: MapWrite, attempt = 1): void {
+    this.send(node, model, write, model.baseline(), (outcome) => {
+      if (write.idempotencyKey === undefined || attempt === MAX_ATTEMPTS || (outcome.ok && this.random.chance(0.7)))
+        return;
+      this.later(this.random.logUniform(5, 500), () => {
+        if (!this.isStopped) this.onAnyNode((other) => this.write(other, model, write, attempt + 1));
+      });
+    });
+  }
+
+  /** Like lumesh-client, a backend tries another node after a timeout, and ignores the attempts that it has abandoned. */
+  private call(model: MapModel): void {
+    const idempotencyKey = `${RETRY_KEY_PREFIX}${this.writes++}`;
+    const write = { ...this.drawWrite(model), idempotencyKey };
+    // Each attempt may get the result of the first one.
     const baseline = model.baseline();
+    const attempt = (count: number): void => {
+      let state: 'waiting' | 'answered' | 'abandoned' = 'waiting';
+      this.onAnyNode((node) =>
+        this.send(node, model, write, { ...baseline }, (outcome) => {
+          if (state === 'abandoned' || !outcome.ok) return;
+          state = 'answered';
+          if (outcome.suppressed !== null && outcome.suppressed !== 'duplicate')
+            model.reportedAsSuppressed(idempotencyKey, baseline);
+        }),
+      );
+      this.later(this.random.logUniform(50, 2000), () => {
+        if (state === 'answered') return;
+        state = 'abandoned';
+        if (count < MAX_ATTEMPTS && !this.isStopped) attempt(count + 1);
+      });
+    };
+    attempt(1);
+  }
+
+  private send(
+    node: SimNode,
+    model: MapModel,
+    write: MapWrite,
+    baseline: Baseline,
+    done: (outcome: MapWriteOutcome) => void,
+  ): void {
     const name = (): string => `${write.op} ${write.op === 'clear' ? '' : write.key} ${write.idempotencyKey ?? ''}`;
     const route = `${node.name} ${model.name}`;
     this.lastWrites.set(route, baseline);
@@ -203,11 +245,7 @@ export class MapWorkload {
       this.pending.set(node, this.pending.get(node)! - 1);
       this.note(node, model, () => `result of ${name()}: ${JSON.stringify(outcome)}`);
       model.checkWrite(write, baseline, outcome, this.lastWrites.get(route) !== baseline);
-      if (write.idempotencyKey === undefined || attempt === MAX_ATTEMPTS || (outcome.ok && this.random.chance(0.7)))
-        return;
-      this.later(this.random.logUniform(5, 500), () => {
-        if (!this.isStopped) this.onAnyNode((other) => this.write(other, model, write, attempt + 1));
-      });
+      done(outcome);
     });
   }
 
@@ -263,6 +301,7 @@ export class MapWorkload {
       return `${model.name} cannot be read`;
     });
     if (!isReadable) return false;
+    model.checkSuppressed(results[0]);
     const [{ content }] = results;
     if (model.rule.keyTtlMs > 0 && content.size > 0) model.fail('keys expire', `it still has ${describe(content)}`);
     const followers = this.followers.filter((follower) => follower.model === model);
