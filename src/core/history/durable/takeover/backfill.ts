@@ -23,8 +23,8 @@ interface Job {
   readonly done: () => void;
 }
 
-/** The number of channels that have a page in flight. */
-const MAX_RUNNING = 2;
+/** The number of channels that have a page in flight if the other nodes are near. */
+const MIN_RUNNING = 2;
 
 export class Backfill {
   copiedBytes = 0;
@@ -75,8 +75,14 @@ export class Backfill {
     this.pump();
   }
 
+  /** Two pages keep a local network busy. A distant node needs as many as the transfer window holds. */
+  private get maxRunning(): number {
+    const { isDistant, limit } = this.window;
+    return isDistant ? Math.max(MIN_RUNNING, Math.floor(limit / CHUNK_BYTES)) : MIN_RUNNING;
+  }
+
   private pump(): void {
-    while (this.running.size < MAX_RUNNING && this.queue.length > 0 && !this.term.hasEnded) {
+    while (this.running.size < this.maxRunning && this.queue.length > 0 && !this.term.hasEnded) {
       const job = this.queue.shift()!;
       const range = this.nextRange(job);
       if (range === 'blocked' || range === 'paused') {
@@ -103,7 +109,7 @@ export class Backfill {
   }
 
   private copy(job: Job, range: OffsetRange): void {
-    const maxBytes = Math.min(CHUNK_BYTES, Math.round(this.window.limit / MAX_RUNNING));
+    const maxBytes = Math.min(CHUNK_BYTES, Math.round(this.window.limit / MIN_RUNNING));
     const copied = this.window.begin(maxBytes);
     this.reader.read(job.replica, range, maxBytes, (entries) => {
       if (this.term.hasEnded) return;

@@ -9,6 +9,7 @@ const MIN_BYTES = 65_536;
 const MAX_BYTES = 4_194_304;
 /** The delay that copies may add to a round trip. */
 const QUEUEING_MS = 100;
+const DISTANT_MS = 20;
 
 export class TransferWindow {
   limit = MIN_BYTES;
@@ -20,6 +21,11 @@ export class TransferWindow {
 
   get hasRoom(): boolean {
     return this.inFlight < this.limit;
+  }
+
+  /** True if even the fastest copy took longer than a round trip within one region. */
+  get isDistant(): boolean {
+    return this.fastestMs >= DISTANT_MS;
   }
 
   /** Records the start of a copy. Call the returned function when it is on disk. */
