@@ -1,5 +1,6 @@
 /** The host functions with which lua/deadlines.lua sets and cancels deadlines. */
 import type { ClientAccess } from '../../access/client-access.js';
+import { asApplicationKey } from '../../core/idempotency/automatic-key.js';
 import { notAMap } from '../../core/message/map.js';
 import type { ScriptHost } from '../host.js';
 import {
@@ -32,7 +33,9 @@ export function changes({ maps }: ScriptHost, access: ClientAccess, current: Cur
       if (typeof args === 'string')
         return pushOutcome(stack, L, { ok: false, kind: 'refused', reason: 'invalid', problem: args });
       if (maps === undefined) return pushOutcome(stack, L, { ...notAMap(channel), kind: 'refused' });
-      const [write, options] = args;
+      const [{ idempotencyKey: key, ...fields }, options] = args;
+      // The queue repeats a suppressed write with another condition, so its key must not record the suppression.
+      const write = { ...fields, idempotencyKey: key && asApplicationKey(key) };
       const client = clientOf(options, connection);
       // The write is sent later, when the caller is no longer the running callback.
       const attempt = current();

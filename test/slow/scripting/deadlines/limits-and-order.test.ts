@@ -192,3 +192,10 @@ for (const hasOlderNodes of [false, true])
         }
     },
   );
+
+t.test('Deadlines: a change with a retry key replaces a deadline that has started', async (t) => {
+  const { lua, together } = await startRemote(t);
+  await lua(STARTED);
+  t.strictSame(await together(['set("a", 1000, 1, { idempotency_key = "lumesh-retry:1" })']), [true]);
+  t.has(await lua('return deadlines.get("a")'), { data: 1 });
+});
