@@ -70,6 +70,8 @@ t.test('Migrate: converts Centrifugo tokens, namespaces and proxies, and lists t
     delta: 'doc:* $doc:*',
     cache_recovery: 'doc:* $doc:*',
     allow_anonymous_connect_without_token: true,
+    allow_subscribe_for_anonymous: false,
+    allow_publish_for_anonymous: false,
   });
   t.match(settings.servers, [
     { port: 9000, bind: '0.0.0.0', origins: ['https://app.example.com', 'https://*.example.com'] },
@@ -88,10 +90,6 @@ t.test('Migrate: does not grant a permission that it cannot express', async (t) 
       channel: { without_namespace: { allow_subscribe_for_client: 'false' } },
     },
     'a closed namespace': { client: { token }, channel: { without_namespace: open, namespaces: [{ name: 'closed' }] } },
-    'anonymous clients': {
-      client: { token, allow_anonymous_connect_without_token: true },
-      channel: { without_namespace: open },
-    },
     'a gRPC proxy': {
       client: { token },
       channel: {
@@ -102,6 +100,26 @@ t.test('Migrate: does not grant a permission that it cannot express', async (t) 
   };
   for (const [name, config] of Object.entries(cases))
     await t.test(name, async (t) => t.strictSame((await convert(t, config)).settings.clients.subscribe, []));
+});
+
+t.test('Migrate: keeps the permissions of users beside guests, unless guests would gain them', async (t) => {
+  const client = { token, allow_anonymous_connect_without_token: true };
+  const room = { name: 'room', allow_subscribe_for_client: true, allow_publish_for_client: true };
+  const board = {
+    name: 'board',
+    subscription_type: 'map',
+    map: { mode: 'persistent', allow_publish_for_client: true },
+  };
+  const closed = await convert(t, { client, channel: { namespaces: [room, board] } });
+  t.has(closed.options, { allow_subscribe_for_anonymous: false, allow_publish_for_anonymous: false });
+  t.has(closed.settings.clients, { subscribe: ['room:*'], publish: ['room:*', '$room:*'] });
+  t.strictSame(closed.settings.history[0].map.clients, ['set']);
+
+  const lobby = { ...room, name: 'lobby', allow_subscribe_for_anonymous: true, allow_publish_for_anonymous: true };
+  const mixed = await convert(t, { client, channel: { namespaces: [room, lobby] } });
+  t.equal(mixed.options.allow_publish_for_anonymous, true);
+  t.has(mixed.settings.clients, { subscribe: ['lobby:*'], publish: ['lobby:*', '$lobby:*'] });
+  t.match(mixed.report, '0.allow_publish_for_client: the rule would also apply to anonymous clients');
 });
 
 t.test('Migrate: allows every origin only if Centrifugo did', async (t) => {

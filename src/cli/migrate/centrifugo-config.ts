@@ -77,12 +77,12 @@ export function convertCentrifugoConfig(values: Values): Conversion {
   if (hasKey) Object.assign(token, claimPlaceholders(source));
   const anonymous = [source.take('client.allow_anonymous_connect_without_token'), source.take('client.insecure')];
   const isTokenOptional = anonymous.includes(true) || source.options.has('connect_proxy');
+  source.option('allow_anonymous_connect_without_token', hasKey && isTokenOptional);
   const permissions = convertPermissions(source, !hasKey || isTokenOptional);
   // In Centrifugo, 0 means no limit.
   const maxConnectionsPerUser = source.take('client.user_connection_limit');
   const clients = { token, ...permissions, ...(maxConnectionsPerUser ? { maxConnectionsPerUser } : {}) };
   const history = convertHistory(source);
-  source.option('allow_anonymous_connect_without_token', hasKey && isTokenOptional);
   adviseScript(source);
   advisePing(source);
   const { api, ...limits } = raiseLimits(source);

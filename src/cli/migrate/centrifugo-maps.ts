@@ -42,12 +42,15 @@ function clientWrites(source: Source, at: string): string[] {
     .map((action) => `${at}${action}_proxy_enabled`)
     .filter((path) => source.peek(path));
   for (const path of proxies) source.drop(path, message('mapProxy'));
+  const guestsCanWrite =
+    source.peek('client.allow_anonymous_connect_without_token') &&
+    source.options.get('allow_publish_for_anonymous') !== false;
   const isAllowed = (action: string): boolean => {
     const [forClient, forSubscriber, forAnonymous] = ['client', 'subscriber', 'anonymous'].map(
       (who) => `${at}allow_${action}_for_${who}`,
     );
     const granted = [forClient, forSubscriber].filter((path) => source.take(path));
-    const isWider = !source.take(forAnonymous) && source.peek('client.allow_anonymous_connect_without_token');
+    const isWider = !source.take(forAnonymous) && guestsCanWrite;
     const obstacle = proxies.length > 0 ? message('mapHasProxy') : isWider ? message('widerForAnonymous') : null;
     if (proxies.length === 0 && source.peek('client.insecure')) return true;
     if (obstacle !== null) for (const path of granted) source.drop(path, obstacle);

@@ -25,6 +25,7 @@ export function convertPermissions(source: Source, admitsAnonymous: boolean): Re
 function rule(source: Source, action: Action, admitsAnonymous: boolean): string[] {
   const [forClient, forAnonymous] = [`allow_${action}_for_client`, `allow_${action}_for_anonymous`];
   const withAnonymous = source.namespaces.filter(({ path }) => source.take(path + forAnonymous));
+  const servesAnonymous = source.namespaces.some(({ path }) => allowsAnonymous(source, path, action));
   let excludesAnonymous = false;
   const patterns = source.patterns(forClient, `clients.${action}`, (path) => {
     const isAllowed = source.take(path + forClient);
@@ -32,7 +33,7 @@ function rule(source: Source, action: Action, admitsAnonymous: boolean): string[
     if (source.peek(`${path}${action}_proxy_enabled`))
       return usesDefaultProxy(source, path, `${action}_`) && source.options.has(`${action}_proxy`);
     if (!isAllowed || source.peek(path + forAnonymous)) return isAllowed;
-    if (source.peek('client.allow_anonymous_connect_without_token')) {
+    if (servesAnonymous && source.peek('client.allow_anonymous_connect_without_token')) {
       source.drop(path + forClient, message('widerForAnonymous'));
       return false;
     }
@@ -41,10 +42,25 @@ function rule(source: Source, action: Action, admitsAnonymous: boolean): string[
   });
   // The listener option applies to all channels.
   if (admitsAnonymous || source.options.has(`${action}_proxy`)) {
-    if (excludesAnonymous) source.warn(message('emptyUser', `clients.${action}`));
+    if (excludesAnonymous && servesAnonymous) source.warn(message('emptyUser', `clients.${action}`));
+    // The node warns if it admits clients without a token and their permission to publish is implicit.
+    const needsValue = action === 'publish' && source.options.has('allow_anonymous_connect_without_token');
+    if (needsValue || (excludesAnonymous && !servesAnonymous)) source.options.set(forAnonymous, servesAnonymous);
   } else if (!excludesAnonymous) source.option(forAnonymous, withAnonymous.length > 0);
   else for (const { path } of withAnonymous) source.drop(path + forAnonymous, message('anonymousEverywhere'));
   return patterns;
+}
+
+/** Returns true if Centrifugo lets an anonymous client perform the action in a namespace, or asks a proxy about it. */
+function allowsAnonymous(source: Source, path: string, action: Action): boolean {
+  const allows = (at: string, verb: string): boolean => {
+    const isSetFor = (who: string): boolean => Boolean(source.peek(`${at}allow_${verb}_for_${who}`));
+    if (source.peek(`${at}${verb}_proxy_enabled`)) return true;
+    return isSetFor('anonymous') && (isSetFor('client') || isSetFor('subscriber'));
+  };
+  if (source.peek('client.insecure') || allows(path, action)) return true;
+  // The listener option for publishing also covers writes to maps.
+  return action === 'publish' && (allows(`${path}map.`, 'publish') || allows(`${path}map.`, 'remove'));
 }
 
 /** Converts the permissions to read history or presence without a subscription. */

@@ -62,6 +62,26 @@ export const CONVERSIONS = {
       [OK, OK],
     ],
   },
+  'guests watch and users comment': {
+    config: withKeys({
+      client: { allow_anonymous_connect_without_token: true },
+      channel: { without_namespace: { ...OPEN, allow_subscribe_for_anonymous: true, allow_publish_for_client: true } },
+    }),
+    async run(server) {
+      const guest = await server.open();
+      await guest.call('connect');
+      return Promise.all(
+        [guest, await server.login('ann')].map(async (client) => [
+          await client.outcome('subscribe', { channel: 'room' }),
+          await client.outcome('publish', { channel: 'room', data: {} }),
+        ]),
+      );
+    },
+    expected: [
+      [OK, DENIED],
+      [OK, OK],
+    ],
+  },
   'the settings of a namespace on its private channels': {
     config: withNamespaces({ name: 'doc', allow_publish_for_client: true, allowed_delta_types: ['fossil'] }),
     async run(server) {
