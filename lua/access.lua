@@ -16,13 +16,13 @@ end
 
 -- True if a token key is set.
 access.needs_token = needs_token
-local is_enforced = false
+local is_enforced, admits_guests = false, false
 
 -- Makes the node check the login, the channel rules and the rate limit at each call that a client's callback makes.
--- options.login is "handshake", "message" or "script" (docs/scripting.md). Returns this module. If you add grants to the
--- functions below, the node honors each one for the call that follows it.
+-- docs/scripting.md describes the options. Returns this module. If you add grants to the functions below, the node honors
+-- each one for the call that follows it.
 function access.enforce(options)
-  mix.access.enforce(access, options)
+  admits_guests = mix.access.enforce(access, options, { guests = true }) == "optional"
   is_enforced = true
   return access
 end
@@ -57,7 +57,10 @@ local function authenticate(conn, headers, uri)
   end
   if mix.access.is_authenticated() then return end
   local token = query_parameter(uri, "token") or (headers["Authorization"] or ""):match("^[Bb]earer +(%S+)$")
-  return access.login(conn, type(token) == "string" and token or nil, headers)
+  if type(token) ~= "string" or (token == "" and admits_guests) then token = nil end
+  local err, code = access.login(conn, token, headers)
+  if code == "token_missing" and admits_guests then return end
+  return err, code
 end
 
 -- How a client learns that it should connect again later. After any other refusal, it needs a new token.
@@ -105,6 +108,8 @@ end
 function access.map_refusal(conn, channel)
   local refusal, code = access.refusal(conn, "subscribe", channel)
   if refusal then return refusal, code end
+  local text, guest_code, reason = mix.access.guest_write_denial(conn:client_id())
+  if text then return access.report("publish", channel, text, reason), guest_code end
   local limit = mix.access.exceeded_rate(conn:user(), conn:client_id())
   if limit then
     return access.report("publish", channel, "more than " .. limit .. " publishes per second", "rate_limit"), "rate_limited"

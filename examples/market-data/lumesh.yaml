@@ -2,14 +2,14 @@ servers:
   - port: 6790
     protocol: websocket
     entry: lua/entry.lua
-    options:
-      - { name: backend, value: "http://127.0.0.1:8080" }
-      - { name: path, value: / }
-      # The backend signs tokens with this secret. In production, load it from a file or a secret store.
-      - { name: token_secret, value: "only-for-this-example-0123456789abcdef" }
 
 clients:
-  subscribe: ["orders:{user}"]
+  token:
+    # The backend signs tokens with this secret. In production, load it from a file or a secret store.
+    hmacSecret: only-for-this-example-0123456789abcdef
+    issuer: exchange
+  # {user} never matches a guest.
+  subscribe: ["ticker:*", "orders:{user}"]
   # Each price replaces the one before it. A client gets at most 10 prices of a symbol per second, and fewer on a slow link.
   latestOnly:
     - { channels: ["ticker:*"], intervalMs: 100 }

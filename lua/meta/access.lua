@@ -6,7 +6,7 @@
 local access = {}
 
 ---@class lumesh.EnforceOptions
----@field login? "handshake"|"message"|"script" How clients log in. The default is "handshake", or "message" on a TCP listener.
+---@field login? "handshake"|"optional"|"message"|"script" How clients log in. The default is "handshake", or "message" on a TCP listener.
 
 ---Makes the node check the login, the channel rules and the rate limit at each call that a client's callback makes.
 ---Call it at the top level of the script.

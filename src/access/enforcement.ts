@@ -20,7 +20,7 @@ import { withoutComments } from './lua-source.js';
 import { hasCustomChecks } from './released-scripts.js';
 
 /** The option `login` of `access.enforce`. */
-export type LoginMode = 'handshake' | 'message' | 'script';
+export type LoginMode = 'handshake' | 'optional' | 'message' | 'script';
 
 /**
  * How the node checks the calls of a script. `sse only` is for a script without `access.enforce` that authenticates only its
@@ -29,6 +29,9 @@ export type LoginMode = 'handshake' | 'message' | 'script';
 export type Enforcement = LoginMode | 'sse only' | 'off';
 
 export const isEnforced = (mode: Enforcement): mode is LoginMode => mode !== 'off' && mode !== 'sse only';
+
+/** Returns true if the node verifies a client's token before any callback runs. */
+export const checksHandshake = (mode: Enforcement | null): boolean => mode === 'handshake' || mode === 'optional';
 
 /** What one version of a script did while it loaded. */
 export interface ScriptUsage {
@@ -84,6 +87,7 @@ export function checkEnforcement(
     ...SECURITY_OPTIONS.flatMap((name) => unenforcedOption(script, name) ?? []),
     ...misspelledOptions(script),
     ...(protocol === 'centrifuge' ? [...unaskedProxies(script), ...unreadProxySettings(script)] : []),
+    ...publishingGuests(script),
     ...missingEnforce(script),
     ...unreadCookie(script),
     ...commaWarnings(options).map(warning),
@@ -186,6 +190,17 @@ function unaskedProxies({ options, usage: { callbacks, optionsRead }, code }: Ch
   return [...unasked, ...unsupported];
 }
 
+/** Unlike in Centrifugo, admitting guests also lets them publish. Existing applications may rely on that default. */
+function publishingGuests({ protocol, options }: CheckedScript): Omission[] {
+  if (protocol !== 'centrifuge' || options.has('allow_publish_for_anonymous')) return [];
+  if (!options.get('allow_anonymous_connect_without_token')?.value) return [];
+  return [
+    warning(
+      'with the option allow_anonymous_connect_without_token, any permission to publish or to write to a map also applies to clients without a token, so a banned user only has to log out. Set the option allow_publish_for_anonymous to false, or to true if that is intended',
+    ),
+  ];
+}
+
 /** The proxy settings that a copy of proxies.lua from 0.10.0 or earlier does not read. */
 const NEWER_PROXY_SETTING =
   /^proxy_static_headers$|_proxy_(timeout|include_connection_meta|(http|emulated|static)_headers)$/;
@@ -227,7 +242,7 @@ function missingEnforce(script: CheckedScript): Omission[] {
 /** The cookie needs a version of access.lua that passes the request's headers to the token check. */
 function unreadCookie({ protocol, options, usage, code }: CheckedScript): Omission[] {
   if (protocol !== 'websocket' || !options.has(TOKEN_COOKIE)) return [];
-  const readsHeaders = usage.login === 'handshake' || /\.\s*(handshake|sse)\b/.test(code);
+  const readsHeaders = checksHandshake(usage.login) || /\.\s*(handshake|sse)\b/.test(code);
   if (readsHeaders && /\.verify\(.*\bheaders\b/.test(usage.sources.get('access.lua') ?? '')) return [];
   return [
     warning(

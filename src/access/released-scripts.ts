@@ -15,7 +15,8 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   'fd987f0714b32d08', // access.lua, 0.8.0
   'bc6651b9c59f5fc3', // access.lua, 0.10.0
   'c5da81ca47fd670a', // access.lua, 0.11.0
-  '0ee735b8369c879c', // access.lua
+  '0ee735b8369c879c', // access.lua, 0.12.0
+  '644da68e8ac818aa', // access.lua
   '4b6c0337ee7e9933', // entry.centrifuge.lua, 0.1.0
   '0e118eb217d15a20', // entry.centrifuge.lua, 0.2.0
   'd2421adec4752422', // entry.centrifuge.lua

@@ -5,10 +5,9 @@
 --   {"op":"unsubscribe","channels":[…]}               →  {"op":"unsubscribe","success":true}
 --   {"op":"ping"}                                     →  {"op":"ping","success":true}
 
--- The node denies every channel until conn:set_user has logged the client in, and then applies clients.subscribe.
-local access = require("access").enforce { login = "script" }
+-- A client without a token is a guest. The node applies clients.subscribe to guests and traders alike.
+local access = require("access").enforce { login = "optional" }
 
-local SECRET = mix.server.option("token_secret")
 local SYMBOLS = {
   ["BTC-USD"] = true, ["ETH-USD"] = true, ["SOL-USD"] = true, ["LTC-USD"] = true, ["BCH-USD"] = true, ["XMR-USD"] = true,
   ["XAU-USD"] = true, ["XAG-USD"] = true, ["XPT-USD"] = true, ["XPD-USD"] = true, ["USD-JPY"] = true, ["EUR-JPY"] = true,
@@ -43,26 +42,16 @@ end
 local operations = {}
 
 function operations.auth(conn, message)
-  local claims, err = mix.jwt_verify(tostring(message.token), SECRET, { issuer = "exchange", algorithms = { "HS256" } })
+  local err = access.login(conn, tostring(message.token))
   if err then return { error = err } end
-  conn:set_user(claims.sub)
-  return { success = true, uid = claims.sub }
-end
-
--- Prices are public, so the server subscribes the client to them without a login.
-local function subscribe(conn, channel)
-  if channel:match("^ticker:") then return access.as_server(conn.subscribe, conn, channel) end
-  return conn:subscribe(channel)
+  return { success = true, uid = conn:user() }
 end
 
 function operations.subscribe(conn, message)
   local channels, problem = channels_of(conn, message)
   if not channels then return { error = problem } end
-  for _, channel in ipairs(channels) do
-    local err = subscribe(conn, channel)
-    if err then return { success = false, error = err } end
-  end
-  return { success = true }
+  local err = conn:subscribe(channels)
+  return { success = err == nil, error = err }
 end
 
 function operations.unsubscribe(conn, message)

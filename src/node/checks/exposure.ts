@@ -53,6 +53,7 @@ export function describeAccess(server: ServerConfig, script: Script, port = serv
 
 function scriptAccessMode({ access: { listener, usage } }: Script): AccessMode {
   if (usage.login === 'script') return 'script';
+  if (usage.login === 'optional') return 'token or anonymous';
   if (KEY_OPTIONS.some((name) => listener.options.get(name)?.value)) return 'token';
   return usage.usesAccessModule || usage.sources.has('access.lua') ? 'anonymous' : 'script';
 }

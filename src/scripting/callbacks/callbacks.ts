@@ -4,6 +4,7 @@
  * on_handshake rejects the client.
  */
 
+import { checksHandshake } from '../../access/enforcement.js';
 import type { HandshakeRequest } from '../../core/clients/connection.js';
 import type { Message } from '../../core/message/message.js';
 import type { ConnectionState, Connections, QueuedEvent } from '../connections/connection-state.js';
@@ -93,8 +94,8 @@ export class Callbacks {
     done: (decision: HandshakeDecision) => void,
   ): void {
     const state = this.deps.connections.add(connection);
-    const needsToken = this.deps.scheduler.enforcement === 'handshake' && this.deps.hasTokenKey();
-    if (!needsToken && !this.defines('on_handshake')) return done({ accept: true });
+    const checksToken = checksHandshake(this.deps.scheduler.enforcement) && this.deps.hasTokenKey();
+    if (!checksToken && !this.defines('on_handshake')) return done({ accept: true });
     /**
      * Null unless the client was accepted before on_handshake finished. In that case, records whether the client had
      * already disconnected when it was accepted.
@@ -109,7 +110,7 @@ export class Callbacks {
       state.acceptEarly = null;
       if (wasDisconnected === null) return this.decide(state, decision, done);
       // With explain=true, a client without a valid token is upgraded only to receive the error. The script never sees it.
-      if (!decision.accept && needsToken && state.login === 'none') state.closeCallback = null;
+      if (!decision.accept && checksToken && state.login === 'none') state.closeCallback = null;
       if (!decision.accept) state.refuse(1008, 'refused by on_handshake');
       this.queue.ended(state);
       if (wasDisconnected) this.releaseUnopened(state, decision.accept);

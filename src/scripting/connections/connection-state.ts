@@ -61,8 +61,11 @@ export class ConnectionState implements InboundSource {
   /** Registry reference of the connection's `buf` object. */
   bufferRef = 0n;
 
-  /** How the client has logged in: with a token that the listener verified, or through the script's `conn:set_user`. */
-  login: 'none' | 'token' | 'script' = 'none';
+  /**
+   * How the client has logged in: with a token that the listener verified, or through the script's `conn:set_user`. A
+   * `guest` is not logged in, but `login = "optional"` has admitted it.
+   */
+  login: 'none' | 'guest' | 'token' | 'script' = 'none';
   /** A valid token whose login is incomplete. An edited access.lua may still refuse it before it sets the user. */
   verifiedToken: { readonly user: string; readonly expiresAt: number | null } | null = null;
 
@@ -106,7 +109,7 @@ export class ConnectionState implements InboundSource {
     if (token !== null) this.expiresAt = token.expiresAt;
     if (token?.user === user) this.login = 'token';
     else if (user === '' && this.connection.user !== '') this.login = 'none';
-    else if (user !== '' && this.login === 'none') this.login = 'script';
+    else if (user !== '' && this.login !== 'token') this.login = 'script';
     this.connection.user = user;
   }
 

@@ -58,10 +58,15 @@ local function trust(access)
   end
 end
 
-function internal.enforce(access, options)
-  local login = host.enforce(options)
-  if login == nil then return end
+-- Returns the login mode. `supports` lists the features of the calling access.lua, and an outdated copy does not pass it.
+function internal.enforce(access, options, supports)
+  local login, is_first = host.enforce(options)
+  if not is_first then return login end
+  if login == "optional" and not (supports and supports.guests) then
+    error('access.enforce: login = "optional" needs the bundled access.lua; update or delete your outdated copy of it', 3)
+  end
   trust(access)
   -- dispatch.lua calls these functions before on_handshake and on_sse.
-  if login == "handshake" then internal.before_handshake, internal.before_sse = access.handshake, access.sse end
+  if login == "handshake" or login == "optional" then internal.before_handshake, internal.before_sse = access.handshake, access.sse end
+  return login
 end

@@ -1,5 +1,5 @@
 /** Decides what a callback may do for a client. `access.refusal` asks in advance, and guard.ts asks at each call. */
-import { centrifugoDenial } from '../../access/centrifugo-rules.js';
+import { allowsAnonymous, anonymousDenial, centrifugoDenial } from '../../access/centrifugo-rules.js';
 import type { Subject } from '../../access/claims.js';
 import type { ChannelAction } from '../../access/client-access.js';
 import {
@@ -25,6 +25,7 @@ export const ruleOf = (operation: Operation): ChannelAction => (operation === 'p
 export const isWrite = (operation: Operation): boolean => operation === 'publish' || operation === 'map_write';
 
 const ANONYMOUS: Subject = { user: '' };
+const ANONYMOUS_WRITE: Denial = { text: anonymousDenial('publish'), code: 'forbidden', reason: 'rule' };
 
 export class Permissions {
   constructor(
@@ -43,7 +44,20 @@ export class Permissions {
     if (client === null) return false;
     // A Centrifugo listener authenticates a client before it runs any callback.
     if (protocol === 'centrifuge') return enforcement !== 'script' || client.connection.user !== '';
-    return client.login !== 'none' || (enforcement !== 'script' && !listener.policy.tokens.enabled);
+    if (client.login === 'token' || client.login === 'script') return true;
+    return enforcement !== 'script' && !listener.policy.tokens.enabled;
+  }
+
+  /** Returns a denial if the operation needs a login that the client lacks. `operation` is null for an unknown action. */
+  loginDenial(client: ConnectionState | null, operation: Operation | null): Denial | null {
+    const { protocol, listener } = this.access;
+    if (this.isLoggedIn(client)) {
+      const isAnonymousWrite = operation === 'map_write' && protocol === 'centrifuge' && client?.connection.user === '';
+      return isAnonymousWrite && !allowsAnonymous(listener, 'publish') ? ANONYMOUS_WRITE : null;
+    }
+    if (client === null || operation === null || isWrite(operation)) return NOT_LOGGED_IN;
+    // Without a subscribe rule, users may read every channel. That default must not extend to guests.
+    return this.callback().rights.enforcement === 'optional' && listener.subscribeRule !== null ? null : NOT_LOGGED_IN;
   }
 
   /** Checks the login, the rule and the rate limit for an operation that the callback is about to perform. */
@@ -52,7 +66,7 @@ export class Permissions {
     const { id, user } = client.connection;
     const isGranted = rights.takeGrant(id, operation === 'read' ? 'subscribe' : operation, channel);
     if (!isGranted) {
-      const denial = this.isLoggedIn(client) ? this.ruleDenial(client, operation, channel) : NOT_LOGGED_IN;
+      const denial = this.loginDenial(client, operation) ?? this.ruleDenial(client, operation, channel);
       if (denial !== null) return denial;
     }
     if (!isWrite(operation)) return null;

@@ -102,7 +102,11 @@ export function access(script: ScriptAccess, host: ScriptHost): ModuleFactory {
   const { listener, logins } = script;
   return ({ stack, wait, connection }) => {
     const reject = (L: number, rejected: Rejected, client: ScriptConnection | null): number => {
-      listener.rejections.record(rejected, client);
+      const state = client?.scriptState as ConnectionState | undefined;
+      // A guest's missing token is expected, so it is neither logged nor counted.
+      if (rejected.reason !== 'missing' || script.usage.login !== 'optional')
+        listener.rejections.record(rejected, client);
+      else if (state?.login === 'none') state.login = 'guest';
       return stack.pushFailure(L, rejected.error) + stack.pushTextOrNil(L, codeOf(rejected));
     };
     return {

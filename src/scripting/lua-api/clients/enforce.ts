@@ -1,6 +1,6 @@
 /** The host functions behind `access.enforce`, `access.as_server` (../../lua/enforce.lua) and `access.refusal`. */
-import { NOT_LOGGED_IN } from '../../../access/denials.js';
-import { isEnforced, type LoginMode } from '../../../access/enforcement.js';
+import type { Denial } from '../../../access/denials.js';
+import { checksHandshake, isEnforced, type LoginMode } from '../../../access/enforcement.js';
 import type { ServerConfig } from '../../../config/schema.js';
 import type { ConnectionState } from '../../connections/connection-state.js';
 import type { ScriptAccess } from '../../connections/script-access.js';
@@ -13,13 +13,13 @@ import { clientOf, operationOf } from './access.js';
 
 /** The login modes of each protocol. The first one is the default. */
 const LOGIN_MODES: Partial<Record<ServerConfig['protocol'], readonly LoginMode[]>> = {
-  websocket: ['handshake', 'message', 'script'],
+  websocket: ['handshake', 'message', 'script', 'optional'],
   socket: ['message', 'script'],
   centrifuge: ['handshake', 'script'],
 };
 
-/** Turns enforcement on for the version that is loading. Returns the login mode, or null if it was on already. */
-function turnOn({ loading, protocol, usage }: ScriptAccess, requested: string | undefined): LoginMode | null {
+/** Turns enforcement on for the version that is loading. Returns the login mode. */
+function turnOn({ listener, loading, protocol, usage }: ScriptAccess, requested: string | undefined): LoginMode {
   const modes = LOGIN_MODES[protocol];
   if (modes === undefined)
     throw new ScriptError(`access.enforce: a script does not handle the clients of a ${protocol} listener`);
@@ -30,10 +30,12 @@ function turnOn({ loading, protocol, usage }: ScriptAccess, requested: string | 
     );
   const { login } = loading ?? usage;
   if (login !== null) {
-    if (requested === undefined || mode === login) return null;
+    if (requested === undefined || mode === login) return login;
     throw new ScriptError(`access.enforce: an earlier call has already set login to "${login}"`);
   }
   if (loading === null) throw new ScriptError('access.enforce must be called at the top level of the script');
+  if (mode === 'optional' && !listener.policy.tokens.enabled)
+    throw new ScriptError('access.enforce: login = "optional" needs a token key; set one in clients.token');
   loading.login = mode;
   return mode;
 }
@@ -45,9 +47,13 @@ export function enforce(script: ScriptAccess, host: ScriptHost, permissions: Per
       lua: 'enforce',
       functions: advanceChecks(module, script, host, permissions),
       internal: {
+        /** enforce(options) returns the login mode, and whether this call has turned enforcement on. */
         enforce(L) {
           const requested = new Options(stack, L, 1, 'access.enforce').only('login').text('login');
-          return stack.pushTextOrNil(L, turnOn(script, requested));
+          const isFirst = script.loading?.login === null;
+          stack.pushText(L, turnOn(script, requested));
+          stack.pushBoolean(L, Number(isFirst));
+          return 2;
         },
         /** exempt(flag) starts or ends the exemption of the calling coroutine, and returns whether it was exempt. */
         exempt(L) {
@@ -81,6 +87,13 @@ function advanceChecks(
   host: ScriptHost,
   permissions: Permissions,
 ): Record<string, HostFunction> {
+  const stateOf = (clientId: string): ConnectionState | null =>
+    (clientOf(host, clientId, connection())?.scriptState ?? null) as ConnectionState | null;
+  const pushDenial = (L: number, denial: Denial | null): number => {
+    if (denial === null) return 0;
+    for (const value of [denial.text, denial.code, denial.reason]) stack.pushText(L, value);
+    return 3;
+  };
   return {
     /**
      * denial(client_id, action, channel) returns the text, the error code and the reason if the login, a rule or the rate
@@ -88,16 +101,20 @@ function advanceChecks(
      */
     'mix.access.denial'(L) {
       const clientId = stack.checkText(L, 1);
-      const client = (clientOf(host, clientId, connection())?.scriptState ?? null) as ConnectionState | null;
-      const needsLogin = isEnforced(permissions.callback().rights.enforcement) && !permissions.isLoggedIn(client);
+      const client = stateOf(clientId);
       const operation = operationOf(script, stack.checkText(L, 2));
-      let denial = needsLogin
-        ? NOT_LOGGED_IN
-        : operation && permissions.ruleDenial(client, operation, stack.checkText(L, 3));
+      let denial = isEnforced(permissions.callback().rights.enforcement)
+        ? permissions.loginDenial(client, operation)
+        : null;
+      denial ??= operation && permissions.ruleDenial(client, operation, stack.checkText(L, 3));
       if (operation === 'publish') denial ??= permissions.countInAdvance(client?.connection.user ?? '', clientId);
-      if (denial === null) return 0;
-      for (const value of [denial.text, denial.code, denial.reason]) stack.pushText(L, value);
-      return 3;
+      return pushDenial(L, denial);
+    },
+    /** guest_write_denial(client_id) returns the same values if the client is a guest who may not write to maps. */
+    'mix.access.guest_write_denial'(L) {
+      if (!isEnforced(permissions.callback().rights.enforcement)) return 0;
+      const client = stateOf(stack.checkText(L, 1));
+      return pushDenial(L, permissions.loginDenial(client, 'map_write'));
     },
     /** exceeded_rate(user or nil, client_id) returns the rate limit if this publish exceeds it, or nil. */
     'mix.access.exceeded_rate'(L) {
@@ -107,7 +124,7 @@ function advanceChecks(
     /** is_authenticated() returns true if `access.enforce` has verified the token of the current connection. */
     'mix.access.is_authenticated'(L) {
       const { owner, rights } = permissions.callback();
-      stack.pushBoolean(L, Number(rights.enforcement === 'handshake' && owner?.login === 'token'));
+      stack.pushBoolean(L, Number(checksHandshake(rights.enforcement) && owner?.login === 'token'));
       return 1;
     },
     /** set_origin(origin) records the Origin header of the current connection, which a TCP listener does not see. */
