@@ -4,7 +4,7 @@
 --   clients.publish              publish                 channels that clients may publish to; default: none, except that a listener
 --                                                        on loopback allows all to programs and local web pages
 --   clients.publishesPerSecond   publishes_per_second    limit for one user, or for one anonymous connection
--- To use it in your own script, start with `local access = require("access").enforce()`.
+-- To use it in your own script, start with `local access = require("access").enforce { timers = "client" }`.
 
 local access = {}
 

@@ -58,7 +58,8 @@ return function(channel, handler, settings)
     local _ <close> = successors
     run_next(channel, handler)
   end
-  assert(mix.timer.every(POLL_SECONDS, function() start(host.poll(channel)) end))
+  -- Handlers act as the server, even if a client's callback has opened the map.
+  assert(mix.access.as_server(mix.timer.every, POLL_SECONDS, function() start(host.poll(channel)) end))
   local deadlines = {}
 
   function deadlines.set(name, seconds, data, options)

@@ -9,7 +9,7 @@
 
 local access = require "access"
 -- With a token key, the node also checks each call itself. A copy of access.lua from before 0.12.0 has no `enforce`.
-if access.needs_token and access.enforce then access.enforce() end
+if access.needs_token and access.enforce then access.enforce { timers = "client" } end
 
 local protocol = require "protocols.jsonrpc"
 

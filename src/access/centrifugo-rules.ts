@@ -4,10 +4,12 @@ import type { ChannelAction, ClientAccess } from './client-access.js';
 import { booleanOption } from './listener-options.js';
 
 /** Returns whether clients without a user ID may perform the action. Throws a MeshError for an invalid option. */
-export function allowsAnonymous({ options, policy }: ClientAccess, action: ChannelAction): boolean {
+export function allowsAnonymous({ options, policy, login }: ClientAccess, action: ChannelAction): boolean {
   const isTokenOptional = !policy.tokens.enabled || booleanOption(options, 'allow_anonymous_connect_without_token');
   const hasProxy = Boolean(options.get(`${action}_proxy`)?.value);
-  return booleanOption(options, `allow_${action}_for_anonymous`) ?? (isTokenOptional || hasProxy);
+  // If the script has its own login, a client without a user ID has not passed it.
+  const byDefault = login !== 'script' && (isTokenOptional || hasProxy);
+  return booleanOption(options, `allow_${action}_for_anonymous`) ?? byDefault;
 }
 
 export const anonymousDenial = (action: ChannelAction): string =>

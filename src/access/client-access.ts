@@ -13,6 +13,7 @@ import { RemoteKeySet } from '../jwt/jwks.js';
 import { RejectionLog } from '../jwt/rejection-log.js';
 import { ChannelRules, isClaim, partsOf, patternsOf } from './channel-rules.js';
 import { type Claims, isDiscarded, type Subject, trimClaims } from './claims.js';
+import type { LoginMode } from './enforcement.js';
 import { CHANNEL_RULES, invalidOption, KEY_OPTIONS, type ListenerOptions, TOKEN_COOKIE } from './listener-options.js';
 import { ruleError } from './rule-mistakes.js';
 import { TokenCookie } from './token-cookie.js';
@@ -33,8 +34,8 @@ export class ClientAccess {
   readonly rejections: RejectionLog;
   /** While this returns true, every subscribe and publish is denied. */
   isSuspended: () => boolean = () => false;
-  /** True if the running version of the listener's script has called `access.enforce`. */
-  isEnforced = false;
+  /** Null unless the running version of the listener's script has called `access.enforce`. */
+  login: LoginMode | null = null;
   /** Returns true if the listener's script may read any claim of a connection. */
   keepsAllClaims: () => boolean = () => false;
   /**
@@ -56,6 +57,10 @@ export class ClientAccess {
     private readonly origins: readonly string[] = [],
   ) {
     this.rejections = new RejectionLog(log, meter);
+  }
+
+  get isEnforced(): boolean {
+    return this.login !== null;
   }
 
   /** Throws a MeshError if an option is invalid. */

@@ -22,6 +22,9 @@ import { hasCustomChecks } from './released-scripts.js';
 /** The option `login` of `access.enforce`. */
 export type LoginMode = 'handshake' | 'optional' | 'message' | 'script';
 
+/** The option `timers` of `access.enforce`, which says whose permissions the timers of a client's callback have. */
+export type TimerMode = 'client' | 'server';
+
 /**
  * How the node checks the calls of a script. `sse only` is for a script without `access.enforce` that authenticates only its
  * SSE clients. The node denies the calls of its `on_message`, which serves anonymous clients.
@@ -191,8 +194,8 @@ function unaskedProxies({ options, usage: { callbacks, optionsRead }, code }: Ch
 }
 
 /** Unlike in Centrifugo, admitting guests also lets them publish. Existing applications may rely on that default. */
-function publishingGuests({ protocol, options }: CheckedScript): Omission[] {
-  if (protocol !== 'centrifuge' || options.has('allow_publish_for_anonymous')) return [];
+function publishingGuests({ protocol, options, usage }: CheckedScript): Omission[] {
+  if (protocol !== 'centrifuge' || usage.login === 'script' || options.has('allow_publish_for_anonymous')) return [];
   if (!options.get('allow_anonymous_connect_without_token')?.value) return [];
   return [
     warning(

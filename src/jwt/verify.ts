@@ -12,6 +12,8 @@ export interface TokenOptions {
   readonly clockTolerance?: number;
   /** How many seconds before its `nbf` a token is accepted. Unlike `clockTolerance`, it does not prolong a token. */
   readonly earlySeconds?: number;
+  /** Replaces the system time. */
+  readonly currentDate?: Date;
 }
 
 /** Many issuers set `nbf` to their current time, so a clock that is slightly ahead would make fresh tokens invalid. */
@@ -39,6 +41,7 @@ export async function verifyWith(
     ...(options.issuer ? { issuer: [...options.issuer] } : {}),
     ...(options.audience ? { audience: [...options.audience] } : {}),
     clockTolerance: options.clockTolerance ?? 0,
+    currentDate: options.currentDate,
   };
   const earlySeconds = options.earlySeconds ?? options.clockTolerance ?? DEFAULT_EARLY_SECONDS;
   try {
@@ -84,7 +87,8 @@ function checkClaims(payload: string, checks: JWTClaimVerificationOptions): void
 function recheckTimes(error: unknown, checks: JWTClaimVerificationOptions, earlySeconds: number): void {
   if (!(error instanceof errors.JWTClaimValidationFailed)) throw error;
   const { iss, aud, exp, nbf, iat } = error.payload;
-  const hasBegun = nbf === null || (typeof nbf === 'number' && nbf <= Date.now() / 1000 + earlySeconds);
+  const now = checks.currentDate?.getTime() ?? Date.now();
+  const hasBegun = nbf === null || (typeof nbf === 'number' && nbf <= now / 1000 + earlySeconds);
   const claims = { iss, aud, exp: exp ?? undefined, nbf: hasBegun ? undefined : nbf, iat: iat ?? undefined };
   checkClaims(base64url.encode(JSON.stringify(claims)), checks);
 }

@@ -70,12 +70,12 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
   };
   const connections = new Connections(stack, L);
   const permissions = new Permissions(access, host, isLoopback(options.bind), () => scheduler.acting!);
-  const guard = new Guard(moduleHost, connections, permissions);
+  const guard = new Guard(moduleHost, connections, permissions, access);
   const methods = makeMethods({ vm, connections, host, options, guard }, moduleHost, access);
   const timers = new Timers(
     stack,
     L,
-    (ref) => script.timer(ref),
+    { clientOf: (L) => guard.timerClient(L), run: (ref, client) => script.timer(ref, client) },
     () => scheduler.running?.generation ?? scheduler.generation,
     () => scheduler.generation,
     host.fakes?.manualClockStart,
@@ -259,6 +259,11 @@ export class Script extends Callbacks {
   /** Resolves once the script's time is corrected, if it has deadlines and the node's clock is wrong. */
   checkClock(): Promise<void> {
     return this.components.deadlines.checkClock();
+  }
+
+  /** How far the node's clock is ahead of the time that the script sees. */
+  get clockErrorMs(): number {
+    return this.components.deadlines.clockErrorMs();
   }
 
   /** The attempts of this script's deadlines, which a shutdown stops and waits for. */

@@ -35,6 +35,7 @@ export async function runTests(
 ): Promise<Totals> {
   const loaded = loadTestConfig(options.origins);
   const totals = { passed: 0, failed: 0, skipped: 0 };
+  const warnings = new Set<string>();
   let count = 0;
   const comment = (text: string): void =>
     print(
@@ -57,7 +58,7 @@ export async function runTests(
       continue;
     }
     for (const test of file.tests.filter(({ name }) => name.includes(options.filter))) {
-      if (test.skip === false) report(test.name, await runTest(file, test, options));
+      if (test.skip === false) report(test.name, await runTest(file, test, options, warnings));
       else {
         totals.skipped++;
         print(
@@ -67,6 +68,7 @@ export async function runTests(
     }
   }
   print(`1..${count}`);
+  for (const warning of warnings) comment(`warning: ${warning}`);
   comment(`${totals.passed} passed, ${totals.failed} failed, ${totals.skipped} skipped`);
   return totals;
 }
@@ -76,6 +78,7 @@ async function runTest(
   file: TestFile,
   { nodes, clock, set, ref, at }: DeclaredTest,
   { origins, timeoutSeconds }: RunOptions,
+  warnings: Set<string>,
 ): Promise<Failure | null> {
   const overrides = Object.entries(set).map(([path, value]) => `${path}=${flagValue(path, value)}`);
   let test: TestCase | undefined;
@@ -91,6 +94,7 @@ async function runTest(
     error = `cannot start the nodes: ${(thrown as Error).message.trim()}`;
   }
   await test?.stop();
+  for (const warning of test?.warnings ?? []) warnings.add(warning);
   error ??= test?.scriptError ?? null;
   return error === null ? null : { error, at, log: test?.logLines };
 }

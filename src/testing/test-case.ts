@@ -39,6 +39,8 @@ const servesCentrifuge = ({ protocol, centrifuge }: ServerConfig): boolean => pr
 export class TestCase {
   /** The latest lines that the nodes logged while the test ran. */
   readonly logLines: string[] = [];
+  /** The warnings about lines of the application's scripts, which are shown even if the test passes. */
+  readonly warnings = new Set<string>();
   /** The first error that a script of the application or the function of `t:fake_http` raised. */
   scriptError: string | null = null;
   /** The time by which the test has advanced the scripts' clocks. */
@@ -386,6 +388,7 @@ export class TestCase {
     const write = (message: string, fields: Readonly<Record<string, unknown>> = {}): void => {
       if (fields.event === 'script_failed' && !DEADLINE_RETRY.test(String(fields.error)))
         this.fail(`script error in ${fields.callback}: ${fields.error}`);
+      if (fields.scriptLine !== undefined) this.warnings.add(`${fields.scriptLine}: ${message}`);
       if (this.state !== 'running') return;
       this.logLines.push(`${nodeId}: ${message}${fields.error === undefined ? '' : `: ${fields.error}`}`);
       if (this.logLines.length > MAX_LOG_LINES) this.logLines.shift();

@@ -10,7 +10,7 @@ import type { Client } from './client.js';
 import { ERRORS, type ErrorCode } from './codes.js';
 import type { AdapterContext } from './context.js';
 import type { Socket } from './deps.js';
-import { type Grant, grantsOf, PLAIN } from './grant.js';
+import { type Grant, PLAIN } from './grant.js';
 import { type Allow, type Deny, deny } from './hook-result.js';
 import { readOverride } from './override.js';
 import { rejection } from './refresh.js';
@@ -77,7 +77,7 @@ export function connectGrants(
   socket: Socket,
   approval: Allow | null,
 ): [string, Grant][] {
-  const grants = [...grantsOf(approval?.json('channels'))];
+  const grants = approval?.grants ?? [];
   if (!access.isEnforced) return grants;
   return grants.filter(([channel]) => {
     const denial = centrifugoDenial(access, 'subscribe', channel, socket, allowsAllSubscriptions);
@@ -176,7 +176,8 @@ function runSubscribeHook(
     done({
       info: decision.data('info') ?? info,
       data: decision.data('data') ?? data,
-      expireAt: decision.number('expire_at') ?? expireAt,
+      expireAt: tokens.expiry(decision.expireAt, expireAt),
+      tokenExpireAt: expireAt,
       override: readOverride(decision.json('override')) ?? granted?.override,
     });
   });

@@ -43,6 +43,8 @@ export interface Script<Client = Socket> {
   defines(callback: string): boolean;
   /** True if requests must include the claims of the connection token. */
   readonly readsClaims?: boolean;
+  /** How far the node's clock is ahead of the time that the script sees. */
+  readonly clockErrorMs?: number;
   /** Returns false if the client has used up its share of commands for this event-loop iteration. */
   canContinue(socket: Client): boolean;
   ask(

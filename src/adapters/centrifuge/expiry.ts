@@ -67,9 +67,12 @@ export class Expiry {
     client.callHook(callback, { args: [{ ...request, ...client.identity }] }, (decision) => {
       if (client.phase !== 'in') return;
       term.refreshes = false;
-      const until = decision?.yes ? decision.number('expire_at') : null;
-      if (until === null || (until !== 0 && until <= this.context.unixTime())) return otherwise();
-      const info = decision?.yes ? decision.data('info') : null;
+      if (!decision?.yes || decision.expireAt === undefined) return otherwise();
+      // A refresh proxy takes the place of new tokens, so its result may outlast the last one.
+      const hasProxy = term === client ? this.context.hasRefreshProxy() : this.context.hasSubRefreshProxy();
+      const until = this.context.tokens.expiry(decision.expireAt, hasProxy ? 0 : term.tokenExpireAt);
+      if (until !== 0 && until <= this.context.unixTime()) return otherwise();
+      const info = decision.data('info');
       // No command can carry the error. The client receives it when it subscribes again with that info.
       if (newInfoError(this.context, client, term, info) !== null) return otherwise();
       term.expireAt = until;

@@ -7,6 +7,7 @@ import { parseBigIntJson } from '../../core/util/bigint-json.js';
 import { InvalidJson, parseJsonInput } from '../../wire/json-input.js';
 import { DISCONNECTS, disconnectOf, ERRORS, errorOf, MAX_DISCONNECT_CODE, MIN_DISCONNECT_CODE } from './codes.js';
 import type { Headers, HookValue, Script, Socket } from './deps.js';
+import { type Grant, grantsOf } from './grant.js';
 import { Payload } from './wire/payload.js';
 
 export interface Deny {
@@ -21,7 +22,27 @@ export interface Deny {
 export class Allow {
   readonly yes = true;
 
-  constructor(private readonly value: HookValue = null) {}
+  constructor(
+    private readonly value: HookValue = null,
+    private readonly clockErrorMs = 0,
+  ) {}
+
+  /** The field `expire_at`, by the node's clock. */
+  get expireAt(): number | undefined {
+    const value = this.field('expire_at');
+    return typeof value === 'number' ? this.toNodeTime(value) : undefined;
+  }
+
+  /** The subscriptions in the field `channels`. */
+  get grants(): [string, Grant][] {
+    const grants = [...grantsOf(this.json('channels'))];
+    return grants.map(([channel, grant]) => [channel, { ...grant, expireAt: this.toNodeTime(grant.expireAt) }]);
+  }
+
+  /** Zero means no expiry, so no other time may become zero. */
+  private toNodeTime(expireAt: number): number {
+    return expireAt > 0 ? Math.max(1, expireAt + Math.round(this.clockErrorMs / 1000)) : expireAt;
+  }
 
   /** The callback's return value as a payload. */
   get payload(): Payload | null {
@@ -35,13 +56,10 @@ export class Allow {
   data(name: string): Payload | null {
     return payloadOf(this.field(name));
   }
+  /** `false` counts as absent, because it is the result of an expression such as `is_valid and name`. */
   text(name: string): string | null {
     const value = this.field(name);
-    return value === null ? null : String(value);
-  }
-  number(name: string): number | null {
-    const value = this.field(name);
-    return typeof value === 'number' ? value : null;
+    return value === null || value === false ? null : String(value);
   }
   flag(name: string): boolean {
     return this.field(name) === true;
@@ -90,7 +108,7 @@ export function callHook(
   if (claims !== undefined && isIncomplete(claims)) return done(deny(DISCONNECTS.forceReconnect));
   const args = claims === undefined ? call.args : [{ ...(call.args[0] as object), claims }];
   const decided = (results: readonly HookValue[] | null): void => {
-    const decision = results === null ? FAILED : parseHookResult(results);
+    const decision = results === null ? FAILED : parseHookResult(results, script.clockErrorMs);
     if (!decision.yes && call.decides !== undefined) {
       const { code, reason } = decision;
       const message = disconnects(decision) ? disconnectOf(code, reason).reason : errorOf(code, reason).message;
@@ -104,8 +122,9 @@ export function callHook(
 }
 
 /** `false [, code [, reason [, kind]]]` is a refusal. So is nil followed by a code. */
-function parseHookResult([first = null, ...rest]: readonly HookValue[]): HookResult {
-  if (first !== false && (first !== null || rest.every((value) => value === null))) return new Allow(first);
+function parseHookResult([first = null, ...rest]: readonly HookValue[], clockErrorMs?: number): HookResult {
+  if (first !== false && (first !== null || rest.every((value) => value === null)))
+    return new Allow(first, clockErrorMs);
   const [code, text, named] = rest;
   if (typeof code !== 'number') return DENIED;
   const reason = Buffer.isBuffer(text) ? text.toString() : null;

@@ -68,12 +68,13 @@ export class RefreshHandler {
       const event = { ...client.identity, ...request, claims: claims?.all, meta: metaOf(claims?.all) };
       client.callHook(`on_${method}`, { args: [event] }, (decision) => {
         if (decision !== null && !decision.yes) return denied(decision);
-        const until = decision?.number('expire_at') ?? grant.expireAt;
+        const until = this.context.tokens.expiry(decision?.expireAt, grant.expireAt);
         if (until !== 0 && until <= this.context.unixTime()) return denied(deny(ERRORS.expired));
         const info = decision?.data('info') ?? grant.info;
         const unlisted = newInfoError(this.context, client, term, info, claims?.subs);
         if (unlisted !== null) return denied(deny(unlisted, unlisted.message));
         term.expireAt = until;
+        term.tokenExpireAt = grant.expireAt;
         if (term !== client) client.hasExpiring = true;
         term.refreshes = true;
         // The members of a lost channel must not see the new token's info.
@@ -103,6 +104,7 @@ export class RefreshHandler {
       const grant = subs.get(channel);
       if (subscription === undefined || subscription.isClientSide || grant === undefined) continue;
       subscription.expireAt = grant.expireAt;
+      subscription.tokenExpireAt = grant.expireAt;
       if (grant.expireAt > 0) client.hasExpiring = true;
       setInfo(this.context.mesh, client, subscription, grant.info);
     }

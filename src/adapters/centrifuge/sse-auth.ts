@@ -131,7 +131,7 @@ export class SseAuthorizer {
           if (error !== null) return decide(deny(error, error.message));
         }
         const ends = channels.map((channel) => (granted.get(channel) ?? grants.get(channel))?.expireAt ?? 0);
-        ends.push(decision?.number('expire_at') ?? claims?.expireAt ?? 0);
+        ends.push(this.context.tokens.expiry(decision?.expireAt, claims?.expireAt));
         if (ends.some((end) => hasExpired(end, this.context.unixTime()))) return decide(deny(ERRORS.expired));
         decide(null, Math.min(...ends.filter((end) => end > 0)));
       });

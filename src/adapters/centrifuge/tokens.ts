@@ -14,6 +14,8 @@ const OTHER_USER = 'the token is for another user';
 
 const actionOf = (rule: RuleName): ChannelAction => (rule === 'map_write' ? 'publish' : rule);
 
+const fromToken = (grant: Grant): Grant => ({ ...grant, tokenExpireAt: grant.expireAt });
+
 export interface ConnectClaims extends Grant {
   readonly user: string;
   /** Channels to subscribe the client to. */
@@ -26,7 +28,6 @@ export class Tokens {
   readonly none: boolean;
   /** Clients without a token may connect anonymously. */
   readonly optional: boolean;
-  private readonly allowsAnonymous: Readonly<Record<ChannelAction, boolean>>;
 
   /** Throws a MeshError that names the first unusable option. */
   constructor(
@@ -35,10 +36,8 @@ export class Tokens {
   ) {
     this.none = !access.policy.tokens.enabled;
     this.optional = booleanOption(access.options, 'allow_anonymous_connect_without_token') ?? false;
-    this.allowsAnonymous = {
-      subscribe: allowsAnonymous(access, 'subscribe'),
-      publish: allowsAnonymous(access, 'publish'),
-    };
+    // An invalid value must fail now, and not at a client's request.
+    for (const action of ['subscribe', 'publish'] as const) allowsAnonymous(access, action);
   }
 
   get verifiesSubscriptions(): boolean {
@@ -47,7 +46,8 @@ export class Tokens {
 
   /** Applies the channel rules and the restriction on anonymous users. Returns null if neither decides. */
   allows(rule: RuleName, channel: string, socket: Socket): boolean | null {
-    return (socket.user !== '' || this.allowsAnonymous[actionOf(rule)]) && this.access.allows(rule, channel, socket);
+    if (socket.user === '' && !allowsAnonymous(this.access, actionOf(rule))) return false;
+    return this.access.allows(rule, channel, socket);
   }
 
   /** Explains to operators why `allows` returned false. */
@@ -55,8 +55,18 @@ export class Tokens {
     const action = actionOf(rule);
     if (this.access.isSuspended())
       return 'this default listener is disabled, because it would bypass the script or access settings of servers.0';
-    if (socket.user === '' && !this.allowsAnonymous[action]) return anonymousDenial(action);
+    if (socket.user === '' && !allowsAnonymous(this.access, action)) return anonymousDenial(action);
     return this.access.explain(rule, channel, socket);
+  }
+
+  /**
+   * Combines the expiry time that a callback has returned, if any, with that of the token. Zero means no expiry. After
+   * `access.enforce`, a callback can only shorten the token's lifetime.
+   */
+  expiry(returned: number | undefined, ofToken = 0): number {
+    if (returned === undefined) return ofToken;
+    if (!this.access.isEnforced || ofToken === 0) return returned;
+    return returned > 0 ? Math.min(returned, ofToken) : ofToken;
   }
 
   /** Returns the tokens in the request's cookies, or the reason why there are none. */
@@ -79,7 +89,8 @@ export class Tokens {
       if (tokens.userClaim === 'sub' && typeof (claims.sub ?? '') !== 'string')
         return new Rejected('sub must be a string');
       if (currentUser !== undefined && user !== currentUser) return new Rejected(OTHER_USER, 'mismatch', user);
-      const subs = new Map([...grantsOf(claims.channels), ...grantsOf(claims.subs)]);
+      const listed = [...grantsOf(claims.channels), ...grantsOf(claims.subs)];
+      const subs = new Map(listed.map(([channel, grant]) => [channel, fromToken(grant)]));
       const granted = { ...grantOf(claims), user, subs, all: claims };
       return this.logins.checkToken({ user, sid, claims }, socket) ?? granted;
     });
@@ -95,7 +106,7 @@ export class Tokens {
         if (user !== currentUser) return new Rejected(OTHER_USER, 'mismatch', user);
         if ((claims.client ?? '') !== '' && claims.client !== socket.id)
           return new Rejected('the token is for another connection', 'mismatch', user);
-        return this.logins.checkToken({ user, sid, claims }, null) ?? grantOf(claims);
+        return this.logins.checkToken({ user, sid, claims }, null) ?? fromToken(grantOf(claims));
       },
       channel,
     );

@@ -374,10 +374,10 @@ export class Callbacks {
     scheduler.later(() => this.call(state, 'set_context', BigInt(ref), after, push));
   }
 
-  /** Runs a timer's function. */
-  timer(ref: number): void {
+  /** Runs a timer's function. It bypasses the queue of its client, which may have disconnected. */
+  timer(ref: number, client: ConnectionState | null): void {
     const nothing = (): number => 0;
-    this.deps.scheduler.later(() => this.call(null, 'timer', BigInt(ref), nothing, nothing));
+    this.deps.scheduler.later(() => this.call(client, 'timer', BigInt(ref), nothing, nothing));
   }
 
   // Starting and finishing callbacks.

@@ -253,6 +253,8 @@ export class Connections {
   /** Releases a connection after its last callback. */
   drop(state: ConnectionState): void {
     this.states.delete(state.handle);
+    // A timer can retain the state, and no budget counts its unprocessed input anymore.
+    state.framing?.clear();
     if (state.ref !== 0n) this.stack.unref(this.L, Number(state.ref));
     if (state.bufferRef !== 0n) this.stack.unref(this.L, Number(state.bufferRef));
     state.ref = 0n;

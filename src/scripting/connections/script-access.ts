@@ -1,7 +1,13 @@
 /** Connects a script to its listener's access policy, and records which security settings each version of the script uses. */
 
 import type { ClientAccess } from '../../access/client-access.js';
-import { checkEnforcement, type Enforcement, type LoginMode, type ScriptUsage } from '../../access/enforcement.js';
+import {
+  checkEnforcement,
+  type Enforcement,
+  type LoginMode,
+  type ScriptUsage,
+  type TimerMode,
+} from '../../access/enforcement.js';
 import type { ListenerOptions } from '../../access/listener-options.js';
 import { withoutComments } from '../../access/lua-source.js';
 import { isCustomScript, isReleased } from '../../access/released-scripts.js';
@@ -14,6 +20,15 @@ import type { ScriptLogins } from './script-logins.js';
 
 /** Limits the warnings of one version, because a script may take the action from a client's request. */
 const MAX_UNKNOWN_ACTIONS = 10;
+/** Limits the warnings about call sites, because `load` can create any number of those. */
+const MAX_WARNED_LOCATIONS = 100;
+
+interface LoadingVersion {
+  readonly optionsRead: Set<string>;
+  usesAccessModule: boolean;
+  login: LoginMode | null;
+  timers: TimerMode | null;
+}
 
 export class ScriptAccess {
   /** The sources and access settings that the running version uses. */
@@ -24,6 +39,8 @@ export class ScriptAccess {
     login: null,
     callbacks: [],
   };
+  /** Null unless the running version has passed this option to `access.enforce`. */
+  timers: TimerMode | null = null;
   /** True if the script or one of its modules differs from the bundled ones. */
   isCustom = true;
   /** True if the script's access.lua differs from the bundled one, so that it may allow more than the rules do. */
@@ -31,7 +48,7 @@ export class ScriptAccess {
   /** Runs when a new version has been accepted. */
   onLoaded: (enforcement: Enforcement) => void = () => {};
   /** Collects the access settings that a version uses while it loads. Null at all other times. */
-  loading: { readonly optionsRead: Set<string>; usesAccessModule: boolean; login: LoginMode | null } | null = null;
+  loading: LoadingVersion | null = null;
   /** Tells the script that a subscription has ended because a renewed token does not allow its channel. */
   onForbidden: (clientId: string, channel: string) => void = () => {};
   /** True if the running version uses `conn:claims`. */
@@ -39,6 +56,7 @@ export class ScriptAccess {
   /** The Origin headers of the clients of a loopback listener without a key. */
   readonly origins = new WeakMap<ScriptConnection, string>();
   private readonly unknownActions = new Set<string>();
+  private readonly warnedLocations = new Set<string>();
 
   constructor(
     readonly listener: ClientAccess,
@@ -48,7 +66,7 @@ export class ScriptAccess {
   ) {}
 
   beginLoad(): void {
-    this.loading = { optionsRead: new Set(), usesAccessModule: false, login: null };
+    this.loading = { optionsRead: new Set(), usesAccessModule: false, login: null, timers: null };
   }
 
   /**
@@ -67,7 +85,9 @@ export class ScriptAccess {
     this.callsClaims = [...usage.sources.values()].some((text) => /:\s*claims\s*\(/.test(withoutComments(text)));
     const accessModule = usage.sources.get('access.lua');
     this.hasEditedModule = accessModule !== undefined && !isReleased(accessModule);
-    this.listener.isEnforced = usage.login !== null;
+    this.listener.login = usage.login;
+    this.timers = loading.timers;
+    this.warnedLocations.clear();
     this.unknownActions.clear();
     this.onLoaded(enforcement);
     return null;
@@ -80,6 +100,13 @@ export class ScriptAccess {
     this.log.warn(
       `access.refusal applies no channel rule to the unknown action ${action}; use "subscribe", "publish", "history" or "presence"`,
     );
+  }
+
+  /** Warns once for each line of a version. `lumesh test` prints the warnings that have a `scriptLine`. */
+  warnAt(location: string, text: string): void {
+    if (this.warnedLocations.has(location) || this.warnedLocations.size >= MAX_WARNED_LOCATIONS) return;
+    this.warnedLocations.add(location);
+    this.log.warn(text, { scriptLine: location });
   }
 
   /** Applies revocations to a token that the script verified with its own key. `claims` is the token's JSON payload. */

@@ -69,6 +69,11 @@ export class Deadlines {
     return this.isInUse ? this.clock.now() : this.localTime();
   }
 
+  /** Returns how far the node's clock is ahead of `scriptTime`. */
+  clockErrorMs(): number {
+    return this.isInUse ? (this.host.clusterClock?.errorMs() ?? 0) : 0;
+  }
+
   /** Resolves once `scriptTime` is reliable. After that, each poll keeps it so. */
   async checkClock(): Promise<void> {
     if (this.isInUse) await new Promise<void>((resolve) => this.clock.check(resolve));

@@ -46,7 +46,10 @@ export function library(
     log,
     json,
     pure,
-    jwt((claims, connection) => scriptAccess.checkOwnToken(claims, connection)),
+    jwt(
+      (claims, connection) => scriptAccess.checkOwnToken(claims, connection),
+      () => deadlines.clockErrorMs(),
+    ),
     http(options.http, host.fakes?.http),
     redis(options.redis),
     server(options, scriptAccess),

@@ -1,5 +1,6 @@
 /** `mix.timer`. A timer belongs to the script version that created it and is canceled when that version is replaced. */
 import { setLongTimeout } from '../../runtime/timers.js';
+import type { ConnectionState } from '../connections/connection-state.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
 import type { ModuleFactory } from './module.js';
 
@@ -17,6 +18,15 @@ interface Timer {
   stop: () => void;
   /** Registry reference of the timer's function. */
   readonly ref: number;
+  /** Null if the timer acts as the server. */
+  readonly client: ConnectionState | null;
+}
+
+interface TimerCallbacks {
+  /** Returns the client that a timer acts as if the coroutine `L` starts it now. */
+  clientOf(L: number): ConnectionState | null;
+  /** Runs the function with registry reference `ref` as a callback. */
+  run(ref: number, client: ConnectionState | null): void;
 }
 
 export class Timers {
@@ -28,8 +38,7 @@ export class Timers {
   constructor(
     private readonly stack: Stack,
     private readonly L: number,
-    /** Runs the function with registry reference `ref` as a callback. */
-    private readonly run: (ref: number) => void,
+    private readonly callbacks: TimerCallbacks,
     /** Returns the script version of the running callback. */
     private readonly generation: () => number,
     /** Returns the script version that new callbacks use. */
@@ -102,11 +111,13 @@ export class Timers {
         `cannot create more than ${MAX_TIMERS} timers; cancel those that are no longer needed`,
       );
     const ms = Math.max(MIN_DELAY_MS, Math.round(seconds * 1000));
+    const client = this.callbacks.clientOf(L);
     const id = ++this.last;
     stack.pushValue(L, 2);
     const ref = stack.ref(L);
     const isImmediate = seconds === 0 && !repeats;
-    const timer: Timer = { generation, ref, intervalMs: repeats ? ms : null, isImmediate, dueAt: 0, stop: () => {} };
+    const intervalMs = repeats ? ms : null;
+    const timer: Timer = { generation, ref, client, intervalMs, isImmediate, dueAt: 0, stop: () => {} };
     this.schedule(id, timer, ms);
     this.timers.set(id, timer);
     stack.pushCount(L, id);
@@ -121,7 +132,7 @@ export class Timers {
 
   private fire(id: number, timer: Timer): void {
     if (timer.intervalMs !== null) this.schedule(id, timer, timer.intervalMs);
-    this.run(timer.ref);
+    this.callbacks.run(timer.ref, timer.client);
     if (timer.intervalMs === null) this.cancel(id);
   }
 

@@ -10,6 +10,7 @@ import { CHANNELS, PATTERNS, type SubscriptionKind } from '../../core/clients/su
 import type { HandshakeDecision } from '../callbacks/handshake.js';
 import type { HookResult } from '../callbacks/hook-call.js';
 import type { ConnectionState, Connections } from '../connections/connection-state.js';
+import type { ScriptAccess } from '../connections/script-access.js';
 import { requestedNames } from '../lua-api/clients/subscription.js';
 import type { HostFunction, LuaModule, ModuleHost } from '../lua-api/module.js';
 import { Options } from '../lua-api/tables.js';
@@ -29,11 +30,15 @@ interface DeniedCall {
 const needsServer = (what: string, alternative = ''): ScriptError =>
   new ScriptError(`a client may not ${what}; check the request and use access.as_server${alternative}`);
 
+const SERVER_TIMER = `a client's callback has started a timer that acts as the server, so the login and the channel rules do not restrict it. Pass timers = "client" to access.enforce, or timers = "server" if that is intended (docs/scripting.md)`;
+const SERVER_JOB = `a client's callback has declared a recurring deadline, whose handler acts as the server. Call every() at the top level, or check the request and use access.as_server`;
+
 export class Guard {
   constructor(
     private readonly vm: Pick<ModuleHost, 'stack' | 'where'>,
     private readonly connections: Connections,
     private readonly permissions: Permissions,
+    private readonly access: Pick<ScriptAccess, 'timers' | 'warnAt'>,
   ) {}
 
   protectModule(module: LuaModule): LuaModule {
@@ -64,6 +69,21 @@ export class Guard {
     const user = result instanceof Map ? (result.get('user') ?? null) : null;
     if (user === null || String(user) === connection.user) return null;
     return "on_connect returned a user other than the token's; to replace it, use access.as_server(conn.set_user, conn, user)";
+  }
+
+  /** Returns the client that a timer acts as if the coroutine `L` starts it now, or null for the server. */
+  timerClient(L: number): ConnectionState | null {
+    const callback = this.permissions.callback();
+    if (callback.owner === null || !isRestricted(callback, L)) return null;
+    return this.restrictsLaterWork(L, SERVER_TIMER) ? callback.owner : null;
+  }
+
+  /** Returns whether the work that a client's callback schedules is restricted too. Warns if the script has not chosen. */
+  private restrictsLaterWork(L: number, warning: string): boolean {
+    const { rights, name } = this.permissions.callback();
+    if (rights.enforcement === 'sse only') return true;
+    if (this.access.timers === null) this.access.warnAt(this.vm.where(L) || name, warning);
+    return this.access.timers === 'client';
   }
 
   private wrap(name: string, fn: HostFunction): HostFunction {
@@ -104,6 +124,9 @@ export class Guard {
       }
       case 'server':
         throw needsServer(`call ${name}`);
+      case 'recurring job':
+        if (this.restrictsLaterWork(L, SERVER_JOB)) throw needsServer('declare a recurring deadline');
+        return null;
       case 'login':
         return this.checkLogin(owner);
       case 'backend':
@@ -136,6 +159,9 @@ export class Guard {
     const names = requestedNames(this.vm.stack, L, kind);
     // The method itself refuses a released connection and an invalid name.
     if (subscriber === undefined || typeof names === 'string') return null;
+    // Without `access.enforce`, the rules do not restrict what the server gives to an authenticated client.
+    const isTrusted = caller === null && !isEnforced(this.permissions.callback().rights.enforcement);
+    if (isTrusted && subscriber.login !== 'none') return null;
     const denied = caller && this.checkTarget(L, caller);
     if (denied !== null) return denied;
     if (kind === CHANNELS) return this.checkChannels(subscriber, 'subscribe', names);
@@ -167,7 +193,7 @@ export class Guard {
 /** Returns true if the calls of the coroutine `L` must be checked. */
 function isRestricted({ rights, name }: Callback, L: number): boolean {
   if (rights.enforcement === 'off' || rights.isExempt(L)) return false;
-  return rights.enforcement !== 'sse only' || name === 'on_message';
+  return rights.enforcement !== 'sse only' || name === 'on_message' || name === 'timer';
 }
 
 function report({ denial: { reason, text }, client, operation, channel }: DeniedCall, location: string): void {

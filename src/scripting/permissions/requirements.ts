@@ -16,6 +16,8 @@ export type Need =
   | 'presence user'
   /** The call needs `access.as_server`. */
   | 'server'
+  /** The call schedules a handler that acts as the server, so the option `timers` decides about it. */
+  | 'recurring job'
   /** The client must be logged in. */
   | 'login'
   /** The client must be logged in, unless the script has its own login, which may have to ask a backend. */
@@ -40,7 +42,7 @@ const UNRESTRICTED = `
   buf:tostring buf:read buf:position buf:length
   mix.connection mix.websocket mix.socket.tcp mix.redis.connection mix.server.option mix.server.is_local
   mix.timer.after mix.timer.every mix.timer.cancel mix.access mix.log mix.now_ms mix.uuid
-  mix.deadlines.open mix.deadlines.every mix.deadlines.encode mix.deadlines.decode mix.deadlines.check_clock
+  mix.deadlines.open mix.deadlines.encode mix.deadlines.decode mix.deadlines.check_clock
   mix.deadlines.end_change
   mix.json_encode mix.json_decode mix.json_member mix.base64_encode mix.base64_decode mix.php_pack mix.php_unpack
   mix.str_split mix.parse_str mix.parse_url mix.url_parse mix.bytes_tostring
@@ -65,6 +67,7 @@ export const REQUIREMENTS: Readonly<Record<string, Requirement | null>> = {
   'mix.map.update': SERVER_ONLY,
   'mix.map.clear': SERVER_ONLY,
   'mix.api.call': SERVER_ONLY,
+  'mix.deadlines.every': { needs: 'recurring job', fails: [] },
   // The members that are not listed above change deadlines or run their handlers.
   'mix.deadlines': SERVER_ONLY,
   'conn:set_user': { needs: 'user', fails: ['err'] },

@@ -21,7 +21,10 @@ const { lua } = schema.parse({ lua: { redis: [{ name: 'main', addr: redisServer.
 const vm = await BareVm.open(
   json,
   pure,
-  jwt(() => null),
+  jwt(
+    () => null,
+    () => 0,
+  ),
   redis(lua.redis),
   http(lua.http),
 );

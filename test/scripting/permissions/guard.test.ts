@@ -39,7 +39,8 @@ t.test('Guard: denies every restricted function before the login', async (t) => 
     'conn:set_presence': '{ info = 1 }',
   };
   for (const [name, requirement] of Object.entries(REQUIREMENTS)) {
-    if (requirement === null) continue;
+    // A recurring job depends on the option `timers` (timers.test.ts).
+    if (requirement === null || requirement.needs === 'recurring job') continue;
     const fn = name
       .replace('deadlines', 'deadlines.claim')
       .replace('conn:', 'mix.connection("1"):')

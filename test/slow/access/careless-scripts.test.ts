@@ -40,6 +40,7 @@ const SCRIPTS: [client: keyof typeof clients, login: string, mistake: string, so
   ['sse', 'script', 'accepts a client without a session', `function on_sse(id, request) local conn, r = mix.connection(id), { token = request.uri:match("token=(.*)") } ${SESSION} return true end`],
   ['tcp', '', 'lacks a return after a failed login', onMessage(`if access.login(conn, r.token) then conn:send("denied") end ${PUBLISH}`)],
   ['tcp', 'script', 'falls back to the backend API', onMessage(`${SESSION} if ${SUBSCRIBE} then mix.api.call("publish", { channel = r.channel, data = "written" }) end`)],
+  ['tcp', '', 'retries a publish in a timer', onMessage(`access.login(conn, r.token) if select(3, ${PUBLISH}) then mix.timer.after(0, function() ${PUBLISH} conn:set_context_value("ran", true) end) conn:wait_context_value("ran") end`)],
   ['centrifuge', '', 'allows every subscription', 'function on_subscribe() return {} end'],
   ['centrifuge', '', 'allows every publish', 'function on_publish() return {} end'],
   ['centrifuge', '', 'grants the channel that a client names', 'function on_connect(_, request) return { channels = { mix.json_decode(request.data).channel } } end function on_subscribe() return false end'],
@@ -96,7 +97,7 @@ const node = await startNode('node-1', {
     { channels: ['map:*'], map: {} },
   ],
   servers: SCRIPTS.map(([client, login, , source]) => {
-    const header = `local access = require("access").enforce(${login && `{ login = "${login}" }`})`;
+    const header = `local access = require("access").enforce { timers = "client", ${login && `login = "${login}"`} }`;
     const protocol = { websocket: 'websocket', sse: 'websocket', tcp: 'socket', centrifuge: 'centrifuge' }[client];
     return scripted(t, [header, client === 'tcp' ? LINES : '', source].join('\n'), { protocol });
   }),

@@ -3,9 +3,11 @@ import { readFileSync } from 'node:fs';
 import t from 'tap';
 import { RawClient } from '../../adapters/centrifuge/proxy-backend.js';
 import { scripted, urlOf } from '../../adapters/centrifuge/servers.js';
+import { stopWallClock } from '../../adapters/wall-clock.js';
 import { Client, post, startMesh, startNode } from '../../node/cluster.js';
-import { openWith, TOKEN_SECRET, tokenOf } from '../../node/tokens.js';
+import { openWith, TOKEN_SECRET, tokenOf, unixSeconds } from '../../node/tokens.js';
 import { enforcing } from '../../scripting/permissions/harness.js';
+import { until } from '../../support/until.js';
 
 const token = { hmacSecret: TOKEN_SECRET };
 const publish = async (node, channel: string, data = 'hello') =>
@@ -92,4 +94,91 @@ t.test('enforce: applies the rules and conventions to every callback of a Centri
     'ok',
   );
   for (const data of ['news#ann', '$news']) t.equal(await ann.outcome('rpc', { method: 'history', data }), 'ok', data);
+});
+
+t.test("enforce: a timer has its client's user and claims after the socket has closed", async (t) => {
+  const lua = `require("access").enforce { timers = "client" }
+    function on_close()
+      mix.timer.after(0, function()
+        for _, channel in ipairs { "b:ann", "a:bob", "a:ann" } do mix.mesh.publish(channel, channel, "text", { as_client = true }) end
+      end)
+    end
+    function on_message() mix.connection():send(mix.connection():psubscribe("*") or "{}") end`;
+  const node = await startNode('node-1', {
+    servers: [scripted(t, lua, { protocol: 'websocket' })],
+    clients: { token, publish: ['{claims.org}:{user}'] },
+  });
+  t.teardown(() => node.close());
+  const bob = await openWith(node, await tokenOf('bob'));
+  await bob.request({});
+  (await openWith(node, await tokenOf('ann', { org: 'a' }))).close();
+  t.equal(await bob.text(), 'a:ann');
+});
+
+t.test('enforce: a Centrifugo client is not logged in unless on_connect returns a user', async (t) => {
+  const lua = `require("access").enforce { login = "script" }
+    local sessions = { right = "ann", ended = false }
+    function on_connect(_, request) return { user = sessions[request.token], channels = { "news" } } end
+    function on_publish() end`;
+  const withGuests = { options: [{ name: 'allow_subscribe_for_anonymous', value: true }] };
+  const node = await startNode('node-1', {
+    servers: [scripted(t, lua), scripted(t, lua, withGuests)],
+    clients: { subscribe: ['*'], publish: ['*'] },
+  });
+  t.teardown(() => node.close());
+  async function outcomes(token: string, server = 0) {
+    const client = await RawClient.open(urlOf(node, server));
+    const { subs = {} } = JSON.parse(await client.call('connect', { token })).connect;
+    const sse = await fetch(`http://${node.addresses.clients[server]}/sse?channel=news&token=${token}`);
+    await sse.body.cancel();
+    const subscribed = await client.outcome('subscribe', { channel: 'a' });
+    return [Object.keys(subs), sse.status, subscribed, await client.outcome('publish', { channel: 'b', data: 1 })];
+  }
+  t.strictSame(await outcomes('right'), [['news'], 200, 'ok', 'ok']);
+  for (const token of ['wrong', 'ended'])
+    t.strictSame(await outcomes(token), [[], 403, 'error 103', 'error 103'], token);
+  t.strictSame(await outcomes('', 1), [['news'], 200, 'ok', 'error 103'], 'the listener allows guests explicitly');
+});
+
+t.test("enforce: a callback's expire_at can shorten a token's lifetime, but cannot extend it", async (t) => {
+  const callbacks = `function on_subscribe(request) return { expire_at = request.claims.wanted } end
+    function on_connect(_, request) return on_subscribe(request) end
+    function on_refresh(request) return request.token and on_subscribe(request) or { expire_at = 0 } end
+    on_sub_refresh = on_subscribe`;
+  const node = await startNode('node-1', {
+    servers: [scripted(t, `require("access").enforce() ${callbacks}`), scripted(t, callbacks)],
+    clients: { token, subscribe: ['*'] },
+  });
+  t.teardown(() => node.close());
+  const advance = stopWallClock(t);
+  const now = unixSeconds();
+  for (const [server, wanted, ttl] of [
+    [0, now + 9000, 600],
+    [0, 0, 600],
+    [0, now + 300, 300],
+    [1, now + 9000, 9000],
+  ]) {
+    const client = await RawClient.open(urlOf(node, server));
+    for (const method of ['connect', 'refresh', 'subscribe', 'sub_refresh']) {
+      const channel = method.startsWith('sub') ? '$own' : undefined;
+      const token = await tokenOf('ann', { exp: now + 600, wanted, channel });
+      t.equal(JSON.parse(await client.call(method, { token, channel }))[method].ttl, ttl, `${method} ${wanted}`);
+    }
+  }
+
+  await t.test('also if the client cannot send a new token', async (t) => {
+    const claims = { exp: now + 1, wanted: 0, channels: ['news'] };
+    const token = await tokenOf('ann', claims);
+    const paths = [`sse?channel=news&token=${token}`, `connection/uni_sse?cf_connect=${JSON.stringify({ token })}`];
+    const [sse, unidirectional] = await Promise.all(
+      paths.map((path) => fetch(`http://${node.addresses.clients[0]}/${path}`)),
+    );
+    const client = await RawClient.open(urlOf(node));
+    await client.call('connect', { token: await tokenOf('ann', { wanted: 0, subs: { own: { expire_at: now + 1 } } }) });
+    await until(async () => (await publish(node, 'news', '1')).delivered === 2);
+    advance(2);
+    t.match(await sse.text(), 'event: ready');
+    t.match(await unidirectional.text(), '"code":3005');
+    t.match(await client.line('"unsubscribe"'), '"channel":"own"');
+  });
 });

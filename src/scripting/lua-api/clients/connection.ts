@@ -136,6 +136,7 @@ export function connectionLookups(
         const state = current();
         if (protocol !== expected) return stack.pushFailure(L, `this is a ${protocol} server`);
         if (state === null) return stack.pushFailure(L, 'this callback has no connection');
+        if (!connections.has(state)) return stack.pushFailure(L, 'the client of this callback has disconnected');
         connections.push(L, state);
         return 1;
       };

@@ -18,6 +18,8 @@ const LOGIN_MODES: Partial<Record<ServerConfig['protocol'], readonly LoginMode[]
   centrifuge: ['handshake', 'script'],
 };
 
+const TOP_LEVEL_ONLY = 'access.enforce must be called at the top level of the script';
+
 /** Turns enforcement on for the version that is loading. Returns the login mode. */
 function turnOn({ listener, loading, protocol, usage }: ScriptAccess, requested: string | undefined): LoginMode {
   const modes = LOGIN_MODES[protocol];
@@ -33,11 +35,21 @@ function turnOn({ listener, loading, protocol, usage }: ScriptAccess, requested:
     if (requested === undefined || mode === login) return login;
     throw new ScriptError(`access.enforce: an earlier call has already set login to "${login}"`);
   }
-  if (loading === null) throw new ScriptError('access.enforce must be called at the top level of the script');
+  if (loading === null) throw new ScriptError(TOP_LEVEL_ONLY);
   if (mode === 'optional' && !listener.policy.tokens.enabled)
     throw new ScriptError('access.enforce: login = "optional" needs a token key; set one in clients.token');
   loading.login = mode;
   return mode;
+}
+
+function setTimerMode(script: ScriptAccess, requested: string | undefined): void {
+  const { timers } = script.loading ?? script;
+  if (requested === undefined || requested === timers) return;
+  if (requested !== 'client' && requested !== 'server')
+    throw new ScriptError(`access.enforce: timers must be "client" or "server", not "${requested}"`);
+  if (timers !== null) throw new ScriptError(`access.enforce: an earlier call has already set timers to "${timers}"`);
+  if (script.loading === null) throw new ScriptError(TOP_LEVEL_ONLY);
+  script.loading.timers = requested;
 }
 
 export function enforce(script: ScriptAccess, host: ScriptHost, permissions: Permissions): ModuleFactory {
@@ -49,9 +61,10 @@ export function enforce(script: ScriptAccess, host: ScriptHost, permissions: Per
       internal: {
         /** enforce(options) returns the login mode, and whether this call has turned enforcement on. */
         enforce(L) {
-          const requested = new Options(stack, L, 1, 'access.enforce').only('login').text('login');
+          const options = new Options(stack, L, 1, 'access.enforce').only('login', 'timers');
+          setTimerMode(script, options.text('timers'));
           const isFirst = script.loading?.login === null;
-          stack.pushText(L, turnOn(script, requested));
+          stack.pushText(L, turnOn(script, options.text('login')));
           stack.pushBoolean(L, Number(isFirst));
           return 2;
         },

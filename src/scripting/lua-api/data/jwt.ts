@@ -14,7 +14,7 @@ const OPTIONS = ['issuer', 'audience', 'algorithms', 'clock_tolerance'];
 type RevocationCheck = (claims: Buffer, connection: ScriptConnection | null) => Rejected | null;
 
 export const jwt =
-  (checkRevocation: RevocationCheck): ModuleFactory =>
+  (checkRevocation: RevocationCheck, clockErrorMs: () => number): ModuleFactory =>
   ({ stack, wait, log, meter, connection }) => {
     const rejections = new RejectionLog(log, meter);
     const decoder = new JsonDecoder(stack);
@@ -41,8 +41,11 @@ export const jwt =
             throw new ScriptError('mix.jwt_verify: clock_tolerance must not be negative');
           }
           const client = connection();
+          // A token that has expired by `os.time` is refused. The node's clock applies too, because revocations expire by it.
+          const currentDate = new Date(Date.now() - Math.min(clockErrorMs(), 0));
           return wait(L, (resume) => {
             verifyToken(token, key, {
+              currentDate,
               ...(issuer ? { issuer } : {}),
               ...(audience ? { audience } : {}),
               ...(algorithms ? { algorithms } : {}),

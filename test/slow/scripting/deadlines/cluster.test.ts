@@ -2,6 +2,8 @@
 import { truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
+import { RawClient } from '../../../adapters/centrifuge/proxy-backend.js';
+import { SECRET, sign } from '../../../adapters/centrifuge/servers.js';
 import { Client } from '../../../node/cluster.js';
 import { DurableCluster } from '../../../processes/durable-cluster.js';
 import { startService } from '../../../scripting/deadlines/harness.js';
@@ -20,10 +22,20 @@ deadlines = require("deadlines")("deadlines", function(name, code)
 end)
 function on_message(msg) mix.connection():send(mix.json_encode { (assert(load(msg.data))()) }) end`;
 
+/** The data of a connect command is the lifetime of the connection in seconds. */
+const CENTRIFUGO_SCRIPT = `
+require("deadlines")("unused", print)
+function on_subscribe() return { expire_at = os.time() + 120 } end
+function on_connect(_, request)
+  return { expire_at = os.time() + (tonumber(request.data) or 120), channels = { own = on_subscribe() } }
+end`;
+
 async function start(t: Test, count: number) {
   const folder = temporaryDirectory(t);
   const [entry, error] = [join(folder, 'app.lua'), join(folder, 'error')];
+  const centrifugeEntry = join(folder, 'centrifuge.lua');
   writeFileSync(entry, SCRIPT);
+  writeFileSync(centrifugeEntry, CENTRIFUGO_SCRIPT);
   // The size of a file, minus 2, is the error of the first node's clock in hours.
   const setError = (hours: number) => truncateSync(error, hours + 2);
   writeFileSync(error, '');
@@ -31,8 +43,11 @@ async function start(t: Test, count: number) {
   const cluster = new DurableCluster(t, [
     `storage.bootstrap=${count}`,
     'lua.shutdownGraceSeconds=60',
-    'history=[{channels: [deadlines], durable: true, map: {}}]',
-    `servers=[{port: 0, bind: 127.0.0.1, entry: ${JSON.stringify(entry)}}]`,
+    'history=[{channels: [deadlines, unused], durable: true, map: {}}]',
+    `servers=${JSON.stringify([
+      { port: 0, bind: '127.0.0.1', entry },
+      { port: 0, bind: '127.0.0.1', protocol: 'centrifuge', entry: centrifugeEntry },
+    ])}`,
   ]);
   const nodes = await cluster.add(count);
   nodes[0].preload = `import { statSync } from 'node:fs'; const { now } = Date; Date.now = () => now() + ${HOUR_MS} * (statSync('${error}').size - 2);`;
@@ -93,6 +108,25 @@ t.test('Deadlines: a node whose clock is two hours ahead runs none and stores th
   await until(() => lua(1, 'return deadlines.get("due") == nil'), 'another node has run a due deadline');
   setError(0);
   await until(() => nodes[0].logged('runs deadlines again').length === 1);
+});
+
+t.test('Deadlines: expiry times agree with os.time on a node whose clock is wrong', async (t) => {
+  const { nodes, lua, setError } = three;
+  const address = nodes[0].addresses.clients[1];
+  for (const hours of [1, -1]) {
+    setError(hours);
+    const [valid, expired] = await Promise.all(
+      [1, 2].map(() => RawClient.open(`ws://${address}/connection/websocket`)),
+    );
+    t.equal(await expired.outcome('connect', { data: -120 }), 'error 110');
+    t.equal(await valid.outcome('connect', { data: 120 }), 'ok');
+    t.equal(await valid.outcome('subscribe', { channel: 'news' }), 'ok');
+    const sse = await fetch(`http://${address}/sse?channel=own`);
+    t.equal(sse.status, 200);
+    await sse.body.cancel();
+    const token = await sign({ exp: Math.floor(Date.now() / 1000) - 120 });
+    t.equal(await lua(0, `return select(2, mix.jwt_verify("${token}", "${SECRET}"))`), 'the token has expired');
+  }
 });
 
 t.test('Deadlines: a node that starts with a slow clock stores the time that its script computes', async (t) => {
