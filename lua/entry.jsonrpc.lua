@@ -5,6 +5,7 @@
 --   {"jsonrpc":"2.0","id":2,"method":"publish","params":["news","hi"]}  → … "result":{"success":1,"fail":0}
 --   {"jsonrpc":"2.0","id":3,"method":"login","params":["TOKEN"]}        → … "result":true
 --
+-- With the third parameter {"wait":false}, a publish responds with zero counts without waiting for other nodes.
 -- Subscribers receive each published message unchanged, as one line. See access.lua for access control.
 
 local access = require "access"
@@ -34,9 +35,11 @@ function methods.subscribe(conn, params)
 end
 
 function methods.publish(conn, params)
+  local options = type(params[3]) == "table" and params[3] or {}
+  if options.wait ~= nil and type(options.wait) ~= "boolean" then return nil, "params[2].wait must be a boolean" end
   local refusal = access.refusal(conn, "publish", params[1])
   if refusal then return nil, refusal end
-  local success, fail, err = mix.mesh.publish(params[1], params[2], "text", { as_client = true })
+  local success, fail, err = mix.mesh.publish(params[1], params[2], "text", { wait = options.wait, as_client = true })
   return { success = success, fail = fail }, err
 end
 

@@ -4,6 +4,7 @@
 --   "s" CHANNEL            subscribe  → "s"
 --   "l" TOKEN              log in     → "l"
 --   "p" CHANNEL LF DATA    publish    → "p", then the success and fail counts as 4 bytes each
+--   "n" CHANNEL LF DATA    publish    → the same with zero counts, without waiting for other nodes
 --
 -- The response to an invalid or denied command is "e" followed by the reason. Subscribers receive each published
 -- message as one packet. See access.lua for access control.
@@ -28,15 +29,15 @@ local function handle_packet(conn, packet)
     local err = access.refusal(conn, "subscribe", argument) or conn:subscribe(argument)
     return err and "e" .. err or "s"
   end
-  if command == "p" then
+  if command == "p" or command == "n" then
     local channel, payload = argument:match("^([^\n]*)\n(.*)$")
     if not channel then return 'epublish: expected a channel, a line break, and data' end
     local refusal = access.refusal(conn, "publish", channel)
     if refusal then return "e" .. refusal end
-    local success, fail, err = mix.mesh.publish(channel, payload, "binary", { as_client = true })
+    local success, fail, err = mix.mesh.publish(channel, payload, "binary", { wait = command == "p", as_client = true })
     return err and "e" .. err or "p" .. string.pack(">I4I4", success, fail)
   end
-  return 'eexpected "l", "s" or "p" as the first byte'
+  return 'eexpected "l", "s", "p" or "n" as the first byte'
 end
 
 function on_message(packet)

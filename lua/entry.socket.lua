@@ -1,10 +1,11 @@
 -- The default script for a listener with `protocol: socket`. Clients send one command per line:
 --
---   subscribe CHANNEL      → ok
---   unsubscribe CHANNEL    → ok
---   publish CHANNEL TEXT   → success N fail N
---   login TOKEN            → ok
---   anything else          → error …
+--   subscribe CHANNEL             → ok
+--   unsubscribe CHANNEL           → ok
+--   publish CHANNEL TEXT          → success N fail N
+--   publish_nowait CHANNEL TEXT   → success 0 fail 0, without waiting for other nodes
+--   login TOKEN                   → ok
+--   anything else                 → error …
 --
 -- Subscribers receive each published message as one line. See access.lua for access control.
 
@@ -19,7 +20,9 @@ protocol_decode = protocol.decode
 protocol_encode = protocol.encode
 
 local function handle_command(conn, line)
-  local command, channel, payload = line:match("^(%a+) (%S+) ?(.*)$")
+  local command, channel, payload = line:match("^([%a_]+) (%S+) ?(.*)$")
+  local wait = command ~= "publish_nowait"
+  if not wait then command = "publish" end
   if command == "login" then
     local err = access.login(conn, channel)
     return err and "error " .. err or "ok"
@@ -31,7 +34,7 @@ local function handle_command(conn, line)
     return err and "error " .. err or "ok"
   end
   if command == "publish" then
-    local success, fail, err = mix.mesh.publish(channel, payload, "text", { as_client = true })
+    local success, fail, err = mix.mesh.publish(channel, payload, "text", { wait = wait, as_client = true })
     if err then return "error " .. err end
     return "success " .. success .. " fail " .. fail
   end

@@ -11,7 +11,8 @@
 --
 -- Subscribe and unsubscribe also accept a list of channels and send one response. After an error, some of the channels
 -- may have succeeded. A response repeats the "id" of its request. Subscribers receive the exact bytes that were
--- published: the content of "data" if it is a string, and otherwise its JSON text.
+-- published: the content of "data" if it is a string, and otherwise its JSON text. With "wait":false, a publish responds
+-- with zero counts at once, so distant subscribers do not delay the client's next request.
 --
 -- On a channel with history, a client can reconnect to any node and recover missed messages with these fields:
 --
@@ -106,7 +107,7 @@ function operations.publish(_, request, text)
   if request.key and request.idempotencyKey then
     return error_response('publish: "key" is another name for "idempotencyKey"; pass only one of them')
   end
-  local options = { key = request.idempotencyKey or request.key, if_position = request.ifPosition, as_client = true }
+  local options = { key = request.idempotencyKey or request.key, if_position = request.ifPosition, wait = request.wait, as_client = true }
   local success, fail, err, position, code, outcome = mix.mesh.publish(request.channel, data, "text", options)
   if err then return error_response("publish: " .. err, code, outcome) end
   local position_field = position and ',"position":' .. to_json(position) or ""
@@ -177,7 +178,7 @@ local OWN_FIELDS = {
     badge = "boolean",
   },
   ack = { position = "string" },
-  publish = { idempotencyKey = "string", ifPosition = "string" },
+  publish = { idempotencyKey = "string", ifPosition = "string", wait = "boolean" },
   set = { idempotencyKey = "string", ifUnchangedSince = "string", only = "string" },
   remove = { idempotencyKey = "string", ifUnchangedSince = "string" },
   history = { before = "string", limit = "number", reverse = "boolean" },
@@ -188,7 +189,7 @@ local UNSUPPORTED_FIELDS = {
   subscribe = { "channels", "patterns", "lastEventId", "presence" },
   unsubscribe = { "channels", "patterns" },
   ack = { "consumer", "positions", "leases" },
-  publish = { "channels", "base64", "exclude", "erases", "edit", "wait", "ifUnchangedSince", "idempotency_key", "if_position" },
+  publish = { "channels", "base64", "exclude", "erases", "edit", "ifUnchangedSince", "idempotency_key", "if_position" },
   set = { "base64", "version", "versionEpoch", "ifPosition", "idempotency_key", "if_unchanged_since" },
   remove = { "only", "ifPosition", "idempotency_key", "if_unchanged_since" },
   history = { "withTimes" },

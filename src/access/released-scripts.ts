@@ -24,17 +24,17 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   '69e22c78e091d94a', // entry.jsonrpc.lua, 0.6.0
   '0734c7cae57d76f6', // entry.jsonrpc.lua, 0.11.0
   '003e609d96a0fd09', // entry.jsonrpc.lua, 0.12.0
-  '71101e2a053754f0', // entry.jsonrpc.lua
+  'ce49853efc198deb', // entry.jsonrpc.lua
   '98f18b83e5f12bc6', // entry.length.lua, 0.1.0
   '9c87fbb06758747a', // entry.length.lua, 0.6.0
   '37a3930a87ae315f', // entry.length.lua, 0.11.0
   '29e8ea70be9e40ee', // entry.length.lua, 0.12.0
-  'a3bf6c6b126475ea', // entry.length.lua
+  'fad4ee6695faa22e', // entry.length.lua
   '4fe2e7b1657c7e6e', // entry.socket.lua, 0.1.0
   '11a1587d1c29b24e', // entry.socket.lua, 0.6.0
   'b4c43dc26de5c1e1', // entry.socket.lua, 0.11.0
   'de3773572352e57c', // entry.socket.lua, 0.12.0
-  '6c89d4c321e14241', // entry.socket.lua
+  '93dc7cdefd1c5b08', // entry.socket.lua
   '40bbba137ce3abb9', // entry.websocket-in-lua.lua, 0.6.0
   'dc438f68585f9721', // entry.websocket-in-lua.lua, 0.11.0
   '55ab0251b4d61554', // entry.websocket-in-lua.lua, 0.12.0
@@ -50,7 +50,7 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   'aaa64e8c066f8429', // entry.websocket.lua, 0.9.0
   'da129066862b412e', // entry.websocket.lua, 0.11.0
   '4ba1e7ede44e62ac', // entry.websocket.lua, 0.12.0
-  'f57fd104a2110d8d', // entry.websocket.lua
+  'bc524f832a2c24cc', // entry.websocket.lua
   'cb3c0ea25bfb3dfb', // rate.lua, 0.1.0
   'fbcb70cfab2083b5', // rate.lua
 ]);
