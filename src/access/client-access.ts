@@ -13,7 +13,7 @@ import { RemoteKeySet } from '../jwt/jwks.js';
 import { RejectionLog } from '../jwt/rejection-log.js';
 import { ChannelRules, isClaim, partsOf, patternsOf } from './channel-rules.js';
 import { type Claims, isDiscarded, type Subject, trimClaims } from './claims.js';
-import type { LoginMode } from './enforcement.js';
+import type { LoginMode } from './enforcement-mode.js';
 import { CHANNEL_RULES, invalidOption, KEY_OPTIONS, type ListenerOptions, TOKEN_COOKIE } from './listener-options.js';
 import { ruleError } from './rule-mistakes.js';
 import { TokenCookie } from './token-cookie.js';

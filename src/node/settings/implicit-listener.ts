@@ -3,9 +3,9 @@
  * that the user has added to the WebSocket listener.
  */
 import { readFileSync } from 'node:fs';
-import type { ScriptUsage } from '../../access/enforcement.js';
 import { KEY_OPTIONS } from '../../access/listener-options.js';
 import { fingerprint, isCustomScript, RELEASED_SCRIPTS } from '../../access/released-scripts.js';
+import type { ScriptUsage } from '../../access/unenforced-settings.js';
 import { IMPLICIT_INDEX, isSecondListenerExplicit } from '../../config/implicit-port.js';
 import type { Loaded } from '../../config/load.js';
 import { packagePath } from '../../runtime/package-path.js';

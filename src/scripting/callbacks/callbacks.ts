@@ -4,7 +4,7 @@
  * on_handshake rejects the client.
  */
 
-import { checksHandshake } from '../../access/enforcement.js';
+import { checksHandshake } from '../../access/enforcement-mode.js';
 import type { HandshakeRequest } from '../../core/clients/connection.js';
 import type { Message } from '../../core/message/message.js';
 import type { ConnectionState, Connections, QueuedEvent } from '../connections/connection-state.js';

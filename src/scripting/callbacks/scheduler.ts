@@ -4,7 +4,7 @@
  * suspends or finishes. Only the outbound hooks run nested inside another callback.
  */
 
-import type { Enforcement } from '../../access/enforcement.js';
+import type { Enforcement } from '../../access/enforcement-mode.js';
 import { recordInternalError } from '../../core/monitoring/internal-error.js';
 import { JsonEncoder } from '../lua-api/data/json-encode.js';
 import type { PushResults, Resume } from '../lua-api/module.js';

@@ -1,17 +1,12 @@
 /** Connects a script to its listener's access policy, and records which security settings each version of the script uses. */
 
 import type { ClientAccess } from '../../access/client-access.js';
-import {
-  checkEnforcement,
-  type Enforcement,
-  type LoginMode,
-  type ScriptUsage,
-  type TimerMode,
-} from '../../access/enforcement.js';
+import type { Enforcement, LoginMode, TimerMode } from '../../access/enforcement-mode.js';
 import type { ListenerOptions } from '../../access/listener-options.js';
 import { withoutComments } from '../../access/lua-source.js';
 import { isCustomScript, isReleased } from '../../access/released-scripts.js';
 import { identityClaimsOf, readClaims } from '../../access/token-verifier.js';
+import { findUnenforcedSettings, type ScriptUsage } from '../../access/unenforced-settings.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { Log } from '../../core/ports.js';
 import { Rejected } from '../../jwt/verification-key.js';
@@ -77,7 +72,7 @@ export class ScriptAccess {
     this.loading = null;
     if (loading === null || version === null) return null;
     const usage = { ...loading, ...version };
-    const { errors, warnings, enforcement } = checkEnforcement(this.protocol, this.listener.options, usage);
+    const { errors, warnings, enforcement } = findUnenforcedSettings(this.protocol, this.listener.options, usage);
     if (errors.length > 0) return errors[0];
     for (const warning of warnings) this.log.warn(warning);
     this.usage = usage;
@@ -118,6 +113,6 @@ export class ScriptAccess {
 
   /** Returns why the running version cannot enforce `options`, or null. */
   problemWith(options: ListenerOptions): string | null {
-    return checkEnforcement(this.protocol, options, this.usage).errors[0] ?? null;
+    return findUnenforcedSettings(this.protocol, options, this.usage).errors[0] ?? null;
   }
 }

@@ -1,5 +1,5 @@
 /** The state of access control that lasts for one callback. */
-import type { Enforcement } from '../../access/enforcement.js';
+import type { Enforcement } from '../../access/enforcement-mode.js';
 
 export class CallbackRights {
   /** The mode of the script version that started the callback. A reload does not change it. */

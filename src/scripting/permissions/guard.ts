@@ -4,7 +4,7 @@
  */
 
 import { type Denial, NOT_LOGGED_IN } from '../../access/denials.js';
-import { isEnforced } from '../../access/enforcement.js';
+import { isEnforced } from '../../access/enforcement-mode.js';
 import { patternOf } from '../../core/channels/pattern.js';
 import { CHANNELS, PATTERNS, type SubscriptionKind } from '../../core/clients/subscription-kind.js';
 import type { HandshakeDecision } from '../callbacks/handshake.js';

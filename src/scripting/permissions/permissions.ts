@@ -10,7 +10,7 @@ import {
   NOT_LOGGED_IN,
   rateDenial,
 } from '../../access/denials.js';
-import { isEnforced } from '../../access/enforcement.js';
+import { isEnforced } from '../../access/enforcement-mode.js';
 import { patternName } from '../../core/channels/pattern.js';
 import type { Thread } from '../callbacks/scheduler.js';
 import type { ConnectionState } from '../connections/connection-state.js';

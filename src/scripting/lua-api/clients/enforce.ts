@@ -1,6 +1,6 @@
 /** The host functions behind `access.enforce`, `access.as_server` (../../lua/enforce.lua) and `access.refusal`. */
 import type { Denial } from '../../../access/denials.js';
-import { checksHandshake, isEnforced, type LoginMode } from '../../../access/enforcement.js';
+import { checksHandshake, isEnforced, type LoginMode } from '../../../access/enforcement-mode.js';
 import type { ServerConfig } from '../../../config/schema.js';
 import type { ConnectionState } from '../../connections/connection-state.js';
 import type { ScriptAccess } from '../../connections/script-access.js';

@@ -6,6 +6,7 @@
 import { nearest } from '../config/errors.js';
 import type { ServerConfig } from '../config/schema.js';
 import { patternsOf } from './channel-rules.js';
+import { checksHandshake, type Enforcement, type LoginMode } from './enforcement-mode.js';
 import {
   ACCESS_OPTIONS,
   CHANNEL_RULES,
@@ -18,23 +19,6 @@ import {
 } from './listener-options.js';
 import { withoutComments } from './lua-source.js';
 import { hasCustomChecks } from './released-scripts.js';
-
-/** The option `login` of `access.enforce`. */
-export type LoginMode = 'handshake' | 'optional' | 'message' | 'script';
-
-/** The option `timers` of `access.enforce`, which says whose permissions the timers of a client's callback have. */
-export type TimerMode = 'client' | 'server';
-
-/**
- * How the node checks the calls of a script. `sse only` is for a script without `access.enforce` that authenticates only its
- * SSE clients. The node denies the calls of its `on_message`, which serves anonymous clients.
- */
-export type Enforcement = LoginMode | 'sse only' | 'off';
-
-export const isEnforced = (mode: Enforcement): mode is LoginMode => mode !== 'off' && mode !== 'sse only';
-
-/** Returns true if the node verifies a client's token before any callback runs. */
-export const checksHandshake = (mode: Enforcement | null): boolean => mode === 'handshake' || mode === 'optional';
 
 /** What one version of a script did while it loaded. */
 export interface ScriptUsage {
@@ -80,7 +64,7 @@ interface Omission {
 
 const warning = (text: string): Omission => ({ text, opensAccess: false });
 
-export function checkEnforcement(
+export function findUnenforcedSettings(
   protocol: ServerConfig['protocol'],
   options: ListenerOptions,
   usage: ScriptUsage,
