@@ -333,3 +333,21 @@ t.test("PeerLifecycle: calls every component's view and session handlers", async
   stage.run(2000);
   t.strictSame([...uncalled], []);
 });
+
+t.test(
+  'PeerLifecycle: raises a gap if a new process connects before the loss of its predecessor is known',
+  async (t) => {
+    const { lifecycle, see, link, lose } = setup('a');
+    lose('a');
+    lifecycle.adopt(record('a', 2));
+    t.strictSame(link('a'), ['canary to a']);
+    t.strictSame(see([record('a', 2)], record('a', 2)), ['gap of a', 'announced']);
+  },
+);
+
+t.test('PeerLifecycle: closes the link of a peer that another process replaces before it enters a view', async (t) => {
+  const { lifecycle, see, link } = setup('a');
+  lifecycle.adopt(record('b', 2));
+  link('b');
+  t.equal(see([record('a'), record('b', 3)])[0], 'closed b: declared dead');
+});

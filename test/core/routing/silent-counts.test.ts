@@ -1,6 +1,7 @@
 /** The delivery counts of publishes beside a frozen node, with the default timings. */
 import t from 'tap';
 import { DEFAULTS } from '../../../src/core/mesh-options.js';
+import { bytes, HistoryStage } from '../../sim/stages/history-stage.js';
 import { Stage } from '../../sim/stages/stage.js';
 
 const start = () => new Stage({ nodes: 4, tuning: DEFAULTS }).ready();
@@ -50,4 +51,22 @@ t.test('Counts: they stay exact while a busy node misses its probes', async (t) 
   t.ok(states.has('suspect'));
   t.match(publication.result, { success: 1, fail: 0 });
   t.strictSame(stage.end(), []);
+});
+
+t.test('Counts: they stay exact if a resumed node is idle, and its refutation has not arrived yet', async (t) => {
+  const stage = new HistoryStage({ nodes: 4, tuning: DEFAULTS }).ready();
+  stage.join(3, stage.client(3), 'c0');
+  const { membership, history } = stage.node(0).mesh.components;
+  stage.sim.cluster.stall(stage.site(3), 5000);
+  stage.until('the node is left out', () => history.durable.isLeftOut('n4'));
+  t.capture(membership, 'merge');
+  stage.until('it has resumed', () => stage.now > stage.node(3).stalledUntil);
+  const { inbox } = stage.node(0).mesh.components.peers.find('n4');
+  stage.run(20).until('it is idle', () => stage.node(0).clock.now() - inbox.receivedAt > 100);
+  t.equal(membership.stateOf('n4'), 'suspect');
+  const message = { channel: 'c0', data: bytes('x'), binary: false };
+  t.match(
+    stage.call(0, (mesh, done) => mesh.publish(message, {}, done)),
+    { success: 1, unconfirmed: [] },
+  );
 });

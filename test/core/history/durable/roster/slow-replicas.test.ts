@@ -106,3 +106,17 @@ t.test('Slow replica: the nodes stop exchanging reports when writes are fast aga
   load(stage, sites[0], 10);
   t.equal(reports.length, 0);
 });
+
+t.test('Slow replica: it reports a term to the coordinator only after its disk has synced the roster', async (t) => {
+  const stage = start();
+  const [, slow, crashed] = stage.cluster.sites;
+  const { agent } = slow.node.mesh.components.history.durable.storage;
+  const before = termOf(slow);
+  slowDisks([slow], 20_000);
+  stage.crash(crashed).sim.waitFor(() => (agent.term?.number > before ? null : 'no roster is accepted'));
+  const accepted = agent.term.number;
+  const states = [];
+  stage.turn(slow, () => agent.describe((state) => states.push(state)));
+  stage.run(15_000);
+  t.match(states, [{ isSlow: true, term: 0, pendingTerm: accepted }]);
+});
