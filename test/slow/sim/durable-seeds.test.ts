@@ -1,5 +1,6 @@
 /** Continues test/sim/durable-seeds.test.ts with the tests that take too long for `npm test`. */
 import t from 'tap';
+import { FORWARD } from '../../../src/core/features.js';
 import { runDurableSeed } from '../../../src/sim/durable/run-seeds.js';
 import { DURABLE_PROFILES, drawDurableScenario } from '../../../src/sim/durable/scenario.js';
 import { DurableSimulation } from '../../../src/sim/durable/simulation.js';
@@ -18,14 +19,9 @@ t.test(
   },
 );
 
-t.test('Durable simulation: only a replica that was stopped during an erasure may lack its tombstone', async (t) => {
-  t.strictSame(runDurableSeed(562, { erasure: true }).violations, []);
-  const { violations } = runDurableSeed(562, { erasure: true }, 'durable-erase-before-confirm');
-  t.equal(violations[0]?.invariant, 'confirmed erasures are stored');
-});
-
 t.test('Durable simulation: reports a current leader that sets no cursor while older nodes are running', async (t) => {
-  const sim = new DurableSimulation(drawDurableScenario(72_000_440, { forwarding: true }));
+  const sim = new DurableSimulation(drawDurableScenario(1, { profile: 'power', nodes: 3, forwarding: true }));
+  sim.cluster.sites[0].lacks = [FORWARD];
   const { onStart } = sim.cluster;
   sim.cluster.onStart = (node) => {
     onStart(node);

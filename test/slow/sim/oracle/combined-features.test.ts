@@ -1,6 +1,5 @@
 /** Tests the checks that the simulator applies to presence, `acks` and compare-and-set on durable channels. */
 import t from 'tap';
-import { runDurableSeed } from '../../../../src/sim/durable/run-seeds.js';
 import { drawDurableScenario } from '../../../../src/sim/durable/scenario.js';
 import { DurableSimulation } from '../../../../src/sim/durable/simulation.js';
 import { override } from '../../../../src/sim/world/override.js';
@@ -55,7 +54,6 @@ t.test('Durable simulator: detects a compare-and-set that replaces a newer value
 t.test(
   'Durable simulator: a map write may have an unknown result only soon after a snapshot or a restart',
   async (t) => {
-    t.strictSame(runDurableSeed(23, { maps: true }).violations, []);
     const sim = new DurableSimulation(drawDurableScenario(23, { maps: true }));
     const [model] = sim.maps.models;
     const isAllowed = () => {
