@@ -151,3 +151,14 @@ for (const [cause, bypass] of [
     restart(stage, 0);
     t.match(read(position), { recovered: true }, 'a new position is recoverable');
   });
+
+t.test('Retention: a drift of the clock that was not saved before a crash does not count as downtime', async (t) => {
+  const stage = new DurableStage({ nodes: 1, channels: [channel({ ttlMs: MINUTE_MS })] });
+  const [site] = stage.cluster.sites;
+  const { time } = stage.sim;
+  const expiresAt = time.now + MINUTE_MS;
+  stage.publish(site);
+  stage.cluster.setClock(site, 900);
+  restart(stage, 900);
+  t.strictSame(stage.run(expiresAt - 100 - time.now).read(site), [0]);
+});
