@@ -6,6 +6,7 @@
 import { type DurableChoice, drawDurableScenario } from './durable/scenario.js';
 import { DurableSimulation } from './durable/simulation.js';
 import type { Violation } from './oracle/delivery-model.js';
+import { type Goal, RULE_SEEDS } from './rule-seeds.js';
 import { flagsOf, type Print, type SimOptions } from './run-seeds.js';
 import {
   type DurableRule,
@@ -91,89 +92,6 @@ const DURABLE_CHOICE_OF: Readonly<Record<DurableRule, DurableChoice>> = {
   'durable-when-full': { profile: 'power', nodes: 3, consumers: true },
   'durable-request-once': { profile: 'repeats', nodes: 3 },
   'durable-interest-before-open': { profile: 'slow', nodes: 3, consumers: true },
-};
-
-/**
- * The seed at which the search for each rule starts. An outdated one only makes the search longer, and `lumesh sim --rules`
- * prints the current ones.
- */
-const FIRST_SEED: Readonly<Record<SafetyRule, number>> = {
-  'history-barrier': 26,
-  'history-replicate-first': 369,
-  'history-fence': 578,
-  'history-forget': 1,
-  'history-own-epoch': 4,
-  'history-pattern-gap': 1,
-  'history-announce-merge': 52,
-  'history-keep-older': 55,
-  'read-after-acknowledgement': 318,
-  'hold-while-reading': 1,
-  'key-skip-needs-proof': 1,
-  'key-majority': 1,
-  'presence-roll': 17,
-  'presence-of-the-dead': 1,
-  'list-after-keepers': 145,
-  'told-to-keepers': 10,
-  'presence-before-confirmation': 4,
-  'presence-corrections': 80,
-  'presence-view-repair': 4,
-  'map-purge-committed': 19634,
-  'map-answer-committed': 2022,
-  'map-snapshot-in-time': 66683,
-  'map-clear-incomplete': 4745,
-  'map-judge-retry': 24582,
-  'map-expire-after-takeover': 288354,
-  'sync-after-registers': 6,
-  settled: 210,
-  'versioned-register-ack': 21,
-  'all-owners-acknowledge': 19,
-  'unsynced-members-included': 1,
-  'owner-check': 3,
-  'digest-equality': 21,
-  'mismatched-announcements-included': 1,
-  'lease-wait': 2,
-  'holder-clock-from-sending': 29,
-  'leases-survive': 32,
-  'gen-in-digest': 55,
-  'join-gate': 3,
-  'merge-members': 11,
-  'durable-erase-committed': 63,
-  'durable-erase-after-crash': 88,
-  'durable-erase-in-holes': 22,
-  'durable-erase-read-complete': 3,
-  'durable-erase-keep-targets': 1,
-  'durable-erase-before-confirm': 3,
-  'durable-sync-first': 1,
-  'durable-confirm-refusal': 9,
-  'durable-omit-left-out': 40,
-  'durable-verify-interest': 3,
-  'durable-ask-participants': 71,
-  'durable-unstored-gap': 1,
-  'durable-pattern-gap': 6,
-  'durable-majority': 32,
-  'durable-witness': 4,
-  'durable-term': 5,
-  'durable-copy-before-drop': 2,
-  'durable-atomic-replace': 3,
-  'durable-disk-identity': 1,
-  'durable-commit-suffix': 17,
-  'durable-backfill-before-settle': 8,
-  'durable-confirmed-downtime': 29,
-  'durable-generous-rules': 6,
-  'durable-ancestry': 2,
-  'durable-away-witness': 162,
-  'durable-one-away': 4,
-  'durable-list-changes': 1,
-  'durable-list-unconfirmed': 14,
-  'durable-downtime-once': 3,
-  'durable-confirm-reads': 35,
-  'durable-ready-after-copy': 6,
-  'durable-own-running-time': 19,
-  'durable-check-after-cut': 15,
-  'durable-dead-letter-epoch': 22,
-  'durable-when-full': 7,
-  'durable-request-once': 62,
-  'durable-interest-before-open': 15,
 };
 
 /** The invariant that each rule protects. A seed proves the rule only if this invariant is the first to be violated. */
@@ -288,21 +206,6 @@ const DIRECT_CHECK: Partial<Readonly<Record<SafetyRule, string>>> = {
   'durable-erase-committed': 'rule E1',
 };
 
-/** The seed at which the search for a failure of the direct check starts, if it is not 1. */
-const FIRST_BREACH_SEED: Partial<Readonly<Record<SafetyRule, number>>> = {
-  'history-fence': 3,
-  'map-purge-committed': 2,
-  'durable-majority': 7,
-  'durable-witness': 4,
-  'durable-away-witness': 13,
-  'durable-backfill-before-settle': 21,
-  'durable-commit-suffix': 3,
-  'durable-confirmed-downtime': 27,
-  'durable-downtime-once': 3,
-  'durable-generous-rules': 6,
-  'durable-confirm-reads': 8,
-};
-
 export interface RuleProof {
   readonly rule: SafetyRule;
   readonly choice: Omit<SimOptions, 'seeds'>;
@@ -342,21 +245,29 @@ function scenariosFor(rule: SafetyRule): RuleScenarios {
   };
 }
 
-/**
- * Searches up to `tries` seeds for one that fails without the rule. The search for a `breach` ends at the rule's direct check
- * if it has one, which takes far fewer seeds than a `consequence` for a client.
- */
-export function findCounterexample(rule: SafetyRule, tries: number, goal: 'breach' | 'consequence'): RuleProof {
+/** Returns the goal that takes the fewest seeds. Only a rule with a direct check has a `breach`. */
+export function nearestGoal(rule: SafetyRule): Goal {
+  return DIRECT_CHECK[rule] === undefined ? 'consequence' : 'breach';
+}
+
+/** Searches up to `tries` seeds for one that fails without the rule. */
+export function findFailingSeed(rule: SafetyRule, tries: number, goal: Goal): Pick<RuleProof, 'seed' | 'violation'> {
   const direct = goal === 'breach' ? DIRECT_CHECK[rule] : undefined;
-  const first = direct === undefined ? FIRST_SEED[rule] : (FIRST_BREACH_SEED[rule] ?? 1);
-  const { choice, run } = scenariosFor(rule);
+  const first = RULE_SEEDS[goal][rule] ?? 1;
+  const { run } = scenariosFor(rule);
   for (let seed = first; seed < first + tries; seed++) {
     const [violation] = run(seed, rule, direct !== undefined);
-    if (violation?.invariant !== (direct ?? EXPECTED_VIOLATION[rule])) continue;
-    const passesWithAll = run(seed).length === 0;
-    return { rule, choice, seed, violation: `${violation.invariant}: ${violation.text}`, passesWithAll };
+    if (violation?.invariant === (direct ?? EXPECTED_VIOLATION[rule]))
+      return { seed, violation: `${violation.invariant}: ${violation.text}` };
   }
-  return { rule, choice, seed: null, violation: '', passesWithAll: true };
+  return { seed: null, violation: '' };
+}
+
+/** Searches for a seed that fails without the rule, and runs it again with the rule. */
+export function findCounterexample(rule: SafetyRule, tries: number, goal: Goal): RuleProof {
+  const { choice, run } = scenariosFor(rule);
+  const { seed, violation } = findFailingSeed(rule, tries, goal);
+  return { rule, choice, seed, violation, passesWithAll: seed === null || run(seed).length === 0 };
 }
 
 export function runRules(tries: number, print: Print): 'passed' | 'failed' {

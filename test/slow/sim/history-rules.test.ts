@@ -2,14 +2,14 @@
 
 import t from 'tap';
 import type { SubscribeOutcome } from '../../../src/core/message/message.js';
-import { findCounterexample } from '../../../src/sim/rule-necessity.js';
+import { findCounterexample, nearestGoal } from '../../../src/sim/rule-necessity.js';
 import { RULE_NAMES, RULES, type SafetyRule } from '../../../src/sim/safety-rules.js';
 import { HistoryStage, textOf } from '../../sim/stages/history-stage.js';
 
 for (const rule of RULE_NAMES.filter((name) => typeof RULES[name].rule === 'string')) {
   t.test(`Safety rule ${rule}: an invariant is violated if ${RULES[rule].without}`, async (t) => {
-    const { seed, violation: broken, passesWithAll } = findCounterexample(rule, 1000, 'breach');
-    t.not(seed, null, 'a seed fails without the rule');
+    const { seed, violation: broken, passesWithAll } = findCounterexample(rule, 1000, nearestGoal(rule));
+    t.not(seed, null, `a seed fails without the rule; if not, run: npm run sim:seeds -- ${rule}`);
     t.comment(`${rule}, seed ${seed}: ${broken}`);
     t.ok(passesWithAll, 'the same seed passes with the rule');
   });
