@@ -15,6 +15,8 @@ const MAX_BYTES = 16 * 1024 * 1024;
 const MAX_CHANNELS = 50_000;
 /** The fraction of those rows and bytes that one channel may use, so that its backlog leaves room for the other channels. */
 const CHANNEL_SHARE = 1 / 8;
+/** Reads skip a channel that uses more than this fraction. */
+const REFILL_SHARE = CHANNEL_SHARE / 2;
 /** Maximum number of channels that a read skips, and of rows that wait for a retry. */
 const MAX_SKIPPED = 20_000;
 /** A retry that is overdue by this time is forgotten, because its row has probably been deleted. */
@@ -38,6 +40,8 @@ interface Channel {
   share: number;
   /** From the last outcome. It is forgotten when the channel has no entries, so it follows changes of the history rules. */
   allowsOrderedBatch: boolean;
+  /** True if it has used up its share since the last refill, so the table probably has more of its rows. */
+  hasBacklog: boolean;
 }
 
 export interface Finished extends Pick<Entry, 'row' | 'call' | 'failures'> {
@@ -69,6 +73,8 @@ export class RowQueue {
   private barriers = 0;
   /** Number of rows that have ever been added. */
   added = 0;
+  /** True if a channel with a backlog is about to run out of rows. Reading now overlaps with its last batches. */
+  isRefillDue = false;
 
   get isEmpty(): boolean {
     return this.entries.size === 0 && this.unsaved.size === 0;
@@ -88,13 +94,14 @@ export class RowQueue {
 
   /** Starts a series of reads. `saved` must not be called until the series has ended. */
   exclusions(now: number): Exclusions {
+    this.isRefillDue = false;
     const ids = [...this.entries.keys(), ...this.unsaved.keys()];
     const excluded: Exclusions = { ids, channels: new Set(), barrier: null };
     for (const [id, retry] of this.retries) {
       if (now < retry.dueAt || this.entries.has(id)) exclude(excluded, id, retry);
       else if (now > retry.dueAt + FORGET_MS) this.retries.delete(id);
     }
-    for (const [channel, { share }] of this.channels) if (share > CHANNEL_SHARE / 2) excluded.channels.add(channel);
+    for (const [channel, { share }] of this.channels) if (share > REFILL_SHARE) excluded.channels.add(channel);
     return excluded;
   }
 
@@ -157,7 +164,7 @@ export class RowQueue {
    * finish in order.
    */
   finish(entry: Entry, outcome: Outcome): boolean {
-    // An earlier row of its ordered batch has failed, so this was not an attempt of its own.
+    // An earlier row of its ordered batch has failed, so this does not count as an attempt.
     if (entry.blockedChannels > 0) {
       entry.isSent = false;
       return false;
@@ -168,6 +175,10 @@ export class RowQueue {
     this.unsaved.set(row.id, { row, call, failures, outcome });
     if (outcome.kind !== 'confirmed' || !outcome.isDeduplicated) return true;
     this.remove(row.id);
+    if (channel?.hasBacklog && channel.allowsOrderedBatch && channel.share <= REFILL_SHARE) {
+      channel.hasBacklog = false;
+      this.isRefillDue = true;
+    }
     return false;
   }
 
@@ -223,11 +234,17 @@ export class RowQueue {
     if (call.isBarrier) this.barriers++;
     this.entries.set(row.id, entry);
     for (const name of call.channels) {
-      const channel = this.channels.get(name) ?? { entries: [], share: 0, allowsOrderedBatch: false };
+      const channel = this.channels.get(name) ?? {
+        entries: [],
+        share: 0,
+        allowsOrderedBatch: false,
+        hasBacklog: false,
+      };
       if (channel.entries.length === 0) this.channels.set(name, channel);
       else entry.blockedChannels++;
       channel.entries.push(entry);
       channel.share += shareOf(row);
+      channel.hasBacklog ||= channel.share > CHANNEL_SHARE;
     }
   }
 

@@ -149,7 +149,7 @@ export class Relay {
       while (hasLock) {
         sender.schedule();
         if (this.isStopping || nodes.isPaused) queue.removeUnsent();
-        else if (performance.now() >= this.nextReadAt) await this.fillQueue(table, sender);
+        else if (queue.isRefillDue || performance.now() >= this.nextReadAt) await this.fillQueue(table, sender);
         if (queue.isEmpty) break;
         await this.updateStats(table);
         await this.sleep(Math.min(COMMIT_MS, this.options.pollMs));

@@ -20,7 +20,7 @@ interface SenderOptions {
   readonly nodes: Nodes;
   readonly format: Format;
   maySend(): boolean;
-  /** Called when the outcomes should be saved without further delay. */
+  /** Called when the outcomes should be saved, and new rows read, without further delay. */
   onSaveDue(): void;
 }
 
@@ -117,6 +117,6 @@ export class Sender {
   private finish(entry: Entry, outcome: Outcome): void {
     const { queue, onSaveDue } = this.options;
     const mustBeSaved = queue.finish(entry, outcome);
-    if (mustBeSaved || queue.isSaveDue) onSaveDue();
+    if (mustBeSaved || queue.isSaveDue || queue.isRefillDue) onSaveDue();
   }
 }

@@ -124,8 +124,12 @@ export class OutboxTable {
     const limit = Math.min(maxRows, this.readRows);
     const { payloadType, isUtf8 } = this.layout;
     const fields = payloadType === 'json' ? readableJson(isUtf8) : 'payload';
-    // Names are compared as bytes, because text cannot contain NUL or characters that the database's encoding lacks.
-    const isExcluded = (name: string): string => `convert_to(${name}, 'UTF8') IN (SELECT unnest($3))`;
+    // Text cannot contain NUL. In another encoding it lacks more characters, so names are compared as bytes, which is slower.
+    const names = [...channels]
+      .filter((name) => !name.includes('\0'))
+      .map((name) => (isUtf8 ? name : Buffer.from(name)));
+    const isExcluded = (name: string): string =>
+      `${isUtf8 ? name : `convert_to(${name}, 'UTF8')`} IN (SELECT unnest($3))`;
     const { rows } = await this.client.query<Row>(
       `SELECT id::text, stamp, method, bytes,
          CASE WHEN bytes <= ${MAX_ROW_BYTES} THEN body
@@ -138,7 +142,7 @@ export class OutboxTable {
            FROM ${this.layout.name}
            WHERE ${this.isPending} AND id NOT IN (SELECT unnest($1::bigint[])) AND ($2::bigint IS NULL OR id < $2)
              AND CASE
-               WHEN cardinality($3::bytea[]) = 0 THEN true
+               WHEN cardinality($3::${isUtf8 ? 'text' : 'bytea'}[]) = 0 THEN true
                WHEN method::text = ANY ($4::text[]) THEN (${isExcluded(`${fields}->>'channel'`)}) IS NOT true
                WHEN method::text = 'broadcast' AND ${payloadType}_typeof(${fields}->'channels') = 'array' THEN (
                  SELECT bool_and(${isExcluded('name')}) IS NOT true
@@ -148,7 +152,7 @@ export class OutboxTable {
          ) AS candidates
        ) AS sized
        WHERE total - bytes < ${MAX_READ_BYTES} ORDER BY sized.id`,
-      [arrayOf(ids), barrier, [...channels].map((name) => Buffer.from(name)), this.format.channelMethods],
+      [arrayOf(ids), barrier, names, this.format.channelMethods],
     );
     const hasMore = rows.length === limit || rows.reduce((sum, { bytes }) => sum + bytes, 0) >= MAX_READ_BYTES;
     if (hasMore) this.readRows = Math.min(MAX_READ_ROWS, 2 * rows.length);

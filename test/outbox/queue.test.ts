@@ -127,6 +127,18 @@ t.test('RowQueue: an ordered batch ends before a barrier or a row of several cha
   }
 });
 
+t.test('RowQueue: asks for more rows of a backlog before the channel is empty', async (t) => {
+  const { queue, read, send } = setUp(Array(10).fill('a'), 1 << 19);
+  read();
+  for (const expected of [false, false, true]) {
+    queue.finish(send()[0], CONFIRMED);
+    t.equal(queue.isRefillDue, expected);
+  }
+  read();
+  t.strictSame(idsOf(queue.successors(send()[0], 10)), [4, 5, 6, 7]);
+  t.equal(queue.isRefillDue, false);
+});
+
 t.test('RowQueue: limits the channels that it takes from one read', async (t) => {
   const { queue, rows, send } = setUp(Array(200).fill(''));
   const parse = ({ id }) => ({ channels: Array.from({ length: 1000 }, (_, i) => `${id}:${i}`) });
