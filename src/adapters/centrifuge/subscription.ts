@@ -69,6 +69,12 @@ export class Subscription implements Expirable {
      */
     readonly isClientSide: boolean,
   ) {}
+
+  applyGrant({ info, expireAt, tokenExpireAt = 0 }: Grant): void {
+    this.info = info;
+    this.expireAt = expireAt;
+    this.tokenExpireAt = tokenExpireAt;
+  }
 }
 
 /** A client's subscriptions by channel. Removing a subscription releases its memory. */

@@ -109,9 +109,7 @@ export class Subscriptions {
     client.subscriptions.set(channel, subscription);
     subscription.isPositioned = delivery.isPositioned;
     subscription.filter = delivery.filter;
-    subscription.info = grant.info;
-    subscription.expireAt = grant.expireAt;
-    subscription.tokenExpireAt = grant.tokenExpireAt ?? 0;
+    subscription.applyGrant(grant);
     if (grant.expireAt > 0) client.hasExpiring = true;
     const { mesh } = this.context;
     const begin = (startJoinLeave: () => void): void => {
