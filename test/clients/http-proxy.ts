@@ -25,6 +25,7 @@ export async function startProxy(t: Test, target: string, certificate?: 'first' 
   server.on('request', async (request, response) => {
     // Common firewalls have this rule.
     if (!request.headers['user-agent']) return response.writeHead(403).end();
+    if (request.method === 'OPTIONS') return response.writeHead(204).end();
     const body = await text(request);
     calls.push({ method: request.url!.replace('/v2/', ''), params: JSON.parse(body) });
     await beforeForwarding();

@@ -1,6 +1,6 @@
 /** Turns an HTTP response into a result or an error. The response may come from a proxy instead of a node. */
 import { type ErrorDetails, LumeshError } from './error.js';
-import type { HttpResponse } from './http.js';
+import type { HttpResponse } from './exchange.js';
 
 const URL_HINT = 'check that url is the API port of lumesh 0.6 or later';
 

@@ -1,8 +1,11 @@
 /** Sends calls over HTTP, and retries them on the next node. */
 import { toBase64, utf8 } from './encoding.js';
 import { LumeshError } from './error.js';
+import type { HttpResponse, Post, Stage } from './exchange.js';
 import { ExpiringSlots } from './expiring-slots.js';
-import { createPost, type Fetch, type HttpResponse, type Post } from './http.js';
+import { type EarlyLimits, Failover } from './failover.js';
+import { IS_WORKERD, isNextSignal } from './fetch-http.js';
+import { createPost, type Fetch } from './http.js';
 import { checkCount, checkDuration, checkNoOthers } from './options.js';
 import { parseResponse } from './response.js';
 import { type Release, type SlotPool, Slots } from './slots.js';
@@ -39,6 +42,8 @@ export interface RetryOptions extends CallOptions {
   readonly waitSeconds?: number | undefined;
   /** Default: as many as fit in the time limit. */
   readonly maxAttempts?: number | undefined;
+  /** The number of consecutive failures before this call, if the caller does its own retries. */
+  readonly earlierFailures?: number | undefined;
   /** Whether the call counts toward `maxInFlight`. Default: true, unless the node may hold the call. */
   readonly needsSlot?: boolean | undefined;
   /** Lowers the client's `attemptTimeoutSeconds`. */
@@ -54,7 +59,6 @@ interface Endpoint {
 }
 
 const MAX_IN_FLIGHT = 10_000;
-const IS_WORKERD = 'WebSocketPair' in globalThis;
 /** An attempt with less time than this would only replace the last error with a timeout. */
 const MIN_ATTEMPT_SECONDS = 0.25;
 /** A call stops waiting for a slot this long before its deadline, so that nodes get no requests that will time out. */
@@ -104,6 +108,7 @@ export class Transport {
     const attemptSeconds = Math.min(options.attemptTimeoutSeconds ?? Infinity, this.attemptTimeoutSeconds);
     const deadline = performance.now() + (timeoutSeconds + waitSeconds) * 1000;
     const secondsLeft = (): number => (deadline - performance.now()) / 1000;
+    const failover = new Failover(this.endpoints.length, options.earlierFailures);
     let lastError: LumeshError | undefined;
     for (let failures = 1; ; failures++) {
       signal?.throwIfAborted();
@@ -111,7 +116,8 @@ export class Transport {
         ? (this.slots.tryAcquire() ?? (await this.waitForSlot(secondsLeft(), signal, lastError)))
         : null;
       const node = this.current;
-      const limits = { seconds: Math.max(Math.min(attemptSeconds + waitSeconds, secondsLeft()), 0), signal };
+      const seconds = Math.max(Math.min(attemptSeconds + waitSeconds, secondsLeft()), 0);
+      const limits = { seconds, signal, early: failover.limits(secondsLeft(), isRepeatable && waitSeconds === 0) };
       try {
         return await attempt((method, body) => send(this.endpoints[node]!, `/v2/${method}`, body, limits));
       } catch (error) {
@@ -119,6 +125,7 @@ export class Transport {
         if (error instanceof LumeshError && lastError && lastError.executed !== false) error.executed = undefined;
         if (!(error instanceof LumeshError && (error.retry || error.code === 'invalid_response'))) throw error;
         lastError = error;
+        failover.recordFailure(error);
         // Concurrent calls that fail on the same node move on by one node, not by one each.
         if (this.current === node) this.current = (node + 1) % this.endpoints.length;
       } finally {
@@ -157,30 +164,41 @@ async function send(
   endpoint: Endpoint,
   path: string,
   body: string,
-  { seconds, signal }: { seconds: number; signal: AbortSignal | undefined },
+  { seconds, signal, early }: { seconds: number; signal: AbortSignal | undefined; early: EarlyLimits },
 ): Promise<unknown> {
   signal?.throwIfAborted();
   const url = endpoint.url + path;
-  const exchange = endpoint.post(path, body);
-  let isTimeout = false;
-  const timer = setTimeout(
-    () => {
-      isTimeout = true;
+  const exchange = endpoint.post(path, body, early.connectSeconds !== undefined);
+  const limits: Record<Stage, number> = {
+    connecting: Math.min(early.connectSeconds ?? seconds, early.responseSeconds ?? seconds, seconds),
+    waiting: Math.min(early.responseSeconds ?? seconds, seconds),
+    receiving: seconds,
+  };
+  let timedOutIn: Stage | undefined;
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  const checkAt = (limit: number, elapsed = 0): void => {
+    const check = (): void => {
+      const stage = exchange.stage();
+      if (limits[stage] > limit) return checkAt(limits[stage], limit);
+      timedOutIn = stage;
       exchange.abort();
-    },
-    Math.ceil(seconds * 1000),
-  );
+    };
+    timer = setTimeout(check, Math.ceil((limit - elapsed) * 1000));
+  };
+  checkAt(limits.connecting);
   signal?.addEventListener('abort', exchange.abort);
   let response: HttpResponse;
   try {
     response = await exchange.response;
   } catch (cause) {
     signal?.throwIfAborted();
-    const [code, message] = isTimeout
-      ? ['timeout', `${url} did not respond within ${seconds.toFixed(1)} seconds`]
+    if (isNextSignal(cause)) throw cause;
+    const expected = timedOutIn === 'connecting' ? 'accept a connection' : 'respond';
+    const [code, message] = timedOutIn
+      ? ['timeout', `${url} did not ${expected} within ${limits[timedOutIn].toFixed(1)} seconds`]
       : ['unreachable', `the request to ${url} failed: ${describe(cause)}`];
     const error = new LumeshError({ code, message, retry: true }, { cause });
-    if (wasNotProcessed(error)) error.executed = false;
+    if (timedOutIn === 'connecting' || wasNotProcessed(error)) error.executed = false;
     throw error;
   } finally {
     clearTimeout(timer);

@@ -114,7 +114,7 @@ export class Worker {
       }
       let pulled: api.ConsumersPullResult;
       try {
-        pulled = await this.pull();
+        pulled = await this.pull(failures);
         failures = 0;
         hasPulled = true;
       } catch (error) {
@@ -134,11 +134,11 @@ export class Worker {
     }
   }
 
-  private pull(): Promise<api.ConsumersPullResult> {
+  private pull(earlierFailures: number): Promise<api.ConsumersPullResult> {
     const { start, maxAttempts, deadLetterChannel } = this.options;
     const [max, waitSeconds] = [this.concurrency - this.running.size, PULL_WAIT_SECONDS];
     const params = { max, waitSeconds, leaseSeconds: this.leaseSeconds, start, maxAttempts, deadLetterChannel };
-    return this.call('pull', params, { waitSeconds, maxAttempts: 1 });
+    return this.call('pull', params, { waitSeconds, maxAttempts: 1, earlierFailures });
   }
 
   /** Reports a gap once. Pulls repeat the notice until a later message is acknowledged. */

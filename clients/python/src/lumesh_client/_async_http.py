@@ -8,7 +8,7 @@ import atexit
 import math
 from collections.abc import AsyncGenerator
 
-from ._http import Request, Response, network_error
+from ._http import MAX_IDLE_SECONDS, Request, Response, network_error
 from ._process import ProcessId, current_process
 from ._slots import AsyncSlots
 from ._trio import is_in_trio, run_in_asyncio
@@ -30,7 +30,7 @@ class AsyncPool:
         self.process = current_process()
         self.loop = asyncio.get_running_loop()
         self.slots = AsyncSlots(max_in_flight)
-        connector = aiohttp.TCPConnector(limit=0, keepalive_timeout=4)
+        connector = aiohttp.TCPConnector(limit=0, keepalive_timeout=MAX_IDLE_SECONDS)
         self._session = aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar())
         _open_pools.add(self)
 
@@ -38,15 +38,21 @@ class AsyncPool:
         import aiohttp
 
         endpoint, seconds = request.endpoint, request.timeout_seconds
+        timeout = aiohttp.ClientTimeout(
+            total=seconds,
+            connect=min(request.early.connect_seconds or seconds, seconds * CONNECT_SHARE),
+            sock_read=request.early.response_seconds,
+            ceil_threshold=math.inf,
+        )
         try:
             async with self._session.post(
                 request.url,
                 data=request.body,
                 headers=endpoint.headers,
                 proxy=endpoint.proxy,
-                ssl=endpoint.ssl_context or True,
+                ssl=endpoint.ssl_context() or True,
                 allow_redirects=False,
-                timeout=aiohttp.ClientTimeout(total=seconds, connect=seconds * CONNECT_SHARE, ceil_threshold=math.inf),
+                timeout=timeout,
             ) as response:
                 return Response(response.status, response.headers.get("retry-after"), await response.read())
         except aiohttp.ClientHttpProxyError as refusal:

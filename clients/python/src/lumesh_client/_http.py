@@ -1,11 +1,12 @@
 """The settings, responses and errors that the synchronous and the asynchronous HTTP library have in common."""
 
 import base64
+import functools
 import ipaddress
 import os
 import ssl
 import urllib.request
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 from urllib.parse import SplitResult, unquote, urlsplit
@@ -14,6 +15,10 @@ import certifi
 
 from ._codec import OMITTED, Omitted
 from ._error import LumeshError
+from ._failover import EarlyLimits
+
+MAX_IDLE_SECONDS = 4
+"""A connection that has been idle for longer may have been dropped without notice."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -23,7 +28,7 @@ class Endpoint:
     url: str
     headers: dict[str, str] = field(repr=False)
     proxy: str | None = field(repr=False)
-    ssl_context: ssl.SSLContext | None
+    ssl_context: Callable[[], ssl.SSLContext | None]
 
 
 class Request(NamedTuple):
@@ -31,6 +36,7 @@ class Request(NamedTuple):
     path: str
     body: bytes
     timeout_seconds: float
+    early: EarlyLimits
 
     @property
     def url(self) -> str:
@@ -50,7 +56,10 @@ class NotSentError(LumeshError):
 def network_error(request: Request, cause: Exception, *, is_timeout: bool, was_connected: bool) -> LumeshError:
     kind = LumeshError if was_connected else NotSentError
     if is_timeout:
-        return kind("timeout", f"{request.url} did not respond within {request.timeout_seconds:.1f} seconds", True)
+        expected = "respond" if was_connected else "accept a connection"
+        early_seconds = request.early.response_seconds if was_connected else request.early.connect_seconds
+        seconds = early_seconds or request.timeout_seconds
+        return kind("timeout", f"{request.url} did not {expected} within {seconds:.1f} seconds", True)
     # The repr of an aiohttp error can contain the request's credentials.
     return kind("unreachable", f"the request to {request.url} failed: {type(cause).__name__}: {cause}", True)
 
@@ -71,10 +80,25 @@ def create_endpoints(
     headers = {"content-type": "application/json"}
     if user is not None:
         headers["authorization"] = _basic(f"{user}:{password}")
-    if ssl_context is None and any(urlsplit(text).scheme == "https" for text in urls):
-        has_own_authorities = os.environ.get("SSL_CERT_FILE") or os.environ.get("SSL_CERT_DIR")
-        ssl_context = ssl.create_default_context(cafile=None if has_own_authorities else certifi.where())
-    return [Endpoint(text, headers, _proxy_for(text, proxy), ssl_context) for text in urls]
+    needs_default = ssl_context is None and any(urlsplit(text).scheme == "https" for text in urls)
+    context = _default_context() if needs_default else lambda: ssl_context
+    return [Endpoint(text, headers, _proxy_for(text, proxy), context) for text in urls]
+
+
+def _default_context() -> Callable[[], ssl.SSLContext]:
+    """Returns a function that creates the context again if gevent has replaced its class.
+
+    gevent does that in each worker process of `gunicorn --preload`. An older context then raises RecursionError.
+    """
+    has_own_authorities = os.environ.get("SSL_CERT_FILE") or os.environ.get("SSL_CERT_DIR")
+
+    @functools.cache
+    def context_for(_class: type) -> ssl.SSLContext:
+        return ssl.create_default_context(cafile=None if has_own_authorities else certifi.where())
+
+    # Loading the authorities now keeps that work out of the event loop.
+    context_for(ssl.SSLContext)
+    return lambda: context_for(ssl.SSLContext)
 
 
 def proxy_headers(proxy: str) -> dict[str, str]:

@@ -1,12 +1,16 @@
 """Sends requests with urllib3, on connections that belong to one process."""
 
+import ssl
+import time
 from collections.abc import Sequence
 from urllib.parse import urlsplit
 
 import urllib3
 from urllib3 import exceptions
 
-from ._http import Endpoint, Request, Response, network_error, proxy_headers
+from ._connection import add_timeouts, connect_seconds
+from ._failover import CONNECT_SECONDS
+from ._http import Endpoint, NotSentError, Request, Response, network_error, proxy_headers
 from ._process import ProcessId, current_process
 from ._slots import Slots
 
@@ -21,7 +25,22 @@ class Pool:
         self._routes = {endpoint: _route(endpoint, max_in_flight) for endpoint in endpoints}
 
     def send(self, request: Request) -> Response:
+        if request.early.connect_seconds is not None or request.timeout_seconds < 3 * CONNECT_SECONDS:
+            return self._send(request, request.early.connect_seconds)
+        # urllib3 tries the IP addresses of a host name in turn, and each gets the whole connect timeout. A first pass
+        # with a short timeout reaches the addresses that follow a lost machine.
+        deadline = time.monotonic() + request.timeout_seconds
+        try:
+            return self._send(request, CONNECT_SECONDS)
+        except NotSentError as error:
+            seconds_left = deadline - time.monotonic()
+            if error.code != "timeout" or seconds_left <= 0:
+                raise
+        return self._send(request._replace(timeout_seconds=seconds_left), None)
+
+    def _send(self, request: Request, connect_timeout: float | None) -> Response:
         connections, prefix = self._routes[request.endpoint]
+        connect_seconds.set(connect_timeout)
         try:
             response = connections.urlopen(
                 "POST",
@@ -31,13 +50,14 @@ class Pool:
                 retries=NO_RETRIES,
                 redirect=False,
                 assert_same_host=False,
-                timeout=urllib3.Timeout(total=request.timeout_seconds),
+                timeout=urllib3.Timeout(total=request.timeout_seconds, read=request.early.response_seconds),
             )
         except exceptions.HTTPError as cause:
+            reason = cause.original_error if isinstance(cause, exceptions.ProxyError) else cause
             # In urllib3, the error for a refused connection is a subclass of the error for a connect timeout.
-            is_refused = isinstance(cause, exceptions.NewConnectionError)
-            is_timeout = isinstance(cause, exceptions.TimeoutError) and not is_refused
-            was_connected = not isinstance(cause, exceptions.ConnectTimeoutError)
+            is_refused = isinstance(reason, exceptions.NewConnectionError)
+            is_timeout = isinstance(reason, exceptions.TimeoutError) and not is_refused
+            was_connected = not isinstance(reason, exceptions.ConnectTimeoutError)
             raise network_error(request, cause, is_timeout=is_timeout, was_connected=was_connected) from cause
         return Response(response.status, response.headers.get("retry-after"), response.data)
 
@@ -48,12 +68,22 @@ class Pool:
 
 def _route(endpoint: Endpoint, size: int) -> tuple[urllib3.HTTPConnectionPool, str]:
     """Returns the connections to a node, and the text that precedes a method's path in the request line."""
-    url, proxy, context = urlsplit(endpoint.url), endpoint.proxy, endpoint.ssl_context
+    url, proxy, context = urlsplit(endpoint.url), endpoint.proxy, endpoint.ssl_context()
     if proxy is None:
         manager = urllib3.PoolManager(maxsize=size, ssl_context=context)
     else:
-        manager = urllib3.ProxyManager(proxy, proxy_headers=proxy_headers(proxy), maxsize=size, ssl_context=context)
-    return manager.connection_from_url(endpoint.url), endpoint.url if proxy and url.scheme == "http" else url.path
+        # urllib3 would create this context from the class that it imported, which gevent may have replaced since.
+        proxy_context = ssl.create_default_context() if urlsplit(proxy).scheme == "https" else None
+        manager = urllib3.ProxyManager(
+            proxy,
+            proxy_headers=proxy_headers(proxy),
+            proxy_ssl_context=proxy_context,
+            maxsize=size,
+            ssl_context=context,
+        )
+    connections = manager.connection_from_url(endpoint.url)
+    add_timeouts(connections)
+    return connections, endpoint.url if proxy and url.scheme == "http" else url.path
 
 
 class Pools:

@@ -10,6 +10,7 @@ from typing import Generic
 from ._async_http import AsyncPools
 from ._codec import Params, ResultT, encode, result_type
 from ._error import LumeshError
+from ._failover import Failover
 from ._http import Endpoint, NotSentError, Request, Response
 from ._response import parse_response
 from ._sync_http import Pools
@@ -84,6 +85,7 @@ class Attempts(Generic[ResultT]):
         *,
         attempt_timeout_seconds: float = float("inf"),
         max_attempts: int | None = None,
+        earlier_failures: int = 0,
         needs_slot: bool = True,
     ) -> None:
         # The node holds a pull on purpose, so that time is added to both limits.
@@ -95,6 +97,8 @@ class Attempts(Generic[ResultT]):
         self._attempt_seconds = min(attempt_timeout_seconds, cluster.attempt_timeout_seconds) + wait_seconds
         self._max_attempts = max_attempts
         self._failures = 0
+        self._failover = Failover(len(cluster.endpoints), earlier_failures)
+        self._is_held = wait_seconds > 0
         self._node = 0
         self.sent_at = 0.0
         """The monotonic time at which the latest attempt began."""
@@ -156,7 +160,9 @@ class Attempts(Generic[ResultT]):
             self._encode()
         self._node, self.sent_at = self._cluster.current, time.monotonic()
         seconds = min(self._attempt_seconds, self._seconds_left(), MAX_WAIT_SECONDS)
-        return Request(self._cluster.endpoints[self._node], f"/v2/{self._params._method}", self._body, seconds)
+        can_resend = self._call.is_repeatable and not self._is_held
+        early = self._failover.limits(self._seconds_left(), seconds, can_resend=can_resend)
+        return Request(self._cluster.endpoints[self._node], f"/v2/{self._params._method}", self._body, seconds, early)
 
     def _result(self, request: Request, response: Response) -> ResultT:
         return self._call.accept(parse_response(request.url, response, result_type(self._params)))
@@ -179,6 +185,7 @@ class Attempts(Generic[ResultT]):
         if self._cluster.current == self._node:
             self._cluster.current = (self._node + 1) % nodes
         self._failures += 1
+        self._failover.record_failure(error)
         self._last_error = error
         delay = self._cluster.retry_delay(error, self._failures, self._seconds_left() - MIN_ATTEMPT_SECONDS)
         is_over = self._failures == self._max_attempts or delay + MIN_ATTEMPT_SECONDS > self._seconds_left()

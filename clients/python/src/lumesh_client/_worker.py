@@ -102,7 +102,7 @@ class Worker:
                 await asyncio.wait(self._running, return_when=asyncio.FIRST_COMPLETED)
                 continue
             try:
-                pulled = await self._pull()
+                pulled = await self._pull(failures)
                 failures, has_pulled = 0, True
             except LumeshError as error:
                 failures += 1
@@ -126,7 +126,7 @@ class Worker:
         while not self._is_stopping() and (left := end - time.monotonic()) > 0:  # noqa: ASYNC110
             await asyncio.sleep(min(left, STOP_POLL_SECONDS))
 
-    async def _pull(self) -> api.ConsumersPullResult:
+    async def _pull(self, earlier_failures: int) -> api.ConsumersPullResult:
         params = api.ConsumersPullParams(
             **self._names,
             max=self._options.concurrency - len(self._running),
@@ -136,7 +136,7 @@ class Worker:
             max_attempts=self._options.max_attempts,
             dead_letter_channel=self._options.dead_letter_channel,
         )
-        return await self._call(params, max_attempts=1)
+        return await self._call(params, max_attempts=1, earlier_failures=earlier_failures)
 
     def _note_gap(self, is_in_gap: bool) -> None:
         """Reports a gap once. Pulls repeat the notice until a later message is acknowledged."""

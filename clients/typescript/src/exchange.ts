@@ -1,0 +1,27 @@
+/** The interface that `fetch` and `node:http` have in common. */
+
+export interface HttpResponse {
+  readonly status: number;
+  readonly retryAfter: string | null | undefined;
+  readonly text: string;
+}
+
+/** While the stage is `connecting`, no part of the request has been sent. */
+export type Stage = 'connecting' | 'waiting' | 'receiving';
+
+export interface Exchange {
+  readonly response: Promise<HttpResponse>;
+  stage(): Stage;
+  /** Ends the request and rejects `response`. This is cheaper than an `AbortSignal` for each request. */
+  abort(): void;
+}
+
+/** Sends one POST request. Unless `hasConnectLimit` is true, the exchange may skip the stage `connecting`. */
+export type Post = (path: string, body: string, hasConnectLimit: boolean) => Exchange;
+export type HeaderValues = Readonly<Record<string, string>>;
+
+/**
+ * A connection that has been idle for longer may have been dropped without notice. The time is measured with the wall
+ * clock, because timers do not run while a serverless function is frozen.
+ */
+export const MAX_IDLE_MS = 4000;

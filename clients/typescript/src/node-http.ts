@@ -1,0 +1,62 @@
+/** Sends requests with `node:http`, which needs much less CPU time than the `fetch` of Node.js. */
+import type { Agent } from 'node:http';
+import type { Socket } from 'node:net';
+import { type HeaderValues, type HttpResponse, MAX_IDLE_MS, type Post, type Stage } from './exchange.js';
+
+const DIRECT_AGENT_OPTIONS = { keepAlive: true, timeout: MAX_IDLE_MS, proxyEnv: {} };
+const IDLE_CHECK_INTERVAL_MS = 1000;
+/** The agents for loopback addresses, by protocol. All clients share them, because a client is never closed. */
+const directAgents: Record<string, Agent> = {};
+/** The time of each socket's last response. The application's other sockets in the global agent have no entry. */
+const usedAt = new WeakMap<Socket, number>();
+
+function closeIdleSockets({ freeSockets = {} }: Agent, now: number): void {
+  for (const socket of Object.values(freeSockets).flat())
+    if (socket && now - (usedAt.get(socket) ?? now) > MAX_IDLE_MS) socket.destroy();
+}
+
+export function postWithNode(url: URL, headers: HeaderValues, isDirect: boolean): Post {
+  const { protocol, port } = url;
+  const http = protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http');
+  const hostname = url.hostname.replace(/^\[|\]$/g, '');
+  const prefix = url.pathname.replace(/\/$/, '');
+  directAgents[protocol] ??= new http.Agent(DIRECT_AGENT_OPTIONS);
+  const agent = isDirect ? directAgents[protocol] : undefined;
+  let checkedAt = 0;
+  return (path, body) => {
+    const now = Date.now();
+    if (Math.abs(now - checkedAt) > IDLE_CHECK_INTERVAL_MS) {
+      checkedAt = now;
+      closeIdleSockets(agent ?? http.globalAgent, now);
+    }
+    const request = http.request({ method: 'POST', hostname, port, path: prefix + path, headers, agent });
+    let stage: Stage = 'connecting';
+    request.on('socket', (socket) => {
+      // Deno resends a request whose reused connection has closed, which would hide an attempt that may have been executed.
+      if (stage !== 'connecting' && 'Deno' in globalThis) request.destroy(new Error('socket hang up'));
+      else if (!socket.connecting) stage = 'waiting';
+      else socket.once('encrypted' in socket ? 'secureConnect' : 'connect', () => (stage = 'waiting'));
+    });
+    let fail: (error: Error) => void;
+    const response = new Promise<HttpResponse>((resolve, reject) => {
+      fail = reject;
+      request.on('error', reject).on('response', (incoming) => {
+        stage = 'receiving';
+        if (incoming.socket) usedAt.set(incoming.socket, Date.now());
+        const status = incoming.statusCode ?? 0;
+        const retryAfter = status === 200 ? null : incoming.headers['retry-after'];
+        let text = '';
+        incoming.setEncoding('utf8').on('error', reject);
+        incoming.on('data', (chunk) => (text += chunk)).on('end', () => resolve({ status, retryAfter, text }));
+      });
+    });
+    request.end(body);
+    function abort(): void {
+      const error = new Error('the request was aborted');
+      request.destroy(error);
+      // A request emits no error while it waits for a socket, such as a proxy's tunnel.
+      fail(error);
+    }
+    return { response, stage: () => stage, abort };
+  };
+}
