@@ -35,6 +35,12 @@ import type { ParsedRequest, Protocol, RequestId } from './protocol.js';
 import type { FastPublish } from './publish-fast-path.js';
 import type { ServerWebSocket } from './socket.js';
 
+/** The WebSocket or event stream that carries a connection. */
+export type ApiSocket = Pick<
+  ServerWebSocket,
+  'send' | 'cork' | 'hold' | 'getBufferedAmount' | 'tick' | 'end' | 'abort'
+>;
+
 /** The dependencies that all WebSocket API connections share. */
 export interface WebSocketDeps {
   readonly guard: RequestGuard;
@@ -82,7 +88,7 @@ function messageEvent(protocol: Protocol, message: Message, pattern: string | nu
 }
 
 export class ApiConnection extends ClientOutput implements Consumer, MessageSink {
-  private socket: ServerWebSocket | null = null;
+  private socket: ApiSocket | null = null;
   private readonly bucket: TokenBucket | null;
   private readonly deferred: string[] = [];
   private deferredBytes = 0;
@@ -130,7 +136,7 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
     });
   }
 
-  opened(socket: ServerWebSocket): void {
+  opened(socket: ApiSocket): void {
     this.socket = socket;
   }
 

@@ -1,8 +1,10 @@
 /**
  * The WebSocket API (`/ws/v2` and `/ws/v1`), which offers the HTTP methods plus queue consumption and subscriptions. This file
- * handles the handshake and tracks connections; connection.ts handles requests, and socket.ts handles frames.
+ * handles the handshake and tracks connections; connection.ts handles requests, and socket.ts handles frames. The
+ * console's subscriptions are connections too, but their output goes to event-stream.ts.
  */
 
+import type { Socket } from 'node:net';
 import type { WebSocketServer } from 'ws';
 import { recordDrop } from '../../core/monitoring/drop-reasons.js';
 import { MeshError } from '../../errors.js';
@@ -10,18 +12,20 @@ import { withTimeout } from '../../runtime/with-timeout.js';
 import type { Principal } from '../auth/authenticator.js';
 import type { Exchange } from '../http/exchange.js';
 import type { Routes } from '../http/routes.js';
+import { objectProblem, parseObject } from '../json.js';
 import { VERSION_1 } from '../v1/websocket.js';
 import { JSON_RPC } from '../v2/json-rpc.js';
-import { ApiConnection, type WebSocketDeps } from './connection.js';
+import { ApiConnection, type ApiSocket, type WebSocketDeps } from './connection.js';
+import { EventStream } from './event-stream.js';
 import type { Protocol } from './protocol.js';
-import { createWebSocketServer, ServerWebSocket, type WebSocketLimits } from './socket.js';
+import { createWebSocketServer, ServerWebSocket, type WebSocketEvents, type WebSocketLimits } from './socket.js';
 
 const UPGRADE_REQUIRED = 426;
 /** A valid key is 16 bytes in base64 (RFC 6455, 4.1). */
 const KEY = /^[+/0-9A-Za-z]{22}==$/;
 
 export class WebSocketApi {
-  private readonly open = new Map<ApiConnection, ServerWebSocket>();
+  private readonly open = new Map<ApiConnection, ApiSocket>();
   /** Connections with deferred output, which is flushed at the end of the event-loop iteration. */
   private waiting: ApiConnection[] = [];
 
@@ -51,6 +55,8 @@ export class WebSocketApi {
     for (const protocol of [JSON_RPC, VERSION_1])
       for (const method of ['GET', 'POST'])
         routes.add(protocol.path, method, (exchange) => this.handshake(exchange, protocol));
+    for (const method of ['subscribe', 'subscribePatterns'])
+      routes.add(`/console/${method}`, 'POST', (exchange) => this.streamToConsole(exchange, method));
   }
 
   /** Checks the timeouts of all connections. */
@@ -101,25 +107,60 @@ export class WebSocketApi {
         new MeshError('invalid_argument', 'sec-websocket-key must be 16 bytes in base64 (RFC 6455, 4.1)'),
       );
     }
-    exchange.login((caller) => request.afterEarlierResponses(() => this.accept(exchange, caller, protocol)));
+    const upgrade = (caller: Principal): void => {
+      const accepted = this.accept(
+        exchange,
+        caller,
+        protocol,
+        (socket, events) => new ServerWebSocket(socket, this.socketLimits, this.deps.scheduler, this.deps.now, events),
+      );
+      accepted?.socket.start(this.server, request.message, accepted.unread);
+    };
+    exchange.login((caller) => request.afterEarlierResponses(() => upgrade(caller)));
   }
 
-  private accept(exchange: Exchange, caller: Principal, protocol: Protocol): void {
-    const { guard, limits, scheduler, now, backplane } = this.deps;
-    if (guard.refusesConnections) return exchange.refuse(guard.connectionError());
+  /** Calls `method` with the parameters in the request's body, and streams the result and the events that follow. */
+  private streamToConsole(exchange: Exchange, method: string): void {
+    const start = (caller: Principal, params: string): void => {
+      if (parseObject(params) === null)
+        return exchange.refuse(
+          new MeshError('invalid_argument', objectProblem(params, 'the body must be a JSON object')),
+        );
+      const accepted = this.accept(
+        exchange,
+        caller,
+        JSON_RPC,
+        (socket, events) => new EventStream(socket, this.socketLimits, this.deps.now, events),
+      );
+      accepted?.socket.start(`{"jsonrpc":"2.0","method":"${method}","params":${params},"id":1}`);
+    };
+    exchange.receive(
+      this.deps.limits.maxBodyBytes,
+      (admitted) => exchange.admit('read', admitted),
+      (caller, body) => exchange.request.afterEarlierResponses(() => start(caller, body)),
+    );
+  }
+
+  /** Takes over the request's socket. Returns undefined if the request was refused or the client has disconnected. */
+  private accept<T extends ApiSocket>(
+    exchange: Exchange,
+    caller: Principal,
+    protocol: Protocol,
+    wrap: (socket: Socket, events: WebSocketEvents) => T,
+  ): { socket: T; unread: Buffer } | undefined {
+    const { guard, limits, backplane } = this.deps;
+    if (guard.refusesConnections) return void exchange.refuse(guard.connectionError());
     if (this.open.size >= limits.maxConnections) {
       recordDrop(backplane, 'connection_limit', { address: exchange.address, limit: 'api.maxConnections' });
       const text = `this node has reached its limit of ${limits.maxConnections} connections (api.maxConnections)`;
-      return exchange.refuse(new MeshError('overloaded', text, 1));
+      return void exchange.refuse(new MeshError('overloaded', text, 1));
     }
-    const { request } = exchange;
-    const taken = request.detachSocket();
-    if (taken === null) return;
-    const { socket, unread } = taken;
+    const taken = exchange.request.detachSocket();
+    if (taken === null) return undefined;
     const connection = new ApiConnection(this.deps, protocol, caller, exchange.address, (pending) =>
       this.flushLater(pending),
     );
-    const webSocket = new ServerWebSocket(socket, this.socketLimits, scheduler, now, {
+    const socket = wrap(taken.socket, {
       message: (bytes, isBinary) => connection.received(bytes, isBinary),
       drained: () => connection.drained(),
       buffered: (bytes) => this.deps.outbound.recordWrite(bytes),
@@ -132,9 +173,9 @@ export class WebSocketApi {
         if (this.open.size === 0) this.onEmpty();
       },
     });
-    this.open.set(connection, webSocket);
-    connection.opened(webSocket);
-    webSocket.start(this.server, request.message, unread);
+    this.open.set(connection, socket);
+    connection.opened(socket);
+    return { socket, unread: taken.unread };
   }
 
   private flushLater(connection: ApiConnection): void {

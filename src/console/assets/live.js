@@ -1,8 +1,8 @@
 /**
- * The Live page: subscribes to channels over the WebSocket API and publishes messages. The subscription stays open on
- * other pages and reconnects after an outage.
+ * The Live page: subscribes to channels and publishes messages. The subscription stays open on other pages and
+ * reconnects after an outage.
  */
-import { API_URL, call } from './api.js';
+import { call, RequestError, subscribe } from './api.js';
 import { byId, card, element } from './dom.js';
 import { count, plural, preciseTime } from './format.js';
 
@@ -11,7 +11,7 @@ const MAX_MESSAGES = 200;
 const MAX_MESSAGE_LENGTH = 4000;
 const RECONNECT_MS = 2000;
 
-/** The active subscription as { names, patterns, socket, received }, or null. */
+/** The active subscription as { names, patterns, controller, isSubscribed, received }, or null. */
 let listening = null;
 /** Messages received since the last animation frame, oldest first. They are rendered in one batch. */
 let pending = [];
@@ -87,59 +87,56 @@ function build(root) {
       received: 0,
     };
     toggle(true);
-    open();
+    keepListening(listening);
   });
   send.addEventListener('submit', publish);
+  // A page in the back/forward cache would keep its connection.
+  addEventListener('pagehide', () => listening?.controller.abort());
 }
 
-function open() {
-  const subscription = listening;
-  if (subscription === null) return;
+async function keepListening(subscription) {
+  setStatus('Connecting …');
+  while (listening === subscription) {
+    const error = await readStream(subscription).catch((thrown) => {
+      if (thrown instanceof RequestError) return thrown;
+      throw thrown;
+    });
+    if (listening !== subscription) return;
+    if (error?.status === 401) return stop('The login is no longer valid. Reload the page to log in again.', true);
+    if (error?.status === 403 || error?.status === 413) return stop(error.message, true);
+    setStatus(
+      subscription.isSubscribed
+        ? 'Disconnected. Messages published in the meantime will be missed. Reconnecting …'
+        : `${error?.message ?? 'The node is not responding.'} Retrying …`,
+      true,
+    );
+    subscription.isSubscribed = false;
+    await new Promise((resolve) => setTimeout(resolve, RECONNECT_MS * (0.5 + Math.random())));
+  }
+}
+
+async function readStream(subscription) {
   const method = subscription.patterns ? 'subscribePatterns' : 'subscribe';
   const params = { [subscription.patterns ? 'patterns' : 'channels']: subscription.names };
-  const socket = new WebSocket(`${API_URL.replace(/^http/, 'ws')}/ws/v2`);
-  subscription.socket = socket;
-  if (subscription.received === 0) setStatus('Connecting …');
-  let subscribed = false;
-  socket.onopen = () => socket.send(JSON.stringify({ jsonrpc: '2.0', method, params, id: 1 }));
-  socket.onmessage = ({ data }) => {
-    const message = JSON.parse(data);
+  subscription.controller = new AbortController();
+  for await (const message of subscribe(method, params, subscription.controller)) {
+    if (listening !== subscription) break;
     if (message.method === 'message') onMessage(message.params);
     else if (message.method === 'gap') onGap(message.params);
     // The node has restarted but is not ready yet.
-    else if (message.error?.data.retry) socket.close();
+    else if (message.error?.data.retry) break;
     else if (message.error) stop(message.error.message, true);
     else if (message.id === 1) {
-      subscribed = true;
+      subscription.isSubscribed = true;
       setStatus(`Listening to ${subscription.names.join(', ')}. This page counts as a subscriber.`);
     }
-  };
-  socket.onclose = ({ code }) => {
-    if (listening !== subscription) return;
-    if (code === 1008) return stop('The login is no longer valid. Reload the page to log in again.', true);
-    setStatus(
-      subscribed
-        ? 'Disconnected. Messages published in the meantime will be missed. Reconnecting …'
-        : 'The node is not responding. Retrying …',
-      true,
-    );
-    setTimeout(() => reconnect(subscription), RECONNECT_MS);
-  };
-}
-
-/** Checks the credentials over HTTP first, because browsers do not report why a WebSocket handshake failed. */
-async function reconnect(subscription) {
-  if (listening !== subscription) return;
-  const { status } = await call('version').catch((error) => error);
-  if (listening !== subscription) return;
-  if (status === 401) stop('The login is no longer valid. Reload the page to log in again.', true);
-  else open();
+  }
+  return null;
 }
 
 function stop(text, bad = false) {
-  const open = listening?.socket;
+  listening?.controller.abort();
   listening = null;
-  open?.close();
   toggle(false);
   setStatus(text, bad);
 }
@@ -187,8 +184,8 @@ function show() {
   pending = [];
   list.prepend(...drawn);
   while (list.childElementCount > MAX_MESSAGES) list.lastElementChild.remove();
-  // The socket may have closed since these messages arrived.
-  if (listening?.socket.readyState === WebSocket.OPEN)
+  // The stream may have ended since these messages arrived.
+  if (listening?.isSubscribed)
     setStatus(`Listening to ${listening.names.join(', ')}: ${plural(listening.received, 'message')} received.`);
 }
 

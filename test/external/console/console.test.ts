@@ -363,7 +363,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await mine.getByText(/^node-2 was declared dead \(.+\) and has rejoined\.$/).waitFor();
   });
 
-  t.test('Console: prompts for credentials when users are configured and reuses them for the WebSocket', async (t) => {
+  t.test('Console: prompts for credentials when users are configured and reuses them on the Live page', async (t) => {
     const users = [{ username: 'ann', password: 'right', roles: ['read'] }];
     const { url, api } = await live(t, { users, metrics: 'users', asset: consoleAsset });
     const context = await browser.newContext({ httpCredentials: { username: 'ann', password: 'right' } });
