@@ -2,67 +2,23 @@
  * A browser opens at most six HTTP/1.1 connections to a server, and pages in its back/forward cache keep theirs. This test checks that
  * the manual's pages release their connections, and that they are current when the user returns to them.
  */
-import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { join } from 'node:path';
 import t from 'tap';
 import { luaFolder, post, startMesh } from '../../node/cluster.js';
 import { until } from '../../support/until.js';
 import { fullBrowserIsMissing, startBrowserWithPageCache } from '../console/browser.js';
-import { LIBRARIES, librariesAreMissing, withLocalLibraries } from './html/libraries.js';
+import { librariesAreMissing } from './html/libraries.js';
+import { HISTORY, LIBRARY_PAGES, PAGES, servePages } from './html/pages.js';
 
 const skip = fullBrowserIsMissing || librariesAreMissing;
 const PAGES_VISITED = 7;
 
-const read = (page: string): string => readFileSync(new URL(`../../../docs/${page}`, import.meta.url), 'utf8');
-const fileOf = (guide: string, name: string): string =>
-  read(`guides/${guide}.md`).split(`\`${name}\`:\n\n\`\`\`html\n`)[1].split('```')[0];
-
-/** Records the restore in the tab's storage, because some of the pages then reload themselves. */
+/** Records the restore in the tab's storage. */
 const RECORD_RESTORE = `<script>
   addEventListener('pageshow', ({ persisted }) => persisted && (sessionStorage.restored = location.search), true);
 </script>`;
 
-const sample = (): string => `<!doctype html><body><script>
-  const show = (data) => document.body.append(data);
-  ${/^function follow.*?^(?=```)/ms.exec(read('clients.md'))![0]}</script>`;
-
-const item = (text: string): string => `<li>${text}</li>`;
-const SSE_PAGES = [
-  { name: 'the SSE sample', html: sample, channel: 'room.1', data: item },
-  { name: 'htmx 2', html: () => fileOf('html', 'htmx.html'), channel: 'news', data: item },
-  { name: 'htmx 4', html: () => fileOf('html', 'htmx4.html'), channel: 'news', data: item },
-  {
-    name: 'Turbo',
-    html: () => fileOf('html', 'turbo.html'),
-    channel: 'turbo',
-    data: (text) => `<turbo-stream action=append target=news><template>${item(text)}</template></turbo-stream>`,
-  },
-  {
-    name: 'Datastar',
-    html: () => fileOf('html', 'datastar.html'),
-    channel: 'datastar',
-    data: (text) => `selector #news\nmode append\nelements ${item(text)}`,
-  },
-];
-
 const browser = skip ? null : await startBrowserWithPageCache();
 t.teardown(() => browser?.close());
-
-/** Serves the libraries, and the result of `respond` for every other URL. Returns the origin. */
-async function serve(t, respond: (url: URL) => string): Promise<string> {
-  const server = createServer((request, response) => {
-    const url = new URL(request.url!, 'http://localhost');
-    const [, library] = url.pathname.split('/libraries/');
-    response.setHeader('content-type', library ? 'text/javascript' : 'text/html');
-    response.end(library ? readFileSync(join(LIBRARIES, library)) : respond(url));
-  }).listen(0, '127.0.0.1');
-  t.teardown(() => server.close().closeAllConnections());
-  await once(server, 'listening');
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-}
 
 /** Uses the DevTools protocol directly, because Playwright loses track of a page that is restored from the cache. */
 async function openTab(t) {
@@ -79,21 +35,15 @@ async function openTab(t) {
   return { evaluate, waitFor, visit, shows };
 }
 
-for (const { name, html, channel, data } of SSE_PAGES) {
+for (const { name, html, channel, data } of [...PAGES, ...LIBRARY_PAGES]) {
   t.test(`Back/forward cache: ${name} works on every page, and after the user goes back`, { skip }, async (t) => {
-    const origin = await serve(t, () => page);
+    const origin = await servePages(t, () => page);
     const [node] = await startMesh(1, {
-      history: [
-        { channels: ['orders'], map: {} },
-        { channels: ['*'], size: 100 },
-      ],
+      history: HISTORY,
       servers: [{ port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua`, origins: [origin] }],
     });
     t.teardown(() => node.close());
-    const server = /http:\/\/127\.0\.0\.1:6790|https:\/\/chat\.example\.com/g;
-    const page = withLocalLibraries(html())
-      .replace(server, `http://${node.addresses.clients[0]}`)
-      .replace('<!doctype html>', `$&${RECORD_RESTORE}`);
+    const page = html(`http://${node.addresses.clients[0]}`).replace('<!doctype html>', `$&${RECORD_RESTORE}`);
     const publish = (text: string) => post(node, '/v2/publish', { channel, data: data(text) });
     const connections = async () => JSON.parse(await post(node, '/v2/connections.list', {})).connections;
     const tab = await openTab(t);

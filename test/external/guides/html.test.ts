@@ -1,5 +1,5 @@
 /** Follows docs/guides/html.md in Chromium and Firefox, through a shutdown and a crash of the pages' node. */
-import { readFileSync, symlinkSync } from 'node:fs';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { parse } from 'yaml';
@@ -9,16 +9,16 @@ import { until } from '../../support/until.js';
 import { startBrowser } from '../console/browser.js';
 import { browserIsMissing, openGuide, waitForText } from './guide.js';
 import { firefoxIsMissing, startFirefox } from './html/firefox.js';
-import { LIBRARIES, librariesAreMissing, withLocalLibraries } from './html/libraries.js';
+import { FOLLOW_JS, LIBRARIES, librariesAreMissing, withLocalLibraries } from './html/libraries.js';
 
 const PAGES = ['htmx', 'htmx4', 'turbo', 'datastar'];
 
-/** Counts the errors since a stream last opened. An EventSource that has given up will report no more of them. */
+/** Counts the errors since a stream last opened. */
 const COUNT_FAILURES = `window.EventSource = class extends EventSource {
   constructor(...args) {
     super(...args);
     this.addEventListener('open', () => (window.failures = 0));
-    this.addEventListener('error', () => (window.failures += this.readyState === this.CLOSED ? Infinity : 1));
+    this.addEventListener('error', () => window.failures++);
   }
 }`;
 
@@ -35,6 +35,7 @@ t.test('Guide html: every page shows each message once, through restarts of its 
   const rewrite = (text: string) =>
     withLocalLibraries(text).replaceAll('<!doctype html>', `$&<script>${COUNT_FAILURES}</script>`);
   const guide = await openGuide(t, 'html', { rewrite });
+  writeFileSync(join(guide.folder, 'follow.js'), FOLLOW_JS);
   symlinkSync(LIBRARIES, join(guide.folder, 'libraries'));
   const [demo] = await Promise.all([guide.startDemo(), guide.startBackend('http.server')]);
   if (firefoxIsMissing) t.pass('Firefox', { skip: firefoxIsMissing });
@@ -44,7 +45,7 @@ t.test('Guide html: every page shows each message once, through restarts of its 
     t.teardown(() => browser.close());
     for (const page of PAGES) {
       const name = `${page} in ${start === startFirefox ? 'Firefox' : 'Chromium'}`;
-      // htmx 4 and Datastar disconnect while their tab is hidden.
+      // Firefox delays the timers and animation frames of a hidden tab.
       const tab = await browser.newPage(start === startFirefox ? { type: 'window' } : {});
       tab.setDefaultTimeout(120_000);
       // Firefox also reports each refused connection as an error of the page.
@@ -57,7 +58,7 @@ t.test('Guide html: every page shows each message once, through restarts of its 
 
   let published = 0;
   const publish = async (): Promise<void> => {
-    for (const channel of ['news', 'turbo', 'datastar'])
+    for (const channel of ['news', 'turbo'])
       t.match(JSON.parse(await guide.run(`"channel":"${channel}"`)), { position: `:${published + 1}` });
     published++;
   };
@@ -94,6 +95,7 @@ t.test('Guide html: every page shows each message once, through restarts of its 
 t.test('Guide html: a page with a token cookie stays current after its token has expired', { skip }, async (t) => {
   const rewrite = (text: string) => text.replace("'10m'", "'5s'").replace('every 4m', 'every 2s');
   const guide = await openGuide(t, 'html', { rewrite });
+  writeFileSync(join(guide.folder, 'follow.js'), FOLLOW_JS);
   const { servers, history } = parse(readFileSync(join(guide.folder, 'lumesh.yaml'), 'utf8'));
   const text = readFileSync(new URL('../../../docs/guides/html.md', import.meta.url), 'utf8');
   const clients = parse(/^ {2}token: .*/m.exec(text)![0]);

@@ -15,6 +15,7 @@ import { turn } from '../../../listeners/harness.js';
 import { Arrivals } from '../../../support/arrivals.js';
 import { missing } from '../../../support/missing.js';
 import { browserPath, startBrowser } from '../../console/browser.js';
+import { codeBlock } from '../../net/manual.js';
 
 const node = await embeddedNode(t, {
   history: [{ channels: ['room.*'], size: 10 }],
@@ -118,7 +119,8 @@ t.test('SSE in Chromium', { skip: browserPath === null && 'Chromium is not insta
     window.EventSource = class extends EventSource {
       constructor(url) { super(url); this.addEventListener('ready', () => show('ready')); }
     };
-    ${/```js\n(function follow.*?)```/s.exec(docs)![1].replace('https://chat.example.com', new URL(url).origin).replace('3000', '0')}`;
+    ${codeBlock('clients.md', 'js', 'function follow')}
+    ${codeBlock('clients.md', 'js', 'sse?channel=room.1').replace('https://chat.example.com', new URL(url).origin)}`;
   await t.test('the documented snippet resumes before its first message', (t) => checkResume(t, inPage(t, snippet)));
   await t.test('the documented snippet resumes after a 502', (t) => checkResume(t, inPage(t, snippet), 1));
 

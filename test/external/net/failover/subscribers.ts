@@ -18,8 +18,11 @@ export interface Subscription {
 }
 
 /** Runs a sample of docs/clients.md. `globals` are the names that a page would define. */
-function runSample(part: string, { host, channel, progress }: Subscription, globals: object): void {
-  const sample = codeBlock('clients.md', 'js', part).replace(/^import .*$/gm, '');
+function runSample(parts: readonly string[], { host, channel, progress }: Subscription, globals: object): void {
+  const sample = parts
+    .map((part) => codeBlock('clients.md', 'js', part))
+    .join('')
+    .replace(/^import .*$/gm, '');
   const code = replaced(replaced(sample, 's://chat.example.com', `://${host}`), 'room.1', channel);
   const all = { show: (data) => progress.add(data), reloadState: () => progress.problems.push('reload'), ...globals };
   new Function(...Object.keys(all), code)(...Object.values(all));
@@ -28,7 +31,7 @@ function runSample(part: string, { host, channel, progress }: Subscription, glob
 function centrifugeJs(subscription: Subscription): () => void {
   let client: Centrifuge;
   let isFirst = true;
-  runSample('new Centrifuge', subscription, {
+  runSample(['new Centrifuge'], subscription, {
     UnauthorizedError,
     Centrifuge: class extends Centrifuge {
       constructor(url, options) {
@@ -51,7 +54,7 @@ function sse(subscription: Subscription): () => void {
   let source: EventSource;
   let isStopped = false;
   const page = { addEventListener() {} };
-  runSample('function follow', subscription, {
+  runSample(['function follow', 'sse?channel=room.1'], subscription, {
     ...page,
     window: page,
     EventSource: class extends EventSource {
