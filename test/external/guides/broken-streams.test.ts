@@ -70,7 +70,6 @@ async function checkPages(t, tab): Promise<void> {
       }
 
       await check('first');
-      await check('truncated');
       const stream = proxy.streams.at(-1)!;
       await tab.evaluate(CLICK_DOWNLOAD);
       await until(() => stream.destroyed, 'the browser has abandoned the stream');
@@ -79,6 +78,7 @@ async function checkPages(t, tab): Promise<void> {
       proxy.silence();
       await tab.evaluate('expireTimers()');
       await check('after silence');
+      await check('truncated');
     });
 }
 
