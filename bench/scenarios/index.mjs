@@ -35,6 +35,7 @@ import { OUTBOX } from './outbox.mjs';
 import { publishPauses } from './publish-pauses.mjs';
 import { stalledReplays } from './replay.mjs';
 import { RESTARTS } from './restarts.mjs';
+import { roundTrips } from './round-trips.mjs';
 import { scaleConnections } from './scale-connections.mjs';
 import { scaleNodes } from './scale-nodes.mjs';
 import { SCRIPTS } from './scripts.mjs';
@@ -62,6 +63,7 @@ export const SCENARIOS = {
   ...DEVICE_SCENARIOS,
   'publish-pauses': publishPauses,
   'frozen-node': frozenNode,
+  'round-trips': roundTrips,
   isolation,
   'inbox-costs': inboxCosts,
   ...DURABLE,
