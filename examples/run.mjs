@@ -5,7 +5,7 @@
  *   npm run example message-center
  *
  * The node and the backend keep running until Ctrl-C. `--once` exits after the demo, and `--free` uses free ports
- * instead of the default ones.
+ * instead of the default ones. `--crowd` adds simulated viewers to live-comments.
  */
 import { fork, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
@@ -44,7 +44,7 @@ function startRelay(database, api) {
 }
 
 /** Starts the backend and the node. Returns their addresses and a `stop` function that terminates all processes. */
-export async function startExample(name, { free = false } = {}) {
+export async function startExample(name, { free = false, crowd = false } = {}) {
   const folder = join(here, name);
   const config = readFileSync(join(folder, 'lumesh.yaml'), 'utf8');
   // Each run starts with an empty data directory.
@@ -77,7 +77,7 @@ export async function startExample(name, { free = false } = {}) {
       ...(config.includes('options:') ? [`servers.0.options.0.value=http://127.0.0.1:${backend.port}`] : []),
       ...(data === null ? [] : [`storage.directory=${data}`]),
       // A low limit avoids a startup warning on machines that allow few open files.
-      'servers.0.maxConnections=500',
+      `servers.0.maxConnections=${crowd ? 2500 : 500}`,
       ...(free ? ports : []),
     ];
     const args = ['start', '--config', join(folder, 'lumesh.yaml'), ...set.flatMap((flag) => ['--set', flag])];
@@ -86,7 +86,7 @@ export async function startExample(name, { free = false } = {}) {
     const clients = node.addresses.clients[0].replace(/^.*:/, '127.0.0.1:');
     children[0].send({ kind: 'lumesh', url: lumesh, clients });
     if (database) children.push(startRelay(database, lumesh));
-    return { backend: `http://127.0.0.1:${backend.port}`, lumesh, clients, database, stop };
+    return { backend: `http://127.0.0.1:${backend.port}`, lumesh, clients, database, crowd, stop };
   } catch (error) {
     await stop();
     throw error;
@@ -99,6 +99,11 @@ async function run([name, ...flags]) {
     console.error(`usage: npm run example NAME\nNAME is one of ${names.join(', ')}; see examples/README.md`);
     return 2;
   }
+  const crowd = flags.includes('--crowd');
+  if (crowd && !existsSync(join(here, name, 'crowd.mjs'))) {
+    console.error(`${name} has no simulated viewers; use --crowd with live-comments`);
+    return 2;
+  }
   if (!existsSync(main)) {
     console.error('lumesh is not built; run npm run build');
     return 2;
@@ -109,7 +114,7 @@ async function run([name, ...flags]) {
   }
   // The handlers stay installed, because npm repeats the terminal's SIGINT, which would interrupt the cleanup.
   const ended = new Promise((resolve) => process.on('SIGINT', resolve).on('SIGTERM', resolve));
-  const example = await startExample(name, { free: flags.includes('--free') });
+  const example = await startExample(name, { free: flags.includes('--free'), crowd });
   try {
     if (example.database) console.log(`database: ${example.database}`);
     console.log(`clients: ${example.clients}, backend: ${example.backend}, lumesh API: ${example.lumesh}\n`);

@@ -1,28 +1,27 @@
-/** The comments backend. It issues tokens, stores comments and rejects spam. */
+/** Serves the page, signs tokens and announces gifts. A real backend takes the user from its login session. */
 import { signToken } from 'lumesh-client';
-import { serve, TOKEN_SECRET } from '../backend.mjs';
+import { clientAddress, file, lumesh, serve, TOKEN_SECRET } from '../backend.mjs';
 
-const MAX_COMMENTS = 50;
-const SPAM = /\bspam\b/i;
-/** The latest comments by video ID. */
-const comments = new Map();
-let lastId = 0;
+const GIFTS = ['star', 'gem', 'crown'];
+const PAGE_FILES = ['page.css', 'app.js', 'connection.js', 'comments.js', 'poll.js'];
 
 serve(8080, {
-  // For the example only. A real backend takes the user from its login session.
-  'POST /token': async ({ name }) => {
-    const claims = name === 'Ann' ? { hosts: [42] } : {};
-    return [200, { token: await signToken({ secret: TOKEN_SECRET, user: name, claims }) }];
+  'GET /': file('page/index.html', import.meta.url),
+  'GET /style.css': file('../style.css', import.meta.url),
+  ...Object.fromEntries(PAGE_FILES.map((name) => [`GET /${name}`, file(`page/${name}`, import.meta.url)])),
+
+  // A guest has no name and gets no token.
+  'POST /session': async ({ name }) => {
+    const hosts = name === 'Ann' ? [42] : [];
+    const token = name ? await signToken({ secret: TOKEN_SECRET, user: name, claims: { hosts } }) : undefined;
+    return [200, { websocket: `ws://${clientAddress}/`, token, hosts }];
   },
 
-  'GET /comments': (_, url) => [200, comments.get(Number(url.searchParams.get('video'))) ?? []],
-
-  'POST /comments': ({ video, name, text }) => {
-    if (SPAM.test(text)) return [422, { error: 'this comment looks like spam' }];
-    const comment = { id: ++lastId, name, text };
-    const list = comments.get(video) ?? [];
-    list.push(comment);
-    comments.set(video, list.slice(-MAX_COMMENTS));
-    return [200, comment];
+  // A real backend takes the payment first. The purchase's ID keeps a repeated request from announcing the gift twice.
+  'POST /gifts': async ({ video, name, gift, purchase }) => {
+    if (!Number.isInteger(video) || !name || !purchase || !GIFTS.includes(gift))
+      return [400, { error: `a gift needs a video, a name, a purchase ID and one of ${GIFTS.join(', ')}` }];
+    await lumesh.publish(`gifts:${video}`, { op: 'gift', name, gift }, { idempotencyKey: purchase });
+    return [200, {}];
   },
 });

@@ -1,50 +1,53 @@
-/** Three viewers watch one video and a fourth watches another. Each receives only the comments on their video. Then they vote. */
+/** A host, two users and a guest share one room. With `--crowd`, simulated viewers then fill it. */
 import { Client } from '../client.mjs';
+import { CROWD_SIZE, startCrowd } from './crowd.mjs';
 
-export async function demo({ backend, clients }, print) {
-  const join = async (name, video) => {
-    const response = await fetch(`${backend}/token`, { method: 'POST', body: JSON.stringify({ name }) });
-    const client = await Client.open(clients, `/?token=${(await response.json()).token}`);
-    const { comments } = await client.ask({ op: 'join', video });
-    print(`${name} watches video ${video}, ${comments.length} comment(s) so far`);
+const video = 42;
+
+export async function demo({ backend, clients, crowd }, print) {
+  const post = async (path, body) =>
+    (await fetch(backend + path, { method: 'POST', body: JSON.stringify(body) })).json();
+  const join = async (name) => {
+    const { token } = await post('/session', { name });
+    const client = await Client.open(clients, token ? `/?token=${token}` : '/');
+    for (const op of ['join', 'watch']) await client.ask({ op, video });
     return client;
   };
-  const comment = async (name, client, text) => {
-    const { success, error } = await client.ask({ op: 'comment', text });
-    print(`${name}: "${text}"${success ? '' : ` (rejected: ${error})`}`);
+  const act = async (description, client, request) => {
+    const response = await client.ask({ ...request, video });
+    print(response.error ? `${description} (rejected: ${response.error})` : description);
+    return response;
   };
-  const ann = await join('Ann', 42);
-  const bob = await join('Bob', 42);
-  const eve = await join('Eve', 7);
+  const [ann, bob, eve] = await Promise.all(['Ann', 'Bob', 'Eve'].map(join));
 
-  await comment('Ann', ann, 'What a goal!');
-  for (const [name, viewer] of Object.entries({ Ann: ann, Bob: bob })) {
-    const { name: author, text } = await viewer.next({ op: 'new' });
-    print(`${name} sees ${author}: ${text}`);
-  }
-  const late = await join('Cid', 42);
-  await comment('Eve', eve, 'buy spam here');
-  for (let i = 1; i <= 6; i++) await comment('Bob', bob, `goal ${i}`);
-  print(`Cid sees Bob: ${(await late.next({ op: 'new' })).text}`);
+  await act('Bob comments', bob, { op: 'comment', text: 'What a goal!' });
+  const guest = await join();
+  const { name, text } = await guest.next({ op: 'new' });
+  print(`A guest joins later and sees ${name}: ${text}`);
+  await act('The guest comments', guest, { op: 'comment', text: 'Hello' });
 
-  await late.ask({ op: 'watch', video: 42 });
-  const { id } = await ann.ask({
-    op: 'start',
-    video: 42,
-    question: 'Who wins?',
-    choices: ['Red', 'Blue'],
-    seconds: 120,
-  });
-  for (const [name, viewer, choice] of [
-    ['Bob', bob, 1],
-    ['Bob', bob, 2],
-    ['Cid', late, 2],
-  ]) {
-    const { error } = await viewer.ask({ op: 'vote', video: 42, id, choice });
-    print(`${name} votes for choice ${choice}${error ? ` (rejected: ${error})` : ''}`);
-  }
+  await act('Ann turns slow mode on', ann, { op: 'slow', seconds: 60 });
+  for (const text of ['Red will win this', 'Red! Red!']) await act('Eve comments', eve, { op: 'comment', text });
+  await act('Ann mutes Eve', ann, { op: 'moderate', user: 'Eve', status: 'muted' });
+  await act('Ann turns slow mode off', ann, { op: 'slow', seconds: 0 });
+  await act('Eve comments', eve, { op: 'comment', text: 'Red!' });
+
+  await post('/gifts', { video, name: 'Bob', gift: 'crown', purchase: 'purchase-1' });
+  print(`The guest sees Bob's gift: a ${(await guest.next({ op: 'gift' })).gift}`);
+  await act('Bob likes the video', bob, { op: 'like' });
+  print(`The guest sees 1 like and ${(await guest.next({ op: 'stats', likes: 1 })).viewers} viewers`);
+
+  const poll = { op: 'start', question: 'Who wins?', choices: ['Red', 'Blue'], seconds: 120 };
+  const { id } = await act('Ann starts a poll', ann, poll);
+  for (const choice of [1, 2]) await act(`Bob votes for choice ${choice}`, bob, { op: 'vote', id, choice });
   let totals = [0, 0];
-  while (totals[1] === 0) ({ totals } = await late.next({ op: 'totals' }));
-  print(`Cid sees the totals ${totals.join(':')}`);
-  for (const client of [ann, bob, eve, late]) client.close();
+  while (totals[0] === 0) ({ totals } = await guest.next({ op: 'totals' }));
+  print(`The guest sees the totals ${totals.join(':')}`);
+  for (const client of [ann, bob, eve, guest]) client.close();
+
+  if (crowd) {
+    print(`Connecting ${CROWD_SIZE} simulated viewers`);
+    await startCrowd(post, video);
+  }
+  print(`To watch in a browser, open ${backend}/`);
 }

@@ -51,8 +51,8 @@ end
 -- Adds the checks that all operations share. `action` names the channel rule that must allow the request.
 local function operation(action, handle)
   return function(conn, request)
-    if not conn:user() then return { error = "log in first" } end
-    if is_over_limit(conn:user()) then return { error = "slow down" } end
+    if not conn:user() and request.op ~= "watch" then return { error = "log in first" } end
+    if is_over_limit(conn:user() or conn:client_id()) then return { error = "slow down" } end
     if math.type(request.video) ~= "integer" then return { error = "video must be an integer" } end
     local channel = "poll:" .. request.video
     if access.refusal(conn, action, channel) then return { error = "not allowed" } end
