@@ -19,7 +19,7 @@ import { type Content, describe, idOf, includes, ORIGIN, Reference, type Revisio
 
 /** What differs between the simulations of maps in memory and on disk. */
 export interface MapOracle {
-  readonly tuning: Pick<Tuning, 'historyMetaTtlMs' | 'publishTimeoutMs'>;
+  readonly tuning: Pick<Tuning, 'historyMetaTtlMs' | 'publishTimeoutMs' | 'idempotencyWindowMs'>;
   now(): number;
   /** Returns a number that is higher than all earlier ones. */
   moment(): number;
@@ -54,8 +54,8 @@ export class MapModel {
   /** The set writes by their ID. */
   readonly sets: MapSet[] = [];
   private readonly reference = new Reference();
-  /** The retry keys of the calls whose result was a suppression, and the moment of the map's state before each call. */
-  private readonly suppressedCalls = new Map<string, number>();
+  /** The calls whose result was a suppression, by their retry key. */
+  private readonly suppressedCalls = new Map<string, Baseline & { readonly answeredAt: number }>();
   private snapshotAt = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -247,17 +247,19 @@ export class MapModel {
     if (isStored && !isThisWrite) this.fail('acknowledged writes are stored', text);
   }
 
-  reportedAsSuppressed(retryKey: string, { latest }: Baseline): void {
+  reportedAsSuppressed(retryKey: string, baseline: Baseline): void {
     this.oracle.count('map calls that were suppressed');
-    this.suppressedCalls.set(retryKey, latest.moment);
+    this.suppressedCalls.set(retryKey, { ...baseline, answeredAt: this.oracle.now() });
   }
 
   /** No attempt of a suppressed call may be among the changes that have led to the final state. */
   checkSuppressed(final: Revision): void {
     for (let revision: Revision | null = final; revision !== null; revision = revision.parent) {
-      const { op, key, writer } = revision;
-      const since = this.suppressedCalls.get(writer.key);
-      if (since !== undefined && !this.oracle.mayHaveForked(this.name, since))
+      const { op, key, writer, time } = revision;
+      const call = this.suppressedCalls.get(writer.key);
+      if (call === undefined || this.oracle.mayHaveForked(this.name, call.latest.moment)) continue;
+      const keyMayExpireAt = call.time + FASTEST_TIMER * this.oracle.tuning.idempotencyWindowMs;
+      if (Math.max(time, call.answeredAt) < keyMayExpireAt)
         this.fail('a suppressed write is never applied', `a ${op} of ${key} with ${writer.key} was applied`);
     }
   }

@@ -35,3 +35,22 @@ t.test(
     t.strictSame(failures({ readAt: 1, leaderAt: 2, isPartitioned: true }), ['conditions hold']);
   },
 );
+
+t.test('Simulator: a suppressed write may be applied only after its retry key has expired', async (t) => {
+  const failuresIfAppliedAt = (ms: number): string[] => {
+    const reported: string[] = [];
+    const oracle = {
+      tuning: { idempotencyWindowMs: 100 },
+      now: () => 0,
+      count: () => {},
+      report: (invariant) => reported.push(invariant),
+      mayHaveForked: () => false,
+    };
+    const model = new MapModel('map', {}, oracle);
+    model.reportedAsSuppressed('retry', model.baseline());
+    model.checkSuppressed({ parent: null, op: 'remove', key: 'k', writer: { key: 'retry' }, time: ms });
+    return reported;
+  };
+  t.strictSame(failuresIfAppliedAt(100), []);
+  t.strictSame(failuresIfAppliedAt(50), ['a suppressed write is never applied']);
+});
