@@ -19,7 +19,12 @@ export type Mix =
   | { readonly kind: 'durable'; readonly scenario: DurableScenario };
 
 /** A run of `large` takes as long as hundreds of others. Churn is listed again because it finds the most bugs. */
-const MEMORY_PROFILES: readonly Profile[] = [...PROFILES.filter((name) => name !== 'large'), 'history-churn'];
+const MEMORY_PROFILES: readonly Profile[] = [
+  ...PROFILES.filter((name) => name !== 'large' && name !== 'burst'),
+  'history-churn',
+];
+/** A burst is expensive too, so it is drawn less often than the other profiles. */
+const BURST_SHARE = 0.01;
 
 /** The faults that can be added to any profile in memory, each with its shortest mean interval in milliseconds. */
 const MEMORY_FAULTS = {
@@ -59,6 +64,7 @@ export function drawMix(seed: number): Mix {
 }
 
 function drawMemoryMix(seed: number, random: SeededRandom): Swarm {
+  if (new SeededRandom(seed, 'burst mix').chance(BURST_SHARE)) return drawSwarm(seed, { profile: 'burst' });
   const profile = random.pick(MEMORY_PROFILES);
   const swarm = drawSwarm(seed, {
     profile,

@@ -14,6 +14,7 @@ export const PROFILES = [
   'large',
   'strangers',
   'slow',
+  'burst',
   // History profiles: crashes; partitions and false death notices; small limits; idempotency keys and retries;
   // partitions during purges; several restarts per second.
   'history',

@@ -9,6 +9,7 @@ import type { MapShape } from '../maps/shape.js';
 import type { LatencyShape } from '../world/network.js';
 import { SeededRandom } from '../world/random.js';
 import type { SimOccupancy, TurnShape } from '../world/sim-node.js';
+import { withBurst } from './burst.js';
 import {
   drawDiscoveryFaults,
   drawFaults,
@@ -92,6 +93,7 @@ export interface SwarmChoice {
 
 export function drawSwarm(seed: number, choice: SwarmChoice = {}): Swarm {
   if (choice.keys) return withKeys(drawSwarm(seed, { ...choice, keys: false }));
+  if (choice.profile === 'burst') return withBurst(drawSwarm(seed, { ...choice, profile: 'calm' }), choice.nodes);
   if (choice.maps) {
     const profile = choice.profile ?? drawMapProfile(seed);
     // Other channels matter to maps only if they compete for memory.

@@ -23,6 +23,15 @@ export interface Load {
    */
   readonly patterns: readonly string[];
   readonly patternChurnMs: number;
+  readonly campaign?: Campaign;
+}
+
+/** One site broadcasts to channels that mostly have no subscriber. Half of the calls start at once, and the rest `callMs` apart. */
+export interface Campaign {
+  readonly site: number;
+  readonly startMs: number;
+  readonly calls: number;
+  readonly callMs: number;
 }
 
 export type Patterns = Pick<Load, 'patterns' | 'patternChurnMs'>;

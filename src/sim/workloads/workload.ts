@@ -4,13 +4,14 @@ import { patternName } from '../../core/channels/pattern.js';
 import type { Message } from '../../core/message/message.js';
 import type { ChannelSubscribers, Delivered } from '../../core/ports.js';
 import { type DeliveryModel, NEVER, type Publication, SimSubscriber } from '../oracle/delivery-model.js';
-import type { Load } from '../scenario/workloads.js';
+import type { Campaign, Load } from '../scenario/workloads.js';
 import type { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { VirtualTime } from '../world/time.js';
 
 /** The length of the payload prefix that holds the publication ID. */
 const ID_BYTES = 4;
+const OFFLINE_USERS_PER_CALL = 1000;
 
 /** An additional workload (history-load.ts, presence-load.ts, memory-maps.ts). */
 export interface OtherLoad {
@@ -67,6 +68,20 @@ export class Workload {
     }
     for (const { site, channel } of this.hot) {
       if (site === node.site.index) this.repeat(node, load.hotMs, () => this.publish(node, channel));
+    }
+    if (load.campaign?.site === node.site.index) this.scheduleCampaign(node, load.campaign);
+  }
+
+  private scheduleCampaign(node: SimNode, { startMs, calls, callMs }: Campaign): void {
+    for (let call = 0; call < calls; call++) {
+      this.time.at(Math.max(this.time.now, startMs) + Math.max(0, call - calls / 2) * callMs, node, () => {
+        for (let user = 0; user < OFFLINE_USERS_PER_CALL; user++) {
+          const { channel } = this.publish(node, `u${call}.${user}`);
+          // The periodic and final checks would take too long with these channels.
+          this.oracle.channels.delete(channel);
+        }
+        for (let i = call; i < this.channels.length; i += calls) this.publish(node, this.channels[i]);
+      });
     }
   }
 

@@ -30,6 +30,8 @@ export interface Routes {
   passes(from: SimAddress, to: SimAddress, lane: Lane): boolean;
   /** Draws the latency of one batch, in milliseconds. */
   latency(from: SimAddress, to: SimAddress, lane: Lane): number;
+  /** Returns the time for which a batch with this many frames occupies its lane. */
+  transmissionMs(frames: number): number;
 }
 
 /** A batch of frames, or the lane's end marker if `frames` is null. */
@@ -100,6 +102,7 @@ class Pipe {
       this.lastArrival,
       time.now + this.routes.latency(this.from.place, this.to.place, this.lane),
     );
+    this.lastArrival += this.routes.transmissionMs(batch.frames?.length ?? 0);
     batch.event = time.at(this.lastArrival, this.to.host, () => this.arrive());
   }
 

@@ -25,6 +25,8 @@ export interface LatencyShape {
   readonly spread: number;
   /** The maximum latency of a batch, excluding `slowMs`. By default, there is no maximum. */
   readonly maxMs?: number;
+  /** The bandwidth of each lane in each direction. By default, it is unlimited. */
+  readonly framesPerMs?: number;
 }
 
 const LANES: readonly Lane[] = ['control', 'data'];
@@ -61,6 +63,10 @@ export class Network implements Connector, Routes {
     /** The number of in-flight batches at which a lane is full. */
     readonly laneBatches: number,
   ) {}
+
+  transmissionMs(frames: number): number {
+    return frames / (this.shape.framesPerMs ?? Number.POSITIVE_INFINITY);
+  }
 
   place(address: string): Listening {
     let place = this.byAddress.get(address);
