@@ -155,8 +155,10 @@ export class Router implements Forwarding {
 
   /** Refuses a publish that has had no effect, so that its publisher can retry. Any other publish is reported as lost. */
   giveUp({ message, pending, wait }: Queued, refusal: PublishRefusal): void {
-    if (pending !== null && wait?.refusable) pending.refuse(refusal);
-    else this.reportLoss(message, pending);
+    if (pending === null || !wait?.refusable) return this.reportLoss(message, pending);
+    pending.refuse(refusal);
+    // A traced publish has a tracker even if its publisher does not wait, and would therefore not see the refusal.
+    if (pending instanceof TracingPublishTracker) this.reportLoss(message, null);
   }
 
   /** Reports every routable member as unconfirmed, and notifies it of the drop. */

@@ -45,6 +45,15 @@ t.test('Gap: is reported if a lookup times out and the publisher does not wait f
   t.strictSame(gaps(stage.run(3100)), [`n2 n1 ${channel}`]);
 });
 
+t.test('Gap: is reported if a lookup times out and only a trace may receive the result', async (t) => {
+  const { stage, channel } = withSilentOwner();
+  stage.unsubscribe(0, channel);
+  const node = stage.node(0);
+  const message = { channel, data: new Uint8Array(4), binary: true };
+  stage.sim.time.turn(node, () => node.mesh.publish(message, { steps: [] }, () => {}));
+  t.strictSame(gaps(stage.run(3100)), [`n2 n1 ${channel}`]);
+});
+
 t.test('Gap: is not reported if a lookup times out and the publish is refused', async (t) => {
   const { stage, channel } = withSilentOwner();
   stage.unsubscribe(0, channel);
