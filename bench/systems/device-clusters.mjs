@@ -1,6 +1,7 @@
 /**
  * Starts three nodes of lumesh or Centrifugo with the configuration of the offline inbox guide, behind one interface.
- * The variant `isLiveOnly` removes the history, and `hasPassword` makes the backend authenticate.
+ * The variant `isLiveOnly` removes the history, and `hasPassword` makes the backend authenticate. `roundTripMs` delays
+ * the traffic between lumesh's nodes, or between Centrifugo and Redis.
  */
 import { randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
@@ -9,6 +10,7 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { PUSHER_KEY, SECRET } from '../clients/device.mjs';
+import { atDistance } from '../lib/distance.mjs';
 import { accepts, freePorts, startProgram, temporaryFolder } from '../lib/process.mjs';
 import { CENTRIFUGO_SERVER } from '../lib/programs.mjs';
 import { waitFor } from '../lib/wait.mjs';
@@ -68,11 +70,20 @@ export async function startLumeshCluster(variant) {
   const users = hasPassword ? [{ username: BACKEND.user, password: BACKEND.password, roles: ['read', 'write'] }] : [];
   const { Lumesh } = await import('lumesh-client');
   const [peers, apis, grpcs, redis, ports, pusherPorts] = await freePorts(6, NODES.length);
+  const [[gatewayPeer]] = await freePorts(1, 1);
+  const proxies = await atDistance([...peers, gatewayPeer], variant.roundTripMs);
+  const peerAddresses = proxies.ports.map((port) => `127.0.0.1:${port}`);
+  const advertised = (node) => (variant.roundTripMs ? peerAddresses[node] : undefined);
   const folder = temporaryFolder();
   const pusher = { protocol: 'pusher', apps: [{ id: '1', key: PUSHER_KEY, secret: SECRET, channelPrefix: 'app.' }] };
   const configOf = (node) => ({
     node: { id: `bench-${node + 1}` },
-    cluster: { port: peers[node], seeds: peers.map((port) => `127.0.0.1:${port}`), ring: { replicas } },
+    cluster: {
+      port: peers[node],
+      advertise: advertised(node),
+      seeds: peerAddresses.slice(0, NODES.length),
+      ring: { replicas },
+    },
     api: { port: apis[node], grpcPort: grpcs[node], redisPort: redis[node] },
     access: { users },
     servers: [
@@ -111,15 +122,16 @@ export async function startLumeshCluster(variant) {
     client,
     startNode,
     settled,
+    stopProxies: proxies.stop,
     /** Adds a node without a disk, and resolves with its process and the functions that publish through it. */
     async startGateway() {
-      const [[peer, port, grpcPort, redisPort, client]] = await freePorts(1, 5);
+      const [[port, grpcPort, redisPort, client]] = await freePorts(1, 4);
       const { storage: _, cluster, ...shared } = configOf(0);
       const file = join(folder, 'gateway.yaml');
       const config = {
         ...shared,
         node: { id: GATEWAY_ID, role: 'gateway' },
-        cluster: { ...cluster, port: peer },
+        cluster: { ...cluster, port: gatewayPeer, advertise: advertised(NODES.length) },
         api: { port, grpcPort, redisPort },
         servers: [{ ...shared.servers[0], port: client }],
       };
@@ -144,9 +156,10 @@ export async function startLumeshCluster(variant) {
   };
 }
 
-export async function startCentrifugoCluster({ isLiveOnly = false, hasPassword = false } = {}) {
+export async function startCentrifugoCluster({ isLiveOnly = false, hasPassword = false, roundTripMs } = {}) {
   const headers = hasPassword ? { 'x-api-key': BACKEND.password } : {};
   const redis = await startRedis();
+  const proxies = await atDistance([redis.address().port], roundTripMs);
   const [ports] = await freePorts(1, NODES.length);
   const folder = temporaryFolder();
   const history = { history_size: INBOX.size, history_ttl: `${INBOX.ttlSeconds}s`, force_recovery: true };
@@ -159,7 +172,7 @@ export async function startCentrifugoCluster({ isLiveOnly = false, hasPassword =
     http_server: { address: '127.0.0.1', port: ports[node] },
     websocket: { use_write_buffer_pool: true },
     http_api: hasPassword ? { key: BACKEND.password } : { insecure: true },
-    engine: { type: 'redis', redis: { address: `redis://127.0.0.1:${redis.address().port}` } },
+    engine: { type: 'redis', redis: { address: `redis://127.0.0.1:${proxies.ports[0]}` } },
     client: { token: { hmac_secret_key: SECRET } },
     channel: {
       namespaces: namespaces.map((one) => ({
@@ -184,6 +197,7 @@ export async function startCentrifugoCluster({ isLiveOnly = false, hasPassword =
   return {
     servers,
     startNode,
+    stopProxies: proxies.stop,
     hasConsumers: false,
     addresses: ports.map((port) => ({ port })),
     /** Uses one node until it fails, and then retries on the next, as lumesh-client does. */

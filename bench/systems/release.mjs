@@ -1,8 +1,11 @@
 /** Selects the build of lumesh to measure. Earlier releases are built from the git history, with the code of the upgrade tests. */
+import { execFileSync } from 'node:child_process';
+import { statSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { importTestHelper } from '../lib/test-helpers.mjs';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+const BUILDER_SOURCE = new URL('../../test/external/upgrade/baseline.ts', import.meta.url);
+const BUILDER = new URL('../../build/test/external/upgrade/baseline.js', import.meta.url);
 
 let selected = process.env.BENCH_MAIN ?? `${ROOT}dist/main.js`;
 
@@ -11,7 +14,10 @@ export const selectedMain = () => selected;
 
 /** Resolves with the path of the release's `main.js`. The first call takes a few seconds, and the result is cached. */
 export async function buildRelease(release) {
-  const { buildBaseline, RELEASES } = await importTestHelper('external/upgrade/baseline');
+  // A build from an earlier commit does not list the latest releases.
+  const builtAt = statSync(BUILDER, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+  if (builtAt < statSync(BUILDER_SOURCE).mtimeMs) execFileSync(process.execPath, ['test/build.mjs'], { cwd: ROOT });
+  const { buildBaseline, RELEASES } = await import(BUILDER);
   if (!RELEASES.includes(release))
     throw new Error(`unknown release ${release}; expected one of ${RELEASES.join(', ')}`);
   return buildBaseline(release);
