@@ -298,6 +298,29 @@ export const CALL_SCENARIOS: Scenarios = {
     t.match((await retried).position, /:[1-9]$/, 'the retry is among the first of the 21 messages');
   },
 
+  async 'splits a large broadcast, and stops after a part has failed as a whole'(t, { client, urls }) {
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: proxy.url, ...LOGIN });
+    const channels = Array.from({ length: 5001 }, (_, i) => `campaign.${i}`);
+    const broadcast = (count: number) => client.run('broadcast', { channels: channels.slice(0, count), data: 'x' });
+    const { results } = await broadcast(1001);
+    t.equal(results.map(({ channel, error }) => error?.message ?? channel).join(), channels.slice(0, 1001).join());
+    t.strictSame(
+      proxy.calls.map(({ params }) => params.channels.length),
+      [1000, 1],
+    );
+
+    const error = { code: 'forbidden', message: 'no', retry: false };
+    const refusal = { status: 403, body: JSON.stringify({ error }) };
+    proxy.faults.push(refusal);
+    await t.rejects(broadcast(1001), { code: 'forbidden' });
+    const firstPart = { status: 200, body: JSON.stringify({ results: results.slice(0, 1000) }) };
+    proxy.faults.push(firstPart, ...Array(4).fill(refusal));
+    const partial = (await broadcast(5001)).results;
+    t.match([partial[999], partial[1000]], [{ delivered: 0 }, { channel: channels[1000], error }]);
+    t.match(partial.at(-1), { channel: channels[5000], error: { message: /an earlier part/, executed: false } });
+  },
+
   async 'repeats only the failed parts of a broadcast or batch'(t, context) {
     const { client, channel, urls } = context;
     const proxy = await startProxy(t, urls[0]);

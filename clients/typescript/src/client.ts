@@ -4,6 +4,7 @@ import { LumeshError } from './error.js';
 import type * as api from './generated/api.js';
 import { REPEATABLE_METHODS } from './generated/repeatable.js';
 import { toJson } from './json.js';
+import { broadcastInParts } from './large-broadcast.js';
 import { Maps } from './maps.js';
 import { checkNoOthers } from './options.js';
 import { type KeyOption, toParams } from './params.js';
@@ -60,7 +61,10 @@ export class Lumesh {
     return this.call('publish', toParams({ ...params, channel, data }), { signal, timeoutSeconds });
   }
 
-  /** Publishes one message to several channels. Returns a result or an error for each distinct channel. */
+  /**
+   * Publishes one message to any number of channels. Returns a result or an error for each distinct channel. The time limit
+   * applies to each part of 1,000 channels.
+   */
   async broadcast(
     channels: readonly string[],
     data: unknown,
@@ -71,8 +75,10 @@ export class Lumesh {
     const retry = { signal, timeoutSeconds, isRepeatable: params.idempotencyKey !== undefined };
     // The payload is copied now, because the caller may change it while the call waits.
     const copy = JSON.parse(toJson(params));
-    return this.publishEach([...new Set(channels)], retry, (send, pending) =>
-      send('broadcast', JSON.stringify({ ...copy, channels: pending })),
+    return broadcastInParts([...new Set(channels)], (part) =>
+      this.publishEach(part, retry, (send, pending) =>
+        send('broadcast', JSON.stringify({ ...copy, channels: pending })),
+      ),
     );
   }
 

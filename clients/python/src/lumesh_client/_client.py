@@ -9,14 +9,16 @@ from typing import Any
 
 from . import api
 from ._async_http import AsyncPools
+from ._broadcast import Broadcast
 from ._codec import OMITTED, Omitted, Params, ResultT
+from ._error import LumeshError
 from ._handlers import TaskRunner, ThreadRunner
 from ._http import create_endpoints
 from ._job import Job, WorkOptions
 from ._maps import AsyncMaps, Maps
 from ._paging import check_paged, next_history_page, next_page
 from ._payload import Encoder, json_encoder
-from ._publish import Message, batch_call, broadcast_call, publish_params
+from ._publish import Message, batch_call, publish_params
 from ._sync_http import Pools
 from ._transport import Attempts, Call, Cluster, check_duration
 from ._trio import is_in_trio
@@ -131,11 +133,17 @@ class Lumesh(_Client):
         wait: bool | None = None,
         timeout_seconds: float | None = None,
     ) -> api.BroadcastResult:
-        """Publishes one message to several channels. Returns a result or an error for each distinct channel."""
-        call = broadcast_call(channels, data, idempotency_key, as_string=as_string, exclude=exclude, wait=wait)
-        if not channels:
-            return api.BroadcastResult(results=[])
-        return Attempts(self._cluster, call, timeout_seconds).run(self._pools)
+        """Publishes one message to any number of channels. Returns a result or an error for each distinct channel.
+
+        The time limit applies to each part of 1,000 channels.
+        """
+        parts = Broadcast(channels, data, idempotency_key, as_string=as_string, exclude=exclude, wait=wait)
+        for call in parts:
+            try:
+                parts.add(Attempts(self._cluster, call, timeout_seconds).run(self._pools))
+            except LumeshError as error:
+                parts.fail(error)
+        return parts.result
 
     def batch(
         self, messages: Sequence[Message], *, ordered: bool = False, timeout_seconds: float | None = None
@@ -289,11 +297,17 @@ class AsyncLumesh(_Client):
         wait: bool | None = None,
         timeout_seconds: float | None = None,
     ) -> api.BroadcastResult:
-        """Publishes one message to several channels. Returns a result or an error for each distinct channel."""
-        call = broadcast_call(channels, data, idempotency_key, as_string=as_string, exclude=exclude, wait=wait)
-        if not channels:
-            return api.BroadcastResult(results=[])
-        return await Attempts(self._cluster, call, timeout_seconds).run_async(self._async_pools)
+        """Publishes one message to any number of channels. Returns a result or an error for each distinct channel.
+
+        The time limit applies to each part of 1,000 channels.
+        """
+        parts = Broadcast(channels, data, idempotency_key, as_string=as_string, exclude=exclude, wait=wait)
+        for call in parts:
+            try:
+                parts.add(await Attempts(self._cluster, call, timeout_seconds).run_async(self._async_pools))
+            except LumeshError as error:
+                parts.fail(error)
+        return parts.result
 
     async def batch(
         self, messages: Sequence[Message], *, ordered: bool = False, timeout_seconds: float | None = None

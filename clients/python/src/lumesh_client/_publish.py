@@ -124,16 +124,6 @@ def _error_of(result: object) -> api.ApiError | None:
     return getattr(result, "error", None)
 
 
-def broadcast_call(
-    channels: Sequence[str], data: Any, key: str | Omitted | None, **options: Any
-) -> Call[api.BroadcastResult]:
-    if isinstance(channels, str):
-        raise TypeError("channels must be a list of names; use publish for one channel")
-    distinct = list(dict.fromkeys(channels))
-    params = api.BroadcastParams(channels=distinct, **options, **content(data, key))
-    return ListCall[api.BroadcastResult](params, "channels", is_repeatable=key is not None)
-
-
 def batch_call(messages: Sequence[Message], ordered: bool) -> Call[api.BatchResult]:
     # Nodes before 0.13.0 refuse the parameter even if it is false.
     params = api.BatchParams(publishes=[publish_params(message) for message in messages], ordered=ordered or None)
