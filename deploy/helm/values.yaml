@@ -3,6 +3,11 @@
 #   --set secrets.admin=$(openssl rand -hex 32) --set secrets.metrics=$(openssl rand -hex 32) \
 #   --set secrets.clientToken=$(openssl rand -hex 32)
 
+# Replaces the release name in the names and labels of all resources. Set it if this chart is a dependency, so that its names
+# differ from the parent's. Do not change it on an installed release, because a renamed StatefulSet gets empty volumes.
+# A dependency also accepts the value `enabled`, for the parent's `condition`.
+fullnameOverride: ""
+
 # Number of nodes. Each node uses one CPU core.
 replicas: 3
 
@@ -38,6 +43,8 @@ secrets:
   # The HMAC secret of client tokens, for every listener. To use another kind of key, or a key in an existing Secret, set
   # `config.clients.token` instead, for example { hmacSecretFile: /etc/lumesh-secret/client-token-secret }.
   clientToken: ""
+  # A second secret that is accepted while `clientToken` is being rotated (docs/deployment.md).
+  previousClientToken: ""
   # The name of an existing Secret to use instead. It must have the keys cluster-secret, previous-cluster-secret and
   # api-password. Every key is mounted as /etc/lumesh-secret/KEY, so you can refer to additional keys in `tls` or in the
   # `valueFile` of a listener option. To use its keys admin-password, or metrics-username and metrics-password, set `admin` or
@@ -109,6 +116,8 @@ scripts: {}
 service:
   type: ClusterIP
   annotations: {}
+  # Additional fields of the Service's spec, such as externalTrafficPolicy. `ports` replaces the chart's list.
+  spec: {}
 
 # A node uses one CPU core. Allow 12 KB of memory per idle connection, plus the Lua VMs (lua.memoryLimitMb) and
 # the peer send queues. Durable history needs disk space rather than memory (docs/sizing.md).
@@ -145,9 +154,26 @@ envFrom: []
 volumes: []
 volumeMounts: []
 
-# Additional annotations of the pods.
+# Additional labels and annotations of the pods.
+podLabels: {}
 podAnnotations: {}
 
-# Additional pod spec fields, such as nodeSelector, tolerations, imagePullSecrets or priorityClassName. They override
-# the chart's own values, such as securityContext.
+# Additional pod spec fields, such as nodeSelector, tolerations, imagePullSecrets or priorityClassName. They are merged
+# with the chart's own values. To remove a field of securityContext, set it to null, or to "" in a parent chart.
 pod: {}
+
+# Before each upgrade, a Job runs `lumesh config check` from the new image on the new settings and scripts. If it fails, the
+# upgrade changes nothing (docs/deployment.md).
+configCheck:
+  enabled: true
+  # The time limit, which includes scheduling the pod and pulling the image.
+  timeoutSeconds: 600
+
+# The pods of that check and of `helm test`. These values are merged with podLabels, podAnnotations and resources.
+hookPods:
+  # A sidecar that never exits keeps these pods from finishing. The chart turns off those of Istio, Linkerd, Kuma, Consul,
+  # Dapr and Vault, and you can turn off others here.
+  labels: {}
+  annotations: {}
+  # The pods request 50m of CPU and 128Mi of memory by default, and have the limits of a node.
+  resources: {}

@@ -68,7 +68,7 @@ t.test('Release: the saved image delivers messages', async (t) => {
 t.test('Release: the chart deploys that image', async (t) => {
   const secrets = 'secrets.cluster=a,secrets.api=b,secrets.clientToken=c';
   const manifest = await run(project, 'helm', 'template', built(`lumesh-chart-${version}.tgz`), '--set', secrets);
-  t.strictSame(manifest.match(/(?<= image: ).*/g), [image]);
+  t.strictSame([...new Set(manifest.match(/(?<= image: ).*/g))], [image]);
 });
 
 t.test('Release: the npm packages name the repository that publishes them', async (t) => {

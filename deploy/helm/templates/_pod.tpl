@@ -7,11 +7,20 @@
 {{- mustMergeOverwrite $annotations .Values.podAnnotations | toYaml }}
 {{- end }}
 
-{{/* The pod spec of a node, or of a gateway if the context has `isGateway`. The comments in ../../kubernetes/lumesh.yaml explain these fields. */}}
+{{/* The pod spec of a node, or of a gateway if the context has `isGateway`. */}}
 {{- define "lumesh.pod" -}}
+{{- $pod := mustMergeOverwrite (include "lumesh.defaultPod" . | fromYaml) (deepCopy .Values.pod) }}
+{{- if .isGateway }}{{ $pod = mustMergeOverwrite $pod (deepCopy (.Values.gateways.pod | default dict)) }}{{ end }}
+{{- /* An empty string also removes a field, because Helm drops a null from the values of a parent chart. */}}
+{{- range $field, $value := $pod.securityContext }}{{ if eq (toString $value) "" }}{{ $_ := unset $pod.securityContext $field }}{{ end }}{{ end }}
+{{- toYaml $pod }}
+{{- end }}
+
+{{/* The pod spec before the value `pod` is applied. The comments in ../../kubernetes/lumesh.yaml explain these fields. */}}
+{{- define "lumesh.defaultPod" -}}
 {{- $secure := dig "api" "tls" "cert" "" .Values.config }}
 {{- $persistent := and (not .isGateway) (include "lumesh.persistent" .) }}
-{{- $name := printf "%s%s" .Release.Name (empty .isGateway | ternary "" "-gateway") }}
+{{- $name := printf "%s%s" (include "lumesh.fullname" .) (empty .isGateway | ternary "" "-gateway") }}
 {{- /* A node with a volume transfers its durable channels before it exits, and verifies its store before it listens. */}}
 terminationGracePeriodSeconds: {{ add .Values.config.acceptWhileDrainingSeconds .Values.config.drainSeconds (default 0 .Values.config.drainExtensionSeconds) (dig "lua" "shutdownGraceSeconds" (dig "lua" "farewellSeconds" 5 .Values.config) .Values.config | include "lumesh.seconds") (empty $persistent | ternary 30 90) }}
 enableServiceLinks: false
@@ -100,7 +109,7 @@ volumes:
     secret: { secretName: {{ include "lumesh.secret" . }}, defaultMode: 0440 }
   {{- if .Values.scripts }}
   - name: scripts
-    configMap: { name: {{ .Release.Name }}-scripts }
+    configMap: { name: {{ include "lumesh.fullname" . }}-scripts }
   {{- end }}
   {{- with .Values.volumes }}
   {{- toYaml . | nindent 2 }}

@@ -4,7 +4,7 @@
 {{- $bind := include "lumesh.imageIsBefore" (list . "0.10") | empty | ternary "::" "0.0.0.0" }}
 {{- $cluster := dict
   "bind" $bind
-  "seeds" (list (printf "%s-nodes:6788" .Release.Name))
+  "seeds" (list (printf "%s-nodes:6788" (include "lumesh.fullname" .)))
   "secretFile" "/etc/lumesh-secret/cluster-secret"
   "previousSecretFile" "/etc/lumesh-secret/previous-cluster-secret" }}
 {{- if .Values.witnessUrl }}
@@ -28,7 +28,9 @@
 {{- if .Values.secrets.existing }}
 {{- fail "secrets.clientToken cannot be combined with secrets.existing: put the key into that Secret and set config.clients.token.hmacSecretFile" }}
 {{- end }}
-{{- $_ := set $defaults "clients" (dict "token" (dict "hmacSecretFile" "/etc/lumesh-secret/client-token-secret")) }}
+{{- $_ := set $defaults "clients" (dict "token" (include "lumesh.tokenSettings" . | fromYaml)) }}
+{{- else if .Values.secrets.previousClientToken }}
+{{- fail "secrets.previousClientToken needs secrets.clientToken: for a key from another source, set config.clients.token.previousHmacSecretFile" }}
 {{- end }}
 {{- if include "lumesh.persistent" . }}
 {{- if ne (dig "storage" "directory" "/var/lib/lumesh" .Values.config | toString | clean) "/var/lib/lumesh" }}
@@ -48,6 +50,20 @@
 {{- if include "lumesh.imageIsBefore" (list . "0.7") }}{{ $_ := unset $settings "drainExtensionSeconds" }}{{ end }}
 {{- if not .Values.allowAnonymousClients }}{{ include "lumesh.requireAuthentication" (dict "settings" $settings "env" .Values.env) }}{{ end }}
 {{- toYaml $settings }}
+{{- end }}
+
+{{/*
+The `clients.token` settings for secrets.clientToken. They name the previous secret's file even while it is empty, so that a rotation
+changes only the Secret. A pod then receives both keys at once, and does not restart.
+*/}}
+{{- define "lumesh.tokenSettings" -}}
+{{- $token := (get .Values.config "clients" | default dict).token | default dict }}
+hmacSecretFile: /etc/lumesh-secret/client-token-secret
+{{- if not (pick $token "previousHmacSecret" "previousHmacSecretFile") }}
+previousHmacSecretFile: /etc/lumesh-secret/previous-client-token-secret
+{{- else if .Values.secrets.previousClientToken }}
+{{- fail "secrets.previousClientToken cannot be combined with a previous secret in config.clients.token: remove one of them" }}
+{{- end }}
 {{- end }}
 
 {{/*
@@ -105,9 +121,32 @@ release. A tag that does not start with a version, such as `latest`, counts as c
 {{- end }}
 {{- end }}
 
+{{/* The name of the StatefulSet and of the Service for clients. All other names start with it. */}}
+{{- define "lumesh.fullname" -}}
+{{- .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
+
+{{/* The contents of the Secret that this chart creates. */}}
+{{- define "lumesh.secretData" -}}
+cluster-secret: {{ required "set secrets.cluster: openssl rand -hex 32" .Values.secrets.cluster | quote }}
+previous-cluster-secret: {{ .Values.secrets.previousCluster | quote }}
+api-password: {{ required "set secrets.api: openssl rand -hex 32" .Values.secrets.api | quote }}
+{{- with .Values.secrets.admin }}
+admin-password: {{ . | quote }}
+{{- end }}
+{{- with .Values.secrets.metrics }}
+metrics-password: {{ . | quote }}
+metrics-username: metrics
+{{- end }}
+{{- with .Values.secrets.clientToken }}
+client-token-secret: {{ . | quote }}
+previous-client-token-secret: {{ $.Values.secrets.previousClientToken | default "" | quote }}
+{{- end }}
+{{- end }}
+
 {{/* The name of the Secret: secrets.existing, or the one that this chart creates. */}}
 {{- define "lumesh.secret" -}}
-{{- .Values.secrets.existing | default .Release.Name }}
+{{- .Values.secrets.existing | default (include "lumesh.fullname" .) }}
 {{- end }}
 
 {{/* Non-empty if the nodes have volumes. `persistence` is absent after an upgrade from an older chart with --reuse-values. */}}
@@ -122,5 +161,5 @@ release. A tag that does not start with a version, such as `latest`, counts as c
 
 {{/* The `app` label of the pods that receive clients and backends. */}}
 {{- define "lumesh.serving" -}}
-{{- .Release.Name }}{{ if and (include "lumesh.hasGateways" .) (dig "receiveTraffic" true .Values.gateways) }}-gateway{{ end }}
+{{- include "lumesh.fullname" . }}{{ if and (include "lumesh.hasGateways" .) (dig "receiveTraffic" true .Values.gateways) }}-gateway{{ end }}
 {{- end }}

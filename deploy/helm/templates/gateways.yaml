@@ -1,6 +1,6 @@
+{{- $fullname := include "lumesh.fullname" . -}}
 {{- if include "lumesh.hasGateways" . }}
-{{- $name := printf "%s-gateway" .Release.Name }}
-{{- $pod := include "lumesh.pod" (dict "Values" .Values "Release" .Release "Chart" .Chart "isGateway" true) | fromYaml }}
+{{- $name := printf "%s-gateway" $fullname }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -31,12 +31,13 @@ spec:
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
   template:
     metadata:
-      labels: { app: {{ $name }}, lumesh/cluster: {{ .Release.Name }} }
+      labels:
+        {{- merge (dict "app" $name "lumesh/cluster" $fullname) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations:
         {{- include "lumesh.podAnnotations" . | nindent 8 }}
         checksum/settings: {{ include "lumesh.gatewaySettings" . | sha256sum }}
     spec:
-      {{- mustMergeOverwrite $pod (deepCopy .Values.pod) (deepCopy (.Values.gateways.pod | default dict)) | toYaml | nindent 6 }}
+      {{- include "lumesh.pod" (merge (dict "isGateway" true) .) | nindent 6 }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -53,7 +54,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
-  labels: { app: {{ .Release.Name }}, lumesh/service: nodes, lumesh/job: lumesh }
+  labels: { app: {{ $fullname }}, lumesh/service: nodes, lumesh/job: lumesh }
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

@@ -1,3 +1,4 @@
+{{- $fullname := include "lumesh.fullname" . -}}
 {{- if .Values.ingress.enabled }}
 {{- $ports := list }}
 {{- range .Values.config.servers }}{{ $ports = append $ports (int .port) }}{{ end }}
@@ -11,8 +12,8 @@
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
-  name: {{ .Release.Name }}
-  labels: { app: {{ .Release.Name }} }
+  name: {{ $fullname }}
+  labels: { app: {{ $fullname }} }
   {{- with .Values.ingress.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
@@ -33,6 +34,6 @@ spec:
           - path: {{ $.Values.ingress.path | quote }}
             pathType: Prefix
             backend:
-              service: { name: {{ $.Release.Name }}, port: { number: {{ $port }} } }
+              service: { name: {{ $fullname }}, port: { number: {{ $port }} } }
     {{- end }}
 {{- end }}

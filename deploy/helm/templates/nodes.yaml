@@ -1,24 +1,29 @@
+{{- if eq (get .Values "enabled" | toString) "false" }}
+{{- fail (printf "enabled=false has no effect unless the parent's Chart.yaml gives this dependency `condition: %s.enabled`" .Chart.Name) }}
+{{- end }}
+{{- $fullname := include "lumesh.fullname" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
-  labels: { app: {{ .Release.Name }} }
+  name: {{ $fullname }}
+  labels: { app: {{ $fullname }} }
 spec:
-  serviceName: {{ .Release.Name }}-nodes
+  serviceName: {{ $fullname }}-nodes
   replicas: {{ .Values.replicas }}
   podManagementPolicy: Parallel
   selector:
-    matchLabels: { app: {{ .Release.Name }} }
+    matchLabels: { app: {{ $fullname }} }
   updateStrategy:
     type: RollingUpdate
   template:
     metadata:
-      labels: { app: {{ .Release.Name }}, lumesh/cluster: {{ .Release.Name }} }
+      labels:
+        {{- merge (dict "app" $fullname "lumesh/cluster" $fullname) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations:
         {{- include "lumesh.podAnnotations" . | nindent 8 }}
         checksum/settings: {{ include "lumesh.checksum" . }}
     spec:
-      {{- mustMergeOverwrite (include "lumesh.pod" . | fromYaml) (deepCopy .Values.pod) | toYaml | nindent 6 }}
+      {{- include "lumesh.pod" . | nindent 6 }}
   {{- if include "lumesh.persistent" . }}
   volumeClaimTemplates:
     - metadata:
@@ -43,8 +48,8 @@ spec:
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $fullname }}
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: { app: {{ .Release.Name }} }
+    matchLabels: { app: {{ $fullname }} }

@@ -1,14 +1,15 @@
+{{- $fullname := include "lumesh.fullname" . -}}
 {{- if .Values.serviceMonitor.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $fullname }}
   labels:
-    {{- mustMergeOverwrite (dict "app" .Release.Name) .Values.serviceMonitor.labels | toYaml | nindent 4 }}
+    {{- mustMergeOverwrite (dict "app" $fullname) .Values.serviceMonitor.labels | toYaml | nindent 4 }}
 spec:
   # Selects only the headless Services, so that each node is scraped once, whether or not it is ready.
   selector:
-    matchLabels: { app: {{ .Release.Name }}, lumesh/service: nodes }
+    matchLabels: { app: {{ $fullname }}, lumesh/service: nodes }
   # The bundled alerts expect the job name `lumesh`.
   jobLabel: lumesh/job
   # This becomes the label `lumesh_cluster`, by which the alerts tell the releases in one namespace apart.

@@ -1,14 +1,15 @@
+{{- $fullname := include "lumesh.fullname" . -}}
 # Headless Service for peer discovery. It includes pods that are not ready, because a node must join the cluster before
 # it can become ready.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-nodes
-  labels: { app: {{ .Release.Name }}{{ if .Values.serviceMonitor.enabled }}, lumesh/service: nodes, lumesh/job: lumesh{{ end }} }
+  name: {{ $fullname }}-nodes
+  labels: { app: {{ $fullname }}{{ if .Values.serviceMonitor.enabled }}, lumesh/service: nodes, lumesh/job: lumesh{{ end }} }
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: { app: {{ .Release.Name }} }
+  selector: { app: {{ $fullname }} }
   ports:
     - { name: peers, port: 6788 }
     - { name: api, port: 6789 }
@@ -17,8 +18,8 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
-  labels: { app: {{ .Release.Name }} }
+  name: {{ $fullname }}
+  labels: { app: {{ $fullname }} }
   {{- with .Values.service.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
@@ -26,17 +27,18 @@ metadata:
 spec:
   type: {{ .Values.service.type }}
   selector: { app: {{ include "lumesh.serving" . }} }
-  ports:
-    {{- range .Values.config.servers }}
-    - { name: clients-{{ .port }}, port: {{ .port }} }
-    {{- end }}
+  {{- $ports := list }}
+  {{- range .Values.config.servers }}
+  {{- $ports = append $ports (dict "name" (printf "clients-%v" .port) "port" .port) }}
+  {{- end }}
+  {{- mustMergeOverwrite (dict "ports" $ports) (.Values.service.spec | default dict) | toYaml | nindent 2 }}
 ---
 # Service for backends. It routes only to ready nodes, and any node can serve requests for the whole cluster.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-api
-  labels: { app: {{ .Release.Name }} }
+  name: {{ $fullname }}-api
+  labels: { app: {{ $fullname }} }
 spec:
   selector: { app: {{ include "lumesh.serving" . }} }
   ports:

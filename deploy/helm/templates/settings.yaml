@@ -1,30 +1,17 @@
+{{- $fullname := include "lumesh.fullname" . -}}
 {{- if not .Values.secrets.existing }}
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $fullname }}
 stringData:
-  cluster-secret: {{ required "set secrets.cluster: openssl rand -hex 32" .Values.secrets.cluster | quote }}
-  previous-cluster-secret: {{ .Values.secrets.previousCluster | quote }}
-  api-password: {{ required "set secrets.api: openssl rand -hex 32" .Values.secrets.api | quote }}
-  {{- with .Values.secrets.admin }}
-  admin-password: {{ . | quote }}
-  {{- end }}
-  {{- with .Values.secrets.metrics }}
-  metrics-password: {{ . | quote }}
-  {{- end }}
-  {{- if .Values.secrets.metrics }}
-  metrics-username: metrics
-  {{- end }}
-  {{- with .Values.secrets.clientToken }}
-  client-token-secret: {{ . | quote }}
-  {{- end }}
+  {{- include "lumesh.secretData" . | nindent 2 }}
 ---
 {{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $fullname }}
 data:
   lumesh.yaml: |
     {{- include "lumesh.settings" . | nindent 4 }}
@@ -33,7 +20,7 @@ data:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $.Release.Name }}-scripts
+  name: {{ $fullname }}-scripts
 data:
   {{- toYaml . | nindent 2 }}
 {{- end }}

@@ -3,7 +3,7 @@
  * The rendering tests need helm.
  */
 import { spawnSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { parse, parseAllDocuments } from 'yaml';
@@ -17,7 +17,9 @@ const REQUIRED = ['--set', 'secrets.cluster=change-me,secrets.api=change-me'];
 const SECRETS = [...REQUIRED, '--set', 'secrets.clientToken=change-me'];
 const ANONYMOUS = ['--set', 'allowAnonymousClients=true'];
 
+/** Renders no hooks, which helm-hooks.test.ts covers. */
 function helm(...args: string[]): { readonly ok: boolean; readonly out: string } {
+  if (args[0] === 'template') args.push('--no-hooks');
   const { status, stdout, stderr } = spawnSync('helm', args, { encoding: 'utf8' });
   return { ok: status === 0, out: stdout + stderr };
 }
@@ -28,7 +30,8 @@ t.test("Helm chart: has the package's version, and its templates use only define
   const { version } = JSON.parse(readFileSync(`${chart}../../package.json`, 'utf8'));
   t.match(parse(read('Chart.yaml')), { version, appVersion: version });
   const values = parse(read('values.yaml')) as Tree;
-  t.strictSame(Object.keys(values), Object.keys(JSON.parse(read('values.schema.json')).properties).slice(1));
+  // Only a parent chart sets the first two properties, `global` and `enabled`.
+  t.strictSame(Object.keys(values), Object.keys(JSON.parse(read('values.schema.json')).properties).slice(2));
   const usedValues = readdirSync(`${chart}templates`).flatMap((name) => [
     ...read(`templates/${name}`).matchAll(/\.Values\.([\w.]+)/g),
   ]);
@@ -284,6 +287,61 @@ function rendered(): void {
     const staged = objectsOf(...values, 'gateways.receiveTraffic=false,gateways.autoscaled=true');
     t.strictSame(selectors(staged), ['x', 'x', 'x']);
     t.equal(staged('Deployment x-gateway').spec.replicas, undefined);
+  });
+
+  t.test("Helm chart: as a dependency, follows `enabled` and can avoid the parent's names", async (t) => {
+    const dependencies = [{ name: 'lumesh', version: '*', condition: 'lumesh.enabled' }];
+    const lumesh = {
+      enabled: true,
+      fullnameOverride: 'push',
+      secrets: { cluster: 'a', api: 'b', clientToken: 'c' },
+      scripts: { 'a.lua': 'x' },
+      gateways: { enabled: true },
+      serviceMonitor: { enabled: true },
+      ingress: { enabled: true, hosts: ['example.com'] },
+      pod: { securityContext: { runAsUser: '', runAsGroup: '', fsGroup: '' } },
+    };
+    const parent = t.testdir({
+      'Chart.yaml': JSON.stringify({ apiVersion: 'v2', name: 'parent', version: '1.0.0', dependencies }),
+      'values.yaml': JSON.stringify({ lumesh }),
+    });
+    cpSync(chart, `${parent}/charts/lumesh`, { recursive: true });
+    const { out } = helm('template', 'shop', parent);
+    t.match(out, 'push-nodes:6788');
+    t.notMatch(out, /shop/);
+    t.notMatch(out, /(runAsUser|runAsGroup|fsGroup):/, 'an empty string removes the user and group IDs');
+    t.equal(helm('template', 'shop', parent, '--set', 'lumesh.enabled=false').out.trim(), '');
+    t.throws(() => objectsOf('enabled=false'), /condition: lumesh\.enabled/);
+  });
+
+  t.test('Helm chart: adds pod labels and Service fields, but keeps its selectors', async (t) => {
+    const find = objectsOf(
+      'gateways.enabled=true,podLabels.team=chat,podLabels.empty=',
+      'service.spec.allocateLoadBalancerNodePorts=false',
+    );
+    for (const { metadata, spec } of [find('StatefulSet x'), find('Deployment x-gateway')])
+      t.strictSame(spec.template.metadata.labels, {
+        app: metadata.name,
+        'lumesh/cluster': 'x',
+        team: 'chat',
+        empty: '',
+      });
+    t.has(find('Service x').spec, { allocateLoadBalancerNodePorts: false, ports: [{ port: 6790 }, { port: 6791 }] });
+    t.strictSame(objectsOf('service.spec.ports[0].port=443')('Service x').spec.ports, [{ port: 443 }]);
+    for (const fixed of ['podLabels.app=a', 'service.spec.selector.app=a', 'service.spec.type=NodePort'])
+      t.throws(() => objectsOf(fixed), /specifications of the schema/, fixed);
+  });
+
+  t.test('Helm chart: a previous token secret changes only the Secret', async (t) => {
+    const previous = 'secrets.previousClientToken=old';
+    const [before, during] = [objectsOf(), objectsOf(previous)];
+    const tokenOf = (find: typeof before) => parse(find('ConfigMap x').data['lumesh.yaml']).clients.token;
+    t.equal(during('Secret x').stringData[tokenOf(during).previousHmacSecretFile.split('/').at(-1)], 'old');
+    t.strictSame(during('StatefulSet x'), before('StatefulSet x'));
+    const own = 'config.clients.token.previousHmacSecret=mine';
+    t.strictSame(Object.keys(tokenOf(objectsOf(own))), ['hmacSecretFile', 'previousHmacSecret']);
+    t.throws(() => objectsOf(previous, own), /cannot be combined/);
+    t.throws(() => objectsOf(previous, 'secrets.clientToken='), /needs secrets\.clientToken/);
   });
 
   t.test('Helm chart: merges user values with its defaults and rejects changes to fixed settings', async (t) => {

@@ -55,8 +55,11 @@ t.test('release: the chart names the published image, and the packages their rep
     cpSync(path, join(root, path), { recursive: true });
   const packageIn = (folder) => JSON.parse(readFileSync(join(root, folder, 'package.json'), 'utf8'));
   const secrets = 'secrets.cluster=a,secrets.api=b,secrets.clientToken=c';
-  const imagesOfChart = () =>
-    String(execFileSync('helm', ['template', join(root, 'deploy/helm'), '--set', secrets])).match(/(?<= image: ).*/g);
+  const imagesOfChart = () => [
+    ...new Set(
+      String(execFileSync('helm', ['template', join(root, 'deploy/helm'), '--set', secrets])).match(/(?<= image: ).*/g),
+    ),
+  ];
   const { version } = packageIn('.');
 
   writeNames(root, namesFrom({}));
