@@ -1,71 +1,212 @@
-/**
- * Runs the documented Helm procedures against a real API server and controller manager (`npm run test:kubernetes`). It
- * needs helm, kubectl, etcd, kube-apiserver and kube-controller-manager on the PATH.
- */
-import t from 'tap';
+/** Runs the chart and the documented Helm procedures on a Kubernetes cluster (`npm run test:kubernetes`). */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { parseArgs } from 'node:util';
+import t, { type Test } from 'tap';
+import { CHECKOUT } from '../external/upgrade/baseline.js';
 import { until } from '../support/until.js';
-import { startControlPlane } from './control-plane.js';
-import { Project } from './project.js';
+import { startLoad } from './load.js';
+import { openNamespace } from './namespace.js';
+
+/** The last release whose chart has no hooks. With --reuse-values, an upgrade from it lacks all newer values. */
+const PREVIOUS = '0.12.0';
+const PREVIOUS_COMMIT = '8e82c106';
+const { version } = JSON.parse(readFileSync(`${CHECKOUT}/package.json`, 'utf8'));
+const { context, repository, tag, grep } = parseArgs({
+  options: {
+    context: { type: 'string', default: '' },
+    repository: { type: 'string', default: 'lumesh' },
+    tag: { type: 'string', default: String(version) },
+    grep: { type: 'string', default: '' },
+  },
+}).values;
+if (context === '' || tag === PREVIOUS) {
+  console.error(`usage: npm run test:kubernetes -- --context NAME [--repository lumesh] [--tag ${version}] [--grep TEXT]
+
+NAME is a context of your kubeconfig, such as kind-kind. Its cluster needs a default storage class and two images with
+different tags: REPOSITORY:TAG from this checkout, and REPOSITORY:${PREVIOUS} from commit ${PREVIOUS_COMMIT}.`);
+  process.exit(2);
+}
+
+const [IMAGE, PREVIOUS_IMAGE] = [tag, PREVIOUS].map((one) => `${repository}:${one}`);
+const WAIT = '--wait --timeout 10m';
+const TIMEOUT = { timeout: 1_800_000 };
+const [OLD, NEW] = ['a', 'b'].map((letter) => letter.repeat(64));
+const SECRETS = { cluster: 'c'.repeat(64), api: 'api-password', admin: 'admin-password', clientToken: OLD };
+const SMALL = {
+  image: { repository, tag },
+  resources: { requests: { cpu: '100m', memory: '256Mi' } },
+  config: { acceptWhileDrainingSeconds: 2, drainSeconds: 2 },
+};
+const DURABLE = {
+  ...SMALL,
+  secrets: SECRETS,
+  persistence: { enabled: true, size: '1Gi' },
+  scripts: { 'entry.lua': 'function on_message() end' },
+  config: {
+    ...SMALL.config,
+    servers: [
+      { port: 6790, entry: '/scripts/entry.lua' },
+      { port: 6791, protocol: 'centrifuge' },
+    ],
+    history: [{ channels: ['orders.*'], durable: true, size: 100_000, ttlSeconds: 3600 }],
+  },
+};
+const thrice = <T>(value: T): T[] => [value, value, value];
+
+/** Opens a namespace, writes values.json, and returns the commands for a release named lumesh. */
+async function prepare(t: Test, values: object) {
+  const project = await openNamespace(t, context);
+  writeFileSync(project.path('values.json'), JSON.stringify(values));
+  const sh = (script: string) => project.sh(script);
+  const documented = (heading: string) => project.documented('docs/deployment.md', heading);
+  /** Returns a field of each node's pod. */
+  const ofPods = async (path: string) =>
+    (await sh(`kubectl get pods --selector app=lumesh -o jsonpath='{.items[*]${path}}'`)).split(' ');
+  const isSettled = async () => (await sh(documented('Run commands in a pod')[0])).match(/ settled /g)?.length === 3;
+  return {
+    project,
+    sh,
+    documented,
+    ofPods,
+    images: () => ofPods('.spec.containers[0].image'),
+    upgrade: (flags: string) => sh(`helm upgrade lumesh deploy/helm --reuse-values ${WAIT} ${flags}`),
+    settled: () => until(isSettled, 'the storage of every node is settled'),
+  };
+}
+type Release = Awaited<ReturnType<typeof prepare>>;
+type Load = Awaited<ReturnType<typeof startLoad>>;
+const LOAD = { image: IMAGE, password: SECRETS.api, tokenSecret: OLD };
+
+async function checkLoad(t: Test, load: Load): Promise<void> {
+  const { published, subscribers, logins } = await load.stop();
+  t.comment(`${published} messages to ${subscribers.length} subscribers; logins: ${JSON.stringify(logins)}`);
+  const expected = Array.from({ length: published }, (_, index) => index);
+  for (const received of subscribers) t.strictSame(received, expected, 'every message arrives once and in order');
+  t.ok(logins.accepted > 0, 'clients log in');
+  t.equal(logins.refused, 0, 'no valid token is refused');
+}
+
+async function rotateTokenSecret(t: Test, { sh, documented, ofPods }: Release, load: Load): Promise<void> {
+  const pods = await ofPods('.metadata.uid');
+  const [acceptBoth, removeOld] = documented('Rotate the token secret');
+  const allNodes = (login: string, key: string) =>
+    until(async () => `${await load.logInEverywhere(key)}` === `${thrice(login)}`, `every node has ${login} the key`);
+  await allNodes('refused', NEW);
+  await sh(`OLD=${OLD} NEW=${NEW}\n${acceptBoth}`);
+  await allNodes('accepted', NEW);
+  await allNodes('accepted', OLD);
+  await load.signWith(NEW);
+  await sh(removeOld);
+  await allNodes('refused', OLD);
+  t.strictSame(await ofPods('.metadata.uid'), pods, 'the rotation replaces no pod');
+}
+
+async function makeMistakes(t: Test, { sh, upgrade, documented, settled }: Release): Promise<void> {
+  const files = () => sh(`kubectl get configmap lumesh lumesh-scripts -o jsonpath='{.items[*].data}'`);
+  const before = await files();
+  for (const [flags, error] of [
+    [`--set 'scripts.entry\\.lua=function on_message()'`, /'end' expected/],
+    ['--set config.drainSecond=5', /drainSecond: unknown setting/],
+  ] as const) {
+    await t.rejects(upgrade(flags), /pre-upgrade hooks failed/, `${flags} is refused`);
+    t.match(await sh(documented('The check before an upgrade')[0]), error, 'the log names the mistake');
+    t.equal(await files(), before, 'the files of the pods are unchanged');
+  }
+  await sh(`
+    kubectl delete pod lumesh-0
+    kubectl wait --for=create pod/lumesh-0
+    kubectl wait --for=condition=Ready --timeout=10m pod/lumesh-0`);
+  await settled();
+}
+
+function scenario(name: string, values: object, run: (t: Test, release: Release) => Promise<void>): void {
+  if (new RegExp(grep).test(name)) t.test(`Helm: ${name}`, TIMEOUT, async (t) => run(t, await prepare(t, values)));
+}
 
 t.setTimeout(0);
-const project = new Project(t);
-const sh = (script: string) => project.sh(script);
-await startControlPlane(t, project);
-t.comment(await sh('kube-apiserver --version; helm version --short'));
 
-const OPTIONS = { timeout: 600_000 };
-const documented = (heading: string) => project.documented('docs/deployment.md', heading);
-const upgrade = (values: string) => sh(`helm upgrade lumesh deploy/helm --reuse-values --set ${values}`);
-/** Returns a field of each node's pod. */
-const ofPods = async (path: string) =>
-  (await sh(`kubectl get pods --selector app=lumesh -o jsonpath='{.items[*]${path}}'`)).split(' ');
-const rollout = () => sh('kubectl rollout status statefulset/lumesh');
-
-await sh(documented('Helm')[0]);
-await rollout();
-
-t.test('Helm: the documented steps give every pod of a release a volume', OPTIONS, async (t) => {
-  await sh(documented('Add volumes to a release')[0]);
-  t.strictSame(
-    await ofPods('.spec.volumes[*].persistentVolumeClaim.claimName'),
-    [0, 1, 2].map((i) => `data-lumesh-${i}`),
-  );
+scenario('an upgrade, two mistakes and a rotation lose no message', DURABLE, async (t, release) => {
+  const { project, sh, upgrade, images, settled } = release;
+  await sh(`
+    git -C '${CHECKOUT}' archive --prefix previous/ ${PREVIOUS_COMMIT}:deploy/helm | tar -x
+    helm install lumesh ./previous --values values.json --set image.tag=${PREVIOUS} ${WAIT}`);
+  await settled();
+  const load = await startLoad(t, project, LOAD);
+  await upgrade(`--set-string image.tag=${tag}`);
+  t.strictSame(await images(), thrice(IMAGE), 'the upgrade replaces every pod');
+  t.notMatch(await sh('kubectl get jobs,configmaps,secrets -o name'), /config-check/, 'the check leaves nothing');
+  t.match(await sh('helm test lumesh --logs'), 'The subscriber received the message.', 'helm test passes');
+  await makeMistakes(t, release);
+  await rotateTokenSecret(t, release, load);
+  await checkLoad(t, load);
 });
 
-t.test('Helm: enabling gateways.autoscaled keeps the number of pods', OPTIONS, async (t) => {
-  const replicas = () => sh(`kubectl get deployment lumesh-gateway -o jsonpath='{.spec.replicas}'`);
-  await upgrade('gateways.enabled=true,gateways.replicas=6');
-  await upgrade('gateways.autoscaled=true');
-  t.equal(await replicas(), '6');
-  await sh('kubectl scale deployment lumesh-gateway --replicas 4');
-  await upgrade('gateways.receiveTraffic=false');
-  t.equal(await replicas(), '4', "a later upgrade keeps the autoscaler's number");
-  await upgrade('gateways.enabled=false');
-});
-
-const images = () => ofPods('.spec.containers[0].image');
-
-t.test('Helm: a rollback replaces every pod and keeps the volumes', OPTIONS, async (t) => {
-  const claims = () => sh(`kubectl get pvc -o jsonpath='{.items[*].metadata.uid}'`);
-  const before = [await images(), await claims()];
-  await upgrade('image.tag=next');
-  await rollout();
-  t.match(await images(), [/:next$/, /:next$/, /:next$/]);
-  await sh(documented('Roll back a release')[0].replace(' REVISION', ''));
-  t.strictSame([await images(), await claims()], before);
-});
-
-t.test('Helm: a rollback to an earlier storage format replaces one pod per step', OPTIONS, async (t) => {
+scenario('a downgrade replaces one pod per step, and a rollback undoes it', DURABLE, async (t, release) => {
+  const { project, sh, documented, images, ofPods, settled } = release;
+  await sh(`helm install lumesh deploy/helm --values values.json ${WAIT}`);
+  await settled();
+  const load = await startLoad(t, project, LOAD);
   const [, values] = /^```yaml helm\n(# downgrade\.yaml.*?)^```/ms.exec(project.read('docs/deployment.md'))!;
-  await sh(`cat > downgrade.yaml <<'END'\n${values}END`);
-  const [prepare, step] = documented('Roll back to an earlier storage format');
-  await sh(prepare);
-  const downgraded = async () => (await images()).map((image) => image.endsWith(':0.9.0'));
-  for (const pod of [2, 1, 0]) {
-    await until(async () => (await downgraded()).length === 3);
-    t.strictSame(await downgraded(), [false, pod < 1, pod < 2]);
-    await sh(step.replace(':2}', `:${pod}}`));
+  writeFileSync(project.path('downgrade.yaml'), values.replace('0.9.0', PREVIOUS).replace(/\S+:CURRENT/, IMAGE));
+  const [pause, step] = documented('Roll back to an earlier storage format');
+  await sh(pause);
+  for (const partition of [2, 1, 0]) {
+    await sh(step.replace(':2}', `:${partition}}`));
+    await settled();
+    const expected = [0, 1, 2].map((pod) => (pod < partition ? IMAGE : PREVIOUS_IMAGE));
+    t.strictSame(await images(), expected, `partition ${partition}`);
   }
-  t.strictSame(await downgraded(), [true, true, true]);
-  t.strictSame(await ofPods('.spec.initContainers[0].args[1]'), ['downgrade', 'downgrade', 'downgrade']);
+  t.strictSame(await ofPods('.status.initContainerStatuses[0].state.terminated.exitCode'), thrice('0'));
+  await sh(documented('Roll back a release')[0].replace('REVISION', '1'));
+  t.strictSame(await images(), thrice(IMAGE), 'the rollback replaces every pod');
+  await checkLoad(t, load);
+});
+
+scenario('a release gets volumes and gateways', SMALL, async (t, { sh, documented, ofPods, upgrade, settled }) => {
+  await sh(documented('Helm')[0].replace(/--set image\S+/, `--values values.json ${WAIT}`));
+  await sh(documented('Add volumes to a release')[0]);
+  await settled();
+  const claims = await ofPods('.spec.volumes[*].persistentVolumeClaim.claimName');
+  t.strictSame(claims, ['data-lumesh-0', 'data-lumesh-1', 'data-lumesh-2']);
+
+  const replicas = () => sh(`kubectl get deployment lumesh-gateway -o jsonpath='{.spec.replicas}'`);
+  await upgrade('--set gateways.enabled=true');
+  await upgrade('--set gateways.autoscaled=true');
+  t.equal(await replicas(), '2', 'gateways.autoscaled keeps the number of pods');
+  await sh('kubectl scale deployment lumesh-gateway --replicas 1');
+  await upgrade('--set gateways.receiveTraffic=false');
+  t.equal(await replicas(), '1', "a later upgrade keeps the autoscaler's number");
+});
+
+const SINGLE = { ...SMALL, secrets: SECRETS, replicas: 1 };
+const PARENT = { lumesh: { ...SINGLE, enabled: true, fullnameOverride: 'push' } };
+
+scenario('a dependency can use a Secret that its parent is about to create', PARENT, async (t, { sh }) => {
+  await sh(`
+    mkdir -p shop/charts shop/templates && cp -r deploy/helm shop/charts/lumesh
+    echo '{ apiVersion: v2, name: shop, version: 1.0.0,
+      dependencies: [{ name: lumesh, version: ${version}, condition: lumesh.enabled }] }' > shop/Chart.yaml
+    kubectl create service clusterip shop --tcp 80 --dry-run=client -o yaml > shop/templates/service.yaml
+    helm install shop ./shop --values values.json ${WAIT}
+    kubectl create secret generic keys --from-literal token=${NEW} --dry-run=client -o yaml > shop/templates/keys.yaml
+    helm upgrade shop ./shop --values values.json ${WAIT} \
+      --set-json 'lumesh.volumes=[{"name":"keys","secret":{"secretName":"keys"}}]' \
+      --set-json 'lumesh.volumeMounts=[{"name":"keys","mountPath":"/keys"}]' \
+      --set lumesh.config.clients.token.hmacSecretFile=/keys/token`);
+  t.match(await sh('helm test shop --logs'), 'The subscriber received the message.');
+  const misspelled = 'helm upgrade shop ./shop --reuse-values --set lumesh.config.drainSecond=5';
+  await t.rejects(sh(misspelled), /pre-upgrade hooks failed/, 'a mistake is still refused');
+  await sh('kubectl create quota full --hard pods=1');
+  const upgrade = 'helm upgrade shop ./shop --reuse-values --set lumesh.configCheck';
+  await t.rejects(sh(`${upgrade}.timeoutSeconds=5`), /pre-upgrade hooks failed/, 'a full quota stops the check');
+  await t.resolves(sh(`${upgrade}.enabled=false`), 'the upgrade succeeds without the check');
+});
+
+scenario('kubectl can apply the output of helm template repeatedly', SINGLE, async (t, { sh, images }) => {
+  for (const one of [PREVIOUS, tag])
+    await sh(`
+      helm template lumesh deploy/helm --values values.json --set-string image.tag=${one} | kubectl apply -f -
+      kubectl rollout status statefulset/lumesh
+      kubectl wait --for=condition=Complete --timeout=5m jobs --all`);
+  t.strictSame(await images(), [IMAGE]);
 });
