@@ -41,7 +41,7 @@ const DURABLE = {
   ...SMALL,
   secrets: SECRETS,
   persistence: { enabled: true, size: '1Gi' },
-  scripts: { 'entry.lua': 'function on_message() end' },
+  scripts: { 'entry.lua': 'require("access").enforce() function on_message() end' },
   config: {
     ...SMALL.config,
     servers: [

@@ -90,5 +90,7 @@ t.test('Helm hooks: the check tolerates only errors that a missing input can exp
   t.equal(statusOf({ envFrom }, { cluster: { previousSecret: 'old' } }), 0);
   t.equal(statusOf({ envFrom }, { clients: { token: { issuer: 'shop' } } }), 0);
   t.equal(statusOf({ envFrom }, { drainSeconds: -1 }), 2);
-  t.equal(statusOf({ envFrom }, { servers: [{ port: 1, entry: '/scripts/missing.lua' }] }), 2);
+  const servers = [{ port: 1, entry: '/scripts/missing.lua' }];
+  t.equal(statusOf({ envFrom }, { servers }), 2);
+  t.equal(statusOf({ ...EXTERNAL, volumeMounts: [{ name: 'keys', mountPath: '/scripts' }] }, { servers }), 0);
 });
