@@ -11,6 +11,7 @@
 import { API_COST } from './api-cost.mjs';
 import { backendClients } from './backend-clients.mjs';
 import { backendConnections } from './backend-connections.mjs';
+import { CAMPAIGNS } from './campaign.mjs';
 import { CAPACITY } from './capacity.mjs';
 import { compression } from './compression.mjs';
 import { CONNECTIONS } from './connections.mjs';
@@ -46,6 +47,7 @@ import { gatewayMessages, userMessages } from './user-messages.mjs';
 export const SCENARIOS = {
   'user-messages': userMessages,
   'gateway-messages': gatewayMessages,
+  ...CAMPAIGNS,
   ...DELIVERY,
   ...CONNECTIONS,
   compression,
@@ -85,6 +87,7 @@ export const SCENARIOS = {
 export const PUBLISHED = Object.fromEntries(
   [
     'user-messages',
+    'campaign',
     'devices-kill-live',
     'devices-kill',
     'devices-restart',

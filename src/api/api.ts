@@ -119,7 +119,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   );
   const guard = new RequestGuard(api, access, backplane, now, clients);
   const dispatcher = new Dispatcher(backplane, guard);
-  const scheduler = new FairScheduler(now, options.outflow, options.unfinished, backplane.admission?.requests);
+  const scheduler = new FairScheduler(now, options.outflow, options.unfinished, backplane.admission);
   const outbound = options.outbound ?? UNLIMITED;
   const deps = { outbound, guard, dispatcher, backplane, limits: api, scheduler, now };
   const sockets = new WebSocketApi({

@@ -64,6 +64,7 @@ export class AdmissionQueue {
   private tickedAt: number;
   private isTicking = false;
   private isStartScheduled = false;
+  private sibling: AdmissionQueue | null = null;
 
   constructor(
     private readonly clock: Clock,
@@ -98,6 +99,16 @@ export class AdmissionQueue {
     return isRecent(this.refusedChannels.get(channel)) || isRecent(this.refusedUsers.get(user));
   }
 
+  /** Makes `maxBytes` apply to the waiters of both queues together. */
+  shareMemoryWith(other: AdmissionQueue): void {
+    this.sibling = other;
+    other.sibling = this;
+  }
+
+  isBusy(channel: string): boolean {
+    return this.window.isBusy(channel);
+  }
+
   /** Returns the first of the channels with the most unfinished operations. */
   busiestOf(channels: readonly string[]): string {
     return channels.reduce((a, b) => (this.window.countOf(b) > this.window.countOf(a) ? b : a));
@@ -128,7 +139,8 @@ export class AdmissionQueue {
     const { waitedMs, channelBytes, userBytes } = this.waiters.backlogOf(waiter);
     const isTooSlow = hasDeadline(waiter) && waitedMs >= (this.isOverloadedBy(waiter) ? overloadWaitMs : burstWaitMs);
     const reservedBytes = Math.max(channelBytes / CHANNEL_MEMORY_FACTOR, userBytes / USER_MEMORY_FACTOR);
-    const isFull = waiter.bytes !== null && this.waiters.bytes + reservedBytes >= maxBytes;
+    const usedBytes = this.waiters.bytes + (this.sibling?.waiters.bytes ?? 0);
+    const isFull = waiter.bytes !== null && usedBytes + reservedBytes >= maxBytes;
     if (isTooSlow || isFull) this.refuse(waiter);
     else this.add(waiter);
   }

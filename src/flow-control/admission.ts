@@ -16,6 +16,10 @@ import { LoginAdmission } from './login-admission.js';
 const LOGIN_LIMITS = { maxFloor: 128, slowMs: 3000, burstWaitMs: 2 * WAIT_MS, overloadWaitMs: WAIT_MS };
 /** A frozen node can pause durable channels for over 2 seconds, which must not count as an overload. */
 const REQUEST_LIMITS = { maxFloor: 256, slowMs: ADMISSION.slowRequestMs, burstWaitMs: WAIT_MS, overloadWaitMs: 250 };
+/** These publishes wait only for round trips, so a distant gateway needs many of them in flight. */
+const ROUTING_LIMITS = { ...REQUEST_LIMITS, maxFloor: 4096 };
+/** A request for more channels than this is a bulk request. */
+const BULK_CHANNELS = 16;
 
 export const RETRY_AFTER_SECONDS = 1;
 export const TOO_MANY_REQUESTS = 'this node receives more requests than the cluster can complete';
@@ -55,6 +59,8 @@ export class Admission {
   readonly logins: LoginAdmission;
   /** Counts the reads and writes of channels with history, maps and resumable streams. */
   readonly requests: AdmissionQueue;
+  /** Counts the publishes without history that wait for a lookup or for the reservation of an idempotency key. */
+  readonly routing: AdmissionQueue;
 
   constructor(private readonly options: AdmissionOptions) {
     const { clock, heapBytes } = options;
@@ -64,37 +70,56 @@ export class Admission {
       );
     this.logins = new LoginAdmission(clock, createQueue(LOGIN_LIMITS, HEAP_SHARES.loginQueue, 'login_overload'));
     this.requests = createQueue(REQUEST_LIMITS, HEAP_SHARES.requestQueue, 'request_overload');
+    this.routing = createQueue(ROUTING_LIMITS, HEAP_SHARES.requestQueue, 'request_overload');
+    this.routing.shareMemoryWith(this.requests);
   }
 
   get isOverloaded(): boolean {
-    return this.logins.queue.isOverloaded || this.requests.isOverloaded;
+    return this.logins.queue.isOverloaded || this.requests.isOverloaded || this.routing.isOverloaded;
   }
 
   /** Returns the length of each queue. */
   waiting(): Map<string, number> {
     return new Map([
       ['logins', this.logins.queue.waiting],
-      ['requests', this.requests.waiting],
+      ['requests', this.requests.waiting + this.routing.waiting],
     ]);
   }
 
   /** Starts or refuses a request, possibly before it returns. Channels without history never wait for those with history. */
   admit(request: BackendRequest): void {
-    const { requests } = this;
-    if (requests.isOpen) return request.start();
-    const channels = request.channels()?.filter(this.options.hasHistory);
-    if (channels?.length === 0) return request.start();
-    const source = { user: request.user, channel: channels && requests.busiestOf(channels) };
-    requests.wait({
+    const { requests, routing } = this;
+    if (requests.isOpen && routing.isOpen) return request.start();
+    const all = request.channels();
+    for (const queue of [requests, routing]) {
+      if (queue.isOpen) continue;
+      const channels = all?.filter((channel) => this.options.hasHistory(channel) === (queue === requests));
+      if (channels?.length !== 0) return this.wait(queue, request, channels && channelOf(queue, channels));
+    }
+    request.start();
+  }
+
+  private wait(queue: AdmissionQueue, request: BackendRequest, channel: string | undefined): void {
+    const source = { user: request.user, channel };
+    queue.wait({
       ...source,
       maxWaitMs: request.maxWaitMs,
       bytes: request.hasOwnLimit ? null : heapBytesOf(request.params),
       // Some backends disconnect without reading the response, and a burst must not lose their publishes.
-      isCancelled: () => requests.isOverloadedBy(source) && request.isCancelled?.() === true,
+      isCancelled: () => queue.isOverloadedBy(source) && request.isCancelled?.() === true,
       start: request.start,
       refuse: () => request.refuse(OVERLOADED),
     });
   }
+}
+
+/**
+ * Returns the channel in whose turn a request starts. A user's bulk requests share one turn, because a single publish would
+ * otherwise wait for a whole campaign.
+ */
+function channelOf(queue: AdmissionQueue, channels: readonly string[]): string | undefined {
+  const busiest = queue.busiestOf(channels);
+  return !queue.isBusy(busiest) && new Set(channels).size > BULK_CHANNELS ? undefined : busiest;
 }
 
 /** Admits a request to a component that may run without admission control. */

@@ -7,12 +7,13 @@
  * budget if no others were active. All connections wait while the output throttle is full.
  */
 import { ENDLESS, type OutputThrottle } from '../core/ports.js';
+import type { Admission } from './admission.js';
 import type { AdmissionQueue } from './admission-queue.js';
 import { InboundBudget, type InboundSource } from './inbound-budget.js';
 
 /** A connection with input to process. */
 export interface Schedulable {
-  /** True for a stream of requests. While the admission queue is closed, a stream that adds to its load is not read. */
+  /** True for a stream of requests. While an admission queue is closed, a stream that adds to its load is not read. */
   readonly isStream?: true;
   /** Processes a few microseconds of input. Returns true if more remains. */
   runSlice(): boolean;
@@ -27,6 +28,11 @@ const TICK_BUDGET_MS = 5;
 /** The run queue gets this fraction of the time that other connections used, up to MAX_QUEUE_MS. */
 const QUEUE_FRACTION = 1 / 4;
 const MAX_QUEUE_MS = 2;
+
+/** Returns the queue if a stream has added to its earlier count of `begun` operations, and must now pause. */
+function ifClosedSince(queue: AdmissionQueue | undefined, begun: number | undefined): AdmissionQueue | null {
+  return queue !== undefined && queue.begun !== begun && queue.mustPause ? queue : null;
+}
 
 export class FairScheduler {
   /** Connections whose new input has not had a time slice yet. */
@@ -50,7 +56,7 @@ export class FairScheduler {
     private readonly now: () => number,
     private readonly throttle: OutputThrottle = ENDLESS,
     private readonly inboundBudget = new InboundBudget(),
-    private readonly admission?: AdmissionQueue,
+    private readonly admission?: Pick<Admission, 'requests' | 'routing'>,
   ) {}
 
   /**
@@ -105,18 +111,19 @@ export class FairScheduler {
   private runFor(task: Schedulable, ms: number): number {
     const start = this.now();
     let more: boolean;
-    let mustPause: boolean;
+    let closed: AdmissionQueue | null;
     const admission = task.isStream && this.admission;
-    const begun = admission?.begun;
+    const requestsBegun = admission?.requests.begun;
+    const routingBegun = admission?.routing.begun;
     this.current = task;
     do {
       more = task.runSlice();
-      mustPause = admission !== undefined && admission.begun !== begun && admission.mustPause;
-    } while (more && !mustPause && !this.throttle.isFull && this.now() - start < ms);
+      closed = ifClosedSince(admission?.requests, requestsBegun) ?? ifClosedSince(admission?.routing, routingBegun);
+    } while (more && closed === null && !this.throttle.isFull && this.now() - start < ms);
     this.current = null;
-    if (mustPause) this.pause(task, admission!);
+    if (closed !== null) this.pause(task, closed);
     task.endSlice();
-    if (more && !mustPause && !this.deferred.has(task)) this.runQueue.add(task);
+    if (more && closed === null && !this.deferred.has(task)) this.runQueue.add(task);
     return this.now() - start;
   }
 

@@ -1,5 +1,6 @@
 /** Tests admission control on a virtual clock, with a model of a cluster that has a fixed capacity. */
 import t from 'tap';
+import { FairScheduler } from '../../src/flow-control/fair-scheduler.js';
 import { ignore, setup } from './admission-helpers.js';
 
 t.test('Admission: a burst with four seconds of work succeeds, even if its callers have disconnected', async (t) => {
@@ -79,4 +80,60 @@ t.test('Admission: a cluster that is too slow for the initial limit lowers it', 
   }
   t.ok(counts.slowestMs < 5000, `the slowest took ${counts.slowestMs} ms`);
   t.ok(counts.completed > 270, `${counts.completed} completed`);
+});
+
+/** Adds publishes that wait for lookups until the queue closes, and returns their operations. */
+function fillRouting({ routing }: ReturnType<typeof setup>['admission']) {
+  const operations: ReturnType<typeof routing.begin>[] = [];
+  while (routing.isOpen) operations.push(routing.begin(`user:${operations.length}`));
+  return operations;
+}
+
+t.test('Admission: a backlog of lookups delays only the requests for channels without history', async (t) => {
+  const { admission, counts, pass, request } = setup(1000);
+  const operations = fillRouting(admission);
+  request(5, { channels: () => ['news'] });
+  request(1);
+  pass(100);
+  t.strictSame([counts.started, admission.waiting().get('requests')], [1, 5]);
+  for (const operation of operations) admission.routing.end(operation);
+  pass(1);
+  t.match(counts, { started: 6, refused: 0 });
+});
+
+t.test('Admission: a single publish does not wait for all broadcasts of a campaign', async (t) => {
+  const { admission, pass, request } = setup(1000);
+  const operations = fillRouting(admission);
+  const started: string[] = [];
+  const call = (name: string, length: number) =>
+    request(1, { channels: () => Array.from({ length }, (_, i) => `${name}:${i}`), start: () => started.push(name) });
+  for (const name of ['a', 'b', 'c']) call(name, 100);
+  call('single', 1);
+  for (const operation of operations) admission.routing.end(operation);
+  pass(1);
+  t.strictSame(started, ['a', 'single', 'b', 'c']);
+});
+
+t.test('Admission: requests with and without history share one memory limit', async (t) => {
+  const { admission, request } = setup(1, 32 * 100 * 1024);
+  fillRouting(admission);
+  request(1000);
+  request(1000, { channels: () => ['news'] });
+  t.ok(admission.routing.waiting > 0);
+  t.ok(admission.routing.waiting + admission.requests.waiting <= 100);
+});
+
+t.test('Admission: a stream is not read while its publishes fill the backlog of lookups', async (t) => {
+  const { admission, pass } = setup(1000);
+  const operations = fillRouting(admission);
+  let read = 0;
+  const runSlice = () => {
+    admission.routing.begin(`news:${read++}`);
+    return read < 3;
+  };
+  new FairScheduler(() => 0, undefined, undefined, admission).wake({ isStream: true, runSlice, endSlice() {} });
+  t.equal(read, 1);
+  for (const operation of operations) admission.routing.end(operation);
+  pass(1);
+  t.equal(read, 3);
 });

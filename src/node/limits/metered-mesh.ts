@@ -8,7 +8,7 @@ import { MeshSubscriptions } from '../../core/mesh/mesh-subscriptions.js';
 import { type Publish, publish } from '../../core/mesh/publish.js';
 import type { MeshOptions } from '../../core/mesh-options.js';
 import { NO_BODY, ofFeature, type PeerRequest } from '../../core/peers/request.js';
-import type { Ports } from '../../core/ports.js';
+import type { Ports, PublishBacklog } from '../../core/ports.js';
 import type { Admission } from '../../flow-control/admission.js';
 import type { AdmissionQueue } from '../../flow-control/admission-queue.js';
 
@@ -24,7 +24,7 @@ export class MeteredMesh extends Mesh {
     ports: Ports,
     private readonly admission: Admission,
   ) {
-    super(options, ports);
+    super(options, { ...ports, backlog: backlogOf(admission.routing) });
     this.publish = meteredPublish(this.parts, admission.requests);
     this.subscriptions = new MeteredSubscriptions(this.parts, admission.logins);
     this.history = new MeteredHistory(this.parts, admission.requests);
@@ -50,7 +50,17 @@ export class MeteredMesh extends Mesh {
   }
 }
 
-/** Counts only the publishes that wait for a channel's history. The others finish without waiting for a disk or a replica. */
+/** A publish counts only until it is sent, so a recipient that returns no counts does not slow the publishers. */
+function backlogOf(routing: AdmissionQueue): PublishBacklog {
+  return {
+    add({ channel, data }) {
+      const operation = routing.begin(channel, data.length);
+      return () => routing.end(operation);
+    },
+  };
+}
+
+/** Counts the publishes that wait for a channel's history. The core reports the others to the backlog if they wait. */
 function meteredPublish(parts: MeshComponents, requests: AdmissionQueue): Publish {
   return (message, options, done = null) => {
     const { channel, data } = message;
