@@ -40,7 +40,7 @@ export class HeapBudget {
   usedBytes = 0;
 
   constructor(
-    private readonly maxBytes: number,
+    readonly maxBytes: number,
     private readonly onRefused: () => void,
   ) {}
 

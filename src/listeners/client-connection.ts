@@ -6,6 +6,7 @@ import type { Message, SubscriptionEnd } from '../core/message/message.js';
 import { type ChannelView, PLAIN, type SubscriptionRecord } from '../core/message/subscription-record.js';
 import type { PresenceIdentity } from '../core/ports.js';
 import { ClientOutput, type SendLimit } from '../flow-control/client-output.js';
+import { ClientGaps } from './client-gaps.js';
 import { type CloseReason, requestedClose, SLOW_CONSUMER } from './close-reasons.js';
 import type { ServerScript } from './handlers.js';
 import type { ListenerContext } from './listener-context.js';
@@ -31,6 +32,8 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
   records: ReadonlyMap<string, SubscriptionRecord> | undefined = undefined;
   /** Null until the client receives a message of a latest-only channel. */
   backlog: ClientBacklog | null = null;
+  /** Null until a message with a position is dropped. */
+  gaps: ClientGaps | null = null;
 
   constructor(
     readonly id: string,
@@ -47,6 +50,11 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
   abstract readonly isOpen: boolean;
   abstract send(data: Uint8Array, binary: boolean): SendOutcome;
   abstract onMessage(message: Message, name?: string): boolean;
+
+  /** Like `onMessage`, but the transport may leave the write to a pass (broadcast/scheduler.ts). */
+  onBroadcast(message: Message, name: string): boolean {
+    return this.onMessage(message, name);
+  }
 
   get user(): string {
     return this.userId;
@@ -123,8 +131,48 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
   notFormatted(message: Message, name: string): void {
     const record = this.recordOf(name);
     if (record.start === 'consumer') record.interruptAfterDelivery!();
-    else if (record.format === 'script' && message.position !== undefined)
-      this.shared.script.gapNotice?.(message, (notice) => this.isOpen && this.send(notice, false));
+    else if (record.format === 'script' && message.position !== undefined) this.reportGap(message);
+  }
+
+  private reportGap(message: Message): void {
+    const { channel } = message;
+    this.shared.script.gapNotice?.(message, (notice) => this.sendGapNotice(channel, notice));
+  }
+
+  sendGapNotice(channel: string, notice: Uint8Array): void {
+    if (!this.isOpen) return;
+    const outcome = this.gaps?.has(channel) ? 'dropped' : this.send(notice, false);
+    if (outcome !== 'dropped') return;
+    this.addGap(channel, () => {
+      this.gaps!.delete(channel);
+      this.sendGapNotice(channel, notice);
+    });
+  }
+
+  /** Handles a live message that did not fit into the send buffer. */
+  protected dropped(message: Message, name: string): void {
+    const { channel, position } = message;
+    const { adapter } = this;
+    if (position === undefined || this.isLatestOnly(channel)) return;
+    if (adapter?.tracksPosition?.(channel))
+      this.addGap(channel, () => adapter.rewind!(channel, { epoch: position.epoch, offset: position.offset - 1 }));
+    else if (this.usesPublishHook(name)) {
+      // The notice replaces this repair, unless the script has none.
+      this.addGap(channel, () => this.gaps!.delete(channel));
+      this.reportGap(message);
+    }
+  }
+
+  /** Returns true, and counts the drop, if the message follows a gap that the client does not know about yet. */
+  protected dropAfterGap({ channel }: Message): boolean {
+    if (!this.gaps?.has(channel) || this.isLatestOnly(channel)) return false;
+    this.recordDrop('slow_consumer_skipped');
+    return true;
+  }
+
+  private addGap(channel: string, repair: () => void): void {
+    this.gaps ??= new ClientGaps(this.shared.clock, () => this.hasRoom(this.shared.maxBufferedBytes / 2));
+    this.gaps.add(channel, repair);
   }
 
   unsubscribed(channel: string, why: SubscriptionEnd): void {

@@ -1,14 +1,14 @@
 /**
  * Implements the LocalDelivery port: delivers a message to a channel's local subscribers and counts the results. In a
- * small channel, the message is sent to each subscriber individually. Large channels use uWebSockets.js topics
- * (topic-fanout.ts).
+ * small channel, the message is sent to each subscriber individually. In a larger one, subscribers with the same format
+ * share the work (topic-fanout.ts).
  */
 import type { ClientObserver, Miss } from '../core/clients/client-observer.js';
 import type { Message } from '../core/message/message.js';
-import type { ChannelSubscribers, Delivered, LocalDelivery, Meter, Subscriber } from '../core/ports.js';
+import type { ChannelSubscribers, Clock, Delivered, LocalDelivery, Meter, Subscriber } from '../core/ports.js';
 import { ClientConnection } from './client-connection.js';
 import { LatestOnlyDelivery, type LatestOnlyDeps } from './latest-only/delivery.js';
-import { deliverEach, TopicFanout, without } from './topic-fanout.js';
+import { deliverEach, TopicFanout, WRITE_US, without } from './topic-fanout.js';
 import type { WriteBatcher } from './write-batcher.js';
 
 /**
@@ -18,9 +18,7 @@ import type { WriteBatcher } from './write-batcher.js';
 const TOPIC_THRESHOLD = 8;
 const INDIVIDUAL_THRESHOLD = 4;
 
-/** Estimated CPU cost in microseconds of an individual delivery, a topic delivery and each payload byte. */
-const INDIVIDUAL_US = 5;
-const TOPIC_US = 0.15;
+/** Estimated CPU cost in microseconds of delivering one byte of a payload. */
 const BYTE_US = 0.001;
 
 export interface FanoutDeps extends Omit<LatestOnlyDeps, 'send'> {
@@ -34,6 +32,7 @@ export class Fanout implements LocalDelivery {
   readonly latestOnly: LatestOnlyDelivery;
   readonly ids: FanoutDeps['ids'];
   private readonly batcher: WriteBatcher;
+  private readonly clock: Clock;
   private readonly meter: Meter;
   private readonly observer: ClientObserver;
   private readonly connection: FanoutDeps['connection'];
@@ -42,6 +41,7 @@ export class Fanout implements LocalDelivery {
     this.latestOnly = new LatestOnlyDelivery({ ...deps, send: (...args) => this.send(...args) });
     this.ids = deps.ids;
     this.batcher = deps.batcher;
+    this.clock = deps.clock;
     this.meter = deps.meter;
     this.observer = deps.observer;
     this.connection = deps.connection;
@@ -67,9 +67,7 @@ export class Fanout implements LocalDelivery {
     }
     if (counts.success > 0) {
       this.meter.count('deliveries_total', counts.success);
-      this.batcher.addCost(
-        counts.success * ((topics === null ? INDIVIDUAL_US : TOPIC_US) + message.data.length * BYTE_US),
-      );
+      this.batcher.addCost(counts.success * ((topics?.deliveryUs ?? WRITE_US) + message.data.length * BYTE_US));
     }
     return counts;
   }
@@ -77,7 +75,8 @@ export class Fanout implements LocalDelivery {
   joined(local: ChannelSubscribers, subscriber: Subscriber): void {
     const topics = local.fanoutState as TopicFanout | null;
     if (topics !== null) topics.add(subscriber);
-    else if (local.subscribers.size >= TOPIC_THRESHOLD) local.fanoutState = new TopicFanout(local, this.batcher);
+    else if (local.subscribers.size >= TOPIC_THRESHOLD)
+      local.fanoutState = new TopicFanout(local, this.batcher, this.clock);
     this.latestOnly.joined(local, subscriber);
     if (subscriber instanceof ClientConnection) this.observer.tracer?.subscribed(subscriber, local.channel);
   }
@@ -85,7 +84,9 @@ export class Fanout implements LocalDelivery {
   left(local: ChannelSubscribers, subscriber: Subscriber): void {
     this.remove(local, subscriber);
     this.latestOnly.left(local, subscriber);
-    if (subscriber instanceof ClientConnection) this.observer.tracer?.unsubscribed(subscriber, local.channel);
+    if (!(subscriber instanceof ClientConnection)) return;
+    subscriber.gaps?.delete(local.channel);
+    this.observer.tracer?.unsubscribed(subscriber, local.channel);
   }
 
   private remove(local: ChannelSubscribers, subscriber: Subscriber): void {

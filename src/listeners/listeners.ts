@@ -12,6 +12,8 @@ import { InboundBudget } from '../flow-control/inbound-budget.js';
 import { type BufferedConnection, OutboundBudget } from '../flow-control/outbound-budget.js';
 import { TrustedProxies } from '../net/trusted-proxies.js';
 import { NO_WITNESS } from '../net/witness-header.js';
+import { processCpuMs } from '../runtime/clock.js';
+import { BroadcastScheduler } from './broadcast/scheduler.js';
 import { type Closable, closeGradually, type Quota } from './drain.js';
 import { Fanout } from './fanout.js';
 import type { Subscribe, TcpHandler, WebSocketHandler } from './handlers.js';
@@ -28,6 +30,8 @@ import { WriteBatcher } from './write-batcher.js';
 
 export interface ListenersOptions {
   readonly clock: Clock;
+  /** Returns the CPU time of the process in milliseconds. A test with its own clock replaces it. */
+  readonly cpuMs?: () => number;
   readonly random: Random;
   readonly meter: Meter;
   readonly log: Log;
@@ -54,7 +58,7 @@ export interface ListenersOptions {
   readonly waitingBytes?: number;
   /** Limits unprocessed client input. Unlimited by default. */
   readonly unfinished?: InboundBudget;
-  /** Limits the memory of HTTP requests that an adapter has not answered yet. Unlimited by default. */
+  /** Limits the memory of HTTP requests that an adapter has not answered yet, and of `latestOnly`. Unlimited by default. */
   readonly requests?: HeapBudget;
   /** Without it, every handshake starts at once. */
   readonly admission?: Admission;
@@ -120,7 +124,7 @@ export class Listeners {
 
   constructor(options: ListenersOptions) {
     const { clock, log, share = false, maxHeaderBytes = 0, waitingBytes = Number.POSITIVE_INFINITY } = options;
-    const { observer = NO_OBSERVER } = options;
+    const { observer = NO_OBSERVER, cpuMs = processCpuMs, requests = createHeapBudgets().requests } = options;
     const batcher = new WriteBatcher(clock);
     if (!raiseHeaderLimit(maxHeaderBytes + HEADER_SLACK_BYTES))
       log.warn('cannot raise maxHeaderBytes: the process-wide limit is already set; restart the process to apply it', {
@@ -135,6 +139,7 @@ export class Listeners {
       meter: options.meter,
       observer,
       budget: this.outbound,
+      requests,
       rules: options.latestOnly ?? (() => undefined),
       channelsOf: options.channelsOf ?? (() => []),
       ids: () => this.ids(),
@@ -145,12 +150,13 @@ export class Listeners {
     const proxies = new TrustedProxies(options.trustedProxies ?? []);
     this.shared = {
       unfinished: new InboundBudget(),
-      requests: createHeapBudgets().requests,
       ...options,
+      requests,
       observer,
       users: new MultiMap(),
       share,
       batcher,
+      broadcasts: new BroadcastScheduler({ clock, cpuMs, batcher, budget: this.outbound, budgetBytes: waitingBytes }),
       readThrottle,
       inputThrottle: new InputThrottle(clock, batcher),
       outputPacer: new OutputPacer(batcher),
@@ -306,6 +312,7 @@ export class Listeners {
 
   /** Closes all listeners and connections immediately. */
   close(): void {
+    this.shared.broadcasts.writeAll();
     for (const server of this.servers) server.close();
   }
 }

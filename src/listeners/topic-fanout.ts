@@ -5,12 +5,17 @@
  * whose buffers are more than half full therefore leave the topic and receive individual sends until they catch up.
  * Topics may add at most half of the buffer limit in one tick, after which all sockets receive individual sends. As a
  * result, a topic never drops a message.
+ *
+ * The engine writes to all sockets of a topic without interruption. A large channel therefore uses the engine only for
+ * bursts. Its other messages are broadcasts: they are admitted in the same way, but broadcast/scheduler.ts writes them.
  */
 
 import type { Miss } from '../core/clients/client-observer.js';
 import { isExcluded } from '../core/message/exclusion.js';
 import type { Message } from '../core/message/message.js';
-import type { ChannelSubscribers, Delivered, Subscriber } from '../core/ports.js';
+import type { ChannelSubscribers, Clock, Delivered, Subscriber } from '../core/ports.js';
+import { BurstDetector } from './broadcast/burst-detector.js';
+import { ClientConnection } from './client-connection.js';
 import type { Topics } from './engine/types.js';
 import type { MessageEncoder, WebSocketHandler } from './handlers.js';
 import type { ListenerContext } from './listener-context.js';
@@ -28,6 +33,15 @@ const FRAME_HEADER_BYTES = 10;
  * never joined a topic.
  */
 const LARGE = 16 * 1024;
+/** The messages of a channel with at least this many local subscribers are broadcasts. */
+const BROADCAST_THRESHOLD = 32;
+
+/**
+ * Estimated CPU cost in microseconds of a delivery that needs its own write, and of one that shares a write. The scheduler
+ * adds the measured cost of the writes of broadcasts.
+ */
+export const WRITE_US = 5;
+const SHARED_WRITE_US = 0.15;
 
 /** Collects the subscribers that did not receive a message. It is given only while a trace is running. */
 type Misses = Map<Subscriber, Miss> | undefined;
@@ -45,6 +59,7 @@ export function deliverEach(
   message: Message,
   name: string,
   misses: Misses,
+  isBroadcast = false,
 ): Delivered {
   let success = 0;
   let fail = 0;
@@ -53,7 +68,7 @@ export function deliverEach(
     else if (isExcluded(subscriber, message)) {
       subscriber.skipped?.(message);
       misses?.set(subscriber, 'excluded');
-    } else if (subscriber.onMessage(message, name)) success++;
+    } else if (deliverTo(subscriber, message, name, isBroadcast)) success++;
     else {
       fail++;
       misses?.set(subscriber, 'failed');
@@ -61,6 +76,13 @@ export function deliverEach(
   }
   return { success, fail };
 }
+
+function deliverTo(subscriber: Subscriber, message: Message, name: string, isBroadcast: boolean): boolean {
+  if (isBroadcast && subscriber instanceof ClientConnection) return subscriber.onBroadcast(message, name);
+  return subscriber.onMessage(message, name);
+}
+
+const hasGaps = ({ gaps }: WebSocketConnection): boolean => gaps !== null && !gaps.isEmpty;
 
 /** The sockets of one channel that share a namespace of topics and an encoder. */
 class NativeTopic {
@@ -75,6 +97,10 @@ class NativeTopic {
    * LARGE.
    */
   private used = false;
+  /** The scheduler's version at which no member had waiting broadcasts. */
+  private emptyAtVersion = -1;
+  /** True if the members' broadcasts are followed by a message that must be written in this tick. */
+  private mustWrite = false;
 
   /** The channel and encoder names, separated by a space, which channel names cannot contain. */
   private readonly name: string;
@@ -84,12 +110,16 @@ class NativeTopic {
     readonly app: Topics,
     readonly encoder: MessageEncoder | null,
     private readonly shared: ListenerContext<WebSocketHandler>,
+    private readonly fanout: Pick<TopicFanout, 'isLarge' | 'isBroadcast'>,
+    /** True if broadcasts are compressed together, which is cheaper than the engine's topic even in a burst. */
+    private readonly compressesTogether: boolean,
   ) {
     this.name = encoder === null ? channel : `${channel} ${encoder.name}`;
   }
 
   add(connection: WebSocketConnection): void {
     this.members.add(connection);
+    this.emptyAtVersion = -1;
     if (this.used) connection.subscribe(this.name);
   }
 
@@ -156,11 +186,11 @@ class NativeTopic {
       }
       return 0;
     }
-    if (sent.data.length >= LARGE) return deliverEach(this.members, message, this.channel, misses).success;
+    if (sent.data.length >= LARGE) return this.deliverIndividually(message, batcher, misses);
     const bytes = sent.data.length + FRAME_HEADER_BYTES;
     if (shared.topicBytes(batcher.number) + bytes <= shared.maxBufferedBytes * (1 - LEAVE_AT)) {
       shared.addTopicBytes(bytes);
-      if (this.bytesInTick === 0) batcher.atEnd(() => this.expectReading());
+      if (this.bytesInTick === 0) batcher.atEnd(() => this.endTick());
       this.bytesInTick += bytes;
       shared.compression?.addCost(sent.data, this.members.size);
       this.use();
@@ -172,13 +202,25 @@ class NativeTopic {
       return this.members.size;
     }
     batcher.flush();
-    return deliverEach(this.members, message, this.channel, misses).success;
+    return this.deliverIndividually(message, batcher, misses);
   }
 
-  private expectReading(): void {
+  private deliverIndividually(message: Message, batcher: WriteBatcher, misses: Misses): number {
+    const { success, fail } = deliverEach(this.members, message, this.channel, misses);
+    if (fail > 0 && [...this.members].some(hasGaps)) {
+      // The next message must not reach these members through the topic, even in this tick.
+      batcher.flush();
+      this.checkedInTick = 0;
+    }
+    return success;
+  }
+
+  private endTick(): void {
     const now = this.shared.clock.now();
     for (const connection of this.members) connection.expectReading(this.bytesInTick, now);
     this.bytesInTick = 0;
+    if (this.mustWrite) for (const connection of this.members) connection.writeBroadcasts();
+    this.mustWrite = false;
   }
 
   private use(): void {
@@ -187,12 +229,27 @@ class NativeTopic {
     for (const connection of this.members) connection.subscribe(this.name);
   }
 
-  /** Publishes an encoded message to the native topic. Called by WriteBatcher. */
+  /** Passes an encoded message to the members' broadcast queues or to the native topic. Called by WriteBatcher. */
   publish(message: Message, excluded?: WebSocketConnection): void {
+    const isBroadcast = this.compressesTogether ? this.fanout.isLarge : this.fanout.isBroadcast;
+    // On the native topic, the message would overtake waiting broadcasts.
+    if (isBroadcast || this.hasBroadcasts()) {
+      this.mustWrite ||= !isBroadcast;
+      for (const member of this.members) if (member !== excluded) member.addBroadcast(message);
+      return;
+    }
     const compress = this.shared.compression?.appliesTo(message.data) ?? false;
     // A publish through a socket skips that socket. A socket that has closed is no longer on the topic.
     (excluded?.native ?? this.app).publish(this.name, message.data, message.binary, compress);
     this.shared.outboundBudget.recordWrite(message.data.length * this.members.size);
+  }
+
+  private hasBroadcasts(): boolean {
+    const { isEmpty, version } = this.shared.broadcasts;
+    if (isEmpty || version === this.emptyAtVersion) return false;
+    for (const member of this.members) if (member.hasBroadcasts) return true;
+    this.emptyAtVersion = version;
+    return false;
   }
 
   /**
@@ -202,12 +259,13 @@ class NativeTopic {
     this.checkedInTick = turnNumber;
     const { maxBufferedBytes } = this.shared;
     for (const connection of this.slow) {
-      if (except.has(connection) || connection.bufferedBytes > maxBufferedBytes * REJOIN_AT) continue;
+      if (except.has(connection) || hasGaps(connection) || connection.bufferedBytes > maxBufferedBytes * REJOIN_AT)
+        continue;
       this.slow.delete(connection);
       this.add(connection);
     }
     for (const connection of this.members) {
-      if (connection.bufferedBytes <= maxBufferedBytes * LEAVE_AT) continue;
+      if (!hasGaps(connection) && connection.bufferedBytes <= maxBufferedBytes * LEAVE_AT) continue;
       this.leave(connection);
       this.slow.add(connection);
     }
@@ -220,12 +278,28 @@ export class TopicFanout {
   private topics: NativeTopic[] = [];
   /** Subscribers that cannot share a topic: those without a WebSocket, and those with their own view of the channel. */
   private readonly others = new Set<Subscriber>();
+  private readonly bursts: BurstDetector;
 
   constructor(
     private readonly local: ChannelSubscribers,
     private readonly batcher: WriteBatcher,
+    clock: Clock,
   ) {
+    this.bursts = new BurstDetector(clock);
     for (const subscriber of local.subscribers) this.join(subscriber);
+  }
+
+  get isLarge(): boolean {
+    return this.local.subscribers.size >= BROADCAST_THRESHOLD;
+  }
+
+  get isBroadcast(): boolean {
+    return this.isLarge && !this.bursts.isBurst;
+  }
+
+  /** The estimated cost of the last message for each subscriber, without its payload. */
+  get deliveryUs(): number {
+    return this.bursts.isFirstOfTick && !this.isLarge ? WRITE_US : SHARED_WRITE_US;
   }
 
   add(subscriber: Subscriber): void {
@@ -242,7 +316,9 @@ export class TopicFanout {
     const { channel } = this.local;
     let topic = this.topicOf(subscriber);
     if (!topic) {
-      topic = new NativeTopic(channel, subscriber.app, subscriber.encoderFor(channel), subscriber.shared);
+      const { app, shared, codec } = subscriber;
+      const compressesTogether = shared.compression !== null && codec?.separator !== undefined;
+      topic = new NativeTopic(channel, app, subscriber.encoderFor(channel), shared, this, compressesTogether);
       this.topics.push(topic);
     }
     topic.add(subscriber);
@@ -270,7 +346,8 @@ export class TopicFanout {
 
   /** `excluded` is the connection that `message.exclude` names, if it is on this node. */
   deliver(message: Message, excluded: Subscriber | undefined, misses: Misses, except: Except): Delivered {
-    const others = deliverEach(without(this.others, except), message, this.local.channel, misses);
+    this.bursts.count(this.batcher.number, message.data.length, this.local.subscribers.size);
+    const others = deliverEach(without(this.others, except), message, this.local.channel, misses, this.isBroadcast);
     const isOnTopic = excluded instanceof WebSocketConnection && this.topicOf(excluded)?.has(excluded);
     const skipped = isOnTopic && !except.has(excluded) ? excluded : null;
     let sockets = this.local.subscribers.size - this.others.size - (skipped === null ? 0 : 1);

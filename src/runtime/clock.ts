@@ -35,6 +35,12 @@ export function createClock(): Clock {
   };
 }
 
+/** Returns the CPU time that all threads of the process have used. */
+export function processCpuMs(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1000;
+}
+
 export function createRandom(): Random {
   const pool = new Uint32Array(256);
   let left = 0;

@@ -18,6 +18,7 @@ export async function start(
     subscribe() {},
     unsubscribe: (subscriber) => audience.subscribers.has(subscriber) && audience.leave(subscriber),
     latestOnly: () => settings.rules,
+    requests: limits.requests,
     waitingBytes: limits.waitingBytes,
   });
   t.teardown(() => listeners.close());

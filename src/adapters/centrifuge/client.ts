@@ -4,7 +4,7 @@
  */
 
 import { validateChannelName } from '../../core/channels/channel-name.js';
-import type { SubscribeOutcome } from '../../core/message/message.js';
+import type { Position, SubscribeOutcome } from '../../core/message/message.js';
 import { clientFields, recordDrop } from '../../core/monitoring/drop-reasons.js';
 import type { Clock, Log, Meter, ReplayPacing } from '../../core/ports.js';
 import { convertOnce } from '../../core/util/shared-value.js';
@@ -71,6 +71,7 @@ export interface ClientDeps {
     add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, params: SubscribeParams): void;
     take(client: Client, channel: string, end?: DisconnectCode): boolean;
     interrupt(client: Client, channel: string): void;
+    rewind(client: Client, channel: string, since: Position): void;
     takeAll(client: Client): void;
   };
 }
@@ -418,6 +419,12 @@ export class Client implements Expirable, TimerEntry {
   }
   unsubscribed(channel: string): void {
     this.deps.subscriptions.interrupt(this, channel);
+  }
+  tracksPosition(channel: string): boolean {
+    return this.subscriptions.get(channel)?.isPositioned ?? false;
+  }
+  rewind(channel: string, since: Position): void {
+    this.deps.subscriptions.rewind(this, channel, since);
   }
   unsubscribeAll(): void {
     this.deps.subscriptions.takeAll(this);

@@ -203,6 +203,12 @@ export class Subscriptions {
     if (isCurrent()) this.context.mesh.subscriptions.subscribe(client.socket, channel, finished, options);
   }
 
+  /** Replays the publications that were dropped for a slow client. */
+  rewind(client: Client, channel: string, since: Since): void {
+    const subscription = client.subscriptions.get(channel);
+    if (subscription !== undefined) this.replayRest(client, subscription, { since, rewinds: true }, NOTHING);
+  }
+
   private joined(
     client: Client,
     subscription: Subscription,
@@ -313,7 +319,9 @@ export class Subscriptions {
     if (!client.subscriptions.has(channel)) return false;
     this.leave(client, channel);
     client.initialSubscriptions.delete(channel);
-    if (client.phase === 'in') client.write({ push: { channel, unsubscribe: { code, reason } } });
+    // If this push were dropped, the client would wait for publications that never come.
+    if (client.phase === 'in')
+      client.write({ push: { channel, unsubscribe: { code, reason } } }, client.socket.dropsMessages);
     return true;
   }
 

@@ -1,6 +1,6 @@
 /** The interface through which scripts, adapters and the API use a client connection. The listener implements it. */
 
-import type { Message, SubscribeOutcome, SubscriptionEnd } from '../message/message.js';
+import type { Message, Position, SubscribeOutcome, SubscriptionEnd } from '../message/message.js';
 import type { ReplayPacing, Subscriber } from '../ports.js';
 import type { Transport } from './client-observer.js';
 import type { Refusal } from './client-refusal.js';
@@ -63,6 +63,8 @@ export interface Connection extends Subscriber {
    * TCP socket ends after its send buffer is flushed.
    */
   close(code?: number, reason?: string): void;
+  /** Sends the result of `on_gap`. Unlike a message, it is not dropped for a slow client. */
+  sendGapNotice(channel: string, notice: Uint8Array): void;
   refused(refusal: Refusal): void;
   /** Pings the client. Returns false, or is absent, if the transport could not receive the answer. */
   probe?(): boolean;
@@ -92,6 +94,10 @@ export interface AdapterClient {
   /** Returns false if the client was not subscribed to the channel. */
   unsubscribe(channel: string): boolean;
   unsubscribeAll(): void;
+  /** Returns true if the client recovers the channel from the position of its last message. */
+  tracksPosition?(channel: string): boolean;
+  /** Sends the messages after `since` again, or ends the subscription. An adapter with `tracksPosition` must have it. */
+  rewind?(channel: string, since: Position): void;
   /** Notifies the client that the node has unsubscribed it. An adapter whose clients never subscribe omits it. */
   unsubscribed?(channel: string, why: SubscriptionEnd): void;
 }

@@ -47,6 +47,7 @@ export function decide(
   if (start === 'position' && existing.phase === 'replaying') return { action: 'resume', start: existing.start };
   // A replay would repeat delivered messages, which is useful only if the subscriber wants them in another format.
   const hasNewFormat = options.format !== undefined && options.format !== existing.format;
-  if (start === 'position' && hasNewFormat && existing.start !== 'consumer') return { action: 'replace', start };
+  const wantsReplay = hasNewFormat || options.rewinds;
+  if (start === 'position' && wantsReplay && existing.start !== 'consumer') return { action: 'replace', start };
   return { action: 'keep', start: existing.start };
 }

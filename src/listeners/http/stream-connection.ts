@@ -5,6 +5,7 @@
 
 import type { FramedConnection, SendOutcome } from '../../core/clients/connection.js';
 import type { Message } from '../../core/message/message.js';
+import { BroadcastQueue } from '../broadcast/queue.js';
 import { ClientConnection } from '../client-connection.js';
 import { type CloseReason, SLOW_CONSUMER } from '../close-reasons.js';
 import type { HttpResponse } from '../engine/types.js';
@@ -19,6 +20,8 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   /** `asked`: waiting for the handler's decision. `joining`: accepted, but the response has not started. */
   protected phase: 'asked' | 'joining' | 'open' | 'over' = 'asked';
   private retryLater: RetryLater | null = null;
+  /** True during `onBroadcast`. */
+  private isBroadcasting = false;
 
   constructor(
     id: string,
@@ -71,6 +74,14 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   onMessage(message: Message): boolean {
     return this.writeMessage(message, true);
   }
+  override onBroadcast(message: Message): boolean {
+    this.isBroadcasting = true;
+    try {
+      return this.onMessage(message);
+    } finally {
+      this.isBroadcasting = false;
+    }
+  }
   replay(messages: readonly Message[]): boolean {
     for (const message of messages) this.writeMessage(message, false);
     return true;
@@ -95,11 +106,28 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   }
 
   protected enqueue(chunk: Buffer, bounded: boolean): SendOutcome {
+    const { response, shared } = this;
     if (!bounded) this.addReplayCredit(chunk.length);
     else if (this.admit(chunk.length) !== 'sent') return 'slow_consumer';
-    this.response.add(chunk);
-    this.shared.outboundBudget.recordWrite(chunk.length);
+    if (this.isBroadcasting && this.phase === 'open' && response.bufferedBytes === 0) {
+      response.broadcasts ??= new BroadcastQueue(this, shared.broadcasts, shared.maxBufferedBytes);
+      if (response.broadcasts.fits(chunk.length)) {
+        response.broadcasts.add({ data: chunk, binary: false });
+        return 'sent';
+      }
+    }
+    const delayedBytes = response.broadcasts?.bytes ?? 0;
+    // The node has delayed these bytes, so they must not make the client exceed its limit in this tick.
+    this.addReplayCredit(delayedBytes);
+    response.add(chunk);
+    shared.outboundBudget.recordWrite(delayedBytes + chunk.length);
     return 'sent';
+  }
+
+  writeBroadcasts(): void {
+    this.response.takeBroadcasts();
+    this.response.flush();
+    this.shared.outboundBudget.recordWrite(this.bufferedBytes);
   }
 
   /** Returns false, because the stream's request or codec determines the message format. */
@@ -128,6 +156,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
 
   private finish(closeReason: CloseReason): void {
     if (this.phase !== 'open' || closeReason === SLOW_CONSUMER) return this.cut();
+    if (this.response.broadcasts?.isEmpty === false) this.writeBroadcasts();
     const { bufferedBytes } = this;
     if (bufferedBytes > 0 && !this.shared.outboundBudget.reserveForClose(bufferedBytes)) return this.cut();
     this.response.add(this.closeFrame(closeReason));

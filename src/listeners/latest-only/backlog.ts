@@ -13,6 +13,7 @@ import { retainedBytes } from '../../runtime/retained.js';
 import type { ClientBacklog } from '../client-connection.js';
 import { WebSocketConnection } from '../websocket/connection.js';
 import type { Client } from './audience.js';
+import type { BacklogMemory } from './backlog-memory.js';
 import type { IntervalTimers } from './interval-timers.js';
 import { ReceiptWindow } from './receipt-window.js';
 
@@ -23,6 +24,7 @@ export interface BacklogHost {
   readonly timers: IntervalTimers;
   /** The backlogs that have slots. */
   readonly backlogs: Set<Backlog>;
+  readonly memory: BacklogMemory;
   sendTo(client: Client, name: string, message: Message): void;
   /** Returns true if the end of the running interval will bring the client a message of the channel. */
   hasWaiting(client: Client, name: string, channel: string): boolean;
@@ -111,12 +113,16 @@ export class Backlog implements ClientBacklog, BufferedConnection {
     const { slots, queue } = this.waiting;
     const key = keyOf(name, message.channel);
     const slot = slots.get(key) ?? { name, channel: message.channel, intervalMs, message: null };
-    if (!slots.has(key)) queue.add(slot);
-    slots.set(key, slot);
+    if (!slots.has(key)) {
+      slots.set(key, slot);
+      queue.add(slot);
+      this.host.memory.addSlot(slot.channel);
+    }
     if (slot.message !== null) this.host.countSkipped(1);
     slot.message = replacing(slot.message, message);
     this.drain();
     this.client.shared.outboundBudget.recordWrite(SLOT_BYTES + bytesOf(message));
+    this.host.memory.enforce();
   }
 
   private drain(): void {
@@ -161,6 +167,7 @@ export class Backlog implements ClientBacklog, BufferedConnection {
     slot.cancelRest?.();
     queue.delete(slot);
     slots.delete(keyOf(slot.name, slot.channel));
+    this.host.memory.removeSlot(slot.channel);
     if (slots.size > 0) return;
     this.waiting = null;
     this.host.backlogs.delete(this);
@@ -183,6 +190,15 @@ export class Backlog implements ClientBacklog, BufferedConnection {
 
   get sharedBuffers(): readonly Uint8Array[] {
     return [...(this.waiting?.slots.values() ?? [])].flatMap(({ message }) => (message === null ? [] : [message.data]));
+  }
+
+  get slotCount(): number {
+    return this.waiting?.slots.size ?? 0;
+  }
+
+  closeForMemory(): void {
+    this.client.markSlow('latest_only_memory');
+    this.evict();
   }
 
   evict(): void {

@@ -5,10 +5,12 @@
 import { isExcluded } from '../../core/message/exclusion.js';
 import { bytesOf, type Message, replacing } from '../../core/message/message.js';
 import type { ChannelSubscribers, Clock, Delivered, Meter, Subscriber } from '../../core/ports.js';
+import type { HeapBudget } from '../../flow-control/heap-budget.js';
 import type { BufferedConnection, SharedBudget } from '../../flow-control/outbound-budget.js';
 import type { WriteBatcher } from '../write-batcher.js';
 import { Audience, type Client, skipsMessages } from './audience.js';
 import { Backlog, type BacklogHost, retainedMessage } from './backlog.js';
+import { BacklogMemory } from './backlog-memory.js';
 import { EXCEPTION_BYTES, type Exceptions, GATE_BYTES, Gate } from './gate.js';
 import { IntervalTimers } from './interval-timers.js';
 import { LatestOnlyRules, type ReadRules } from './rules.js';
@@ -19,6 +21,7 @@ export interface LatestOnlyDeps {
   readonly batcher: WriteBatcher;
   readonly meter: Meter;
   readonly budget: SharedBudget;
+  readonly requests: HeapBudget;
   connection(id: string): Subscriber | undefined;
   channelsOf(subscriber: Subscriber): Iterable<string>;
   /** Sends the message at once to the subscribers that are not in `except`. */
@@ -26,17 +29,22 @@ export interface LatestOnlyDeps {
 }
 
 const NOBODY: Delivered = { success: 0, fail: 0 };
+/** Intervals end early if their gates would take more of the heap than this multiple of the budget for waiting requests. */
+const MAX_GATE_BUDGETS = 2;
 
 export class LatestOnlyDelivery implements BacklogHost, BufferedConnection {
   readonly timers: IntervalTimers;
   readonly backlogs = new Set<Backlog>();
+  readonly memory: BacklogMemory;
   private readonly rules: LatestOnlyRules;
   /** By channel or pattern name. */
   private readonly audiences = new Map<string, Audience>();
+  private gateCount = 0;
   private isEvicting = false;
 
   constructor(private readonly deps: LatestOnlyDeps) {
     this.rules = new LatestOnlyRules(deps.rules);
+    this.memory = new BacklogMemory(deps.requests, this.backlogs);
     this.timers = new IntervalTimers(deps.clock, deps.batcher);
     deps.budget.track(() => [this, ...this.backlogs]);
   }
@@ -87,10 +95,13 @@ export class LatestOnlyDelivery implements BacklogHost, BufferedConnection {
     };
     gate.cancelTimer = this.timers.after(intervalMs, endInterval);
     this.deps.budget.recordWrite(GATE_BYTES);
+    this.gateCount++;
+    if (this.gateCount * GATE_BYTES > MAX_GATE_BUDGETS * this.deps.requests.maxBytes) this.evict();
   }
 
   private removeGate({ gates, local }: Audience, channel: string): void {
     gates.get(channel)?.cancelTimer?.();
+    if (gates.has(channel)) this.gateCount--;
     gates.delete(channel);
     if (gates.size === 0) this.audiences.delete(local.channel);
   }

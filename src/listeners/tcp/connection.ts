@@ -92,7 +92,10 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   }
 
   onMessage(message: Message, name = message.channel): boolean {
-    return this.writeMessage(message, name) === 'sent';
+    if (this.dropAfterGap(message)) return false;
+    const outcome = this.writeMessage(message, name);
+    if (outcome === 'dropped') this.dropped(message, name);
+    return outcome === 'sent';
   }
 
   private writeMessage(message: Message, name: string): SendOutcome | 'skipped' {

@@ -1,6 +1,6 @@
 /**
  * A listener's policy for permessage-deflate (RFC 7692). uWebSockets.js does the compression, with one compressor and one
- * decompressor for all sockets. Each message is therefore compressed on its own, and a connection needs no extra memory.
+ * decompressor for all sockets. Each frame is therefore compressed on its own, and a connection needs no extra memory.
  */
 import type { ServerConfig } from '../../config/schema.js';
 import type { InputThrottle } from '../input-throttle.js';
@@ -9,6 +9,8 @@ import type { WriteBatcher } from '../write-batcher.js';
 /** Estimated CPU cost in microseconds of compressing one message for one client, and of each byte in it. */
 const MESSAGE_US = 10;
 const BYTE_US = 0.01;
+/** Each byte costs more in a frame of similar messages, in which the compressor finds many matches to compare. */
+const JOINED_BYTE_US = 0.02;
 /**
  * Maximum inflated size of the input that one client delivers at once. Deflate expands data up to 1,000 times, and a read
  * cannot be paused, so a few megabytes on the wire could otherwise block the event loop for seconds.
@@ -42,7 +44,13 @@ export class Compression {
 
   /** Adds the time to compress a message for `clients` clients to this tick's send time, which throttles publishers. */
   addCost(data: Uint8Array, clients: number): void {
-    if (this.appliesTo(data)) this.batcher.addCost(clients * (MESSAGE_US + data.length * BYTE_US));
+    if (this.appliesTo(data)) this.batcher.addCost(clients * this.costUs(data, false));
+  }
+
+  /** Estimates the time to compress a message for one client. `isJoined` is true if it shares a frame with others. */
+  costUs(data: Uint8Array, isJoined: boolean): number {
+    if (isJoined) return data.length * JOINED_BYTE_US;
+    return this.appliesTo(data) ? MESSAGE_US + data.length * BYTE_US : 0;
   }
 
   /** Counts an inflated message from a client. Returns false if the client has sent too much at once. */

@@ -11,6 +11,8 @@ import { type ReceiptLink, ReplayWindow } from '../../core/clients/replay-window
 import type { Message } from '../../core/message/message.js';
 import type { Schedulable } from '../../flow-control/fair-scheduler.js';
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
+import { joinFrames } from '../broadcast/join.js';
+import { BroadcastQueue, type Frame } from '../broadcast/queue.js';
 import { ClientConnection } from '../client-connection.js';
 import {
   BUDGET_EXCEEDED,
@@ -53,6 +55,8 @@ interface Queued {
   readonly binary: boolean;
   /** The number of topic messages that were queued before this message (write-batcher.ts). */
   readonly place: number;
+  /** Set if the message may wait for a pass. */
+  readonly broadcast: Frame | null;
   next: Queued | null;
 }
 
@@ -93,6 +97,8 @@ export class WebSocketConnection
   private first: Queued | null = null;
   private last: Queued | null = null;
   private queuedBytes = 0;
+  /** Null until the client receives a broadcast. */
+  private broadcasts: BroadcastQueue | null = null;
   private window: ReplayWindow | null = null;
   latestWindow: ReceiptWindow | null = null;
 
@@ -123,8 +129,11 @@ export class WebSocketConnection
     return this.ws;
   }
 
+  /** Broadcasts count only if the client is behind. Otherwise they wait because of the node, not because of the client. */
   get bufferedBytes(): number {
-    return this.ws === null ? 0 : this.ws.getBufferedAmount() + this.queuedBytes;
+    if (this.ws === null) return 0;
+    const unsent = this.ws.getBufferedAmount();
+    return this.queuedBytes + (unsent === 0 ? 0 : unsent + (this.broadcasts?.bytes ?? 0));
   }
 
   /** Excludes queued messages, whose memory is shared by all recipients. */
@@ -153,6 +162,7 @@ export class WebSocketConnection
     // uWebSockets.js batches and copies sends that happen during a read of the same socket.
     if (this.shared.dispatching === this && !hasPlace) {
       this.flush();
+      this.writeBroadcasts();
       this.sendNow(data, binary);
       this.chargeBudget(data.length);
     }
@@ -166,17 +176,28 @@ export class WebSocketConnection
   }
 
   onMessage(message: Message, name = message.channel): boolean {
+    return this.queueMessage(message, name, false);
+  }
+
+  override onBroadcast(message: Message, name: string): boolean {
+    return this.queueMessage(message, name, true);
+  }
+
+  private queueMessage(message: Message, name: string, isBroadcast: boolean): boolean {
+    if (this.dropAfterGap(message)) return false;
     const sent = this.encode(message, name);
     if (sent === null) {
       if (!this.shared.isSkipped(message)) this.notFormatted(message, name);
       return false;
     }
-    if (this.admitIfOpen(sent.data.length) !== 'sent') {
+    const outcome = this.admitIfOpen(sent.data.length);
+    if (outcome !== 'sent') {
       this.viewOf(name)?.dropped?.();
+      if (outcome === 'dropped') this.dropped(message, name);
       return false;
     }
     this.bytesSinceActivity += sent.data.length;
-    this.queue(sent.data, sent.binary);
+    this.queue(sent.data, sent.binary, isBroadcast ? sent : null);
     return true;
   }
 
@@ -233,9 +254,9 @@ export class WebSocketConnection
     return this.ws === null || this.closeReason !== null ? this.refuseClosed() : this.admit(bytes);
   }
 
-  private queue(data: Uint8Array, binary: boolean): void {
+  private queue(data: Uint8Array, binary: boolean, broadcast: Frame | null = null): void {
     const { batcher } = this.shared;
-    const queued = { data, binary, place: batcher.place, next: null };
+    const queued = { data, binary, place: batcher.place, broadcast, next: null };
     if (this.last?.place !== queued.place) batcher.send(this);
     if (this.last === null) this.first = queued;
     else this.last.next = queued;
@@ -249,28 +270,78 @@ export class WebSocketConnection
     return this.ws?.send(data, binary, this.compression?.appliesTo(data) ?? false) === 1;
   }
 
-  /** Writes the queued messages up to position `upTo`, in one write if possible. Called by WriteBatcher. */
+  get hasBroadcasts(): boolean {
+    return this.broadcasts?.isEmpty === false;
+  }
+
+  /** The bytes between the broadcasts in one frame, or undefined if each needs its own frame. */
+  private get separator(): Uint8Array | undefined {
+    return this.shared.broadcasts.isBusy ? this.codec?.separator : undefined;
+  }
+
+  /** Takes the place of a write, so the message must have been admitted, and earlier messages must have been flushed. */
+  addBroadcast(frame: Frame): void {
+    this.broadcasts ??= new BroadcastQueue(this, this.shared.broadcasts, this.shared.maxBufferedBytes);
+    if (!this.broadcasts.fits(frame.data.length)) return this.writeFrames([...this.takeBroadcasts(), frame]);
+    this.broadcasts.add(frame, this.compression?.costUs(frame.data, this.separator !== undefined));
+  }
+
+  writeBroadcasts(): void {
+    if (this.hasBroadcasts) this.writeFrames(this.takeBroadcasts());
+  }
+
+  private takeBroadcasts(): Frame[] {
+    if (!this.hasBroadcasts) return [];
+    const frames = this.broadcasts!.take();
+    const { separator } = this;
+    if (frames.length === 1 || separator === undefined) return frames;
+    return [{ data: joinFrames(frames, separator), binary: frames[0].binary }];
+  }
+
+  /**
+   * Writes the queued messages up to position `upTo`, in one write if possible. If all of them are broadcasts, they wait for
+   * a pass instead. Called by WriteBatcher.
+   */
   flush(upTo = Number.POSITIVE_INFINITY): void {
     const { ws, first } = this;
     if (first === null || first.place > upTo) return;
-    const before = this.queuedBytes;
+    let mayWait = first.broadcast !== null;
     let last = first;
     this.queuedBytes -= last.data.length;
     while (last.next !== null && last.next.place <= upTo) {
       last = last.next;
+      mayWait &&= last.broadcast !== null;
       this.queuedBytes -= last.data.length;
     }
     this.first = last.next;
     if (this.first === null) this.last = null;
     last.next = null;
     if (ws === null) return;
-    if (first !== last) {
-      ws.cork(() => {
-        for (let next: Queued | null = first; next !== null; next = next.next) this.sendNow(next.data, next.binary);
-      });
-      this.chargeBudget(before - this.queuedBytes);
-      // The result of a single send tells whether it was buffered, which saves a native call.
-    } else if (!this.sendNow(first.data, first.binary)) this.shared.outboundBudget.recordWrite(first.data.length);
+    if (mayWait) {
+      for (let next: Queued | null = first; next !== null; next = next.next) this.addBroadcast(next.broadcast!);
+      return;
+    }
+    if (first === last && !this.hasBroadcasts) return this.writeFrame(first);
+    const frames = this.takeBroadcasts();
+    for (let next: Queued | null = first; next !== null; next = next.next) frames.push(next);
+    this.writeFrames(frames);
+  }
+
+  /** The result of a single send tells whether it was buffered, which saves a native call. */
+  private writeFrame({ data, binary }: Frame): void {
+    if (!this.sendNow(data, binary)) this.shared.outboundBudget.recordWrite(data.length);
+  }
+
+  private writeFrames(frames: readonly Frame[]): void {
+    if (frames.length === 1) return this.writeFrame(frames[0]);
+    let bytes = 0;
+    this.ws?.cork(() => {
+      for (const { data, binary } of frames) {
+        this.sendNow(data, binary);
+        bytes += data.length;
+      }
+    });
+    this.chargeBudget(bytes);
   }
 
   /** Charges written bytes to the node-wide budget if the socket is buffering. */
@@ -299,6 +370,7 @@ export class WebSocketConnection
   private finish(closeReason: CloseReason): void {
     const { code, reason } = this.codec === null ? closeReason : this.codec.closeReason(closeReason);
     this.flush();
+    this.writeBroadcasts();
     // Resume reading in order to receive the client's close frame and FIN.
     if (this.stopped) this.shared.readThrottle.start(this);
     const { bufferedBytes } = this;
@@ -504,6 +576,8 @@ export class WebSocketConnection
   }
 
   sendPing(replayReceipt?: number): void {
+    // The pong must confirm the broadcasts too, because they are counted as sent.
+    this.writeBroadcasts();
     const sentBytes = this.earlierBytes + this.bytesSinceActivity - this.queuedBytes;
     this.ws?.ping(encodePing({ sentBytes, replayReceipt, latestReceipt: this.latestWindow?.requested }));
   }

@@ -87,6 +87,7 @@ const LISTENER_DISCONNECTS: ReadonlyMap<number, DisconnectCode> = new Map<number
 
 export class JsonFormat extends ProtocolCodec {
   readonly binary = false;
+  readonly separator: Uint8Array | undefined = Buffer.from('\n');
 
   /** `before` and `after` delimit frames on transports that have no framing. */
   constructor(
@@ -135,6 +136,7 @@ export class JsonFormat extends ProtocolCodec {
  */
 export class UnidirectionalCodec extends JsonFormat {
   override readonly isBidirectional = false;
+  override readonly separator = undefined;
 
   override read(frame: Uint8Array): Command[] {
     const text = Buffer.from(frame.buffer, frame.byteOffset, frame.length).toString().trim();
@@ -152,6 +154,8 @@ export class UnidirectionalCodec extends JsonFormat {
 
 export class ProtobufFormat extends ProtocolCodec {
   readonly binary = true;
+  /** Each message starts with its length. */
+  readonly separator = new Uint8Array(0);
   readonly contentType = 'application/octet-stream';
 
   constructor(readonly name = 'protobuf') {

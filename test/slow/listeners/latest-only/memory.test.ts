@@ -1,6 +1,7 @@
 /** Long intervals retain no memory beyond the node's limit for send buffers. */
 import t from 'tap';
 import { patternName } from '../../../../src/core/channels/pattern.js';
+import { createHeapBudgets } from '../../../../src/flow-control/heap-budget.js';
 import { turn } from '../../../listeners/harness.js';
 import { start } from '../../../listeners/latest-only-harness.js';
 import { liveBytes } from '../../../support/collected.js';
@@ -55,3 +56,28 @@ for (const cause of ['the limit', 'an unsubscribe'])
     audience.join(subscriber);
     await checkGrowth(t, () => publishAll(publish, 50_000, cause === 'the limit' ? undefined : resubscribe));
   });
+
+/** The part of a 128 MB heap that the budgets divide. */
+const SMALL_HEAP = 96 * 1024 * 1024;
+
+t.test('latestOnly: stalled clients stay within a share of the heap, and a smaller backlog is kept', async (t) => {
+  const { requests } = createHeapBudgets(SMALL_HEAP);
+  const options = { name: OPTIONS.name, intervalMs: 0, autoPong: false, clients: 61, requests };
+  const { audience, clients, counts, publish } = await start(t, options);
+  const [{ connection: slow }] = clients;
+  audience.leave(slow);
+  await checkGrowth(t, () => publishAll(publish, 12_000));
+  t.equal(counts.get('drops_total:latest_only_memory'), 60);
+  t.equal(requests.usedBytes, 0);
+  audience.join(slow);
+  for (let i = 0; i < 2; i++) await publishAll(publish, 4000);
+  t.ok(slow.isOpen);
+  t.ok(counts.get('latest_only_skipped_total') > 3000);
+});
+
+t.test('latestOnly: intervals end early before they fill the heap', async (t) => {
+  const { requests } = createHeapBudgets(4 * LIMIT);
+  const { audience, publish } = await start(t, { ...OPTIONS, waitingBytes: undefined, clients: 0, requests });
+  audience.join({ id: 'backend', onMessage: () => true });
+  await checkGrowth(t, () => publishAll(publish, 50_000));
+});

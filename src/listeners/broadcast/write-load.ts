@@ -1,0 +1,57 @@
+/** Measures the cost of writes, and decides whether the node has the time to write every broadcast in its own tick. */
+
+/** The node is busy if immediate writes would take more than this share of its thread. */
+const MAX_SHARE = 0.5;
+/** The work above that share at which the node becomes busy, so that a short peak delays nothing. */
+const BUSY_AT_MS = 50;
+/** The excess is capped, so that the node stops being busy soon after the load has ended. */
+const MAX_EXCESS_MS = 200;
+/** The averages cover about this many writes. */
+const SAMPLE_WRITES = 2000;
+
+export interface WriteSample {
+  wallMs: number;
+  cpuMs: number;
+  writes: number;
+  /** The number of writes that the same messages would have needed without a delay. */
+  immediateWrites: number;
+}
+
+export class WriteLoad {
+  isBusy = false;
+  /** The average cost of the recent writes. */
+  writeMs = 0;
+  /** The estimated cost of a write that contains the messages of only one tick. */
+  private immediateWriteMs = 0;
+  private excessMs = 0;
+  private updatedAt = 0;
+  private readonly recent: WriteSample = { wallMs: 0, cpuMs: 0, writes: 0, immediateWrites: 0 };
+
+  record(sample: WriteSample): void {
+    if (sample.writes === 0) return;
+    const recent = this.recent;
+    const weight = Math.exp(-sample.writes / SAMPLE_WRITES);
+    recent.wallMs = recent.wallMs * weight + sample.wallMs;
+    recent.cpuMs = recent.cpuMs * weight + sample.cpuMs;
+    recent.writes = recent.writes * weight + sample.writes;
+    recent.immediateWrites = recent.immediateWrites * weight + sample.immediateWrites;
+    // Wall time includes other processes, and CPU time includes other threads, so the smaller one is more accurate.
+    const ms = Math.min(recent.wallMs, recent.cpuMs);
+    this.writeMs = ms / recent.writes;
+    // A combined write costs at least as much as one of the writes that it replaces, and at most as much as all of them.
+    this.immediateWriteMs = Math.min(this.writeMs, Math.max(this.immediateWriteMs, ms / recent.immediateWrites));
+  }
+
+  /** Ends the busy period at the next update. */
+  reset(): void {
+    this.excessMs = 0;
+  }
+
+  /** Adds the writes that immediate delivery would have made since the last call. */
+  update(now: number, immediateWrites: number): void {
+    const remainingMs = Math.max(0, this.excessMs - (now - this.updatedAt) * MAX_SHARE);
+    this.isBusy = remainingMs > BUSY_AT_MS;
+    this.excessMs = Math.min(MAX_EXCESS_MS, remainingMs + immediateWrites * this.immediateWriteMs);
+    this.updatedAt = now;
+  }
+}

@@ -1,0 +1,91 @@
+/** Broadcasts that wait for a pass, with a WebSocket client and an SSE client. */
+import { once } from 'node:events';
+import t from 'tap';
+import { advanceUntil } from '../../support/manual-clock.js';
+import { until } from '../../support/until.js';
+import { turn } from '../harness.js';
+import { compareWithDirectDelivery, startRoom } from './harness.js';
+
+const LIMIT = 100_000;
+
+/** Returns a busy node on which the message `held` waits. */
+async function withWaitingMessage(t, server = {}) {
+  const stage = await startRoom(t, { streams: 1, server: { maxBackpressureBytes: LIMIT, ...server } });
+  const room = stage.addRoom('room', 40);
+  await stage.makeBusy(room);
+  room.publish('held'.padEnd(5000));
+  await turn();
+  t.notOk(stage.scheduler.isEmpty, 'the message waits');
+  async function expectTexts(texts: string[]) {
+    await until(() => stage.clients.every((client) => client.texts.length >= texts.length));
+    for (const client of stage.clients) t.strictSame(client.texts, texts);
+  }
+  return { ...stage, room, expectTexts };
+}
+
+t.test('broadcasts: clients receive the same as with direct delivery', (t) => compareWithDirectDelivery(t, 1));
+
+t.test('broadcasts: a waiting message is sent after 200 ms, and does not hold up a replay', async (t) => {
+  const { clock, clients, expectTexts } = await withWaitingMessage(t);
+  for (const { connection } of clients) t.ok(connection.hasRoom(0));
+  await clock.advance(200);
+  await expectTexts(['held']);
+});
+
+t.test('broadcasts: a message of a small channel does not wait behind them', async (t) => {
+  const { addRoom, expectTexts } = await withWaitingMessage(t);
+  addRoom('team', 10).publish('urgent');
+  await expectTexts(['held', 'urgent']);
+});
+
+t.test('broadcasts: a waiting message precedes a reply', async (t) => {
+  const { script, clients } = await withWaitingMessage(t);
+  const [{ socket, texts }] = clients;
+  script.message = (connection) => connection.send(Buffer.from('reply'), false);
+  socket.send('request');
+  await until(() => texts.includes('reply'));
+  t.strictSame(texts, ['held', 'reply']);
+});
+
+t.test('broadcasts: a waiting message precedes a ping', async (t) => {
+  const [{ connection, socket, texts }] = (await withWaitingMessage(t)).clients;
+  connection.ping();
+  await once(socket, 'ping');
+  t.strictSame(texts, ['held']);
+});
+
+t.test('broadcasts: a waiting message precedes the close of a drain', async (t) => {
+  const { listeners, clock, clients } = await withWaitingMessage(t);
+  const drained = listeners.drain(0);
+  await Promise.all(clients.map(({ closed }) => closed));
+  for (const { texts } of clients) t.strictSame(texts, ['held']);
+  await advanceUntil(clock, drained);
+});
+
+t.test('broadcasts: a client that keeps up stays connected, whatever the size of the waiting messages', async (t) => {
+  const { addRoom, room, expectTexts } = await withWaitingMessage(t);
+  const rooms = ['a', 'b', 'c'].map((name) => addRoom(name, 40));
+  const texts = Array.from({ length: 40 }, (_, i) => String(i));
+  for (const [i, text] of texts.entries()) {
+    rooms[i % 3].publish(text.padEnd(4000));
+    await turn();
+  }
+  t.equal(room.publish('large'.padEnd(2 * LIMIT)).fail, 0);
+  await expectTexts(['held', ...texts, 'large']);
+});
+
+t.test('broadcasts: a stalled client stays within its limit, and receives every counted message', async (t) => {
+  const { room, clients } = await withWaitingMessage(t);
+  const [{ connection, socket, closed, texts }, stream] = clients;
+  room.leave(stream.connection);
+  socket.pause();
+  let [counted, mostBytes] = [1, 0];
+  for (; room.publish('x'.padEnd(10_000)).fail === 0; counted++) {
+    await turn();
+    mostBytes = Math.max(mostBytes, connection.bufferedBytes);
+  }
+  t.ok(mostBytes <= LIMIT + 10, `${mostBytes} bytes were buffered, with the header of the last frame`);
+  socket.resume();
+  t.match(await closed, { code: 1013 });
+  t.equal(texts.length, counted);
+});
