@@ -3,9 +3,12 @@
  * buffer, and frames are masked with zeros, which leaves the payload unchanged.
  */
 import { connect } from 'node:net';
+import { connect as connectTls, createSecureContext } from 'node:tls';
 
 const READ_BUFFER = Buffer.allocUnsafe(1 << 18);
 const EMPTY = Buffer.alloc(0);
+/** The servers of a benchmark have a self-signed certificate. */
+const TLS = { secureContext: createSecureContext(), rejectUnauthorized: false };
 
 export const TEXT = 1;
 export const BINARY = 2;
@@ -21,6 +24,8 @@ export class RawClient {
   onClose = (_client, _code) => {};
   /** The last sequence number received, maintained by the caller. */
   lastNumber = 0;
+  /** True if the frame that is being handled is compressed. */
+  isCompressed = false;
   #socket;
   #rest = EMPTY;
   /** Bytes missing from the partial frame. Only this much of the next read is copied. */
@@ -30,15 +35,15 @@ export class RawClient {
   #early = [];
 
   /** Opens a connection. `prepare` is called with the client before the first read. */
-  static open({ port, host = '127.0.0.1', path = '/', headers = {} }, prepare = () => {}) {
+  static open({ port, host = '127.0.0.1', path = '/', headers = {}, tls = false }, prepare = () => {}) {
     return new Promise((resolve, reject) => {
       const client = new RawClient();
       prepare(client);
       client.#upgraded = () => resolve(client);
-      client.#socket = connect({
+      client.#socket = (tls ? connectTls : connect)({
+        ...(tls && TLS),
         port,
         host,
-        noDelay: true,
         onread: {
           buffer: READ_BUFFER,
           callback: (size, buffer) => {
@@ -47,6 +52,7 @@ export class RawClient {
           },
         },
       });
+      client.#socket.setNoDelay(true);
       client.#socket.once('error', reject);
       client.#socket.once('close', () => {
         reject(new Error(`connection to port ${port} closed during the upgrade`));
@@ -110,6 +116,7 @@ export class RawClient {
         this.#missingBytes = start + length - end;
         return at;
       }
+      this.isCompressed = (bytes[at] & 0x40) !== 0;
       at = start + length;
       if (opcode <= BINARY) this.#frame(bytes, start, at);
       else this.#control(opcode, bytes.subarray(start, at));
