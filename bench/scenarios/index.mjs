@@ -30,6 +30,7 @@ import { inboxMessages } from './inbox-messages.mjs';
 import { INBOXES } from './inboxes.mjs';
 import { isolation } from './isolation.mjs';
 import { latestOnly } from './latest-only.mjs';
+import { LIVE_ROOM } from './live-room.mjs';
 import { maps } from './maps.mjs';
 import { oneNode } from './one-node.mjs';
 import { OUTBOX } from './outbox.mjs';
@@ -49,6 +50,7 @@ export const SCENARIOS = {
   'gateway-messages': gatewayMessages,
   ...CAMPAIGNS,
   ...DELIVERY,
+  ...LIVE_ROOM,
   ...CONNECTIONS,
   compression,
   'latest-only': latestOnly,
@@ -96,6 +98,7 @@ export const PUBLISHED = Object.fromEntries(
     'inbox-messages',
     'capacity',
     'one-node',
+    'live-room',
     'fanout-remote',
     'channels',
     'latency',

@@ -63,6 +63,9 @@ export class FakeConnection implements ScriptConnection {
   }
   /** Channels that this connection subscribed to with positions. */
   readonly positionChannels = new Set<string>();
+  sendGapNotice(_channel: string, notice: Uint8Array): void {
+    this.send(notice, false);
+  }
   usesPublishHook(channel: string): boolean {
     return this.positionChannels.has(channel);
   }

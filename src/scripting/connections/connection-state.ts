@@ -247,7 +247,7 @@ export class Connections {
   /** Sends a text message to every connection that subscribed to the channel with positions. */
   notify(channel: string, text: Uint8Array): void {
     for (const { connection } of this.states.values())
-      if (connection.isOpen && connection.usesPublishHook(channel)) connection.send(text, false);
+      if (connection.isOpen && connection.usesPublishHook(channel)) connection.sendGapNotice(channel, text);
   }
 
   /** Releases a connection after its last callback. */
