@@ -8,7 +8,7 @@ export const idempotency = z.strictObject({
     { default: 300, min: 1, max: 86_400, unit: 's' },
   ),
   maxBytes: integer(
-    'Memory that a node may use for idempotency keys, about 350 bytes each. Above the limit, the oldest keys are evicted early and a warning is logged. Automatic keys can exceed it by 20%. 0 means 1/12 of the V8 heap, up to 64 MiB.',
+    'Memory that a node may use for idempotency keys, about 350 bytes each. Above the limit, the oldest keys are evicted early and a warning is logged. Retry keys can exceed it by 10%, and outbox keys by 100%. 0 means 1/12 of the V8 heap, up to 64 MiB.',
     { default: 0, min: 0, max: 4_294_967_296, unit: 'bytes' },
   ),
 });

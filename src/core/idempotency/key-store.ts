@@ -1,4 +1,5 @@
 /** The idempotency keys that this node holds as a replica, bounded by age and by memory. */
+import { budgetBytes } from '../heap-shares.js';
 import type { Tuning } from '../mesh-options.js';
 import type { Position } from '../message/message.js';
 import type { Clock } from '../ports.js';
@@ -47,11 +48,8 @@ interface KeyGroup {
   bytes: number;
 }
 
-/**
- * Automatic keys use the memory that the application's keys leave free, and never evict those. Each group always gets this
- * share of the limit, in addition to it if necessary, so that retries stay protected.
- */
-const MIN_SHARE = 0.1;
+/** The share of the limit that retry keys always get, in addition to the limit if necessary. */
+const MIN_RETRY_SHARE = 0.1;
 const MAX_RESERVATIONS = 262_144;
 /** The approximate memory of a stored key, excluding its strings. */
 const ENTRY_BYTES = 250;
@@ -78,7 +76,7 @@ export class KeyStore {
 
   constructor(
     private readonly clock: Pick<Clock, 'now' | 'after'>,
-    private readonly limits: Pick<Tuning, 'idempotencyBytes'>,
+    private readonly limits: Pick<Tuning, 'idempotencyBytes' | 'subscriptionBytes'>,
     private readonly isAlive: (boot: number) => boolean,
     /** Called with the number of keys that were removed before their window ended. */
     private readonly evicted: (count: number) => void,
@@ -162,13 +160,17 @@ export class KeyStore {
     this.unordered.set(sweepOf(stored), ids.add(id));
   }
 
+  /**
+   * Automatic keys use the memory that the earlier groups leave free. An outbox row needs as much protection as an
+   * application's key, so that group may also use the whole limit a second time, up to the keys' share of the heap.
+   */
   private evict(now: number): void {
+    const [application, outbox, retry] = this.groups;
     const limit = this.limits.idempotencyBytes;
-    let free = limit;
-    for (const group of this.groups) {
-      this.evictFrom(group, Math.max(free, MIN_SHARE * limit), now);
-      free -= group.bytes;
-    }
+    const outboxBytes = Math.min(limit, budgetBytes('idempotency', this.limits));
+    this.evictFrom(application, limit, now);
+    this.evictFrom(outbox, Math.max(limit - application.bytes, outboxBytes), now);
+    this.evictFrom(retry, Math.max(limit - application.bytes - outbox.bytes, MIN_RETRY_SHARE * limit), now);
   }
 
   /** Frees 1% more than necessary, because restarting the iteration of a Map for every key would take quadratic time. */

@@ -30,7 +30,7 @@ t.test('KeyStore: copied keys expire on time although newer keys were stored bef
 t.test('KeyStore: outbox rows evict no application’s key, and retry keys evict neither', async (t) => {
   const store = new KeyStore(
     { now: () => 0, after() {} },
-    { idempotencyBytes: 10_000 },
+    { idempotencyBytes: 10_000, subscriptionBytes: 1e9 },
     () => true,
     () => {},
   );
@@ -42,6 +42,19 @@ t.test('KeyStore: outbox rows evict no application’s key, and retry keys evict
   commit('lumesh-retry:', 100);
   for (const key of ['own0', 'lumesh-outbox:80', 'lumesh-retry:99']) t.ok(store.find('c', key), key);
   commit('own', 100);
-  for (const key of ['lumesh-outbox:99', 'lumesh-retry:99']) t.ok(store.find('c', key), key);
-  t.ok(store.bytes <= 12_000);
+  for (const key of ['lumesh-outbox:70', 'lumesh-retry:99']) t.ok(store.find('c', key), key);
+  t.ok(store.bytes <= 21_000);
+});
+
+t.test('KeyStore: outbox keys exceed a large limit by at most 1/12 of the heap', async (t) => {
+  const limits = { idempotencyBytes: 10_000, subscriptionBytes: 24_000 / 4 };
+  const store = new KeyStore(
+    { now: () => 0, after() {} },
+    limits,
+    () => true,
+    () => {},
+  );
+  for (const prefix of ['own', 'lumesh-outbox:'])
+    for (let i = 0; i < 100; i++) store.commit({ channel: 'c', key: `${prefix}${i}`, position: null }, 1000, []);
+  t.ok(store.bytes > 11_000 && store.bytes <= 12_000);
 });
