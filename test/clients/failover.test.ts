@@ -3,21 +3,16 @@ import t from 'tap';
 const { Failover } = await import(new URL('../../clients/typescript/dist/failover.js', import.meta.url).href);
 
 t.test('Failover: ends an attempt early only if another address can use the remaining time', async (t) => {
-  const limits = (secondsLeft: number, canResend = true) =>
-    Object.values(new Failover(2).limits(secondsLeft, canResend));
-  t.strictSame(limits(30), [1.5, 15]);
-  t.strictSame(limits(30, false), [1.5, undefined]);
-  t.strictSame(limits(4), [1.5, 2.5]);
-  t.strictSame(limits(2), [1, undefined]);
-  t.strictSame(limits(0.5), [undefined, undefined]);
-  t.strictSame(new Failover(1).limits(30, true), {});
+  const limits = [30, 2, 0.5].map((secondsLeft) => new Failover(2).connectSeconds(secondsLeft));
+  t.strictSame(limits, [1.5, 1, undefined]);
+  t.equal(new Failover(1).connectSeconds(30), undefined);
 });
 
 t.test('Failover: gives a slow address more time after the others have failed', async (t) => {
   const failover = new Failover(2);
   failover.recordFailure({ code: 'timeout' });
-  t.strictSame(failover.limits(30, true), {});
+  t.strictSame(failover.connectSeconds(30), undefined);
   failover.recordFailure({ code: 'overloaded' });
-  t.equal(failover.limits(30, true).connectSeconds, 3);
-  t.strictSame(new Failover(2, 1).limits(30, true), {}, "a worker's earlier pulls count");
+  t.equal(failover.connectSeconds(30), 3);
+  t.strictSame(new Failover(2, 1).connectSeconds(30), undefined, "a worker's earlier pulls count");
 });

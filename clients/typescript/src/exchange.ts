@@ -7,7 +7,7 @@ export interface HttpResponse {
 }
 
 /** While the stage is `connecting`, no part of the request has been sent. */
-export type Stage = 'connecting' | 'waiting' | 'receiving';
+export type Stage = 'connecting' | 'waiting';
 
 export interface Exchange {
   readonly response: Promise<HttpResponse>;

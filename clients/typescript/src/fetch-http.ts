@@ -35,7 +35,6 @@ export function postWithFetch(url: string, headers: HeaderValues, fetch: Fetch, 
       }
       stage = 'waiting';
       const response = await fetch(url + path, { ...init, method: 'POST', headers, body });
-      stage = 'receiving';
       respondedAt = Date.now();
       const retryAfter = response.status === 200 ? null : response.headers.get('retry-after');
       return { status: response.status, retryAfter, text: await response.text() };

@@ -41,7 +41,7 @@ export function postWithNode(url: URL, headers: HeaderValues, isDirect: boolean)
     const response = new Promise<HttpResponse>((resolve, reject) => {
       fail = reject;
       request.on('error', reject).on('response', (incoming) => {
-        stage = 'receiving';
+        stage = 'waiting';
         if (incoming.socket) usedAt.set(incoming.socket, Date.now());
         const status = incoming.statusCode ?? 0;
         const retryAfter = status === 200 ? null : incoming.headers['retry-after'];

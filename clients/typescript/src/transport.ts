@@ -3,7 +3,7 @@ import { toBase64, utf8 } from './encoding.js';
 import { LumeshError } from './error.js';
 import type { HttpResponse, Post, Stage } from './exchange.js';
 import { ExpiringSlots } from './expiring-slots.js';
-import { type EarlyLimits, Failover } from './failover.js';
+import { Failover } from './failover.js';
 import { IS_WORKERD, isNextSignal } from './fetch-http.js';
 import { createPost, type Fetch } from './http.js';
 import { checkCount, checkDuration, checkNoOthers } from './options.js';
@@ -52,6 +52,12 @@ export interface RetryOptions extends CallOptions {
 
 /** Sends one request to the current node. */
 export type Send = (method: string, body: string) => Promise<unknown>;
+
+interface AttemptLimits {
+  readonly seconds: number;
+  readonly connectSeconds: number | undefined;
+  readonly signal: AbortSignal | undefined;
+}
 
 interface Endpoint {
   readonly url: string;
@@ -117,7 +123,7 @@ export class Transport {
         : null;
       const node = this.current;
       const seconds = Math.max(Math.min(attemptSeconds + waitSeconds, secondsLeft()), 0);
-      const limits = { seconds, signal, early: failover.limits(secondsLeft(), isRepeatable && waitSeconds === 0) };
+      const limits = { seconds, signal, connectSeconds: failover.connectSeconds(secondsLeft()) };
       try {
         return await attempt((method, body) => send(this.endpoints[node]!, `/v2/${method}`, body, limits));
       } catch (error) {
@@ -164,16 +170,12 @@ async function send(
   endpoint: Endpoint,
   path: string,
   body: string,
-  { seconds, signal, early }: { seconds: number; signal: AbortSignal | undefined; early: EarlyLimits },
+  { seconds, signal, connectSeconds }: AttemptLimits,
 ): Promise<unknown> {
   signal?.throwIfAborted();
   const url = endpoint.url + path;
-  const exchange = endpoint.post(path, body, early.connectSeconds !== undefined);
-  const limits: Record<Stage, number> = {
-    connecting: Math.min(early.connectSeconds ?? seconds, early.responseSeconds ?? seconds, seconds),
-    waiting: Math.min(early.responseSeconds ?? seconds, seconds),
-    receiving: seconds,
-  };
+  const exchange = endpoint.post(path, body, connectSeconds !== undefined);
+  const limits: Record<Stage, number> = { connecting: Math.min(connectSeconds ?? seconds, seconds), waiting: seconds };
   let timedOutIn: Stage | undefined;
   let timer: ReturnType<typeof setTimeout> | undefined;
   const checkAt = (limit: number, elapsed = 0): void => {

@@ -1,4 +1,4 @@
-/** The backend clients reach a healthy node in time if another address drops packets or never responds. */
+/** The backend clients reach a healthy node in time if another address drops packets or stalls a handshake. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
@@ -71,10 +71,10 @@ t.test('lumesh-client uses the next address', { skip: withoutPython }, async (t)
       busy.faults.push({ status: 429, body: OVERLOADED });
       await t.resolves(publish([dropping, busy.url], 20, withoutKey), 'if one drops packets, also in the second round');
       await t.resolves(publish([`https://${frozen}`, healthy], 20, withoutKey), 'if a TLS handshake stalls');
-      busy.faults.splice(0, 1, 'hang', 'hang');
-      await t.resolves(publish([busy.url, healthy], 8), 'if a node does not respond');
-      const { code, executed } = await publish([busy.url, healthy], 3, withoutKey).catch((error) => error);
-      t.strictSame([code, executed ?? null], ['timeout', null], 'but not for a call that may have been executed');
+      // A node that has received the call may only be slow, and the next one would need as long.
+      busy.faults.splice(0, 1, 'hang');
+      const { code, executed } = await publish([busy.url, healthy], 6).catch((error) => error);
+      t.strictSame([code, executed ?? null], ['timeout', null], 'but waits for a response until the time limit');
     });
 });
 

@@ -40,8 +40,7 @@ class AsyncPool:
         endpoint, seconds = request.endpoint, request.timeout_seconds
         timeout = aiohttp.ClientTimeout(
             total=seconds,
-            connect=min(request.early.connect_seconds or seconds, seconds * CONNECT_SHARE),
-            sock_read=request.early.response_seconds,
+            connect=min(request.connect_seconds or seconds, seconds * CONNECT_SHARE),
             ceil_threshold=math.inf,
         )
         try:

@@ -15,7 +15,6 @@ import certifi
 
 from ._codec import OMITTED, Omitted
 from ._error import LumeshError
-from ._failover import EarlyLimits
 
 MAX_IDLE_SECONDS = 4
 """A connection that has been idle for longer may have been dropped without notice."""
@@ -36,7 +35,7 @@ class Request(NamedTuple):
     path: str
     body: bytes
     timeout_seconds: float
-    early: EarlyLimits
+    connect_seconds: float | None
 
     @property
     def url(self) -> str:
@@ -57,7 +56,7 @@ def network_error(request: Request, cause: Exception, *, is_timeout: bool, was_c
     kind = LumeshError if was_connected else NotSentError
     if is_timeout:
         expected = "respond" if was_connected else "accept a connection"
-        early_seconds = request.early.response_seconds if was_connected else request.early.connect_seconds
+        early_seconds = None if was_connected else request.connect_seconds
         seconds = early_seconds or request.timeout_seconds
         return kind("timeout", f"{request.url} did not {expected} within {seconds:.1f} seconds", True)
     # The repr of an aiohttp error can contain the request's credentials.

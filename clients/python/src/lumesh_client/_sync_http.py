@@ -25,8 +25,8 @@ class Pool:
         self._routes = {endpoint: _route(endpoint, max_in_flight) for endpoint in endpoints}
 
     def send(self, request: Request) -> Response:
-        if request.early.connect_seconds is not None or request.timeout_seconds < 3 * CONNECT_SECONDS:
-            return self._send(request, request.early.connect_seconds)
+        if request.connect_seconds is not None or request.timeout_seconds < 3 * CONNECT_SECONDS:
+            return self._send(request, request.connect_seconds)
         # urllib3 tries the IP addresses of a host name in turn, and each gets the whole connect timeout. A first pass
         # with a short timeout reaches the addresses that follow a lost machine.
         deadline = time.monotonic() + request.timeout_seconds
@@ -50,7 +50,7 @@ class Pool:
                 retries=NO_RETRIES,
                 redirect=False,
                 assert_same_host=False,
-                timeout=urllib3.Timeout(total=request.timeout_seconds, read=request.early.response_seconds),
+                timeout=urllib3.Timeout(total=request.timeout_seconds),
             )
         except exceptions.HTTPError as cause:
             reason = cause.original_error if isinstance(cause, exceptions.ProxyError) else cause

@@ -98,7 +98,6 @@ class Attempts(Generic[ResultT]):
         self._max_attempts = max_attempts
         self._failures = 0
         self._failover = Failover(len(cluster.endpoints), earlier_failures)
-        self._is_held = wait_seconds > 0
         self._node = 0
         self.sent_at = 0.0
         """The monotonic time at which the latest attempt began."""
@@ -160,9 +159,9 @@ class Attempts(Generic[ResultT]):
             self._encode()
         self._node, self.sent_at = self._cluster.current, time.monotonic()
         seconds = min(self._attempt_seconds, self._seconds_left(), MAX_WAIT_SECONDS)
-        can_resend = self._call.is_repeatable and not self._is_held
-        early = self._failover.limits(self._seconds_left(), seconds, can_resend=can_resend)
-        return Request(self._cluster.endpoints[self._node], f"/v2/{self._params._method}", self._body, seconds, early)
+        connect_seconds = self._failover.connect_seconds(self._seconds_left(), seconds)
+        endpoint = self._cluster.endpoints[self._node]
+        return Request(endpoint, f"/v2/{self._params._method}", self._body, seconds, connect_seconds)
 
     def _result(self, request: Request, response: Response) -> ResultT:
         return self._call.accept(parse_response(request.url, response, result_type(self._params)))
