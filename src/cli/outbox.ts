@@ -46,6 +46,7 @@ export async function outbox(options: OutboxOptions): Promise<void> {
   const log = createStderrLog();
   if (database.ignored.length > 0)
     log.warn('these parameters of the database URL have no effect', { parameters: database.ignored.join(', ') });
+  for (const warning of database.tls.warnings) log.warn(warning);
   const reporter = new Reporter(log);
   let monitor: Monitor | undefined;
   if (metricsPort !== undefined) {

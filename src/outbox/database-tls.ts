@@ -1,5 +1,5 @@
 /** Translates psql's TLS parameters and environment variables to the options of Node.js (docs/outbox.md#database-url). */
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import tls, { type ConnectionOptions } from 'node:tls';
 
 export const TLS_PARAMETERS = ['ssl', 'sslmode', 'sslrootcert', 'sslcert', 'sslkey', 'uselibpqcompat'];
@@ -24,38 +24,58 @@ export interface TlsSettings {
   readonly rootCert?: string;
   readonly cert?: string;
   readonly key?: string;
+  readonly warnings: readonly string[];
 }
 
 type Values = Readonly<Record<string, string | undefined>>;
 
 const isMode = (text: string): text is Mode => (MODES as readonly string[]).includes(text);
-/** psql continues without a file that does not exist, unless the mode requires it. */
-const ifExists = (file?: string): string | undefined => (file && existsSync(file) ? file : undefined);
+const MODE_EXPECTED = `must be one of ${MODES.join(', ')}`;
 
-/** Returns the reason as a string if the settings are invalid. */
+function fileProblem(file: string): string | null {
+  try {
+    return readFileSync(file).length === 0 ? `${file} is empty` : null;
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
+
+/**
+ * Returns the reason as a string if the URL's parameters are invalid. An unusable environment variable only causes a warning,
+ * because release 0.12.0 ignored it.
+ */
 export function readTlsSettings(parameters: Values, env: Values): TlsSettings | string {
-  const namedRoot = parameters.sslrootcert || env.PGSSLROOTCERT || undefined;
-  const { mode, source } = selectMode(parameters, env, namedRoot);
-  if (!isMode(mode))
-    return `${source === 'ssl' ? 'replace ssl with sslmode, which' : source} must be one of ${MODES.join(', ')}`;
-  if (namedRoot === SYSTEM && mode !== 'verify-full')
-    return `${parameters.sslrootcert ? 'sslrootcert' : 'PGSSLROOTCERT'}=system requires sslmode=verify-full, not ${mode}`;
-  if (namedRoot === undefined && mode === 'verify-ca')
-    return 'sslmode=verify-ca requires sslrootcert=FILE; for a public certificate authority, use sslmode=verify-full';
-  return {
-    mode,
-    source,
-    rootCert: parameters.sslrootcert || mode.startsWith('verify-') ? namedRoot : ifExists(namedRoot),
-    cert: parameters.sslcert || ifExists(env.PGSSLCERT),
-    key: parameters.sslkey || ifExists(env.PGSSLKEY),
+  const warnings: string[] = [];
+  const variable = (name: string, problemOf: (value: string) => string | null): string | undefined => {
+    const value = env[name] || undefined;
+    const problem = value && problemOf(value);
+    if (problem) warnings.push(`${name} is ignored: ${problem}`);
+    return problem ? undefined : value;
   };
+  const PGSSLMODE = variable('PGSSLMODE', (value) => (isMode(value) ? null : `it ${MODE_EXPECTED}`));
+  const { mode: systemMode } = selectMode(parameters, PGSSLMODE, SYSTEM);
+  const systemProblem = systemMode === 'verify-full' ? null : `system requires sslmode=verify-full, not ${systemMode}`;
+  const rootCert =
+    parameters.sslrootcert ||
+    variable('PGSSLROOTCERT', (value) => (value === SYSTEM ? systemProblem : fileProblem(value)));
+  const { mode, source } = selectMode(parameters, PGSSLMODE, rootCert);
+  if (!isMode(mode)) return `${source === 'ssl' ? 'replace ssl with sslmode, which' : source} ${MODE_EXPECTED}`;
+  if (rootCert === SYSTEM && systemProblem !== null) return `sslrootcert=${systemProblem}`;
+  if (rootCert === undefined && mode === 'verify-ca')
+    return [
+      'sslmode=verify-ca requires sslrootcert=FILE; for a public certificate authority, use sslmode=verify-full',
+      ...warnings,
+    ].join('; ');
+  const cert = parameters.sslcert || variable('PGSSLCERT', fileProblem);
+  const key = parameters.sslkey || variable('PGSSLKEY', fileProblem);
+  return { mode, source, rootCert, cert, key, warnings };
 }
 
 /**
  * Several settings select `verify-full` although psql would verify less. They have that meaning in pg, and so in release 0.12.0, and
  * an upgrade must not turn verification off.
  */
-function selectMode(parameters: Values, { PGSSLMODE }: Values, rootCert?: string): { mode: string; source: string } {
+function selectMode(parameters: Values, PGSSLMODE?: string, rootCert?: string): { mode: string; source: string } {
   const verifying = (source: string) => ({ mode: 'verify-full', source });
   const { sslmode, ssl, uselibpqcompat } = parameters;
   if ((sslmode === 'require' || sslmode === 'verify-ca') && uselibpqcompat && uselibpqcompat !== 'true')
@@ -66,7 +86,10 @@ function selectMode(parameters: Values, { PGSSLMODE }: Values, rootCert?: string
   if (ssl) return { mode: SSL_FLAGS.get(ssl) ?? ssl, source: 'ssl' };
   if (parameters.sslnegotiation === 'direct') return verifying('sslnegotiation');
   if (!PGSSLMODE) return rootCert === SYSTEM ? verifying('PGSSLROOTCERT') : { mode: 'prefer', source: 'sslmode' };
-  if (PGSSLMODE === 'prefer' || (['require', 'verify-ca'].includes(PGSSLMODE) && !ifExists(rootCert)))
+  if (
+    PGSSLMODE === 'prefer' ||
+    (['require', 'verify-ca'].includes(PGSSLMODE) && (rootCert === undefined || rootCert === SYSTEM))
+  )
     return verifying('PGSSLMODE');
   return { mode: PGSSLMODE, source: 'PGSSLMODE' };
 }

@@ -43,15 +43,16 @@ const policiesOf = (role: string): string => `ARRAY(
     SELECT FROM unnest(polroles) AS grantee WHERE grantee = 0 OR pg_has_role(${role}, grantee, 'USAGE'))
   ORDER BY polname)`;
 
+/** This query avoids `pg_roles`, which a shared server may hide from ordinary roles. */
 const PRIVILEGES = `
   SELECT CASE WHEN row_security_active(c.oid) THEN ${policiesOf('current_user')} END AS policies,
     format('CREATE POLICY %I ON %s TO %I USING (true)', 'lumesh_' || current_user, $1::text, current_user) AS "createPolicy",
     (SELECT json_agg(json_build_object('name', name,
         'granted', ARRAY(
           SELECT command FROM unnest('{INSERT,UPDATE}'::text[]) AS command WHERE has_any_column_privilege(name, c.oid, command)),
-        'policies', CASE WHEN relrowsecurity AND rolbypassrls IS NOT true THEN ${policiesOf('rolname')} END) ORDER BY name)
-      FROM unnest('{public,${BROWSER_ROLES}}'::name[]) AS name LEFT JOIN pg_roles ON rolname = name
-      WHERE name = 'public' OR rolname IS NOT NULL) AS "publicRoles"
+        'policies', CASE WHEN relrowsecurity THEN ${policiesOf('to_regrole(name::text)::oid')} END) ORDER BY name)
+      FROM unnest('{public,${BROWSER_ROLES}}'::name[]) AS name
+      WHERE name = 'public' OR to_regrole(name::text) IS NOT NULL) AS "publicRoles"
   FROM pg_class c WHERE c.oid = $1::text::regclass`;
 
 /** Returns warnings. Throws if row-level security lets the relay read or delete no row at all. */

@@ -1,10 +1,11 @@
+import { devNull } from 'node:os';
 import t from 'tap';
 import { checkDatabaseUrl } from '../../src/outbox/database.js';
 
 const BASE = 'postgres://app:hunter2@db/app';
 
 t.test('checkDatabaseUrl: names the cause of an invalid URL, but not its password', async (t) => {
-  for (const [url, expected, env = {}] of [
+  for (const [url, expected] of [
     ['postgres://app:hunter2@one:5432,two:5432/app', /^several hosts/],
     ['postgres://app:hunter2@one,two/app', /^several hosts/],
     ['postgres:///app?host=one,two', /^several hosts/],
@@ -17,11 +18,10 @@ t.test('checkDatabaseUrl: names the cause of an invalid URL, but not its passwor
     ['postgres://app:hunter2@db:port/app', /HOST:PORT/],
     [`${BASE}?sslmode=requir`, /^sslmode must be one of/],
     [`${BASE}?ssl=on`, /^replace ssl with sslmode/],
-    [BASE, /^PGSSLMODE must be one of/, { PGSSLMODE: 'on' }],
     [`${BASE}?sslmode=verify-ca`, /requires sslrootcert/],
     [`${BASE}?sslmode=require&sslrootcert=missing.pem`, /ENOENT.*missing.pem/],
   ]) {
-    const problem = checkDatabaseUrl(url, env);
+    const problem = checkDatabaseUrl(url, {});
     t.match(problem, expected, url);
     t.notMatch(problem, 'hunter2');
   }
@@ -35,4 +35,19 @@ t.test('checkDatabaseUrl: reads the schemas, and lists the parameters without an
     connectionString: 'postgres://app:a,b@c@db/app?options=-c%20a%3Db&sslMode=x',
     ignored: ['sslMode'],
   });
+});
+
+t.test('checkDatabaseUrl: warns about an unusable variable, because release 0.12.0 started with it', async (t) => {
+  for (const [query, env, mode, warning] of [
+    ['', { PGSSLMODE: 'on' }, 'prefer', /^PGSSLMODE is ignored.*one of/],
+    ['?sslmode=require', { PGSSLROOTCERT: 'system' }, 'require', /^PGSSLROOTCERT is ignored.*verify-full/],
+    ['?sslmode=disable', { PGSSLROOTCERT: 'system' }, 'disable', /^PGSSLROOTCERT is ignored.*verify-full/],
+    ['?sslmode=verify-full', { PGSSLROOTCERT: 'missing.pem' }, 'verify-full', /^PGSSLROOTCERT is ignored.*ENOENT/],
+    ['', { PGSSLMODE: 'require', PGSSLROOTCERT: devNull }, 'verify-full', /^PGSSLROOTCERT is ignored.*empty/],
+    ['', { PGSSLKEY: '.' }, 'prefer', /^PGSSLKEY is ignored.*EISDIR/],
+  ]) {
+    const { tls } = checkDatabaseUrl(BASE + query, env);
+    t.match(tls, { mode, warnings: [warning] }, JSON.stringify(env));
+    t.equal(tls?.rootCert, undefined);
+  }
 });

@@ -46,6 +46,7 @@ test('warns about public roles that can write and policies that can hide rows, a
   const allRows = 'TO relay USING (true)';
   for (const [sql, ...expected] of [
     [''],
+    ['REVOKE SELECT ON pg_roles FROM PUBLIC; GRANT INSERT ON lumesh_outbox TO anon', /^anon can write/],
     ['GRANT INSERT (payload) ON lumesh_outbox TO anon', /^anon can write/],
     ['GRANT UPDATE ON lumesh_outbox TO authenticated', /^authenticated can write/],
     ['GRANT INSERT ON lumesh_outbox TO PUBLIC', /PUBLIC can write/],

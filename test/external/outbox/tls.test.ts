@@ -68,7 +68,7 @@ t.test('Outbox: uses TLS as psql does', { skip }, async (t) => {
     [`${url}?sslmode=verify-full`, true, { PGSSLROOTCERT: CERT }],
     [`${url}?sslmode=require`, /no authority in .*second/, { PGSSLROOTCERT: OTHER_CERT }],
     [`${url}?sslmode=require`, true, { PGSSLROOTCERT: 'missing.pem' }],
-    [`${url}?sslmode=verify-full`, /ENOENT/, { PGSSLROOTCERT: 'missing.pem' }],
+    [`${url}?sslmode=verify-full`, /^self.signed/, { PGSSLROOTCERT: 'missing.pem' }],
     [`${url}?sslrootcert=system`, /no authority in "system"/],
     [url, /no authority in "system"/, { PGSSLROOTCERT: 'system' }],
     [`${url}?sslrootcert=system&sslmode=require`, /requires sslmode=verify-full/],
