@@ -5,7 +5,7 @@
  */
 import type { Tuning } from '../mesh-options.js';
 import { bytesOf, type Message } from '../message/message.js';
-import { isSuccess, NO_COUNTS, type PublishResult, refusedResult } from '../message/outcome.js';
+import { isSuccess, type LocalDelivery, NO_COUNTS, type PublishResult, refusedResult } from '../message/outcome.js';
 import { notReady, overloaded, type PublishRefusal } from '../message/publish-refusal.js';
 import type { Ports } from '../ports.js';
 import { KEY_RESERVATION_MS } from '../timeouts.js';
@@ -20,7 +20,7 @@ interface SendCallbacks {
   /** See `PublishOptions.cancellation`. */
   readonly cancellation: () => PublishRefusal | null;
   /** Called once unless `send` returns a refusal: with null when the message is sent, or with a later refusal. */
-  readonly onRouted: (refusal: PublishRefusal | null) => void;
+  readonly onRouted: (refusal: PublishRefusal | null, local?: LocalDelivery) => void;
 }
 
 export interface PublishRequest {
@@ -180,12 +180,12 @@ export class Deduplicator {
       item.done?.(repeatedResult(claim.channel, claimResult));
       return;
     }
-    const settle = (result: PublishResult): void => {
+    const settle = (result: PublishResult, local: LocalDelivery = 'none'): void => {
       const recorded = isSuccess(result) ? { position: result.position ?? null } : suppressedResult(key, result.map);
       if (recorded === null) return this.replicas.release(replicas, { ...claim, keys: [key] });
       meter.count('idempotency_keys_total', 1, 'new');
       const used = { channel: claim.channel, key, ...recorded };
-      if (item.hasRetryKey) this.replicas.commitRetryKey(replicas, used);
+      if (item.hasRetryKey) this.replicas.commitRetryKey(replicas, used, local);
       else this.replicas.commit(replicas, used);
     };
     if (!item.stored) return this.route(item, isLate, settle);
@@ -200,11 +200,15 @@ export class Deduplicator {
    * Sends a message without history, and settles its key as soon as it is sent or refused, because the delivery counts may
    * take much longer to arrive. The key stays reserved while the message waits for a lookup of its subscribers.
    */
-  private route(item: QueuedPublish, isLate: () => boolean, settle: (result: PublishResult) => void): void {
+  private route(
+    item: QueuedPublish,
+    isLate: () => boolean,
+    settle: (result: PublishResult, local?: LocalDelivery) => void,
+  ): void {
     const settled = this.replicas.expectCommit();
     const cancellation = (): PublishRefusal | null => item.cancellation?.() ?? (isLate() ? RESERVATION_EXPIRED : null);
-    const onRouted = (refusal: PublishRefusal | null): void => {
-      settle(refusal === null ? NO_COUNTS : refusedResult(refusal));
+    const onRouted: SendCallbacks['onRouted'] = (refusal, local) => {
+      settle(refusal === null ? NO_COUNTS : refusedResult(refusal), local);
       settled();
     };
     const refusal = item.send(item.done, { cancellation, onRouted });

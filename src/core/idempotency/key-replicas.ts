@@ -4,6 +4,7 @@
  */
 import { IDEMPOTENCY, RETRY_KEYS } from '../features.js';
 import type { Tuning } from '../mesh-options.js';
+import type { LocalDelivery } from '../message/outcome.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import { ofFeature, PeerRequest } from '../peers/request.js';
@@ -237,11 +238,11 @@ export class KeyReplicas {
    * Like `commit`, for the retry key of a message that has just been routed. A replica receives the commit with the message, so
    * the others can wait. A recipient that is not a replica would leave no record of its deliveries if this node crashed.
    */
-  commitRetryKey(reservedOn: readonly string[], used: UsedKey): void {
+  commitRetryKey(reservedOn: readonly string[], used: UsedKey, local: LocalDelivery): void {
     const { selfId, inView } = this.peers;
     const replicas = this.of(used.channel);
     const reachesOnlyReplicas =
-      replicas.includes(selfId) &&
+      (local === 'none' || (local === 'afterForwarding' && replicas.includes(selfId))) &&
       inView.every(({ nodeId, outbox }) => !outbox.hasUnsentMessages || replicas.includes(nodeId));
     // This node stores the key even if it is not a replica, to copy it if the replicas change before the commits arrive.
     this.commit(

@@ -63,3 +63,6 @@ export function refusedResult({ reason, text }: PublishRefusal): WriteFailure {
 
 export const isSuccess = (result: PublishResult): result is WriteSuccess =>
   result.kind === 'accepted' || result.kind === 'duplicate';
+
+/** Tells whether this node has delivered a message to its own subscribers, and whether the other nodes are still to be found. */
+export type LocalDelivery = 'none' | 'afterForwarding' | 'beforeForwarding';

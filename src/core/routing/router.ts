@@ -88,7 +88,8 @@ export class Router implements Forwarding {
     if (!isStored) this.entered();
     const { success, fail } = this.node.deliver(channel, message);
     if (queued.wait !== null && !isStored && success + fail === 0) queued.wait.refusable = options;
-    else options.onRouted?.(null);
+    else if (success + fail === 0) options.onRouted?.(null);
+    else options.onRouted?.(null, queued.wait === null ? 'afterForwarding' : 'beforeForwarding');
     pending?.settle(success, fail, this.peers.selfId);
     return null;
   }

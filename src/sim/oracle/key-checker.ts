@@ -54,10 +54,10 @@ export class KeyChecker {
       const attempt = { ...reservationOf(channel), publication, commits };
       return publish(message, done, {
         ...options,
-        onRouted: (refusal) => {
+        onRouted: (refusal, local) => {
           const sentMs = this.cluster.world.time.now;
           if (refusal === null) this.sent.set(publication, { ...attempt, at: this.oracle.moment(), sentMs });
-          options?.onRouted?.(refusal);
+          options?.onRouted?.(refusal, local);
         },
       });
     });

@@ -6,9 +6,10 @@ const CHANNEL = 'plain';
 const KEY = 'lumesh-retry:1';
 
 /** Starts a cluster in which the first node has a subscriber, and the copy barrier is complete on every node. */
-function setUp(nodes = 3, tuning = {}, gateways = []) {
+function setUp(nodes = 3, tuning = {}, gateways = [], zones = undefined) {
   const stage = new HistoryStage({
     nodes,
+    zones,
     roles: { gateways, olderShare: 0 },
     tuning: { profile: 'wan', replicas: 3, replicateAllUpTo: 8, ...tuning },
   }).ready();
@@ -84,6 +85,37 @@ for (const [name, publisher] of [
       t.equal(publish(2, KEY, 'edge'), 'duplicate');
     },
   );
+
+t.test('Retry keys: a replica commits at once if it has delivered a message that still needs a lookup', async (t) => {
+  // The only node of a zone is a replica of every channel, but does not own all of them.
+  const zones = { names: ['a', 'b', 'a', 'a', 'a'], olderShare: 0 };
+  const { stage, start, publish } = setUp(5, { profile: 'lan', replicateAllUpTo: 0 }, [4], zones);
+  const { view, selfId } = stage.node(1).mesh.components.peers;
+  const channel = Array.from({ length: 100 }, (_, i) => `c${i}`).find(
+    (name) => !view.ring.owners(name).includes(selfId),
+  );
+  const client = stage.client(4);
+  stage.join(4, client, channel);
+  stage.join(1, stage.client(1), channel);
+  start(1, KEY, channel);
+  stage.until('the message is delivered', () => client.got.length > 0).run(5);
+  stage.sim.cluster.crash(stage.site(1), false);
+  stage.run(3000);
+  t.equal(publish(2, KEY, channel), 'duplicate');
+});
+
+t.test('Retry keys: a gateway commits at once only if a recipient is not a replica', async (t) => {
+  const { stage, start, finish, count } = setUp(4, {}, [3]);
+  stage.join(3, stage.client(3), 'local');
+  const immediateCommits = (channel) => {
+    stage.run(100);
+    const before = count('commit');
+    finish(start(3, KEY, channel));
+    stage.run(5);
+    return count('commit') - before;
+  };
+  t.strictSame(['offline', CHANNEL, 'local'].map(immediateCommits), [0, 0, 3]);
+});
 
 /** Starts a publish on a gateway that receives no responses to its lookups until the stage is healed. */
 function setUpLookup(key) {
