@@ -236,6 +236,7 @@ t.test('Server API: checks credentials and roles, and explains invalid requests'
     ['presence', { channel: 'x'.repeat(1025) }, /at most 1024 bytes/],
     ['channels', { pattern: 'a?' }, /the only supported wildcard is \*/],
     ['batch', { commands: 1 }, /commands must be a list/],
+    ['batch', { commands: [], ordered: true }, /ordered is supported only/],
     ['batch', { commands: [{}] }, /method not found/],
   ] as const) {
     t.match((await callHttp(`/${method}`, request)).text, why, `${method} ${JSON.stringify(request)}`);

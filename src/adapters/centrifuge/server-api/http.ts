@@ -63,7 +63,8 @@ export class ServerApi {
   }
 
   private batch(body: string, authorize: Authorize, respond: (json: string) => void): void {
-    const { commands = null, parallel = null } = parseObject(body);
+    const { commands = null, parallel = null, ordered } = parseObject(body);
+    if (ordered === true) throw new Malformed('ordered is supported only by /v2/batch');
     if (parallel !== null && typeof parallel !== 'boolean') throw new Malformed('parallel must be true or false');
     if (commands === null) return respond('{}');
     if (!Array.isArray(commands) || commands.length > MAX_BATCH)
