@@ -124,6 +124,7 @@ function connectAccess(script: Script, scheduler: Scheduler<ConnectionState>, co
   access.listener.keepsAllClaims = () =>
     access.callsClaims || (script.readsClaims && CALLBACKS_WITH_CLAIMS.some((name) => script.defines(name)));
   access.onLoaded = (enforcement) => {
+    if (scheduler.enforcement === 'optional' && enforcement !== 'optional') queueMicrotask(() => script.closeGuests());
     scheduler.enforcement = enforcement;
     // The previous version may have canceled the expiry of a token. A close runs on_close, so the new version must be in place.
     if (access.listener.isEnforced) queueMicrotask(() => connections.closeAtExpiry());
@@ -201,6 +202,10 @@ export class Script extends Callbacks {
   /** Returns true if the connection is a client of this script's listener and protocol. */
   serves({ scriptState }: ScriptConnection): boolean {
     return scriptState !== null && this.deps.connections.has(scriptState as ConnectionState);
+  }
+
+  closeGuests(): void {
+    this.deps.connections.closeGuests();
   }
 
   /** Loads the script again, so that its top level reads changed options. */

@@ -1,6 +1,7 @@
 /** Per-connection scripting state: the Lua object, the event queue, and the callbacks that wait for context values. */
 
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
+import { forEachBatched } from '../../runtime/for-each-batched.js';
 import type { HookCall } from '../callbacks/hook-call.js';
 import type { ScriptConnection } from '../host.js';
 import { REGISTRY, ScriptError, type Stack } from '../vm/stack.js';
@@ -172,6 +173,8 @@ export class ConnectionState implements InboundSource {
 }
 
 const TOKEN_EXPIRED = [4401, 'the token has expired'] as const;
+const GUEST_ACCESS_ENDED = [1013, 'the access rules for guests have changed'] as const;
+const CLOSES_PER_BATCH = 200;
 
 const unixSeconds = (): number => Math.floor(Date.now() / 1000);
 
@@ -267,6 +270,12 @@ export class Connections {
 
   closeAtExpiry(): void {
     for (const state of this.states.values()) state.closeAtExpiry();
+  }
+
+  /** Makes the guests reconnect, so that a changed policy applies to them. They have no token that could expire. */
+  closeGuests(): void {
+    const guests = [...this.states.values()].filter(({ login }) => login === 'guest');
+    forEachBatched(guests, (guest) => guest.close(...GUEST_ACCESS_ENDED), undefined, CLOSES_PER_BATCH);
   }
 
   push(L: number, state: ConnectionState): void {

@@ -53,6 +53,19 @@ t.test('Optional login: on_close runs for exactly the clients that on_handshake 
   t.match(host.published, [{ text: '1' }]);
 });
 
+t.test('Optional login: a new version that requires a login disconnects the guests', async (t) => {
+  const { script, write, open } = await load(t, OPTIONAL);
+  const clients = [await open(), await open(undefined, { channels: ['news.a'] }), await open('ann')];
+  const closeCodesAfter = async (lua: string) => {
+    write('entry.lua', lua);
+    script.reload();
+    await clients[2].call('1');
+    return clients.map(({ connection }) => connection.closes[0]?.code);
+  };
+  t.strictSame(await closeCodesAfter(`${OPTIONAL} -- edited`), [undefined, undefined, undefined]);
+  t.strictSame(await closeCodesAfter(enforcing()), [1013, 1013, undefined]);
+});
+
 t.test('Optional login: needs a key and the current access.lua, and guests need a rule', async (t) => {
   const guest = await (await load(t, OPTIONAL, { token_hmac_secret: TOKEN_SECRET })).open();
   t.match(await guest.call('conn:subscribe("news.a")'), /token_missing$/);
