@@ -11,6 +11,7 @@ export const README_TABLES = [
       ['user-messages', 'offline', 'A message to a user, when 90% of users are offline (CPU µs)'],
       ['user-messages', 'online', 'A message to a user who is online (CPU µs)'],
       ['user-messages', 'broadcast', 'A broadcast to 1,000 users, of whom 100 are online (CPU µs)'],
+      ['live-room', 'tls cpu', 'A comment to one of 2,000 viewers of a live room, with TLS (CPU µs)'],
       ['connections', 'MB after', 'Memory of all servers with 10,000 connections (MB)'],
       ['devices-kill-live', 'seconds', 'Recovery from a killed node, with 20,000 devices (seconds)'],
     ],
