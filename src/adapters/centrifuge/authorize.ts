@@ -177,7 +177,6 @@ function runSubscribeHook(
       info: decision.data('info') ?? info,
       data: decision.data('data') ?? data,
       expireAt: tokens.expiry(decision.expireAt, expireAt),
-      tokenExpireAt: expireAt,
       override: readOverride(decision.json('override')) ?? granted?.override,
     });
   });

@@ -80,7 +80,6 @@ export class Client implements Expirable, TimerEntry {
   phase: Phase = 'new';
   info: Payload | null = null;
   expireAt = 0;
-  tokenExpireAt = 0;
   refreshes = false;
   /** Null if the client connected without a token. */
   tokenUser: string | null = null;

@@ -63,8 +63,7 @@ export class ConnectHandler {
     client.user = client.tokenUser ?? '';
     client.socket.claims = claims === null ? undefined : this.context.tokens.access.claimsToKeep(claims.all);
     client.info = claims?.info ?? null;
-    client.tokenExpireAt = claims?.expireAt ?? 0;
-    client.expireAt = client.tokenExpireAt;
+    client.expireAt = claims?.expireAt ?? 0;
     // A page cannot read its cookie to send it in a refresh command, so it reconnects when the token expires.
     const hasOwnToken = claims !== null && request.token !== '';
     client.refreshes = hasOwnToken && client.format.isBidirectional && !this.context.hasRefreshProxy();
@@ -100,7 +99,7 @@ export class ConnectHandler {
     client.user = approval?.text('user') ?? client.user;
     client.info = approval?.data('info') ?? client.info;
     client.socket.info = infoText(client.info, null);
-    client.expireAt = this.context.tokens.expiry(approval?.expireAt, client.tokenExpireAt);
+    client.expireAt = this.context.tokens.expiry(approval?.expireAt, client.expireAt);
     if (hasExpired(client.expireAt, this.context.unixTime())) return this.refuse(pending, deny(ERRORS.expired));
     const { logins } = this.context;
     logins.makeRoom(client.socket, client.user, (areAllAlive) => {

@@ -68,9 +68,8 @@ export class Expiry {
       if (client.phase !== 'in') return;
       term.refreshes = false;
       if (!decision?.yes || decision.expireAt === undefined) return otherwise();
-      // A refresh proxy takes the place of new tokens, so its result may outlast the last one.
-      const hasProxy = term === client ? this.context.hasRefreshProxy() : this.context.hasSubRefreshProxy();
-      const until = this.context.tokens.expiry(decision.expireAt, hasProxy ? 0 : term.tokenExpireAt);
+      // This callback takes the place of a new token, so its result may outlast the last one.
+      const until = decision.expireAt;
       if (until !== 0 && until <= this.context.unixTime()) return otherwise();
       const info = decision.data('info');
       // No command can carry the error. The client receives it when it subscribes again with that info.

@@ -11,8 +11,6 @@ export interface Grant {
   readonly data: Payload | null;
   /** Unix seconds. Zero means no expiry. */
   readonly expireAt: number;
-  /** The expiry time in the token that the grant is based on, if there is one. */
-  readonly tokenExpireAt?: number;
   readonly override?: Override;
 }
 

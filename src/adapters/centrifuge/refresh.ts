@@ -74,7 +74,6 @@ export class RefreshHandler {
         const unlisted = newInfoError(this.context, client, term, info, claims?.subs);
         if (unlisted !== null) return denied(deny(unlisted, unlisted.message));
         term.expireAt = until;
-        term.tokenExpireAt = grant.expireAt;
         if (term !== client) client.hasExpiring = true;
         term.refreshes = true;
         // The members of a lost channel must not see the new token's info.
@@ -104,7 +103,6 @@ export class RefreshHandler {
       const grant = subs.get(channel);
       if (subscription === undefined || subscription.isClientSide || grant === undefined) continue;
       subscription.expireAt = grant.expireAt;
-      subscription.tokenExpireAt = grant.expireAt;
       if (grant.expireAt > 0) client.hasExpiring = true;
       setInfo(this.context.mesh, client, subscription, grant.info);
     }

@@ -13,8 +13,6 @@ import type { Payload } from './wire/payload.js';
 export interface Expirable {
   /** Unix seconds. Zero means no expiry. */
   expireAt: number;
-  /** The expiry time in the latest token, or zero. A callback may have given `expireAt` another value. */
-  tokenExpireAt: number;
   /** True if the client refreshes with a new token. Otherwise the script is called at expiry. */
   refreshes: boolean;
   /** Visible to other clients. A subscription's info is shown in addition to the connection's. */
@@ -44,7 +42,6 @@ export type CommitSubscribe = (rest?: SubscribeOutcome) => { readonly joined: Jo
 
 export class Subscription implements Expirable {
   expireAt = 0;
-  tokenExpireAt = 0;
   refreshes = false;
   info: Payload | null = null;
   /** The client receives join and leave events. */
@@ -70,10 +67,9 @@ export class Subscription implements Expirable {
     readonly isClientSide: boolean,
   ) {}
 
-  applyGrant({ info, expireAt, tokenExpireAt = 0 }: Grant): void {
+  applyGrant({ info, expireAt }: Grant): void {
     this.info = info;
     this.expireAt = expireAt;
-    this.tokenExpireAt = tokenExpireAt;
   }
 }
 

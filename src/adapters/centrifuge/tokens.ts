@@ -14,8 +14,6 @@ const OTHER_USER = 'the token is for another user';
 
 const actionOf = (rule: RuleName): ChannelAction => (rule === 'map_write' ? 'publish' : rule);
 
-const fromToken = (grant: Grant): Grant => ({ ...grant, tokenExpireAt: grant.expireAt });
-
 export interface ConnectClaims extends Grant {
   readonly user: string;
   /** Channels to subscribe the client to. */
@@ -89,8 +87,7 @@ export class Tokens {
       if (tokens.userClaim === 'sub' && typeof (claims.sub ?? '') !== 'string')
         return new Rejected('sub must be a string');
       if (currentUser !== undefined && user !== currentUser) return new Rejected(OTHER_USER, 'mismatch', user);
-      const listed = [...grantsOf(claims.channels), ...grantsOf(claims.subs)];
-      const subs = new Map(listed.map(([channel, grant]) => [channel, fromToken(grant)]));
+      const subs = new Map([...grantsOf(claims.channels), ...grantsOf(claims.subs)]);
       const granted = { ...grantOf(claims), user, subs, all: claims };
       return this.logins.checkToken({ user, sid, claims }, socket) ?? granted;
     });
@@ -106,7 +103,7 @@ export class Tokens {
         if (user !== currentUser) return new Rejected(OTHER_USER, 'mismatch', user);
         if ((claims.client ?? '') !== '' && claims.client !== socket.id)
           return new Rejected('the token is for another connection', 'mismatch', user);
-        return this.logins.checkToken({ user, sid, claims }, null) ?? fromToken(grantOf(claims));
+        return this.logins.checkToken({ user, sid, claims }, null) ?? grantOf(claims);
       },
       channel,
     );

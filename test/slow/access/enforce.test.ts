@@ -157,8 +157,12 @@ t.test('enforce: a Centrifugo client is not logged in unless on_connect returns 
 t.test("enforce: a callback's expire_at can shorten a token's lifetime, but cannot extend it", async (t) => {
   const callbacks = `function on_subscribe(request) return { expire_at = request.claims.wanted } end
     function on_connect(_, request) return on_subscribe(request) end
-    function on_refresh(request) return request.token and on_subscribe(request) or { expire_at = 0 } end
-    on_sub_refresh = on_subscribe`;
+    function on_refresh(request) return request.token and on_subscribe(request) or renew("connection") end
+    function on_sub_refresh(request) return request.token and on_subscribe(request) or renew("subscription") end
+    function renew(name)
+      mix.access.as_server(mix.timer.after, 0, function() mix.mesh.publish(name, '"renewed"') end)
+      return { expire_at = 0 }
+    end`;
   const node = await startNode('node-1', {
     servers: [scripted(t, `require("access").enforce() ${callbacks}`), scripted(t, callbacks)],
     clients: { token, subscribe: ['*'] },
@@ -180,19 +184,29 @@ t.test("enforce: a callback's expire_at can shorten a token's lifetime, but cann
     }
   }
 
-  await t.test('also if the client cannot send a new token', async (t) => {
-    const claims = { exp: now + 1, wanted: 0, channels: ['news'] };
-    const token = await tokenOf('ann', claims);
-    const paths = [`sse?channel=news&token=${token}`, `connection/uni_sse?cf_connect=${JSON.stringify({ token })}`];
-    const [sse, unidirectional] = await Promise.all(
-      paths.map((path) => fetch(`http://${node.addresses.clients[0]}/${path}`)),
-    );
-    const client = await RawClient.open(urlOf(node));
-    await client.call('connect', { token: await tokenOf('ann', { wanted: 0, subs: { own: { expire_at: now + 1 } } }) });
-    await until(async () => (await publish(node, 'news', '1')).delivered === 2);
-    advance(2);
-    t.match(await sse.text(), 'event: ready');
-    t.match(await unidirectional.text(), '"code":3005');
-    t.match(await client.line('"unsubscribe"'), '"channel":"own"');
-  });
+  await t.test(
+    'except that a refresh callback renews a grant for which the client cannot send a new token',
+    async (t) => {
+      const claims = { exp: now + 1, wanted: 0, channels: ['news', 'connection'] };
+      const token = await tokenOf('ann', claims);
+      const paths = [`sse?channel=news&token=${token}`, `connection/uni_sse?cf_connect=${JSON.stringify({ token })}`];
+      const [sse, unidirectional] = await Promise.all(
+        paths.map((path) => fetch(`http://${node.addresses.clients[0]}/${path}`)),
+      );
+      const client = await RawClient.open(urlOf(node));
+      await client.call('connect', {
+        token: await tokenOf('ann', { wanted: 0, subs: { subscription: { expire_at: now + 1 } } }),
+      });
+      await until(async () => (await publish(node, 'news', '1')).delivered === 2);
+      advance(2);
+      t.match(await sse.text(), 'event: ready');
+      let received = '';
+      for await (const text of unidirectional.body.pipeThrough(new TextDecoderStream())) {
+        received += text;
+        if (received.includes('renewed')) break;
+      }
+      t.match(received, 'renewed');
+      t.match(await client.line('"channel":"subscription"'), 'renewed');
+    },
+  );
 });
