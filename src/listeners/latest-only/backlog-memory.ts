@@ -9,13 +9,13 @@ const SLOT_BYTES = 200;
 const MESSAGE_BYTES = 400;
 /** The backlogs may take this share of the budget for waiting requests. */
 const BUDGET_SHARE = 0.5;
-/** Clients are closed until the total falls to this fraction of the limit, so that the backlogs are rarely sorted. */
+/** Backlogs are emptied until the total falls to this fraction of the limit, so that the backlogs are rarely sorted. */
 const LOW_WATER_FRACTION = 0.9;
 
-interface Closable {
+interface SlotHolder {
   readonly slotCount: number;
-  /** Closes the client and removes its slots. */
-  closeForMemory(): void;
+  /** Removes all slots, by sending their messages or by closing the client. */
+  freeSlots(): void;
 }
 
 export class BacklogMemory {
@@ -24,7 +24,7 @@ export class BacklogMemory {
 
   constructor(
     private readonly budget: HeapBudget,
-    private readonly backlogs: ReadonlySet<Closable>,
+    private readonly backlogs: ReadonlySet<SlotHolder>,
   ) {}
 
   addSlot(channel: string): void {
@@ -46,13 +46,13 @@ export class BacklogMemory {
     this.budget.usedBytes += bytes;
   }
 
-  /** Closes the clients with the largest backlogs if the limit is exceeded. */
+  /** Empties the largest backlogs if the limit is exceeded. */
   enforce(): void {
     const maxBytes = this.budget.maxBytes * BUDGET_SHARE;
     if (this.bytes <= maxBytes) return;
     for (const backlog of [...this.backlogs].sort((a, b) => b.slotCount - a.slotCount)) {
       if (this.bytes <= maxBytes * LOW_WATER_FRACTION) return;
-      backlog.closeForMemory();
+      backlog.freeSlots();
     }
   }
 }

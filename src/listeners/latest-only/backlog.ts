@@ -196,7 +196,22 @@ export class Backlog implements ClientBacklog, BufferedConnection {
     return this.waiting?.slots.size ?? 0;
   }
 
-  closeForMemory(): void {
+  /** A burst also creates slots for a client that keeps up. Such a client gets its messages early, and stays connected. */
+  freeSlots(): void {
+    const { client } = this;
+    const { batcher, maxBufferedBytes } = client.shared;
+    const hasRoom = (): boolean => client.hasRoom(maxBufferedBytes / 2);
+    if (this.window?.isStalled) return this.closeForMemory();
+    batcher.flush();
+    for (const slot of this.waiting?.slots.values() ?? []) {
+      if (!hasRoom()) return this.closeForMemory();
+      this.remove(slot);
+      if (slot.message !== null) this.send(slot.name, slot.message);
+      if (!hasRoom()) batcher.flush();
+    }
+  }
+
+  private closeForMemory(): void {
     this.client.markSlow('latest_only_memory');
     this.evict();
   }

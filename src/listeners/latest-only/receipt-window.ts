@@ -17,6 +17,8 @@ const TARGET_MS = 1000;
 const PING_BYTES = 4096;
 const PING_FRACTION = 1 / 8;
 const MAX_RECEIPTS = 32;
+/** A client counts as stalled if it has left a ping unanswered for this long. */
+const STALLED_MS = 5000;
 /** A client that has never answered a ping is not paced after this time, or it would never get its last message. */
 const FIRST_PONG_TIMEOUT_MS = 10_000;
 
@@ -52,6 +54,10 @@ export class ReceiptWindow {
 
   get isOpen(): boolean {
     return this.sent - this.confirmed < this.size;
+  }
+
+  get isStalled(): boolean {
+    return this.receipts.length > 0 && this.deps.clock.now() - this.receipts[0].sentAt > STALLED_MS;
   }
 
   /** Counts bytes that are about to be sent. */

@@ -5,6 +5,8 @@ import { createHeapBudgets } from '../../../../src/flow-control/heap-budget.js';
 import { turn } from '../../../listeners/harness.js';
 import { start } from '../../../listeners/latest-only-harness.js';
 import { liveBytes } from '../../../support/collected.js';
+import { advanceUntil } from '../../../support/manual-clock.js';
+import { until } from '../../../support/until.js';
 
 const LIMIT = 4_000_000;
 const OPTIONS = { name: patternName('*'), intervalMs: 3_600_000, waitingBytes: LIMIT };
@@ -63,9 +65,12 @@ const SMALL_HEAP = 96 * 1024 * 1024;
 t.test('latestOnly: stalled clients stay within a share of the heap, and a smaller backlog is kept', async (t) => {
   const { requests } = createHeapBudgets(SMALL_HEAP);
   const options = { name: OPTIONS.name, intervalMs: 0, autoPong: false, clients: 61, requests };
-  const { audience, clients, counts, publish } = await start(t, options);
+  const { audience, clients, clock, counts, publish } = await start(t, options);
   const [{ connection: slow }] = clients;
   audience.leave(slow);
+  publish('x'.repeat(10_000));
+  await turn();
+  await clock.advance(6000);
   await checkGrowth(t, () => publishAll(publish, 12_000));
   t.equal(counts.get('drops_total:latest_only_memory'), 60);
   t.equal(requests.usedBytes, 0);
@@ -74,6 +79,23 @@ t.test('latestOnly: stalled clients stay within a share of the heap, and a small
   t.ok(slow.isOpen);
   t.ok(counts.get('latest_only_skipped_total') > 3000);
 });
+
+for (const slowConsumerPolicy of ['close', 'drop'])
+  t.test(`latestOnly: a burst above that share reaches clients that keep up (${slowConsumerPolicy})`, async (t) => {
+    const { requests } = createHeapBudgets(LIMIT);
+    const server = { slowConsumerPolicy, maxBackpressureBytes: 32_768 };
+    const { clients, clock, counts, publish } = await start(t, { name: OPTIONS.name, clients: 3, requests, server });
+    const texts = Array.from({ length: 400 }, (_, i) => String(i));
+    for (const text of texts) publish(text.padEnd(100), { channel: `price:${text}` });
+    t.ok(requests.usedBytes <= requests.maxBytes / 2);
+    if (!t.notOk(counts.get('drops_total:latest_only_memory'))) return;
+    const received = clients.map(() => []);
+    for (const [i, { socket }] of clients.entries())
+      socket.on('message', (data) => received[i].push(String(data).trim()));
+    const isComplete = until(() => received.every((list) => list.includes('399')));
+    await advanceUntil(clock, isComplete);
+    for (const list of received) t.strictSame(list, texts);
+  });
 
 t.test('latestOnly: intervals end early before they fill the heap', async (t) => {
   const { requests } = createHeapBudgets(4 * LIMIT);
