@@ -16,8 +16,8 @@ import { LoginAdmission } from './login-admission.js';
 const LOGIN_LIMITS = { maxFloor: 128, slowMs: 3000, burstWaitMs: 2 * WAIT_MS, overloadWaitMs: WAIT_MS };
 /** A frozen node can pause durable channels for over 2 seconds, which must not count as an overload. */
 const REQUEST_LIMITS = { maxFloor: 256, slowMs: ADMISSION.slowRequestMs, burstWaitMs: WAIT_MS, overloadWaitMs: 250 };
-/** These publishes wait only for round trips, so a distant gateway needs many of them in flight. */
-const ROUTING_LIMITS = { ...REQUEST_LIMITS, maxFloor: 4096 };
+/** A distant gateway needs many publishes in flight. With a higher floor, they would time out on a node that is short of CPU. */
+const ROUTING_LIMITS = { ...REQUEST_LIMITS, maxFloor: 1024 };
 /** A request for more channels than this is a bulk request. */
 const BULK_CHANNELS = 16;
 
