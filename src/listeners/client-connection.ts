@@ -153,19 +153,21 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
   protected dropped(message: Message, name: string): void {
     const { channel, position } = message;
     const { adapter } = this;
-    if (position === undefined || this.isLatestOnly(channel)) return;
-    if (adapter?.tracksPosition?.(channel))
-      this.addGap(channel, () => adapter.rewind!(channel, { epoch: position.epoch, offset: position.offset - 1 }));
-    else if (this.usesPublishHook(name)) {
+    if (this.isLatestOnly(channel)) return;
+    if (position !== undefined && adapter?.tracksPosition?.(channel)) {
+      const since = { epoch: position.epoch, offset: position.offset - 1 };
+      this.addGap(channel, () => adapter.rewind!(channel, since, this.gaps!.startReplay()));
+    } else if (position !== undefined && this.usesPublishHook(name)) {
       // The notice replaces this repair, unless the script has none.
       this.addGap(channel, () => this.gaps!.delete(channel));
       this.reportGap(message);
-    }
+    } else this.gaps?.throttle(name);
   }
 
-  /** Returns true, and counts the drop, if the message follows a gap that the client does not know about yet. */
-  protected dropAfterGap({ channel }: Message): boolean {
-    if (!this.gaps?.has(channel) || this.isLatestOnly(channel)) return false;
+  /** Returns true, and counts the drop, if the message follows an unrepaired gap or would delay a repair. */
+  protected dropAfterGap({ channel }: Message, name: string): boolean {
+    const mustDrop = this.gaps?.has(channel) || (this.gaps?.isThrottled(name) && !this.hasRoom(0));
+    if (!mustDrop || this.isLatestOnly(channel)) return false;
     this.recordDrop('slow_consumer_skipped');
     return true;
   }

@@ -10,6 +10,8 @@ export class ClientGaps {
   private readonly channels = new Set<string>();
   /** The repairs that have not started yet, by channel. */
   private readonly repairs = new Map<string, () => void>();
+  private readonly throttled = new Set<string>();
+  private replays = 0;
   private isPolling = false;
 
   /** `hasRoom` must return true once the client has closed. */
@@ -19,7 +21,7 @@ export class ClientGaps {
   ) {}
 
   get isEmpty(): boolean {
-    return this.channels.size === 0;
+    return this.channels.size === 0 && this.replays === 0;
   }
 
   has(channel: string): boolean {
@@ -36,6 +38,29 @@ export class ClientGaps {
   delete(channel: string): void {
     this.channels.delete(channel);
     this.repairs.delete(channel);
+    this.throttled.delete(channel);
+    if (this.isEmpty) this.throttled.clear();
+  }
+
+  /** Returns the function to call when the replay has ended. */
+  startReplay(): () => void {
+    this.replays++;
+    return () => {
+      this.replays--;
+      if (this.isEmpty) this.throttled.clear();
+    };
+  }
+
+  /**
+   * Marks a subscription without positions that has overflowed the send buffer. Until all gaps are repaired, its messages are
+   * sent only if the buffer is empty. Otherwise, it could keep the buffer full and postpone the repairs forever.
+   */
+  throttle(name: string): void {
+    if (!this.isEmpty) this.throttled.add(name);
+  }
+
+  isThrottled(name: string): boolean {
+    return this.throttled.has(name);
   }
 
   private poll(): void {

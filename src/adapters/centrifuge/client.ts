@@ -71,7 +71,7 @@ export interface ClientDeps {
     add(client: Client, channel: string, done: (outcome: SubscribeOutcome) => void, params: SubscribeParams): void;
     take(client: Client, channel: string, end?: DisconnectCode): boolean;
     interrupt(client: Client, channel: string): void;
-    rewind(client: Client, channel: string, since: Position): void;
+    rewind(client: Client, channel: string, since: Position, onEnd: () => void): void;
     takeAll(client: Client): void;
   };
 }
@@ -422,8 +422,8 @@ export class Client implements Expirable, TimerEntry {
   tracksPosition(channel: string): boolean {
     return this.subscriptions.get(channel)?.isPositioned ?? false;
   }
-  rewind(channel: string, since: Position): void {
-    this.deps.subscriptions.rewind(this, channel, since);
+  rewind(channel: string, since: Position, onEnd: () => void): void {
+    this.deps.subscriptions.rewind(this, channel, since, onEnd);
   }
   unsubscribeAll(): void {
     this.deps.subscriptions.takeAll(this);

@@ -190,23 +190,32 @@ export class Subscriptions {
    * The subscribe reply carries only the first page of a large replay. This sends the rest as publication pushes, as fast as the client
    * reads them. If the rest is no longer available, the client must subscribe or connect again.
    */
-  private replayRest(client: Client, subscription: Subscription, options: SubscribeOptions, done: () => void): void {
+  private replayRest(
+    client: Client,
+    subscription: Subscription,
+    options: SubscribeOptions,
+    onRecovered: () => void,
+    onEnd = NOTHING,
+  ): void {
     const { channel } = subscription;
     const isCurrent = (): boolean => client.socket.isOpen && client.subscriptions.get(channel) === subscription;
     const finished = (outcome: SubscribeOutcome): void => {
+      onEnd();
       if (!isCurrent()) return;
       if (outcome.ok && outcome.history?.recovered) {
         client.socket.replay(outcome.history.replay);
-        done();
+        onRecovered();
       } else this.interrupt(client, channel);
     };
     if (isCurrent()) this.context.mesh.subscriptions.subscribe(client.socket, channel, finished, options);
+    else onEnd();
   }
 
   /** Replays the publications that were dropped for a slow client. */
-  rewind(client: Client, channel: string, since: Since): void {
+  rewind(client: Client, channel: string, since: Since, onEnd: () => void): void {
     const subscription = client.subscriptions.get(channel);
-    if (subscription !== undefined) this.replayRest(client, subscription, { since, rewinds: true }, NOTHING);
+    if (subscription === undefined) onEnd();
+    else this.replayRest(client, subscription, { since, rewinds: true }, NOTHING, onEnd);
   }
 
   private joined(

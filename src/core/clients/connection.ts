@@ -97,7 +97,7 @@ export interface AdapterClient {
   /** Returns true if the client recovers the channel from the position of its last message. */
   tracksPosition?(channel: string): boolean;
   /** Sends the messages after `since` again, or ends the subscription. An adapter with `tracksPosition` must have it. */
-  rewind?(channel: string, since: Position): void;
+  rewind?(channel: string, since: Position, onEnd: () => void): void;
   /** Notifies the client that the node has unsubscribed it. An adapter whose clients never subscribe omits it. */
   unsubscribed?(channel: string, why: SubscriptionEnd): void;
 }

@@ -92,7 +92,7 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   }
 
   onMessage(message: Message, name = message.channel): boolean {
-    if (this.dropAfterGap(message)) return false;
+    if (this.dropAfterGap(message, name)) return false;
     const outcome = this.writeMessage(message, name);
     if (outcome === 'dropped') this.dropped(message, name);
     return outcome === 'sent';

@@ -184,7 +184,7 @@ export class WebSocketConnection
   }
 
   private queueMessage(message: Message, name: string, isBroadcast: boolean): boolean {
-    if (this.dropAfterGap(message)) return false;
+    if (this.dropAfterGap(message, name)) return false;
     const sent = this.encode(message, name);
     if (sent === null) {
       if (!this.shared.isSkipped(message)) this.notFormatted(message, name);
