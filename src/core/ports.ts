@@ -220,8 +220,11 @@ export interface Meter {
 
 /** Counts the publishes without history that wait for another node before they are sent, so that publishers can be slowed. */
 export interface PublishBacklog {
-  /** Counts the message until the returned function is called, which must happen once. */
-  add(message: Message): () => void;
+  /**
+   * Counts a publish until the returned function is called, which must happen once. `bytes` is the space that it takes in
+   * a queue with a size limit.
+   */
+  add(channel: string, bytes: number): () => void;
 }
 
 /** All external dependencies of the mesh. */

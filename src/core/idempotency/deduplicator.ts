@@ -86,7 +86,7 @@ export class Deduplicator {
       );
     this.queued++;
     this.bytes += bytes;
-    const leaveBacklog = request.stored ? undefined : this.ports.backlog?.add(message);
+    const leaveBacklog = request.stored ? undefined : this.ports.backlog?.add(message.channel, bytes);
     const item = { ...request, bytes, leaveBacklog, deadline: this.ports.clock.now() + this.limits.publishTimeoutMs };
     const waiting = this.queues.get(message.channel);
     if (waiting !== undefined) waiting.push(item);

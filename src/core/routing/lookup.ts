@@ -109,7 +109,7 @@ export class Lookups {
     if (!this.inProgress.has(channel)) this.begin(channel, state, now);
     // A stored message was already counted on the node that received it from the publisher.
     if (queued.wait !== null && queued.message.position === undefined)
-      wait.leaveBacklog = this.ports.backlog?.add(queued.message);
+      wait.leaveBacklog = this.ports.backlog?.add(channel.name, 0);
     return null;
   }
 

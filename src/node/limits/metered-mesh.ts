@@ -53,8 +53,8 @@ export class MeteredMesh extends Mesh {
 /** A publish counts only until it is sent, so a recipient that returns no counts does not slow the publishers. */
 function backlogOf(routing: AdmissionQueue): PublishBacklog {
   return {
-    add({ channel, data }) {
-      const operation = routing.begin(channel, data.length);
+    add(channel, bytes) {
+      const operation = routing.begin(channel, bytes);
       return () => routing.end(operation);
     },
   };

@@ -4,6 +4,7 @@ import type { Frame, LookupAnswer } from '../../../src/core/frames/index.js';
 import type { Peer } from '../../../src/core/peers/peer.js';
 import type { PeerTable } from '../../../src/core/peers/peer-table.js';
 import { PublishTracker } from '../../../src/core/peers/publish-tracker.js';
+import type { PublishBacklog } from '../../../src/core/ports.js';
 import { ChannelTable } from '../../../src/core/routing/channel-table.js';
 import { Lookups } from '../../../src/core/routing/lookup.js';
 import { MAX_OUTSTANDING } from '../../../src/core/routing/owner-requests.js';
@@ -24,7 +25,7 @@ const LIMITS = {
  * Creates a publisher whose channels are owned by `x` and then `y`, with `z` interested. `run` returns the outcome of
  * each publish.
  */
-function setup(roundTripMs = 0) {
+function setup(roundTripMs = 0, backlog?: PublishBacklog) {
   const { clock, pass } = testClock();
   const did: string[] = [];
   const sent: { to: string; frame: Frame & { id: number } }[] = [];
@@ -50,7 +51,12 @@ function setup(roundTripMs = 0) {
       forwardAsOwner: (_, queued) => did.push(`${textOf(queued)} as owner`) > 0,
       giveUp: (queued) => void did.push(`${textOf(queued)} given up`),
     },
-    { clock, log: { debug() {}, info() {}, warn() {}, error() {} }, meter: { count: () => {}, observe: () => {} } },
+    {
+      clock,
+      backlog,
+      log: { debug() {}, info() {}, warn() {}, error() {} },
+      meter: { count: () => {}, observe: () => {} },
+    },
     LIMITS,
     { mayAsk: () => true, roundTripTo: () => roundTripMs },
   );
@@ -387,4 +393,18 @@ t.test('Lookups: holds at most maxLeases, and expired leases free their slots', 
   run(500);
   lease('d');
   t.equal(lookups.leases, 1);
+});
+
+t.test('Lookups: the backlog counts no bytes, because the channels of a broadcast share one payload', async (t) => {
+  const backlog = new Map<string, number>();
+  const { publish, answer } = setup(0, {
+    add(channel, bytes) {
+      backlog.set(channel, bytes);
+      return () => backlog.delete(channel);
+    },
+  });
+  publish(1, 'a');
+  publish(1, 'b');
+  answer();
+  t.strictSame([...backlog], [['b', 0]]);
 });
