@@ -28,7 +28,7 @@ cause. `$uncertain` collects the texts by which that script recognizes these err
     {{- if not (or .secret .configMap .projected .downwardAPI .hostPath .nfs .image (and .csi (not $mayChange))) }}
       {{- $volume = dict "name" .name "emptyDir" dict }}
     {{- end }}
-    {{- range append (dig "projected" "sources" list $volume) $volume }}
+    {{- range append (dig "projected" "sources" list $volume | default list) $volume }}
       {{- $references = append $references (or .secret .configMap) }}
     {{- end }}
     {{- range $container.volumeMounts }}

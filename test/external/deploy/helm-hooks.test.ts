@@ -94,3 +94,8 @@ t.test('Helm hooks: the check tolerates only errors that a missing input can exp
   t.equal(statusOf({ envFrom }, { servers }), 2);
   t.equal(statusOf({ ...EXTERNAL, volumeMounts: [{ name: 'keys', mountPath: '/scripts' }] }, { servers }), 0);
 });
+
+t.test('Helm hooks: the check accepts a projected volume without sources', { skip }, async (t) => {
+  const volume = { name: 'keys', projected: { sources: null } };
+  t.strictSame(checkPod({ volumes: [volume] }).volumes.at(-1), volume);
+});
