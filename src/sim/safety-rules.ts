@@ -88,7 +88,7 @@ export const RULES = {
     without:
       'a store without a running time trusts its own downtime, which also counts for the messages that it copies',
   },
-  'durable-away-witness': { rule: 'D15', without: 'a disk counts as a witness for the time in which it was away' },
+  'durable-away-witness': { rule: 'D15', without: 'a disk counts as a survivor of a roster in which it was away' },
   'durable-one-away': { rule: 'D15', without: 'two replicas of a channel may be away' },
   'durable-list-changes': { rule: 'D16', without: 'a term skips channels that changed while a node was absent' },
   'durable-list-unconfirmed': { rule: 'D16', without: 'a term skips channels whose last change was in flight' },

@@ -215,7 +215,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     if (this.groupFor(channel).isDurable !== isDurable) return;
     const frame: StreamPosition = { kind: 'streamPosition', channel, epochHistory, lastOffset: leaderState!.committed };
     for (const { peer } of this.host.channels.find(channel)?.rows ?? [])
-      if (peer.session !== null) peer.outbox.sendUnsequenced(frame);
+      if (peer.session !== null) peer.sendQueue.sendUnsequenced(frame);
     this.receivers.onStreamPosition(frame);
   }
 
@@ -305,7 +305,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     this.memory.check();
     this.durable.cluster.checkMissed();
   }
-  /** Passes batched entries and acknowledgements to the outboxes at the end of a tick. */
+  /** Passes batched entries and acknowledgements to the send queues at the end of a tick. */
   flush(): void {
     this.host.leaderKeys.flush();
     for (const group of this.groups) group.flush();
@@ -339,7 +339,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
       if (peer.session !== session) return;
       // An older node repeats a refused publish until it times out.
       const outcome = result === 'full' && !peer.supports(WHEN_FULL) ? 'refused' : result;
-      peer.outbox.sendUnsequenced({ kind: 'appended', id, outcome, epoch, offset, success, fail, unconfirmed });
+      peer.sendQueue.sendUnsequenced({ kind: 'appended', id, outcome, epoch, offset, success, fail, unconfirmed });
     };
     const group = frame.durable ? this.durable : this.memory;
     group.append(peer, frame, recordingSuppression(this.host.leaderKeys, group, frame, respond));
@@ -348,7 +348,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
   private onRead(peer: Peer, { kind: _, id, ...request }: Read): void {
     const { session } = peer;
     this.serveRead(request, (response) => {
-      if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'readAnswer', id, ...response });
+      if (peer.session === session) peer.sendQueue.sendUnsequenced({ kind: 'readAnswer', id, ...response });
     });
   }
 

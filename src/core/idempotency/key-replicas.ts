@@ -243,7 +243,7 @@ export class KeyReplicas {
     const replicas = this.of(used.channel);
     const reachesOnlyReplicas =
       (local === 'none' || (local === 'afterForwarding' && replicas.includes(selfId))) &&
-      inView.every(({ nodeId, outbox }) => !outbox.hasUnsentMessages || replicas.includes(nodeId));
+      inView.every(({ nodeId, sendQueue }) => !sendQueue.hasUnsentMessages || replicas.includes(nodeId));
     // This node stores the key even if it is not a replica, to copy it if the replicas change before the commits arrive.
     this.commit(
       [selfId, ...reservedOn],

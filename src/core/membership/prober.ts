@@ -49,7 +49,7 @@ const MAX_INDIRECT_PROBES = 1024;
  * The expected number of members that probe a new suspect out of turn, so that the suspicion is confirmed or refuted
  * quickly.
  */
-const EXPECTED_WITNESSES = 6;
+const EXPECTED_PROBERS = 6;
 /**
  * A member that sent a ping or an ack within this many probe intervals is not probed, so one probe serves both nodes of
  * a pair. A higher value saves messages in meshes of up to about ten members, but detects failures later.
@@ -135,7 +135,7 @@ export class Prober {
 
   /** Handles another node's suspicion. A few randomly chosen members probe the suspect next. */
   suspectedElsewhere(nodeId: string): void {
-    if (this.deps.random.fraction() * this.deps.others().length < EXPECTED_WITNESSES) this.urgent.add(nodeId);
+    if (this.deps.random.fraction() * this.deps.others().length < EXPECTED_PROBERS) this.urgent.add(nodeId);
   }
 
   /** Starts an indirect probe immediately. Calls `onAllNacks` if all the members that it asks report a failure. */

@@ -501,7 +501,7 @@ export class MeshComponents implements HistoryHost {
   private sendTo(nodeId: string, frame: MembershipFrame): boolean {
     const peer = this.peers.find(nodeId);
     if (!peer?.session) return false;
-    peer.outbox.sendControl(frame);
+    peer.sendQueue.sendControl(frame);
     return true;
   }
 

@@ -68,8 +68,8 @@ export class EarlySubscribes {
     const awaited = this.awaitedBy(channel);
     if (!awaited.every((peer) => this.mayOmit(peer, placement.number))) return false;
     if (!peers.inView.every((peer) => peer.supports(EARLY_SUBSCRIBE))) return false;
-    // Without a witness, the channel's replicas may all still be in an earlier term.
-    if (placement.witnesses.missing(channel.name).length > 0) return false;
+    // Without a survivor, the channel's replicas may all still be in an earlier term.
+    if (placement.survivors.missing(channel.name).length > 0) return false;
     this.unregistered ??= { since: this.clock.now(), channels: new Set(), peers: peers.inView, omitted: new Set() };
     this.unregistered.channels.add(channel);
     for (const peer of awaited) this.unregistered.omitted.add(peer);

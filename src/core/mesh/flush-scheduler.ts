@@ -39,12 +39,12 @@ export class FlushScheduler {
     private readonly beforeMessages: (peer: Peer) => void,
   ) {}
 
-  /** Schedules a flush of the peer's outbox. */
+  /** Schedules a flush of the peer's send queue. */
   wake(peer: Peer): void {
     if (peer.due.awake) return;
     peer.due.awake = true;
     this.awake.push(peer);
-    // The flush of the outboxes follows that of the history, so another iteration would have nothing to do.
+    // The flush of the send queues follows that of the history, so another iteration would have nothing to do.
     if (!this.isFlushingHistory) this.endSoon();
   }
 
@@ -93,7 +93,7 @@ export class FlushScheduler {
     try {
       this.queueFrames();
     } finally {
-      // The outboxes are flushed after an exception too, so that the node can still reach its peers.
+      // The send queues are flushed after an exception too, so that the node can still reach its peers.
       this.isFlushingHistory = false;
       const { awake } = this;
       this.awake = [];
@@ -133,14 +133,14 @@ export class FlushScheduler {
   private flush(peer: Peer, now: number): void {
     if (peer.due.goodbye) {
       peer.due.goodbye = false;
-      peer.outbox.sendControl({ kind: 'goodbyeAck', lastSent: peer.outbox.lastSeq });
+      peer.sendQueue.sendControl({ kind: 'goodbyeAck', lastSent: peer.sendQueue.lastSeq });
     }
     const runs = this.directory.takeAcks(peer);
-    if (runs.length > 0) peer.outbox.sendControl({ kind: 'registerAck', runs });
+    if (runs.length > 0) peer.sendQueue.sendControl({ kind: 'registerAck', runs });
     // While the lane is full, counts accumulate in one frame.
-    const counts = peer.outbox.takesData && !peer.due.counts ? peer.inbox.takeCounts() : null;
-    if (counts !== null) peer.outbox.sendUnsequenced(counts);
-    if (peer.outbox.hasUnsentMessages) this.beforeMessages(peer);
-    peer.outbox.flush(peer.session!.link, now, peer.supports(OCCUPANCY) ? undefined : withoutOccupancy);
+    const counts = peer.sendQueue.takesData && !peer.due.counts ? peer.inbox.takeCounts() : null;
+    if (counts !== null) peer.sendQueue.sendUnsequenced(counts);
+    if (peer.sendQueue.hasUnsentMessages) this.beforeMessages(peer);
+    peer.sendQueue.flush(peer.session!.link, now, peer.supports(OCCUPANCY) ? undefined : withoutOccupancy);
   }
 }

@@ -154,8 +154,8 @@ export class FrameDispatcher {
       if (peer.session !== session) return;
       this.dataFrame(peer, frame);
     }
-    if (!peer.outbox.takesData && frames.some(({ kind }) => RESPONSE_KINDS.has(kind)))
-      peer.outbox.answered(this.deps.now());
+    if (!peer.sendQueue.takesData && frames.some(({ kind }) => RESPONSE_KINDS.has(kind)))
+      peer.sendQueue.answered(this.deps.now());
     if (peer.inbox.hasCounts) this.to.flusher.countSoon(peer);
   }
 
@@ -167,7 +167,7 @@ export class FrameDispatcher {
         if (peer.inbox.isRepeated) return peer.inbox.count(0, 0);
         return to.router.onPublish(peer, frame);
       case 'publishAck':
-        if (!peer.outbox.delivered(frame.seq, frame.counts)) this.resetOnUnexpected(peer, frame);
+        if (!peer.sendQueue.delivered(frame.seq, frame.counts)) this.resetOnUnexpected(peer, frame);
         if (this.deps.leave() !== null) to.flusher.checkSoon();
         return;
       case 'dropped':
@@ -205,7 +205,7 @@ export class FrameDispatcher {
       case 'presenceResync':
         return to.needPresence().data(peer, frame);
       case 'canary':
-        return peer.outbox.sendUnsequenced({ kind: 'canaryEcho', id: frame.id });
+        return peer.sendQueue.sendUnsequenced({ kind: 'canaryEcho', id: frame.id });
       case 'canaryEcho':
         return to.canaries.onEcho(peer, frame.id);
       default:

@@ -168,8 +168,8 @@ export class GracefulLeave {
     this.saidGoodbye = true;
     membership.left();
     for (const peer of others)
-      peer.outbox.sendControl({ kind: 'goodbye', members: [membership.self()], hasUndelivered });
-    const isOver = (peer: Peer): boolean => peer.session === null || (this.hasAll(peer) && peer.outbox.frames === 0);
+      peer.sendQueue.sendControl({ kind: 'goodbye', members: [membership.self()], hasUndelivered });
+    const isOver = (peer: Peer): boolean => peer.session === null || (this.hasAll(peer) && peer.sendQueue.frames === 0);
     this.wait('goodbye acknowledgements', () => others.every(isOver), this.gone);
   }
 

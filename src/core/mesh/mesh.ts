@@ -151,7 +151,7 @@ export class Mesh implements LinkEvents {
     this.parts.sessions.received(link, lane, frames);
   }
   drained(link: LinkId, lane: Lane): void {
-    this.parts.peers.ofLink(link)?.outbox.drained(lane);
+    this.parts.peers.ofLink(link)?.sendQueue.drained(lane);
   }
   closed(link: LinkId, end: LinkEnd, text: string): void {
     this.parts.sessions.closed(link, end, text);

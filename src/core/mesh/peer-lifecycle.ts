@@ -10,11 +10,11 @@ import type { Tuning } from '../mesh-options.js';
 import type { Canaries } from '../peers/canary.js';
 import type { Dialer } from '../peers/dialer.js';
 import type { LostInstances } from '../peers/lost-instances.js';
-import { Outbox, type OutboxLimits } from '../peers/outbox.js';
 import { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import { type RelayedLinks, viaAddress } from '../peers/relay.js';
 import type { PeerRpc } from '../peers/rpc.js';
+import { SendQueue, type SendQueueLimits } from '../peers/send-queue.js';
 import type { SessionManager } from '../peers/session-manager.js';
 import type { ViewChange } from '../peers/view.js';
 import type { ViewAnnouncer } from '../peers/view-announcer.js';
@@ -48,7 +48,7 @@ export interface PeerLifecycleDeps {
   readonly presence: Presence | null;
 }
 
-type PeerLifecycleLimits = OutboxLimits &
+type PeerLifecycleLimits = SendQueueLimits &
   Pick<Tuning, 'redialMinMs' | 'resumeMs' | 'stalledMs' | 'leaveStepMs' | 'relayAfterMs' | 'announcementsPerSecond'>;
 
 /** The longest time for which a round of announcements delays the next one while it waits for acknowledgements. */
@@ -90,8 +90,8 @@ export class PeerLifecycle {
     }
     const { random, links } = this.ports;
     const wake = (): void => this.parts.flusher.wake(peer);
-    const outbox = new Outbox(record.nodeId, random.uint32() || 1, this.limits, links, wake);
-    const peer: Peer = new Peer(record, outbox, this.ports.clock.now());
+    const sendQueue = new SendQueue(record.nodeId, random.uint32() || 1, this.limits, links, wake);
+    const peer: Peer = new Peer(record, sendQueue, this.ports.clock.now());
     this.parts.peers.add(peer);
     return peer;
   }
@@ -294,14 +294,14 @@ export class PeerLifecycle {
   private expireResume(peer: Peer, lost: number): void {
     if (peer.session !== null || peer.latestSession !== lost) return;
     this.parts.peers.resumeEnds(peer);
-    peer.outbox.giveUp();
+    peer.sendQueue.giveUp();
   }
 
   /** Closes a dead member's session and drops its queued messages (rule 11). */
   private removeDead(peer: Peer): void {
     const { peers, sessions } = this.parts;
     sessions.close(peer, 'declared dead', 'ended');
-    peer.outbox.giveUp();
+    peer.sendQueue.giveUp();
     peers.remove(peer);
   }
 
@@ -322,9 +322,9 @@ export class PeerLifecycle {
   checkLanes(): void {
     const limit = this.ports.clock.now() - this.limits.stalledMs;
     for (const peer of this.parts.peers.all()) {
-      if (peer.session !== null) peer.outbox.reportDrops();
-      const since = peer.outbox.stalledSince ?? Number.POSITIVE_INFINITY;
-      if (since > limit && peer.outbox.waiting <= this.limits.queueFrames) continue;
+      if (peer.session !== null) peer.sendQueue.reportDrops();
+      const since = peer.sendQueue.stalledSince ?? Number.POSITIVE_INFINITY;
+      if (since > limit && peer.sendQueue.waiting <= this.limits.queueFrames) continue;
       this.parts.sessions.close(peer, 'the peer stopped reading', 'unreachable');
     }
   }

@@ -20,7 +20,7 @@ export function membersOf({ peers, membership, canaries, ports }: MeshComponents
  * is the digest of this node's view.
  */
 function reportOf(peer: Peer, record: MemberRecord, echo: Echo | null, digest: string, now: number): PeerReport {
-  const { session, outbox } = peer;
+  const { session, sendQueue } = peer;
   return {
     nodeId: record.nodeId,
     boot: record.boot,
@@ -35,9 +35,9 @@ function reportOf(peer: Peer, record: MemberRecord, echo: Echo | null, digest: s
     relayedBy: session?.relayedBy ?? null,
     roundTripMs: echo?.roundTripMs ?? null,
     lastCanaryMs: echo === null ? null : now - echo.at,
-    queueBytes: outbox.bytes,
-    queueFrames: outbox.frames,
-    dropped: outbox.refused,
+    queueBytes: sendQueue.bytes,
+    queueFrames: sendQueue.frames,
+    dropped: sendQueue.refused,
     announcedDigest: peer.announced,
     settled: peer.acked === digest,
     synced: peer.synced === digest,

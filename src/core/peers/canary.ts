@@ -41,7 +41,7 @@ export class Canaries {
     if (peer.session === null) return;
     const id = ++this.lastId;
     this.sent.set(peer, { id, at: this.clock.now() });
-    peer.outbox.sendUnsequenced({ kind: 'canary', id });
+    peer.sendQueue.sendUnsequenced({ kind: 'canary', id });
   }
 
   /** Returns null until the first echo of the current session. */

@@ -1,11 +1,11 @@
 /**
- * The local state for one other node: its session, its announcements, its inbox and its outbox. Only PeerTable modifies
+ * The local state for one other node: its session, its announcements, its inbox and its send queue. Only PeerTable modifies
  * this state, because it caches results that depend on all peers.
  */
 import type { Identity, MemberRecord } from '../frames/index.js';
 import type { LinkId } from '../ports.js';
 import { Inbox } from './inbox.js';
-import type { Outbox } from './outbox.js';
+import type { SendQueue } from './send-queue.js';
 
 /** An open session, which is a link on which HELLO and ACCEPT have been exchanged. */
 export interface Session {
@@ -70,7 +70,7 @@ export class Peer {
 
   constructor(
     readonly record: MemberRecord,
-    readonly outbox: Outbox,
+    readonly sendQueue: SendQueue,
     /** The time at which the session was lost, in ms. It has no meaning while a session is open. */
     readonly sessionLostAt: number,
   ) {}
@@ -90,7 +90,7 @@ export class Peer {
   supports(feature: string): boolean {
     return this.features?.has(feature) ?? false;
   }
-  /** Returns true if `identity` is the process that `outbox` and `inbox` belong to. */
+  /** Returns true if `identity` is the process that `sendQueue` and `inbox` belong to. */
   is(identity: Identity): boolean {
     return this.record.boot === identity.boot;
   }

@@ -40,7 +40,7 @@ export class RelayedLinks implements Links {
     private readonly direct: Links,
     private readonly peers: PeerTable,
     private readonly clock: Clock,
-    /** A relayed link is closed when the next hop's outbox reaches `queueFrames`. */
+    /** A relayed link is closed when the next hop's send queue reaches `queueFrames`. */
     private readonly limits: Pick<Tuning, 'queueFrames'>,
     private readonly events: LinkEvents,
   ) {}
@@ -85,7 +85,7 @@ export class RelayedLinks implements Links {
     const relayedLink = this.relayed.get(link);
     if (relayedLink === undefined) return;
     this.relayed.delete(link);
-    relayedLink.via.outbox.sendControl({ kind: 'relayEnd', from: this.peers.selfId, to: relayedLink.other });
+    relayedLink.via.sendQueue.sendControl({ kind: 'relayEnd', from: this.peers.selfId, to: relayedLink.other });
   }
 
   /** Returns the node that relays a link, or null for a direct link. */
@@ -107,7 +107,7 @@ export class RelayedLinks implements Links {
       this.events.opened(relayedLink.link, null, frame.from);
     }
     if (relayedLink !== undefined) this.events.received(relayedLink.link, frame.lane, frame.frames);
-    else peer.outbox.sendControl({ kind: 'relayEnd', from: this.peers.selfId, to: frame.from });
+    else peer.sendQueue.sendControl({ kind: 'relayEnd', from: this.peers.selfId, to: frame.from });
   }
 
   onRelayEnd(peer: Peer, { from, to }: RelayEnd): void {
@@ -119,7 +119,7 @@ export class RelayedLinks implements Links {
     const pair = this.pairs.get(`${from}>${to}`);
     this.pairs.delete(`${from}>${to}`);
     this.pairs.delete(`${to}>${from}`);
-    if (pair?.to.session) pair.to.outbox.sendControl({ kind: 'relayEnd', from, to });
+    if (pair?.to.session) pair.to.sendQueue.sendControl({ kind: 'relayEnd', from, to });
   }
 
   /** Closes the links that the peer relayed, and the links that this node relayed to or from the peer. */
@@ -129,7 +129,7 @@ export class RelayedLinks implements Links {
     for (const [key, { from, to }] of this.pairs) {
       if (from !== peer && to !== peer) continue;
       this.pairs.delete(key);
-      if (from === peer && to.session) to.outbox.sendControl({ kind: 'relayEnd', from: from.nodeId, to: to.nodeId });
+      if (from === peer && to.session) to.sendQueue.sendControl({ kind: 'relayEnd', from: from.nodeId, to: to.nodeId });
     }
   }
 
@@ -138,7 +138,7 @@ export class RelayedLinks implements Links {
     const to = this.peers.find(frame.to);
     const possible = to?.session && to.session.relayedBy === null && frame.from === peer.nodeId;
     if (!possible || (this.pairs.size >= MAX_PAIRS && !this.pairs.has(`${frame.from}>${frame.to}`))) {
-      peer.outbox.sendControl({ kind: 'relayEnd', from: frame.to, to: frame.from });
+      peer.sendQueue.sendControl({ kind: 'relayEnd', from: frame.to, to: frame.from });
       return;
     }
     this.pairs.set(`${frame.from}>${frame.to}`, { from: peer, to });
@@ -147,11 +147,11 @@ export class RelayedLinks implements Links {
   }
 
   private enqueue(to: Peer, frame: Relay): void {
-    if (to.outbox.waiting >= this.limits.queueFrames) {
+    if (to.sendQueue.waiting >= this.limits.queueFrames) {
       this.onRelayEnd(to, { kind: 'relayEnd', from: to.nodeId, to: frame.from });
-      to.outbox.sendControl({ kind: 'relayEnd', from: frame.from, to: frame.to });
-    } else if (frame.lane === 'control') to.outbox.sendControl(frame);
-    else to.outbox.sendUnsequenced(frame);
+      to.sendQueue.sendControl({ kind: 'relayEnd', from: frame.from, to: frame.to });
+    } else if (frame.lane === 'control') to.sendQueue.sendControl(frame);
+    else to.sendQueue.sendUnsequenced(frame);
   }
 
   private find(via: Peer, other: string): RelayedLink | undefined {

@@ -79,9 +79,9 @@ export class PeerRpc {
     else this.request(peer, op, body, done, mayWait);
   }
 
-  private send({ outbox }: Peer, frame: RpcRequest | RpcResponse, mayWait: boolean): void {
-    if (mayWait) outbox.sendWithNext(frame, this.ports.clock);
-    else outbox.sendUnsequenced(frame);
+  private send({ sendQueue }: Peer, frame: RpcRequest | RpcResponse, mayWait: boolean): void {
+    if (mayWait) sendQueue.sendWithNext(frame, this.ports.clock);
+    else sendQueue.sendUnsequenced(frame);
   }
 
   private requestSelf(op: string, body: Uint8Array, done: (outcome: RpcOutcome) => void): void {

@@ -382,9 +382,9 @@ export class SessionManager {
     const features = this.settings.features.filter((feature) => remote.features.includes(feature));
     // Frames queued between two sessions were built for the features of the previous session. A session through an
     // older relay has fewer features, and that relay would close its link if it received an unknown frame.
-    if ([...(peer.features ?? [])].some((feature) => !features.includes(feature))) peer.outbox.discardUnnumbered();
+    if ([...(peer.features ?? [])].some((feature) => !features.includes(feature))) peer.sendQueue.discardUnnumbered();
     this.peers.sessionBegins(peer, session, remote.session, features, remote.features);
-    peer.outbox.sessionBegins(remote.lastEpoch, remote.lastReceived);
+    peer.sendQueue.sessionBegins(remote.lastEpoch, remote.lastReceived);
     this.ports.log.info('connected to another node', {
       peer: peer.nodeId,
       address: handshake.dialed ?? peer.record.address,
@@ -396,7 +396,7 @@ export class SessionManager {
   /** Clears the session state of the peer and its queues, and reports the loss. */
   private clearSession(peer: Peer, end: LinkEnd): void {
     this.peers.sessionLost(peer, this.ports.clock.now());
-    peer.outbox.sessionLost();
+    peer.sendQueue.sessionLost();
     peer.inbox.sessionLost();
     this.events.lost(peer, end);
   }

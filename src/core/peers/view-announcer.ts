@@ -70,7 +70,7 @@ export class ViewAnnouncer {
   private announce(peer: Peer): void {
     if (peer.session === null) return;
     this.peers.announcementSent(peer);
-    peer.outbox.sendControl({ kind: 'announce', digest: this.peers.digest, members: this.unsentRecords(peer) });
+    peer.sendQueue.sendControl({ kind: 'announce', digest: this.peers.digest, members: this.unsentRecords(peer) });
   }
 
   private unsentRecords(peer: Peer): readonly MemberRecord[] {
@@ -91,7 +91,7 @@ export class ViewAnnouncer {
    */
   acknowledge(): void {
     for (const [peer, digest] of this.pendingAcks) {
-      peer.outbox.sendControl({ kind: 'announceAck', digest, members: this.unsentRecords(peer) });
+      peer.sendQueue.sendControl({ kind: 'announceAck', digest, members: this.unsentRecords(peer) });
     }
     this.pendingAcks.clear();
   }

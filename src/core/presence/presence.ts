@@ -224,7 +224,7 @@ export class Presence {
     const { peers, boot } = this.deps;
     if (nodeId === peers.selfId) return this.handleReport(boot, frame);
     const peer = peers.find(nodeId);
-    if (peer?.session) peer.outbox.sendUnsequenced(frame);
+    if (peer?.session) peer.sendQueue.sendUnsequenced(frame);
   }
 
   private requestResync(boot: number, channel: string): void {

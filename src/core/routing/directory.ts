@@ -159,7 +159,7 @@ export class Directory {
     const valid = this.mayAnswer(channel, digest);
     const nodes = valid ? this.interested(channel) : [];
     const leaseMs = valid && lease ? this.leases.grant(channel, peer) : 0;
-    peer.outbox.sendControl({ kind: 'lookupAnswer', id, digest: this.peers.digest, valid, nodes, leaseMs });
+    peer.sendQueue.sendControl({ kind: 'lookupAnswer', id, digest: this.peers.digest, valid, nodes, leaseMs });
     this.channels.release(channel);
   }
 

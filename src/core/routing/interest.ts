@@ -274,7 +274,7 @@ export class Interests {
   private step(walk: Walk): void {
     if (!this.walks.has(walk)) return;
     // Wait while the control lane is full, so that probes are not stuck behind registrations.
-    if (walk.only?.outbox.takesControl === false) {
+    if (walk.only?.sendQueue.takesControl === false) {
       this.clock.after(this.limits.registerBatchMs, () => this.step(walk));
       return;
     }
@@ -303,7 +303,7 @@ export class Interests {
     const later = new Set([...this.walks].map((walk) => (walk.only === only ? null : walk.only)));
     for (const peer of only ? [only] : this.peers.inView) {
       if (peer.session !== null && !later.has(peer))
-        peer.outbox.sendControl({ kind: 'sync', digest: this.peers.digest });
+        peer.sendQueue.sendControl({ kind: 'sync', digest: this.peers.digest });
     }
   }
 

@@ -90,7 +90,7 @@ export class LeaseGrants {
     this.clock.after(endsIn, () => this.onAck(id));
     const peer = this.peers.find(holder);
     if (!peer?.session) return;
-    peer.outbox.sendControl({ kind: 'leaseUpdate', id, channel: channel.name, nodeId, on });
+    peer.sendQueue.sendControl({ kind: 'leaseUpdate', id, channel: channel.name, nodeId, on });
   }
 
   onAck(id: number): void {
@@ -109,7 +109,7 @@ export class LeaseGrants {
       const id = ++this.lastId;
       this.waiting.set(id, () => this.forget((grant) => grant.holder === holder && grant.number <= upTo));
       this.clock.after(this.limits.leaseMs, () => this.waiting.delete(id));
-      peer.outbox.sendControl({ kind: 'leaseRevoke', id });
+      peer.sendQueue.sendControl({ kind: 'leaseRevoke', id });
     }
   }
 

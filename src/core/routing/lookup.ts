@@ -213,7 +213,7 @@ export class Lookups {
     const { channel, state } = lookup;
     const id = ++this.lastRequestId;
     const lease = state.count >= this.limits.leaseFromPerSecond;
-    owner.outbox.sendControl({ kind: 'lookup', id, channel: channel.name, digest: this.peers.digest, lease });
+    owner.sendQueue.sendControl({ kind: 'lookup', id, channel: channel.name, digest: this.peers.digest, lease });
     return {
       lookup,
       id,
@@ -340,7 +340,7 @@ export class Lookups {
   // ── Lease updates and revocation (rules 9 and 10) ──
 
   onLeaseUpdate(peer: Peer, { id, channel: name, nodeId, on }: LeaseUpdate): void {
-    peer.outbox.sendControl({ kind: 'leaseAck', id });
+    peer.sendQueue.sendControl({ kind: 'leaseAck', id });
     const lease = this.channels.find(name)?.publisher?.lease;
     if (!lease || lease.owner !== peer) return;
     const at = lease.rows.findIndex((row) => row.peer.nodeId === nodeId);
@@ -349,7 +349,7 @@ export class Lookups {
   }
 
   onLeaseRevoke(peer: Peer, { id }: LeaseRevoke): void {
-    peer.outbox.sendControl({ kind: 'leaseAck', id });
+    peer.sendQueue.sendControl({ kind: 'leaseAck', id });
     for (const channel of this.held) if (channel.publisher?.lease?.owner === peer) this.drop(channel);
   }
 

@@ -42,7 +42,7 @@ export class Registrations {
     const first = this.first + this.waiting.length - channels.length;
     this.channels = [];
     this.off = [];
-    this.peer.outbox.sendControl({ kind: 'register', first, channels, off });
+    this.peer.sendQueue.sendControl({ kind: 'register', first, channels, off });
   }
 
   /** Applies `runs` (see RegisterAck) and calls `acked` for each newly acknowledged registration. */

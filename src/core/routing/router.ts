@@ -10,10 +10,10 @@ import type { Message, TraceStep } from '../message/message.js';
 import type { PublishResult } from '../message/outcome.js';
 import type { PublishRefusal } from '../message/publish-refusal.js';
 import { recordDrop } from '../monitoring/drop-reasons.js';
-import type { Counted } from '../peers/outbox.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import { PublishTracker, TracingPublishTracker } from '../peers/publish-tracker.js';
+import type { Counted } from '../peers/send-queue.js';
 import type { Cancel, Delivered, Ports } from '../ports.js';
 import type { Timeouts } from '../timeouts.js';
 import { timeoutAfterIo } from '../util/timeout.js';
@@ -164,9 +164,9 @@ export class Router implements Forwarding {
 
   /** Reports every routable member as unconfirmed, and notifies it of the drop. */
   private reportLoss(message: Message, pending: PublishTracker | null): void {
-    for (const { nodeId, outbox, isRoutable } of this.peers.inView) {
+    for (const { nodeId, sendQueue, isRoutable } of this.peers.inView) {
       if (!isRoutable) continue;
-      outbox.refuse(message.channel);
+      sendQueue.refuse(message.channel);
       pending?.expect(nodeId);
       pending?.unconfirm(nodeId, 1);
     }
@@ -216,11 +216,11 @@ export class Router implements Forwarding {
     if (open || peer.resumable) {
       // The message is also queued for a peer that is disconnected or silent, but the publisher does not wait for its
       // counts (rules 13 and 16).
-      const isAwaited = open && !(peer.outbox.isOverdue ? this.isSilent(peer) : this.node.isConfirmedSilent(peer));
-      const taken = peer.outbox.publish(message, isAwaited ? pending : null, row);
+      const isAwaited = open && !(peer.sendQueue.isOverdue ? this.isSilent(peer) : this.node.isConfirmedSilent(peer));
+      const taken = peer.sendQueue.publish(message, isAwaited ? pending : null, row);
       if (!taken) recordDrop(this.ports, 'peer_queue_full', { peer: peer.nodeId });
       if (taken && isAwaited) return;
-    } else peer.outbox.refuse(message.channel);
+    } else peer.sendQueue.refuse(message.channel);
     pending?.expect(peer.nodeId);
     pending?.unconfirm(peer.nodeId, row?.lastCount ?? 1);
   }
@@ -262,9 +262,9 @@ export class Router implements Forwarding {
     const now = this.ports.clock.now();
     const { countsMs, silentCountsMs, stalledRequestMs } = this.limits;
     for (const peer of this.peers.all()) {
-      if (!peer.outbox.expire(now, this.isSilent(peer) ? silentCountsMs : countsMs)) continue;
+      if (!peer.sendQueue.expire(now, this.isSilent(peer) ? silentCountsMs : countsMs)) continue;
       this.watch();
-      if (peer.outbox.hasWaitedSince(now - stalledRequestMs)) this.node.membership.probeNow(peer.nodeId);
+      if (peer.sendQueue.hasWaitedSince(now - stalledRequestMs)) this.node.membership.probeNow(peer.nodeId);
     }
   };
 

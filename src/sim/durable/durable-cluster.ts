@@ -216,7 +216,7 @@ export class DurableCluster extends Cluster {
   /**
    * Returns the current partition if the node is on a side that must not commit anything now, otherwise null. A
    * minority that holds all replicas of a channel may continue until it notices the partition, because the majority
-   * has no witness and waits.
+   * has no survivor and waits.
    */
   minorityOf(node: SimNode): Partition | null {
     const { partition } = this;

@@ -2,7 +2,7 @@
 
 import type { Stamps } from '../../core/history/consumers/leader/repeats.js';
 import { isAway, type Roster, realDiskId } from '../../core/history/durable/model/roster.js';
-import { Witnesses } from '../../core/history/durable/model/witnesses.js';
+import { Survivors } from '../../core/history/durable/model/survivors.js';
 import type { RosterUpdate } from '../../core/history/durable/roster/roster-coordinator.js';
 import type { NodeState } from '../../core/history/durable/roster/roster-plan.js';
 import type { StorageNode } from '../../core/history/durable/storage-node.js';
@@ -90,18 +90,18 @@ const STORAGE_OVERRIDES: Readonly<Record<StorageRule, (storage: StorageNode, nod
     }),
   'durable-majority': (storage) => {
     override(storage.agent.coordinator.planner, 'hasMajority', () => () => true);
-    inEachTerm(storage, ({ witnesses }) => override(witnesses, 'mayHaveContinued', () => () => false));
+    inEachTerm(storage, ({ survivors }) => override(survivors, 'mayHaveContinued', () => () => false));
   },
   'durable-witness': (storage) =>
-    inEachTerm(storage, ({ witnesses }) => Object.assign(witnesses, { isComplete: true })),
+    inEachTerm(storage, ({ survivors }) => Object.assign(survivors, { isComplete: true })),
   'durable-term': (storage) =>
-    inEachTerm(storage, ({ leadership, witnesses }) => {
+    inEachTerm(storage, ({ leadership, survivors }) => {
       leadership.planner.newestOf = (reports) =>
         [...reports].sort(([, a], [, b]) => b.lastOffset - a.lastOffset)[0]?.[0];
       override(leadership.planner, 'plan', (plan) => (channel, reports) => {
         return plan(channel, new Map([...reports].map(([nodeId, report]) => [nodeId, { ...report, committed: 0 }])));
       });
-      witnesses.judge = () => 'current';
+      survivors.judge = () => 'current';
     }),
   'durable-copy-before-drop': (storage) =>
     inEachTerm(storage, (term) =>
@@ -176,7 +176,7 @@ const STORAGE_OVERRIDES: Readonly<Record<StorageRule, (storage: StorageNode, nod
         members: roster.members.map((member) => ({ ...member, diskId: realDiskId(member) })),
       });
       const realLog = { ...log, settled: log.settled && real(log.settled), unsettled: log.unsettled.map(real) };
-      Object.assign(term, { witnesses: new Witnesses(realLog, participants) });
+      Object.assign(term, { survivors: new Survivors(realLog, participants) });
     }),
   'durable-one-away': ({ agent }) =>
     override(agent.coordinator.planner, 'hasEnoughReplicas', () => (members) => members.filter(isAway).length < 3),

@@ -20,7 +20,12 @@ function setup() {
   );
   const peer = (nodeId: string, pendingCount = 0) => {
     const send = ({ kind }: Frame): void => void log.push(`${nodeId} ${kind}`);
-    const outbox = { takesData: true, sendControl: send, sendUnsequenced: send, flush: logging(`${nodeId} flushed`) };
+    const sendQueue = {
+      takesData: true,
+      sendControl: send,
+      sendUnsequenced: send,
+      flush: logging(`${nodeId} flushed`),
+    };
     const takeCounts = () => (pendingCount-- > 0 ? { kind: 'publishAck' } : null);
     const due = { awake: false, counts: false, goodbye: false };
     return {
@@ -28,7 +33,7 @@ function setup() {
       session: { link: 1 },
       due,
       inbox: { takeCounts },
-      outbox,
+      sendQueue,
       supports: () => true,
     } as unknown as Peer;
   };
@@ -65,7 +70,7 @@ t.test('FlushScheduler: sends counts one iteration after delivery, even if the p
   t.strictSame(end(), ['a publishAck', 'a flushed']);
   t.strictSame(end(), []);
   const full = peer('full', 1);
-  (full.outbox as { takesData: boolean }).takesData = false;
+  (full.sendQueue as { takesData: boolean }).takesData = false;
   turn.countSoon(full);
   end();
   t.strictSame(end(), ['full flushed'], 'counts accumulate while the lane is full');

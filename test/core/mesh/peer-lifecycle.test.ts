@@ -132,44 +132,44 @@ t.test(
     const { find, link, lose, run } = setup('z');
     const peer = find('z');
     const message = { channel: 'c', binary: false, data: new Uint8Array(1) };
-    peer.outbox.publish(message, null, null);
+    peer.sendQueue.publish(message, null, null);
     lose('z');
     run(500);
     link('z');
     run(500);
-    t.equal(peer.outbox.frames, 1, 'the queue survives the reconnect');
+    t.equal(peer.sendQueue.frames, 1, 'the queue survives the reconnect');
     lose('z');
     run(500);
     link('z');
     lose('z');
     run(999);
-    t.strictSame([peer.outbox.frames, peer.resumable], [1, true]);
+    t.strictSame([peer.sendQueue.frames, peer.resumable], [1, true]);
     run(1);
-    t.strictSame([peer.outbox.frames, peer.resumable], [0, false]);
+    t.strictSame([peer.sendQueue.frames, peer.resumable], [0, false]);
   },
 );
 
 t.test('PeerLifecycle: a relay attempt does not extend the resume timeout', async (t) => {
   const { lifecycle, find, lose, run } = setup('a', 'z');
   const peer = find('z');
-  peer.outbox.publish({ channel: 'c', binary: false, data: new Uint8Array(1) }, null, null);
+  peer.sendQueue.publish({ channel: 'c', binary: false, data: new Uint8Array(1) }, null, null);
   lose('z');
   run(600);
   lifecycle.relayAround();
   t.strictSame(run(0), ['dials via/a/z']);
   run(400);
-  t.strictSame([peer.outbox.frames, peer.resumable], [0, false]);
+  t.strictSame([peer.sendQueue.frames, peer.resumable], [0, false]);
 });
 
 t.test("PeerLifecycle: closes a dead member's link immediately, but lets a leaving member close its own", async (t) => {
   const { see, find, peers, run } = setup('a', 'b', 'c');
   const [b, c] = [find('b'), find('c')];
-  c.outbox.publish({ channel: 'c', binary: false, data: new Uint8Array(1) }, null, null);
+  c.sendQueue.publish({ channel: 'c', binary: false, data: new Uint8Array(1) }, null, null);
   t.strictSame(see([record('a'), record('b')], { ...record('c'), state: 'dead' }), [
     'closed c: declared dead',
     'announced',
   ]);
-  t.strictSame([c.outbox.frames, peers.find('c')], [0, undefined]);
+  t.strictSame([c.sendQueue.frames, peers.find('c')], [0, undefined]);
   see([record('a')], { ...record('b'), state: 'left' });
   t.strictSame(run(299), ['announced'], 'no link was closed');
   t.equal(peers.find('b'), b);
@@ -217,9 +217,9 @@ t.test('PeerLifecycle: closes a session whose lane is stalled or whose queue ove
   const { lifecycle, find, lane, run, now } = setup('a', 'b');
   lane.takes = false;
   const [a, b] = [find('a'), find('b')];
-  const queue = (): void => b.outbox.sendUnsequenced({ kind: 'canary', id: 1 });
-  a.outbox.sendUnsequenced({ kind: 'canary', id: 1 });
-  a.outbox.flush(1, now());
+  const queue = (): void => b.sendQueue.sendUnsequenced({ kind: 'canary', id: 1 });
+  a.sendQueue.sendUnsequenced({ kind: 'canary', id: 1 });
+  a.sendQueue.flush(1, now());
   for (let i = 0; i < 3; i++) queue();
   run(1999);
   lifecycle.checkLanes();

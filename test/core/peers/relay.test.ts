@@ -25,8 +25,8 @@ function createRelay(queueFrames = 10) {
         if (frame.kind === 'relay') sent.push(`${nodeId}: ${frame.from}>${frame.to} ${lane}`);
         else if (frame.kind === 'relayEnd') sent.push(`${nodeId}: ${frame.from}>${frame.to} ends`);
       };
-      const outbox = { waiting: 0, sendControl: send('control'), sendUnsequenced: send('data') };
-      return [nodeId, { nodeId, session: { relayedBy: null as string | null } as object | null, outbox }];
+      const sendQueue = { waiting: 0, sendControl: send('control'), sendUnsequenced: send('data') };
+      return [nodeId, { nodeId, session: { relayedBy: null as string | null } as object | null, sendQueue }];
     }),
   );
   const links = new RelayedLinks(
@@ -146,10 +146,10 @@ t.test('RelayedLinks: forwards between directly connected peers and reports the 
   links.sessionLost(peer('b'));
   t.strictSame(sent.splice(0), ['a: b>a ends']);
   relay('a', 'a', 'b');
-  peers.get('b')!.outbox.waiting = 10;
+  peers.get('b')!.sendQueue.waiting = 10;
   sent.length = 0;
   relay('a', 'a', 'b');
-  t.strictSame(sent, ['a: b>a ends', 'b: a>b ends'], 'a full outbox ends the link for both nodes');
+  t.strictSame(sent, ['a: b>a ends', 'b: a>b ends'], 'a full send queue ends the link for both nodes');
 });
 
 t.test('RelayedLinks: relays for at most 512 pairs at a time', async (t) => {

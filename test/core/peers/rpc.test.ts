@@ -20,7 +20,7 @@ function createRpc(limits = { maxPendingRequests: 2, queueBytes: 100 }) {
     ({
       nodeId,
       session: {},
-      outbox: { sendUnsequenced: (frame: Frame) => sent.push(frame as RpcRequest) },
+      sendQueue: { sendUnsequenced: (frame: Frame) => sent.push(frame as RpcRequest) },
     }) as unknown as Peer;
   const ended: string[] = [];
   const request = (to: Peer, name: string, bytes = 0): void =>

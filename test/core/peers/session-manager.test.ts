@@ -1,9 +1,9 @@
 /** Tests the session handshake frame by frame. Concurrent handshakes are tested in the simulator. */
 import t from 'tap';
 import type { Frame, Hello, Identity, MemberRecord } from '../../../src/core/frames/index.js';
-import { Outbox } from '../../../src/core/peers/outbox.js';
 import { Peer } from '../../../src/core/peers/peer.js';
 import { PeerTable } from '../../../src/core/peers/peer-table.js';
+import { SendQueue } from '../../../src/core/peers/send-queue.js';
 import { type SessionEvents, SessionManager } from '../../../src/core/peers/session-manager.js';
 import { View } from '../../../src/core/peers/view.js';
 import type { LogFields } from '../../../src/core/ports.js';
@@ -46,8 +46,8 @@ function createManager(...others: MemberRecord[]) {
   };
   const peers = new PeerTable('here', new View([self], { replicateAllUpTo: 8, replicas: 3 }));
   for (const other of others) {
-    const outbox = new Outbox(other.nodeId, 7, { queueFrames: 10, queueBytes: 1000 }, links, () => {});
-    peers.add(new Peer(other, outbox, 0));
+    const sendQueue = new SendQueue(other.nodeId, 7, { queueFrames: 10, queueBytes: 1000 }, links, () => {});
+    peers.add(new Peer(other, sendQueue, 0));
   }
   const kinds = (frames: readonly Frame[]): string => frames.map(({ kind }) => kind).join(' ');
   const events: SessionEvents = {
@@ -226,7 +226,7 @@ t.test(
   async (t) => {
     const z = record('z', 3);
     const { sessions, peers, sent, merged, run, ready } = createManager(z);
-    const { inbox, outbox } = peers.find('z')!;
+    const { inbox, sendQueue } = peers.find('z')!;
     inbox.numbering(5, 3);
     inbox.accepts(3);
     ready.is = false;
@@ -248,13 +248,13 @@ t.test(
     ]);
     t.match(peers.find('z')!.session, { link: 1, relayedBy: null, peerReady: true, bothReady: false });
     t.strictSame(merged, ['z.3 here.1']);
-    t.equal(outbox.waiting, 1, 'the sequenceStart frame is queued');
+    t.equal(sendQueue.waiting, 1, 'the sequenceStart frame is queued');
     sessions.opened(2, 'z:1', 'z');
     t.strictSame(run(0), ['closed 2: already connected', 'dial of z:1 ended: open']);
     inbox.count(1, 0);
     sessions.stop();
     t.strictSame(run(0), ['closed 1: stopped', 'lost z: ended']);
-    t.strictSame([outbox.waiting, inbox.takeCounts()], [0, null], 'queued frames and counts are discarded');
+    t.strictSame([sendQueue.waiting, inbox.takeCounts()], [0, null], 'queued frames and counts are discarded');
   },
 );
 
@@ -356,10 +356,10 @@ t.test(
       const { sessions, peers, sent, hears: receive } = createManager(other);
       receive(1, other, { features: ['shared'] });
       sessions.closed(1, 'reset', 'connection reset');
-      const { outbox } = peers.find('other')!;
-      outbox.sendUnsequenced({ kind: 'canary', id: 1 });
+      const { sendQueue } = peers.find('other')!;
+      sendQueue.sendUnsequenced({ kind: 'canary', id: 1 });
       receive(-1, other, { features, session: 100 });
-      outbox.flush(-1, 0);
+      sendQueue.flush(-1, 0);
       t.strictSame(
         sent.map(({ kind }) => kind),
         expected,

@@ -1,8 +1,8 @@
 import t from 'tap';
 import type { MemberRecord } from '../../../src/core/frames/index.js';
-import type { Outbox } from '../../../src/core/peers/outbox.js';
 import { Peer } from '../../../src/core/peers/peer.js';
 import { PeerTable } from '../../../src/core/peers/peer-table.js';
+import type { SendQueue } from '../../../src/core/peers/send-queue.js';
 import { compareViews, View, ViewTracker } from '../../../src/core/peers/view.js';
 import { record } from '../record.js';
 
@@ -80,7 +80,7 @@ t.test(
   async (t) => {
     const view = new View([me, a, record('new', { role: 'leaving' })], SHAPE);
     const peers = new PeerTable('me', new View([me], SHAPE));
-    for (const one of [a, record('new', { role: 'leaving' })]) peers.add(new Peer(one, {} as Outbox, 0));
+    for (const one of [a, record('new', { role: 'leaving' })]) peers.add(new Peer(one, {} as SendQueue, 0));
     peers.installView(view);
     const [first, joining] = peers.inView;
     const is = (): boolean[] => [peers.isViewAcked(), peers.isViewSynced()];

@@ -12,7 +12,7 @@ function setup() {
   const answers: LookupAnswer[] = [];
   const nodes = ['a', 'b'].map((nodeId) => {
     const sendControl = (frame: Frame): void => void answers.push(frame as LookupAnswer);
-    return { nodeId, session: {} as object | null, synced: 'd', outbox: { sendControl } };
+    return { nodeId, session: {} as object | null, synced: 'd', sendQueue: { sendControl } };
   });
   const peers = { digest: 'd', selfId: 'me', unsynced: () => nodes.filter(({ synced }) => synced !== 'd') };
   const channels = new ChannelTable();

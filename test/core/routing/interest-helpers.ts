@@ -20,7 +20,7 @@ export function setup(besides = 0) {
       const names = frame.channels.map((name, i) => `${frame.off.includes(i) ? '-' : '+'}${name}`);
       logged.push(`${nodeId} ${frame.first}: ${names.join(' ')}`);
     };
-    return { nodeId, session: {} as object | null, inView: true, outbox: { sendControl, takesControl: true } };
+    return { nodeId, session: {} as object | null, inView: true, sendQueue: { sendControl, takesControl: true } };
   });
   const [x, y, z] = nodes as unknown as Peer[];
   const moved = new Map<string, string>();

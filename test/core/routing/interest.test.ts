@@ -136,9 +136,9 @@ t.test('Interests: pauses registration while the control lane is full', async (t
   nodes[0].session = {};
   interests.sessionLost(x);
   interests.sessionBegan(x);
-  nodes[0].outbox.takesControl = false;
+  nodes[0].sendQueue.takesControl = false;
   t.strictSame([run(0), run(1000)], [['x 1: +x-1 +x-2'], []]);
-  nodes[0].outbox.takesControl = true;
+  nodes[0].sendQueue.takesControl = true;
   t.strictSame(run(20), ['x 3: +x-3 +x-4', 'x sync']);
 });
 

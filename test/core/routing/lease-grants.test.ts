@@ -20,7 +20,7 @@ function setup() {
           texts.push(`${nodeId}: ${frame.channel} ${frame.on ? '+' : '-'}${frame.nodeId}`);
         else texts.push(`${nodeId}: ${frame.kind}`);
       };
-      return [nodeId, { nodeId, session: {} as object | null, outbox: { sendControl } }];
+      return [nodeId, { nodeId, session: {} as object | null, sendQueue: { sendControl } }];
     }),
   );
   const channels = new ChannelTable();

@@ -33,7 +33,7 @@ function setup(roundTripMs = 0, backlog?: PublishBacklog) {
     ['x', 'y', 'z'].map((nodeId) => {
       const sendControl = (frame: Frame): void =>
         void sent.push({ to: nodeId, frame: frame as Frame & { id: number } });
-      return [nodeId, { nodeId, session: {} as object | null, outbox: { sendControl } }];
+      return [nodeId, { nodeId, session: {} as object | null, sendQueue: { sendControl } }];
     }),
   );
   const peers = { digest: 'd', find: (nodeId: string) => nodes.get(nodeId) };

@@ -12,7 +12,7 @@ function createRegistrations() {
     const names = frame.channels.map((name, i) => (frame.off.includes(i) ? `-${name}` : name));
     frames.push(`${frame.first}: ${names.length > 9 ? names.length : names.join(' ')}`);
   };
-  const registrations = new Registrations({ session: {}, outbox: { sendControl } } as unknown as Peer);
+  const registrations = new Registrations({ session: {}, sendQueue: { sendControl } } as unknown as Peer);
   const acked: string[] = [];
   const acknowledge = (...runs: number[]): string[] => {
     registrations.acknowledge(runs, ({ channel }: Registration) => void acked.push(channel.name));

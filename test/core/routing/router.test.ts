@@ -40,8 +40,8 @@ function routing(count = 3, limits: object = {}) {
     };
     const expire = (): boolean => waiting.length > 0;
     const refuse = (channel: string): void => void refused.push(`${nodeId} ${channel}`);
-    const outbox = { publish, expire, refuse, hasWaitedSince: () => false };
-    return { nodeId, session: {}, resumable: true, isRoutable: true, synced: 'd', announced: 'd', outbox } as Node;
+    const sendQueue = { publish, expire, refuse, hasWaitedSince: () => false };
+    return { nodeId, session: {}, resumable: true, isRoutable: true, synced: 'd', announced: 'd', sendQueue } as Node;
   });
   const peers = {
     selfId: 'me',

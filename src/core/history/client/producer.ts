@@ -180,7 +180,7 @@ export class Producer {
     }
     // An older leader would confirm the publish without erasing anything.
     if (isErasureRequest(headers) && !peer.supports(ERASE)) this.onResult(peer, id, APPEND_REFUSED);
-    else peer.outbox.sendUnsequenced(frame);
+    else peer.sendQueue.sendUnsequenced(frame);
   }
 
   /** Resends pending publishes to the current leaders after a view or session change. */

@@ -155,7 +155,7 @@ export class Reader {
     const id = this.startAttempt(pending, peer);
     const maxBytes = peer.supports(PAGE_BYTES) ? pending.request.maxBytes : 0;
     const withoutData = peer.supports(READ_WITHOUT_DATA) && pending.request.withoutData;
-    peer.outbox.sendUnsequenced({ kind: 'read', id, ...pending.request, maxBytes, withoutData });
+    peer.sendQueue.sendUnsequenced({ kind: 'read', id, ...pending.request, maxBytes, withoutData });
   }
 
   private startAttempt(pending: PendingRead, peer: Peer | null): number {

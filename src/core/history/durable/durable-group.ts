@@ -135,7 +135,7 @@ export class DurableGroup implements ReplicationGroup {
     this.cluster.follow(update);
   }
 
-  /** Passes the batched segments to the outboxes at the end of a tick. */
+  /** Passes the batched segments to the send queues at the end of a tick. */
   flush(): void {
     this.term?.flush();
     this.storage?.disk.health.measure();
@@ -177,7 +177,7 @@ export class DurableGroup implements ReplicationGroup {
   refusal(channel: string, headers = ''): PublishRefusal | null {
     const { obstacle, term } = this;
     if (obstacle !== null) return notReady(`the durable channel ${channel} is unavailable: ${obstacle.text}`);
-    const missing = (term ?? this.cluster.placement)?.witnesses.missing(channel) ?? [];
+    const missing = (term ?? this.cluster.placement)?.survivors.missing(channel) ?? [];
     if (missing.length > 0)
       return notReady(
         `the durable channel ${channel} is unavailable because its replicas on ${missing.join(', ')} are missing`,

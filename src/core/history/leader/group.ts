@@ -40,7 +40,7 @@ export interface ReplicationGroup {
   counts(): GroupCounts;
 
   viewChanged(): void;
-  /** Passes batched entries and acknowledgements to the outboxes at the end of a tick. */
+  /** Passes batched entries and acknowledgements to the send queues at the end of a tick. */
   flush(): void;
   /** Returns true once a leaving node has transferred all the logs that it can. */
   handedOver(): boolean;

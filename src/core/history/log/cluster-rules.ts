@@ -119,7 +119,7 @@ export class ClusterRules {
 
   sessionBegan(peer: Peer): void {
     this.hashes.delete(peer);
-    peer.outbox.sendControl(this.frame);
+    peer.sendQueue.sendControl(this.frame);
   }
 
   onHistoryRules(peer: Peer, { hash, settings }: HistoryRulesFrame): void {
@@ -137,7 +137,7 @@ export class ClusterRules {
     const { policies, key, frame, differing, mayBeBypassed } = this;
     this.compute();
     if (this.frame.settings !== frame.settings)
-      for (const peer of this.host.peers.all()) if (peer.session !== null) peer.outbox.sendControl(this.frame);
+      for (const peer of this.host.peers.all()) if (peer.session !== null) peer.sendQueue.sendControl(this.frame);
     if (this.differing.join() !== differing.join()) this.logDifference();
     if (this.key !== key || this.mayBeBypassed !== mayBeBypassed) this.changed(policies);
   }

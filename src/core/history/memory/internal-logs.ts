@@ -68,6 +68,6 @@ export class InternalLogs {
     if (ledChannelLog !== null)
       return this.group.replicator.replicateCursor(ledChannelLog.channelLog, ledChannelLog.leaderState);
     const leader = this.group.peers.find(this.group.replicasOf(name)[0] ?? '');
-    leader?.outbox.sendUnsequenced({ kind: 'notifyOffset', channel: name, epoch, notifyOffset });
+    leader?.sendQueue.sendUnsequenced({ kind: 'notifyOffset', channel: name, epoch, notifyOffset });
   }
 }

@@ -178,7 +178,7 @@ export class Leadership {
       entries: [],
     });
     this.requests.sent(session, channelLog.name);
-    from.outbox.sendUnsequenced({ kind: 'fetchLog', channel: channelLog.name });
+    from.sendQueue.sendUnsequenced({ kind: 'fetchLog', channel: channelLog.name });
   }
 
   private mayFetch(isActive: boolean): boolean {

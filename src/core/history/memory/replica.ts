@@ -108,7 +108,7 @@ export class Replica {
   }
 
   private sendAck(peer: Peer, { session, first, last, fits }: AckRange): void {
-    if (peer.session === session) peer.outbox.sendUnsequenced({ kind: 'replicateAck', first, last, fits });
+    if (peer.session === session) peer.sendQueue.sendUnsequenced({ kind: 'replicateAck', first, last, fits });
   }
 
   flush(): void {
@@ -143,7 +143,7 @@ export class Replica {
       this.group.leadership.close(channelLog);
       this.logs.drop(channelLog);
     }
-    peer.outbox.sendUnsequenced({ kind: 'dropReplicaAck', channel, epoch });
+    peer.sendQueue.sendUnsequenced({ kind: 'dropReplicaAck', channel, epoch });
   }
 
   /**
@@ -188,7 +188,7 @@ export class Replica {
         notifyOffset,
         purgedOffset,
       };
-      peer.outbox.sendUnsequenced(frame);
+      peer.sendQueue.sendUnsequenced(frame);
       first += entries.length;
     }
   }
@@ -225,7 +225,7 @@ export class Replica {
     for (const [peer, entries] of outgoing) {
       for (let i = 0; i < entries.length; i += REPORTS_PER_FRAME) {
         const frame: ReplicaState = { kind: 'replicaState', entries: entries.slice(i, i + REPORTS_PER_FRAME) };
-        peer.outbox.sendControl(frame);
+        peer.sendQueue.sendControl(frame);
       }
     }
   }

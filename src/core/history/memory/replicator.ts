@@ -206,9 +206,9 @@ export class Replicator {
       inFlight.syncBytes < IDLE_SYNC_BYTES;
     if (!reports.isCompleteFrom(peer)) return;
     while (pendingWork.idle.size > 0 && hasRoom()) {
-      const before = peer.outbox.waiting;
+      const before = peer.sendQueue.waiting;
       this.serve(pendingWork.idle.shift()!, peer, pendingWork);
-      pacer.spend(peer.outbox.waiting > before ? TRANSFER_COST.sync : TRANSFER_COST.lookup);
+      pacer.spend(peer.sendQueue.waiting > before ? TRANSFER_COST.sync : TRANSFER_COST.lookup);
     }
   }
 
@@ -223,7 +223,12 @@ export class Replicator {
       // `onReplicateAck` schedules the drop again when the replicas have caught up.
       if (dropping.get(channel) === id || !this.isReplicated(channelLog, leaderState)) return;
       dropping.set(channel, id);
-      peer.outbox.sendUnsequenced({ kind: 'dropReplica', channel, epoch: id, seenViews: peer.announcementsReceived });
+      peer.sendQueue.sendUnsequenced({
+        kind: 'dropReplica',
+        channel,
+        epoch: id,
+        seenViews: peer.announcementsReceived,
+      });
     } else if (leaderState.replicaIds.includes(peer.nodeId) && !this.isSyncing(leaderState, peer.nodeId))
       this.sendFullSync(channelLog, leaderState, peer);
   }
@@ -312,7 +317,7 @@ export class Replicator {
       const lastOffset = from - 1 + part.length;
       id = inFlight.add({ channelLog, leaderState, replica, lastOffset, purgedOffset, isFullSync, syncBytes });
       const frameEpochs = isFullSync ? epochHistory : NO_EPOCH_HISTORY;
-      replica.peer.outbox.sendUnsequenced({
+      replica.peer.sendQueue.sendUnsequenced({
         kind: 'replicate',
         id,
         channel,
@@ -358,7 +363,12 @@ export class Replicator {
     const { name: channel, notifyOffset } = channelLog;
     for (const replica of leaderState.progress)
       if (isSessionCurrent(replica))
-        replica.peer.outbox.sendUnsequenced({ kind: 'notifyOffset', channel, epoch: leaderState.epoch, notifyOffset });
+        replica.peer.sendQueue.sendUnsequenced({
+          kind: 'notifyOffset',
+          channel,
+          epoch: leaderState.epoch,
+          notifyOffset,
+        });
   }
 
   /** Schedules the log's new entries to be sent in one batch at the end of the tick. */

@@ -63,7 +63,7 @@ export class ReportSender {
       const names = new Fifo<string>();
       scan.byLeader.set(peer.nodeId, names);
       this.rounds.set(peer, { scan, names, answered: new Set() });
-      peer.outbox.sendControl({ kind: 'reportProgress', channels: [], more: true });
+      peer.sendQueue.sendControl({ kind: 'reportProgress', channels: [], more: true });
     }
     return true;
   }
@@ -81,7 +81,7 @@ export class ReportSender {
     if (led.length === 0) return;
     for (const channel of led) round.answered.add(channel);
     this.send(peer, led);
-    peer.outbox.sendControl({ kind: 'reportProgress', channels: led, more: true });
+    peer.sendQueue.sendControl({ kind: 'reportProgress', channels: led, more: true });
   }
 
   /** Sends the requested pages, until the transfer is paused. */
@@ -109,7 +109,7 @@ export class ReportSender {
     this.group.pacer.spend(sorted * TRANSFER_COST.lookup + page.length * TRANSFER_COST.report);
     const more = names.length + scan.names.length > 0;
     if (!more) this.rounds.delete(peer);
-    peer.outbox.sendControl({ kind: 'reportProgress', channels: [], more });
+    peer.sendQueue.sendControl({ kind: 'reportProgress', channels: [], more });
   }
 
   private send(peer: Peer, channels: readonly string[]): void {
@@ -118,7 +118,7 @@ export class ReportSender {
       const entry = this.group.replica.reportOf(channel);
       if (entry !== null) entries.push(entry);
     }
-    if (entries.length > 0) peer.outbox.sendControl({ kind: 'replicaState', entries });
+    if (entries.length > 0) peer.sendQueue.sendControl({ kind: 'replicaState', entries });
   }
 
   sessionLost(peer: Peer): void {

@@ -76,7 +76,7 @@ export class ReportTracker {
     for (const [peer, outstanding] of this.outstanding) {
       if (!outstanding.needsPage) continue;
       outstanding.needsPage = false;
-      peer.outbox.sendControl({ kind: 'reportRequest', channels: [] });
+      peer.sendQueue.sendControl({ kind: 'reportRequest', channels: [] });
     }
   }
 
@@ -88,6 +88,6 @@ export class ReportTracker {
   flush(): void {
     for (const [peer, { unsent }] of this.outstanding)
       while (unsent.length > 0)
-        peer.outbox.sendControl({ kind: 'reportRequest', channels: unsent.splice(0, CHANNELS_PER_REQUEST) });
+        peer.sendQueue.sendControl({ kind: 'reportRequest', channels: unsent.splice(0, CHANNELS_PER_REQUEST) });
   }
 }

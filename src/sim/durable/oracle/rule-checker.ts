@@ -55,11 +55,11 @@ export class RuleChecker {
         if (!storage.agent.readiness.isCatchingUp) this.checkReady(node, term);
       });
       before(takeover, 'create', ({ name }) => {
-        this.checkWitnesses(term, name);
+        this.checkSurvivors(term, name);
         this.commits.delete(name);
       });
       before(takeover, 'adopt', ({ name }, _reports, { log, holder }) => {
-        this.checkWitnesses(term, name);
+        this.checkSurvivors(term, name);
         this.checkAdopted(term, name, log);
         this.sources.set(`${term.number} ${name}`, holder);
       });
@@ -130,11 +130,11 @@ export class RuleChecker {
 
   // ── Takeovers and commits ──
 
-  private checkWitnesses(term: Term, channel: string): void {
+  private checkSurvivors(term: Term, channel: string): void {
     const present = diskIdsOf(term.definition.participants);
     for (const roster of this.openBefore(term))
       if (!replicasIn(roster, channel).some(({ diskId }) => present.has(diskId)))
-        this.reportIfCovered('rule D3', `term ${term.number} has no witness for term ${roster.number}`, channel);
+        this.reportIfCovered('rule D3', `term ${term.number} has no survivor of term ${roster.number}`, channel);
   }
 
   private checkAdopted({ number }: Term, channel: string, log: LogRange): void {

@@ -12,7 +12,7 @@ const RULE = { channels: ['*'], size: 10, ttlMs: 1000 };
 function setup(limits = { publishTimeoutMs: 1000, historyQueue: 3, historyQueueBytes: 100 }) {
   const { clock, pass: run, stall } = testClock();
   const sent: Append[] = [];
-  const peer = { nodeId: 'there', session: {}, outbox: { sendUnsequenced: (frame: Append) => sent.push(frame) } };
+  const peer = { nodeId: 'there', session: {}, sendQueue: { sendUnsequenced: (frame: Append) => sent.push(frame) } };
   const leader = { peer };
   const counted: string[] = [];
   const timed: number[] = [];

@@ -27,7 +27,7 @@ function setup() {
     nodeId,
     session: {} as object | null,
     supports: () => true,
-    outbox: { sendUnsequenced: (frame: Read) => sent.push({ ...frame, to: nodeId }) },
+    sendQueue: { sendUnsequenced: (frame: Read) => sent.push({ ...frame, to: nodeId }) },
   });
   const peers = new Map(['x', 'y'].map((nodeId) => [nodeId, peerOf(nodeId)]));
   const at = { leader: 'x' as string | undefined, waits: false };

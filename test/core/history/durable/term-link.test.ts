@@ -7,7 +7,7 @@ import { entry } from '../fixtures.js';
 
 function openLink() {
   const sent: DurableBatch[] = [];
-  const peer = { session: {}, outbox: { sendUnsequenced: (batch: DurableBatch) => sent.push(batch) } };
+  const peer = { session: {}, sendQueue: { sendUnsequenced: (batch: DurableBatch) => sent.push(batch) } };
   return { link: new TermLink(7, peer as unknown as Peer, () => {}), sent, peer };
 }
 

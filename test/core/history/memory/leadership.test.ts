@@ -23,7 +23,7 @@ function setup(slice = 1_000_000) {
   const nodes = ['a', 'b'].map((nodeId) => {
     const sendUnsequenced = (frame: Frame): void =>
       void (frame.kind === 'fetchLog' && fetches.push(`${nodeId} ${frame.channel}`));
-    return { nodeId, record: { boot: Number.parseInt(nodeId, 36) }, session: {}, outbox: { sendUnsequenced } };
+    return { nodeId, record: { boot: Number.parseInt(nodeId, 36) }, session: {}, sendQueue: { sendUnsequenced } };
   });
   const [a, b] = nodes as unknown as Peer[];
   const later: (() => void)[] = [];

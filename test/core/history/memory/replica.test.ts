@@ -23,7 +23,7 @@ function setup() {
           nodeId,
           session: {} as object | null,
           supports: () => true,
-          outbox: { sendUnsequenced: send, sendControl: send },
+          sendQueue: { sendUnsequenced: send, sendControl: send },
         },
       ];
     }),

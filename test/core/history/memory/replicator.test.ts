@@ -37,7 +37,7 @@ function setup(...synced: string[]) {
           inView: true,
           supports: () => false,
           session: {} as object | null,
-          outbox: { sendUnsequenced },
+          sendQueue: { sendUnsequenced },
         },
       ];
     }),
@@ -338,7 +338,7 @@ t.test('Replicator: the acknowledgement of an earlier drop does not cover a log 
   const { channelLog, leaderState } = createStream('c', 1);
   channelLog.waitingForLeader = [];
   const drops = [];
-  peer('a').outbox.sendUnsequenced = (frame) => frame.kind === 'dropReplica' && drops.push(frame);
+  peer('a').sendQueue.sendUnsequenced = (frame) => frame.kind === 'dropReplica' && drops.push(frame);
   for (const replicas of [['a'], [], ['a'], []]) {
     replicator.setReplicas(channelLog, leaderState, replicas);
     replicator.synced('a');

@@ -42,7 +42,7 @@ export class DiskIdentity {
     if (wasBypassed) this.save({ wasBypassed });
   }
 
-  /** Rule D6: a disk without its earlier contents gets a new ID, so it is neither voter nor witness for earlier rosters. */
+  /** Rule D6: a disk without its earlier contents gets a new ID, so it is neither voter nor survivor of earlier rosters. */
   renew(replacesDamaged: boolean): void {
     this.clock.reset();
     this.save({ ...BLANK, diskId: randomId(this.random), replacesDamaged });

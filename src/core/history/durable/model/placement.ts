@@ -13,7 +13,7 @@ import {
   ruleSetsOf,
   storingMembers,
 } from './roster.js';
-import { Witnesses } from './witnesses.js';
+import { Survivors } from './survivors.js';
 
 export interface Participant extends Disk {
   /** True if the node is shutting down. It keeps its replicas, so that it fetches only what it missed if it returns. */
@@ -43,7 +43,7 @@ export class Placement {
   readonly roster: Roster;
   readonly number: number;
   readonly isIncremental: boolean;
-  readonly witnesses: Witnesses;
+  readonly survivors: Survivors;
   private readonly ring: RosterRing;
   private readonly rules: HistoryPolicies;
   /** The earlier open rosters with their rules, if they are known. */
@@ -58,7 +58,7 @@ export class Placement {
     this.roster = open.at(-1)!;
     this.number = this.roster.number;
     this.isIncremental = isIncremental;
-    this.witnesses = new Witnesses(log, participants);
+    this.survivors = new Survivors(log, participants);
     this.ring = ringOf(this.roster);
     const forgotten = diskIdsOf(log.forgotten);
     const isIrregular = ({ nodeId, diskId }: Disk): boolean =>

@@ -56,7 +56,7 @@ const AWAY = 'away:';
 
 /**
  * Rule D15: a member that is away keeps its place on the ring, but receives no writes. It is listed under the ID of a disk
- * that does not exist, so its real disk is no witness for this roster, even to a release that knows nothing of this rule.
+ * that does not exist, so its real disk is not a survivor of this roster, even to a release that knows nothing of this rule.
  */
 export const asAway = (member: RosterMember): RosterMember => ({ ...member, diskId: AWAY + realDiskId(member) });
 export const isAway = ({ diskId }: Disk): boolean => diskId.startsWith(AWAY);

@@ -143,7 +143,7 @@ export class TermLink {
     const id = segments.length === 0 ? 0 : ++this.lastSent;
     if (id !== 0) this.inFlight.push(this.callbacks);
     if (this.session !== null && this.peer.session === this.session)
-      this.peer.outbox.sendUnsequenced({
+      this.peer.sendQueue.sendUnsequenced({
         kind: 'durableBatch',
         term: this.term,
         id,

@@ -24,7 +24,7 @@ import {
   ruleSetsOf,
 } from '../model/roster.js';
 import type { RosterObstacle } from '../model/status.js';
-import { Witnesses } from '../model/witnesses.js';
+import { Survivors } from '../model/survivors.js';
 import { nextRun } from './next-run.js';
 import { mayBeAway, type NodeState, obstacleOf, type RosterPlan, type RosterPlanner } from './roster-plan.js';
 import type { StorageView } from './storage-view.js';
@@ -306,12 +306,12 @@ export class RosterCoordinator {
 
 /**
  * Returns true if no channel depends on the slow disks that `healthy` omits. A restarted node does not suffice as the only
- * witness, because only the slow replicas could reveal that its disk was reverted.
+ * survivor, because only the slow replicas could reveal that its disk was reverted.
  */
 function isSufficient(log: RosterLog, healthy: readonly NodeState[]): boolean {
   const restarted = healthy.filter(({ hasSettled }) => hasSettled === false);
   const candidates = [healthy, ...restarted.map((omitted) => healthy.filter((state) => state !== omitted))];
-  return candidates.every((present) => new Witnesses(log, present).isComplete);
+  return candidates.every((present) => new Survivors(log, present).isComplete);
 }
 
 function clocksOf(states: readonly NodeState[]): NodeClock[] {

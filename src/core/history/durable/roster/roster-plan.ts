@@ -24,7 +24,7 @@ import {
   storingMembers,
 } from '../model/roster.js';
 import type { RosterObstacle } from '../model/status.js';
-import { Witnesses } from '../model/witnesses.js';
+import { Survivors } from '../model/survivors.js';
 import type { StorageView } from './storage-view.js';
 
 /** The state that a node reports to the coordinator. A release before 0.5.0 omits the optional fields. */
@@ -263,7 +263,7 @@ function mayOverlookChannels(log: RosterLog, states: readonly NodeState[]): bool
   const isAnyAbsent = openRosters(log).some(({ members }) =>
     members.some((member) => !present.has(realDiskId(member))),
   );
-  return isAnyAbsent && !new Witnesses(withAllDisks, trusted).isComplete;
+  return isAnyAbsent && !new Survivors(withAllDisks, trusted).isComplete;
 }
 
 /** Returns the highest `losslessSince` of the open rosters, or `term` for the first roster. */

@@ -86,7 +86,7 @@ export class DurableLeadership implements ChannelLeadership {
     if (this.reportedTransfer === 'running' && (!review.isComplete || pending > 0 || leftOvers.isRemoving))
       return 'running';
     const isWhole = this.stale.size + backfill.blocked + backfill.active + backfill.paused + this.dropping === 0;
-    return this.term.witnesses.isComplete && isWhole && leftOvers.isDone ? 'complete' : 'blocked';
+    return this.term.survivors.isComplete && isWhole && leftOvers.isDone ? 'complete' : 'blocked';
   }
 
   /** Returns the leader state. A replica that needs no takeover gets one at once, also after it was evicted. */
@@ -115,7 +115,7 @@ export class DurableLeadership implements ChannelLeadership {
   isAssigned({ name }: ChannelReplica): boolean {
     const { term } = this;
     if (term.hasEnded || term.replicasOf(name)[0] !== term.context.selfId) return false;
-    return term.witnesses.missing(name).length === 0 && !this.stale.has(name);
+    return term.survivors.missing(name).length === 0 && !this.stale.has(name);
   }
 
   /** Returns true if the reports show that no node holds the channel. */

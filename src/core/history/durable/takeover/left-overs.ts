@@ -66,7 +66,7 @@ export class LeftOvers {
   private actionFor(replica: ChannelReplica, nodeId: string, report: ReplicaSummary): 'drop' | 'discard' {
     const shared = sharedOffset(report, replica);
     if (shared >= 0) return report.committed <= shared ? 'drop' : 'discard';
-    const verdict = this.term.witnesses.judge(replica.name, report.term, this.term.participant(nodeId).diskId);
+    const verdict = this.term.survivors.judge(replica.name, report.term, this.term.participant(nodeId).diskId);
     return verdict === 'deleted' ? 'drop' : 'discard';
   }
 }

@@ -115,7 +115,7 @@ export class DigestMatcher {
     if (!term.isIncremental) return;
     for (const { nodeId, diskId, isLeaving, comparedUpTo, expected } of this.senders.values()) {
       const isHolder = isLeaving
-        ? term.witnesses.settledTermOf(summary.channel, diskId) > 0
+        ? term.survivors.settledTermOf(summary.channel, diskId) > 0
         : replicas.includes(nodeId);
       if (isHolder && compareNames(summary.channel, comparedUpTo) > 0) expected.push(summary);
     }
@@ -171,7 +171,7 @@ export class DigestMatcher {
       return term.links.get(nodeId)!.requestReports(upTo);
     }
     for (const summary of own) {
-      const effective = Math.max(summary.writtenTerm, term.witnesses.settledTermOf(summary.channel, diskId));
+      const effective = Math.max(summary.writtenTerm, term.survivors.settledTermOf(summary.channel, diskId));
       review.onReport(nodeId, effective === summary.term ? summary : { ...summary, term: effective });
     }
   }

@@ -146,7 +146,7 @@ export class Reporter {
       );
       return false;
     }
-    if (term.witnesses.missing(channel).length > 0) this.waiting++;
+    if (term.survivors.missing(channel).length > 0) this.waiting++;
     const replicas = term.replicasOf(channel);
     const summary = this.summarize(stored);
     const link = term.links.get(replicas[0]);
@@ -197,7 +197,7 @@ export class Reporter {
    * the settled roster therefore counts as written in its term.
    */
   effectiveTerm(channel: string, { term }: Head): number {
-    const { witnesses, deps } = this.term;
-    return deps.isRestored ? term : Math.max(term, witnesses.settledTermOf(channel, this.diskId));
+    const { survivors, deps } = this.term;
+    return deps.isRestored ? term : Math.max(term, survivors.settledTermOf(channel, this.diskId));
   }
 }

@@ -94,7 +94,7 @@ export class Review {
   }
 
   onReport(nodeId: string, summary: ReplicaSummary): void {
-    if (this.term.witnesses.missing(summary.channel).length > 0) return;
+    if (this.term.survivors.missing(summary.channel).length > 0) return;
     const reports = this.incomplete.get(summary.channel);
     if (reports === undefined) this.incomplete.set(summary.channel, new Map([[nodeId, summary]]));
     else reports.set(nodeId, summary);

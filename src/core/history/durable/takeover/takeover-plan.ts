@@ -6,7 +6,7 @@ import { sharedOffset, sharePositions } from '../model/epoch-names.js';
 import type { Placement } from '../model/placement.js';
 import { type Ranges, rangeOf, within, without } from '../model/ranges.js';
 import { missingDisks } from '../model/roster.js';
-import type { Verdict } from '../model/witnesses.js';
+import type { Verdict } from '../model/survivors.js';
 
 /** The replicas of one channel, by node ID. */
 export type Reports = Map<string, ReplicaSummary>;
@@ -64,7 +64,7 @@ export class TakeoverPlanner {
     if (!replicas.every((nodeId) => reports.has(nodeId))) return false;
     const term = Math.max(...replicas.map((nodeId) => reports.get(nodeId)!.term));
     return (
-      placement.witnesses.judge(channel, term, placement.participant(this.selfId).diskId) === 'current' &&
+      placement.survivors.judge(channel, term, placement.participant(this.selfId).diskId) === 'current' &&
       placement.wasSeenSince(term, diskIds) &&
       own.epochHistory.at(-1)!.unverified !== placement.isVerified(channel) &&
       this.resetCauseOf(channel, { ...own, term }) === null
@@ -87,7 +87,7 @@ export class TakeoverPlanner {
     let holder = descendant ?? this.newestOf(reports);
     if (holder === undefined) return 'absent';
     const { term } = reports.get(holder)!;
-    const verdict = placement.witnesses.judge(channel, term, placement.participant(holder).diskId);
+    const verdict = placement.survivors.judge(channel, term, placement.participant(holder).diskId);
     const isLeftOver = verdict === 'deleted' || verdict === 'obsolete';
     if (verdict !== 'current' && !(isLeftOver && [...reports.keys()].some(isDiverged))) return verdict;
     if (this.isRevived(channel, holder, reports)) return 'obsolete';
@@ -151,13 +151,13 @@ export class TakeoverPlanner {
         term >= (settled?.number ?? 0) && committed > 0 && firstOffset <= lastOffset,
     );
     // Forgetting a disk can restart a channel on purpose, and its older replicas may not have been discarded yet.
-    const mayRestart = forgotten.length > 0 && this.placement.witnesses.hasLostReplicas;
+    const mayRestart = forgotten.length > 0 && this.placement.survivors.hasLostReplicas;
     return (report) =>
       !mayRestart && report.committed === 0 && current.some((other) => sharedOffset(other, report) < 0);
   }
 
   private resetCauseOf(channel: string, { term, epochHistory }: ReplicaSummary): ResetCause | null {
-    if (this.placement.witnesses.mayHaveContinued(term)) return 'forgotten';
+    if (this.placement.survivors.mayHaveContinued(term)) return 'forgotten';
     const wasBypassed = epochHistory.some(({ unverified }) => unverified) || this.placement.wasBypassed(channel, term);
     return wasBypassed && this.placement.isVerified(channel) ? 'rules' : null;
   }

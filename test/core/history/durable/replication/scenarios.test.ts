@@ -45,7 +45,7 @@ t.test('Jepsen, one power failure and pauses: the replicas do not split', async 
   t.strictSame(stage.end(), []);
 });
 
-t.test('Jepsen, a bit flip on a minority: the damaged node is neither a voter nor a witness', async (t) => {
+t.test('Jepsen, a bit flip on a minority: the damaged node is neither a voter nor a survivor', async (t) => {
   const stage = new DurableStage();
   const [a, b, c] = stage.replicas;
   t.equal(stage.publish(a), 0);

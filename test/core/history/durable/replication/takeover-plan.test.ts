@@ -6,7 +6,7 @@ import { epoch, stub } from '../../fixtures.js';
 function plan(a, b, diverged: string[] = []) {
   const placement = stub({
     definition: { log: { settled: null, unsettled: [], forgotten: [] }, participants: [] },
-    witnesses: { judge: () => 'current', mayHaveContinued: () => false },
+    survivors: { judge: () => 'current', mayHaveContinued: () => false },
     participant: (nodeId) => ({ diskId: nodeId }),
     isDiverged: (diskId) => diverged.includes(diskId),
     mayHold: () => true,

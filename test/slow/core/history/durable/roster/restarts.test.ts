@@ -94,7 +94,7 @@ t.test('Restart: a running node cannot be removed', async (t) => {
 });
 
 for (const lacks of [[], [DURABLE_AWAY]])
-  t.test(`Restart: a disk that was away is no witness${lacks.length ? ' to an older release' : ''}`, async (t) => {
+  t.test(`Restart: a disk that was away is not a survivor${lacks.length ? ' to an older release' : ''}`, async (t) => {
     const stage = new DurableStage({ nodes: 7, restartGraceMs: GRACE_MS });
     const [away, ...others] = stage.replicas;
     stage.publish(away);

@@ -2,14 +2,14 @@ import t from 'tap';
 import type { DataFrame, Frame } from '../../../src/core/frames/index.js';
 import type { PublishResult } from '../../../src/core/message/outcome.js';
 import { Inbox } from '../../../src/core/peers/inbox.js';
-import { Outbox } from '../../../src/core/peers/outbox.js';
 import { PublishTracker } from '../../../src/core/peers/publish-tracker.js';
+import { SendQueue } from '../../../src/core/peers/send-queue.js';
 import type { Lane } from '../../../src/core/ports.js';
 
 const LIMITS = { queueFrames: 5, queueBytes: 100_000 };
 
-/** Creates an outbox whose link records the data frames. */
-function outboxOf(epoch = 7) {
+/** Creates a send queue whose link records the data frames. */
+function sendQueueOf(epoch = 7) {
   const sent: DataFrame[] = [];
   const links = {
     dial: () => 1,
@@ -19,26 +19,26 @@ function outboxOf(epoch = 7) {
       return true;
     },
   };
-  const outbox = new Outbox('peer', epoch, LIMITS, links, () => {});
+  const sendQueue = new SendQueue('peer', epoch, LIMITS, links, () => {});
   const results: PublishResult[] = [];
   const publish = (channel: string): boolean => {
     const pending = new PublishTracker((result) => results.push(result));
-    const taken = outbox.publish({ channel, binary: false, data: new Uint8Array(10) }, pending, null);
+    const taken = sendQueue.publish({ channel, binary: false, data: new Uint8Array(10) }, pending, null);
     pending.settle(0, 0, 'self');
     return taken;
   };
   const seqs = (): number[] =>
     sent.flatMap((frame) => ('seq' in frame && frame.kind !== 'publishAck' ? [frame.seq] : []));
-  return { outbox, sent, results, publish, seqs };
+  return { sendQueue, sent, results, publish, seqs };
 }
 
-t.test('Outbox: sends queued publishes in order and reports the delivery counts of each', async (t) => {
-  const { outbox, results, publish, seqs } = outboxOf();
-  outbox.sessionBegins(0, 0);
+t.test('SendQueue: sends queued publishes in order and reports the delivery counts of each', async (t) => {
+  const { sendQueue, results, publish, seqs } = sendQueueOf();
+  sendQueue.sessionBegins(0, 0);
   for (const channel of ['a', 'b', 'c']) t.ok(publish(channel));
-  outbox.flush(1, 0);
+  sendQueue.flush(1, 0);
   t.strictSame(seqs(), [1, 2, 3]);
-  t.ok(outbox.delivered(1, [2, 1, 0, 1, 0, 3]));
+  t.ok(sendQueue.delivered(1, [2, 1, 0, 1, 0, 3]));
   t.strictSame(
     results.map(({ success, fail }) => [success, fail]),
     [
@@ -47,42 +47,42 @@ t.test('Outbox: sends queued publishes in order and reports the delivery counts 
       [0, 3],
     ],
   );
-  t.equal(outbox.frames, 0);
-  t.equal(outbox.bytes, 0);
-  t.notOk(outbox.expire(0, 10), 'no publish is pending');
+  t.equal(sendQueue.frames, 0);
+  t.equal(sendQueue.bytes, 0);
+  t.notOk(sendQueue.expire(0, 10), 'no publish is pending');
 });
 
 t.test(
-  'Outbox: rejects an acknowledgement that does not match the frames sent, and applies none of its counts',
+  'SendQueue: rejects an acknowledgement that does not match the frames sent, and applies none of its counts',
   async (t) => {
-    const { outbox, publish, results } = outboxOf();
-    outbox.sessionBegins(0, 0);
+    const { sendQueue, publish, results } = sendQueueOf();
+    sendQueue.sessionBegins(0, 0);
     publish('a');
-    outbox.flush(1, 0);
+    sendQueue.flush(1, 0);
     publish('b');
-    t.notOk(outbox.delivered(2, [1, 0, 0]), 'it must start at the oldest frame');
-    t.notOk(outbox.delivered(1, [2, 0, 0]), 'it must not cover unsent frames');
-    t.notOk(outbox.delivered(1, [1, 9, 0, 1, 0, 0]), 'its second triple must not cover unsent frames');
-    t.notOk(outbox.delivered(1, [1, 0]), 'it must consist of triples');
+    t.notOk(sendQueue.delivered(2, [1, 0, 0]), 'it must start at the oldest frame');
+    t.notOk(sendQueue.delivered(1, [2, 0, 0]), 'it must not cover unsent frames');
+    t.notOk(sendQueue.delivered(1, [1, 9, 0, 1, 0, 0]), 'its second triple must not cover unsent frames');
+    t.notOk(sendQueue.delivered(1, [1, 0]), 'it must consist of triples');
     t.strictSame(results, [], 'no publish has completed');
-    t.ok(outbox.delivered(1, [1, 0, 0]));
+    t.ok(sendQueue.delivered(1, [1, 0, 0]));
   },
 );
 
 t.test(
-  'Outbox: refuses publishes over the limit and reports their number and channels before the next publish',
+  'SendQueue: refuses publishes over the limit and reports their number and channels before the next publish',
   async (t) => {
-    const { outbox, sent, publish } = outboxOf();
-    outbox.sessionBegins(0, 0);
+    const { sendQueue, sent, publish } = sendQueueOf();
+    sendQueue.sessionBegins(0, 0);
     for (let i = 0; i < 5; i++) t.ok(publish(`c${i}`));
     t.notOk(publish('x'));
     t.notOk(publish('y'));
     t.notOk(publish('x'));
-    outbox.flush(1, 0);
-    t.equal(outbox.refused, 3);
-    outbox.delivered(1, [3, 1, 0]);
+    sendQueue.flush(1, 0);
+    t.equal(sendQueue.refused, 3);
+    sendQueue.delivered(1, [3, 1, 0]);
     t.ok(publish('late'));
-    outbox.flush(1, 0);
+    sendQueue.flush(1, 0);
     const dropped = sent.find((frame) => frame.kind === 'dropped');
     t.match(dropped, { seq: 6, count: 3, channels: ['x', 'y'] });
     t.equal(
@@ -92,81 +92,81 @@ t.test(
   },
 );
 
-t.test('Outbox: reports a timed-out publish as unconfirmed and ignores its late counts', async (t) => {
-  const { outbox, results, publish } = outboxOf();
-  outbox.sessionBegins(0, 0);
+t.test('SendQueue: reports a timed-out publish as unconfirmed and ignores its late counts', async (t) => {
+  const { sendQueue, results, publish } = sendQueueOf();
+  sendQueue.sessionBegins(0, 0);
   publish('a');
-  outbox.expire(0, 10);
+  sendQueue.expire(0, 10);
   publish('b');
-  outbox.flush(1, 9);
-  outbox.expire(9, 10);
+  sendQueue.flush(1, 9);
+  sendQueue.expire(9, 10);
   t.strictSame(results, []);
-  outbox.expire(10, 10);
+  sendQueue.expire(10, 10);
   t.strictSame(results, [{ kind: 'accepted', success: 0, fail: 1, unconfirmed: ['peer'] }]);
-  t.ok(outbox.delivered(1, [2, 4, 0]));
+  t.ok(sendQueue.delivered(1, [2, 4, 0]));
   t.strictSame(results[1], { kind: 'accepted', success: 4, fail: 0, unconfirmed: [] });
   t.equal(results.length, 2);
 });
 
-t.test('Outbox: discards nothing if the peer acknowledged more frames than its handshake reports', async (t) => {
-  const { outbox, sent, publish, seqs } = outboxOf();
-  outbox.sessionBegins(0, 0);
+t.test('SendQueue: discards nothing if the peer acknowledged more frames than its handshake reports', async (t) => {
+  const { sendQueue, sent, publish, seqs } = sendQueueOf();
+  sendQueue.sessionBegins(0, 0);
   for (const channel of ['a', 'b', 'c']) publish(channel);
-  outbox.flush(1, 0);
-  outbox.delivered(1, [2, 1, 0]);
-  outbox.sessionLost();
+  sendQueue.flush(1, 0);
+  sendQueue.delivered(1, [2, 1, 0]);
+  sendQueue.sessionLost();
   sent.length = 0;
-  outbox.sessionBegins(7, 1);
-  outbox.flush(2, 0);
+  sendQueue.sessionBegins(7, 1);
+  sendQueue.flush(2, 0);
   t.match(sent[0], { kind: 'sequenceStart', epoch: 7, first: 3 });
   t.strictSame(seqs(), [3]);
 });
 
-t.test('Outbox: resumes a session after the last sequence number that the peer received', async (t) => {
-  const { outbox, sent, results, publish, seqs } = outboxOf();
-  outbox.sessionBegins(0, 0);
+t.test('SendQueue: resumes a session after the last sequence number that the peer received', async (t) => {
+  const { sendQueue, sent, results, publish, seqs } = sendQueueOf();
+  sendQueue.sessionBegins(0, 0);
   for (const channel of ['a', 'b', 'c']) publish(channel);
-  outbox.flush(1, 0);
-  outbox.sessionLost();
+  sendQueue.flush(1, 0);
+  sendQueue.sessionLost();
   t.strictSame(
     results.map(({ unconfirmed }) => unconfirmed),
     [['peer'], ['peer'], ['peer']],
   );
   sent.length = 0;
-  outbox.sessionBegins(7, 2);
-  outbox.flush(2, 0);
+  sendQueue.sessionBegins(7, 2);
+  sendQueue.flush(2, 0);
   t.match(sent[0], { kind: 'sequenceStart', epoch: 7, first: 3 });
   t.strictSame(seqs(), [3]);
 });
 
-t.test('Outbox: resends all frames to a peer that received none, then reports the refused publishes', async (t) => {
-  const { outbox, sent, publish, seqs } = outboxOf();
-  outbox.sessionBegins(0, 0);
+t.test('SendQueue: resends all frames to a peer that received none, then reports the refused publishes', async (t) => {
+  const { sendQueue, sent, publish, seqs } = sendQueueOf();
+  sendQueue.sessionBegins(0, 0);
   for (let i = 0; i < 5; i++) publish('a');
-  outbox.flush(1, 0);
+  sendQueue.flush(1, 0);
   publish('refused');
-  outbox.sessionLost();
+  sendQueue.sessionLost();
   sent.length = 0;
-  outbox.sessionBegins(7, 0);
-  outbox.flush(2, 0);
+  sendQueue.sessionBegins(7, 0);
+  sendQueue.flush(2, 0);
   t.strictSame(seqs(), [1, 2, 3, 4, 5]);
-  outbox.sessionLost();
+  sendQueue.sessionLost();
   sent.length = 0;
-  outbox.sessionBegins(7, 5);
+  sendQueue.sessionBegins(7, 5);
   publish('b');
-  outbox.flush(3, 0);
+  sendQueue.flush(3, 0);
   t.match(sent, [{ first: 6 }, { kind: 'dropped', seq: 6, channels: ['refused'] }, { channel: 'b', seq: 7 }]);
 });
 
-t.test('Outbox: resends nothing to a peer that reports another epoch', async (t) => {
-  const { outbox, sent, publish } = outboxOf();
-  outbox.sessionBegins(0, 0);
+t.test('SendQueue: resends nothing to a peer that reports another epoch', async (t) => {
+  const { sendQueue, sent, publish } = sendQueueOf();
+  sendQueue.sessionBegins(0, 0);
   publish('a');
-  outbox.flush(1, 0);
-  outbox.sessionLost();
+  sendQueue.flush(1, 0);
+  sendQueue.sessionLost();
   sent.length = 0;
-  outbox.sessionBegins(99, 1);
-  outbox.flush(2, 0);
+  sendQueue.sessionBegins(99, 1);
+  sendQueue.flush(2, 0);
   t.match(sent, [{ kind: 'sequenceStart', epoch: 7, first: 2 }]);
 });
 

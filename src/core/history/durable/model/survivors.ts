@@ -1,6 +1,6 @@
 /**
  * Rule D3: a channel resumes only if at least one of its replicas under every open roster is present. Every replica has
- * every acknowledged entry, so such a witness proves that the newest entries are among the present nodes.
+ * every acknowledged entry, so such a survivor proves that the newest entries are among the present nodes.
  */
 
 import {
@@ -39,13 +39,13 @@ export type Verdict = 'current' | 'unproven' | 'deleted' | 'obsolete' | 'stale';
 
 const NONE: readonly string[] = [];
 
-export class Witnesses {
+export class Survivors {
   /** True if no channel has to wait, including channels that no present node knows about. */
   readonly isComplete: boolean;
   private readonly present: ReadonlySet<string>;
   private readonly forgotten: ReadonlySet<string>;
   private readonly settled: OpenRoster | null;
-  /** The open rosters that lack enough members for some channel to have no witness. Usually there are none. */
+  /** The open rosters that lack enough members for some channel to have no survivor. Usually there are none. */
   private readonly doubtful: readonly OpenRoster[];
 
   /** The newest open roster of which most voters are absent, which only forgetting allows, or 0. */
@@ -71,7 +71,7 @@ export class Witnesses {
   }
 
   /**
-   * Judges the newest replica that was found for a channel that has its witnesses. `holder` is the disk that has it.
+   * Judges the newest replica that was found for a channel that has its survivors. `holder` is the disk that has it.
    *
    * - `current`: it has all acknowledged entries.
    * - `unproven`: newer entries may have been on forgotten disks.

@@ -32,7 +32,7 @@ interface InFlight {
   row: Counted | null;
 }
 
-export type OutboxLimits = Pick<Tuning, 'queueBytes' | 'queueFrames'>;
+export type SendQueueLimits = Pick<Tuning, 'queueBytes' | 'queueFrames'>;
 
 /**
  * Maximum number of refused publishes for which a `dropped` frame lists channels. Without a list, the receiver assumes
@@ -49,7 +49,7 @@ const COMPACT_THRESHOLD = 1024;
 
 const NO_POSITION: Position = { epoch: '', offset: 0 };
 
-export class Outbox {
+export class SendQueue {
   /** The total size of the queued and unacknowledged numbered frames. */
   bytes = 0;
   /** The total number of publishes refused for this peer. */
@@ -84,9 +84,9 @@ export class Outbox {
 
   constructor(
     readonly nodeId: string,
-    /** Identifies this sequence. It changes when the process restarts or creates a new outbox for the peer. */
+    /** Identifies this sequence. It changes when the process restarts or creates a new send queue for the peer. */
     readonly epoch: number,
-    private readonly limits: OutboxLimits,
+    private readonly limits: SendQueueLimits,
     private readonly links: Links,
     /** Schedules a `flush` at the end of the event-loop iteration. */
     private readonly wake: () => void,
