@@ -13,7 +13,7 @@ import { selectedMain } from '../systems/release.mjs';
 
 const CHANNELS = 200;
 const ROWS = quick ? 2000 : 40_000;
-const ONE_CHANNEL_ROWS = quick ? 500 : 3000;
+const ONE_CHANNEL_ROWS = quick ? 2000 : 20_000;
 const LONG_BACKLOG_ROWS = quick ? 10_000 : 1_000_000;
 const HISTORY_SIZE = 100;
 const TIMEOUT_MS = 600_000;
@@ -113,7 +113,7 @@ export const OUTBOX = {
   outbox: {
     title: 'PostgreSQL outbox',
     description:
-      'One node with history in memory and no subscribers drains a backlog of 40,000 rows on 200 channels, and then 3,000 rows on one channel. The warm-up has 20,000 rows.',
+      'One node with history in memory and no subscribers drains a backlog of 40,000 rows on 200 channels, and then 20,000 rows on one channel. Each case has a warm-up of 20,000 rows.',
     caveat:
       "Both systems use their default settings. Centrifugo's consumer runs inside the server and adds no idempotency keys. The CPU time includes lumesh's relay, but not PostgreSQL.",
     systems: [RELAY, CONSUMER],
@@ -125,6 +125,7 @@ export const OUTBOX = {
     run: withDatabase(async (drain) => {
       await drain('warm', ROWS / 2, CHANNELS);
       const many = await drain('many', ROWS, CHANNELS);
+      await drain('warm-one', ONE_CHANNEL_ROWS, 1);
       const one = await drain('one', ONE_CHANNEL_ROWS, 1);
       return { 'rows/s': many.perSecond, 'us CPU/row': many.cpuPerRow, 'one channel rows/s': one.perSecond };
     }),
