@@ -7,7 +7,7 @@ import { booleanOption } from './listener-options.js';
 export function allowsAnonymous({ options, policy, login }: ClientAccess, action: ChannelAction): boolean {
   const isTokenOptional = !policy.tokens.enabled || booleanOption(options, 'allow_anonymous_connect_without_token');
   const hasProxy = Boolean(options.get(`${action}_proxy`)?.value);
-  // If the script has its own login, a client without a user ID has not passed it.
+  // If the script has its own login, a client without a user ID has not logged in.
   const byDefault = login !== 'script' && (isTokenOptional || hasProxy);
   return booleanOption(options, `allow_${action}_for_anonymous`) ?? byDefault;
 }

@@ -84,7 +84,7 @@ export async function checkPrivileges(client: Client, table: string, hasErrorCol
 const conditionOf = ({ using, check }: Policy, command: Command): string | null =>
   command === 'INSERT' ? (check ?? using) : using;
 
-/** PostgreSQL allows a row if one of these policies that is permissive, and all that are restrictive, allow it. */
+/** PostgreSQL allows a row if at least one permissive policy and all restrictive policies allow it. */
 const policiesFor = (policies: readonly Policy[], command: Command): Policy[] =>
   policies.filter(
     (policy) => [COMMANDS.ALL, COMMANDS[command]].includes(policy.command) && conditionOf(policy, command) !== null,

@@ -27,7 +27,7 @@ export interface Entry {
   readonly call: Call;
   /** Number of earlier attempts that have failed. */
   readonly failures: number;
-  /** Number of barriers that were added before it. */
+  /** Number of barriers that were added before this entry. */
   readonly barriers: number;
   isSent: boolean;
   /** Number of its channels that have an earlier entry. */
@@ -38,9 +38,9 @@ interface Channel {
   readonly entries: Entry[];
   /** The fraction of the queue's capacity that these entries use. */
   share: number;
-  /** From the last outcome. It is forgotten when the channel has no entries, so it follows changes of the history rules. */
+  /** Copied from the channel's last outcome. It is reset when the channel has no entries, because history rules can change. */
   allowsOrderedBatch: boolean;
-  /** True if it has used up its share since the last refill, so the table probably has more of its rows. */
+  /** True if the channel has used up its share since the last refill, so the table probably has more of its rows. */
   hasBacklog: boolean;
 }
 

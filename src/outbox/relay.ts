@@ -49,7 +49,7 @@ export class Relay {
   /** When the relay may next search behind a channel's backlog for other rows. That can read the whole table. */
   private nextSearchAt = 0;
   private nextStatsAt = 0;
-  /** A little more than the queue took last time, because the rows that it has no room for must be read again. */
+  /** The number of rows to read. It is only a little more than the queue accepted last time, because a surplus is read again. */
   private expectedRows = MIN_READ_ROWS;
   /** True if the last read has left rows in the table that can follow those in the queue. */
   private hasBacklog = false;

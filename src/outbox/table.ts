@@ -124,7 +124,7 @@ export class OutboxTable {
     const limit = Math.min(maxRows, this.readRows);
     const { payloadType, isUtf8 } = this.layout;
     const fields = payloadType === 'json' ? readableJson(isUtf8) : 'payload';
-    // Text cannot contain NUL. In another encoding it lacks more characters, so names are compared as bytes, which is slower.
+    // Text cannot contain NUL. Encodings other than UTF-8 lack further characters, so they need a slower comparison of bytes.
     const names = [...channels]
       .filter((name) => !name.includes('\0'))
       .map((name) => (isUtf8 ? name : Buffer.from(name)));

@@ -10,8 +10,8 @@ const PARTS_IN_FLIGHT = 4;
 type Results = api.BroadcastResult['results'];
 
 /**
- * Rejects if the first part does. Otherwise every channel gets its own result or error. After a part has failed as a whole,
- * no further part is sent, because each would wait for its time limit during an outage.
+ * Rejects if the request for the first part is rejected. Otherwise every channel gets its own result or error. After a whole part
+ * has failed, no further part is sent, because each would wait for its time limit during an outage.
  */
 export async function broadcastInParts(
   channels: readonly string[],

@@ -73,7 +73,7 @@ export interface RememberedKeys {
   committed(channel: string, key: string, position: Position, isMap: boolean): void;
   /** Records the suppression if the key is automatic. */
   suppressed(channel: string, key: string, write: SuppressedWrite): void;
-  /** Called when the entries up to this offset may leave the replicas' logs, which then need their keys. */
+  /** Called when the entries up to this offset may leave the logs. The replicas then need their keys to detect duplicates. */
   removing(channel: string, upTo: number): void;
   /** Sends those keys, so that they precede the frames that remove their entries. */
   flush(): void;

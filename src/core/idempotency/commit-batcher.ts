@@ -7,7 +7,7 @@ export const COMMIT_DELAY_MS = {
   none: 0,
   /** The commit of a retry key waits for the next message to its replica, to share that write. */
   untilMessage: 50,
-  /** The channel's history has the key meanwhile. */
+  /** The commit can wait longest, because the channel's history detects duplicates meanwhile. */
   inHistory: 250,
 } as const;
 

@@ -210,8 +210,8 @@ export class KeyReplicas {
   }
 
   /**
-   * Notes a reserved key until the returned function is called. Reservations are not copied to new replicas, so after a change
-   * this node is not idle until then, and the other members keep asking the former replicas (copy-barrier.ts).
+   * Counts a reserved key as pending until the returned function is called. Reservations are not copied to new replicas. If the
+   * replicas change, a pending key keeps this node from being idle, so other members still ask the former ones (copy-barrier.ts).
    */
   expectCommit(): () => void {
     const { generation, expected } = this;

@@ -24,8 +24,8 @@ export function suppressedResult(key: string, map: WriteFailure['map']): KeyResu
 }
 
 /**
- * Returns true if `result` takes precedence over another result of the same key. A stored write does so over a suppression,
- * which can come from an attempt whose response was lost. Both do so over a result from which an older node dropped the verdict.
+ * Returns true if `result` takes precedence over another result of the same key. A stored write ranks highest, because a
+ * suppression can come from an attempt whose response was lost. A result whose verdict an older node has dropped ranks lowest.
  */
 export const supersedes = (result: KeyResult, other: KeyResult): boolean => rankOf(result) > rankOf(other);
 

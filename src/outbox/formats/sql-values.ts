@@ -19,7 +19,7 @@ const ID_FIELDS = new Set([
 ]);
 
 const isNumber = (value: unknown): boolean => typeof value === 'number';
-/** Works on the JSON text, because parsing rounds a bigint to the ID of someone else. */
+/** Works on the JSON text, because parsing would round a bigint and could turn it into another user's ID. */
 const quoteInteger = (json: string): string => (/^-?\d+$/.test(json) ? `"${json}"` : json);
 
 /** PostgreSQL's `encode` breaks base64 into lines. */

@@ -16,7 +16,7 @@ export type Need =
   | 'presence user'
   /** The call needs `access.as_server`. */
   | 'server'
-  /** The call schedules a handler that acts as the server, so the option `timers` decides about it. */
+  /** The call schedules a handler that acts as the server, so the option `timers` decides whether a client may make it. */
   | 'recurring job'
   /** The client must be logged in. */
   | 'login'

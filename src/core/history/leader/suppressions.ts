@@ -7,7 +7,10 @@ import type { RememberedKeys } from '../ports.js';
 import type { ReplicationGroup } from './group.js';
 import { APPEND_REFUSED, type AppendRequest } from './leader.js';
 
-/** Wraps the callback of `group.append`. Only that receives a final verdict, because a durable leader first confirms its term. */
+/**
+ * Wraps the callback of `group.append` to record a suppression. The verdict is not final before that callback runs, because a
+ * durable leader first confirms its term.
+ */
 export function recordingSuppression(
   keys: RememberedKeys,
   group: ReplicationGroup,
