@@ -11,7 +11,7 @@ import { type ReceiptLink, ReplayWindow } from '../../core/clients/replay-window
 import type { Message } from '../../core/message/message.js';
 import type { Schedulable } from '../../flow-control/fair-scheduler.js';
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
-import { joinFrames } from '../broadcast/join.js';
+import { packFrames } from '../broadcast/join.js';
 import { BroadcastQueue, type Frame } from '../broadcast/queue.js';
 import { ClientConnection } from '../client-connection.js';
 import {
@@ -295,7 +295,7 @@ export class WebSocketConnection
     const frames = this.broadcasts!.take();
     const { separator } = this;
     if (frames.length === 1 || separator === undefined) return frames;
-    return [{ data: joinFrames(frames, separator), binary: frames[0].binary }];
+    return packFrames(frames, separator);
   }
 
   /**

@@ -74,6 +74,25 @@ t.test('broadcasts: a client that keeps up stays connected, whatever the size of
   await expectTexts(['held', ...texts, 'large']);
 });
 
+t.test('broadcasts: joined frames stay within 16 KiB', async (t) => {
+  const { room, clients } = await withWaitingMessage(t, { maxBackpressureBytes: 1_000_000 });
+  const [{ connection, socket }] = clients;
+  const frames = [];
+  socket.on('message', (data) =>
+    frames.push(
+      String(data)
+        .split('\n')
+        .map(({ length }) => length),
+    ),
+  );
+  connection.codec = { separator: Buffer.from('\n') };
+  for (const length of [11_383, 5001, 11_383]) room.publish('x'.repeat(length));
+  await turn();
+  connection.ping();
+  await once(socket, 'ping');
+  t.strictSame(frames, [[5000, 11_383], [5001], [11_383]]);
+});
+
 t.test('broadcasts: a stalled client stays within its limit, and receives every counted message', async (t) => {
   const { room, clients } = await withWaitingMessage(t);
   const [{ connection, socket, closed, texts }, stream] = clients;
