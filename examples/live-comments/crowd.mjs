@@ -40,13 +40,18 @@ export async function startCrowd(post, video) {
     const message = JSON.parse(bytes);
     if (message.poll) poll = message.op === 'totals' ? message.poll : null;
   });
-  setInterval(() => {
+  const chatter = setInterval(() => {
     send(pick(users), { op: 'comment', text: pick(TEXTS) });
     send(pick(users), { op: 'like' });
     if (poll) send(pick(users), { op: 'vote', id: poll.id, choice: 1 + randomInt(poll.choices.length) });
-  }, 1000 / COMMENTS_PER_SECOND).unref();
-  setInterval(() => {
+  }, 1000 / COMMENTS_PER_SECOND);
+  const gifts = setInterval(() => {
     const gift = { video, name: pick(users).name, gift: pick(['star', 'gem', 'crown']), purchase: randomUUID() };
     post('/gifts', gift).catch((error) => console.error(`simulated gift: ${error.message}`));
-  }, 4000).unref();
+  }, 4000);
+  const stop = () => {
+    clearInterval(chatter);
+    clearInterval(gifts);
+  };
+  process.once('SIGINT', stop).once('SIGTERM', stop);
 }

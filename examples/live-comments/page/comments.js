@@ -5,6 +5,7 @@ const resume = document.querySelector('#resume');
 const waiting = [];
 let isScheduled = false;
 let isPaused = false;
+let endScrollTop = 0;
 let onAuthorPressed = null;
 
 function itemOf({ name, text }) {
@@ -28,6 +29,7 @@ function render() {
   list.append(...waiting.splice(0).map(itemOf));
   while (list.children.length > MAX_COMMENTS) list.firstChild.remove();
   list.scrollTop = list.scrollHeight;
+  endScrollTop = list.scrollTop;
 }
 
 function setPaused(value) {
@@ -36,8 +38,8 @@ function setPaused(value) {
   render();
 }
 
-// The list stands still while the viewer reads earlier comments.
-list.onscroll = () => setPaused(list.scrollHeight - list.scrollTop - list.clientHeight > 60);
+// The list stands still while the viewer reads earlier comments. A change of its height must not pause it.
+list.onscroll = () => setPaused(list.scrollTop < Math.min(endScrollTop, list.scrollHeight - list.clientHeight) - 4);
 resume.onclick = () => setPaused(false);
 new ResizeObserver(render).observe(list);
 
