@@ -61,9 +61,9 @@ export class ReceiveWindows {
     };
     stream.on('end', remove).on('close', remove);
     connection.requests.add(stream);
-    if (connection.windows !== 'large') return;
+    if (connection.windows === 'default') return;
     this.charged.add(stream);
-    if (this.charged.size >= this.maxCharged) this.shrink(connection);
+    if (connection.windows === 'large' && this.charged.size >= this.maxCharged) this.shrink(connection);
   }
 
   /** Enlarges the windows of an authenticated connection. Half of the budget must stay free, so that they do not oscillate. */
