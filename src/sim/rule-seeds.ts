@@ -38,7 +38,7 @@ export const RULE_SEEDS: Readonly<Record<Goal, Partial<Record<SafetyRule, number
     'map-answer-committed': 2022,
     'map-snapshot-in-time': 66683,
     'map-clear-incomplete': 4745,
-    'map-judge-retry': 24582,
+    'map-judge-retry': 5316,
     'map-expire-after-takeover': 288354,
     'sync-after-registers': 6,
     settled: 210,
