@@ -39,6 +39,8 @@ export interface Waiter extends Source {
   readonly bytes: number | null;
   /** The deadline, if it is longer than WAIT_MS. With Infinity, only a lack of memory refuses the waiter. */
   readonly maxWaitMs?: number;
+  /** Replaces the queue's `burstWaitMs`. */
+  readonly burstWaitMs?: number;
   /** Returns true if the caller has disconnected. The waiter is then refused, which does not count as overload. */
   isCancelled?(): boolean;
   start(): void;
@@ -135,7 +137,8 @@ export class AdmissionQueue {
 
   /** Refuses the waiter now or later, or starts it at the end of an event-loop iteration. */
   wait(waiter: Waiter): void {
-    const { burstWaitMs, overloadWaitMs, maxBytes } = this.limits;
+    const { overloadWaitMs, maxBytes } = this.limits;
+    const { burstWaitMs = this.limits.burstWaitMs } = waiter;
     const { waitedMs, channelBytes, userBytes } = this.waiters.backlogOf(waiter);
     const isTooSlow = hasDeadline(waiter) && waitedMs >= (this.isOverloadedBy(waiter) ? overloadWaitMs : burstWaitMs);
     const reservedBytes = Math.max(channelBytes / CHANNEL_MEMORY_FACTOR, userBytes / USER_MEMORY_FACTOR);

@@ -20,6 +20,8 @@ const REQUEST_LIMITS = { maxFloor: 256, slowMs: ADMISSION.slowRequestMs, burstWa
 const ROUTING_LIMITS = { ...REQUEST_LIMITS, maxFloor: 1024 };
 /** A request for more channels than this is a bulk request. */
 const BULK_CHANNELS = 16;
+/** A refused call of a campaign loses its place to later ones, so it waits for most of lumesh-client's 10 seconds per attempt. */
+const BULK_WAIT_MS = 2 * WAIT_MS;
 
 export const RETRY_AFTER_SECONDS = 1;
 export const TOO_MANY_REQUESTS = 'this node receives more requests than the cluster can complete';
@@ -94,16 +96,21 @@ export class Admission {
     for (const queue of [requests, routing]) {
       if (queue.isOpen) continue;
       const channels = all?.filter((channel) => this.options.hasHistory(channel) === (queue === requests));
-      if (channels?.length !== 0) return this.wait(queue, request, channels && channelOf(queue, channels));
+      if (channels?.length !== 0) return this.wait(queue, request, channels);
     }
     request.start();
   }
 
-  private wait(queue: AdmissionQueue, request: BackendRequest, channel: string | undefined): void {
-    const source = { user: request.user, channel };
+  private wait(queue: AdmissionQueue, request: BackendRequest, channels: readonly string[] | undefined): void {
+    const busiest = channels && queue.busiestOf(channels);
+    const isBulk = busiest !== undefined && !queue.isBusy(busiest) && new Set(channels).size > BULK_CHANNELS;
+    const burstWaitMs = isBulk ? BULK_WAIT_MS : undefined;
+    // A user's bulk requests share one turn, because a single publish would otherwise wait for a whole campaign.
+    const source = { user: request.user, channel: isBulk ? undefined : busiest };
     queue.wait({
       ...source,
-      maxWaitMs: request.maxWaitMs,
+      maxWaitMs: request.maxWaitMs ?? burstWaitMs,
+      burstWaitMs,
       bytes: request.hasOwnLimit ? null : heapBytesOf(request.params),
       // Some backends disconnect without reading the response, and a burst must not lose their publishes.
       isCancelled: () => queue.isOverloadedBy(source) && request.isCancelled?.() === true,
@@ -111,15 +118,6 @@ export class Admission {
       refuse: () => request.refuse(OVERLOADED),
     });
   }
-}
-
-/**
- * Returns the channel in whose turn a request starts. A user's bulk requests share one turn, because a single publish would
- * otherwise wait for a whole campaign.
- */
-function channelOf(queue: AdmissionQueue, channels: readonly string[]): string | undefined {
-  const busiest = queue.busiestOf(channels);
-  return !queue.isBusy(busiest) && new Set(channels).size > BULK_CHANNELS ? undefined : busiest;
 }
 
 /** Admits a request to a component that may run without admission control. */

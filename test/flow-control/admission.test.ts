@@ -114,6 +114,18 @@ t.test('Admission: a single publish does not wait for all broadcasts of a campai
   t.strictSame(started, ['a', 'single', 'b', 'c']);
 });
 
+t.test('Admission: the broadcasts of a campaign wait for 8 seconds before they are refused', async (t) => {
+  const { admission, counts, pass, request } = setup(1000);
+  admission.routing.begin('large', 2 ** 24);
+  const broadcast = { channels: () => Array.from({ length: 100 }, (_, i) => `user:${i}`) };
+  request(1, broadcast);
+  pass(7900);
+  request(1, broadcast);
+  t.equal(counts.refused, 0);
+  pass(200);
+  t.match(counts, { started: 0, refused: 1 });
+});
+
 t.test('Admission: requests with and without history share one memory limit', async (t) => {
   const { admission, request } = setup(1, 32 * 100 * 1024);
   fillRouting(admission);
