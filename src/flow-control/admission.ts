@@ -94,7 +94,7 @@ export class Admission {
     if (requests.isOpen && routing.isOpen) return request.start();
     const all = request.channels();
     for (const queue of [requests, routing]) {
-      if (queue.isOpen) continue;
+      if (queue.isOpen || (queue === routing && !waitsForRouting(request, all))) continue;
       const channels = all?.filter((channel) => this.options.hasHistory(channel) === (queue === requests));
       if (channels?.length !== 0) return this.wait(queue, request, channels);
     }
@@ -118,6 +118,14 @@ export class Admission {
       refuse: () => request.refuse(OVERLOADED),
     });
   }
+}
+
+/**
+ * A small request adds little to the backlog, and may need neither a lookup nor a key, so it must not be refused because of
+ * other publishes. A caller without a deadline does wait, because it can start any number of requests at once.
+ */
+function waitsForRouting({ maxWaitMs }: BackendRequest, channels: readonly string[] | null): boolean {
+  return maxWaitMs === Number.POSITIVE_INFINITY || (channels?.length ?? 0) > BULK_CHANNELS;
 }
 
 /** Admits a request to a component that may run without admission control. */

@@ -82,6 +82,8 @@ t.test('Admission: a cluster that is too slow for the initial limit lowers it', 
   t.ok(counts.completed > 270, `${counts.completed} completed`);
 });
 
+const BROADCAST = { channels: () => Array.from({ length: 100 }, (_, i) => `user:${i}`) };
+
 /** Adds publishes that wait for lookups until the queue closes, and returns their operations. */
 function fillRouting({ routing }: ReturnType<typeof setup>['admission']) {
   const operations: ReturnType<typeof routing.begin>[] = [];
@@ -89,13 +91,15 @@ function fillRouting({ routing }: ReturnType<typeof setup>['admission']) {
   return operations;
 }
 
-t.test('Admission: a backlog of lookups delays only the requests for channels without history', async (t) => {
+t.test('Admission: a backlog of lookups delays only bulk requests and library calls without history', async (t) => {
   const { admission, counts, pass, request } = setup(1000);
   const operations = fillRouting(admission);
-  request(5, { channels: () => ['news'] });
+  request(3, BROADCAST);
+  request(1, { channels: () => ['news'], maxWaitMs: Number.POSITIVE_INFINITY });
+  request(1, { channels: () => ['news'] });
   request(1);
   pass(100);
-  t.strictSame([counts.started, admission.waiting().get('requests')], [1, 5]);
+  t.strictSame([counts.started, admission.waiting().get('requests')], [2, 4]);
   for (const operation of operations) admission.routing.end(operation);
   pass(1);
   t.match(counts, { started: 6, refused: 0 });
@@ -106,7 +110,11 @@ t.test('Admission: a single publish does not wait for all broadcasts of a campai
   const operations = fillRouting(admission);
   const started: string[] = [];
   const call = (name: string, length: number) =>
-    request(1, { channels: () => Array.from({ length }, (_, i) => `${name}:${i}`), start: () => started.push(name) });
+    request(1, {
+      channels: () => Array.from({ length }, (_, i) => `${name}:${i}`),
+      maxWaitMs: Number.POSITIVE_INFINITY,
+      start: () => started.push(name),
+    });
   for (const name of ['a', 'b', 'c']) call(name, 100);
   call('single', 1);
   for (const operation of operations) admission.routing.end(operation);
@@ -117,10 +125,9 @@ t.test('Admission: a single publish does not wait for all broadcasts of a campai
 t.test('Admission: the broadcasts of a campaign wait for 8 seconds before they are refused', async (t) => {
   const { admission, counts, pass, request } = setup(1000);
   admission.routing.begin('large', 2 ** 24);
-  const broadcast = { channels: () => Array.from({ length: 100 }, (_, i) => `user:${i}`) };
-  request(1, broadcast);
+  request(1, BROADCAST);
   pass(7900);
-  request(1, broadcast);
+  request(1, BROADCAST);
   t.equal(counts.refused, 0);
   pass(200);
   t.match(counts, { started: 0, refused: 1 });
@@ -130,7 +137,7 @@ t.test('Admission: requests with and without history share one memory limit', as
   const { admission, request } = setup(1, 32 * 100 * 1024);
   fillRouting(admission);
   request(1000);
-  request(1000, { channels: () => ['news'] });
+  request(1000, BROADCAST);
   t.ok(admission.routing.waiting > 0);
   t.ok(admission.routing.waiting + admission.requests.waiting <= 100);
 });
