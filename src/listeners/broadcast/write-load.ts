@@ -8,6 +8,8 @@ const BUSY_AT_MS = 50;
 const MAX_EXCESS_MS = 200;
 /** The averages cover about this many writes. */
 const SAMPLE_WRITES = 2000;
+/** Wall time beyond this multiple of the CPU time counts as a pause of the process, and not as a cost of writes. */
+const MAX_SLOWDOWN = 4;
 
 export interface WriteSample {
   wallMs: number;
@@ -35,8 +37,8 @@ export class WriteLoad {
     recent.cpuMs = recent.cpuMs * weight + sample.cpuMs;
     recent.writes = recent.writes * weight + sample.writes;
     recent.immediateWrites = recent.immediateWrites * weight + sample.immediateWrites;
-    // Wall time includes other processes, and CPU time includes other threads, so the smaller one is more accurate.
-    const ms = Math.min(recent.wallMs, recent.cpuMs);
+    // Wall time is used because a node that shares its core, or has a CPU limit, has less time for writes.
+    const ms = Math.min(recent.wallMs, MAX_SLOWDOWN * recent.cpuMs);
     this.writeMs = ms / recent.writes;
     // A combined write costs at least as much as one of the writes that it replaces, and at most as much as all of them.
     this.immediateWriteMs = Math.min(this.writeMs, Math.max(this.immediateWriteMs, ms / recent.immediateWrites));

@@ -71,8 +71,9 @@ t.test('BroadcastScheduler: delays nothing below half of the thread, also after 
   below(t, settle(20), { framesPerWrite: 2, delayMs: 30 });
 });
 
-t.test('BroadcastScheduler: does not count the time of other processes as a cost of writes', async (t) => {
-  below(t, simulate({ contention: 4 }).settle(10), { framesPerWrite: 2 });
+t.test('BroadcastScheduler: a node that gets a quarter of a core is busy at a quarter of the rate', async (t) => {
+  below(t, simulate({ contention: 4 }).settle(5), { framesPerWrite: 2 });
+  below(t, simulate({ contention: 4 }).settle(20), { share: 0.12 });
 });
 
 for (const rooms of [1, 40])
