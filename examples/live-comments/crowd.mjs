@@ -18,7 +18,7 @@ const TEXTS = [
 ];
 const pick = (list) => list[randomInt(list.length)];
 
-/** Connects the viewers, who stay until the process ends. `post` sends a request to the backend. */
+/** Connects the viewers, who stay until the process exits. `post` sends a request to the backend. */
 export async function startCrowd(post, video) {
   const send = ({ socket }, request) => socket.send(JSON.stringify({ ...request, video }));
   const users = [];

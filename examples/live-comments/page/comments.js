@@ -38,7 +38,7 @@ function setPaused(value) {
   render();
 }
 
-// The list stands still while the viewer reads earlier comments. A change of its height must not pause it.
+// The list is paused while the viewer reads earlier comments. A change of its height must not pause it.
 list.onscroll = () => setPaused(list.scrollTop < Math.min(endScrollTop, list.scrollHeight - list.clientHeight) - 4);
 resume.onclick = () => setPaused(false);
 new ResizeObserver(render).observe(list);

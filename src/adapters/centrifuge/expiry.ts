@@ -68,7 +68,7 @@ export class Expiry {
       if (client.phase !== 'in') return;
       term.refreshes = false;
       if (!decision?.yes || decision.expireAt === undefined) return otherwise();
-      // This callback takes the place of a new token, so its result may outlast the last one.
+      // This callback replaces a new token, so its result may outlast the last one.
       const until = decision.expireAt;
       if (until !== 0 && until <= this.context.unixTime()) return otherwise();
       const info = decision.data('info');

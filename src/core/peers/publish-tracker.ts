@@ -41,7 +41,7 @@ export class PublishTracker {
     if (--this.waiting === 0) this.finish();
   }
 
-  /** Replaces the counts of a publish that has reached nobody. The pending results must still be completed. */
+  /** Replaces the counts of a publish that has reached no subscriber. The pending results must still be completed. */
   refuse(refusal: PublishRefusal): void {
     this.refusal = refusal;
   }

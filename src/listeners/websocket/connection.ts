@@ -279,7 +279,7 @@ export class WebSocketConnection
     return this.shared.broadcasts.isBusy ? this.codec?.separator : undefined;
   }
 
-  /** Takes the place of a write, so the message must have been admitted, and earlier messages must have been flushed. */
+  /** Queues a frame instead of writing it, so the message must have been admitted, and earlier messages must have been flushed. */
   addBroadcast(frame: Frame): void {
     this.broadcasts ??= new BroadcastQueue(this, this.shared.broadcasts, this.shared.maxBufferedBytes);
     if (!this.broadcasts.fits(frame.data.length)) return this.writeFrames([...this.takeBroadcasts(), frame]);
