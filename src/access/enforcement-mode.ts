@@ -8,7 +8,7 @@ export type TimerMode = 'client' | 'server';
 
 /**
  * How the node checks the calls of a script. `sse only` is for a script without `access.enforce` that authenticates only its
- * SSE clients. The node denies the calls that it makes for WebSocket clients, which are anonymous.
+ * SSE clients. The node denies the calls of its `on_message`, which serves anonymous clients.
  */
 export type Enforcement = LoginMode | 'sse only' | 'off';
 

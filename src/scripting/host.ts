@@ -17,7 +17,7 @@ export type ScriptConnection = Omit<
   Connection,
   'contexts' | 'adapter' | 'deliver' | 'bufferedBytes' | 'ageSeconds' | 'maxPatterns' | 'transport'
 > &
-  Partial<Pick<Connection, 'adapter' | 'transport'>> & {
+  Partial<Pick<Connection, 'adapter'>> & {
     /** Lets `on_sse` send to and subscribe a client that it has not accepted yet. */
     openEarly?(): void;
     /** Returns true if accepting the client will subscribe it to the channel from a position that it has sent. */

@@ -191,11 +191,9 @@ export class Guard {
 }
 
 /** Returns true if the calls of the coroutine `L` must be checked. */
-function isRestricted({ rights, name, owner }: Callback, L: number): boolean {
+function isRestricted({ rights, name }: Callback, L: number): boolean {
   if (rights.enforcement === 'off' || rights.isExempt(L)) return false;
-  if (rights.enforcement !== 'sse only' || name === 'on_message' || name === 'timer') return true;
-  // on_close can act on input that on_message has stored. An SSE client has passed on_sse, and sends no input.
-  return name === 'on_close' && owner?.login === 'none' && owner.connection.transport !== 'sse';
+  return rights.enforcement !== 'sse only' || name === 'on_message' || name === 'timer';
 }
 
 function report({ denial: { reason, text }, client, operation, channel }: DeniedCall, location: string): void {

@@ -78,21 +78,18 @@ t.test('Timers: otherwise act as the server, with one warning per line unless th
 });
 
 t.test('Timers: give an anonymous client nothing if the script checks tokens only in on_sse', async (t) => {
-  const { host, script, open, fire } = await start(
+  const { host, open, fire } = await start(
     t,
     `local access = require "access" ${HELPERS}
-    function on_close(id) mix.mesh.publish_nowait("left." .. id, "x") later("gone." .. id) end
     function on_sse(id, request) later("joined") return access.sse(id, request) end
     mix.timer.after(3600, function() for id = 1, 2 do mix.connection(tostring(id)):subscribe("shared") end end)`,
     { token_hmac_secret: TOKEN_SECRET, subscribe: 'news.*' },
   );
   const anonymous = await open();
-  const ann = await open('ann', { channels: ['news.a'] });
+  await open('ann', { channels: ['news.a'] });
   await anonymous.call('later("news.a"), mix.timer.after(3600, function() conn:subscribe("user:ann") end)');
   t.strictSame(fire(), ['joined']);
   t.strictSame(host.subscriptions, ['2 + shared']);
-  for (const { connection } of [anonymous, ann]) script.closed(connection, null);
-  t.strictSame(fire(), ['left.2', 'gone.2']);
 });
 
 t.test('Timers: an invalid or conflicting option is refused', async (t) => {
