@@ -100,6 +100,10 @@ t.test('Mesh: retains no state after nodes, clients, channels and requests are g
     // The current view caches one replica set per list of replicas, and a node of four leads at most six. No others may remain.
     known.set('.history.memory.logs.packer.current', 6);
     known.set('.history.memory.logs.packer.replicaSets', sizes.get('.history.memory.logs.packer.current') ?? 0);
+    // An owner that has been asked keeps an entry, which is a key and a value, until its session ends.
+    const { lookups, peers } = stage.node(node).mesh.components;
+    const asked = peers.inView.filter((peer) => lookups.requests.get(peer)?.session === peer.session);
+    known.set('.lookups.requests', 2 * asked.length);
     const grown = [...sizes].filter(([path, size]) => size > (known.get(path) ?? 0));
     t.strictSame(
       grown.filter(([path]) => !CACHES.test(path) && !ENDED.test(path)),

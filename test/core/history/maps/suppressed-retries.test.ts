@@ -54,11 +54,11 @@ t.test('Suppressed writes: a write that has exceeded a limit can be retried', as
 function freezeAfterReservation(t, leaderChecksKeys) {
   const { stage, leader, second, third, start, componentsOf } = setUp();
   if (!leaderChecksKeys) componentsOf(leader).leaderKeys.find = () => undefined;
-  const { outbox } = componentsOf(second).peers.find(stage.node(leader).nodeId);
-  const send = outbox.sendUnsequenced.bind(outbox);
-  outbox.sendUnsequenced = (frame) => {
+  const { sendQueue } = componentsOf(second).peers.find(stage.node(leader).nodeId);
+  const send = sendQueue.sendUnsequenced.bind(sendQueue);
+  sendQueue.sendUnsequenced = (frame) => {
     if (frame.kind !== 'append') return send(frame);
-    outbox.sendUnsequenced = send;
+    sendQueue.sendUnsequenced = send;
     stage.sim.cluster.stall(stage.site(second), 7000);
   };
   start(second, lock(KEY));
