@@ -133,6 +133,7 @@ export class BroadcastScheduler implements BufferedConnection {
   private readonly endTick = (): void => {
     const { clock, budget } = this.deps;
     const now = clock.now();
+    if (this.queuedUs > MAX_QUEUED_US / 2) this.load.fellBehind(now);
     this.load.update(now, this.newWrites);
     budget.recordWrite(this.newBytes);
     this.newWrites = this.newBytes = 0;

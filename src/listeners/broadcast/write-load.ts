@@ -44,6 +44,13 @@ export class WriteLoad {
     this.immediateWriteMs = Math.min(this.writeMs, Math.max(this.immediateWriteMs, ms / recent.immediateWrites));
   }
 
+  /** Starts or continues a busy period. The time until `now` went into writes, so it must not count as rest. */
+  fellBehind(now: number): void {
+    this.isBusy = true;
+    this.excessMs = MAX_EXCESS_MS;
+    this.updatedAt = now;
+  }
+
   /** Ends the busy period at the next update. */
   reset(): void {
     this.excessMs = 0;

@@ -102,3 +102,10 @@ t.test('BroadcastScheduler: throttles publishers if even combined writes cannot 
   below(t, figures, { framesPerWrite: 60 });
   t.ok(simulate({ frameMs: 0.1 }).run(100).wasThrottled);
 });
+
+t.test('BroadcastScheduler: a node stays busy while its writes make the ticks long', async (t) => {
+  const { scheduler, run } = simulate({ frameMs: 0.1 });
+  const always = () => true;
+  t.ok(run(200, always).tickMs > 1000);
+  t.ok(scheduler.isBusy, 'otherwise it would compress each message separately, and fall further behind');
+});
