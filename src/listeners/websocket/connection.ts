@@ -99,6 +99,11 @@ export class WebSocketConnection
   private queuedBytes = 0;
   /** Null until the client receives a broadcast. */
   private broadcasts: BroadcastQueue | null = null;
+  /**
+   * True if the socket's buffer was empty while broadcasts were waiting. Every write takes those first, so the buffer stays
+   * empty until then, which saves a native call for each delivery.
+   */
+  private isDrained = false;
   private window: ReplayWindow | null = null;
   latestWindow: ReceiptWindow | null = null;
 
@@ -132,7 +137,8 @@ export class WebSocketConnection
   /** Broadcasts count only if the client is behind. Otherwise they wait because of the node, not because of the client. */
   get bufferedBytes(): number {
     if (this.ws === null) return 0;
-    const unsent = this.ws.getBufferedAmount();
+    const unsent = this.isDrained ? 0 : this.ws.getBufferedAmount();
+    this.isDrained = unsent === 0 && this.hasBroadcasts;
     return this.queuedBytes + (unsent === 0 ? 0 : unsent + (this.broadcasts?.bytes ?? 0));
   }
 
@@ -292,6 +298,7 @@ export class WebSocketConnection
 
   private takeBroadcasts(): Frame[] {
     if (!this.hasBroadcasts) return [];
+    this.isDrained = false;
     const frames = this.broadcasts!.take();
     const { separator } = this;
     if (frames.length === 1 || separator === undefined) return frames;
