@@ -11,7 +11,7 @@ import { startCentrifugoRoom, startLumeshRoom } from '../systems/live-room.mjs';
 const COMMENT_BYTES = 300;
 const AUTHORS = 20;
 const NOTIFICATIONS_PER_SECOND = 47;
-const WARM_UP_SECONDS = quick ? 0.2 : 1.5;
+const WARM_UP_SECONDS = quick ? 0.2 : 5;
 const SECONDS = quick ? 0.5 : 5;
 const TIMEOUT_MS = 180_000;
 const WORDS = 'what a goal that was the best stream hello from here great play again who is next so close wow'.split(
@@ -140,7 +140,7 @@ export const LIVE_ROOM = {
   'live-room': {
     title: 'A live room',
     description:
-      'One node sends 50 comments of 300 bytes per second to 2,000 viewers, over TLS and the Centrifugo protocol. A user outside the room receives notifications meanwhile. With compression, the room has 1,000 viewers.',
+      'One node sends 50 comments of 300 bytes per second to 2,000 viewers, over TLS and the Centrifugo protocol. A user outside the room receives notifications meanwhile. With compression, the room has 1,000 viewers. After 5 seconds of warm-up, 5 seconds are measured.',
     caveat: 'Centrifugo runs with `GOMAXPROCS=1` and without its optional write delay.',
     systems,
     metrics: {
