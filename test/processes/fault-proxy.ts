@@ -47,7 +47,7 @@ class DelayLine {
   private runDue(): void {
     const { waiting } = this;
     while (waiting.length > 0 && waiting[0].dueAt <= performance.now()) waiting.shift()!.action();
-    if (waiting.length > 0) setTimeout(() => this.runDue(), waiting[0].dueAt - performance.now());
+    if (waiting.length > 0) setTimeout(() => this.runDue(), Math.max(0, waiting[0].dueAt - performance.now()));
   }
 }
 
