@@ -7,9 +7,11 @@ for (const batch of [1, 100])
     const { resource, backend, run, warnings } = setup();
     const cluster = resource(1000);
     const [heavy, light] = [backend(cluster, { user: 'import', batch }), backend(cluster, { user: 'chat' })];
-    run(8, [heavy, 100 / batch], [light, 4]);
+    // Large batches wait four seconds longer before they are refused.
+    const seconds = batch === 1 ? 8 : 12;
+    run(seconds, [heavy, 100 / batch], [light, 4]);
     t.equal(light.refused, 0);
     t.ok(light.longestWaitMs < 250, `the longest wait was ${light.longestWaitMs} ms`);
-    t.ok(heavy.started * batch > 6000, 'the flood gets the remaining capacity');
+    t.ok(heavy.started * batch > 750 * seconds, 'the flood gets the remaining capacity');
     t.match(warnings[0], { user: 'import' });
   });
