@@ -13,10 +13,14 @@ export async function joinRoom(address, channel, { isSampled = true, readsHistor
   const client = await RawClient.open(address);
   const delays = [];
   let [id, offset, last] = [0, 0, null];
+  let closeError = null;
   const call = (command) => client.send(JSON.stringify({ id: ++id, ...command }));
   await new Promise((resolve, reject) => {
     let isJoined = false;
-    client.onClose = (_client, code) => reject(new Error(`a viewer was disconnected with code ${code}`));
+    client.onClose = (_client, code) => {
+      closeError = new Error(`a viewer was disconnected with code ${code}`);
+      reject(closeError);
+    };
     client.onFrame = (_client, buffer, start, end) => {
       const frame = { bytes: Buffer.from(buffer.subarray(start, end)), isCompressed: client.isCompressed };
       if (isJoined && !isSampled && end - start > PING.length) {
@@ -42,7 +46,10 @@ export async function joinRoom(address, channel, { isSampled = true, readsHistor
   }
   return {
     delays,
-    lastOffset: () => (last === null ? offset : decode(last).findLast(({ push }) => push).push.pub.offset),
+    lastOffset() {
+      if (closeError !== null) throw closeError;
+      return last === null ? offset : decode(last).findLast(({ push }) => push).push.pub.offset;
+    },
     publish: (to, data) => call({ publish: { channel: to, data } }),
     close: () => client.close(),
   };

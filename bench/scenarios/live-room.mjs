@@ -141,7 +141,7 @@ export const LIVE_ROOM = {
     title: 'A live room',
     description:
       'One node sends 50 comments of 300 bytes per second to 2,000 viewers, over TLS and the Centrifugo protocol. A user outside the room receives notifications meanwhile. With compression, the room has 1,000 viewers. After 5 seconds of warm-up, 5 seconds are measured.',
-    caveat: 'Centrifugo runs with `GOMAXPROCS=1` and without its optional write delay.',
+    caveat: 'Centrifugo runs with `GOMAXPROCS=1` and a longer write timeout, and without its optional write delay.',
     systems,
     metrics: {
       'tls cpu': lower('CPU µs per delivery', {

@@ -29,7 +29,8 @@ export async function startCentrifugoRoom({ tls = false, compression = false }) 
   const [folder, port] = [temporaryFolder(), await freePort()];
   const config = {
     http_server: { address: '127.0.0.1', port, tls: { enabled: tls, cert_pem: cert, key_pem: key } },
-    websocket: { use_write_buffer_pool: true, compression, compression_min_size: 256 },
+    // With the default write timeout of one second, an overloaded server can disconnect viewers that keep up.
+    websocket: { use_write_buffer_pool: true, compression, compression_min_size: 256, write_timeout: '60s' },
     client: { insecure: true, queue_max_size: 64 << 20, ping_interval: '600s' },
     channel: { without_namespace: { history_size: 50, history_ttl: '600s', force_recovery: true } },
     usage_stats: { disabled: true },
