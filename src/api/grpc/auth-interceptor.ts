@@ -2,10 +2,9 @@
 import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import grpc, { type Metadata, type ServerInterceptor, type StatusObject } from '@grpc/grpc-js';
 import { ERRORS, type MeshError } from '../../errors.js';
-import { remoteEndpoint } from '../../net/address.js';
+import { type Endpoint, remoteEndpoint } from '../../net/address.js';
 import { ANONYMOUS, NO_CHANNELS, type Principal } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
-import type { Remote } from './receive-windows.js';
 import { addRetryPushback, type NodeState } from './retry-pushback.js';
 
 export interface CallerInfo {
@@ -34,7 +33,7 @@ export function addressOf(guard: RequestGuard, stream: ServerHttp2Stream, header
 export interface LoginEvents {
   /** Runs before each health check, to refresh the status. */
   beforeHealth(): void;
-  authenticated(remote: Remote): void;
+  authenticated(remote: Endpoint): void;
 }
 
 /**
@@ -59,8 +58,8 @@ export function loginInterceptor(guard: RequestGuard, callers: Callers, events: 
         next({
           onReceiveMetadata(metadata, proceed) {
             request = metadata;
-            const remote = call.getConnectionInfo();
-            const address = guard.clients.of(remoteEndpoint(remote), () => ({
+            const remote = remoteEndpoint(call.getConnectionInfo());
+            const address = guard.clients.of(remote, () => ({
               xForwardedFor: metadata.get('x-forwarded-for').join(', '),
               forwarded: metadata.get('forwarded').join(', '),
             }));

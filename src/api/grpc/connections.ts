@@ -6,7 +6,7 @@ import type { Cancel, LogFields } from '../../core/ports.js';
 import { TokenBucket } from '../../core/util/token-bucket.js';
 import { setIoTimeout, setLongTimeout } from '../../runtime/timers.js';
 import type { Backplane } from '../backplane.js';
-import { ReceiveWindows } from './receive-windows.js';
+import { ReceiveWindows, type WindowState } from './receive-windows.js';
 
 export const MAX_CALLS_PER_CONNECTION = 1000;
 
@@ -48,6 +48,7 @@ class Connection {
   private readonly address: string | undefined;
   private readonly resets: TokenBucket;
   private readonly expiresAt: number;
+  private readonly windowState: WindowState;
   private isGoClient = false;
   private calls = 0;
   private longCalls = 0;
@@ -58,6 +59,7 @@ class Connection {
   constructor(
     private readonly session: Http2Session,
     private readonly deps: ConnectionDeps,
+    private readonly windows: ReceiveWindows,
     /** Returns true if the port can accept a replacement while this connection stays open. */
     private readonly hasRoom: () => boolean,
   ) {
@@ -66,6 +68,7 @@ class Connection {
     // The jitter keeps clients that connected together from reconnecting together.
     const ageMs = (deps.limits.grpcMaxConnectionAgeSeconds || Infinity) * 1000 * (1 + Math.random() / 10);
     this.expiresAt = deps.now() + ageMs;
+    this.windowState = windows.addConnection(session, () => this.expectResponse());
     session.on('error', ({ code, message }: NodeJS.ErrnoException) => {
       // grpc-go closes every connection with a GOAWAY that names its own last stream, which nghttp2 rejects.
       if (this.isGoClient && message === 'Protocol error') return;
@@ -90,6 +93,7 @@ class Connection {
     if (isLong && this.longCalls === MAX_CALLS_PER_CONNECTION) this.recordDrop('grpc_streams');
     stream.on('close', () => this.ended(stream, isLong));
     if (this.deps.now() >= this.expiresAt && this.isReplaceable(headers)) this.retire();
+    this.windows.addRequest(this.windowState, stream);
     return true;
   }
 
@@ -142,7 +146,7 @@ class Connection {
   }
 
   /** Closes the connection after the keepalive timeout, unless the returned function is called first. */
-  expectResponse(): Cancel {
+  private expectResponse(): Cancel {
     return setIoTimeout(this.deps.limits.grpcKeepAliveTimeoutSeconds * 1000, () => {
       this.recordDrop('silent_back_end', { limit: 'api.grpcKeepAliveTimeoutSeconds' });
       this.session.destroy();
@@ -159,10 +163,7 @@ export class GrpcConnections {
   readonly windows: ReceiveWindows;
 
   constructor(private readonly deps: ConnectionDeps) {
-    this.windows = new ReceiveWindows({
-      budgetBytes: deps.windowBudgetBytes,
-      expectResponse: (session) => this.open.get(session)!.expectResponse(),
-    });
+    this.windows = new ReceiveWindows(deps.windowBudgetBytes);
   }
 
   get sessions(): Http2Session[] {
@@ -171,15 +172,12 @@ export class GrpcConnections {
 
   add(session: Http2Session): void {
     const hasRoom = (): boolean => this.open.size <= this.deps.limits.maxConnections / 2;
-    this.open.set(session, new Connection(session, this.deps, hasRoom));
-    this.windows.addConnection(session);
+    this.open.set(session, new Connection(session, this.deps, this.windows, hasRoom));
     session.once('close', () => this.open.delete(session));
   }
 
   /** Counts a new call. Returns false if the call must not start. */
   admit(session: Http2Session, stream: ServerHttp2Stream, headers: IncomingHttpHeaders): boolean {
-    const isAdmitted = this.open.get(session)?.admit(stream, headers) ?? false;
-    if (isAdmitted) this.windows.addRequest(session, stream);
-    return isAdmitted;
+    return this.open.get(session)?.admit(stream, headers) ?? false;
   }
 }

@@ -6,55 +6,45 @@
  * A connection that would exceed the budget returns to the default window, which slows its calls but fails none.
  */
 import type { Http2Session, ServerHttp2Stream } from 'node:http2';
-import type { Socket } from 'node:net';
 import type { Cancel } from '../../core/ports.js';
+import { type Endpoint, endpointText, remoteEndpoint } from '../../net/address.js';
 
 export const DEFAULT_WINDOW_BYTES = 65_535;
 export const STREAM_WINDOW_BYTES = 1_048_576;
 export const CONNECTION_WINDOW_BYTES = 4_194_304;
 
-export type Remote = Partial<Pick<Socket, 'remoteAddress' | 'remotePort'>>;
-
-interface Connection {
+export interface WindowState {
   readonly session: Http2Session;
+  /** Starts the timeout within which the client must acknowledge a smaller window. */
+  readonly expectResponse: () => Cancel;
   /** The streams whose request has not been read to its end. */
   readonly requests: Set<ServerHttp2Stream>;
   /** The size of the stream windows. It is `shrinking` until the client has acknowledged the default size. */
   windows: 'default' | 'large' | 'shrinking';
 }
 
-export interface WindowLimits {
-  readonly budgetBytes: number;
-  /** Starts the timeout within which the client must acknowledge a smaller window. */
-  expectResponse(session: Http2Session): Cancel;
-}
-
-const keyOf = ({ remoteAddress, remotePort }: Remote): string => `${remoteAddress} ${remotePort}`;
-
 export class ReceiveWindows {
   /** The connections by remote address and port, because grpc-js identifies the connection of a call in no other way. */
-  private readonly byRemote = new Map<string, Connection>();
-  private readonly bySession = new WeakMap<Http2Session, Connection>();
+  private readonly byRemote = new Map<string, WindowState>();
   /** The requests that have had a large window. They count until they end, because they may already have filled it. */
   private readonly charged = new Set<ServerHttp2Stream>();
   private readonly maxCharged: number;
 
-  constructor(private readonly limits: WindowLimits) {
-    this.maxCharged = limits.budgetBytes / STREAM_WINDOW_BYTES;
+  constructor(budgetBytes: number) {
+    this.maxCharged = budgetBytes / STREAM_WINDOW_BYTES;
   }
 
-  addConnection(session: Http2Session): void {
-    const key = keyOf(session.socket);
-    const connection: Connection = { session, requests: new Set(), windows: 'default' };
+  addConnection(session: Http2Session, expectResponse: () => Cancel): WindowState {
+    const key = endpointText(remoteEndpoint(session.socket));
+    const connection: WindowState = { session, expectResponse, requests: new Set(), windows: 'default' };
     this.byRemote.set(key, connection);
-    this.bySession.set(session, connection);
     session.once('close', () => {
       if (this.byRemote.get(key) === connection) this.byRemote.delete(key);
     });
+    return connection;
   }
 
-  addRequest(session: Http2Session, stream: ServerHttp2Stream): void {
-    const connection = this.bySession.get(session)!;
+  addRequest(connection: WindowState, stream: ServerHttp2Stream): void {
     const remove = (): void => {
       connection.requests.delete(stream);
       this.charged.delete(stream);
@@ -67,8 +57,8 @@ export class ReceiveWindows {
   }
 
   /** Enlarges the windows of an authenticated connection. Half of the budget must stay free, so that they do not oscillate. */
-  enlarge(remote: Remote): void {
-    const connection = this.byRemote.get(keyOf(remote));
+  enlarge(remote: Endpoint): void {
+    const connection = this.byRemote.get(endpointText(remote));
     if (connection?.windows !== 'default') return;
     const { session, requests } = connection;
     if (session.destroyed || this.charged.size + requests.size > this.maxCharged / 2) return;
@@ -78,10 +68,10 @@ export class ReceiveWindows {
     session.settings({ initialWindowSize: STREAM_WINDOW_BYTES });
   }
 
-  private shrink(connection: Connection): void {
+  private shrink(connection: WindowState): void {
     const { session } = connection;
     connection.windows = 'shrinking';
-    const cancel = this.limits.expectResponse(session);
+    const cancel = connection.expectResponse();
     session.once('close', cancel);
     session.settings({ initialWindowSize: DEFAULT_WINDOW_BYTES }, () => {
       connection.windows = 'default';

@@ -12,6 +12,7 @@ import { admitRequest } from '../../flow-control/admission.js';
 import type { ClientOutput } from '../../flow-control/client-output.js';
 import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
+import { remoteEndpoint } from '../../net/address.js';
 import { settingError } from '../../net/listen.js';
 import { lazy } from '../../runtime/lazy.js';
 import { packagePath } from '../../runtime/package-path.js';
@@ -399,7 +400,7 @@ export class GrpcApi {
 
   private readPublishes(call: GrpcCall, headers: IncomingHttpHeaders, caller: Principal, address: string): void {
     const { limits, backplane, guard, scheduler } = this.deps;
-    this.connections.windows.enlarge(call.stream.session?.socket ?? {});
+    this.connections.windows.enlarge(remoteEndpoint(call.stream.session?.socket ?? {}));
     const rate = guard.connectionRate();
     const messages = new GrpcFrameDecoder(limits.maxBodyBytes, String(headers['grpc-encoding'] ?? 'identity'));
     const publishes = new PublishStream(call, messages, {
