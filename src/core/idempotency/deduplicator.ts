@@ -5,7 +5,7 @@
  */
 import type { Tuning } from '../mesh-options.js';
 import { bytesOf, type Message } from '../message/message.js';
-import { isSuccess, type LocalDelivery, NO_COUNTS, type PublishResult, refusedResult } from '../message/outcome.js';
+import { type DeliveredLocally, isSuccess, NO_COUNTS, type PublishResult, refusedResult } from '../message/outcome.js';
 import { notReady, overloaded, type PublishRefusal } from '../message/publish-refusal.js';
 import type { Ports } from '../ports.js';
 import { KEY_RESERVATION_MS } from '../timeouts.js';
@@ -20,7 +20,7 @@ interface SendCallbacks {
   /** See `PublishOptions.cancellation`. */
   readonly cancellation: () => PublishRefusal | null;
   /** Called once unless `send` returns a refusal: with null when the message is sent, or with a later refusal. */
-  readonly onRouted: (refusal: PublishRefusal | null, local?: LocalDelivery) => void;
+  readonly onRouted: (refusal: PublishRefusal | null, local?: DeliveredLocally) => void;
 }
 
 export interface PublishRequest {
@@ -180,7 +180,7 @@ export class Deduplicator {
       item.done?.(repeatedResult(claim.channel, claimResult));
       return;
     }
-    const settle = (result: PublishResult, local: LocalDelivery = 'none'): void => {
+    const settle = (result: PublishResult, local: DeliveredLocally = 'none'): void => {
       const recorded = isSuccess(result) ? { position: result.position ?? null } : suppressedResult(key, result.map);
       if (recorded === null) return this.replicas.release(replicas, { ...claim, keys: [key] });
       meter.count('idempotency_keys_total', 1, 'new');
@@ -203,7 +203,7 @@ export class Deduplicator {
   private route(
     item: QueuedPublish,
     isLate: () => boolean,
-    settle: (result: PublishResult, local?: LocalDelivery) => void,
+    settle: (result: PublishResult, local?: DeliveredLocally) => void,
   ): void {
     const settled = this.replicas.expectCommit();
     const cancellation = (): PublishRefusal | null => item.cancellation?.() ?? (isLate() ? RESERVATION_EXPIRED : null);

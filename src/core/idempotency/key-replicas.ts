@@ -4,7 +4,7 @@
  */
 import { IDEMPOTENCY, RETRY_KEYS } from '../features.js';
 import type { Tuning } from '../mesh-options.js';
-import type { LocalDelivery } from '../message/outcome.js';
+import type { DeliveredLocally } from '../message/outcome.js';
 import type { Peer } from '../peers/peer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import { ofFeature, PeerRequest } from '../peers/request.js';
@@ -238,7 +238,7 @@ export class KeyReplicas {
    * Like `commit`, for the retry key of a message that has just been routed. A replica receives the commit with the message, so
    * the others can wait. A recipient that is not a replica would leave no record of its deliveries if this node crashed.
    */
-  commitRetryKey(reservedOn: readonly string[], used: UsedKey, local: LocalDelivery): void {
+  commitRetryKey(reservedOn: readonly string[], used: UsedKey, local: DeliveredLocally): void {
     const { selfId, inView } = this.peers;
     const replicas = this.of(used.channel);
     const reachesOnlyReplicas =

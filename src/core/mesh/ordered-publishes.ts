@@ -21,7 +21,10 @@ export interface OrderedMessage {
   readonly options?: PublishOptions;
 }
 
-/** Limits the time for messages that wait for earlier results, so that the caller gets its results before it times out. */
+/**
+ * A message is refused if it has not been sent this long after the start of its batch. Messages can wait for each other's
+ * results, so a long batch could otherwise outlast the caller's timeout, and the caller would receive no results.
+ */
 const MAX_SENDING_MS = 5000;
 
 const CANCELED: PublishRefusal = {

@@ -64,5 +64,10 @@ export function refusedResult({ reason, text }: PublishRefusal): WriteFailure {
 export const isSuccess = (result: PublishResult): result is WriteSuccess =>
   result.kind === 'accepted' || result.kind === 'duplicate';
 
-/** Tells whether this node has delivered a message to its own subscribers, and whether the other nodes are still to be found. */
-export type LocalDelivery = 'none' | 'afterForwarding' | 'beforeForwarding';
+/**
+ * When this node delivered a message to its own subscribers:
+ * - `none`: the message reached no local subscriber.
+ * - `afterForwarding`: the message was already queued for the other nodes.
+ * - `beforeForwarding`: the message was still waiting for a lookup of the other nodes.
+ */
+export type DeliveredLocally = 'none' | 'afterForwarding' | 'beforeForwarding';

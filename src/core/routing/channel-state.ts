@@ -2,7 +2,7 @@
 
 import type { Pattern } from '../channels/pattern.js';
 import type { Message, SubscribeOutcome } from '../message/message.js';
-import type { LocalDelivery } from '../message/outcome.js';
+import type { DeliveredLocally } from '../message/outcome.js';
 import type { PublishRefusal } from '../message/publish-refusal.js';
 import type { Peer, Session } from '../peers/peer.js';
 import type { PublishTracker } from '../peers/publish-tracker.js';
@@ -175,7 +175,7 @@ export interface RouteCallbacks {
   /** Called before a waiting publish that has had no effect yet is sent. If it returns a refusal, the publish fails. */
   readonly cancellation?: () => PublishRefusal | null;
   /** Called once, before the result: with null when the publish can no longer be refused, and otherwise with the refusal. */
-  readonly onRouted?: (refusal: PublishRefusal | null, local?: LocalDelivery) => void;
+  readonly onRouted?: (refusal: PublishRefusal | null, local?: DeliveredLocally) => void;
 }
 
 /** A cached lookup response that is valid until `until`. */

@@ -1,6 +1,8 @@
 /**
- * Sends lookups to one owner in one session, and measures the owner's silence (rule 17). A session loses no frames, so a
- * request is never repeated and has no timeout of its own.
+ * Sends lookup requests to one owner during one peer session, and detects when that owner stops responding (rule 17).
+ *
+ * A session delivers every frame unless it closes, so requests are never resent. The timeout applies to the time since the
+ * owner's last response instead of to each request, so an owner that is working through a burst does not count as silent.
  */
 
 import type { Peer, Session } from '../peers/peer.js';
@@ -8,11 +10,12 @@ import type { Clock } from '../ports.js';
 import { SetQueue } from '../util/set-queue.js';
 
 /**
- * The maximum number of requests without a response. More would delay probes, which use the same lane, and would take so
- * long to transmit that the owner seems silent.
+ * The maximum number of unanswered requests to one owner. Further lookups wait on this node. Without the limit, a burst
+ * would fill the control lane and delay the failure detector's probes. The burst could also take so long to transmit that
+ * a healthy owner would count as silent.
  */
 export const MAX_OUTSTANDING = 2048;
-/** A longer round trip was caused by a pause and not by distance. */
+/** Caps the measured round trip, because a higher value indicates a paused process and not a distant one. */
 const MAX_ROUND_TRIP_MS = 1000;
 
 export interface SentRequest<Lookup> {
