@@ -40,7 +40,10 @@ interface Channel {
   share: number;
   /** Copied from the channel's last outcome. It is reset when the channel has no entries, because history rules can change. */
   allowsOrderedBatch: boolean;
-  /** True if the channel has used up its share since the last refill, so the table probably has more of its rows. */
+  /**
+   * True if the table probably has more rows for this channel, because the queue stopped accepting them at `CHANNEL_SHARE`. It is
+   * reset when the channel sets `isRefillDue`, so that one backlog causes only one early read.
+   */
   hasBacklog: boolean;
 }
 

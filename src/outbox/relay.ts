@@ -46,10 +46,16 @@ export class Relay {
   /** The lock is certainly held until this time. A relay that was frozen for longer must not send the rows in its queue. */
   private lockedUntil = 0;
   private nextReadAt = 0;
-  /** When the relay may next search behind a channel's backlog for other rows. That can read the whole table. */
+  /**
+   * The earliest time of the next search. A search is a further read that skips the rows of busy or failing channels to find those
+   * of other channels. Searches are rate-limited because each one can scan the whole table.
+   */
   private nextSearchAt = 0;
   private nextStatsAt = 0;
-  /** The number of rows to read. It is only a little more than the queue accepted last time, because a surplus is read again. */
+  /**
+   * The row limit of the next read. It is only a little more than the queue accepted last time, because the rows that the queue
+   * does not accept must be read again later.
+   */
   private expectedRows = MIN_READ_ROWS;
   /** True if the last read has left rows in the table that can follow those in the queue. */
   private hasBacklog = false;

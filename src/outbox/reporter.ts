@@ -23,7 +23,7 @@ export class Reporter {
     this.isDatabaseUp = true;
   }
 
-  /** Logs the warnings that the previous inspection did not have. */
+  /** Logs only new warnings about the table, because the relay checks it every few seconds. */
   tableInspected(warnings: readonly string[]): void {
     for (const warning of warnings) if (!this.tableWarnings.includes(warning)) this.log.warn(warning);
     this.tableWarnings = warnings;
