@@ -28,7 +28,8 @@ function operations.say(conn, channel, request)
   if type(request.text) ~= "string" then return '"text" must be a string' end
   -- The sender's name comes from the token, so a client cannot pose as another user.
   local message = assert(mix.json_encode { op = "message", room = request.room, from = conn:user(), text = request.text })
-  return mix.mesh.publish_nowait(channel, message)
+  local _, _, err = mix.mesh.publish(channel, message)
+  return err
 end
 
 local function handle(conn, request)
