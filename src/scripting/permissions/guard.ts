@@ -159,9 +159,10 @@ export class Guard {
     const names = requestedNames(this.vm.stack, L, kind);
     // The method itself refuses a released connection and an invalid name.
     if (subscriber === undefined || typeof names === 'string') return null;
-    // Without `access.enforce`, the rules do not restrict what the server gives to an authenticated client.
+    // Without `access.enforce`, the rules do not restrict what the server gives to a client that has logged in, or
+    // whose request `on_sse` checks.
     const isTrusted = caller === null && !isEnforced(this.permissions.callback().rights.enforcement);
-    if (isTrusted && subscriber.login !== 'none') return null;
+    if (isTrusted && (subscriber.login !== 'none' || subscriber.isSse)) return null;
     const denied = caller && this.checkTarget(L, caller);
     if (denied !== null) return denied;
     if (kind === CHANNELS) return this.checkChannels(subscriber, 'subscribe', names);

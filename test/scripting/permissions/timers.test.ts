@@ -92,6 +92,23 @@ t.test('Timers: give an anonymous client nothing if the script checks tokens onl
   t.strictSame(host.subscriptions, ['2 + shared']);
 });
 
+t.test('Timers: can subscribe an SSE client that on_sse has accepted without a token', async (t) => {
+  const { host, open, fire } = await start(
+    t,
+    `local access = require "access" ${HELPERS}
+    function on_sse(id, request)
+      mix.timer.after(3600, function() mix.connection(id):subscribe("ticker") end)
+      return request.channels[1] == "public" or access.sse(id, request)
+    end`,
+    { token_hmac_secret: TOKEN_SECRET },
+  );
+  await open(undefined, { channels: ['public'] });
+  const anonymous = await open();
+  await anonymous.call('mix.timer.after(3600, function() mix.connection("1"):subscribe("user:ann") end)');
+  fire();
+  t.strictSame(host.subscriptions, ['1 + ticker']);
+});
+
 t.test('Timers: an invalid or conflicting option is refused', async (t) => {
   await t.rejects(load(t, withOptions('timers = "user"')), { message: /timers must be "client" or "server"/ });
   await t.rejects(load(t, `${withOptions('timers = "server"')} access.enforce { timers = "client" }`), {
