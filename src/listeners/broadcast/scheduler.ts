@@ -9,7 +9,7 @@ import type { Cancel, Clock } from '../../core/ports.js';
 import type { BufferedConnection, SharedBudget } from '../../flow-control/outbound-budget.js';
 import type { WriteBatcher } from '../write-batcher.js';
 import type { BroadcastQueue } from './queue.js';
-import { WriteLoad } from './write-load.js';
+import { costMsOf, WriteLoad } from './write-load.js';
 
 /** On a busy node, passes start this many times their cost apart, up to the maximum. */
 const INTERVAL_FACTOR = 6;
@@ -60,6 +60,7 @@ export class BroadcastScheduler implements BufferedConnection {
   private newWrites = 0;
   private newBytes = 0;
   private passStartedAt = Number.NEGATIVE_INFINITY;
+  private lastPassSize = 0;
   private sliceEndedAt = 0;
   private scheduledInTick = 0;
   private cancelTimer: Cancel | null = null;
@@ -134,7 +135,7 @@ export class BroadcastScheduler implements BufferedConnection {
     const { clock, budget } = this.deps;
     const now = clock.now();
     if (this.queuedUs > MAX_QUEUED_US / 2) this.load.fellBehind(now);
-    this.load.update(now, this.newWrites);
+    this.load.update(now, this.newWrites, this.intervalMs(Math.max(this.lastPassSize, this.next.queues.length)));
     budget.recordWrite(this.newBytes);
     this.newWrites = this.newBytes = 0;
     this.cancelTimer?.();
@@ -152,7 +153,12 @@ export class BroadcastScheduler implements BufferedConnection {
   private get nextPassAt(): number {
     const { load, next } = this;
     if (!load.isBusy || !next.mayWait || this.usedShare > 0.5) return this.passStartedAt;
-    return this.passStartedAt + Math.min(MAX_INTERVAL_MS, INTERVAL_FACTOR * next.queues.length * load.writeMs);
+    return this.passStartedAt + this.intervalMs(next.queues.length);
+  }
+
+  /** Returns the time between the passes of a busy node, if each pass has this many writes. */
+  private intervalMs(writes: number): number {
+    return Math.min(MAX_INTERVAL_MS, INTERVAL_FACTOR * writes * this.load.writeMs);
   }
 
   /** The queued frames as a share of the node's limits for them. */
@@ -180,7 +186,7 @@ export class BroadcastScheduler implements BufferedConnection {
     const sample = { wallMs: this.sliceEndedAt - startedAt, cpuMs: cpuMs() - cpuBefore, writes, immediateWrites };
     this.load.record(sample);
     // Publishers get only the time that the writes leave.
-    batcher.addCost(1000 * Math.min(sample.wallMs, sample.cpuMs));
+    batcher.addCost(1000 * costMsOf(sample));
   }
 
   /** Writes one queue, and starts a pass if none is running. Returns the number of ticks whose frames it has written. */
@@ -199,6 +205,7 @@ export class BroadcastScheduler implements BufferedConnection {
     // A delay is useless if publishers wait for each delivery before they send the next message.
     if (pass.hasWaited && !pass.savesWrites) this.load.reset();
     this.next = new Pass();
+    this.lastPassSize = pass.queues.length;
     this.passStartedAt = this.deps.clock.now();
     return pass;
   }

@@ -4,8 +4,6 @@
 const MAX_SHARE = 0.5;
 /** The work above that share at which the node becomes busy, so that a short peak delays nothing. */
 const BUSY_AT_MS = 50;
-/** The excess is capped, so that the node stops being busy soon after the load has ended. */
-const MAX_EXCESS_MS = 200;
 /** The averages cover about this many writes. */
 const SAMPLE_WRITES = 2000;
 /** Wall time beyond this multiple of the CPU time counts as a pause of the process, and not as a cost of writes. */
@@ -17,6 +15,11 @@ export interface WriteSample {
   writes: number;
   /** The number of writes that the same messages would have needed without a delay. */
   immediateWrites: number;
+}
+
+/** Wall time is used because a node that shares its core, or has a CPU limit, has less time for writes. */
+export function costMsOf({ wallMs, cpuMs }: WriteSample): number {
+  return Math.min(wallMs, MAX_SLOWDOWN * cpuMs);
 }
 
 export class WriteLoad {
@@ -37,8 +40,7 @@ export class WriteLoad {
     recent.cpuMs = recent.cpuMs * weight + sample.cpuMs;
     recent.writes = recent.writes * weight + sample.writes;
     recent.immediateWrites = recent.immediateWrites * weight + sample.immediateWrites;
-    // Wall time is used because a node that shares its core, or has a CPU limit, has less time for writes.
-    const ms = Math.min(recent.wallMs, MAX_SLOWDOWN * recent.cpuMs);
+    const ms = costMsOf(recent);
     this.writeMs = ms / recent.writes;
     // A combined write costs at least as much as one of the writes that it replaces, and at most as much as all of them.
     this.immediateWriteMs = Math.min(this.writeMs, Math.max(this.immediateWriteMs, ms / recent.immediateWrites));
@@ -46,8 +48,7 @@ export class WriteLoad {
 
   /** Starts or continues a busy period. The time until `now` went into writes, so it must not count as rest. */
   fellBehind(now: number): void {
-    this.isBusy = true;
-    this.excessMs = MAX_EXCESS_MS;
+    this.excessMs = Number.POSITIVE_INFINITY;
     this.updatedAt = now;
   }
 
@@ -56,11 +57,14 @@ export class WriteLoad {
     this.excessMs = 0;
   }
 
-  /** Adds the writes that immediate delivery would have made since the last call. */
-  update(now: number, immediateWrites: number): void {
+  /**
+   * Adds the writes that immediate delivery would have made since the last call. The excess is capped, so that `restMs`
+   * without writes end a busy period, however long it has lasted.
+   */
+  update(now: number, immediateWrites: number, restMs: number): void {
     const remainingMs = Math.max(0, this.excessMs - (now - this.updatedAt) * MAX_SHARE);
     this.isBusy = remainingMs > BUSY_AT_MS;
-    this.excessMs = Math.min(MAX_EXCESS_MS, remainingMs + immediateWrites * this.immediateWriteMs);
+    this.excessMs = Math.min(BUSY_AT_MS + restMs * MAX_SHARE, remainingMs + immediateWrites * this.immediateWriteMs);
     this.updatedAt = now;
   }
 }

@@ -21,7 +21,7 @@ function simulate({ rooms = 1, viewers = 200, frameMs = 0, contention = 1, other
   const batcher = new WriteBatcher(clock);
   const budget = { track() {}, recordWrite() {} };
   const scheduler = new BroadcastScheduler({ clock, cpuMs: () => cpuMs, batcher, budget, budgetBytes });
-  const noFigures = () => ({ delayMs: 0, tickMs: 0, bytes: 0, framesPerWrite: 0, wasThrottled: false });
+  const noFigures = () => ({ delayMs: 0, tickMs: 0, bytes: 0, framesPerWrite: 0, busyMs: 0, wasThrottled: false });
   let most = noFigures();
   function createQueue() {
     const writeBroadcasts = () => {
@@ -51,6 +51,7 @@ function simulate({ rooms = 1, viewers = 200, frameMs = 0, contention = 1, other
       for (const callback of deferred.splice(0)) callback();
       most.tickMs = Math.max(most.tickMs, now - tickBegan);
       most.bytes = Math.max(most.bytes, scheduler.socketBufferedBytes);
+      if (scheduler.isBusy) most.busyMs = now - began;
       most.wasThrottled ||= batcher.isFull;
     }
     return { ...most, share: (cpuMs - cpuBefore) / (now - began) };
@@ -71,7 +72,14 @@ t.test('BroadcastScheduler: delays nothing below half of the thread, also after 
   below(t, settle(20), { framesPerWrite: 2, delayMs: 30 });
 });
 
-t.test('BroadcastScheduler: a node that gets a quarter of a core is busy at a quarter of the rate', async (t) => {
+t.test('BroadcastScheduler: a small room is no longer delayed a few messages after a peak', async (t) => {
+  const { scheduler, run, settle } = simulate({ viewers: 17 });
+  settle(1000);
+  t.ok(scheduler.isBusy);
+  below(t, run(200), { busyMs: 40 });
+});
+
+t.test('BroadcastScheduler: a node that gets 25% of a core is busy at 25% of the rate', async (t) => {
   below(t, simulate({ contention: 4 }).settle(5), { framesPerWrite: 2 });
   below(t, simulate({ contention: 4 }).settle(20), { share: 0.12 });
 });
