@@ -51,6 +51,8 @@ class Pass {
 export class BroadcastScheduler implements BufferedConnection {
   /** Changes whenever an empty queue receives a frame. */
   version = 0;
+  /** True while the node is busy, and until it has caught up. Clients then get joined frames, which are cheaper to compress. */
+  joinsFrames = false;
   private readonly load = new WriteLoad();
   private readonly maxBytes: number;
   private running: Pass | null = null;
@@ -72,10 +74,6 @@ export class BroadcastScheduler implements BufferedConnection {
 
   get tick(): number {
     return this.deps.batcher.number;
-  }
-
-  get isBusy(): boolean {
-    return this.load.isBusy;
   }
 
   get isEmpty(): boolean {
@@ -136,6 +134,7 @@ export class BroadcastScheduler implements BufferedConnection {
     const now = clock.now();
     if (this.queuedUs > MAX_QUEUED_US / 2) this.load.fellBehind(now);
     this.load.update(now, this.newWrites, this.intervalMs(Math.max(this.lastPassSize, this.next.queues.length)));
+    this.joinsFrames = this.load.isBusy || (this.joinsFrames && !this.isEmpty);
     budget.recordWrite(this.newBytes);
     this.newWrites = this.newBytes = 0;
     this.cancelTimer?.();

@@ -282,7 +282,7 @@ export class WebSocketConnection
 
   /** The bytes between the broadcasts in one frame, or undefined if each needs its own frame. */
   private get separator(): Uint8Array | undefined {
-    return this.shared.broadcasts.isBusy ? this.codec?.separator : undefined;
+    return this.shared.broadcasts.joinsFrames ? this.codec?.separator : undefined;
   }
 
   /** Queues a frame instead of writing it, so the message must have been admitted, and earlier messages must have been flushed. */

@@ -21,7 +21,15 @@ function simulate({ rooms = 1, viewers = 200, frameMs = 0, contention = 1, other
   const batcher = new WriteBatcher(clock);
   const budget = { track() {}, recordWrite() {} };
   const scheduler = new BroadcastScheduler({ clock, cpuMs: () => cpuMs, batcher, budget, budgetBytes });
-  const noFigures = () => ({ delayMs: 0, tickMs: 0, bytes: 0, framesPerWrite: 0, busyMs: 0, wasThrottled: false });
+  const noFigures = () => ({
+    delayMs: 0,
+    tickMs: 0,
+    bytes: 0,
+    framesPerWrite: 0,
+    busyMs: 0,
+    unjoined: 0,
+    wasThrottled: false,
+  });
   let most = noFigures();
   function createQueue() {
     const writeBroadcasts = () => {
@@ -30,6 +38,7 @@ function simulate({ rooms = 1, viewers = 200, frameMs = 0, contention = 1, other
       cpuMs += ms;
       now += ms * contention;
       most.delayMs = Math.max(most.delayMs, now - frames[0].sentAt);
+      if (!scheduler.joinsFrames) most.unjoined = Math.max(most.unjoined, frames.length);
       most.framesPerWrite = Math.max(most.framesPerWrite, frames.length);
     };
     const queue = new BroadcastQueue({ writeBroadcasts }, scheduler, 1_048_576);
@@ -51,7 +60,7 @@ function simulate({ rooms = 1, viewers = 200, frameMs = 0, contention = 1, other
       for (const callback of deferred.splice(0)) callback();
       most.tickMs = Math.max(most.tickMs, now - tickBegan);
       most.bytes = Math.max(most.bytes, scheduler.socketBufferedBytes);
-      if (scheduler.isBusy) most.busyMs = now - began;
+      if (scheduler.joinsFrames) most.busyMs = now - began;
       most.wasThrottled ||= batcher.isFull;
     }
     return { ...most, share: (cpuMs - cpuBefore) / (now - began) };
@@ -75,7 +84,7 @@ t.test('BroadcastScheduler: delays nothing below half of the thread, also after 
 t.test('BroadcastScheduler: a small room is no longer delayed a few messages after a peak', async (t) => {
   const { scheduler, run, settle } = simulate({ viewers: 17 });
   settle(1000);
-  t.ok(scheduler.isBusy);
+  t.ok(scheduler.joinsFrames);
   below(t, run(200), { busyMs: 40 });
 });
 
@@ -115,5 +124,7 @@ t.test('BroadcastScheduler: a node stays busy while its writes make the ticks lo
   const { scheduler, run } = simulate({ frameMs: 0.1 });
   const always = () => true;
   t.ok(run(200, always).tickMs > 1000);
-  t.ok(scheduler.isBusy, 'otherwise it would compress each message separately, and fall further behind');
+  t.ok(scheduler.joinsFrames, 'otherwise it would compress each message separately, and fall further behind');
+  t.equal(run(0).unjoined, 0, 'the same applies to the messages that remain after the load has ended');
+  t.notOk(scheduler.joinsFrames);
 });
