@@ -90,7 +90,7 @@ class NativeTopic {
   private readonly slow = new Set<WebSocketConnection>();
   /** The tick in which the send buffers were last checked. */
   private checkedInTick = 0;
-  /** The bytes published in this tick, which are added to each member's reading time at its end. */
+  /** The bytes published on the native topic in this tick, which are added to each member's reading time at its end. */
   private bytesInTick = 0;
   /**
    * True once the members have subscribed to the native topic, which is delayed until the first message smaller than
@@ -151,7 +151,10 @@ class NativeTopic {
     misses: Misses,
     except: Except,
   ): number {
-    if (this.checkedInTick !== batcher.number) this.checkBuffers(batcher.number, except);
+    if (this.checkedInTick !== batcher.number) {
+      this.checkBuffers(batcher.number, except);
+      batcher.atEnd(() => this.endTick());
+    }
     for (const subscriber of except) this.setAside(subscriber as WebSocketConnection, batcher);
     let success = this.deliverToMembers(message, batcher, excluded, misses);
     for (const connection of this.slow) {
@@ -190,8 +193,6 @@ class NativeTopic {
     const bytes = sent.data.length + FRAME_HEADER_BYTES;
     if (shared.topicBytes(batcher.number) + bytes <= shared.maxBufferedBytes * (1 - LEAVE_AT)) {
       shared.addTopicBytes(bytes);
-      if (this.bytesInTick === 0) batcher.atEnd(() => this.endTick());
-      this.bytesInTick += bytes;
       shared.compression?.addCost(sent.data, this.members.size);
       this.use();
       if (excluded !== null && this.members.has(excluded)) {
@@ -217,7 +218,7 @@ class NativeTopic {
 
   private endTick(): void {
     const now = this.shared.clock.now();
-    for (const connection of this.members) connection.expectReading(this.bytesInTick, now);
+    if (this.bytesInTick > 0) for (const connection of this.members) connection.expectReading(this.bytesInTick, now);
     this.bytesInTick = 0;
     if (this.mustWrite) for (const connection of this.members) connection.writeBroadcasts();
     this.mustWrite = false;
@@ -232,12 +233,14 @@ class NativeTopic {
   /** Passes an encoded message to the members' broadcast queues or to the native topic. Called by WriteBatcher. */
   publish(message: Message, excluded?: WebSocketConnection): void {
     const isBroadcast = this.compressesTogether ? this.fanout.isLarge : this.fanout.isBroadcast;
+    const bytes = message.data.length + FRAME_HEADER_BYTES;
     // On the native topic, the message would overtake waiting broadcasts.
     if (isBroadcast || this.hasBroadcasts()) {
       this.mustWrite ||= !isBroadcast;
-      for (const member of this.members) if (member !== excluded) member.addBroadcast(message);
+      for (const member of this.members) if (member !== excluded) member.addBroadcast(message, bytes);
       return;
     }
+    this.bytesInTick += bytes;
     const compress = this.shared.compression?.appliesTo(message.data) ?? false;
     // A publish through a socket skips that socket. A socket that has closed is no longer on the topic.
     (excluded?.native ?? this.app).publish(this.name, message.data, message.binary, compress);

@@ -99,6 +99,8 @@ export class WebSocketConnection
   private queuedBytes = 0;
   /** Null until the client receives a broadcast. */
   private broadcasts: BroadcastQueue | null = null;
+  /** The bytes of the waiting broadcasts that came from a topic. They are added to the reading time once per write. */
+  private topicBytes = 0;
   /**
    * True if the socket's buffer was empty while broadcasts were waiting. Every write takes those first, so the buffer stays
    * empty until then, which saves a native call for each delivery.
@@ -285,8 +287,12 @@ export class WebSocketConnection
     return this.shared.broadcasts.joinsFrames ? this.codec?.separator : undefined;
   }
 
-  /** Queues a frame instead of writing it, so the message must have been admitted, and earlier messages must have been flushed. */
-  addBroadcast(frame: Frame): void {
+  /**
+   * Queues a frame instead of writing it, so the message must have been admitted, and earlier messages must have been flushed.
+   * `topicBytes` is the size of a topic's message, which `bytesSinceActivity` does not include.
+   */
+  addBroadcast(frame: Frame, topicBytes = 0): void {
+    this.topicBytes += topicBytes;
     this.broadcasts ??= new BroadcastQueue(this, this.shared.broadcasts, this.shared.maxBufferedBytes);
     if (!this.broadcasts.fits(frame.data.length)) return this.writeFrames([...this.takeBroadcasts(), frame]);
     this.broadcasts.add(frame, this.compression?.costUs(frame.data, this.separator !== undefined));
@@ -297,6 +303,8 @@ export class WebSocketConnection
   }
 
   private takeBroadcasts(): Frame[] {
+    if (this.topicBytes > 0) this.expectReading(this.topicBytes, this.shared.clock.now());
+    this.topicBytes = 0;
     if (!this.hasBroadcasts) return [];
     this.isDrained = false;
     const frames = this.broadcasts!.take();
@@ -559,6 +567,8 @@ export class WebSocketConnection
 
   probe(): boolean {
     if (!this.isOpen || this.stopped) return false;
+    // The deadline must include the time to read the waiting broadcasts.
+    this.writeBroadcasts();
     // A repeated probe keeps the first deadline, so that further messages cannot keep a lost connection open.
     this.answerDueAt ||= this.timeAfterReading(this.bytesSinceActivity, this.shared.clock.now()) + ROUND_TRIP_MS;
     this.sendPing();

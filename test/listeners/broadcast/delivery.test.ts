@@ -54,6 +54,18 @@ t.test('broadcasts: a waiting message precedes a ping', async (t) => {
   t.strictSame(texts, ['held']);
 });
 
+t.test('broadcasts: a probed client gets the time to read the waiting messages', async (t) => {
+  const { clock, clients } = await withWaitingMessage(t, { minBytesPerSecond: 1000 });
+  const [{ connection, socket }] = clients;
+  socket.pause();
+  connection.probe();
+  await clock.advance(6900);
+  t.notOk(connection.isLost, '5,000 bytes take 5 seconds, and the answer may take 2');
+  await clock.advance(1000);
+  t.ok(connection.isLost);
+  socket.resume();
+});
+
 t.test('broadcasts: a waiting message precedes the close of a drain', async (t) => {
   const { listeners, clock, clients } = await withWaitingMessage(t);
   const drained = listeners.drain(0);
