@@ -52,8 +52,10 @@ function describeLosses(recorded) {
   const losses = largestLosses(recorded);
   const compared = new Set(recorded.filter(({ comparison }) => comparison).map(({ name }) => name)).size;
   if (losses.length === 0) return `lumesh is behind in none of the ${compared} scenarios that include other systems.`;
-  const [{ title, metric, comparison }] = losses;
-  return `Of the ${compared} scenarios that include other systems, lumesh is [behind in ${losses.length}](docs/performance.md#where-lumesh-is-behind) in at least one measurement. Its worst result is "${metric.label}" in [${title}](bench/results.md#${anchorOf(title)}), which is ${describeComparison(comparison)} than ${comparison.system}.`;
+  const [{ name, key, title, metric, comparison }] = losses;
+  const shown = README_TABLES.flatMap(({ rows }) => rows).find((row) => row[0] === name && row[1] === key);
+  const label = shown?.[2] ?? metric.label;
+  return `Of the ${compared} scenarios that include other systems, lumesh is [behind in ${losses.length}](docs/performance.md#where-lumesh-is-behind) in at least one measurement. Its worst result is "${label}" in [${title}](bench/results.md#${anchorOf(title)}), which is ${describeComparison(comparison)} than ${comparison.system}.`;
 }
 
 export function renderReadme(recorded) {
