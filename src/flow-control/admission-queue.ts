@@ -31,6 +31,8 @@ export interface QueueLimits extends WindowLimits {
   /** Replaces `burstWaitMs` for a channel or user that was just refused, because a long queue only adds latency. */
   readonly overloadWaitMs: number;
   readonly maxBytes: number;
+  /** Memory in addition to `maxBytes`, which is not shared with another queue. */
+  readonly extraBytes?: number;
 }
 
 /** The queue calls either `start` or `refuse`, once. */
@@ -41,6 +43,8 @@ export interface Waiter extends Source {
   readonly maxWaitMs?: number;
   /** Replaces the queue's `burstWaitMs`. */
   readonly burstWaitMs?: number;
+  /** Returns true if the waiter must be refused before its deadline. It is called only after WAIT_MS. */
+  expiresEarly?(waitedMs: number): boolean;
   /** Returns true if the caller has disconnected. The waiter is then refused, which does not count as overload. */
   isCancelled?(): boolean;
   start(): void;
@@ -94,6 +98,9 @@ export class AdmissionQueue {
   get waiting(): number {
     return this.waiters.size;
   }
+  private get sharedBytes(): number {
+    return Math.max(0, this.waiters.bytes - (this.limits.extraBytes ?? 0));
+  }
 
   /** Returns true if the channel or the user has recently caused a refusal. */
   isOverloadedBy({ channel, user }: Source): boolean {
@@ -137,13 +144,13 @@ export class AdmissionQueue {
 
   /** Refuses the waiter now or later, or starts it at the end of an event-loop iteration. */
   wait(waiter: Waiter): void {
-    const { overloadWaitMs, maxBytes } = this.limits;
+    const { overloadWaitMs, maxBytes, extraBytes = 0 } = this.limits;
     const { burstWaitMs = this.limits.burstWaitMs } = waiter;
     const { waitedMs, channelBytes, userBytes } = this.waiters.backlogOf(waiter);
     const isTooSlow = hasDeadline(waiter) && waitedMs >= (this.isOverloadedBy(waiter) ? overloadWaitMs : burstWaitMs);
     const reservedBytes = Math.max(channelBytes / CHANNEL_MEMORY_FACTOR, userBytes / USER_MEMORY_FACTOR);
-    const usedBytes = this.waiters.bytes + (this.sibling?.waiters.bytes ?? 0);
-    const isFull = waiter.bytes !== null && usedBytes + reservedBytes >= maxBytes;
+    const usedBytes = this.waiters.bytes + (this.sibling?.sharedBytes ?? 0);
+    const isFull = waiter.bytes !== null && usedBytes + reservedBytes >= maxBytes + extraBytes;
     if (isTooSlow || isFull) this.refuse(waiter);
     else this.add(waiter);
   }
@@ -232,6 +239,7 @@ export class AdmissionQueue {
       const waitedMs = this.window.all.time - since;
       if (waitedMs >= (waiter.maxWaitMs ?? WAIT_MS) || waiter.isCancelled?.()) this.refuse(waiter);
       else if (waitedMs < WAIT_MS) break;
+      else if (waiter.expiresEarly?.(waitedMs)) this.refuse(waiter);
     }
     this.scheduleStarts();
   };

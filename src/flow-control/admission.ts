@@ -4,11 +4,12 @@
  */
 
 import { HEAP_SHARES } from '../core/heap-shares.js';
+import { DEFAULTS } from '../core/mesh-options.js';
 import { recordDrop } from '../core/monitoring/drop-reasons.js';
 import type { Clock, Log, Meter } from '../core/ports.js';
 import { ADMISSION } from '../core/timeouts.js';
 import { MeshError, notExecuted } from '../errors.js';
-import { AdmissionQueue, WAIT_MS } from './admission-queue.js';
+import { AdmissionQueue, type QueueLimits, WAIT_MS } from './admission-queue.js';
 import { heapBytesOf } from './heap-budget.js';
 import { LoginAdmission } from './login-admission.js';
 
@@ -22,6 +23,13 @@ const ROUTING_LIMITS = { ...REQUEST_LIMITS, maxFloor: 1024 };
 const BULK_CHANNELS = 16;
 /** A refused call of a campaign loses its place to later ones, so it waits for most of lumesh-client's 10 seconds per attempt. */
 const BULK_WAIT_MS = 2 * WAIT_MS;
+/** A frozen node slows every reservation of an idempotency key, so a burst can take this long without an overload. */
+const ROUTING_WAIT_MS = 30_000;
+/**
+ * A burst that fits into the core's queue of publishes with keys can wait even with a small heap, because it would retain
+ * more memory if it started. `heapBytesOf` counts two bytes per character.
+ */
+const ROUTING_EXTRA_BYTES = 2 * DEFAULTS.queueBytes;
 
 export const RETRY_AFTER_SECONDS = 1;
 export const TOO_MANY_REQUESTS = 'this node receives more requests than the cluster can complete';
@@ -66,13 +74,18 @@ export class Admission {
 
   constructor(private readonly options: AdmissionOptions) {
     const { clock, heapBytes } = options;
-    const createQueue = (limits: typeof LOGIN_LIMITS, heapShare: number, dropReason: string): AdmissionQueue =>
+    const createQueue = (
+      limits: Omit<QueueLimits, 'maxBytes'>,
+      heapShare: number,
+      dropReason: string,
+    ): AdmissionQueue =>
       new AdmissionQueue(clock, { ...limits, maxBytes: heapBytes * heapShare }, ({ channel, user }) =>
         recordDrop(options, dropReason, { channel, user: (typeof user === 'string' && user) || undefined }),
       );
     this.logins = new LoginAdmission(clock, createQueue(LOGIN_LIMITS, HEAP_SHARES.loginQueue, 'login_overload'));
     this.requests = createQueue(REQUEST_LIMITS, HEAP_SHARES.requestQueue, 'request_overload');
-    this.routing = createQueue(ROUTING_LIMITS, HEAP_SHARES.requestQueue, 'request_overload');
+    const extraBytes = Math.min(ROUTING_EXTRA_BYTES, heapBytes / 2);
+    this.routing = createQueue({ ...ROUTING_LIMITS, extraBytes }, HEAP_SHARES.requestQueue, 'request_overload');
     this.routing.shareMemoryWith(this.requests);
   }
 
@@ -104,7 +117,7 @@ export class Admission {
   private wait(queue: AdmissionQueue, request: BackendRequest, channels: readonly string[] | undefined): void {
     const busiest = channels && queue.busiestOf(channels);
     const isBulk = busiest !== undefined && !queue.isBusy(busiest) && new Set(channels).size > BULK_CHANNELS;
-    const burstWaitMs = isBulk ? BULK_WAIT_MS : undefined;
+    const burstWaitMs = queue === this.routing ? ROUTING_WAIT_MS : isBulk ? BULK_WAIT_MS : undefined;
     // A user's bulk requests share one turn, because a single publish would otherwise wait for a whole campaign.
     const source = { user: request.user, channel: isBulk ? undefined : busiest };
     queue.wait({
@@ -114,6 +127,8 @@ export class Admission {
       bytes: request.hasOwnLimit ? null : heapBytesOf(request.params),
       // Some backends disconnect without reading the response, and a burst must not lose their publishes.
       isCancelled: () => queue.isOverloadedBy(source) && request.isCancelled?.() === true,
+      // A caller that has timed out sends its request again, so abandoned attempts must not pile up.
+      expiresEarly: (waitedMs) => waitedMs >= BULK_WAIT_MS && request.isCancelled?.() === true,
       start: request.start,
       refuse: () => request.refuse(OVERLOADED),
     });

@@ -9,7 +9,13 @@ export function setup(perSecond: number, heapBytes = 2 ** 32) {
   const counts = { started: 0, completed: 0, refused: 0, drops: 0, slowestMs: 0 };
   const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
   const meter = { count: () => counts.drops++ };
-  const admission = new Admission({ clock, log, meter, heapBytes, hasHistory: (channel) => channel === 'inbox' });
+  const admission = new Admission({
+    clock,
+    log,
+    meter,
+    heapBytes,
+    hasHistory: (channel) => channel.startsWith('inbox'),
+  });
   let busyUntil = 0;
   const work = (done: () => void) => {
     busyUntil = Math.max(busyUntil, clock.now()) + 1000 / perSecond;

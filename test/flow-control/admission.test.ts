@@ -122,24 +122,64 @@ t.test('Admission: a single publish does not wait for all broadcasts of a campai
   t.strictSame(started, ['a', 'single', 'b', 'c']);
 });
 
-t.test('Admission: the broadcasts of a campaign wait for 8 seconds before they are refused', async (t) => {
+t.test('Admission: bulk requests with history wait for 8 seconds before they are refused', async (t) => {
   const { admission, counts, pass, request } = setup(1000);
-  admission.routing.begin('large', 2 ** 24);
-  request(1, BROADCAST);
+  const toInboxes = { channels: () => Array.from({ length: 100 }, (_, i) => `inbox:${i}`) };
+  admission.requests.begin('large', 2 ** 24);
+  request(1, toInboxes);
   pass(7900);
-  request(1, BROADCAST);
+  request(1, toInboxes);
   t.equal(counts.refused, 0);
   pass(200);
   t.match(counts, { started: 0, refused: 1 });
 });
 
-t.test('Admission: requests with and without history share one memory limit', async (t) => {
-  const { admission, request } = setup(1, 32 * 100 * 1024);
+for (const [name, options] of [
+  ['a broadcast', BROADCAST],
+  ['a batch for one channel', { channels: () => Array(100).fill('room') }],
+] as const)
+  t.test(`Admission: without history, ${name} waits for 30 seconds before it is refused`, async (t) => {
+    const { admission, counts, pass, request } = setup(1000);
+    admission.routing.begin('large', 2 ** 24);
+    request(1, options);
+    pass(29_900);
+    request(1, options);
+    t.equal(counts.refused, 0);
+    pass(200);
+    t.match(counts, { started: 0, refused: 1 });
+  });
+
+t.test('Admission: a broadcast whose caller has disconnected is dropped after 8 seconds', async (t) => {
+  const { admission, counts, pass, request } = setup(1000);
+  admission.routing.begin('large', 2 ** 24);
+  request(1, { ...BROADCAST, isCancelled: () => true });
+  pass(7900);
+  t.equal(counts.refused, 0);
+  pass(200);
+  t.match(counts, { started: 0, refused: 1, drops: 1 });
+});
+
+t.test('Admission: with a small heap, a burst without history can wait, up to a memory limit', async (t) => {
+  const { admission, counts, request } = setup(1, 96 * 2 ** 20);
+  const batch = { ...BROADCAST, params: 'x'.repeat(250_000) };
   fillRouting(admission);
+  request(60, batch);
+  t.equal(counts.refused, 0);
   request(1000);
-  request(1000, BROADCAST);
-  t.ok(admission.routing.waiting > 0);
-  t.ok(admission.routing.waiting + admission.requests.waiting <= 100);
+  t.equal(counts.refused, 0, 'requests with history can still wait');
+  request(40, batch);
+  t.ok(counts.refused > 30);
+});
+
+t.test('Admission: requests with and without history share one memory limit', async (t) => {
+  const waitingBeside = (requestsWithHistory: number) => {
+    const { admission, request } = setup(1, 32 * 100 * 1024);
+    fillRouting(admission);
+    request(requestsWithHistory);
+    request(2000, BROADCAST);
+    return admission.routing.waiting;
+  };
+  t.ok(waitingBeside(1000) < waitingBeside(0));
 });
 
 t.test('Admission: a stream is not read while its publishes fill the backlog of lookups', async (t) => {
