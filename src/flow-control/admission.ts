@@ -30,6 +30,8 @@ const ROUTING_WAIT_MS = 30_000;
  * more memory if it started. `heapBytesOf` counts two bytes per character.
  */
 const ROUTING_EXTRA_BYTES = 2 * DEFAULTS.queueBytes;
+/** This much of the heap is left for the requests that have started. A waiting burst may use half of the remainder. */
+const RUNNING_REQUESTS_BYTES = 48 * 1024 * 1024;
 
 export const RETRY_AFTER_SECONDS = 1;
 export const TOO_MANY_REQUESTS = 'this node receives more requests than the cluster can complete';
@@ -84,7 +86,7 @@ export class Admission {
       );
     this.logins = new LoginAdmission(clock, createQueue(LOGIN_LIMITS, HEAP_SHARES.loginQueue, 'login_overload'));
     this.requests = createQueue(REQUEST_LIMITS, HEAP_SHARES.requestQueue, 'request_overload');
-    const extraBytes = Math.min(ROUTING_EXTRA_BYTES, heapBytes / 2);
+    const extraBytes = Math.min(ROUTING_EXTRA_BYTES, Math.max(0, heapBytes - RUNNING_REQUESTS_BYTES) / 2);
     this.routing = createQueue({ ...ROUTING_LIMITS, extraBytes }, HEAP_SHARES.requestQueue, 'request_overload');
     this.routing.shareMemoryWith(this.requests);
   }

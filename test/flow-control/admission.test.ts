@@ -160,7 +160,7 @@ t.test('Admission: a broadcast whose caller has disconnected is dropped after 8 
 });
 
 t.test('Admission: with a small heap, a burst without history can wait, up to a memory limit', async (t) => {
-  const { admission, counts, request } = setup(1, 96 * 2 ** 20);
+  const { admission, counts, request } = setup(1, 112 * 2 ** 20);
   const batch = { ...BROADCAST, params: 'x'.repeat(250_000) };
   fillRouting(admission);
   request(60, batch);
@@ -169,6 +169,13 @@ t.test('Admission: with a small heap, a burst without history can wait, up to a 
   t.equal(counts.refused, 0, 'requests with history can still wait');
   request(40, batch);
   t.ok(counts.refused > 30);
+});
+
+t.test('Admission: a burst without history cannot fill the smallest heap', async (t) => {
+  const { admission, request } = setup(1, 64 * 2 ** 20);
+  fillRouting(admission);
+  request(200, { ...BROADCAST, params: 'д'.repeat(2 ** 19) });
+  t.ok(admission.routing.waiting <= 10, `${admission.routing.waiting} requests of 1 MiB wait`);
 });
 
 t.test('Admission: requests with and without history share one memory limit', async (t) => {

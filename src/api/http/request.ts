@@ -105,7 +105,10 @@ export class Request {
 
   /** Passes a body chunk from the connection to the handler. */
   pushBody(chunk: Buffer, last: boolean): void {
-    this.sink?.(chunk, last);
+    const sink = this.sink;
+    // The sink refers to the whole body, which must not stay in memory while the request waits for its response.
+    if (last) this.sink = null;
+    sink?.(chunk, last);
   }
 
   /** Sends the response. If `close` is true, the connection is closed afterwards. */
