@@ -203,11 +203,12 @@ class NativeTopic {
       return this.members.size;
     }
     batcher.flush();
-    return this.deliverIndividually(message, batcher, misses);
+    // A large channel uses broadcasts even in a burst. Otherwise, the flush above would make one write per message and socket.
+    return this.deliverIndividually(message, batcher, misses, this.fanout.isLarge);
   }
 
-  private deliverIndividually(message: Message, batcher: WriteBatcher, misses: Misses): number {
-    const { success, fail } = deliverEach(this.members, message, this.channel, misses);
+  private deliverIndividually(message: Message, batcher: WriteBatcher, misses: Misses, isBroadcast = false): number {
+    const { success, fail } = deliverEach(this.members, message, this.channel, misses, isBroadcast);
     if (fail > 0 && [...this.members].some(hasGaps)) {
       // The next message must not reach these members through the topic, even in this tick.
       batcher.flush();

@@ -86,6 +86,18 @@ t.test('broadcasts: a client that keeps up stays connected, whatever the size of
   await expectTexts(['held', ...texts, 'large']);
 });
 
+t.test('broadcasts: messages share writes after a tick has exceeded the limit for topics', async (t) => {
+  const { addRoom, clients } = await startRoom(t, { server: { maxBackpressureBytes: LIMIT } });
+  const [{ connection, texts }] = clients;
+  const room = addRoom('room', 40);
+  const singleWrites = t.capture(connection, 'writeFrame', connection.writeFrame);
+  const sent = Array.from({ length: 80 }, (_, i) => String(i));
+  for (const text of sent) room.publish(text.padEnd(LIMIT / 100));
+  await until(() => texts.length === sent.length);
+  t.strictSame(texts, sent);
+  t.equal(singleWrites().length, 0);
+});
+
 t.test('broadcasts: joined frames stay within 16 KiB', async (t) => {
   const { room, clients } = await withWaitingMessage(t, { maxBackpressureBytes: 1_000_000 });
   const [{ connection, socket }] = clients;
