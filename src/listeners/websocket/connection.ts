@@ -284,7 +284,8 @@ export class WebSocketConnection
 
   /** The bytes between the broadcasts in one frame, or undefined if each needs its own frame. */
   private get separator(): Uint8Array | undefined {
-    return this.shared.broadcasts.joinsFrames ? this.codec?.separator : undefined;
+    // With compression, centrifuge-js on Node.js can discard the last frame before a close.
+    return this.shared.broadcasts.joinsFrames && this.closeReason === null ? this.codec?.separator : undefined;
   }
 
   /**

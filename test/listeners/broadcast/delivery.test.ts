@@ -117,6 +117,17 @@ t.test('broadcasts: joined frames stay within 16 KiB', async (t) => {
   t.strictSame(frames, [[5000, 11_383], [5001], [11_383]]);
 });
 
+t.test('broadcasts: the messages before a close are not joined', async (t) => {
+  const { room, clients } = await withWaitingMessage(t);
+  const [{ connection, closed, texts }] = clients;
+  connection.codec = { separator: Buffer.from('\n'), closeReason: (reason) => reason };
+  room.publish('last');
+  await turn();
+  connection.close();
+  await closed;
+  t.strictSame(texts, ['held', 'last']);
+});
+
 t.test('broadcasts: a stalled client stays within its limit, and receives every counted message', async (t) => {
   const { room, clients } = await withWaitingMessage(t);
   const [{ connection, socket, closed, texts }, stream] = clients;
