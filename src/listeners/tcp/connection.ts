@@ -127,6 +127,8 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   private write(data: Buffer): SendOutcome {
     const { socket, shared } = this;
     if (!this.isOpen) return this.refuseClosed();
+    // Corked output has not been offered to the kernel yet, so it does not show that the client is slow.
+    if (this.corked && !this.hasBacklog && !this.replaying && !this.fits(data.length)) this.uncork();
     if (this.replaying) this.addReplayCredit(data.length);
     const outcome = this.replaying ? 'sent' : this.admit(data.length);
     if (outcome !== 'sent') return outcome;

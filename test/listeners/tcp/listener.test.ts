@@ -135,6 +135,16 @@ t.test('TcpListener: reports a connection reset to the script', async (t) => {
   t.strictSame(await script.closes.first(1), ['ECONNRESET']);
 });
 
+t.test('TcpListener: a client that keeps up receives more than its buffer limit in one tick', async (t) => {
+  const { script, port } = await listening(t, { maxBackpressureBytes: 2048 });
+  const socket = await dial(port);
+  const [connection] = await script.connections.first(1);
+  const texts = [...'abcdefgh'].map((letter) => letter.repeat(1000));
+  for (const text of texts) t.equal(connection.send(Buffer.from(text), true), 'sent');
+  connection.close();
+  t.equal((await socket.toArray()).join(''), texts.join(''));
+});
+
 t.test('TcpListener: applies the slow-consumer policy at the buffer limit', async (t) => {
   for (const onSlow of ['close', 'drop'] as const) {
     const { script, port, counts } = await listening(t, { maxBackpressureBytes: 100_000, onSlow });
