@@ -21,13 +21,16 @@ const REQUEST_LIMITS = { maxFloor: 256, slowMs: ADMISSION.slowRequestMs, burstWa
 const ROUTING_LIMITS = { ...REQUEST_LIMITS, maxFloor: 1024 };
 /** A request for more channels than this is a bulk request. */
 const BULK_CHANNELS = 16;
-/** A refused call of a campaign loses its place to later ones, so it waits for most of lumesh-client's 10 seconds per attempt. */
+/**
+ * The wait of a bulk request with history, and the longest wait of an abandoned request. It is most of lumesh-client's 10
+ * seconds per attempt, because a refused call of a campaign loses its place to later ones.
+ */
 const BULK_WAIT_MS = 2 * WAIT_MS;
 /** A frozen node slows every reservation of an idempotency key, so a burst can take this long without an overload. */
 const ROUTING_WAIT_MS = 30_000;
 /**
- * A burst that fits into the core's queue of publishes with keys can wait even with a small heap, because it would retain
- * more memory if it started. `heapBytesOf` counts two bytes per character.
+ * Extra memory for waiting publishes without history. It equals the core's queue of publishes with keys, so that a burst
+ * which the core could hold is not refused here. It is doubled because `heapBytesOf` counts two bytes per character.
  */
 const ROUTING_EXTRA_BYTES = 2 * DEFAULTS.queueBytes;
 /** This much of the heap is left for the requests that have started. A waiting burst may use half of the remainder. */
