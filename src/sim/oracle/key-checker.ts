@@ -101,11 +101,11 @@ export class KeyChecker {
       return 'of a partition';
     // The attempt that was sent second may have begun its reservation first, and then it has the earlier replicas.
     const [earlier, later] = second.startedMs < first.startedMs ? [second, first] : [first, second];
-    if (lostAllReplicas(first, second, key) || lostAllReplicas(earlier, later, key))
+    const hasCrashed = (one: SimNode): boolean => one.mesh.phase !== 'left' && views.endOf(one) < second.at;
+    if (lostAllReplicas(first, second, key, hasCrashed) || lostAllReplicas(earlier, later, key, hasCrashed))
       return 'all replicas were replaced or unreachable';
-    const hasCrashed = node.mesh.phase !== 'left' && this.views.endOf(node) < second.at;
     const unrecordedOn = this.unrecordedOn.get(first) ?? [];
-    if (!hasCrashed || unrecordedOn.length === 0) return null;
+    if (!hasCrashed(node) || unrecordedOn.length === 0) return null;
     // The crash does not excuse a duplicate if a majority should have the key, and the second attempt could reach one of them.
     const others = first.replicas.filter((one) => !unrecordedOn.includes(one));
     const isRecorded =
@@ -131,10 +131,10 @@ export class KeyChecker {
 }
 
 /**
- * Returns true if a replica of the first attempt was replaced, and each of the others was replaced too or was unreachable
+ * Returns true if a replica of the first attempt crashed or was replaced, and each replica was replaced or was unreachable
  * for a reservation or for the commit. A replica that an attempt merely did not ask excuses nothing.
  */
-function lostAllReplicas(first: Sent, second: Sent, key: string): boolean {
+function lostAllReplicas(first: Sent, second: Sent, key: string, hasCrashed: (node: SimNode) => boolean): boolean {
   const missedCommit = (replica: SimNode): boolean => {
     if (first.responded.has(replica.nodeId) || !second.responded.has(replica.nodeId)) return false;
     const commit = timelyCommit(first, key, replica);
@@ -144,7 +144,7 @@ function lostAllReplicas(first: Sent, second: Sent, key: string): boolean {
     return second.startedMs > Math.min(commit.failedMs, waitingSinceMs + MAX_TRANSIT_MS);
   };
   return (
-    first.replicas.some((one) => !second.replicas.includes(one)) &&
+    first.replicas.some((one) => hasCrashed(one) || !second.replicas.includes(one)) &&
     first.replicas.every((one) => wasLost(one, first, second) || missedCommit(one))
   );
 }

@@ -59,6 +59,25 @@ t.test('KeyChecker: the attempt that began its reservation first has the earlier
   t.equal(exceptionIfSecondBeganAt(200), null, 'two replicas were added');
 });
 
+t.test('KeyChecker: the crash of the only replica excuses a duplicate before the views have changed', async (t) => {
+  const stage = new Stage({ nodes: 3, keys: drawKeys(1) }).ready();
+  const { cluster, keys, oracle } = stage.sim;
+  const [a, b, c] = cluster.nodes;
+  const send = (replicas, responded) => {
+    const at = oracle.moment();
+    const publication = { channel: 'k0', node: b, at };
+    return { publication, at, startedMs: 0, replicas, responded: new Map(Object.entries(responded)) };
+  };
+  const onOne = send([a], { n1: true });
+  const onTwo = send([a, b], { n1: true, n2: true });
+  const repeat = () => send([a, b, c], { n1: false, n2: true, n3: true });
+  const beforeCrash = repeat();
+  cluster.crash(stage.site(0), true);
+  t.equal(keys.checker.exceptionFor(onOne, repeat()), 'all replicas were replaced or unreachable');
+  t.equal(keys.checker.exceptionFor(onOne, beforeCrash), null, 'the replica was only silent');
+  t.equal(keys.checker.exceptionFor(onTwo, repeat()), null, 'another replica has the key');
+});
+
 const ONCE = 'a key is published once';
 
 /** Three replicas and one call with a retry key. n1 reserves the key on itself and n2. */
