@@ -101,7 +101,7 @@ export class KeyChecker {
       return 'of a partition';
     // The attempt that was sent second may have begun its reservation first, and then it has the earlier replicas.
     const [earlier, later] = second.startedMs < first.startedMs ? [second, first] : [first, second];
-    const hasCrashed = (one: SimNode): boolean => one.mesh.phase !== 'left' && views.endOf(one) < second.at;
+    const hasCrashed = (one: SimNode): boolean => one.mesh.phase !== 'left' && this.views.endOf(one) < second.at;
     if (lostAllReplicas(first, second, key, hasCrashed) || lostAllReplicas(earlier, later, key, hasCrashed))
       return 'all replicas were replaced or unreachable';
     const unrecordedOn = this.unrecordedOn.get(first) ?? [];
