@@ -31,7 +31,7 @@ export interface QueueLimits extends WindowLimits {
   /** Replaces `burstWaitMs` for a channel or user that was just refused, because a long queue only adds latency. */
   readonly overloadWaitMs: number;
   readonly maxBytes: number;
-  /** Memory in addition to `maxBytes`, which is not shared with another queue. */
+  /** Additional memory that only this queue may use. In contrast, two queues can share `maxBytes`. */
   readonly extraBytes?: number;
 }
 

@@ -26,7 +26,7 @@ const BULK_CHANNELS = 16;
  * seconds per attempt, because a refused call of a campaign loses its place to later ones.
  */
 const BULK_WAIT_MS = 2 * WAIT_MS;
-/** A frozen node slows every reservation of an idempotency key, so a burst can take this long without an overload. */
+/** The longest wait of a request without history. It is long because a frozen node slows every publish with a key. */
 const ROUTING_WAIT_MS = 30_000;
 /**
  * Extra memory for waiting publishes without history. It equals the core's queue of publishes with keys, so that a burst

@@ -90,7 +90,7 @@ class NativeTopic {
   private readonly slow = new Set<WebSocketConnection>();
   /** The tick in which the send buffers were last checked. */
   private checkedInTick = 0;
-  /** The bytes published on the native topic in this tick, which are added to each member's reading time at its end. */
+  /** The bytes published on the native topic in this tick. `endTick` gives each member the time to read them. */
   private bytesInTick = 0;
   /**
    * True once the members have subscribed to the native topic, which is delayed until the first message smaller than

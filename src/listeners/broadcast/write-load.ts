@@ -17,7 +17,10 @@ export interface WriteSample {
   immediateWrites: number;
 }
 
-/** Wall time is used because a node that shares its core, or has a CPU limit, has less time for writes. */
+/**
+ * Returns the time that the writes took, excluding long pauses of the process. It uses wall time, because a node that
+ * shares its core, or has a CPU limit, has less time for writes.
+ */
 export function costMsOf({ wallMs, cpuMs }: WriteSample): number {
   return Math.min(wallMs, MAX_SLOWDOWN * cpuMs);
 }

@@ -127,7 +127,7 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   private write(data: Buffer): SendOutcome {
     const { socket, shared } = this;
     if (!this.isOpen) return this.refuseClosed();
-    // Corked output has not been offered to the kernel yet, so it does not show that the client is slow.
+    // Flush this tick's output before applying the limit, because the client has not had a chance to read it.
     if (this.corked && !this.hasBacklog && !this.replaying && !this.fits(data.length)) this.uncork();
     if (this.replaying) this.addReplayCredit(data.length);
     const outcome = this.replaying ? 'sent' : this.admit(data.length);

@@ -99,7 +99,7 @@ export class WebSocketConnection
   private queuedBytes = 0;
   /** Null until the client receives a broadcast. */
   private broadcasts: BroadcastQueue | null = null;
-  /** The bytes of the waiting broadcasts that came from a topic. They are added to the reading time once per write. */
+  /** The bytes of the waiting broadcasts that came from a topic. They are passed to `expectReading` when they are written. */
   private topicBytes = 0;
   /**
    * True if the socket's buffer was empty while broadcasts were waiting. Every write takes those first, so the buffer stays
@@ -284,7 +284,7 @@ export class WebSocketConnection
 
   /** The bytes between the broadcasts in one frame, or undefined if each needs its own frame. */
   private get separator(): Uint8Array | undefined {
-    // With compression, centrifuge-js on Node.js can discard the last frame before a close.
+    // A closing connection gets separate frames, because centrifuge-js on Node.js can discard the last compressed frame.
     return this.shared.broadcasts.joinsFrames && this.closeReason === null ? this.codec?.separator : undefined;
   }
 
