@@ -1,15 +1,14 @@
 /** Erases messages of a channel in memory, and pages backward through it. */
 import { formatPosition } from '../../core/history/log/position.js';
 import type { HistoryRule } from '../../core/mesh-options.js';
-import type { Message, Position } from '../../core/message/message.js';
+import type { Position } from '../../core/message/message.js';
 import { isSuccess, type PublishResult } from '../../core/message/outcome.js';
-import type { ChannelSubscribers, Delivered } from '../../core/ports.js';
 import type { MapHost } from '../maps/workload.js';
 import { backwardReadProblem } from '../oracle/backward-reads.js';
 import { type Moment, NEVER } from '../oracle/delivery-model.js';
 import { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
-import type { OtherLoad } from './workload.js';
+import { SingleChannelLoad } from './single-channel-load.js';
 
 export const ERASURE_CHANNEL = 'erasure';
 export const ERASURE_RULE: HistoryRule = { channels: [ERASURE_CHANNEL], size: 10_000, ttlMs: 3_600_000 };
@@ -24,12 +23,12 @@ interface Post {
   erasedAt: Moment;
 }
 
-export class ErasureLoad implements OtherLoad {
-  stopped = false;
+export class ErasureLoad extends SingleChannelLoad {
   private readonly posts: Post[] = [];
   private readonly random: SeededRandom;
 
   constructor(private readonly host: Pick<MapHost, 'cluster' | 'moment' | 'report' | 'count' | 'mayHaveForked'>) {
+    super(ERASURE_CHANNEL);
     this.random = new SeededRandom(host.cluster.world.seed, 'erasure');
   }
 
@@ -104,20 +103,5 @@ export class ErasureLoad implements OtherLoad {
       );
       if (problem !== null) host.report('backward reads are complete', problem, ERASURE_CHANNEL);
     });
-  }
-
-  has(channel: string): boolean {
-    return channel === ERASURE_CHANNEL;
-  }
-
-  /** Only the pattern subscribers of other workloads receive these messages. */
-  deliver(_node: SimNode, _message: Message, { subscribers }: ChannelSubscribers): Delivered {
-    return { success: subscribers.size, fail: 0 };
-  }
-
-  drain(): void {}
-  end(): void {}
-  subscribersOf(): [] {
-    return [];
   }
 }

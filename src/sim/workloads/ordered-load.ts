@@ -5,13 +5,11 @@
 import { NO_TTL_MS } from '../../core/history/log/policy.js';
 import { type OrderedMessage, publishInOrder } from '../../core/mesh/ordered-publishes.js';
 import type { HistoryRule } from '../../core/mesh-options.js';
-import type { Message } from '../../core/message/message.js';
 import { isSuccess, type PublishResult } from '../../core/message/outcome.js';
-import type { ChannelSubscribers, Delivered } from '../../core/ports.js';
 import type { MapHost } from '../maps/workload.js';
 import { SeededRandom } from '../world/random.js';
 import type { SimNode } from '../world/sim-node.js';
-import type { OtherLoad } from './workload.js';
+import { SingleChannelLoad } from './single-channel-load.js';
 
 export const ORDERED_CHANNEL = 'ordered';
 export const ORDERED_RULE: HistoryRule = { channels: [ORDERED_CHANNEL], size: 100_000, ttlMs: NO_TTL_MS };
@@ -23,13 +21,13 @@ const UNKNOWN_POSITION = { epoch: 'other-1', offset: 1 };
 
 type Host = Pick<MapHost, 'cluster' | 'report' | 'count' | 'mayHaveForked' | 'isInCluster'>;
 
-export class OrderedLoad implements OtherLoad {
-  stopped = false;
+export class OrderedLoad extends SingleChannelLoad {
   /** The number of the last message that has succeeded. */
   confirmed = 0;
   private readonly random: SeededRandom;
 
   constructor(private readonly host: Host) {
+    super(ORDERED_CHANNEL);
     this.random = new SeededRandom(host.cluster.world.seed, 'ordered batches');
   }
 
@@ -71,20 +69,5 @@ export class OrderedLoad implements OtherLoad {
       if (offset !== number && !host.mayHaveForked(ORDERED_CHANNEL, 0))
         host.report('ordered batches keep their order', `message ${number} has offset ${offset}`, ORDERED_CHANNEL);
     }
-  }
-
-  has(channel: string): boolean {
-    return channel === ORDERED_CHANNEL;
-  }
-
-  /** Only the pattern subscribers of other workloads receive these messages. */
-  deliver(_node: SimNode, _message: Message, { subscribers }: ChannelSubscribers): Delivered {
-    return { success: subscribers.size, fail: 0 };
-  }
-
-  drain(): void {}
-  end(): void {}
-  subscribersOf(): [] {
-    return [];
   }
 }
