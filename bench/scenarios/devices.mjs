@@ -242,13 +242,6 @@ export const DEVICE_SCENARIOS = {
   },
   'devices-overload': scenario('Overload with 20,000 devices', overload, OVERLOAD),
   'devices-soak': scenario('30 minutes of kills and reloads with 20,000 devices', soak, SOAK, { hasForwarding: true }),
-  'devices-maps': killWith('a map on every device', { hasMaps: true }),
-  'devices-presence': killWith('half of the devices in rooms', { presenceEvery: 2 }),
-  'devices-sse': killWith('SSE clients', { protocols: ['sse'] }),
-  'devices-pusher': killWith('Pusher clients', { protocols: ['pusher'] }),
-  'devices-revocations': killWith('token revocations', { hasRevocations: true }),
-  'devices-forwarding': killWith('a forwarding rule', { hasForwarding: true }),
-  'forwarding-overload': scenario('Overload with a forwarding rule', overload, OVERLOAD, { hasForwarding: true }),
   'devices-mixed': killWith('three protocols, maps, revocations and forwarding', {
     protocols: ['centrifuge', 'sse', 'pusher'],
     hasMaps: true,

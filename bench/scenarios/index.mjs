@@ -8,8 +8,6 @@
  * - `metrics`, which selects and labels the numbers to record, and can set an aim for each (lib/measure.mjs);
  * - `rounds`, if the default is not 3.
  */
-import { API_COST } from './api-cost.mjs';
-import { backendClients } from './backend-clients.mjs';
 import { backendConnections } from './backend-connections.mjs';
 import { CAMPAIGNS } from './campaign.mjs';
 import { CAPACITY } from './capacity.mjs';
@@ -25,7 +23,6 @@ import { FORWARDING } from './forwarding.mjs';
 import { frozenNode } from './frozen-node.mjs';
 import { handover } from './handover.mjs';
 import { httpPublish } from './http-publish.mjs';
-import { inboxCosts } from './inbox-costs.mjs';
 import { inboxMessages } from './inbox-messages.mjs';
 import { INBOXES } from './inboxes.mjs';
 import { isolation } from './isolation.mjs';
@@ -40,9 +37,7 @@ import { RESTARTS } from './restarts.mjs';
 import { roundTrips } from './round-trips.mjs';
 import { scaleConnections } from './scale-connections.mjs';
 import { scaleNodes } from './scale-nodes.mjs';
-import { SCRIPTS } from './scripts.mjs';
 import { STORED } from './stored.mjs';
-import { streams } from './streams.mjs';
 import { gatewayMessages, userMessages } from './user-messages.mjs';
 
 export const SCENARIOS = {
@@ -55,12 +50,9 @@ export const SCENARIOS = {
   compression,
   'latest-only': latestOnly,
   'http-publish': httpPublish,
-  ...API_COST,
-  'backend-clients': backendClients,
   'backend-connections': backendConnections,
   handover,
   maps,
-  ...SCRIPTS,
   ...DURABLE_PUBLISHES,
   ...INBOXES,
   erasure,
@@ -69,7 +61,6 @@ export const SCENARIOS = {
   'frozen-node': frozenNode,
   'round-trips': roundTrips,
   isolation,
-  'inbox-costs': inboxCosts,
   ...DURABLE,
   consumers,
   ...FORWARDING,
@@ -77,7 +68,6 @@ export const SCENARIOS = {
   ...STORED,
   ...RESTARTS,
   'stalled-replays': stalledReplays,
-  streams,
   'one-node': oneNode,
   'inbox-messages': inboxMessages,
   ...CAPACITY,

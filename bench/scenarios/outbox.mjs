@@ -14,7 +14,6 @@ import { selectedMain } from '../systems/release.mjs';
 const CHANNELS = 200;
 const ROWS = quick ? 2000 : 40_000;
 const ONE_CHANNEL_ROWS = quick ? 2000 : 20_000;
-const LONG_BACKLOG_ROWS = quick ? 10_000 : 1_000_000;
 const HISTORY_SIZE = 100;
 const TIMEOUT_MS = 600_000;
 
@@ -60,18 +59,14 @@ async function drain(client, { servers, port }, prefix, rows, channels) {
     SELECT jsonb_build_object('channel', '${prefix}' || n % ${channels}, 'data', jsonb_build_object('n', n, 'text', repeat('x', 64)))
     FROM generate_series(1, ${rows}) n;
     ANALYZE outbox`);
-  let peakMemory = 0;
-  const firstId = async () => {
-    peakMemory = Math.max(peakMemory, servers[0].anonymousMemory());
-    return Number((await client.query('SELECT min(id) FROM outbox')).rows[0].min ?? rows + 1);
-  };
+  const firstId = async () => Number((await client.query('SELECT min(id) FROM outbox')).rows[0].min ?? rows + 1);
   const early = await waitFor('the first deletion', async () => (await firstId()) - 1, 2);
   const startedAt = performance.now();
   await waitFor('an empty table', async () => (await firstId()) > rows, 10, TIMEOUT_MS);
   const perSecond = (1000 * (rows - early)) / (performance.now() - startedAt);
   const cpuPerRow = (cpuOf(servers) - cpuBefore) / rows;
   for (let i = 0; i < channels; i++) await checkHistory(port, prefix + i, rows / channels, channels);
-  return { perSecond, cpuPerRow, peakMb: peakMemory / 2 ** 20 };
+  return { perSecond, cpuPerRow };
 }
 
 /** Checks the number of messages of a channel, and the order of those that it retains. */
@@ -129,16 +124,5 @@ export const OUTBOX = {
       const one = await drain('one', ONE_CHANNEL_ROWS, 1);
       return { 'rows/s': many.perSecond, 'us CPU/row': many.cpuPerRow, 'one channel rows/s': one.perSecond };
     }),
-  },
-  'outbox-memory': {
-    title: 'Memory of the outbox relay',
-    description: 'The relay drains a backlog of 100,000 rows on 200 channels, and then one of 1,000,000 rows.',
-    systems: [RELAY],
-    metrics: { 'short MB': lower('Peak MB, 100,000 rows'), 'long MB': lower('Peak MB, 1,000,000 rows') },
-    rounds: 1,
-    run: withDatabase(async (drain) => ({
-      'short MB': (await drain('short', LONG_BACKLOG_ROWS / 10, CHANNELS)).peakMb,
-      'long MB': (await drain('long', LONG_BACKLOG_ROWS, CHANNELS)).peakMb,
-    })),
   },
 };

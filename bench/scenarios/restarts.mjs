@@ -5,7 +5,6 @@ import { lower } from '../lib/measure.mjs';
 import { waitFor } from '../lib/wait.mjs';
 import { using } from '../lib/workloads.mjs';
 import { LUMESH } from '../systems/index.mjs';
-import { earlierRelease } from '../systems/release.mjs';
 import { equalChannels, scaled, startStored } from '../systems/stored.mjs';
 
 const LIMIT_MS = 45 * 60_000;
@@ -68,14 +67,6 @@ const restartWithChannels = (channels) => async (system) => {
   return { ...result, received: bytes / 1e6, memory: system.peakMemory() };
 };
 
-async function restartSettled(system) {
-  const channels = scaled(1_000_000);
-  await system.fill(equalChannels(channels, 1));
-  await system.startAll();
-  await system.settled();
-  return restartUnderLoad(system, 0, channels);
-}
-
 const rollingRestart = (channels, messages) => async (system) => {
   await system.fill(equalChannels(channels, messages));
   await system.startAll();
@@ -89,8 +80,6 @@ const FAILED = lower('Failed publishes', { aim: { limit: 0 } });
 const SLOWEST = lower('Slowest publish, ms');
 const STOP = lower('Longest stop of a node, seconds');
 const READY = lower('Longest time until a restarted node is ready, seconds');
-const CURRENT = { ...LUMESH, start: () => startStored() };
-const PREVIOUS = earlierRelease('0.6.0', CURRENT);
 const scenario = (fields) => ({ systems: [LUMESH], rounds: 1, ...fields });
 
 export const RESTARTS = {
@@ -118,15 +107,5 @@ export const RESTARTS = {
       memory: lower('Most anonymous memory of a node, MB'),
     },
     run: withCluster(restartWithChannels(scaled(3_000_000))),
-  }),
-  'restart-settled': scenario({
-    title: 'A restart with 1 million channels',
-    description: `Three settled nodes each store 1 million channels with one message. One is stopped with SIGTERM and started 2 seconds later, while another receives 100 publishes per second to random channels. ${FILLED}`,
-    systems: [CURRENT, PREVIOUS],
-    metrics: {
-      ready: lower('Seconds until the node is ready', { aim: { limit: 0.5, of: PREVIOUS.name } }),
-      failed: FAILED,
-    },
-    run: (start) => using(start, restartSettled, LIMIT_MS),
   }),
 };

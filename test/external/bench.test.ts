@@ -1,7 +1,7 @@
 /** Checks that the benchmark runner records results and that the published figures are generated from them. */
 
 import { execFile } from 'node:child_process';
-import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
@@ -152,6 +152,14 @@ t.test('bench report: every row of the README names a published metric', async (
   const { README_TABLES } = await load('bench/lib/readme.mjs');
   for (const [name, key, label] of README_TABLES.flatMap(({ rows }) => rows))
     t.ok(PUBLISHED[name].metrics[key]?.lowerIsBetter, label);
+});
+
+t.test('bench: a page names every scenario that is not published', async (t) => {
+  const { PUBLISHED, SCENARIOS } = await load('bench/scenarios/index.mjs');
+  const manual = readdirSync('docs', { recursive: true, encoding: 'utf8' }).filter((path) => path.endsWith('.md'));
+  const text = read('bench/README.md') + manual.map((path) => read('docs', path)).join('');
+  const uncited = Object.keys(SCENARIOS).filter((name) => !(name in PUBLISHED) && !text.includes(`\`${name}\``));
+  t.strictSame(uncited, []);
 });
 
 t.test('bench: the nodes run with the options of the image', async (t) => {
