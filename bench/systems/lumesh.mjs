@@ -82,12 +82,17 @@ export async function startLumeshAtDistance(roundTripMs, count, settings = {}, s
   return { ...cluster, stop: () => cluster.stop().then(proxies.stop) };
 }
 
-/** Starts one process with `settings` and further command-line `flags`, without waiting for it. `main` selects another build. */
-export function launch({ main = selectedMain(), env, ...settings }, flags = []) {
+/**
+ * Starts one process with `settings` and further command-line `flags`, without waiting for it. `main` selects another build,
+ * and `wrapper` is a command that runs Node.js.
+ */
+export function launch({ main = selectedMain(), env, wrapper = [], workers = 1, ...settings }, flags = []) {
   const sets = Object.entries(settings)
     .filter(([, value]) => value !== '')
     .flatMap(([key, value]) => ['--set', `${key}=${value}`]);
-  return startProgram(process.execPath, [...NODE_ARGS, resolvePath(main), 'start', ...flags, ...sets], null, {
+  if (workers > 1) sets.push(`--workers=${workers}`);
+  const [command, ...args] = [...wrapper, process.execPath, ...NODE_ARGS, resolvePath(main), 'start'];
+  return startProgram(command, [...args, ...flags, ...sets], null, {
     // A node prefers the scripts in its working directory, and an earlier release cannot run the current ones.
     cwd: resolvePath(main, '../..'),
     env: { ...process.env, ...IMAGE_ENV, ...env },
