@@ -6,6 +6,8 @@ import type { Script } from '../../scripting/script.js';
 import { historySettings } from '../settings/mesh-settings.js';
 
 export function deadlineProblems(script: Script, config: Config): string[] {
+  // A node without the setting takes the rules of the cluster that it joins.
+  if (config.history === undefined && config.cluster.seeds.length > 0) return [];
   const policies = new HistoryPolicies(historySettings(config).history ?? []);
   return script.deadlines().flatMap(({ map: channel }) => {
     const rule = policies.of(channel);
