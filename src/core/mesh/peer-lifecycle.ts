@@ -204,7 +204,7 @@ export class PeerLifecycle {
   private logRelayed({ nodeId: member, record: { address } }: Peer, through: string): void {
     const why = this.parts.dialer.failureAt(address) ?? 'the connection was lost';
     this.ports.log.warn(
-      `cannot connect to ${member} directly, so its traffic is relayed through ${through}; check the route and firewalls`,
+      `cannot connect to ${member} directly at ${address}, so its traffic is relayed through ${through}; check the route and firewalls`,
       { event: 'detour', member, address, through, why },
     );
   }

@@ -246,7 +246,7 @@ t.test('PeerLifecycle: the lower node ID relays through a directly connected mem
   lose('y');
   t.strictSame(around(1), ['dials via/b/z']);
   const relayWarning =
-    'cannot connect to z directly, so its traffic is relayed through b; check the route and firewalls: b, connect ETIMEDOUT';
+    'cannot connect to z directly at z:1, so its traffic is relayed through b; check the route and firewalls: b, connect ETIMEDOUT';
   t.strictSame(link('z', 'b'), ['canary to z', relayWarning], 'the relay is logged with its cause');
   t.strictSame(around(499), ['dials z:1 in 0', 'dials via/b/y'], 'the direct link is still dialed');
   lose('b');
