@@ -13,6 +13,7 @@ import type { Config } from '../config/schema.js';
 import { writtenValue } from '../config/sources/option-list.js';
 import { documentedPath } from '../config/sources/renamed.js';
 import { retentionWarnings } from '../config/validation/retention-warnings.js';
+import { bootstrapWarnings } from '../node/checks/bootstrap.js';
 import { heapLimits, memoryLimits } from '../node/settings/mesh-settings.js';
 import { memoryFor } from '../runtime/memory.js';
 import { CommandError, EXIT } from './exit.js';
@@ -164,6 +165,7 @@ export async function checkConfig(origins: Origins, print: Print, warn: Print): 
     ...warnings,
     ...retentionWarnings(loaded),
     ...roleWarnings(loaded),
+    ...bootstrapWarnings(loaded.config),
   ])
     warn(`warning: ${warning}`);
   for (const [i, { username, passwordHash }] of loaded.config.access.users.entries()) {

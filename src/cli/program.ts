@@ -403,7 +403,7 @@ function storage(root: Command): void {
   );
   client('backup', "copy a running node's store to a directory on this machine")
     .argument('<directory>', 'a new or empty directory')
-    .option('--node <name>', 'the node to back up (default: the node that serves the API)')
+    .option('--node <name>', 'the node to back up, with its workers (default: the node that serves the API)')
     .action(async (target, options) =>
       (await import('./storage/backup.js')).backup(options, target, print, printError),
     );

@@ -42,6 +42,9 @@ const cluster = z.strictObject({
   previousSecretFile: liveFile(`${SECRET_FILE} The file may be empty.`),
   bind: text('Address on which to listen for other nodes.', { default: '127.0.0.1' }),
   port: port('Port on which to listen for other nodes.', { default: 6788 }),
+  workerPort: z.number().int().min(1).max(65_535).optional().meta({
+    doc: 'With `--workers`, the port on which the second worker process listens for other nodes. Further ones use the following ports. Unset: each selects a free port.',
+  }),
   advertise: text(
     'The host:port that other nodes connect to, with IPv6 addresses in brackets. Defaults to `bind`, or to the host’s first address of that family if `bind` is 0.0.0.0 or ::.',
     { default: '' },

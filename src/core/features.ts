@@ -24,6 +24,7 @@ export const EARLY_SUBSCRIBE = 'early-subscribe';
 export const EXCLUDE = 'exclude';
 export const FORWARD = 'forward';
 export const GATEWAY_ROLE = 'gateway-role';
+export const HOOK_LIST = 'hook-list';
 export const IDEMPOTENCY = 'idempotency';
 export const JOINT_LEAVE = 'joint-leave';
 export const LEADER_KEYS = 'leader-keys';
@@ -128,6 +129,9 @@ export const FEATURES_BY_RELEASE: Readonly<Record<string, readonly string[]>> = 
     MAP_VALUE_CONDITION, // A write to a map can require that the value which it replaces contains a text.
     RECURRING_DEADLINES, // The request that asks whether a node declares a recurring deadline.
     RETRY_KEYS, // A retry key can be reserved on just a majority of its replicas, and its commit can share a message's write.
+  ],
+  '0.14.0': [
+    HOOK_LIST, // The request that lists a node's presence and occupancy hooks.
   ],
 };
 

@@ -60,7 +60,8 @@ export interface CreateOptions {
   readonly onEvent?: (event: NodeEvent) => void;
   /**
    * Called when a channel in `occupancy.channels` gains its first subscriber or loses its last. Each event goes to one
-   * node, so every node needs this callback. If it returns a promise, the channel's next event waits for it.
+   * full node, so every full node needs this callback, and a gateway receives no events. If it returns a promise, the
+   * channel's next event waits for it.
    */
   readonly onOccupancy?: (event: OccupancyEvent) => unknown;
   /** If false, the HTTP, gRPC and Redis API ports are not opened. */

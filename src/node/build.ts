@@ -71,6 +71,8 @@ import { createPortOpener, type PortOpener } from './settings/optional-ports.js'
 import { defaultZone } from './settings/zone.js';
 import { openDataDirectory } from './storage.js';
 import { aggregateWorkers } from './workers/backplane.js';
+import { workerAdvertise } from './workers/peer-address.js';
+import { workerIds } from './workers/worker-group.js';
 
 /** The mesh and the components that it depends on. */
 interface MeshComponents {
@@ -120,6 +122,8 @@ export interface NodeState {
   hasStoppedWriting?: boolean;
   /** Set while `cluster.witnessUrl` does not lead to this cluster. It does not affect readiness. */
   witnessWarning?: string | undefined;
+  /** Describes the presence and occupancy hooks of this node that miss events. */
+  hookWarnings?: readonly string[];
   /** True once the client listeners are open. A node is not ready before that, even if the mesh is. */
   open: boolean;
   leaving: boolean;
@@ -290,9 +294,9 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   const links = await createLinks(linksOptions, log, metrics);
   cleanup.add(() => links.closeAll());
   await links.certificates?.checkCurrent();
-  const address = advertiseAddress(config, links.address(), log, cleanup);
   const zone = config.node.zone || defaultZone();
   const names = options.names ?? createResolver();
+  const address = await advertiseAddress(config, links.address(), { ...options, names, log }, cleanup);
   const mesh: MeteredMesh = new MeteredMesh(
     {
       node: { nodeId, address, api: '', version, zone, role: config.node.role },
@@ -315,9 +319,16 @@ function maxPeerHandshakes(): number {
 }
 
 /** Returns the address to advertise to peers, and warns about addresses that others cannot reach. */
-function advertiseAddress(config: Config, listenAddress: string, log: NodeLog, cleanup: CleanupStack): string {
-  const { cluster } = config;
-  const address = advertised(cluster, Number(listenAddress.slice(listenAddress.lastIndexOf(':') + 1)));
+async function advertiseAddress(
+  config: Config,
+  listenAddress: string,
+  { workerIndex = 1, names, log }: NodeOptions & Required<Pick<NodeOptions, 'names' | 'log'>>,
+  cleanup: CleanupStack,
+): Promise<string> {
+  const port = Number(listenAddress.slice(listenAddress.lastIndexOf(':') + 1));
+  const cluster = { ...config.cluster };
+  if (workerIndex > 1) cluster.advertise = await workerAdvertise(cluster, port, names, log);
+  const address = advertised(cluster, port);
   if (isUnreachableLoopback(cluster, address))
     log.warn(
       'the advertised loopback address is unreachable from other machines; set cluster.bind or cluster.advertise',
@@ -357,13 +368,17 @@ function defaultName(port: number): string {
 function buildBackplane(
   components: Omit<NodeComponents, 'api' | 'adapterContext' | 'openPort'>,
   queue: Queue,
-  { siblings }: NodeOptions,
+  { siblings, workerIndex, processes = 1 }: NodeOptions,
 ): Backplane {
   const { mesh, listeners, router, log, metrics: meter, figures, state, admission } = components;
   const reasons = (): string[] => notReadyReasons(components);
   const self = (): SelfReport => {
     const { channels, subscriptions } = mesh.counts();
-    const warnings = [...scriptWarnings(components.scripts), ...components.certificates.warnings()];
+    const warnings = [
+      ...scriptWarnings(components.scripts),
+      ...components.certificates.warnings(),
+      ...(state.hookWarnings ?? []),
+    ];
     if (state.witnessWarning !== undefined) warnings.push(state.witnessWarning);
     return {
       connections: listeners.count(),
@@ -379,6 +394,7 @@ function buildBackplane(
     shareQueue(queue, siblings, (fn) => components.clock.defer(fn));
     siblings.report(() => ({ reasons: reasons(), leaving: state.leaving, isCutOff: mesh.partition.isCutOff }));
   }
+  const workers = workerIndex === undefined ? [] : workerIds(mesh.nodeId, workerIndex, processes);
   return {
     nodeId: mesh.nodeId,
     publish: mesh.publish,
@@ -390,7 +406,7 @@ function buildBackplane(
     followPresence: budgetedPresenceWatch(mesh.presence, components.budgets.filters),
     send: router.send.bind(router),
     call: router.call.bind(router),
-    admin: createAdmin(components, queue, self),
+    admin: createAdmin({ ...components, workers }, queue, self),
     admission,
     log,
     meter,

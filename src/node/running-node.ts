@@ -72,6 +72,8 @@ export interface NodeOptions {
   readonly share?: boolean;
   /** Number of processes that share the memory of this machine or container. */
   readonly processes?: number;
+  /** The number of this worker, from 1. Undefined without `--workers`. */
+  readonly workerIndex?: number;
   /** The other workers that share the ports. Responses on the shared API port cover all of them. */
   readonly siblings?: WorkerGroup;
   /** True in `lumesh demo`, which has few clients and therefore needs no warning about the open-file limit. */

@@ -51,7 +51,7 @@ const node = z
       'The reasons that /readyz reports. Empty if the node is ready, and null if it did not respond in time.',
     ).nullable(),
     warnings: texts(
-      'Scripts that do not load, a failing cluster.witnessUrl, and certificates that expire soon or that other nodes would refuse. Absent if there are none.',
+      'Scripts that do not load, hooks that miss events, a failing cluster.witnessUrl, and certificates that expire soon or that other nodes would refuse. Absent if there are none.',
     ).optional(),
     stats: stats.nullable().describe('Node statistics, or null if the node did not respond in time.'),
     gone: z

@@ -92,6 +92,9 @@ const backup = z.object({
   node: text('The node whose store is copied.'),
   id: text('The ID of the snapshot, for `storage.backup.read`.'),
   bytes: count('Approximate size of the backup.'),
+  workers: texts(
+    "All worker processes of the node's machine, each with its own store. Empty without `--workers`, and absent before release 0.14.0.",
+  ).optional(),
 });
 
 const backupPart = z.object({
@@ -149,7 +152,7 @@ export const STORAGE_METHODS = {
       not_ready: 'The node did not respond.',
     },
     onPrimary: true,
-    example: { params: { node: 'node-1' }, result: { node: 'node-1', id: EXAMPLE_ID, bytes: 1048 } },
+    example: { params: { node: 'node-1' }, result: { node: 'node-1', id: EXAMPLE_ID, bytes: 1048, workers: [] } },
   }),
   'storage.backup.read': method({
     summary: 'Returns the next part of a snapshot.',

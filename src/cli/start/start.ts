@@ -9,6 +9,7 @@ import { balancesSharedPorts } from '../../runtime/platform.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import { CommandError, EXIT, startFailure } from '../exit.js';
 import { checkDataDirectory, storageFlags } from '../supervisor/data-directories.js';
+import { checkWorkerPorts } from '../supervisor/flags.js';
 import { DEMO, type Report, SHARING, WORKER_INDEX } from '../supervisor/ipc-messages.js';
 import { SupervisedNode } from '../supervisor/worker-ipc.js';
 import { exitSoon } from './force-exit.js';
@@ -63,6 +64,7 @@ export async function start(options: StartOptions): Promise<void> {
       share: siblings !== undefined,
       siblings,
       processes: Number(sharing ?? 1),
+      workerIndex: workerIndex === undefined ? undefined : Number(workerIndex),
       isDemo: demo !== undefined,
       // lumesh's own tests extend the timeouts with this variable, because a busy machine can stall a node for seconds.
       tuning: JSON.parse(env.LUMESH_INTERNAL_TUNING || '{}'),
@@ -105,6 +107,7 @@ function loadOwnConfig({ config, set, workers }: StartOptions): { origins: Origi
   const shared: Origins = { file: config, env, flags: set };
   const loaded = loadConfig(shared);
   checkDataDirectory(loaded, Number(sharing ?? workers));
+  checkWorkerPorts(loaded.config, workers);
   const own = sharing === undefined ? [] : storageFlags(loaded, Number(workerIndex), Number(sharing));
   if (own.length === 0) return { origins: shared, loaded };
   const origins = { ...shared, flags: [...set, ...own] };

@@ -1,46 +1,112 @@
-/** `lumesh storage backup`: reads a snapshot of a running node's store through the API, and writes it on this machine. */
-import { resolve } from 'node:path';
-import type { BackupPart, BackupStart } from '../../node/admin/reports.js';
+/** `lumesh storage backup`: reads snapshots of a running machine's stores through the API, and writes them on this one. */
+import { join, resolve } from 'node:path';
+import type { BackupPart, BackupStart, StorageReport } from '../../node/admin/reports.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { StorageError } from '../../storage/files/errors.js';
-import { type BackupSource, writeBackup } from '../../storage/offline/backup.js';
+import { type BackupSummary, prepareBackup, writeBackup, writeBackupGroup } from '../../storage/offline/backup.js';
 import { CommandError, EXIT } from '../exit.js';
 import { formatBytes } from '../output/table.js';
 import { call } from '../remote/api-client.js';
 import type { ApiCommandOptions } from '../remote/api-commands.js';
+import { nodesToCopy, nodesWithDisks } from './backup-scope.js';
+import { fetchReports } from './commands.js';
 import { progressPrinter } from './progress.js';
 
 type Print = (text: string) => void;
+type BackupOptions = ApiCommandOptions & { readonly node?: string };
+
+interface Copy extends BackupSummary {
+  readonly node: string;
+  readonly directory: string;
+}
 
 /** `warn` writes to standard error. */
-export async function backup(
-  options: ApiCommandOptions & { readonly node?: string },
-  target: string,
-  print: Print,
-  warn: Print,
-): Promise<void> {
+export async function backup(options: BackupOptions, target: string, print: Print, warn: Print): Promise<void> {
   const directory = resolve(target);
-  let { node } = options;
-  const openSource = async (): Promise<BackupSource> => {
-    const started = await call<BackupStart>(options, '/v1/storage/backup', { node });
-    node = started.node;
-    // The node releases the snapshot after its last part, or when it is no longer read.
-    return { totalBytes: started.bytes, next: () => readPage(options, started), close: () => Promise.resolve() };
-  };
-  const summary = await writeBackup(directory, openSource, progressPrinter(warn)).catch((error) => {
+  const { copies, omitted } = await copyStores(options, directory, warn).catch((error) => {
     throw error instanceof StorageError ? new CommandError(EXIT.refused, error.message) : error;
   });
+  if (options.json) {
+    const sum = (field: 'channels' | 'messages' | 'mapEntries' | 'bytes'): number =>
+      copies.reduce((total, copy) => total + copy[field], 0);
+    const counts = { channels: sum('channels'), messages: sum('messages'), mapEntries: sum('mapEntries') };
+    return print(JSON.stringify({ ...copies[0], directory, ...counts, bytes: sum('bytes'), stores: copies, omitted }));
+  }
+  for (const copy of copies) print(describe(copy));
+  if (omitted.length > 0)
+    print(`A restore also needs the backups of these nodes with disks: ${escapeControlChars(omitted.join(', '))}.`);
+}
+
+async function copyStores(
+  options: BackupOptions,
+  directory: string,
+  warn: Print,
+): Promise<{ copies: Copy[]; omitted: string[] }> {
+  // The directory is checked first, because a new snapshot ends any other backup of the node.
+  await prepareBackup(directory);
+  const reports = await fetchReports(options);
+  const disks = nodesWithDisks(reports);
+  const first = await takeSnapshot(options, options.node);
+  const nodes = nodesToCopy(directory, options.node, first, disks);
+  const omitted = disks.filter((node) => !nodes.includes(node));
+  const copy = async (node: string, path: string): Promise<Copy> => {
+    const snapshot = node === first.node && node === nodes[0] ? first : await takeSnapshot(options, node);
+    return copySnapshot(options, snapshot, path, warn);
+  };
+  for (const { node, state } of reports)
+    if (nodes.includes(node) && state !== 'settled')
+      warn(
+        `warning: the storage state of ${escapeControlChars(node)} is ${state}, so its store may lack messages; repeat the backup when lumesh storage status shows settled`,
+      );
+  if (nodes.length === 1) return { copies: [await copy(nodes[0], directory)], omitted };
+
+  const before = placementOf(nodes, reports);
+  const copies: Copy[] = [];
+  await writeBackupGroup(directory, async (unfinished) => {
+    for (const [i, node] of nodes.entries()) {
+      const name = `worker-${i + 1}`;
+      copies.push({ ...(await copy(node, join(unfinished, name))), directory: join(directory, name) });
+    }
+    if (placementOf(nodes, await fetchReports(options)) !== before)
+      throw refusal(nodes[0], 'the cluster changed during the copy, so channels may have moved between its workers');
+  });
+  return { copies, omitted };
+}
+
+/** Returns a value that changes whenever channels can move between the workers. Throws if one of them is down. */
+function placementOf(workers: readonly string[], reports: readonly StorageReport[]): string {
+  const states = workers.map((worker) => {
+    const storage = reports.find(({ node }) => node === worker)?.storage;
+    if (!storage) throw refusal(workers[0], `its worker process ${worker} is not running or does not respond`);
+    return `${storage.term} ${storage.state}`;
+  });
+  return states.join();
+}
+
+function refusal(machine: string, reason: string): CommandError {
+  const text = `cannot back up ${machine}: ${reason}; try again when lumesh storage status shows every worker as settled`;
+  return new CommandError(EXIT.refused, escapeControlChars(text));
+}
+
+function takeSnapshot(options: ApiCommandOptions, node: string | undefined): Promise<BackupStart> {
+  return call(options, '/v1/storage/backup', { node });
+}
+
+async function copySnapshot(
+  options: ApiCommandOptions,
+  snapshot: BackupStart,
+  directory: string,
+  warn: Print,
+): Promise<Copy> {
+  const { node, bytes: totalBytes } = snapshot;
+  // The node releases the snapshot after its last part, or when it is no longer read.
+  const source = { totalBytes, next: () => readPage(options, snapshot), close: () => Promise.resolve() };
+  const summary = await writeBackup(directory, () => source, progressPrinter(warn));
   if (!summary.hasOtherFiles)
     warn(
-      `warning: ${escapeControlChars(node!)} runs a release before 0.6.0, which sends only its store; copy revocations.json and set-aside/ from its data directory into the backup`,
+      `warning: ${escapeControlChars(node)} runs a release before 0.6.0, which sends only its store; copy revocations.json and set-aside/ from its data directory into the backup`,
     );
-  const { channels, messages, mapEntries, bytes } = summary;
-  const maps = mapEntries === 0 ? '' : `, map log entries: ${mapEntries}`;
-  print(
-    options.json
-      ? JSON.stringify({ node, directory, ...summary })
-      : `${directory} holds a verified backup of ${escapeControlChars(node!)} (channels: ${channels}, messages: ${messages}${maps}, size: ${formatBytes(bytes)}).`,
-  );
+  return { node, directory, ...summary };
 }
 
 async function readPage(options: ApiCommandOptions, { node, id }: BackupStart): Promise<Buffer> {
@@ -50,4 +116,9 @@ async function readPage(options: ApiCommandOptions, { node, id }: BackupStart): 
     parts.push(Buffer.from(data, 'base64'));
     if (!continues) return Buffer.concat(parts);
   }
+}
+
+function describe({ node, directory, channels, messages, mapEntries, bytes }: Copy): string {
+  const maps = mapEntries === 0 ? '' : `, map log entries: ${mapEntries}`;
+  return `${directory} holds a verified backup of ${escapeControlChars(node)} (channels: ${channels}, messages: ${messages}${maps}, size: ${formatBytes(bytes)}).`;
 }

@@ -14,7 +14,7 @@ type Print = (text: string) => void;
 const POLL_INTERVAL_MS = 250;
 const HEAD = ['NODE', 'STATE', 'MEMBERSHIP', 'CHANNELS', 'WAITING', 'ENTRIES', 'MEMORY', 'DISK', 'FREE', 'MEAN SYNC'];
 
-const fetchReports = (options: ApiCommandOptions) => call<readonly StorageReport[]>(options, '/v1/storage');
+export const fetchReports = (options: ApiCommandOptions) => call<readonly StorageReport[]>(options, '/v1/storage');
 
 export async function status(options: ApiCommandOptions, print: Print): Promise<void> {
   const reports = await fetchReports(options);

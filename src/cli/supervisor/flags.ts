@@ -1,6 +1,8 @@
 /** Computes the settings that differ between workers: node ID, private ports and seeds. */
 import type { Config } from '../../config/schema.js';
 import type { Addresses } from '../../node/running-node.js';
+import { workerId } from '../../node/workers/worker-group.js';
+import { CommandError, EXIT } from '../exit.js';
 import type { WorkerSlot } from './worker-slot.js';
 
 /**
@@ -30,15 +32,32 @@ export function flagsOf(slot: WorkerSlot, slots: readonly WorkerSlot[], config: 
       `cluster.seeds=${[...config.cluster.seeds, ...joins].join(',')}`,
     ];
   }
+  const { workerPort } = config.cluster;
   return [
     ...shared,
-    `node.id=${first.id}.${slot.index}`,
-    'cluster.port=0',
-    'cluster.advertise=',
+    `node.id=${workerId(first.id, slot.index)}`,
+    `cluster.port=${workerPort === undefined ? 0 : workerPort + slot.index - 2}`,
     `cluster.seeds=${(joins.length > 0 ? joins : config.cluster.seeds).join(',')}`,
     'api.grpcPort=0',
     'api.redisPort=0',
   ];
+}
+
+/** Throws if the ports that begin at `cluster.workerPort` do not suffice for this number of workers. */
+export function checkWorkerPorts({ cluster, api, servers }: Config, workers: number): void {
+  const { workerPort: first } = cluster;
+  if (first === undefined) return;
+  const last = first + workers - 2;
+  const used = [cluster, api, ...servers].map(({ port }) => port);
+  if (api.grpcEnabled) used.push(api.grpcPort);
+  if (api.redisEnabled) used.push(api.redisPort);
+  const taken = used.find((port) => first <= port && port <= last);
+  if (taken === undefined && last <= 65_535) return;
+  const problem = taken === undefined ? 'the highest port is 65535' : `another setting uses ${taken}`;
+  throw new CommandError(
+    EXIT.usage,
+    `${workers} workers need the ports ${first} to ${last}, but ${problem}; change cluster.workerPort`,
+  );
 }
 
 function portOf(address: string): string {

@@ -1,4 +1,5 @@
 /** The part of a `Mesh` that operators use to inspect and repair durable history. */
+import { DURABLE } from '../features.js';
 import type { StorageStatus, StoredChannelInfo } from '../history/durable/model/status.js';
 import type { MeshComponents } from './components.js';
 
@@ -37,7 +38,15 @@ export class MeshStorage {
     return storage ? storage.agent.remove(nodeId) : `cannot remove ${nodeId}: ${this.noStorage()}`;
   }
 
+  /** Returns the end of a sentence that names some members with data directories, or '' if there are none. */
+  suggestNodes(): string {
+    const nodes = this.parts.peers.inView
+      .filter(({ offered, session }) => session !== null && offered.includes(DURABLE))
+      .map(({ nodeId, record: { api } }) => (api === '' ? nodeId : `${nodeId} (API at ${api})`));
+    return nodes.length === 0 ? '' : `, such as ${nodes.sort().slice(0, 3).join(' or ')}`;
+  }
+
   private noStorage(): string {
-    return `the request reached ${this.parts.context.selfId}, which has no storage.directory; send it to a node that has one`;
+    return `the request reached ${this.parts.context.selfId}, which has no storage.directory; send it to a node that has one${this.suggestNodes()}`;
   }
 }

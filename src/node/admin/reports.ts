@@ -67,6 +67,8 @@ export interface ReportDeps extends StorageDeps, Pick<RebalanceDeps, 'clock' | '
   readonly traces: LocalTraces;
   readonly scripts: readonly Script[];
   readonly revocations: RevocationService;
+  /** The node IDs of this machine's workers. Empty without `--workers`. */
+  readonly workers: string[];
 }
 
 export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfReport): Admin {
@@ -93,7 +95,7 @@ export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfRepo
     'queues.list': listQueues(mesh, queue),
     'storage.status': listStorage(deps),
     'storage.channels': listStoredChannels(mesh),
-    ...serveBackups(mesh, deps.store),
+    ...serveBackups(mesh, deps.store, deps.workers),
     'storage.remove': removeStorageNode(mesh),
     'storage.forget': forgetStorageNode(mesh),
     'events.list': listEvents(mesh, events),

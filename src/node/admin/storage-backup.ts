@@ -58,15 +58,16 @@ class Snapshot {
 export function serveBackups(
   mesh: Mesh,
   store: Pick<LevelStore, 'snapshot'> | undefined,
+  workers: string[],
 ): Pick<Admin, 'storage.backup' | 'storage.backup.read'> {
   let snapshot: Snapshot | undefined;
   const start = mesh.cluster.defineRequest<null, Reply<BackupStart>>({ op: 'storage.backup' }, (_, reply) => {
     if (store === undefined)
-      return reply('it has no data directory; name a node that lumesh storage status lists with one');
+      return reply(`it has no data directory; name a node that has one${mesh.storage.suggestNodes()}`);
     snapshot?.close();
     const source = store.snapshot();
     snapshot = new Snapshot(source);
-    reply({ node: mesh.nodeId, id: snapshot.id, bytes: source.totalBytes });
+    reply({ node: mesh.nodeId, id: snapshot.id, bytes: source.totalBytes, workers });
   });
   const read = mesh.cluster.defineRequest<string, Reply<BackupPart>>({ op: 'storage.backup.read' }, (id, reply) => {
     if (snapshot?.id === id && !snapshot.isClosed) void snapshot.read().then(reply);

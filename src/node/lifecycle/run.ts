@@ -11,7 +11,9 @@ import { MeshError } from '../../errors.js';
 import { createRandom } from '../../runtime/clock.js';
 import { DescriptorWatch, descriptorLimit, descriptorShares } from '../../runtime/file-descriptors.js';
 import { type NodeComponents, notReadyReasons } from '../build.js';
+import { bootstrapWarnings } from '../checks/bootstrap.js';
 import { logListeners, type OpenListener } from '../checks/listener-log.js';
+import { HookCoverage } from '../hooks/hook-coverage.js';
 import { addOccupancySinks } from '../hooks/occupancy-hooks.js';
 import { createPresenceSink } from '../hooks/presence-hooks.js';
 import { WebhookConsumers } from '../hooks/webhook-consumers.js';
@@ -31,8 +33,8 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   cleanup.add(guardDescriptors(components, options));
   cleanup.add(() => listeners.close());
   listeners.isReady = components.api.isReady;
-  mesh.presence.onEvent(createPresenceSink(components, cleanup));
-  addOccupancySinks(components, cleanup, options);
+  const hooks = startHooks(components, cleanup, options);
+  warnOfBootstrap(components, options);
   reportGaps(components);
   if (store !== undefined) mesh.consumers.forwarding.isOverloaded = () => components.admission.isOverloaded;
   const webhooks = new WebhookConsumers(config, components.adapterContext);
@@ -74,6 +76,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
     .then(() => Promise.race([Promise.all(components.scripts.map((script) => script.checkClock())), closed]))
     .then(() => (closing === undefined ? openClients(components, clients) : Promise.reject(closedEarly())))
     .then(() => witness.update())
+    .then(() => hooks.check())
     .catch(async (error) => {
       await close();
       throw error;
@@ -92,6 +95,20 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   const crashed = guardCrashes(components);
   const parts = { log, mesh, admission: components.admission, router, store, call: components.api.call };
   return { ...parts, addresses, ready, closed, notReadyReasons: reasons, crashed, reload, close };
+}
+
+function startHooks(components: NodeComponents, cleanup: CleanupStack, options: NodeOptions): HookCoverage {
+  components.mesh.presence.onEvent(createPresenceSink(components, cleanup));
+  addOccupancySinks(components, cleanup, options);
+  const coverage = new HookCoverage(components, options);
+  cleanup.add(coverage.stop);
+  return coverage;
+}
+
+/** The setting matters only until the node has joined a cluster, and only the first worker has the configured seeds. */
+function warnOfBootstrap({ config, mesh, log }: NodeComponents, { workerIndex = 1, processes }: NodeOptions): void {
+  if (workerIndex > 1 || mesh.storage.status()?.clusterId !== null) return;
+  for (const warning of bootstrapWarnings(config, processes)) log.warn(warning);
 }
 
 function reportGaps({ mesh, scripts, listeners }: NodeComponents): void {

@@ -4,6 +4,15 @@
  * to clients of the shared port.
  */
 
+/** Returns the node ID of a machine's worker. `index` counts from 1. */
+export const workerId = (machine: string, index: number): string => (index === 1 ? machine : `${machine}.${index}`);
+
+/** Returns the node IDs of all `count` workers of a machine, running or not, given the ID of worker `index`. */
+export function workerIds(nodeId: string, index: number, count: number): string[] {
+  const machine = index === 1 ? nodeId : nodeId.slice(0, nodeId.lastIndexOf('.'));
+  return Array.from({ length: count }, (_, i) => workerId(machine, i + 1));
+}
+
 /** Another worker. `key` identifies its process, so a restarted worker has a new key. */
 export interface Sibling {
   readonly key: string;

@@ -1,6 +1,6 @@
 /** Copies the records of a running store, as of one batch, and its other files into a new data directory. */
 import { join } from 'node:path';
-import { StorageError, throwStorageError } from '../files/errors.js';
+import { orIfFailed, StorageError, throwStorageError } from '../files/errors.js';
 import { createDirectory, namesIn, removeTree, renameSynced, writeSynced } from '../files/files.js';
 import { formatFileText, NAMES, visibleNamesIn, writeMarker } from '../files/layout.js';
 import { ByteReader, ByteWriter } from '../records/bytes.js';
@@ -42,23 +42,52 @@ export function encodePage(records: readonly StoredRecord[], part: FilePart | nu
 
 const toBuffer = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 
+const failBackup = (directory: string, error: unknown): never =>
+  throwStorageError(`cannot write a backup to ${directory}`, directory, error);
+
+/** Creates the directory of a backup. Rejects with a StorageError if it exists and is not empty. */
+export async function prepareBackup(directory: string): Promise<void> {
+  try {
+    const [other] = await visibleNamesIn(directory);
+    if (other !== undefined)
+      throw new StorageError(`it contains ${JSON.stringify(other)}; use a new or empty directory`);
+    await createDirectory(directory);
+  } catch (error) {
+    failBackup(directory, error);
+  }
+}
+
+/** Lets `write` put several backups into a temporary directory, and moves them to `directory` only if all succeed. */
+export async function writeBackupGroup(directory: string, write: (unfinished: string) => Promise<void>): Promise<void> {
+  const unfinished = join(directory, UNFINISHED);
+  try {
+    await write(unfinished);
+  } catch (error) {
+    await orIfFailed(removeTree(unfinished), undefined);
+    throw error;
+  }
+  try {
+    for (const name of await namesIn(unfinished)) await renameSynced(join(unfinished, name), join(directory, name));
+    await removeTree(unfinished);
+  } catch (error) {
+    failBackup(directory, error);
+  }
+}
+
 /** Writes and verifies a backup in a new or empty directory. Rejects with a StorageError. */
 export async function writeBackup(
   directory: string,
   openSource: () => BackupSource | Promise<BackupSource>,
   onProgress: (progress: ProgressReport) => void,
 ): Promise<BackupSummary> {
+  await prepareBackup(directory);
   try {
-    const [other] = await visibleNamesIn(directory);
-    if (other !== undefined)
-      throw new StorageError(`it contains ${JSON.stringify(other)}; use a new or empty directory`);
-    await createDirectory(directory);
     const source = await openSource();
     return await copy(source, directory, onProgress)
       .finally(() => source.close())
       .finally(() => removeTree(join(directory, UNFINISHED_FILES)));
   } catch (error) {
-    return throwStorageError(`cannot write a backup to ${directory}`, directory, error);
+    return failBackup(directory, error);
   }
 }
 

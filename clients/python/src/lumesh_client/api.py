@@ -1664,7 +1664,7 @@ class Node:
     reasons: list[str] | None
     """The reasons that /readyz reports. Empty if the node is ready, and null if it did not respond in time."""
     warnings: list[str] | None = None
-    """Scripts that do not load, a failing cluster.witnessUrl, and certificates that expire soon or that other nodes would refuse. Absent if there are none."""
+    """Scripts that do not load, hooks that miss events, a failing cluster.witnessUrl, and certificates that expire soon or that other nodes would refuse. Absent if there are none."""
     stats: NodeStats | None
     """Node statistics, or null if the node did not respond in time."""
     gone: NodeGone | None
@@ -2113,6 +2113,8 @@ class StorageBackupResult:
     """The ID of the snapshot, for `storage.backup.read`."""
     bytes: int
     """Approximate size of the backup."""
+    workers: list[str] | None = None
+    """All worker processes of the node's machine, each with its own store. Empty without `--workers`, and absent before release 0.14.0."""
 
 
 @dataclass(frozen=True, kw_only=True)

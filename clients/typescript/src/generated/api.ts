@@ -1316,7 +1316,7 @@ export interface Node {
   subscriptions: number | null;
   /** The reasons that /readyz reports. Empty if the node is ready, and null if it did not respond in time. */
   reasons: Array<string> | null;
-  /** Scripts that do not load, a failing cluster.witnessUrl, and certificates that expire soon or that other nodes would refuse. Absent if there are none. */
+  /** Scripts that do not load, hooks that miss events, a failing cluster.witnessUrl, and certificates that expire soon or that other nodes would refuse. Absent if there are none. */
   warnings?: Array<string> | undefined;
   /** Node statistics, or null if the node did not respond in time. */
   stats: NodeStats | null;
@@ -1695,6 +1695,8 @@ export interface StorageBackupResult {
   id: string;
   /** Approximate size of the backup. */
   bytes: number;
+  /** All worker processes of the node's machine, each with its own store. Empty without `--workers`, and absent before release 0.14.0. */
+  workers?: Array<string> | undefined;
 }
 
 export interface StorageBackupParams {

@@ -1,0 +1,10 @@
+/** Detects a single node's `storage.bootstrap` in the configuration of a cluster. */
+import type { Config } from '../../config/schema.js';
+
+/** Each of a machine's `workers` has multiplied the setting by their number. */
+export function bootstrapWarnings({ storage, cluster }: Config, workers = 1): string[] {
+  if (storage.directory === '' || storage.bootstrap > workers || cluster.seeds.length === 0) return [];
+  return [
+    'storage.bootstrap is 1, so a node with an empty data directory creates a second cluster if it starts while its seeds are down; remove the setting unless this is the only machine with a data directory',
+  ];
+}
