@@ -19,6 +19,7 @@ history:
   - { channels: ["orders:*"], durable: true, map: { maxKeys: 1000 } }
   - { channels: ["inbox:*"], durable: true, size: 1000, ttlSeconds: 7d }
 
+# Remove `bootstrap` before you add a second machine.
 storage: { directory: data/node, bootstrap: 1 }
 
 api: { redisEnabled: false }
