@@ -78,15 +78,32 @@ local start = operation("publish", function(_, request, channel)
   return result.applied and { success = true, id = poll.id } or { error = "another poll is running" }
 end)
 
--- Returns `response` if the voter's ballot counts in a poll that has ended.
-local function if_counted(ballots, voter, response)
-  local map, err = mix.map.get(ballots)
-  if not map then return failure(err) end
-  for _, entry in ipairs(map.entries) do
+-- The voters whose ballots count, for each poll that has ended. The value is false while the ballots are being read.
+local counted_voters = {}
+
+-- The list is final, so all requests on this node share one read for a minute. Returns nil until that read is complete.
+local function voters_of(ballots)
+  if counted_voters[ballots] ~= nil then return counted_voters[ballots] or nil end
+  if not mix.timer.after(60, function() counted_voters[ballots] = nil end) then return nil end
+  counted_voters[ballots] = false
+  local map = mix.map.get(ballots)
+  local voters = map and {}
+  for _, entry in ipairs(map and map.entries or {}) do
     if entry.data == "over" then break end
-    if entry.key == voter then return response end
+    voters[entry.key] = true
   end
-  return { error = "the poll is over" }
+  counted_voters[ballots] = voters
+  return voters
+end
+
+-- Returns `response` if the voter's stored ballot counts. Another node may have closed the poll before it arrived.
+local function if_counted(ballots, voter, response)
+  local status, err = mix.map.get(ballots, { key = "status" })
+  if not status then return failure(err) end
+  if not status.entries[1] or status.entries[1].data ~= "over" then return response end
+  local voters = voters_of(ballots)
+  if not voters then return { error = "try again" } end
+  return voters[voter] and response or { error = "the poll is over" }
 end
 
 local vote = operation("subscribe", function(conn, request, channel)
@@ -95,18 +112,16 @@ local vote = operation("subscribe", function(conn, request, channel)
   local deadline, read_error = polls.get(channel)
   if read_error then return failure(read_error) end
   local poll = deadline and deadline.data
-  if not poll or poll.id ~= request.id or mix.now_ms() >= poll.ends_at then return if_counted(ballots, voter, repeated) end
+  if not poll or poll.id ~= request.id or mix.now_ms() >= poll.ends_at then
+    local stored, err = mix.map.get(ballots, { key = voter })
+    if not stored then return failure(err) end
+    return stored.entries[1] and if_counted(ballots, voter, repeated) or { error = "the poll is over" }
+  end
   if not is_between(request.choice, 1, #poll.choices) then return { error = "no such choice" } end
 
   local ballot, err, code = mix.map.set(ballots, voter, request.choice, "text", { only = "new" })
   if not ballot then return failure(err, code) end
-  local response = ballot.applied and { success = true } or repeated
-
-  -- Another node may have closed the poll meanwhile. Confirm only a ballot that counts.
-  local status, status_error = mix.map.get(ballots, { key = "status" })
-  if not status then return failure(status_error) end
-  if status.entries[1] and status.entries[1].data == "over" then return if_counted(ballots, voter, response) end
-  return response
+  return if_counted(ballots, voter, ballot.applied and { success = true } or repeated)
 end)
 
 return { watch = watch, start = start, vote = vote }

@@ -1,5 +1,5 @@
 /** Tests examples/live-comments, which docs/guides/live-rooms.md explains. */
-import { readFileSync } from 'node:fs';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import t from 'tap';
 import { packagePath } from '../../../src/runtime/package-path.js';
 import { lumesh } from '../../testing/run-command.js';
@@ -10,6 +10,35 @@ const skip = browserPath === null && 'Chromium is not installed';
 
 t.test('Live room: the example passes its Lua tests', async (t) => {
   t.match(lumesh(folder, 'test', '--timeout', '60'), { status: 0, stdout: '# 6 passed, 0 failed' });
+});
+
+const ONE_FULL_READ = `
+local get, reads = mix.map.get, 0
+function mix.map.get(channel, options)
+  if not options then reads = reads + 1 end
+  assert(reads <= 1, "a request has read all ballots again")
+  return get(channel, options)
+end
+`;
+
+const LATE_VOTES = `
+require("lumesh.test")("late votes", function(t)
+  local id = string.rep("a", 36)
+  for _, key in ipairs { "user:ann", "status", "user:bob" } do
+    assert(t:call("map.set", { channel = "ballots:" .. id, key = key, data = key == "status" and "over" or "1" }))
+  end
+  for _, user in ipairs { "eve", "ann", "bob", "ann" } do
+    local client = t:connect { user = user }
+    client:send { op = "vote", video = 42, id = id, choice = 1 }
+    client:expect { error = user == "ann" and "you have already voted" or "the poll is over" }
+  end
+end)`;
+
+t.test('Live room: late votes share one read of the ballots', async (t) => {
+  const copy = t.testdir({ test: { 'late_test.lua': LATE_VOTES } });
+  for (const name of ['lua', 'lumesh.yaml']) cpSync(`${folder}/${name}`, `${copy}/${name}`, { recursive: true });
+  writeFileSync(`${copy}/lua/poll.lua`, ONE_FULL_READ + readFileSync(`${folder}/lua/poll.lua`, 'utf8'));
+  t.match(lumesh(copy, 'test', '--timeout', '60'), { status: 0, stdout: '# 1 passed, 0 failed' });
 });
 
 t.test("Live room: the guide quotes the example's code", async (t) => {
@@ -36,6 +65,12 @@ t.test('Live room: a guest logs in, takes part, reconnects and is banned', { ski
 
   await viewer.getByLabel('Your name').fill('Bob');
   await press(viewer, 'Log in');
+  await viewer.setViewportSize({ width: 360, height: 640 });
+  const [first, last] = await viewer.evaluate(() => {
+    document.querySelector('#likes').textContent = '123,456';
+    return ['star', 'crown'].map((gift) => document.querySelector(`[data-gift=${gift}]`).getBoundingClientRect());
+  });
+  t.ok(first.top === last.top && last.right <= 360, 'the gift buttons fit into one row on a phone');
   await press(viewer, 'Send a gem');
   await shows(host, 'Bob sent a gem');
   await viewer.getByLabel('Your comment').fill('<b>Goal</b>');
