@@ -16,6 +16,7 @@ export function checkName(name) {
 
 /** Keeps one user from filling another's list of invitations. */
 const MAX_INVITATIONS_PER_SENDER = 3;
+const MAX_LISTED_MEMBERS = 200;
 
 const readPositionOf = (user, room) => ({ channel: `chat:${room}`, consumer: 'read', user });
 
@@ -81,8 +82,12 @@ export class Chat {
   /** Only a member may see who else is in a room. */
   async membersOf(user, room) {
     await this.channelFor(user, room);
+    const owner = await this.ownerOf(room);
+    // The lobby contains every user, and no request may read a map of that size. A limit of 0 only counts the keys.
+    const { keys } = await this.lumesh.map.get(`members:${room}`, { limit: 0 });
+    if (keys > MAX_LISTED_MEMBERS) return { owner, members: [], unlisted: keys };
     const { entries } = await this.lumesh.map.get(`members:${room}`);
-    return { owner: await this.ownerOf(room), members: entries.map(({ key }) => key).sort() };
+    return { owner, members: entries.map(({ key }) => key).sort() };
   }
 
   async createRoom(user, room) {

@@ -11,11 +11,13 @@ interface Props {
 interface List {
   readonly owner?: string;
   readonly members: readonly string[];
+  /** The number of members, if the room has too many to list. */
+  readonly unlisted?: number;
   readonly error?: string;
 }
 
 export function Members({ room, user, online }: Props) {
-  const [{ owner, members, error }, setList] = useState<List>({ members: [] });
+  const [{ owner, members, unlisted, error }, setList] = useState<List>({ members: [] });
   const [removals, setRemovals] = useState(0);
   // A new member opens the room at once, so an unknown user who is online means that the list has changed.
   const hasNewMember = members.length > 0 && online.some((name) => !members.includes(name));
@@ -39,8 +41,9 @@ export function Members({ room, user, online }: Props) {
       <p className="error" role="alert">
         {error}
       </p>
+      {unlisted && <small>The room has {unlisted} members. These are online:</small>}
       <ul>
-        {members.map((member) => (
+        {(unlisted ? online : members).map((member) => (
           <li key={member} className="row">
             <Avatar user={member} />
             <span className="grow line">
@@ -65,6 +68,7 @@ export function Members({ room, user, online }: Props) {
           <>
             <Action label="Invite a user" title="User to invite" path="/invite" {...askForUser} />
             <Action label="Uninvite" title="User whose invitation to withdraw" path="/uninvite" {...askForUser} />
+            {unlisted && <Action label="Remove a user" title="User to remove" path="/remove-member" {...askForUser} />}
           </>
         )}
         <Action label="Leave the room" title={`Leave ${room}?`} {...removal(user)} />

@@ -250,6 +250,14 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
     await click(phone, 'Members');
   });
 
+  await t.test('lists only the online members of a large room', async () => {
+    await Promise.all(Array.from({ length: 200 }, (_, i) => lumesh.map.set('members:team-10', `user${i}`, 'member')));
+    await click(phone, 'Members');
+    await phone.getByText('The room has 202 members.').waitFor();
+    await listsMembers(phone, 'cat online');
+    await click(phone, 'Members');
+  });
+
   await t.test('keeps the owner of a room that release 0.8.0 created', async (t) => {
     await lumesh.map.set('owners', 'archive', 'cat');
     t.equal(await postAs(bob, '/rooms', { room: 'archive' }), 403);
