@@ -2,7 +2,7 @@
  * Writes log lines to a file descriptor synchronously, so that none are lost on exit. If the disk is full or the reader
  * is slow or gone, lines are buffered up to a limit or dropped and counted. Logging never stops the node.
  */
-import { constants, openSync, writeSync } from 'node:fs';
+import { constants, fstatSync, openSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 
 /** Maximum bytes buffered for a slow reader. Further lines are dropped. */
@@ -14,17 +14,21 @@ const EXIT_TIMEOUT_MS = 500;
 
 const NEWLINE = Buffer.from('\n');
 
+/** The environment variable with the descriptor for a worker's log. The prefix `LUMESH_` would make it a setting. */
+export const LOG_DESCRIPTOR = 'INTERNAL_LUMESH_LOG_FD';
+
 /**
  * Returns the descriptor for standard output. Node.js writes to a terminal in blocking mode, so a paused (Ctrl-S) or
- * detached terminal would block the node. On Linux the terminal is reopened in non-blocking mode, which does not affect
- * other programs that use it.
+ * detached terminal would block the node, and any process that shares a pipe can switch it to that mode. On Linux both are
+ * reopened in non-blocking mode, which is independent of other programs. A socket cannot be reopened.
  */
 function openOutput(): number {
-  if (!isatty(1)) return 1;
+  const fd = Number(process.env[LOG_DESCRIPTOR] ?? 1);
+  if (!isatty(fd) && !fstatSync(fd).isFIFO()) return fd;
   try {
-    return openSync('/proc/self/fd/1', constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
+    return openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
   } catch {
-    return 1;
+    return fd;
   }
 }
 

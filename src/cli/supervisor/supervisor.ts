@@ -6,7 +6,7 @@
  * A worker starts only when a ready worker exists for it to join. If none does, one worker starts and the rest wait, so
  * the machine never forms two clusters.
  */
-import { type ChildProcess, fork } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import type { Config } from '../../config/schema.js';
 import { MeshError } from '../../errors.js';
 import { openSharedPort, type SharedPort } from '../../node/workers/shared-port.js';
@@ -18,6 +18,7 @@ import { onHangup, onSignals, requestShutdown } from '../start/signals.js';
 import { MAX_CRASHES } from './backoff.js';
 import { flagsOf } from './flags.js';
 import { type Report, SHARING, WORKER_INDEX, type WorkerMessage } from './ipc-messages.js';
+import { forkWithSharedLog } from './worker-output.js';
 import { WorkerSlot } from './worker-slot.js';
 
 const MAIN = packagePath('dist/main.js');
@@ -160,7 +161,7 @@ class Supervisor {
       flag,
     ]);
     const file = config ? ['--config', config] : [];
-    const child = fork(MAIN, ['start', ...file, ...flags], {
+    const child = forkWithSharedLog(MAIN, ['start', ...file, ...flags], {
       execArgv: nodeOptionsFor(this.slots.length),
       env: { ...process.env, [SHARING]: String(this.slots.length), [WORKER_INDEX]: String(slot.index) },
     });
