@@ -4,8 +4,10 @@
  *
  * Transports extend the class instead of holding an instance, because a node may have 100,000 idle connections.
  */
+
 import type { SendOutcome } from '../core/clients/connection.js';
 import type { BufferedConnection } from './outbound-budget.js';
+import { WriteGrace } from './write-grace.js';
 
 /** The send buffer limit of a listener's clients. */
 export interface SendLimit {
@@ -29,6 +31,8 @@ export abstract class ClientOutput implements BufferedConnection {
    * catch up with history.
    */
   private replayCredit = 0;
+  /** Set when a transport that completes writes later reaches the limit, until half of its buffer is free again. */
+  private grace: WriteGrace | null = null;
 
   constructor(private readonly limit: SendLimit) {}
 
@@ -43,6 +47,14 @@ export abstract class ClientOutput implements BufferedConnection {
   protected abstract disconnectSlow(): void;
   /** Frees the send buffer and closes without a close handshake. This may also run during a delivery. */
   protected abstract abort(): void;
+
+  /** A transport overrides this to write the output that it has queued until the end of the tick. */
+  protected flushEarly(): void {}
+
+  /** True if written bytes count as buffered until a later tick, even if the kernel has accepted them (write-grace.ts). */
+  protected get completesWritesLater(): boolean {
+    return false;
+  }
 
   /** A transport overrides this to leave out queued messages whose memory is shared with other clients. */
   get socketBufferedBytes(): number {
@@ -63,8 +75,8 @@ export abstract class ClientOutput implements BufferedConnection {
    * pass 0, because they check before they encode; their buffers can therefore exceed the limit by one message.
    */
   protected admit(bytes: number): SendOutcome {
-    if (this.fits(bytes)) return 'sent';
-    if (this.limit.skip) {
+    if (this.makeRoom(bytes)) return 'sent';
+    if (this.limit.skip && !this.isSlow) {
       this.recordDrop('slow_consumer_skipped');
       return 'dropped';
     }
@@ -73,13 +85,32 @@ export abstract class ClientOutput implements BufferedConnection {
   }
 
   /**
-   * Returns true if `bytes` more fit in the send buffer. An empty buffer accepts any message, so a message larger than
-   * the limit can still be delivered.
+   * Returns true if `bytes` more fit in the send buffer. If necessary, it first writes the output of this tick, which the
+   * client has had no chance to read.
    */
-  protected fits(bytes: number): boolean {
+  protected makeRoom(bytes: number): boolean {
+    if (this.excessWith(bytes) <= 0) return true;
+    this.flushEarly();
+    // The write may have exceeded the node-wide limit, and so have evicted this client.
+    if (this.isSlow) return false;
+    const excess = this.excessWith(bytes);
+    if (excess <= 0) return true;
+    if (!this.completesWritesLater) return false;
+    this.grace ??= new WriteGrace(this);
+    return this.grace.allows(excess);
+  }
+
+  /**
+   * Returns the amount by which `bytes` more would exceed the limit. An empty buffer accepts any message, so a message larger
+   * than the limit can still be delivered.
+   */
+  private excessWith(bytes: number): number {
     const buffered = this.bufferedBytes;
     if (this.replayCredit > buffered) this.replayCredit = buffered;
-    return buffered === 0 || buffered + bytes <= this.limit.maxBytes + this.replayCredit;
+    if (this.grace !== null && buffered + bytes <= this.limit.maxBytes / 2) this.grace = null;
+    if (buffered > 0) return buffered + bytes - this.limit.maxBytes - this.replayCredit;
+    this.grace = null;
+    return 0;
   }
 
   /** Accounts for replayed bytes, which are buffered without a call to `admit`. */

@@ -23,8 +23,8 @@ const MIN_TIMEOUT_FOR_UPLOAD_GRACE = 8;
 
 export interface IdleTracked {
   lastActivityTick: number;
-  /** Bytes sent to the client since its last activity. */
-  bytesSinceActivity: number;
+  /** Bytes sent to the client since its last activity, and earlier ones that it may not have read by then. */
+  readonly bytesSinceActivity: number;
   /** The part of those bytes that preceded the ping. Absent if the transport has no ping that clients answer. */
   readonly bytesBeforePing?: number;
   readonly isOpen: boolean;

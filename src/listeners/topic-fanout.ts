@@ -19,14 +19,12 @@ import { ClientConnection } from './client-connection.js';
 import type { Topics } from './engine/types.js';
 import type { MessageEncoder, WebSocketHandler } from './handlers.js';
 import type { ListenerContext } from './listener-context.js';
-import { WebSocketConnection } from './websocket/connection.js';
+import { FRAME_HEADER_BYTES, WebSocketConnection } from './websocket/connection.js';
 import type { WriteBatcher } from './write-batcher.js';
 
 /** A socket leaves the topic when its buffer exceeds LEAVE_AT of the limit, and rejoins when it falls to REJOIN_AT. */
 const LEAVE_AT = 0.5;
 const REJOIN_AT = 0.25;
-/** Maximum size of a server frame header. */
-const FRAME_HEADER_BYTES = 10;
 /**
  * Size of the uWebSockets.js cork buffer. A topic writes larger messages one at a time, with a copy per socket.
  * Individual sends are faster for them: each socket gets a tick's messages consecutively, without a copy if it has
@@ -125,6 +123,7 @@ class NativeTopic {
 
   private leave(connection: WebSocketConnection): void {
     this.members.delete(connection);
+    if (this.bytesInTick > 0) connection.readProgress.add(this.bytesInTick, this.shared.clock.now());
     if (this.used) connection.unsubscribe(this.name);
   }
 
@@ -219,7 +218,7 @@ class NativeTopic {
 
   private endTick(): void {
     const now = this.shared.clock.now();
-    if (this.bytesInTick > 0) for (const connection of this.members) connection.expectReading(this.bytesInTick, now);
+    if (this.bytesInTick > 0) for (const connection of this.members) connection.readProgress.add(this.bytesInTick, now);
     this.bytesInTick = 0;
     if (this.mustWrite) for (const connection of this.members) connection.writeBroadcasts();
     this.mustWrite = false;
@@ -234,14 +233,13 @@ class NativeTopic {
   /** Passes an encoded message to the members' broadcast queues or to the native topic. Called by WriteBatcher. */
   publish(message: Message, excluded?: WebSocketConnection): void {
     const isBroadcast = this.compressesTogether ? this.fanout.isLarge : this.fanout.isBroadcast;
-    const bytes = message.data.length + FRAME_HEADER_BYTES;
     // On the native topic, the message would overtake waiting broadcasts.
     if (isBroadcast || this.hasBroadcasts()) {
       this.mustWrite ||= !isBroadcast;
-      for (const member of this.members) if (member !== excluded) member.addBroadcast(message, bytes);
+      for (const member of this.members) if (member !== excluded) member.addBroadcast(message);
       return;
     }
-    this.bytesInTick += bytes;
+    this.bytesInTick += message.data.length + FRAME_HEADER_BYTES;
     const compress = this.shared.compression?.appliesTo(message.data) ?? false;
     // A publish through a socket skips that socket. A socket that has closed is no longer on the topic.
     (excluded?.native ?? this.app).publish(this.name, message.data, message.binary, compress);

@@ -16,6 +16,11 @@ const NO_TLS_BODY = 'This port speaks TLS. Use https.\n';
 /** The response to a plaintext HTTP request. */
 const NO_TLS_RESPONSE = `HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: text/plain\r\ncontent-length: ${NO_TLS_BODY.length}\r\n\r\n${NO_TLS_BODY}`;
 
+const tcpSockets = new WeakMap<Socket, Socket>();
+
+/** Returns the socket under a result of `wrapTls`, and any other socket unchanged. */
+export const tcpSocketOf = (socket: Socket): Socket => tcpSockets.get(socket) ?? socket;
+
 /**
  * Starts server-side TLS on a socket. The result emits 'secure' after the handshake. `protocols` lists the ALPN
  * protocols to offer.
@@ -25,6 +30,7 @@ export function wrapTls(raw: Socket, secureContext: SecureContext, protocols?: r
   raw.on('error', () => undefined);
   const options = { isServer: true, secureContext, ALPNProtocols: protocols, allowHalfOpen: true };
   const socket = new TLSSocket(raw, options as object);
+  tcpSockets.set(socket, raw);
   const cancelTimeout = setIoTimeout(HANDSHAKE_TIMEOUT_MS, () => socket.destroy());
   // Without a tls.Server, Node.js reports TLS errors only through this event, and would leave the connection open but
   // unread.

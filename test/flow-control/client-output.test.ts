@@ -1,5 +1,6 @@
 import t from 'tap';
 import { ClientOutput, type SendLimit } from '../../src/flow-control/client-output.js';
+import { GRACE_BYTES } from '../../src/flow-control/write-grace.js';
 
 class TestSession extends ClientOutput {
   bufferedBytes = 0;
@@ -33,6 +34,21 @@ t.test('ClientOutput: disconnects a client over the limit and records one drop',
   t.strictSame(outcomes, ['sent', 'sent', 'slow_consumer', 'slow_consumer']);
   session.evict();
   t.strictSame(session.events, ['slow_consumer', 'disconnect', 'abort']);
+});
+
+t.test('ClientOutput: a transport that completes writes later has a limited grace in size and time', async (t) => {
+  class TlsSession extends TestSession {
+    protected override get completesWritesLater(): boolean {
+      return true;
+    }
+  }
+  const session = new TlsSession({ ...LIMIT, skip: true });
+  t.strictSame(
+    [100, 500, GRACE_BYTES].map((bytes) => session.send(bytes)),
+    ['sent', 'sent', 'dropped'],
+  );
+  for (let tick = 0; tick < 4; tick++) await new Promise(setImmediate);
+  t.equal(session.send(1), 'dropped');
 });
 
 t.test('ClientOutput: accepts a message larger than the limit if the buffer is empty', async (t) => {

@@ -2,9 +2,12 @@
  * Client output, limited in size and written at most once per event-loop iteration. Subscribers of one channel usually receive
  * the same bytes, which are concatenated once for all of them.
  */
+
 import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
 import { ClientOutput, type SendLimit } from '../../flow-control/client-output.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
+import { abortSocket } from '../../net/abort-socket.js';
 import { retainedBytes } from '../../runtime/retained.js';
 import type { Protocol } from './resp/encoder.js';
 
@@ -148,6 +151,14 @@ export class OutputBuffer extends ClientOutput {
     if (socket.writableLength > 0) this.outputs.budget.recordWrite(bytes.length);
   }
 
+  protected override flushEarly(): void {
+    if (this.socket.writableLength === 0) this.flush();
+  }
+
+  protected override get completesWritesLater(): boolean {
+    return this.socket instanceof TLSSocket;
+  }
+
   /** Discards the output of this tick and accepts no more. */
   close(): void {
     this.isClosed = true;
@@ -160,12 +171,15 @@ export class OutputBuffer extends ClientOutput {
 
   protected disconnectSlow(): void {
     this.close();
-    setImmediate(() => this.client.close());
+    setImmediate(() => {
+      abortSocket(this.socket);
+      this.client.close();
+    });
   }
 
   /** The subscriptions end later, when the socket reports its close. */
   protected abort(): void {
     this.close();
-    this.socket.destroy();
+    abortSocket(this.socket);
   }
 }

@@ -54,6 +54,10 @@ export abstract class StreamOutput<Context extends StreamContext = StreamContext
     return this.writer.queuedBytes;
   }
 
+  protected override get completesWritesLater(): boolean {
+    return true;
+  }
+
   recordDrop(reason: string): void {
     recordDrop(this.context.backplane, reason, this.logFields);
   }

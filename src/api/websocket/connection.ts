@@ -38,7 +38,7 @@ import type { ServerWebSocket } from './socket.js';
 /** The WebSocket or event stream that carries a connection. */
 export type ApiSocket = Pick<
   ServerWebSocket,
-  'send' | 'cork' | 'hold' | 'getBufferedAmount' | 'tick' | 'end' | 'abort'
+  'send' | 'cork' | 'hold' | 'getBufferedAmount' | 'completesWritesLater' | 'tick' | 'end' | 'abort'
 >;
 
 /** The dependencies that all WebSocket API connections share. */
@@ -372,6 +372,14 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
    */
   override get socketBufferedBytes(): number {
     return this.isCutOff ? 0 : this.buffered();
+  }
+
+  protected override flushEarly(): void {
+    this.flush();
+  }
+
+  protected override get completesWritesLater(): boolean {
+    return this.socket?.completesWritesLater === true;
   }
 
   protected abort(): void {

@@ -2,7 +2,11 @@
  * Sends the output of an API connection as server-sent events. The console subscribes this way, because WebKit sends no
  * Basic credentials with a WebSocket handshake. The response ends when the socket closes.
  */
+
 import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
+import { GRACE_BYTES } from '../../flow-control/write-grace.js';
+import { abortSocket } from '../../net/abort-socket.js';
 import { retainedBytes } from '../../runtime/retained.js';
 import type { ApiSocket } from './connection.js';
 import type { WebSocketEvents, WebSocketLimits } from './socket.js';
@@ -80,6 +84,10 @@ export class EventStream implements ApiSocket {
   /** There is no further input to hold back. */
   hold(): void {}
 
+  get completesWritesLater(): boolean {
+    return this.socket instanceof TLSSocket;
+  }
+
   getBufferedAmount(): number {
     return this.socket.writableLength;
   }
@@ -93,7 +101,7 @@ export class EventStream implements ApiSocket {
 
   abort(): void {
     if (this.getBufferedAmount() > 0) this.events.tooSlow();
-    this.socket.destroy();
+    abortSocket(this.socket);
   }
 
   private readonly onWritten = (): void => {
@@ -104,7 +112,8 @@ export class EventStream implements ApiSocket {
     if (text === '' || !this.socket.writable) return;
     const bytes = Buffer.from(text);
     this.socket.write(this.getBufferedAmount() > 0 ? retainedBytes(bytes) : bytes, this.onWritten);
-    if (this.getBufferedAmount() > this.limits.maxBackpressureBytes) this.abort();
+    const maxBytes = this.limits.maxBackpressureBytes + (this.completesWritesLater ? GRACE_BYTES : 0);
+    if (this.getBufferedAmount() > maxBytes) this.abort();
     else if (this.getBufferedAmount() > 0) this.events.buffered(bytes.length);
   }
 }

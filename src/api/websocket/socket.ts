@@ -4,12 +4,16 @@
  * system call per message sent. The stream passes input on in small slices under the fair scheduler, so a flood cannot
  * starve other clients, and it combines the frames that a slice produces into one write.
  */
+
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
+import { TLSSocket } from 'node:tls';
 import { WebSocket, WebSocketServer } from 'ws';
 import type { FairScheduler, Schedulable } from '../../flow-control/fair-scheduler.js';
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
+import { GRACE_BYTES } from '../../flow-control/write-grace.js';
+import { abortSocket } from '../../net/abort-socket.js';
 import { retainedBytes } from '../../runtime/retained.js';
 import { closeReason } from '../../wire/text-encoding.js';
 
@@ -312,6 +316,10 @@ export class ServerWebSocket implements Schedulable, InboundSource {
     this.schedule();
   }
 
+  get completesWritesLater(): boolean {
+    return this.socket instanceof TLSSocket;
+  }
+
   /** Returns the number of bytes that the operating system has not accepted yet. */
   getBufferedAmount(): number {
     return this.socket.writableLength;
@@ -365,7 +373,7 @@ export class ServerWebSocket implements Schedulable, InboundSource {
   /** Aborts the connection without a close frame. */
   abort(): void {
     if (this.socket.writableLength > 0) this.events.tooSlow();
-    this.socket.destroy();
+    abortSocket(this.socket);
   }
 
   private uncork(): void {
@@ -406,7 +414,8 @@ export class ServerWebSocket implements Schedulable, InboundSource {
   private write(bytes: Buffer): void {
     if (this.socketClosed || this.socket.writableEnded) return;
     this.socket.write(this.socket.writableLength > 0 ? retainedBytes(bytes) : bytes, this.onWritten);
-    if (this.socket.writableLength > this.limits.maxBackpressureBytes) this.abort();
+    const maxBytes = this.limits.maxBackpressureBytes + (this.completesWritesLater ? GRACE_BYTES : 0);
+    if (this.socket.writableLength > maxBytes) this.abort();
     else if (this.socket.writableLength > 0) this.events.buffered(bytes.length);
   }
 }

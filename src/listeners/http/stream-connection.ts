@@ -124,6 +124,14 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     return 'sent';
   }
 
+  protected override flushEarly(): void {
+    this.response.flushEarly();
+  }
+
+  protected override get completesWritesLater(): boolean {
+    return this.response.completesWritesLater;
+  }
+
   writeBroadcasts(): void {
     this.response.takeBroadcasts();
     this.response.flush();

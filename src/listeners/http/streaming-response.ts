@@ -29,6 +29,8 @@ export class StreamingResponse {
   /** Null until the client receives a broadcast. It has frames only while nothing else is buffered. */
   broadcasts: BroadcastQueue | null = null;
   private isDeferred = false;
+  /** True during the tick of `begin`. */
+  private isBeginning = false;
   /** Length of the last write if the socket is still buffering part of it, or else 0. */
   private unflushedBytes = 0;
   private phase: 'waiting' | 'begun' | 'ending' | 'over' = 'waiting';
@@ -47,6 +49,10 @@ export class StreamingResponse {
   /** Bytes buffered for the client. */
   get bufferedBytes(): number {
     return this.queuedBytes + this.unflushedBytes;
+  }
+
+  get completesWritesLater(): boolean {
+    return this.isBeginning || this.res.completesWritesLater === true;
   }
 
   /** The queued chunks that other responses may hold too. */
@@ -79,8 +85,16 @@ export class StreamingResponse {
       if (this.queue.length > 0) this.writeChunk(FIRST_WRITE_BYTES);
     });
     // The rest waits, because the socket stays corked while its request is being handled.
-    if (this.queue.length > 0) this.batcher.atEnd(() => this.flush());
+    this.isBeginning = true;
+    this.batcher.atEnd(() => {
+      this.isBeginning = false;
+      this.flush();
+    });
     this.onWrite();
+  }
+
+  flushEarly(): void {
+    if (!this.isBeginning) this.flush();
   }
 
   /** Called by WriteBatcher. */

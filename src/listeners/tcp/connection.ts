@@ -4,9 +4,12 @@
  * After a half-close (`ended`), the script handles the remaining input and closes. A server-side close (`end`) flushes
  * queued output first. After the socket closes (`closed`), received input is still handled, and `on_close` runs last.
  */
+
 import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
 import type { Connection, SendOutcome } from '../../core/clients/connection.js';
 import type { Message } from '../../core/message/message.js';
+import { abortSocket } from '../../net/abort-socket.js';
 import { retainedBytes } from '../../runtime/retained.js';
 import { ClientConnection } from '../client-connection.js';
 import { CHANGE_NOT_ENCODED, type CloseReason, IDLE, SLOW_CONSUMER } from '../close-reasons.js';
@@ -127,8 +130,6 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   private write(data: Buffer): SendOutcome {
     const { socket, shared } = this;
     if (!this.isOpen) return this.refuseClosed();
-    // Flush this tick's output before applying the limit, because the client has not had a chance to read it.
-    if (this.corked && !this.hasBacklog && !this.replaying && !this.fits(data.length)) this.uncork();
     if (this.replaying) this.addReplayCredit(data.length);
     const outcome = this.replaying ? 'sent' : this.admit(data.length);
     if (outcome !== 'sent') return outcome;
@@ -144,6 +145,14 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
     return 'sent';
   }
 
+  protected override flushEarly(): void {
+    if (this.corked && !this.hasBacklog) this.uncork();
+  }
+
+  protected override get completesWritesLater(): boolean {
+    return this.socket instanceof TLSSocket;
+  }
+
   private readonly uncork = (): void => {
     this.corked = false;
     this.socket.uncork();
@@ -157,7 +166,7 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
     // A slow consumer is detected during a delivery, when the subscriber set must not change.
     if (closeReason !== SLOW_CONSUMER) this.shared.unsubscribe(this);
     this.shared.batcher.atEnd(() => {
-      if (closeReason === SLOW_CONSUMER || closeReason === IDLE) this.socket.destroy();
+      if (closeReason === SLOW_CONSUMER || closeReason === IDLE) abortSocket(this.socket);
       // Keep reading and discarding input. Unread bytes would make the kernel send a reset and lose the final output.
       else this.socket.resume().end();
     });
@@ -171,7 +180,7 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
   /** Also aborts a closing connection, which may still have buffered output. */
   override evict(): void {
     if (this.closeReason === null) super.evict();
-    else this.cut();
+    else abortSocket(this.socket);
   }
 
   pause(): void {
@@ -189,7 +198,7 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
 
   /** Closes an idle client, or aborts one that did not finish closing within the timeout. */
   expire(): void {
-    if (this.closeReason !== null) this.socket.destroy();
+    if (this.closeReason !== null) abortSocket(this.socket);
     // A paused connection cannot show activity.
     else if (this.paused) this.recordActivity();
     else {

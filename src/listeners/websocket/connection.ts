@@ -33,6 +33,7 @@ import type { ListenerContext } from '../listener-context.js';
 import type { ThrottledSocket } from '../read-throttle.js';
 import type { Compression } from './compression.js';
 import { decodePong, encodePing } from './ping-payload.js';
+import { ReadProgress } from './read-progress.js';
 
 /** Reading stops when this many messages or bytes are buffered. */
 const PAUSE_AT_MESSAGES = 64;
@@ -46,6 +47,8 @@ const MAX_BURST_MESSAGES = 40_000;
 const MAX_CONTROL_FRAMES = 1000;
 /** The time allowed for the answer to a probe, once the client can have read the earlier output. */
 const ROUND_TRIP_MS = 2000;
+/** Maximum size of a server frame header. */
+export const FRAME_HEADER_BYTES = 10;
 
 /**
  * A message queued until the end of the tick. A linked list is cheapest, because most sockets get one message per tick.
@@ -68,13 +71,8 @@ export class WebSocketConnection
   codec: Codec | null = null;
   /** The listener's compression policy, or null if the client did not negotiate compression. */
   compression: Compression | null = null;
-  /** Bytes sent to the client since its last activity, excluding topic messages. */
-  bytesSinceActivity = 0;
+  readonly readProgress = new ReadProgress(this.shared.config);
   bytesBeforePing = 0;
-  /** All other bytes that were sent to the client. */
-  private earlierBytes = 0;
-  /** The time at which a client at `minBytesPerSecond` has read the output that `bytesSinceActivity` does not cover. */
-  private readBy = 0;
   /** The time at which the answer to a probe is due, or 0 if no probe is unanswered. */
   private answerDueAt = 0;
   /** Pings and pongs received since the last idle sweep. */
@@ -99,8 +97,6 @@ export class WebSocketConnection
   private queuedBytes = 0;
   /** Null until the client receives a broadcast. */
   private broadcasts: BroadcastQueue | null = null;
-  /** The bytes of the waiting broadcasts that came from a topic. They are passed to `expectReading` when they are written. */
-  private topicBytes = 0;
   /**
    * True if the socket's buffer was empty while broadcasts were waiting. Every write takes those first, so the buffer stays
    * empty until then, which saves a native call for each delivery.
@@ -164,7 +160,6 @@ export class WebSocketConnection
   write(data: Uint8Array, binary: boolean): SendOutcome {
     const outcome = this.admitIfOpen(data.length);
     if (outcome !== 'sent') return outcome;
-    this.bytesSinceActivity += data.length;
     // Flushing early would reorder queued messages relative to topic messages.
     const hasPlace = this.first !== null && this.topics > 0 && this.shared.batcher.place > 0;
     // uWebSockets.js batches and copies sends that happen during a read of the same socket.
@@ -172,6 +167,7 @@ export class WebSocketConnection
       this.flush();
       this.writeBroadcasts();
       this.sendNow(data, binary);
+      this.countWrite(data.length, 1);
       this.chargeBudget(data.length);
     }
     // Copy `data`, which is valid only during the call. A pooled Buffer avoids a native allocation per message.
@@ -204,7 +200,6 @@ export class WebSocketConnection
       if (outcome === 'dropped') this.dropped(message, name);
       return false;
     }
-    this.bytesSinceActivity += sent.data.length;
     this.queue(sent.data, sent.binary, isBroadcast ? sent : null);
     return true;
   }
@@ -221,7 +216,6 @@ export class WebSocketConnection
 
   writeMissed(data: Uint8Array, binary: boolean): void {
     if (!this.isOpen) return;
-    this.bytesSinceActivity += data.length;
     this.queue(data, binary);
     this.addReplayCredit(data.length);
   }
@@ -233,9 +227,7 @@ export class WebSocketConnection
 
   /** A ping at the end of the tick would follow the whole window, and the link would then be idle for a round trip. */
   requestReceipt(id: number): void {
-    const { batcher } = this.shared;
-    if (this.topics > 0 && batcher.place > 0) batcher.flush();
-    else this.flush();
+    this.flushInOrder();
     if (this.isOpen) this.sendPing(id);
     this.suspendWindowIfStopped();
   }
@@ -260,6 +252,22 @@ export class WebSocketConnection
 
   private admitIfOpen(bytes: number): SendOutcome {
     return this.ws === null || this.closeReason !== null ? this.refuseClosed() : this.admit(bytes);
+  }
+
+  protected override flushEarly(): void {
+    if (this.first !== null) this.flushInOrder();
+    this.writeBroadcasts();
+  }
+
+  protected override get completesWritesLater(): boolean {
+    return this.ws?.completesWritesLater === true;
+  }
+
+  /** Writes the queued messages, together with the topic messages that lie between them. */
+  private flushInOrder(): void {
+    const { batcher } = this.shared;
+    if (this.topics > 0 && batcher.place > 0) batcher.flush();
+    else this.flush();
   }
 
   private queue(data: Uint8Array, binary: boolean, broadcast: Frame | null = null): void {
@@ -288,12 +296,8 @@ export class WebSocketConnection
     return this.shared.broadcasts.joinsFrames && this.closeReason === null ? this.codec?.separator : undefined;
   }
 
-  /**
-   * Queues a frame instead of writing it, so the message must have been admitted, and earlier messages must have been flushed.
-   * `topicBytes` is the size of a topic's message, which `bytesSinceActivity` does not include.
-   */
-  addBroadcast(frame: Frame, topicBytes = 0): void {
-    this.topicBytes += topicBytes;
+  /** Queues a frame instead of writing it. The message must have been admitted, and earlier messages must have been flushed. */
+  addBroadcast(frame: Frame): void {
     this.broadcasts ??= new BroadcastQueue(this, this.shared.broadcasts, this.shared.maxBufferedBytes);
     if (!this.broadcasts.fits(frame.data.length)) return this.writeFrames([...this.takeBroadcasts(), frame]);
     this.broadcasts.add(frame, this.compression?.costUs(frame.data, this.separator !== undefined));
@@ -304,8 +308,6 @@ export class WebSocketConnection
   }
 
   private takeBroadcasts(): Frame[] {
-    if (this.topicBytes > 0) this.expectReading(this.topicBytes, this.shared.clock.now());
-    this.topicBytes = 0;
     if (!this.hasBroadcasts) return [];
     this.isDrained = false;
     const frames = this.broadcasts!.take();
@@ -345,6 +347,7 @@ export class WebSocketConnection
 
   /** The result of a single send tells whether it was buffered, which saves a native call. */
   private writeFrame({ data, binary }: Frame): void {
+    this.countWrite(data.length, 1);
     if (!this.sendNow(data, binary)) this.shared.outboundBudget.recordWrite(data.length);
   }
 
@@ -357,7 +360,12 @@ export class WebSocketConnection
         bytes += data.length;
       }
     });
+    this.countWrite(bytes, frames.length);
     this.chargeBudget(bytes);
+  }
+
+  private countWrite(payloadBytes: number, frames: number): void {
+    this.readProgress.add(payloadBytes + frames * FRAME_HEADER_BYTES, this.shared.clock.now());
   }
 
   /** Charges written bytes to the node-wide budget if the socket is buffering. */
@@ -426,39 +434,17 @@ export class WebSocketConnection
 
   private recordActivity(): void {
     this.recordAlive();
-    // A client can send requests while it is still downloading.
-    if (this.bytesSinceActivity > 0) this.expectReading(this.bytesSinceActivity, this.shared.clock.now());
-    this.bytesSinceActivity = 0;
+    if (this.bytesSinceActivity > 0) this.readProgress.recordActivity(this.shared.clock.now());
+  }
+
+  get bytesSinceActivity(): number {
+    return this.readProgress.unconfirmedBytes;
   }
 
   private recordAlive(): void {
     if (this.lastActivityTick !== this.shared.tick) this.controls = 0;
     this.lastActivityTick = this.shared.tick;
     this.answerDueAt = 0;
-  }
-
-  /** Records output that the client may still have to read before it can answer a probe. */
-  expectReading(bytes: number, now: number): void {
-    const { config, maxBufferedBytes } = this.shared;
-    // Without this limit, the estimate for a fast client would grow for as long as it is connected.
-    const latest = now + (1000 * maxBufferedBytes) / config.minBytesPerSecond;
-    this.readBy = Math.min(latest, this.timeAfterReading(bytes, now));
-    this.earlierBytes += bytes;
-  }
-
-  /** Removes the first `readBytes` of the output from the estimate, because a pong shows that the client has read them. */
-  private confirmReading(readBytes: number): void {
-    const { clock, config } = this.shared;
-    const sentBytes = this.earlierBytes + this.bytesSinceActivity;
-    const unreadBytes = Math.max(0, sentBytes - readBytes);
-    this.bytesSinceActivity = Math.min(this.bytesSinceActivity, unreadBytes);
-    this.earlierBytes = sentBytes - this.bytesSinceActivity;
-    const readingMs = (1000 * (unreadBytes - this.bytesSinceActivity)) / config.minBytesPerSecond;
-    this.readBy = Math.min(this.readBy, clock.now() + readingMs);
-  }
-
-  private timeAfterReading(bytes: number, now: number): number {
-    return Math.max(this.readBy, now) + (1000 * bytes) / this.shared.config.minBytesPerSecond;
   }
 
   private buffer(data: Uint8Array, binary: boolean): void {
@@ -542,7 +528,7 @@ export class WebSocketConnection
   pinged(): void {
     this.recordActivity();
     this.countControlFrame();
-    if (this.isOpen && !this.fits(0)) this.closeSlow();
+    if (this.isOpen && !this.makeRoom(0)) this.closeSlow();
   }
 
   ponged(payload: Uint8Array): void {
@@ -553,7 +539,7 @@ export class WebSocketConnection
     if (ping === null) this.recordActivity();
     else {
       this.recordAlive();
-      this.confirmReading(ping.sentBytes);
+      this.readProgress.confirm(ping.sentBytes, this.shared.clock.now());
     }
     if (!isRequested) this.countControlFrame();
   }
@@ -570,8 +556,9 @@ export class WebSocketConnection
     if (!this.isOpen || this.stopped) return false;
     // The deadline must include the time to read the waiting broadcasts.
     this.writeBroadcasts();
+    const now = this.shared.clock.now();
     // A repeated probe keeps the first deadline, so that further messages cannot keep a lost connection open.
-    this.answerDueAt ||= this.timeAfterReading(this.bytesSinceActivity, this.shared.clock.now()) + ROUND_TRIP_MS;
+    this.answerDueAt ||= now + this.readProgress.remainingMs(now) + ROUND_TRIP_MS;
     this.sendPing();
     return true;
   }
@@ -585,18 +572,18 @@ export class WebSocketConnection
   }
 
   ping(): void {
-    this.bytesBeforePing = this.bytesSinceActivity;
     this.sendPing();
+    this.bytesBeforePing = this.bytesSinceActivity;
   }
 
   checkReading(now: number): void {
-    if (this.isOpen && this.timeAfterReading(this.bytesSinceActivity, now) > now + ROUND_TRIP_MS) this.sendPing();
+    if (this.isOpen && this.readProgress.remainingMs(now) > ROUND_TRIP_MS) this.sendPing();
   }
 
   sendPing(replayReceipt?: number): void {
     // The pong must confirm the broadcasts too, because they are counted as sent.
     this.writeBroadcasts();
-    const sentBytes = this.earlierBytes + this.bytesSinceActivity - this.queuedBytes;
+    const { sentBytes } = this.readProgress;
     this.ws?.ping(encodePing({ sentBytes, replayReceipt, latestReceipt: this.latestWindow?.requested }));
   }
 

@@ -24,8 +24,18 @@ async function outputWith(writeMs: number) {
   };
   await slice('first', false);
   writes.length = 0;
-  return { slice, writes };
+  return { slice, writes, output };
 }
+
+t.test('OutputBuffer: writes early if the output of one tick exceeds the limit', async (t) => {
+  const { output, writes } = await outputWith(0);
+  for (let i = 0; i < 3; i++) t.ok(output.write(Buffer.alloc(400_000)));
+  await nextIteration();
+  t.strictSame(
+    writes.map(({ length }) => length),
+    [800_000, 400_000],
+  );
+});
 
 t.test('OutputBatcher: combines time slices, and writes as soon as no more requests are expected', async (t) => {
   const { slice, writes } = await outputWith(9);

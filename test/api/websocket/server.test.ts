@@ -213,6 +213,15 @@ t.test('WebSocket API: pattern events name the matching pattern', async (t) => {
   });
 });
 
+t.test('WebSocket API: a fast consumer receives a burst that exceeds its limit', async (t) => {
+  const { socket, mesh } = await live(t, { api: { maxBackpressureBytes: 65_536 } });
+  const client = await socket();
+  await client.request({ m: 'mesh.subscribe', p: { c: ['a'] } });
+  for (let i = 0; i < 200; i++) mesh.publish({ channel: 'a', data: Buffer.alloc(1000, 'x'), binary: false });
+  if (!t.notOk(mesh.counted.has('drops_total/slow_back_end'))) return;
+  for (let i = 0; i < 200; i++) await client.next();
+});
+
 t.test('WebSocket API: disconnects and counts a slow consumer without affecting others', async (t) => {
   const { socket, mesh } = await live(t, { api: { maxBackpressureBytes: 1_000_000 } });
   const stuck = await socket();

@@ -1,6 +1,8 @@
 /** A connection of the ws engine that has not been upgraded, with its timeout. */
+
 import type { Socket } from 'node:net';
 import type { Cancel } from '../../../core/ports.js';
+import { abortSocket } from '../../../net/abort-socket.js';
 import type { Endpoint } from '../../../net/address.js';
 import { setIoTimeout } from '../../../runtime/timers.js';
 import type { InvalidRequest } from '../types.js';
@@ -28,7 +30,7 @@ export class HttpConnection {
 
   startTimeout(): void {
     this.stopTimeout();
-    if (!this.socket.destroyed) this.cancelTimeout = setIoTimeout(TIMEOUT_MS, this.close);
+    if (!this.socket.destroyed) this.cancelTimeout = setIoTimeout(TIMEOUT_MS, () => this.abort());
   }
 
   stopTimeout(): void {
@@ -49,6 +51,12 @@ export class HttpConnection {
     this.socket.destroy();
     pending?.aborted();
   };
+
+  /** Like `close`, but also frees the kernel's send buffer if the client has stalled. */
+  abort(): void {
+    abortSocket(this.socket);
+    this.close();
+  }
 
   /** Leaves the socket to a WebSocket. */
   detach(): void {

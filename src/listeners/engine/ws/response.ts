@@ -63,6 +63,10 @@ export class WsResponse implements HttpResponse {
     connection.stopTimeout();
   }
 
+  get completesWritesLater(): boolean {
+    return this.connection.socket instanceof TLSSocket;
+  }
+
   private get isPending(): boolean {
     return this.connection.pending === this;
   }
@@ -99,7 +103,7 @@ export class WsResponse implements HttpResponse {
     socket.uncork();
     const { writableLength } = this.output;
     if (writableLength > 0) this.connection.startTimeout();
-    this.isBlocked = writableLength > 0 && !(socket instanceof TLSSocket && this.writes < TLS_WRITES);
+    this.isBlocked = writableLength > 0 && !(this.completesWritesLater && this.writes < TLS_WRITES);
     return !this.isBlocked;
   }
 
@@ -152,7 +156,7 @@ export class WsResponse implements HttpResponse {
   }
 
   close(): void {
-    this.connection.close();
+    this.connection.abort();
   }
 
   onAborted(handle: () => void): void {

@@ -25,14 +25,12 @@ import type {
 import { HttpConnection } from './http-connection.js';
 import { headWithoutUpgrade, isHandshake, requestOf, unsupportedRequest } from './request.js';
 import { type Output, socketOutput, WsResponse } from './response.js';
-import { ClosingWebSocket, WsSocket, WsTopics } from './socket.js';
+import { CLOSE_TIMEOUT_MS, ClosingWebSocket, WsSocket, WsTopics } from './socket.js';
 
 /** The listener refuses headers over `maxHeaderBytes` with an explanation, so the parser must accept somewhat more. */
 const HEADER_SLACK_BYTES = 8192;
 /** A client that sends another request while this much of its responses is unsent is disconnected. */
 const MAX_UNSENT_BYTES = 131_072;
-/** How long a closed WebSocket keeps unsent data. It must be below the time that outbound-budget.ts reserves. */
-const CLOSE_TIMEOUT_MS = 16_000;
 /** Each fragment or packet of an incomplete message is an object, so their average size has a minimum. */
 const BASE_PARTS = 1024;
 const PART_BYTES = 256;

@@ -1,11 +1,16 @@
 /** The WebSockets and topics of the ws engine. The library parses the input and performs the closing handshake. */
+
 import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
+import { abortSocket } from '../../../net/abort-socket.js';
 import { closeReason } from '../../../wire/text-encoding.js';
 import { ENGINE_CLOSE } from '../../close-reasons.js';
 import type { EngineSocket, FrameReceiver, Topics } from '../types.js';
 import { encodeFrame, FrameWriter, OPCODE } from './frame-writer.js';
 
+/** How long a closed WebSocket keeps unsent data. It must be below the time that outbound-budget.ts reserves. */
+export const CLOSE_TIMEOUT_MS = 16_000;
 const NO_STATUS = 1005;
 const ABNORMAL_CLOSURE = 1006;
 
@@ -86,6 +91,7 @@ export class WsSocket<Receiver extends FrameReceiver = FrameReceiver> implements
     );
     webSocket.on('closing', (code: number, reason: string) => {
       this.writer.flush();
+      if (this.isOpen && socket.writableLength > 0) this.abortAfterTimeout();
       // If the cause is invalid input, the 'error' event reports it first.
       process.nextTick(() => this.closed(code, reason));
     });
@@ -116,6 +122,10 @@ export class WsSocket<Receiver extends FrameReceiver = FrameReceiver> implements
     this.writer.flush();
   }
 
+  get completesWritesLater(): boolean {
+    return this.socket instanceof TLSSocket;
+  }
+
   getBufferedAmount(): number {
     return this.writer.bufferedBytes;
   }
@@ -143,7 +153,14 @@ export class WsSocket<Receiver extends FrameReceiver = FrameReceiver> implements
     this.closed(code, reason);
   }
 
+  /** The library starts a timer of the same length afterwards, but would not reset the connection. */
+  private abortAfterTimeout(): void {
+    const timer = setTimeout(abortSocket, CLOSE_TIMEOUT_MS, this.socket).unref();
+    this.socket.once('close', () => clearTimeout(timer));
+  }
+
   close(): void {
+    abortSocket(this.socket);
     this.webSocket.terminate();
     this.closed(ABNORMAL_CLOSURE, '');
   }

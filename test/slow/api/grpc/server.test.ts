@@ -296,6 +296,18 @@ t.test('gRPC Subscribe: a complete request no longer counts as a partial request
   call.cancel();
 });
 
+t.test('gRPC Subscribe: a fast consumer receives a burst that exceeds its limit', async (t) => {
+  const { client, mesh } = await grpcLive(t, { api: { maxBackpressureBytes: 65_536 } });
+  let received = 0;
+  const call = subscribe(client, ['a']).on('error', () => {});
+  call.on('data', () => received++);
+  await once(call, 'metadata');
+  for (let i = 0; i < 200; i++) mesh.publish({ channel: 'a', data: Buffer.alloc(1000, 'x'), binary: false });
+  if (!t.notOk(mesh.counted.has('drops_total/slow_back_end'))) return;
+  await until(() => received === 200);
+  call.cancel();
+});
+
 t.test('gRPC Subscribe: ends and counts a slow consumer', async (t) => {
   const { client, mesh, api } = await grpcLive(t, { api: { maxBackpressureBytes: 1_000_000 } });
   const session = connectHttp2(`http://127.0.0.1:${api.grpcPort}`);
