@@ -581,7 +581,7 @@ export class WebSocketConnection
   }
 
   sendPing(replayReceipt?: number): void {
-    // The pong must confirm the broadcasts too, because they are counted as sent.
+    // The pong must confirm the broadcasts too.
     this.writeBroadcasts();
     const { sentBytes } = this.readProgress;
     this.ws?.ping(encodePing({ sentBytes, replayReceipt, latestReceipt: this.latestWindow?.requested }));
