@@ -41,6 +41,7 @@ export const PUSHER = 'pusher';
 export const READ_WITHOUT_DATA = 'read-without-data';
 export const SHARED_CONSUMERS = 'shared-consumers';
 export const SHARED_RULES = 'shared-rules';
+export const SHARED_SETTINGS = 'shared-settings';
 export const PUSHER_CONNECTIONS = 'pusher-connections';
 export const REBALANCE = 'rebalance';
 export const RECURRING_DEADLINES = 'recurring-deadlines';
@@ -132,6 +133,7 @@ export const FEATURES_BY_RELEASE: Readonly<Record<string, readonly string[]>> = 
   ],
   '0.14.0': [
     HOOK_LIST, // The request that lists a node's presence and occupancy hooks.
+    SHARED_SETTINGS, // Member records carry `cluster.ring`, and a request reads the other settings that must match.
   ],
 };
 

@@ -11,6 +11,7 @@ import {
   type FaultKind,
 } from './durable/scenario.js';
 import { type Faults, isHistory, isPresence, PROFILES, type Profile } from './scenario/fault-plan.js';
+import { drawRingChanges } from './scenario/rings.js';
 import { drawSwarm, type Swarm } from './scenario/swarm.js';
 import { SeededRandom } from './world/random.js';
 
@@ -55,12 +56,16 @@ const DURABLE_FAULTS: readonly FaultKind[] = [
 ];
 
 const MAX_ADDED_FAULTS = 3;
+/** The share of runs in which the processes have different ring settings. */
+const RING_SHARE = 0.15;
 
 export function drawMix(seed: number): Mix {
   const random = new SeededRandom(seed, 'mix');
+  const hasRings = new SeededRandom(seed, 'ring mix').chance(RING_SHARE);
+  const ringsFor = (kind: Mix['kind']) => hasRings && { rings: drawRingChanges(seed, kind) };
   return random.chance(0.5)
-    ? { kind: 'durable', scenario: drawDurableMix(seed, random) }
-    : { kind: 'memory', swarm: drawMemoryMix(seed, random) };
+    ? { kind: 'durable', scenario: { ...drawDurableMix(seed, random), ...ringsFor('durable') } }
+    : { kind: 'memory', swarm: { ...drawMemoryMix(seed, random), ...ringsFor('memory') } };
 }
 
 function drawMemoryMix(seed: number, random: SeededRandom): Swarm {

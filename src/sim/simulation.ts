@@ -207,6 +207,7 @@ export class Simulation {
       olderNodes,
       zones: this.swarm.zones,
       roles: this.swarm.roles,
+      rings: this.swarm.rings,
       keys: this.swarm.keys,
       trace: this.trace,
       tuning,

@@ -14,5 +14,6 @@ export const record = (nodeId: string, more: Partial<MemberRecord> = {}): Member
   accuser: '',
   zone: '',
   configuredRole: '',
+  ring: '',
   ...more,
 });

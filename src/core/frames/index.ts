@@ -37,6 +37,8 @@ export interface MemberRecord {
   readonly zone: string;
   /** The `node.role` setting. Like `zone`, it is fixed, and it is empty if an older release has dropped it. */
   readonly configuredRole: string;
+  /** The `cluster.ring` settings (peers/ring-settings.ts). They are fixed too, and empty while they are unknown. */
+  readonly ring: string;
 }
 
 /** Identifies one generation of one process. */

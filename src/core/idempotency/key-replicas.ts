@@ -145,7 +145,7 @@ export class KeyReplicas {
     return (staying.length > 0 ? staying : others)
       .map(({ nodeId }) => nodeId)
       .sort()
-      .slice(0, this.tuning.replicas);
+      .slice(0, view.shape.replicas);
   }
 
   private readonly canHold = (nodeId: string): boolean => this.peers.find(nodeId)?.features?.has(IDEMPOTENCY) ?? true;

@@ -57,5 +57,5 @@ export function retransmits(multiplier: number, members: number): number {
 function recordBytes(record: MemberRecord): number {
   const { nodeId, address, api, version, accuser, zone } = record;
   const names = utf8Length(nodeId) + utf8Length(address) + utf8Length(api) + utf8Length(zone);
-  return RECORD_OVERHEAD + names + version.length + accuser.length + record.configuredRole.length;
+  return RECORD_OVERHEAD + names + version.length + accuser.length + record.configuredRole.length + record.ring.length;
 }

@@ -158,9 +158,11 @@ export class JoinGate {
 
   /** Returns true if a seed address has turned out to be this node's own. */
   isOwnSeed(): boolean {
-    const isOwn = (address: string): boolean =>
-      address === this.deps.selfAddress || this.results.get(address)?.end === 'self';
-    return this.deps.seeds.addresses().some(isOwn);
+    return this.deps.seeds.addresses().some((address) => this.isOwnAddress(address));
+  }
+
+  isOwnAddress(address: string): boolean {
+    return address === this.deps.selfAddress || this.results.get(address)?.end === 'self';
   }
 
   /** Returns the seed addresses that refused the connection, if no other node has been found. */

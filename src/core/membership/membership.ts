@@ -23,7 +23,7 @@ import { type Ended, Tombstones } from './tombstones.js';
 
 export type MembershipSelf = Pick<
   MemberRecord,
-  'nodeId' | 'address' | 'api' | 'version' | 'zone' | 'configuredRole' | 'boot'
+  'nodeId' | 'address' | 'api' | 'version' | 'zone' | 'configuredRole' | 'ring' | 'boot'
 >;
 
 export interface MembershipDeps {
@@ -208,6 +208,11 @@ export class Membership {
     }
   }
 
+  /** Adds the ring settings to the record of a member whose release does not state them. */
+  setRing(member: MemberRecord, ring: string): void {
+    this.reconcile('ring', { ...member, ring });
+  }
+
   received(from: string, frame: MembershipFrame): void {
     if (frame.kind === 'state') {
       this.merge(frame.members);
@@ -331,7 +336,7 @@ export class Membership {
   }
 
   private mergeOther(received: MemberRecord): void {
-    const record = this.reconcile('configuredRole', this.reconcile('zone', received));
+    const record = this.reconcile('ring', this.reconcile('configuredRole', this.reconcile('zone', received)));
     const known = this.member(record.nodeId);
     if (known !== undefined && isUnconfirmedDeath(record, known)) {
       this.prober.probeSoon(record.nodeId);
@@ -346,7 +351,7 @@ export class Membership {
    * Older releases drop these fields from the records that they gossip. A process never changes them, so any record of
    * the process can supply them, regardless of precedence. Returns the received record with the known value.
    */
-  private reconcile(field: 'zone' | 'configuredRole', record: MemberRecord): MemberRecord {
+  private reconcile(field: 'zone' | 'configuredRole' | 'ring', record: MemberRecord): MemberRecord {
     const known = this.member(record.nodeId);
     if (known === undefined || known.boot !== record.boot || known[field] === record[field]) return record;
     if (known[field] !== '') return { ...record, [field]: known[field] };
@@ -382,8 +387,9 @@ export class Membership {
     if (!this.deps.isReady()) {
       if (serialCompare(above, this.me.gen) > 0) this.raiseGeneration(above);
     } else if (precedence(record, this.me) > 0) {
-      if (isLive(record) && record.address !== this.me.address) this.deps.replaced(record);
-      else this.raiseGeneration(above);
+      if (!isLive(record) || record.address === this.me.address) this.raiseGeneration(above);
+      // A suspect may be a predecessor at another address. Its refutation or its death will decide.
+      else if (record.state === 'alive') this.deps.replaced(record);
     }
   }
 

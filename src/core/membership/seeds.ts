@@ -6,14 +6,17 @@
 import type { Tuning } from '../mesh-options.js';
 import type { Cancel, Clock, Random, Resolution, Resolver } from '../ports.js';
 
+/** A node is `searching` if it is ready but has lost the nodes that store its data. */
+export type SeedState = 'joining' | 'searching' | 'alone' | 'together';
+
 export interface SeedDeps {
   readonly clock: Clock;
   readonly random: Random;
   readonly names: Resolver;
-  /** Returns this node's state. Seeds are resolved more often while it is `joining` or `alone`. */
-  state(): 'joining' | 'alone' | 'together';
-  /** Called after each lookup with the new addresses, which may be none. */
-  found(addresses: readonly string[]): void;
+  /** Returns this node's state. Seeds are resolved most often while it is `joining` or `searching`. */
+  state(): SeedState;
+  /** Called after each lookup with the new addresses, which may be none, and with all addresses of that seed. */
+  found(added: readonly string[], all: readonly string[]): void;
 }
 
 /** A configured seed and its resolution state. */
@@ -32,6 +35,7 @@ export class Seeds {
   private all: readonly string[] = [];
   private readonly timers = new Map<Seed, Cancel>();
   private stopped = false;
+  private wasSearching = false;
 
   constructor(
     private readonly limits: Pick<Tuning, 'seedsRefusedMs' | 'redialMinMs' | 'redialMaxMs' | 'lookUpMs'>,
@@ -46,6 +50,17 @@ export class Seeds {
   stop(): void {
     this.stopped = true;
     for (const cancel of this.timers.values()) cancel();
+  }
+
+  /** Resolves the seeds immediately if this node has begun to search. */
+  stateChanged(): void {
+    const { wasSearching } = this;
+    this.wasSearching = this.deps.state() === 'searching';
+    if (this.stopped || wasSearching || !this.wasSearching) return;
+    for (const [seed, cancel] of [...this.timers]) {
+      cancel();
+      this.lookUp(seed);
+    }
   }
 
   get count(): number {
@@ -83,7 +98,10 @@ export class Seeds {
     }
     const before = new Set(this.all);
     this.all = [...new Set(this.seeds.flatMap(({ addresses }) => addresses))];
-    this.deps.found(this.all.filter((address) => !before.has(address)));
+    this.deps.found(
+      this.all.filter((address) => !before.has(address)),
+      seed.addresses,
+    );
   }
 
   /**
@@ -93,7 +111,9 @@ export class Seeds {
   private lookupDelay({ failures }: Seed): number {
     const { seedsRefusedMs, redialMinMs, redialMaxMs, lookUpMs } = this.limits;
     const state = this.deps.state();
-    const usual = state === 'joining' ? Math.min(seedsRefusedMs / 2, redialMaxMs) : redialMaxMs;
+    if (state !== 'searching') this.wasSearching = false;
+    const usual =
+      state === 'joining' || state === 'searching' ? Math.min(seedsRefusedMs / 2, redialMaxMs) : redialMaxMs;
     let delay = state === 'together' ? lookUpMs : usual;
     if (failures > 0) delay = Math.min(delay, redialMinMs * 2 ** (failures - 1));
     return delay * (0.75 + this.deps.random.fraction() / 2);

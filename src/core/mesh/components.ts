@@ -6,7 +6,7 @@ import { kindOf } from '../channels/channel-kind.js';
 import type { Pattern } from '../channels/pattern.js';
 import { presenceLogOf } from '../channels/presence-log-name.js';
 import type { CoreContext } from '../context.js';
-import { DURABLE, FEATURES, GATEWAY_ROLE, LEADER_KEYS, ZONES } from '../features.js';
+import { DURABLE, FEATURES, GATEWAY_ROLE, LEADER_KEYS, SHARED_SETTINGS, ZONES } from '../features.js';
 import type { MembershipFrame } from '../frames/index.js';
 import { History } from '../history/history.js';
 import type { HistoryPolicies } from '../history/log/policy.js';
@@ -30,6 +30,7 @@ import { LostInstances } from '../peers/lost-instances.js';
 import type { Peer } from '../peers/peer.js';
 import { PeerTable } from '../peers/peer-table.js';
 import { RelayedLinks } from '../peers/relay.js';
+import { formatRingSetting } from '../peers/ring-settings.js';
 import { PeerRpc } from '../peers/rpc.js';
 import { SessionManager } from '../peers/session-manager.js';
 import { ViewTracker } from '../peers/view.js';
@@ -141,8 +142,8 @@ export class MeshComponents implements HistoryHost {
     this.sessions = this.createSessionManager();
     this.seeds = new Seeds(tuning, {
       ...ports,
-      state: () => (!this.gate.open ? 'joining' : this.peers.inView.length === 0 ? 'alone' : 'together'),
-      found: (addresses) => this.peerLifecycle.seedsFound(addresses),
+      state: () => this.lifecycle.seedState(),
+      found: (added, all) => this.lifecycle.seedsResolved(added, all),
     });
     this.gate = this.createJoinGate();
     this.dialer = this.createDialer();
@@ -193,13 +194,15 @@ export class MeshComponents implements HistoryHost {
     const { nodeId, address, api, version, features = FEATURES } = options.node;
     const zone = features.includes(ZONES) ? options.node.zone || nodeId : '';
     const configuredRole = features.includes(GATEWAY_ROLE) ? (options.node.role ?? 'full') : '';
-    const self = { nodeId, address, api, version, zone, configuredRole, boot: mesh.boot };
+    const ring = features.includes(SHARED_SETTINGS) ? formatRingSetting(tuning, 'adaptable') : '';
+    const self = { nodeId, address, api, version, zone, configuredRole, ring, boot: mesh.boot };
     return new Membership(self, timingsOf(tuning), {
       ...ports,
       send: (nodeId, frame) => this.sendTo(nodeId, frame),
       changed: (returned) => {
         this.views.follow(returned);
         this.history?.durable.suspicionsChanged();
+        this.seeds.stateChanged();
       },
       seemsStopped: (member) => this.history?.durable.silent.seemsStopped(member),
       probed: (member, roundTripMs) => this.history?.durable.probed(member, roundTripMs),
@@ -222,6 +225,7 @@ export class MeshComponents implements HistoryHost {
       {
         isReady: () => this.gate.open,
         hasLeft: () => this.lifecycle.leaving?.saidGoodbye ?? false,
+        isSearching: () => this.lifecycle.seedState() === 'searching',
         relayOf: (link) => this.relays.relayOf(link),
         adopt: (record) => this.peerLifecycle.adopt(record),
         began: (peer, sentChangeCount) => {

@@ -1,5 +1,7 @@
 /** Takes a node through its phases: joining, ready, leaving and left. It also runs the node's periodic checks. */
+import { DURABLE } from '../features.js';
 import type { MemberRecord } from '../frames/index.js';
+import type { SeedState } from '../membership/seeds.js';
 import { CUT_OFF } from '../message/publish-refusal.js';
 import type { Phase } from '../monitoring/mesh-status.js';
 import type { Ports } from '../ports.js';
@@ -55,6 +57,38 @@ export class NodeLifecycle {
   private dialSeeds(): void {
     for (const address of this.parts.seeds.addresses())
       if (this.parts.gate.needs(address)) this.parts.dialer.want(address);
+  }
+
+  seedState(): SeedState {
+    const { gate, peers } = this.parts;
+    if (!gate.open) return 'joining';
+    if (this.phase === 'ready' && this.lacksStoringNode()) return 'searching';
+    return peers.inView.length === 0 ? 'alone' : 'together';
+  }
+
+  /**
+   * Returns true for a gateway without a responsive full node, and for a diskless node whose durable channels have no
+   * responsive node with a disk. Such nodes are rarely seeds, so a node that returns cannot find them.
+   */
+  private lacksStoringNode(): boolean {
+    const { options, peers, membership, history } = this.parts;
+    const needsDisk = this.ports.store === undefined && history?.policies.hasDurableRules === true;
+    if (options.node.role !== 'gateway' && !needsDisk) return false;
+    return !peers.inView.some(({ nodeId, record, offered }) => {
+      const isSuitable = needsDisk ? offered.includes(DURABLE) : record.configuredRole !== 'gateway';
+      return isSuitable && record.role === 'full' && membership.stateOf(nodeId) === 'alive';
+    });
+  }
+
+  /** Dials the new seed addresses. A searching node also dials the earlier ones, where a node may have started meanwhile. */
+  seedsResolved(added: readonly string[], all: readonly string[]): void {
+    const { peerLifecycle, peers, gate, dialer } = this.parts;
+    peerLifecycle.seedsFound(added);
+    if (this.seedState() !== 'searching') return;
+    const connected = new Set(
+      peers.inView.filter(({ session }) => session !== null).map(({ record }) => record.address),
+    );
+    for (const address of all) if (!connected.has(address) && !gate.isOwnAddress(address)) dialer.tryNow(address);
   }
 
   /** Leaves gracefully (rule 18). `drain` must close the clients and then call its argument. */

@@ -85,6 +85,11 @@ export class Dialer {
     this.want(address);
   }
 
+  /** Like `tryOnce`, but does not wait for the backoff after an earlier failure. */
+  tryNow(address: string): void {
+    if (!this.stopped && !this.deps.isDialing(address)) this.deps.dial(address);
+  }
+
   /** Records the result of a dial. A success resets the backoff. */
   ended(address: string, success: boolean, cause: string): void {
     this.retryUnlessDone(address, success, cause);

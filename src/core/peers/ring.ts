@@ -8,7 +8,7 @@
 import { hash128 } from './hash128.js';
 import { type Continuum, continuumOf } from './ring-points.js';
 
-/** The ring parameters. They are part of the view digest and must be equal on all nodes. */
+/** The ring parameters. They are part of the view digest, and ring-settings.ts makes the members agree on them. */
 export interface RingShape {
   /** Maximum mesh size at which every member owns every channel. */
   readonly replicateAllUpTo: number;

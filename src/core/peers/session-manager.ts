@@ -25,6 +25,8 @@ export interface SessionEvents {
   isReady(): boolean;
   /** Returns true if this node has left the mesh and accepts no new sessions (rule 18). */
   hasLeft(): boolean;
+  /** Returns true while this node searches its seeds for a node that stores data. */
+  isSearching(): boolean;
   /** Returns the Peer for a process, replacing any earlier process with the same node ID. */
   adopt(record: MemberRecord): Peer;
   /** The peer has the member records up to `sentChangeCount`, which is a value of `Membership.changeCount`. */
@@ -120,8 +122,11 @@ export class SessionManager {
     this.handshakes.set(link, handshake);
     if (dialed === null) return;
     const known = this.peers.find(peer);
+    // If the peer's host has failed, its session is still open, and this link may lead to its next process.
+    const mayHaveMoved = this.membership.member(peer)?.state === 'suspect' && this.events.isSearching();
     // The peer has connected in the meantime, or the dialed address is another address of a connected peer.
-    if (known?.session && known.session.relayedBy === null) return this.abort(handshake, 'already connected', 'open');
+    if (known?.session && known.session.relayedBy === null && !mayHaveMoved)
+      return this.abort(handshake, 'already connected', 'open');
     this.ports.links.send(link, 'control', [{ kind: 'hello', ...this.handshakeFields(++this.lastNumber, known) }]);
   }
 

@@ -9,6 +9,7 @@ import type { Log } from '../ports.js';
 import { type Hash, hash128 } from './hash128.js';
 import type { RingShape } from './ring.js';
 import { Ring } from './ring.js';
+import { agreedShape, shapeHash, shapeWithHash } from './ring-settings.js';
 
 export class View {
   /** The members, sorted by node ID. Their suspicion state may be out of date. */
@@ -22,23 +23,32 @@ export class View {
   readonly gateways: ReadonlySet<string>;
   readonly digest: string;
   readonly ring: Ring;
+  readonly shape: RingShape;
 
-  constructor(
-    records: Iterable<MemberRecord>,
-    readonly shape: RingShape,
-  ) {
+  /** `ownShape` applies only if no record has ring settings. */
+  constructor(records: Iterable<MemberRecord>, ownShape: RingShape) {
     this.members = [...records].filter(isLive).sort(byNodeId);
     const hasZones = this.members.every((member) => member.zone !== '');
     this.zones = hasZones ? new Map(this.members.map(({ nodeId, zone }) => [nodeId, zone])) : null;
     this.gateways = new Set(gatewaysAmong(this.members).map(({ nodeId }) => nodeId));
-    this.digest = digestOf(this.members, shape, hasZones, this.gateways.size > 0);
+    const owners = this.members.filter(({ role, nodeId }) => role === 'full' && !this.gateways.has(nodeId));
+    this.shape = agreedShape(this.members, owners) ?? ownShape;
+    this.digest = digestOf(this.members, this.shape, hasZones, this.gateways.size > 0);
     this.ring = new Ring(
-      this.members
-        .filter(({ role, nodeId }) => role === 'full' && !this.gateways.has(nodeId))
-        .map(({ nodeId }) => nodeId),
-      shape,
+      owners.map(({ nodeId }) => nodeId),
+      this.shape,
       this.zones ?? undefined,
     );
+  }
+
+  /** Returns the ring parameters with which these members have the given digest, or null if it describes other members. */
+  shapeBehind(digest: string): RingShape | null {
+    if (digest === this.digest) return this.shape;
+    const withGateways = this.gateways.size > 0;
+    const { a, b } = shapeHash(this.shape, withGateways);
+    const difference = (at: number): number =>
+      Number.parseInt(digest.slice(at, at + 8), 16) - Number.parseInt(this.digest.slice(at, at + 8), 16);
+    return shapeWithHash({ a: (a + difference(0)) >>> 0, b: (b + difference(8)) >>> 0 }, withGateways);
   }
 }
 
@@ -66,7 +76,7 @@ function digestOf(
   withZones: boolean,
   withGateways: boolean,
 ): string {
-  let { a, b } = hash128(`ring ${shape.replicateAllUpTo} ${shape.replicas}${withGateways ? ' gateways' : ''}`);
+  let { a, b } = shapeHash(shape, withGateways);
   for (const member of members) {
     const hash = memberHash(member, withZones);
     a = (a + hash.a) >>> 0;

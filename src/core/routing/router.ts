@@ -62,8 +62,7 @@ export class Router implements Forwarding {
     private readonly owners: Pick<Owners, 'owns' | 'ownsAll'>,
     private readonly node: RouterHost,
     private readonly ports: Pick<Ports, 'clock' | 'log' | 'meter'>,
-    private readonly limits: Pick<Tuning, 'publishTimeoutMs' | 'floodsPerSecond' | 'floodBurst' | 'replicateAllUpTo'> &
-      Timeouts,
+    private readonly limits: Pick<Tuning, 'publishTimeoutMs' | 'floodsPerSecond' | 'floodBurst'> & Timeouts,
   ) {
     this.floods = new TokenBucket(limits.floodsPerSecond, limits.floodBurst, ports.clock.now());
   }
@@ -180,7 +179,7 @@ export class Router implements Forwarding {
 
   /** Returns true if `peers` are most of a large view, in which case the send counts as a flood. */
   private isWide(peers: readonly Peer[]): boolean {
-    return peers.length > this.limits.replicateAllUpTo && peers.length * 2 > this.peers.inView.length;
+    return peers.length > this.peers.view.shape.replicateAllUpTo && peers.length * 2 > this.peers.inView.length;
   }
 
   /** Takes a token from the flood budget (rule 17). Returns false if there is none. */

@@ -6,6 +6,7 @@
 import { NO_TTL_MS } from '../../core/history/log/policy.js';
 import type { Tuning } from '../../core/mesh-options.js';
 import { drawMaps, type MapShape } from '../maps/shape.js';
+import type { RingChanges } from '../scenario/rings.js';
 import { drawRoles, type RoleShape } from '../scenario/roles.js';
 import type { LatencyShape } from '../world/network.js';
 import { SeededRandom } from '../world/random.js';
@@ -161,6 +162,7 @@ export interface DurableScenario {
   /** The number of sites without a disk. */
   readonly gateways: number;
   readonly roles?: RoleShape;
+  readonly rings?: RingChanges;
   /** If true, the first process on each of the first sites runs the protocol of release 0.4.0. */
   readonly startsOlder?: boolean;
   /** The zone of each site, by its index. */

@@ -141,6 +141,7 @@ export class DurableSimulation {
       without,
       zones: { names: zones, olderShare: 0 },
       roles: this.scenario.roles,
+      rings: this.scenario.rings,
       network: new Network(time, new SeededRandom(seed, 'network'), latency, LANE_BATCHES),
       names: new NameService(time, new SeededRandom(seed, 'names'), false),
       history: [

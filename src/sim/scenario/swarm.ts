@@ -23,6 +23,7 @@ import {
 } from './fault-plan.js';
 import { drawKeys, type KeyShape } from './keys.js';
 import { drawMapProfile, withMaps } from './map-swarm.js';
+import type { RingChanges } from './rings.js';
 import { drawRoles, type RoleShape } from './roles.js';
 import { withVariations } from './variations.js';
 import type { HistoryShape, Load, Patterns, PresenceShape } from './workloads.js';
@@ -47,6 +48,7 @@ export interface Swarm {
   /** If omitted, each node has its own zone. */
   readonly zones?: ZoneShape;
   readonly roles?: RoleShape;
+  readonly rings?: RingChanges;
   readonly occupancy?: SimOccupancy;
   readonly slowestClock: number;
   readonly fastestClock: number;

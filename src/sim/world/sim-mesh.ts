@@ -24,8 +24,12 @@ export class SimMesh extends Mesh {
     else if (isMapRule(disabledRule)) MAP_OVERRIDES[disabledRule](this.parts.needHistory());
     else if (disabledRule !== undefined) OVERRIDES[disabledRule](this.parts);
     // The simulator passes frames unencoded, so this override stands in for a decoder that does not know the fields.
-    const { zone, configuredRole } = this.cluster.self();
-    const unknown = { ...(zone === '' && { zone }), ...(configuredRole === '' && { configuredRole }) };
+    const { zone, configuredRole, ring } = this.cluster.self();
+    const unknown = {
+      ...(zone === '' && { zone }),
+      ...(configuredRole === '' && { configuredRole }),
+      ...(ring === '' && { ring }),
+    };
     if (Object.keys(unknown).length > 0)
       override(this.parts.sessions, 'received', (received) => (link, lane, frames) => {
         received(

@@ -1,6 +1,6 @@
 /** A simulated process: the real core Mesh with simulated ports. */
 
-import { FEATURES, GATEWAY_ROLE, RETRY_KEYS, ZONES } from '../../core/features.js';
+import { FEATURES, GATEWAY_ROLE, RETRY_KEYS, SHARED_SETTINGS, ZONES } from '../../core/features.js';
 import type { Frame } from '../../core/frames/index.js';
 import type { HistoryRule, MeshOptions, Tuning } from '../../core/mesh-options.js';
 import type { Message } from '../../core/message/message.js';
@@ -9,6 +9,7 @@ import type { PresenceEvent } from '../../core/presence/entry-codec.js';
 import type { OccupancySink } from '../../core/presence/occupancy.js';
 import type { SafetyRule } from '../safety-rules.js';
 import { type KeyShape, lacksRetryKeys } from '../scenario/keys.js';
+import { type RingChanges, ringOfProcess } from '../scenario/rings.js';
 import { lacksRoles, type RoleShape } from '../scenario/roles.js';
 import { lacksZones, type ZoneShape } from '../scenario/zones.js';
 import type { Trace } from '../trace.js';
@@ -49,6 +50,8 @@ export interface Site {
   history?: MeshOptions['history'];
   /** The protocol features that the next process lacks, like an older release. */
   lacks?: readonly string[];
+  /** Overrides of the world's tuning for the next process. */
+  tuning?: Partial<Tuning>;
 }
 
 /** The events that a node reports to the simulation. */
@@ -77,6 +80,7 @@ export interface World {
   readonly olderNodes?: readonly string[];
   readonly zones?: ZoneShape;
   readonly roles?: RoleShape;
+  readonly rings?: RingChanges;
   readonly keys?: KeyShape;
   readonly trace: Trace;
   readonly tuning: Partial<Tuning>;
@@ -173,12 +177,14 @@ export class SimNode implements Host {
     if (lacksZones(seed, this.index, zones)) lacks.push(ZONES, GATEWAY_ROLE);
     if (lacksRoles(seed, this.index, roles)) lacks.push(GATEWAY_ROLE);
     if (lacksRetryKeys(seed, this.index, this.world.keys)) lacks.push(RETRY_KEYS);
+    const ring = this.world.rings && ringOfProcess(seed, this.index, this.world.rings);
+    if (ring === 'older') lacks.push(SHARED_SETTINGS);
     const features = FEATURES.filter((name) => !isOldest && !lacks.includes(name));
     const role = this.site.disk === undefined && roles?.gateways.includes(this.site.index) ? 'gateway' : 'full';
     const zone = zones?.names[this.site.index % zones.names.length];
     return {
       node: { nodeId, address, api: '', version: 'simulated', zone, role, features },
-      tuning,
+      tuning: { ...tuning, ...(ring !== 'older' && !isOldest && ring), ...this.site.tuning },
       history: 'history' in this.site ? this.site.history : history?.length ? history : undefined,
       storage,
       occupancy: isOldest ? undefined : occupancy,

@@ -17,6 +17,7 @@ const record: fc.Arbitrary<MemberRecord> = fc.record({
   accuser: fc.constant(''),
   zone: fc.constant(''),
   configuredRole: fc.constant(''),
+  ring: fc.constant(''),
 });
 const base = recordOf('a');
 

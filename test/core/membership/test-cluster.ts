@@ -73,7 +73,16 @@ export class TestCluster {
   add(nodeId: string, boot = this.random.uint32() & 0x7fffffff): Membership {
     const log = { debug: noop, info: noop, warn: noop, error: noop };
     const membership: Membership = new Membership(
-      { nodeId, address: `${nodeId}:6788`, api: '', version: '1', zone: 'zone', configuredRole: 'full', boot },
+      {
+        nodeId,
+        address: `${nodeId}:6788`,
+        api: '',
+        version: '1',
+        zone: 'zone',
+        configuredRole: 'full',
+        ring: '',
+        boot,
+      },
       this.timings,
       {
         clock: this.clock,

@@ -64,7 +64,7 @@ export class LatencyMonitor {
   constructor(
     private readonly context: CoreContext,
     rpc: PeerRpc,
-    private readonly cluster: Pick<ClusterState, 'view' | 'transfer' | 'exclusions'>,
+    private readonly cluster: Pick<ClusterState, 'lastPlacement' | 'view' | 'transfer' | 'exclusions'>,
     private readonly disk: Pick<LocalDisk, 'health' | 'identity'>,
   ) {
     this.request = new PeerRequest(rpc, ofFeature(DURABLE_LATENCY, 'report'), (report, respond) => {
@@ -154,7 +154,8 @@ export class LatencyMonitor {
   /** `others` has the totals of the other nodes. */
   private judge(own: Omit<Lag, 'usualMs'>, others: readonly number[]): void {
     const { health } = this.disk;
-    const { slowReplicaMs, slowReplicaSeconds, replicas } = this.context.tuning;
+    const { slowReplicaMs, slowReplicaSeconds } = this.context.tuning;
+    const { replicas } = this.cluster.lastPlacement?.roster ?? this.cluster.view;
     const lag = { ...own, usualMs: median(others) };
     this.updateWarning(lag, others.length > 0 && isMuchSlower(totalOf(own), lag.usualMs, this.warningMs));
     const ownMs = totalOf(own) * (health.isSlow ? HYSTERESIS : 1);

@@ -57,7 +57,7 @@ export class RosterAgent implements RosterParticipant {
     private readonly deps: AgentDeps,
   ) {
     const { host } = owner;
-    const planner = new RosterPlanner(context.tuning.replicas, () => randomId(host.ports.random));
+    const planner = new RosterPlanner(() => randomId(host.ports.random));
     this.coordinator = new RosterCoordinator(context, host, planner, this);
     this.readiness = new Readiness(disk.identity, host.gate, host.peers);
     this.absences = new Absences(context.clock, { ...STORAGE_DEFAULTS, ...host.options.storage }.restartGraceMs);
@@ -146,6 +146,7 @@ export class RosterAgent implements RosterParticipant {
       nodeId,
       diskId,
       zone: options.node.zone ?? nodeId,
+      replicas: this.context.tuning.replicas,
       version: this.version,
       rosters,
       replacesDamaged,
@@ -184,6 +185,12 @@ export class RosterAgent implements RosterParticipant {
     const { log, version } = proposal;
     if (version !== this.version || lastTerm(log) <= lastTerm(rosters) || this.isDiscarding) return respond(false);
     this.endTerm();
+    // An older coordinator proposes its own number of replicas without asking the other nodes.
+    const { replicas } = log.unsettled.at(-1)!;
+    if (log.settled !== null && replicas !== log.settled.replicas && replicas !== this.context.tuning.replicas) {
+      this.cluster.wait(obstacleOf('replicas_differ', this.view.nodeIds.slice(0, 1), String(log.settled.replicas)));
+      return respond(false);
+    }
     const isDiverged = log.unsettled.at(-1)!.diverged?.includes(diskId) ?? false;
     // Every member of a roster accepts it, so a member that does not know it has been reverted to an older state.
     const isBehind = diskIdsOf(log.settled?.members ?? []).has(diskId) && lastTerm(rosters) < log.settled!.number;

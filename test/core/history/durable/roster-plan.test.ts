@@ -28,7 +28,7 @@ function node(nodeId: string, rosters: RosterLog | null, more: Partial<NodeState
 }
 
 const planOf = (states: NodeState[]) =>
-  new RosterPlanner(3, () => 'new').plan(states, 9, { isIncremental: false, allowsAway: false });
+  new RosterPlanner(() => 'new').plan(states, 9, { isIncremental: false, allowsAway: false, replicas: 3 });
 
 /** Summarizes the plan as "members/voters", as the obstacle with its nodes, or as the disks to discard. */
 function plan(...states: NodeState[]): string {

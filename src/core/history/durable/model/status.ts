@@ -13,6 +13,7 @@ export interface RosterObstacle {
    * - `no_storage`: no member has a data directory, or `nodes` lack one while a member runs an older release.
    * - `foreign`: `nodes` hold the data of different clusters.
    * - `duplicate_disk`: `nodes` use copies of one data directory.
+   * - `replicas_differ`: the coordinator in `nodes` runs an older release and proposes another number of replicas.
    * - `unreachable`: `nodes` did not respond.
    */
   readonly reason:
@@ -24,6 +25,7 @@ export interface RosterObstacle {
     | 'no_storage'
     | 'foreign'
     | 'duplicate_disk'
+    | 'replicas_differ'
     | 'unreachable';
   readonly nodes: readonly string[];
   /** An explanation for operators that names the nodes and the remedy. */

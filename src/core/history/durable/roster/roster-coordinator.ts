@@ -17,6 +17,7 @@ import {
   diskIdsOf,
   isAway,
   lastTerm,
+  mergeLogs,
   missingDisks,
   nodeIdsOf,
   openRosters,
@@ -222,7 +223,12 @@ export class RosterCoordinator {
     if (term === 0 || participants !== states.length || states.some((state) => state.term !== term)) return false;
     const known = [this.proposed, this.self.definition].find((one) => lastTerm(one?.log ?? null) === term);
     if (!known) return false;
-    const away = openRosters(known.log).at(-1)!.members.filter(isAway);
+    const roster = openRosters(known.log).at(-1)!;
+    // The last member with another setting may have been removed when this roster settled.
+    const log = mergeLogs([known.log, ...states.flatMap(({ rosters }) => rosters ?? [])]);
+    if (log.settled?.number === term && this.planner.replicasFor(log, states, this.self.view) !== roster.replicas)
+      return false;
+    const away = roster.members.filter(isAway);
     if (away.some((member) => !this.self.view.allowsAway || !mayBeAway(member, states))) return false;
     const transfer =
       (['running', 'blocked'] as const).find((stage) => states.some((state) => state.transfer === stage)) ?? 'complete';

@@ -1,6 +1,7 @@
 /** Decides from the states of the nodes in a view whether they may form the next roster, and what it contains (rule D2). */
 
 import type { StorageOptions } from '../../../mesh-options.js';
+import { mostCommon } from '../../../util/most-common.js';
 import { distinctSets, type RuleSet } from '../../log/policy.js';
 import type { ClockReport } from '../disk/retention-clock.js';
 import { type Ancestry, ancestryOf, divergedDisks } from '../model/ancestry.js';
@@ -32,6 +33,8 @@ export interface NodeState extends RosterMember, Omit<StorageOptions, 'restartGr
   /** A release before 0.6.0 omits the grace period, and the IDs of the disks for which it has ended. */
   readonly restartGraceMs?: number;
   readonly overdue?: readonly string[];
+  /** The node's own `cluster.ring.replicas`. A release before 0.14.0 omits it. */
+  readonly replicas?: number;
   /** Increases whenever the node accepts or abandons a roster. A proposal is valid only for the version that it names. */
   readonly version: number;
   readonly rosters: RosterLog | null;
@@ -103,12 +106,13 @@ export function obstacleOf(reason: RosterObstacle['reason'], nodes: readonly str
         : `${names} cannot store durable history; a member without storage.directory requires lumesh 0.5.0 or later on all nodes`,
     foreign: `${names} hold the data of different clusters; stop the nodes that do not belong, and move their data directories away`,
     duplicate_disk: `${names} use copies of the same data directory; stop one of them, and give it an empty directory`,
+    replicas_differ: `${names} runs a release before 0.14.0 and has another cluster.ring.replicas; stop that node, or restart it with the value ${detail}`,
     unreachable: `${names} did not respond; check their disks and network links`,
   };
   return { reason, nodes, text: texts[reason] };
 }
 
-type Protocol = Pick<StorageView, 'isIncremental' | 'allowsAway'>;
+type Protocol = Pick<StorageView, 'isIncremental' | 'allowsAway' | 'replicas'>;
 
 /** Returns true if no node has seen the grace period of the member end. */
 export function mayBeAway(member: Disk, states: readonly NodeState[]): boolean {
@@ -118,13 +122,11 @@ export function mayBeAway(member: Disk, states: readonly NodeState[]): boolean {
 }
 
 export class RosterPlanner {
-  constructor(
-    private readonly replicas: number,
-    private readonly newId: () => string,
-  ) {}
+  constructor(private readonly newId: () => string) {}
 
   /** `states` must be sorted by node ID, and `number` must be higher than every roster number in them. */
-  plan(states: readonly NodeState[], number: number, { isIncremental, allowsAway }: Protocol): RosterPlan {
+  plan(states: readonly NodeState[], number: number, protocol: Protocol): RosterPlan {
+    const { isIncremental, allowsAway } = protocol;
     const conflict = conflictOf(states);
     if (conflict !== null) return { kind: 'wait', obstacle: conflict, log: null };
     const diskIds = disksToDiscard(states);
@@ -146,11 +148,12 @@ export class RosterPlanner {
     const isOutvoted = openRosters(log).some((open) => isMajorityAbsent(open, diskIdsOf(states)));
     const term = isOutvoted ? number + OUTVOTED_JUMP : number;
     const losslessSince = isOutvoted || mayOverlookChannels(base, states) ? term : lastLosslessSince(base, term);
+    const replicas = this.replicasFor(base, states, protocol);
     const roster: Roster = {
       number: term,
-      members: allowsAway ? this.withAway(members, base, states) : members,
+      members: allowsAway ? this.withAway(members, replicas, base, states) : members,
       voters,
-      replicas: this.replicas,
+      replicas,
       minMembers: nextMin,
       ...(isIncremental ? { ...historyOf(base, states), diverged, losslessSince } : {}),
     };
@@ -158,8 +161,25 @@ export class RosterPlanner {
     return { kind: 'form', log: mergeLogs([base, { ...base, unsettled: [roster] }]), ancestry };
   }
 
+  /**
+   * Returns the number of replicas for the next roster. A change copies or deletes data, so it needs the same setting on
+   * at least two nodes, on all participants, and on all members of the settled roster that are not forgotten.
+   */
+  replicasFor({ settled, forgotten }: RosterLog, states: readonly NodeState[], protocol: Protocol): number {
+    const settings = states.map(({ replicas = protocol.replicas }) => replicas);
+    if (settled === null) return mostCommon(settings);
+    const accounted = diskIdsOf([...states, ...forgotten]);
+    const isComplete = states.length > 1 && settled.members.every((member) => accounted.has(realDiskId(member)));
+    return isComplete && new Set(settings).size === 1 ? settings[0] : settled.replicas;
+  }
+
   /** Adds the established members that are stopping or absent, so that their channels need not be copied. */
-  private withAway(members: RosterMember[], log: RosterLog, states: readonly NodeState[]): RosterMember[] {
+  private withAway(
+    members: RosterMember[],
+    replicas: number,
+    log: RosterLog,
+    states: readonly NodeState[],
+  ): RosterMember[] {
     const established = new Set(log.settled?.members.map(realDiskId));
     const forgotten = diskIdsOf(log.forgotten);
     const isAbsent = (member: RosterMember): boolean =>
@@ -174,12 +194,11 @@ export class RosterPlanner {
       .map((member) => ({ ...member, zone: currentNameOf(member.zone, previous, members) }));
     const all = [...members, ...away.map(asAway)].sort((a, b) => (a.nodeId < b.nodeId ? -1 : 1));
     // In a cluster that has no more members than replicas, every member holds every channel anyway.
-    return away.length > 0 && all.length > this.replicas && this.hasEnoughReplicas(all) ? all : members;
+    return away.length > 0 && all.length > replicas && this.hasEnoughReplicas(all, replicas) ? all : members;
   }
 
   /** Rule D15: returns true if each channel lacks at most one of its replicas, and keeps at least two. */
-  hasEnoughReplicas(members: readonly RosterMember[]): boolean {
-    const { replicas } = this;
+  hasEnoughReplicas(members: readonly RosterMember[], replicas: number): boolean {
     const sets = ringOf({ members, replicas }).replicaSets();
     return sets.every(({ length }) => length >= Math.max(2, replicas - 1));
   }

@@ -15,6 +15,8 @@ export interface StorageView {
   readonly isIncremental: boolean;
   /** False if a member runs a release before 0.6.0, which would send requests to a member that is away. */
   readonly allowsAway: boolean;
+  /** The view's number of replicas. A release before 0.14.0 has the same digest only if this is its own setting. */
+  readonly replicas: number;
 }
 
 export function storageViewOf(host: HistoryHost, silent: ReadonlySet<string>): StorageView {
@@ -26,8 +28,8 @@ export function storageViewOf(host: HistoryHost, silent: ReadonlySet<string>): S
     .filter(({ features, offered }) => features !== null && !offered.includes(DURABLE))
     .map(({ nodeId }) => nodeId);
   if (host.ports.store === undefined) gateways.push(peers.selfId);
-  if (!isIncremental)
-    return { nodeIds: members.map(({ nodeId }) => nodeId), gateways, digest: peers.digest, isIncremental, allowsAway };
+  const common = { gateways, isIncremental, allowsAway, replicas: shape.replicas };
+  if (!isIncremental) return { nodeIds: members.map(({ nodeId }) => nodeId), digest: peers.digest, ...common };
   // A member counts from its first session, which shows whether it has a data directory.
   const withDisks = members.filter(({ nodeId }) =>
     nodeId === peers.selfId ? host.ports.store !== undefined : peers.find(nodeId)!.offered.includes(DURABLE),
@@ -38,5 +40,5 @@ export function storageViewOf(host: HistoryHost, silent: ReadonlySet<string>): S
   const { a, b } = hash128(
     JSON.stringify([shape.replicas, storing.map(({ nodeId, boot, gen, role }) => [nodeId, boot, gen, role])]),
   );
-  return { nodeIds: storing.map(({ nodeId }) => nodeId), gateways, digest: `${a}-${b}`, isIncremental, allowsAway };
+  return { nodeIds: storing.map(({ nodeId }) => nodeId), digest: `${a}-${b}`, ...common };
 }
