@@ -53,6 +53,7 @@ function createManager(...others: MemberRecord[]) {
   const events: SessionEvents = {
     dialEnded: (address, end) => void recorded.push(`dial of ${address} ended: ${end}`),
     hasLeft: () => left.has,
+    isSearching: () => false,
     isReady: () => ready.is,
     adopt: ({ nodeId }) => peers.find(nodeId)!,
     began: ({ nodeId }) => void recorded.push(`met ${nodeId}`),
