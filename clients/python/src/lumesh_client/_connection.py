@@ -30,8 +30,9 @@ class HTTPConnection(connection.HTTPConnection):
             self.timeout = timeout
         self.sock.settimeout(timeout)
 
-    def getresponse(self) -> HTTPResponse:  # type: ignore[override]
-        response = super().getresponse()
+    def getresponse(self, *args: Any, **kwargs: Any) -> HTTPResponse:  # type: ignore[override]
+        # niquests replaces urllib3 with a fork that passes arguments.
+        response = super().getresponse(*args, **kwargs)
         self._used_at = time.time()
         return response
 
@@ -48,5 +49,9 @@ _SUBCLASSES: dict[type, Any] = {connection.HTTPConnection: HTTPConnection, conne
 
 
 def add_timeouts(pool: HTTPConnectionPool) -> None:
-    """Keeps a connection class that another library has installed, for example to record requests in tests."""
-    pool.ConnectionCls = _SUBCLASSES.get(pool.ConnectionCls, pool.ConnectionCls)
+    """Keeps a connection class that another library has installed, for example to record requests in tests.
+
+    Call this before each request, because vcrpy installs a different class for each cassette.
+    """
+    installed = type(pool).ConnectionCls
+    pool.ConnectionCls = _SUBCLASSES.get(installed, installed)

@@ -40,6 +40,7 @@ class Pool:
 
     def _send(self, request: Request, connect_timeout: float | None) -> Response:
         connections, prefix = self._routes[request.endpoint]
+        add_timeouts(connections)
         connect_seconds.set(connect_timeout)
         try:
             response = connections.urlopen(
@@ -82,7 +83,6 @@ def _route(endpoint: Endpoint, size: int) -> tuple[urllib3.HTTPConnectionPool, s
             ssl_context=context,
         )
     connections = manager.connection_from_url(endpoint.url)
-    add_timeouts(connections)
     return connections, endpoint.url if proxy and url.scheme == "http" else url.path
 
 
