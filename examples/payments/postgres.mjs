@@ -91,9 +91,8 @@ async function runSql(url, sql) {
 }
 
 /** Starts a new database on a loopback port. Returns the server, and a URL with the superuser's password. */
-export async function startPostgres({ port, schema, settings = {}, files = {} }) {
+export async function startPostgres({ port, schema, settings = {}, files = {}, folder = findPostgres() }) {
   port ??= await freePort();
-  const folder = findPostgres();
   const password = randomBytes(16).toString('hex');
   const url = `postgres://postgres:${password}@127.0.0.1:${port}/postgres`;
   const options = { port, listen_addresses: '127.0.0.1', unix_socket_directories: '', ...settings };

@@ -2,7 +2,15 @@
 import { readFileSync } from 'node:fs';
 import tls, { type ConnectionOptions } from 'node:tls';
 
-export const TLS_PARAMETERS = ['ssl', 'sslmode', 'sslrootcert', 'sslcert', 'sslkey', 'uselibpqcompat'];
+export const TLS_PARAMETERS = [
+  'ssl',
+  'sslmode',
+  'sslrootcert',
+  'sslcert',
+  'sslkey',
+  'sslnegotiation',
+  'uselibpqcompat',
+];
 
 const MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full', 'no-verify'] as const;
 type Mode = (typeof MODES)[number];
@@ -24,6 +32,8 @@ export interface TlsSettings {
   readonly rootCert?: string;
   readonly cert?: string;
   readonly key?: string;
+  /** The parameter `sslnegotiation`, which pg validates. If it stayed in the URL, pg would discard the other settings. */
+  readonly negotiation?: string;
   readonly warnings: readonly string[];
 }
 
@@ -68,7 +78,7 @@ export function readTlsSettings(parameters: Values, env: Values): TlsSettings | 
     ].join('; ');
   const cert = parameters.sslcert || variable('PGSSLCERT', fileProblem);
   const key = parameters.sslkey || variable('PGSSLKEY', fileProblem);
-  return { mode, source, rootCert, cert, key, warnings };
+  return { mode, source, rootCert, cert, key, negotiation: parameters.sslnegotiation, warnings };
 }
 
 /**

@@ -26,7 +26,6 @@ const PG_PARAMETERS = [
   'options',
   'application_name',
   'fallback_application_name',
-  'sslnegotiation',
   'statement_timeout',
   'lock_timeout',
   'query_timeout',

@@ -1,6 +1,6 @@
 /** Connects to PostgreSQL. This is the only file that loads the `pg` package. */
 import type { ConnectionOptions } from 'node:tls';
-import type { Client } from 'pg';
+import type { Client, ClientConfig } from 'pg';
 import { lazyPackage } from '../runtime/lazy.js';
 import { isTlsOptional, serverHasNoTls, tlsAdvice, tlsOptions } from './database-tls.js';
 import { type DatabaseUrl, MALFORMED_URL, parseDatabaseUrl } from './database-url.js';
@@ -14,10 +14,11 @@ export const QUERY_TIMEOUT_MS = 30_000;
 /** The SQLSTATE classes of a refused login: 28 in PostgreSQL, and 08 in PgBouncer. */
 const LOGIN_REFUSED = /^(28|08)/;
 
-function createClient({ connectionString }: DatabaseUrl, ssl: ConnectionOptions | false): Client {
+function createClient({ connectionString, tls }: DatabaseUrl, ssl: ConnectionOptions | false): Client {
   return new (pg().Client)({
     connectionString,
     ssl,
+    sslnegotiation: tls.negotiation as ClientConfig['sslnegotiation'],
     fallback_application_name: 'lumesh outbox',
     connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
     query_timeout: QUERY_TIMEOUT_MS,

@@ -28,11 +28,13 @@ export interface PostgresOptions {
   readonly settings?: Readonly<Record<string, string | number>>;
   /** The contents of files that the server owns, such as a TLS key. A setting refers to one as `../NAME`. */
   readonly files?: Readonly<Record<string, string | Buffer>>;
+  /** The folder of the server's programs. */
+  readonly folder?: string;
 }
 
-export async function startPostgres({ settings, files }: PostgresOptions = {}): Promise<Database> {
+export async function startPostgres({ settings, files, folder }: PostgresOptions = {}): Promise<Database> {
   const port = await claimPort();
-  const { server, url } = await example.startPostgres({ port, files, settings: { fsync: 'off', ...settings } });
+  const { server, url } = await example.startPostgres({ port, files, folder, settings: { fsync: 'off', ...settings } });
   return control(server, url, port);
 }
 

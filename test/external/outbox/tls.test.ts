@@ -5,12 +5,13 @@ import { resolve } from 'node:path';
 import tls from 'node:tls';
 import t from 'tap';
 import { checkDatabaseUrl, connect } from '../../../src/outbox/database.js';
+import { missing } from '../../support/missing.js';
 import { claimPort } from '../../support/ports.js';
 import { until } from '../../support/until.js';
 import { connect as connectDirectly, runCommand } from './fixture.js';
 import { pgBouncerIsMissing as skip, startPgBouncer, startPostgres } from './postgres.js';
 
-const { PSQL } = process.env;
+const { PSQL, POSTGRES_17 = '/opt/lumesh-ci-postgres/bin' } = process.env;
 const [CERT, KEY, OTHER_CERT] = ['first.cert', 'first.key', 'second.cert'].map((name) =>
   resolve(`test/api/fixtures/${name}.pem`),
 );
@@ -103,4 +104,24 @@ t.test("Outbox: trusts the system's authorities with sslrootcert=system", { skip
   );
   await until(() => /does not exist|cannot use|invalid/.test(relay.output));
   t.match(relay.output, 'the table lumesh_outbox does not exist');
+});
+
+// Direct TLS needs PostgreSQL 17.
+const directTlsIsMissing = missing(`${POSTGRES_17}/postgres`, '--version');
+
+t.test('Outbox: applies the TLS settings with sslnegotiation=direct', { skip: directTlsIsMissing }, async (t) => {
+  const server = await startPostgres({ files, settings, folder: POSTGRES_17 });
+  t.teardown(() => server.stop());
+  const resultOf = (query: string) => relayResult(`${server.url}?sslnegotiation=direct&${query}`);
+  for (const query of [
+    'sslmode=require',
+    'sslmode=prefer',
+    `sslrootcert=${CERT}`,
+    `sslmode=verify-full&sslrootcert=${CERT}`,
+  ])
+    t.equal(await resultOf(query), true, query);
+  t.match(await resultOf(''), /sslnegotiation makes the relay verify/);
+  t.match(await resultOf(`sslmode=verify-full&sslrootcert=${OTHER_CERT}`), /no authority in .*second/);
+  t.match(await resultOf('sslmode=disable'), /sslnegotiation=direct requires SSL/);
+  t.match(await resultOf('sslnegotiation=fast'), /Invalid sslnegotiation/);
 });
