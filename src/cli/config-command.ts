@@ -152,11 +152,16 @@ function callersOf({ access: { users } }: Config): string {
 }
 
 /** Checks the settings and loads the TLS files and scripts as `start` would. Throws ConfigError with every problem. */
-export async function checkConfig(origins: Origins, print: Print, warn: Print): Promise<void> {
+export async function checkConfig(
+  origins: Origins,
+  print: Print,
+  warn: Print,
+  { needsCodes = false } = {},
+): Promise<void> {
   const loaded = loadConfig(origins);
   const { checkScripts } = await import('../node/checks/check-script.js');
   const { checkTlsFiles } = await import('../node/checks/check-tls.js');
-  const { problems: scriptProblems, warnings, callable } = await checkScripts(loaded);
+  const { problems: scriptProblems, warnings, callable } = await checkScripts(loaded, { needsCodes });
   const tls = await checkTlsFiles(loaded);
   const problems = [...tls.problems, ...scriptProblems];
   for (const warning of [
@@ -183,6 +188,15 @@ export async function checkConfig(origins: Origins, print: Print, warn: Print): 
   for (const { entry, setting } of callable)
     print(`${entry} (${setting}) defines on_call, which ${callersOf(loaded.config)} can run with scripts.call`);
   print(`${origins.file} is valid`);
+}
+
+export async function checkConfigWithCodes(origins: Origins, print: Print, warn: Print): Promise<void> {
+  try {
+    await checkConfig(origins, print, warn, { needsCodes: true });
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    throw new CommandError(EXIT.usage, `invalid configuration:\n${error.messageWithCodes()}`);
+  }
 }
 
 /**

@@ -6,7 +6,7 @@ import { configurationDoc } from '../config/reference/generate-docs.js';
 import { readVariable } from '../config/sources/variables.js';
 import { InvariantError } from '../errors.js';
 import { version } from '../runtime/version.js';
-import { checkConfig, hashPassword, printConfig, readPassword } from './config-command.js';
+import { checkConfig, checkConfigWithCodes, hashPassword, printConfig, readPassword } from './config-command.js';
 import { configFile, fileArgument } from './config-file.js';
 import { CommandError, EXIT } from './exit.js';
 
@@ -481,11 +481,13 @@ function configuration(root: Command): void {
   withConfigFile(config.command('check'))
     .description('check the configuration and load its scripts, without starting a node')
     .option('--set <path=value>', 'override a setting (repeatable)', collect, [])
+    .addOption(new Option('--codes', 'print a code with each error, for the Helm chart').hideHelp())
     .action(async (given, options) => {
       const file = configFile(given, options.config);
       if (file === undefined)
         throw new CommandError(EXIT.usage, 'no configuration file to check: name one, or create ./lumesh.yaml');
-      await checkConfig({ file, env: process.env, flags: options.set }, print, printError);
+      const check = options.codes ? checkConfigWithCodes : checkConfig;
+      await check({ file, env: process.env, flags: options.set }, print, printError);
     });
   config
     .command('docs', { hidden: true })

@@ -6,17 +6,29 @@ import type { Stamps } from './reload/file-poller.js';
 import { documentedPath } from './sources/renamed.js';
 import { unitHint } from './sources/scalars.js';
 
+/**
+ * The Helm chart decides by these codes whether a missing Secret can explain an error, so they must not change:
+ * - `unknown_setting`: the configuration file has a key that is not a setting.
+ * - `invalid_literal`: a value is invalid, and does not look as if an unset variable had left it incomplete.
+ * - `script_error`: a script does not load, and would not load with a token key either.
+ */
+type ProblemCode = 'unknown_setting' | 'invalid_literal' | 'script_error';
+
 export interface Problem {
   /** The setting's path, such as `servers.0.port`. Empty if the error concerns the whole file. */
   readonly path: string;
   /** The source of the value: a file name, a `LUMESH_…` variable or `--set`. */
   readonly source: string;
   readonly text: string;
+  readonly code?: ProblemCode;
 }
+
+const describe = ({ path, text, source }: Problem): string => `${path || '(configuration)'}: ${text} [${source}]`;
 
 /** Thrown for an invalid configuration. `problems` lists every error that was found. */
 export class ConfigError extends Error {
   readonly problems: readonly Problem[];
+  private readonly codes: readonly (ProblemCode | undefined)[];
 
   constructor(
     problems: readonly Problem[],
@@ -28,11 +40,16 @@ export class ConfigError extends Error {
       source,
       text: redactUrls(text),
     }));
-    super(redacted.map((p) => `  ${p.path || '(configuration)'}: ${p.text} [${p.source}]`).join('\n'));
+    super(redacted.map((p) => `  ${describe(p)}`).join('\n'));
     this.name = 'ConfigError';
     this.problems = redacted;
+    this.codes = problems.map(({ code }) => code);
     // Printing the error must not show a secret that was given as a file name.
     Object.defineProperty(this, 'files', { enumerable: false });
+  }
+
+  messageWithCodes(): string {
+    return this.problems.map((problem, i) => `  [${this.codes[i] ?? 'other'}] ${describe(problem)}`).join('\n');
   }
 }
 
@@ -69,7 +86,8 @@ export function fromZod(
         const text = isFragment
           ? 'a key has no value; put values that contain commas in quotes'
           : unknownKey(key.split(/[:=]/)[0], known);
-        problems.push({ path: [...path, ...(isFragment ? [] : [safeKey(key)])].join('.'), source, text });
+        const code = isFragment ? undefined : 'unknown_setting';
+        problems.push({ path: [...path, ...(isFragment ? [] : [safeKey(key)])].join('.'), source, text, code });
       }
       continue;
     }
@@ -88,7 +106,10 @@ export function fromZod(
       ['invalid_format', 'custom'].includes(issue.code) && issue.message && !issue.message.startsWith('Invalid')
         ? issue.message
         : null;
+    const isShown = !isSecret && !/url$/i.test(dotted);
+    const isLiteral = isShown && (typeof given === 'number' || (isText && /[a-z\d]$/i.test(given)));
     problems.push({
+      code: isLiteral ? 'invalid_literal' : undefined,
       path: dotted,
       source: sourceOf(dotted),
       text: `${value} is not allowed, expected ${wanted ?? (unknown ? issue.message : expected)}${space}`,

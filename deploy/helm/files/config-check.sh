@@ -1,18 +1,27 @@
 # Runs `lumesh config check` in a pod that may lack some of a node's files or variables. The first argument has one line for
-# each text that identifies an error about them. The other arguments are passed to lumesh.
+# each of their paths and names, or * if they can supply any setting. The other arguments are passed to lumesh.
 uncertain=$1
 shift
-output=$(lumesh "$@" 2>&1)
-status=$?
 report() { printf '%s\n' "$output"; }
+output=$(lumesh "$@" --codes 2>&1)
+status=$?
+if [ $status = 2 ] && report | grep -qF "unknown option '--codes'"; then
+  # Images up to 0.13 print no codes, but their wording cannot change anymore.
+  output=$(lumesh "$@" 2>&1)
+  status=$?
+  output=$(report | sed -E '
+    /unknown setting/ s/^  /  [unknown_setting] /
+    /([[:alnum:]]"|[0-9]) is not allowed/ s/^  /  [invalid_literal] /
+    /does not load/ { /(without|needs) a token key/! s/^  /  [script_error] /; }')
+fi
 report
 [ $status = 2 ] || exit $status
 
 # One missing input can cause further errors, but not an unknown setting or an invalid literal value.
-report | grep -qE '(unknown setting|[[:alnum:]]" is not allowed|[0-9] is not allowed).*lumesh\.yaml' && exit 2
-# The chart's scripts must load, unless they lack a token key or the user mounts a volume in their folder.
+report | grep -qE '^  \[(unknown_setting|invalid_literal)\].*lumesh\.yaml' && exit 2
+# The chart's scripts must load, unless the user mounts a volume in their folder.
 if ! echo "$uncertain" | grep -qE '^/scripts(/|$)'; then
-  report | grep 'script /scripts/.* does not load' | grep -qv 'without a token key' && exit 2
+  report | grep -q '^  \[script_error\].* /scripts/' && exit 2
 fi
-report | grep -v '^warning: ' | grep -qF "$uncertain" || exit 2
+echo "$uncertain" | grep -qxF '*' || report | grep -v '^warning: ' | grep -qF "$uncertain" || exit 2
 echo 'warning: the check is incomplete, because these errors may come from files or variables that only the nodes will have'

@@ -10,7 +10,7 @@ The pod template of the check. The context's `copies` maps the names of the char
 
 The check runs before anything else is applied. A parent chart, or a tool that uses `helm template`, may be about to create or change
 the user's Secrets and ConfigMaps. The pod then does not wait for them, and files/config-check.sh tolerates the errors that they can
-cause. `$uncertain` collects the texts by which that script recognizes these errors.
+cause. `$uncertain` collects the paths and variable names by which that script recognizes these errors.
 */}}
 {{- define "lumesh.checkPod" -}}
 {{- $pod := include "lumesh.hookPod" . | fromYaml }}
@@ -46,7 +46,7 @@ cause. `$uncertain` collects the texts by which that script recognizes these err
 
 {{- if $mayChange }}
   {{- /* A LUMESH_ variable can supply any setting, so its absence can cause any error. */}}
-  {{- $anyError := "invalid configuration" }}
+  {{- $anyError := "*" }}
   {{- range $variable := $container.env }}
     {{- range pick (.valueFrom | default dict) "secretKeyRef" "configMapKeyRef" }}
       {{- $references = append $references . }}
@@ -60,6 +60,8 @@ cause. `$uncertain` collects the texts by which that script recognizes these err
   {{- range compact $references }}{{ $_ := set . "optional" true }}{{ end }}
 {{- end }}
 
+{{- /* The pod's status shows the errors. Helm could print them with hook-output-log-policy, but that crashes Flux's controller. */}}
+{{- $_ := set $container "terminationMessagePolicy" "FallbackToLogsOnError" }}
 {{- $_ := set $container "args" (list "config" "check" "/etc/lumesh/lumesh.yaml") }}
 {{- with $uncertain }}
   {{- $_ := set $container "command" (list "sh" "-c" ($.Files.Get "files/config-check.sh") "config-check" (uniq . | join "\n")) }}

@@ -55,7 +55,6 @@ metadata:
   annotations:
     {{- /* The Jobs run one after the other, so that a quota needs room for only one pod. */}}
     {{- include "lumesh.checkAnnotations" (ternary 2 1 $isGateway) | nindent 4 }}
-    helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: 0
   activeDeadlineSeconds: {{ $options.timeoutSeconds | default 600 | int }}

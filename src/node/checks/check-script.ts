@@ -1,9 +1,10 @@
 /** Checks a script without starting a node: whether it loads, and whether it uses Lua API names that do not exist. */
 import { resolve } from 'node:path';
+import { KEY_OPTIONS, mergeOptions } from '../../access/listener-options.js';
 import { clientProtocol } from '../../adapters/index.js';
 import type { Problem } from '../../config/errors.js';
 import type { Loaded } from '../../config/load.js';
-import type { LuaConfig, ServerConfig } from '../../config/schema.js';
+import type { Config, LuaConfig, ServerConfig } from '../../config/schema.js';
 import { scriptSlots } from '../../config/script-slots.js';
 import type { ClientsConfig } from '../../config/sections/clients.js';
 import { MeshError } from '../../errors.js';
@@ -20,6 +21,7 @@ import { deadlineProblems } from './deadline-rules.js';
 import { listenerWarnings } from './listener-log.js';
 
 const NO_NODE = 'the script is only being checked, so no node is running';
+const PLACEHOLDER_KEY = { name: 'token_hmac_secret', value: 'a-placeholder-that-verifies-no-token', valueFile: '' };
 
 export interface ScriptCheck {
   /** The load error with file and line, or null if the script loads. */
@@ -38,7 +40,10 @@ export async function checkScript(lua: LuaConfig, server: ServerConfig, entry: s
 }
 
 /** Loads every listener's script. `warnings` holds what a node would log while it loads them, such as mistyped callbacks. */
-export async function checkScripts(loaded: Loaded): Promise<{
+export async function checkScripts(
+  loaded: Loaded,
+  { needsCodes = false } = {},
+): Promise<{
   readonly problems: readonly Problem[];
   readonly warnings: readonly string[];
   /** The scripts that backends can call. The list is empty if any script has a problem. */
@@ -55,13 +60,36 @@ export async function checkScripts(loaded: Loaded): Promise<{
       ...NULL_HOST,
       log: { ...NULL_HOST.log, warn },
     });
-    if (typeof script !== 'string') scripts.push(script);
-    for (const text of typeof script === 'string' ? [script] : deadlineProblems(script, config))
-      problems.push({ path, source: sources.get(path) ?? file ?? 'default', text });
+    const origin = { path, source: sources.get(path) ?? file ?? 'default' };
+    if (typeof script === 'string') {
+      const text = needsCodes ? await errorWithTokenKey(config, server, entry) : null;
+      problems.push(text === null ? { ...origin, text: script } : { ...origin, text, code: 'script_error' });
+      continue;
+    }
+    scripts.push(script);
+    for (const text of deadlineProblems(script, config)) problems.push({ ...origin, text });
   }
   if (problems.length === 0)
     warnings.push(...listenerWarnings(config, scripts, guardImplicitListener(loaded, scripts)));
   return { problems, warnings, callable: problems.length === 0 ? callableScripts({ config, scripts }) : [] };
+}
+
+/** Loads a script again, with a placeholder if its listener has no token key. Returns the load error, or null. */
+async function errorWithTokenKey(
+  { lua, clients }: Config,
+  server: ServerConfig,
+  entry: string,
+): Promise<string | null> {
+  const merged = mergeOptions(server, clients);
+  const hasKey = KEY_OPTIONS.some((name) => merged.get(name)?.value);
+  const options = hasKey ? server.options : [...server.options, PLACEHOLDER_KEY];
+  try {
+    (await createScript({ ...lua, ...server, clients, options, reloadSeconds: 0, entry }, NULL_HOST)).close();
+    return null;
+  } catch (error) {
+    if (error instanceof MeshError) return error.message;
+    throw error;
+  }
 }
 
 /** Returns the script, which is closed again, or the reason why it cannot be used. */

@@ -72,10 +72,13 @@ t.test('Helm hooks: the check requires existing Secrets only if nothing can stil
 });
 
 t.test('Helm hooks: the check tolerates only errors that a missing input can explain', { skip }, async (t) => {
-  const folder = t.testdir();
+  const optional = 'require("access").enforce { login = "optional" }\nfunction on_message() end\n';
+  const folder = t.testdir({ scripts: { 'guests.lua': optional, 'broken.lua': `${optional}error("a mistake")` } });
+  const scripts = join(folder, 'scripts');
   writeFileSync(join(folder, 'lumesh'), `#!/bin/sh\nexec '${NODE}' '${MAIN}' "$@"\n`, { mode: 0o755 });
   const statusOf = (values: object, settings: object) => {
-    const [shell, ...args] = checkPod(values).containers[0].command;
+    const { command } = checkPod(values).containers[0];
+    const [shell, ...args] = command.map((word: string) => word.replaceAll('/scripts', scripts));
     writeFileSync(join(folder, 'lumesh.yaml'), JSON.stringify(settings));
     const env = { PATH: `${folder}:${process.env.PATH}` };
     return spawnSync(shell, [...args, 'config', 'check', join(folder, 'lumesh.yaml')], { env }).status;
@@ -90,7 +93,11 @@ t.test('Helm hooks: the check tolerates only errors that a missing input can exp
   t.equal(statusOf({ envFrom }, { cluster: { previousSecret: 'old' } }), 0);
   t.equal(statusOf({ envFrom }, { clients: { token: { issuer: 'shop' } } }), 0);
   t.equal(statusOf({ envFrom }, { drainSeconds: -1 }), 2);
-  const servers = [{ port: 1, entry: '/scripts/missing.lua' }];
+  const running = (name: string) => ({ servers: [{ port: 1, entry: join(scripts, name) }] });
+  t.equal(statusOf({ envFrom }, running('guests.lua')), 0, 'the token key may arrive in the same sync');
+  t.equal(statusOf(EXTERNAL, running('guests.lua')), 2, 'no missing input can supply a token key');
+  t.equal(statusOf({ envFrom }, running('broken.lua')), 2, 'a token key would not make the script load');
+  const { servers } = running('missing.lua');
   t.equal(statusOf({ envFrom }, { servers }), 2);
   t.equal(statusOf({ ...EXTERNAL, volumeMounts: [{ name: 'keys', mountPath: '/scripts' }] }, { servers }), 0);
 });
@@ -98,4 +105,10 @@ t.test('Helm hooks: the check tolerates only errors that a missing input can exp
 t.test('Helm hooks: the check accepts a projected volume without sources', { skip }, async (t) => {
   const volume = { name: 'keys', projected: { sources: null } };
   t.strictSame(checkPod({ volumes: [volume] }).volumes.at(-1), volume);
+});
+
+t.test("Helm hooks: a failed check reports its reason without Helm's log policy", { skip }, async (t) => {
+  const [{ metadata, spec }] = render({})('Job');
+  t.equal(metadata.annotations['helm.sh/hook-output-log-policy'], undefined);
+  t.equal(spec.template.spec.containers[0].terminationMessagePolicy, 'FallbackToLogsOnError');
 });
