@@ -30,6 +30,7 @@ interface DeniedCall {
 const needsServer = (what: string, alternative = ''): ScriptError =>
   new ScriptError(`a client may not ${what}; check the request and use access.as_server${alternative}`);
 
+const CHOSEN_USER = `a client may not choose its user; keep a nickname in conn:set_context_value or in the info of conn:set_presence. Setting a user logs the client in, which lets it publish, so verify its identity first and then use access.as_server or access.enforce { login = "script" }`;
 const SERVER_TIMER = `a client's callback has started a timer that acts as the server, so the login and the channel rules do not restrict it. Pass timers = "client" to access.enforce, or timers = "server" if that is intended (docs/scripting.md)`;
 const SERVER_JOB = `a client's callback has declared a recurring deadline, whose handler acts as the server. Call every() at the top level, or check the request and use access.as_server`;
 
@@ -177,7 +178,7 @@ export class Guard {
     if (target !== caller) throw needsServer("change another client's user");
     if (target.connection.claims !== undefined) throw needsServer('replace the user of its token');
     if (isLogin) return null;
-    throw needsServer('choose its user', ', or log it in with conn:set_user after access.enforce { login = "script" }');
+    throw new ScriptError(CHOSEN_USER);
   }
 
   private pushFailure(L: number, results: FailureResults, { text, code }: Denial): number {

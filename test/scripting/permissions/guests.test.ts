@@ -24,7 +24,8 @@ t.test('Optional login: a guest gets the subscribe rule and nothing else, until 
     `mix.connection("${ann.connection.id}"):subscribe("news.a")`,
   ])
     t.match(await guest.call(call), /log in first/, call);
-  t.match(await guest.call('conn:set_user("ann")'), /^error: .*may not choose its user/);
+  for (const call of ['conn:set_user("guest-7")', 'conn:set_presence { user = "guest-7" }'])
+    t.match(await guest.call(call), /^error: .*may not choose its user.*nickname.*logs the client in/, call);
   t.match(await guest.call('access.login(conn, nil, {})'), /token_missing$/);
   t.strictSame(host.published, []);
   await guest.call(`access.login(conn, "${await tokenOf('ann')}")`);
