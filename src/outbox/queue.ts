@@ -5,7 +5,7 @@
  * finished. A row that must be retried leaves the queue together with the rows that wait for it. They are read again later, so they
  * use no memory in the meantime, and an operator can correct or delete them.
  */
-import { setBounded } from '../core/util/bounded-map.js';
+import { LinkedMap } from '../core/util/linked-map.js';
 import { backoffMs } from './backoff.js';
 import type { Call, Outcome, Row } from './format.js';
 
@@ -72,7 +72,7 @@ export class RowQueue {
   private readonly channels = new Map<string, Channel>();
   /** The outcomes that have not been written to the table, by row ID. */
   private readonly unsaved = new Map<string, Finished>();
-  private readonly retries = new Map<string, Retry>();
+  private readonly retries = new LinkedMap<string, Retry>(MAX_SKIPPED);
   private barriers = 0;
   /** Number of rows that have ever been added. */
   added = 0;
@@ -197,7 +197,7 @@ export class RowQueue {
       if (outcome.kind === 'retry') {
         const { channels, isBarrier } = call;
         const retry = { channels, isBarrier, failures: failures + 1, dueAt: now + backoffMs(failures + 1) };
-        setBounded(this.retries, row.id, retry, MAX_SKIPPED);
+        this.retries.set(row.id, retry);
         retried.add(row.id);
       } else {
         this.remove(row.id);

@@ -11,7 +11,7 @@ import { createHmac, hash as hashOnce, randomBytes, timingSafeEqual } from 'node
 import type { ClientScope } from '../../access/client-scope.js';
 import type { AccessConfig } from '../../config/schema.js';
 import { Pattern } from '../../core/channels/pattern.js';
-import { setBounded } from '../../core/util/bounded-map.js';
+import { LinkedMap } from '../../core/util/linked-map.js';
 import { MeshError, notExecuted } from '../../errors.js';
 import { retainedText } from '../../runtime/retained.js';
 import { textOfHead } from '../../wire/text-encoding.js';
@@ -94,13 +94,13 @@ export class Authenticator {
   /** Successful logins, keyed by address, name and password hash. */
   private readonly cachedLogins = new Map<string, User>();
   /** The callers of accepted headers and API keys; see `loginOnce`. */
-  private readonly acceptedHeaders = new Map<string, Principal>();
+  private readonly acceptedHeaders = new LinkedMap<string, Principal>(MAX_CACHED_LOGINS);
   private readonly headerSalt = randomBytes(16).toString('base64');
   /**
    * Keyed hashes of logins that failed. Repeating one is not a new guess, so it is refused without a delay. Otherwise a client
    * that retries a wrong password would time out instead of seeing the error.
    */
-  private rejected = new Map<string, true>();
+  private rejected = new LinkedMap<string, true>(MAX_CACHED_LOGINS);
   private readonly key = randomBytes(32);
   private readonly throttle: LoginThrottle;
   /** Callbacks of each running check. A backend often opens many connections at once, and they share one check. */
@@ -123,7 +123,7 @@ export class Authenticator {
     this.healthNeedsLogin = (config.health ?? config.metrics) === 'users';
     this.cachedLogins.clear();
     this.acceptedHeaders.clear();
-    this.rejected = new Map();
+    this.rejected = new LinkedMap(MAX_CACHED_LOGINS);
     this.users = new Map();
     for (const {
       username: name,
@@ -220,7 +220,7 @@ export class Authenticator {
     const accepted = this.acceptedHeaders.get(fingerprint);
     if (accepted !== undefined) return done(null, accepted);
     check((error, caller) => {
-      if (error === null) setBounded(this.acceptedHeaders, fingerprint, caller, MAX_CACHED_LOGINS);
+      if (error === null) this.acceptedHeaders.set(fingerprint, caller);
       done(error, caller);
     });
   }
@@ -275,7 +275,7 @@ export class Authenticator {
         this.cacheLogin(login, current);
         return done(null, current);
       }
-      setBounded(rejected, attempt, true, MAX_CACHED_LOGINS);
+      rejected.set(attempt, true);
       this.onFailure(name.slice(0, MAX_NAME), address);
       done(
         notExecuted(new MeshError('not_authorised', `wrong name or password, or not allowed from ${address}`)),

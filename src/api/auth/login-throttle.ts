@@ -3,7 +3,7 @@
  * doubles with every further failure. Attempts are delayed rather than rejected so that a correct one still succeeds,
  * unless too many are already queued.
  */
-import { setBounded } from '../../core/util/bounded-map.js';
+import { LinkedMap } from '../../core/util/linked-map.js';
 
 const FREE_FAILURES = 5;
 const INITIAL_DELAY_MS = 1_000;
@@ -21,7 +21,7 @@ interface FailureRecord {
 }
 
 export class LoginThrottle {
-  private readonly records = new Map<string, FailureRecord>();
+  private readonly records = new LinkedMap<string, FailureRecord>(MAX_KEYS);
 
   constructor(private readonly now: () => number) {}
 
@@ -44,7 +44,7 @@ export class LoginThrottle {
     record.failures++;
     record.last = now;
     record.next = Math.max(record.next, now + pauseMs(record.failures));
-    setBounded(this.records, key, record, MAX_KEYS);
+    this.records.set(key, record);
   }
 
   succeeded(key: string): void {

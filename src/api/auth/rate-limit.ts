@@ -1,5 +1,5 @@
 /** Token-bucket rate limits, per connection and per user (or per address if no users are configured). */
-import { setBounded } from '../../core/util/bounded-map.js';
+import { LinkedMap } from '../../core/util/linked-map.js';
 import { TokenBucket } from '../../core/util/token-bucket.js';
 
 const MAX_KEYS = 10_000;
@@ -11,7 +11,7 @@ export function oneSecond(perSecond: number, now: number): TokenBucket {
 
 /** Keeps one token bucket per key and evicts idle keys. */
 export class RateLimit {
-  private readonly buckets = new Map<string, TokenBucket>();
+  private readonly buckets = new LinkedMap<string, TokenBucket>(MAX_KEYS);
   private sweptAt = Number.NEGATIVE_INFINITY;
 
   /** A `perSecond` of 0 disables the limit. */
@@ -33,7 +33,7 @@ export class RateLimit {
     if (bucket === undefined) {
       if (this.buckets.size >= MAX_KEYS) this.forget(now);
       bucket = oneSecond(this.perSecond, now);
-      setBounded(this.buckets, key, bucket, MAX_KEYS);
+      this.buckets.set(key, bucket);
     }
     return bucket.take(now);
   }

@@ -3,7 +3,7 @@
  * fault, so the policy compares the results of different messages. See docs/internals/consumers.md.
  */
 import type { Clock, Random } from '../../core/ports.js';
-import { setBounded } from '../../core/util/bounded-map.js';
+import { LinkedMap } from '../../core/util/linked-map.js';
 import { type DeliveryFailure, GONE } from './endpoint.js';
 
 const NEVER = Number.NEGATIVE_INFINITY;
@@ -55,7 +55,7 @@ class Streak {
 }
 
 export class RetryPolicy {
-  private readonly failedMessages = new Map<string, FailedMessage>();
+  private readonly failedMessages = new LinkedMap<string, FailedMessage>(MAX_REMEMBERED);
   private streak = new Streak();
   private intervalMs = 1;
   private intervalJitter = 1;
@@ -129,7 +129,7 @@ export class RetryPolicy {
       firstFailedAt: earlier?.firstFailedAt ?? now,
       mayBeThrottled: RATE_LIMIT.statuses.includes(status),
     };
-    setBounded(this.failedMessages, id, message, MAX_REMEMBERED);
+    this.failedMessages.set(id, message);
     if (streak.failures++ === 0 || isUnreachable || failure.mayBeFromProxy) streak.since = now;
     if (streak.ids.size < GONE_MESSAGES) streak.ids.add(id);
     streak.hasNewMessage ||= isNew;

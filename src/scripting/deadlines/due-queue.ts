@@ -1,5 +1,5 @@
 /** The due deadlines of one map that this node has not claimed yet, and the limits on its running attempts. */
-import { setBounded } from '../../core/util/bounded-map.js';
+import { LinkedMap } from '../../core/util/linked-map.js';
 import { retainedText } from '../../runtime/retained.js';
 import { RetryQueue } from './retry-queue.js';
 import type { DueDeadline } from './schedule.js';
@@ -24,7 +24,7 @@ export class DueQueue {
   private readonly fastRetries = new RetryQueue();
   private readonly otherRetries = new RetryQueue();
   /** The number of the attempt that failed quickly, by the key of its deadline. */
-  private readonly fastFailures = new Map<string, number>();
+  private readonly fastFailures = new LinkedMap<string, number>(MAX_FAST_FAILURES);
   /** The running attempts. A retry has the queue from which it came. */
   private readonly running = new Map<DueDeadline, RetryQueue | null>();
   /** True if the last batch was full, and no handler has failed or been slow since then. */
@@ -95,7 +95,7 @@ export class DueQueue {
     const { key, attempts } = deadline.stored;
     const isFast = result.durationMs < FAST_MS;
     if (!(result.isSuccess && isFast)) this.isKeepingUp = false;
-    if (isFast && !result.isSuccess) setBounded(this.fastFailures, retainedText(key), attempts + 1, MAX_FAST_FAILURES);
+    if (isFast && !result.isSuccess) this.fastFailures.set(retainedText(key), attempts + 1);
     else this.fastFailures.delete(key);
     source?.adjustLimit(result.isSuccess, isFast);
   }

@@ -3,6 +3,7 @@
  * and can discard the oldest. A subscriber whose base is gone receives its next publication in full.
  */
 import { createHash } from 'node:crypto';
+import { LinkedMap } from '../../../core/util/linked-map.js';
 
 /** Larger payloads are sent in full, because computing a delta blocks the event loop. */
 export const MAX_DELTA_BYTES = 262_144;
@@ -11,7 +12,7 @@ const ENTRY_BYTES = 1024;
 
 export class DeltaBases {
   /** Oldest first. */
-  private readonly payloads = new Map<string, Uint8Array>();
+  private readonly payloads = new LinkedMap<string, Uint8Array>();
   private bytes = 0;
 
   constructor(private readonly maxBytes: number) {}
@@ -27,11 +28,7 @@ export class DeltaBases {
     if (this.payloads.has(key)) return key;
     this.payloads.set(key, new Uint8Array(payload));
     this.bytes += payload.length + ENTRY_BYTES;
-    if (this.bytes <= this.maxBytes) return key;
-    for (const oldest of this.payloads.keys()) {
-      this.delete(oldest);
-      if (this.bytes <= this.maxBytes) break;
-    }
+    while (this.bytes > this.maxBytes) this.delete(this.payloads.oldest!.key);
     return key;
   }
 

@@ -2,6 +2,7 @@
  * Remembers by name the stored channels that need a visit soonest. A large store always has some that are due, and finding
  * them with a scan would read every head. A scan is needed only when the first channel that did not fit is due.
  */
+import { LinkedMap } from '../../util/linked-map.js';
 
 export const MAX_SCHEDULED = 16_384;
 /** Only the channels that are due within this time are checked on every call. */
@@ -10,17 +11,17 @@ const SOON_MS = 60_000;
 export class VisitSchedule {
   /** The earliest time at which a channel that is not in the schedule may be due. */
   scanAt = Number.POSITIVE_INFINITY;
-  private readonly times = new Map<string, number>();
+  private readonly times = new LinkedMap<string, number>();
   /** Includes all channels that are due by `soonUntil`. */
-  private readonly soon = new Set<string>();
+  private readonly soon = new LinkedMap<string, number>();
   private soonUntil = Number.NEGATIVE_INFINITY;
 
   set(channel: string, dueAt: number): void {
-    this.delete(channel);
-    if (this.times.size >= MAX_SCHEDULED && dueAt < this.scanAt) this.forgetLaterHalf();
-    if (dueAt >= this.scanAt) return;
+    if (this.times.size >= MAX_SCHEDULED && !this.times.has(channel) && dueAt < this.scanAt) this.forgetLaterHalf();
+    if (dueAt >= this.scanAt) return this.delete(channel);
     this.times.set(channel, dueAt);
-    if (dueAt <= this.soonUntil) this.soon.add(channel);
+    if (dueAt <= this.soonUntil) this.soon.set(channel, dueAt);
+    else this.soon.delete(channel);
   }
 
   /** Must be called before a scan, which then sets the time of every channel again. */
@@ -32,15 +33,20 @@ export class VisitSchedule {
   takeDue(now: number, limit: number): string[] {
     if (now > this.soonUntil) {
       this.soonUntil = now + SOON_MS;
-      for (const [channel, dueAt] of this.times) if (dueAt <= this.soonUntil) this.soon.add(channel);
+      for (const [channel, dueAt] of this.times)
+        if (dueAt <= this.soonUntil && !this.soon.has(channel)) this.soon.set(channel, dueAt);
     }
-    const due = [...this.soon].filter((channel) => this.times.get(channel)! <= now).slice(0, Math.max(0, limit));
+    const due = [...this.soon]
+      .filter(([, dueAt]) => dueAt <= now)
+      .map(([channel]) => channel)
+      .slice(0, Math.max(0, limit));
     for (const channel of due) this.delete(channel);
     return due;
   }
 
   private delete(channel: string): void {
-    if (this.times.delete(channel)) this.soon.delete(channel);
+    this.times.delete(channel);
+    this.soon.delete(channel);
   }
 
   private forgetLaterHalf(): void {

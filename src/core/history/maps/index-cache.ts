@@ -1,6 +1,7 @@
 /** Builds the indexes of the maps that this node leads, and keeps the recently used ones within a memory limit. */
 import type { Position } from '../../message/message.js';
 import { Fifo } from '../../util/fifo.js';
+import { LinkedMap } from '../../util/linked-map.js';
 import type { LedLog } from '../leader/led-log.js';
 import type { AnyChannelLog } from '../log/channel-log.js';
 import { positionAt } from '../log/position.js';
@@ -19,7 +20,7 @@ const MAX_QUEUED = 4096;
 
 export class IndexCache {
   /** Least recently used first. */
-  private readonly cached = new Map<string, Cached>();
+  private readonly cached = new LinkedMap<string, Cached>();
   private bytes = 0;
   private readonly requested = new Set<AnyChannelLog>();
   private readonly queue = new Fifo<() => void>();
@@ -45,24 +46,21 @@ export class IndexCache {
   /** Records that the index has applied the whole log. The newest index stays even if it exceeds the limit. */
   update({ name, epochHistory, lastOffset }: AnyChannelLog, index: MapIndex): void {
     const { heapBytes } = index;
-    this.delete(name, index);
-    if (this.bytes + heapBytes > this.maxBytes)
-      for (const oldest of this.cached.keys()) {
-        this.delete(oldest);
-        if (this.bytes + heapBytes <= this.maxBytes) break;
-      }
+    const before = this.cached.get(name);
+    if (before?.index !== index) before?.index.releaseAll();
     this.cached.set(name, { index, position: positionAt(epochHistory, lastOffset), heapBytes });
-    this.bytes += heapBytes;
+    this.bytes += heapBytes - (before?.heapBytes ?? 0);
+    while (this.bytes > this.maxBytes && this.cached.size > 1) this.delete(this.cached.oldest!.key);
   }
 
   retain(isKept: (name: string) => boolean): void {
-    for (const name of this.cached.keys()) if (!isKept(name)) this.delete(name);
+    for (const [name] of this.cached) if (!isKept(name)) this.delete(name);
   }
 
-  private delete(name: string, successor?: MapIndex): void {
+  private delete(name: string): void {
     const cached = this.cached.get(name);
     if (cached === undefined) return;
-    if (cached.index !== successor) cached.index.releaseAll();
+    cached.index.releaseAll();
     this.bytes -= cached.heapBytes;
     this.cached.delete(name);
   }

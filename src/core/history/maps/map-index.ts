@@ -4,6 +4,7 @@
  */
 import type { MapEntry } from '../../message/map.js';
 import { decodeMapHeaders, type MapHeaders } from '../../message/map-headers.js';
+import { LinkedMap } from '../../util/linked-map.js';
 import type { Entry } from '../log/entry-log.js';
 import { decodeEntries, sizeOf } from './snapshot.js';
 
@@ -39,7 +40,7 @@ const MIN_WASTED_BYTES = 256;
 
 export class MapIndex {
   /** Least recently written first, which is also the order of expiry. */
-  private readonly values = new Map<string, Value>();
+  private readonly values = new LinkedMap<string, Value>();
   /** The size of the values, as `maxBytes` counts it. */
   bytes = 0;
   /** The snapshots that the log retains, oldest first. Without one, the values are not the whole map. */
@@ -55,7 +56,7 @@ export class MapIndex {
   /** The parts so far of a snapshot that is being read. */
   private parts: Applied[] = [];
   /** The client that wrote each key. The log does not record it, so a rebuilt index starts without any. */
-  private writers: Map<string, string> | null = null;
+  private writers: Map<string, string | undefined> | null = null;
 
   constructor(private readonly charge: Charge) {}
 
@@ -66,7 +67,7 @@ export class MapIndex {
     return INDEX_HEAP_BYTES + this.bytes + KEY_HEAP_BYTES * this.size;
   }
   get oldest(): Value | undefined {
-    return this.values.values().next().value;
+    return this.values.oldest?.value;
   }
   get(key: string): Value | undefined {
     return this.values.get(key);
@@ -84,7 +85,7 @@ export class MapIndex {
 
   /** Returns the entry of one key, or all entries but the oldest `skipped` if `key` is omitted. */
   entries(now: number, key?: string, skipped = 0): MapEntry[] {
-    const values = key === undefined ? [...this.values.values()].slice(skipped) : [this.values.get(key) ?? []].flat();
+    const values = key === undefined ? this.values.values().slice(skipped) : [this.values.get(key) ?? []].flat();
     return values.map(({ key, data, binary, headers, offset, at, version, versionEpoch }) => {
       return { key, data, binary, headers, offset, ageMs: Math.max(0, Math.round(now - at)), version, versionEpoch };
     });
@@ -121,12 +122,14 @@ export class MapIndex {
   /** Must be called before the index is discarded. */
   releaseAll(): void {
     for (const key of this.writers?.keys() ?? []) this.release(key);
+    this.writers = null;
   }
 
   private release(key: string): void {
     const writer = this.writers?.get(key);
     if (writer === undefined) return;
-    this.writers!.delete(key);
+    // Deleting and adding a busy key on each write would be slow (see LinkedMap).
+    this.writers!.set(key, undefined);
     this.charge(writer, -KEY_HEAP_BYTES - sizeOf(this.values.get(key)!));
   }
 
@@ -174,15 +177,17 @@ export class MapIndex {
   /** The payload is copied, because a view would keep a whole network buffer or page in memory. */
   private set({ key, data, binary, headers, offset, at, version, versionEpoch }: Value): void {
     const value = { key, data: new Uint8Array(data), binary, headers, offset, at, version, versionEpoch };
-    this.delete(key);
+    const before = this.values.get(key);
+    this.release(key);
     this.values.set(key, value);
-    this.bytes += sizeOf(value);
+    this.bytes += sizeOf(value) - (before === undefined ? 0 : sizeOf(before));
   }
 
   private delete(key: string): void {
     const value = this.values.get(key);
     if (value === undefined) return;
     this.release(key);
+    this.writers?.delete(key);
     this.values.delete(key);
     this.bytes -= sizeOf(value);
   }

@@ -5,7 +5,7 @@
  */
 
 import type { Epoch } from '../../frames/history.js';
-import { setBounded } from '../../util/bounded-map.js';
+import { LinkedMap } from '../../util/linked-map.js';
 import type { ChannelLog } from '../log/channel-log.js';
 import { isPrefix, type LogRange } from '../log/position.js';
 
@@ -21,13 +21,13 @@ interface Reset {
 const MAX_RESETS = 10_000;
 
 export class DiscardedLogs {
-  private readonly resets = new Map<string, Reset>();
+  private readonly resets = new LinkedMap<string, Reset>(MAX_RESETS);
 
   /** Records this node's log and the reported ones. Call it before the reset replaces them. */
   add(channelLog: ChannelLog, { epoch }: Epoch): void {
     const { epochHistory, lastOffset, purgedOffset } = channelLog;
     const logs = [{ epochHistory, lastOffset, purgedOffset }, ...(channelLog.replicaReports?.values() ?? [])];
-    setBounded(this.resets, channelLog.name, { epoch, logs }, MAX_RESETS);
+    this.resets.set(channelLog.name, { epoch, logs });
   }
 
   /** Returns true if the channel's history starts with a reset that discarded `log` or an extension of it. */
