@@ -22,6 +22,11 @@ import { Registrations } from './registrations.js';
  * exhaust memory.
  */
 const MAX_LINGERING = 100_000;
+/**
+ * The maximum number of expiry passes per `lingerMs`, which is one per second by default. The channels of one pass share
+ * a write to each owner.
+ */
+const EXPIRY_PASSES = 30;
 const NO_REGISTRATIONS: readonly Registration[] = [];
 
 const isFromOldSession = ({ peer, session }: Registration): boolean => session !== peer.session;
@@ -312,7 +317,8 @@ export class Interests {
     while (this.lingering.length > 0 && this.lingering.first()!.until <= now) this.endFirstLingering();
     this.flush();
     const next = this.lingering.first();
-    if (next !== undefined) this.clock.after(next.until - now, () => this.endLingering());
+    if (next === undefined) return;
+    this.clock.after(Math.max(next.until - now, this.limits.lingerMs / EXPIRY_PASSES), () => this.endLingering());
   }
 
   private endFirstLingering(): void {

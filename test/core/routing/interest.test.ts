@@ -129,6 +129,30 @@ t.test("Interests: a new session gets only that peer's channels and one SYNC", a
   t.strictSame(run(10), []);
 });
 
+t.test('Interests: a new session leaves a channel with its former owner until the view is announced', async (t) => {
+  const { interests, y, moved, run, want } = setup();
+  want('x-1');
+  run(10);
+  moved.set('x-1', 'y');
+  interests.viewChanged();
+  interests.sessionBegan(y);
+  t.strictSame(run(10), ['y 1: +x-1', 'y sync']);
+  interests.registerAll();
+  t.strictSame(run(10), ['x 2: -x-1', 'x sync', 'y sync', 'z sync']);
+});
+
+t.test('Interests: channels that expire in quick succession are unregistered together', async (t) => {
+  const { run, want, unwant } = setup();
+  const names = ['x-1', 'x-2', 'x-3', 'x-4'];
+  want(...names);
+  run(10);
+  for (const name of names) {
+    unwant(name);
+    run(1);
+  }
+  t.strictSame(run(100), ['x 5: -x-1', 'x 6: -x-2 -x-3 -x-4']);
+});
+
 t.test('Interests: pauses registration while the control lane is full', async (t) => {
   const { interests, nodes, x, run, want } = setup();
   want('x-1', 'x-2', 'x-3', 'x-4');
