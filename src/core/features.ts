@@ -7,6 +7,7 @@
  */
 export const ACK_NOTICES = 'ack-notices';
 export const BADGES = 'badges';
+export const BATCH_LOOKUP = 'batch-lookup';
 export const CLIENT_ACTIVITY = 'client-activity';
 export const CONSUMERS = 'consumers';
 export const CONDITIONAL_PUBLISH = 'conditional-publish';
@@ -132,6 +133,7 @@ export const FEATURES_BY_RELEASE: Readonly<Record<string, readonly string[]>> = 
     RETRY_KEYS, // A retry key can be reserved on just a majority of its replicas, and its commit can share a message's write.
   ],
   '0.14.0': [
+    BATCH_LOOKUP, // The request that returns the interested nodes of many channels.
     HOOK_LIST, // The request that lists a node's presence and occupancy hooks.
     SHARED_SETTINGS, // Member records carry `cluster.ring`, and a request reads the other settings that must match.
   ],

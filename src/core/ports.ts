@@ -222,9 +222,9 @@ export interface Meter {
 export interface PublishBacklog {
   /**
    * Counts a publish until the returned function is called, which must happen once. `bytes` is the space that it takes in
-   * a queue with a size limit.
+   * a queue with a size limit. A publish that `wasSkipped` for lack of recipients says nothing about the cluster's capacity.
    */
-  add(channel: string, bytes: number): () => void;
+  add(channel: string, bytes: number): (wasSkipped?: boolean) => void;
 }
 
 /** All external dependencies of the mesh. */

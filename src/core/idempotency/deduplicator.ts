@@ -1,7 +1,7 @@
 /**
  * Holds a publish with an idempotency key until the key is reserved (key-replicas.ts), and drops it if an earlier
  * publish had the same key. This node's later publishes to the same channel wait behind it, which preserves their
- * order.
+ * order. A publish with a retry key first waits for its route, because it needs no reservation if it has no recipient.
  */
 import type { Tuning } from '../mesh-options.js';
 import { bytesOf, type Message } from '../message/message.js';
@@ -16,29 +16,48 @@ import type { Quorums } from './quorums.js';
 
 type Done = ((result: PublishResult) => void) | null;
 
-interface SendCallbacks {
-  /** See `PublishOptions.cancellation`. */
-  readonly cancellation: () => PublishRefusal | null;
-  /** Called once unless `send` returns a refusal: with null when the message is sent, or with a later refusal. */
-  readonly onRouted: (refusal: PublishRefusal | null, local?: DeliveredLocally) => void;
+interface Round {
+  readonly round: number;
 }
 
-export interface PublishRequest {
+/** Finds the recipients of a channel (routing/batch-lookups.ts). The deduplicator only passes the route on. */
+interface RouteFinder<Route> {
+  /** A route does not apply to the publishes that began in a later round than its own. */
+  readonly round: number;
+  /** Returns true if it has started a lookup. It then calls `done` once, asynchronously. */
+  find(channel: string, done: (route: Route | null) => void): boolean;
+}
+
+interface SendOptions<Route> {
+  /** See `PublishOptions.cancellation`. */
+  readonly cancellation?: () => PublishRefusal | null;
+  /** Called once unless `send` returns a refusal: with null when the message is sent, or with a later refusal. */
+  readonly onRouted?: (refusal: PublishRefusal | null, local?: DeliveredLocally) => void;
+  readonly route?: Route | null;
+}
+
+export interface PublishRequest<Route> {
   readonly key: string | undefined;
   /** True if `key` is a retry key and the channel has no history. */
   readonly hasRetryKey?: boolean;
   /** True if the message is stored in a history, so that its result has a position. */
   readonly stored: boolean;
   /** Publishes the message without deduplication. Returns the refusal, or null. */
-  readonly send: (done: Done, callbacks?: SendCallbacks) => PublishRefusal | null;
-  readonly cancellation?: SendCallbacks['cancellation'];
+  readonly send: (done: Done, routing?: SendOptions<Route>) => PublishRefusal | null;
+  /** Returns true if the route proves that the message has no recipient. It is absent if the key must always be reserved. */
+  readonly needsNoReservation?: (route: Route) => boolean;
+  readonly cancellation?: SendOptions<Route>['cancellation'];
   readonly done: Done;
 }
 
-interface QueuedPublish extends PublishRequest {
+interface QueuedPublish<Route> extends PublishRequest<Route> {
   readonly bytes: number;
   readonly deadline: number;
-  readonly leaveBacklog: (() => void) | undefined;
+  readonly leaveBacklog: ((wasSkipped: boolean) => void) | undefined;
+  /** The value of `RouteFinder.round` when the publish began. */
+  readonly round: number;
+  /** Undefined until a lookup has been tried, and null if it gave no route. */
+  route: Route | null | undefined;
 }
 
 interface Reservation {
@@ -57,17 +76,18 @@ const RESERVATION_EXPIRED = overloaded(
   'the message was not published because finding its subscribers outlasted the reservation of its idempotency key; retry with the same key',
 );
 
-export class Deduplicator {
+export class Deduplicator<Route extends Round = Round> {
   /** The number of publishes that are waiting. */
   queued = 0;
   private bytes = 0;
-  private readonly queues = new Map<string, QueuedPublish[]>();
+  private readonly queues = new Map<string, QueuedPublish<Route>[]>();
   private attempts = 0;
 
   constructor(
     private readonly boot: number,
     private readonly replicas: KeyReplicas,
     readonly quorums: Quorums,
+    private readonly lookups: RouteFinder<Route>,
     private readonly ports: Pick<Ports, 'clock' | 'meter' | 'random' | 'backlog'>,
     private readonly limits: Pick<Tuning, 'publishTimeoutMs' | 'lookupQueueTotal' | 'queueBytes'>,
   ) {}
@@ -78,7 +98,7 @@ export class Deduplicator {
   }
 
   /** Returns the refusal if the publish is rejected. Otherwise returns null and calls `request.done` once. */
-  publish(message: Message, request: PublishRequest): PublishRefusal | null {
+  publish(message: Message, request: PublishRequest<Route>): PublishRefusal | null {
     const bytes = bytesOf(message);
     if (this.queued >= this.limits.lookupQueueTotal || this.bytes >= this.limits.queueBytes)
       return overloaded(
@@ -86,8 +106,21 @@ export class Deduplicator {
       );
     this.queued++;
     this.bytes += bytes;
-    const leaveBacklog = request.stored ? undefined : this.ports.backlog?.add(message.channel, bytes);
-    const item = { ...request, bytes, leaveBacklog, deadline: this.ports.clock.now() + this.limits.publishTimeoutMs };
+    // The fields are listed because an object spread with added fields is slow.
+    const item: QueuedPublish<Route> = {
+      key: request.key,
+      hasRetryKey: request.hasRetryKey,
+      stored: request.stored,
+      send: request.send,
+      needsNoReservation: request.needsNoReservation,
+      cancellation: request.cancellation,
+      done: request.done,
+      bytes,
+      leaveBacklog: request.stored ? undefined : this.ports.backlog?.add(message.channel, bytes),
+      deadline: this.ports.clock.now() + this.limits.publishTimeoutMs,
+      round: this.lookups.round,
+      route: undefined,
+    };
     const waiting = this.queues.get(message.channel);
     if (waiting !== undefined) waiting.push(item);
     else {
@@ -104,12 +137,12 @@ export class Deduplicator {
     for (const item of items) this.fail(item, notReady('the message was not published because the node stopped'));
   }
 
-  private take(queue: QueuedPublish[], count: number): QueuedPublish[] {
+  private take(queue: QueuedPublish<Route>[], count: number, wereSkipped = false): QueuedPublish<Route>[] {
     const items = queue.splice(0, count);
     this.queued -= items.length;
     for (const { bytes, leaveBacklog } of items) {
       this.bytes -= bytes;
-      leaveBacklog?.();
+      leaveBacklog?.(wereSkipped);
     }
     return items;
   }
@@ -118,8 +151,10 @@ export class Deduplicator {
    * Processes the queue until it is empty or has to wait. This is a loop rather than recursion, because a single-node
    * cluster grants reservations synchronously.
    */
-  private advance(channel: string, queue: QueuedPublish[]): void {
+  private advance(channel: string, queue: QueuedPublish<Route>[]): void {
     while (queue.length > 0) {
+      const isLookingUp = this.lookUp(channel, queue);
+      if (isLookingUp) return;
       let returned = false;
       let completed = false;
       this.attempt(channel, queue, () => {
@@ -132,8 +167,32 @@ export class Deduplicator {
     if (this.queues.get(channel) === queue) this.queues.delete(channel);
   }
 
+  /** Starts a lookup if it could save the first publish its reservation. Returns true if the queue must wait for it. */
+  private lookUp(channel: string, queue: QueuedPublish<Route>[]): boolean {
+    const first = queue[0];
+    if (first.needsNoReservation === undefined || first.route !== undefined) return false;
+    first.route = null;
+    return this.lookups.find(channel, (route) => {
+      if (route === null) this.expire(channel, queue);
+      else this.applyRoute(queue, route);
+      this.advance(channel, queue);
+    });
+  }
+
+  /** Gives the route to the publishes that it covers, and ends those at the head of the queue that have no recipient. */
+  private applyRoute(queue: QueuedPublish<Route>[], route: Route): void {
+    for (const item of queue) if (item.round <= route.round) item.route = route;
+    let count = 0;
+    for (const item of queue) {
+      if (item.route !== route || !item.needsNoReservation?.(route)) break;
+      this.send(item);
+      count++;
+    }
+    this.take(queue, count, true);
+  }
+
   /** Reserves the keys at the head of the queue, all or none, so that two nodes never wait for each other's reservations. */
-  private attempt(channel: string, queue: QueuedPublish[], next: () => void): void {
+  private attempt(channel: string, queue: QueuedPublish<Route>[], next: () => void): void {
     const { clock, random } = this.ports;
     const { count, keys, retryKeyCount } = batchOf(queue);
     const quorum = this.quorums.choose(channel, keys.length, retryKeyCount);
@@ -168,7 +227,7 @@ export class Deduplicator {
   }
 
   private resolve(
-    item: QueuedPublish,
+    item: QueuedPublish<Route>,
     key: string,
     claimResult: ClaimResult,
     { claim, replicas, isLate }: Reservation,
@@ -201,24 +260,24 @@ export class Deduplicator {
    * take much longer to arrive. The key stays reserved while the message waits for a lookup of its subscribers.
    */
   private route(
-    item: QueuedPublish,
+    item: QueuedPublish<Route>,
     isLate: () => boolean,
     settle: (result: PublishResult, local?: DeliveredLocally) => void,
   ): void {
     const settled = this.replicas.expectCommit();
     const cancellation = (): PublishRefusal | null => item.cancellation?.() ?? (isLate() ? RESERVATION_EXPIRED : null);
-    const onRouted: SendCallbacks['onRouted'] = (refusal, local) => {
+    const onRouted: SendOptions<Route>['onRouted'] = (refusal, local) => {
       settle(refusal === null ? NO_COUNTS : refusedResult(refusal), local);
       settled();
     };
-    const refusal = item.send(item.done, { cancellation, onRouted });
+    const refusal = item.send(item.done, { cancellation, onRouted, route: item.route });
     if (refusal === null) return;
     onRouted(refusal);
     this.fail(item, refusal);
   }
 
-  private send(item: QueuedPublish): void {
-    const refusal = item.send(item.done);
+  private send(item: QueuedPublish<Route>): void {
+    const refusal = item.send(item.done, { route: item.route });
     if (refusal !== null) this.fail(item, refusal);
   }
 
@@ -226,7 +285,7 @@ export class Deduplicator {
    * Fails the timed-out publishes that have a key. Publishes without a key are sent when they reach the head of the
    * queue.
    */
-  private expire(channel: string, queue: QueuedPublish[]): void {
+  private expire(channel: string, queue: QueuedPublish<Route>[]): void {
     const now = this.ports.clock.now();
     const firstInTime = queue.findIndex(({ key, deadline }) => key !== undefined && deadline > now);
     const count = firstInTime < 0 ? queue.length : firstInTime;
@@ -241,7 +300,7 @@ export class Deduplicator {
     this.take(queue, count);
   }
 
-  private fail({ done }: QueuedPublish, refusal: PublishRefusal): void {
+  private fail({ done }: QueuedPublish<Route>, refusal: PublishRefusal): void {
     this.ports.meter.count('idempotency_keys_total', 1, 'failed');
     done?.(refusedResult(refusal));
   }
@@ -254,7 +313,11 @@ function repeatedResult(channel: string, { position, suppressed }: KeyResult): P
 }
 
 /** Returns the longest prefix of the queue in which no key occurs twice. */
-function batchOf(queue: readonly QueuedPublish[]): { count: number; keys: string[]; retryKeyCount: number } {
+function batchOf<Route>(queue: readonly QueuedPublish<Route>[]): {
+  count: number;
+  keys: string[];
+  retryKeyCount: number;
+} {
   const keys = new Set<string>();
   let count = 0;
   let retryKeyCount = 0;

@@ -38,7 +38,8 @@ import { ViewAnnouncer } from '../peers/view-announcer.js';
 import type { Delivered, LinkEvents, Ports, Subscriber } from '../ports.js';
 import type { PresenceSink } from '../presence/notifier.js';
 import { Presence } from '../presence/presence.js';
-import type { ChannelState } from '../routing/channel-state.js';
+import { BatchLookups } from '../routing/batch-lookups.js';
+import type { ChannelState, FoundRoute } from '../routing/channel-state.js';
 import { ChannelStats } from '../routing/channel-stats.js';
 import { ChannelTable } from '../routing/channel-table.js';
 import { Directory } from '../routing/directory.js';
@@ -92,13 +93,14 @@ export class MeshComponents implements HistoryHost {
   readonly directory: Directory;
   readonly router: Router;
   readonly lookups: Lookups;
+  readonly batchLookups: BatchLookups;
   readonly traffic: ChannelStats;
   readonly rpc: PeerRpc;
   readonly earlySubscribes: EarlySubscribes;
   readonly keyReplicas: KeyReplicas;
   readonly initialKeyCopy: InitialCopy;
   readonly leaderKeys: LeaderKeys;
-  readonly deduplicator: Deduplicator;
+  readonly deduplicator: Deduplicator<FoundRoute>;
   readonly canaries: Canaries;
   readonly peerLifecycle: PeerLifecycle;
   readonly dispatcher: FrameDispatcher;
@@ -156,12 +158,10 @@ export class MeshComponents implements HistoryHost {
     this.subscriptions = new Subscriptions(this, this.subscribers);
     this.directory = this.createDirectory();
     this.router = new Router(this.channels, this.peers, this.owners, this, ports, { ...tuning, ...timeouts });
-    this.lookups = new Lookups(this.channels, this.peers, this.owners, this.router, ports, tuning, {
-      mayAsk: (owner, channel) => this.earlySubscribes.mayAsk(owner, channel),
-      roundTripTo: (owner) => this.canaries.lastEcho(owner)?.roundTripMs,
-    });
+    this.lookups = this.createLookups();
     this.traffic = new ChannelStats(clock);
     this.rpc = new PeerRpc(this.peers, ports, { ...tuning, requestTimeoutMs: timeouts.requestMs });
+    this.batchLookups = new BatchLookups(this, ports, (owner) => this.roundTripTo(owner));
     this.keyReplicas = this.createKeyReplicas();
     this.earlySubscribes = new EarlySubscribes(this, clock, (peer, why) => mesh.gaps.raise(null, peer, why));
     const barrier = new CopyBarrier(this.keyReplicas, this.peers, this.rpc, clock);
@@ -329,6 +329,17 @@ export class MeshComponents implements HistoryHost {
     );
   }
 
+  private createLookups(): Lookups {
+    return new Lookups(this.channels, this.peers, this.owners, this.router, this.ports, this.tuning, {
+      mayAsk: (owner, channel) => this.earlySubscribes.mayAsk(owner, channel),
+      roundTripTo: (owner) => this.roundTripTo(owner),
+    });
+  }
+
+  private roundTripTo(peer: Peer): number | undefined {
+    return this.canaries.lastEcho(peer)?.roundTripMs;
+  }
+
   private createKeyReplicas(): KeyReplicas {
     const { mesh, ports, tuning } = this;
     return new KeyReplicas(mesh.boot, this.peers, this.rpc, ports, tuning, {
@@ -338,9 +349,10 @@ export class MeshComponents implements HistoryHost {
     });
   }
 
-  private createDeduplicator(barrier: CopyBarrier): Deduplicator {
+  private createDeduplicator(barrier: CopyBarrier): Deduplicator<FoundRoute> {
     const { mesh, keyReplicas, peers, ports, tuning } = this;
-    return new Deduplicator(mesh.boot, keyReplicas, new Quorums(keyReplicas, barrier, peers), ports, tuning);
+    const quorums = new Quorums(keyReplicas, barrier, peers);
+    return new Deduplicator(mesh.boot, keyReplicas, quorums, this.batchLookups, ports, tuning);
   }
 
   private createDirectory(): Directory {

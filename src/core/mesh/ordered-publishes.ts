@@ -88,7 +88,9 @@ class OrderedPublishes {
     const refusal =
       cancellation() ??
       (this.clock.now() > this.deadline ? OUT_OF_TIME : null) ??
-      this.target.publish(message, { ...options, cancellation }, (result) => this.finish(index, result));
+      this.target.publish(message, { ...options, cancellation, isOrdered: true }, (result) =>
+        this.finish(index, result),
+      );
     if (refusal !== null) this.finish(index, refusedResult(refusal));
   }
 

@@ -12,7 +12,8 @@ import type { Message, PublishOptions } from '../message/message.js';
 import type { Metadata } from '../message/metadata.js';
 import type { PublishResult } from '../message/outcome.js';
 import { notReady, type PublishRefusal } from '../message/publish-refusal.js';
-import type { RouteCallbacks } from '../routing/channel-state.js';
+import type { FoundRoute } from '../routing/channel-state.js';
+import type { RouteOptions } from '../routing/router.js';
 import type { MeshComponents } from './components.js';
 import { conditionRefusal } from './condition-refusal.js';
 import { editRefusal, erasureRefusal } from './erasure-refusal.js';
@@ -73,14 +74,18 @@ export function publish(
       done?.(result);
     });
   const hasRetryKey = key !== undefined && rule === null && isRetryKey(key) && parts.supports(RETRY_KEYS);
-  if (hasRetryKey && !options.allNodes && needsNoReservation(parts, channel, key))
+  const maySkipKey = hasRetryKey && !options.allNodes && !options.isOrdered;
+  if (maySkipKey && !deduplicator.isBlocked(channel) && needsNoReservation(parts, channel, key))
     return send(parts, message, rule, options, done);
   return deduplicator.publish(message, {
     key,
     hasRetryKey,
     stored,
     // The rule can change while the publish waits for its idempotency key.
-    send: (finished, callbacks) => send(parts, message, parts.ruleFor(channel), { ...options, ...callbacks }, finished),
+    send: (finished, routing) => send(parts, message, parts.ruleFor(channel), options, finished, routing),
+    needsNoReservation: maySkipKey
+      ? (route) => parts.ruleFor(channel) === null && needsNoReservation(parts, channel, key, route)
+      : undefined,
     cancellation: options.cancellation,
     done,
   });
@@ -91,21 +96,23 @@ export function publish(
  * is therefore not recorded. If this node already has the key, the attempt is still reported as a duplicate.
  */
 function needsNoReservation(
-  { deduplicator, router, keyReplicas }: MeshComponents,
+  { router, keyReplicas }: MeshComponents,
   channel: string,
   key: string,
+  route?: FoundRoute,
 ): boolean {
-  if (deduplicator.isBlocked(channel) || !router.hasNoRecipient(channel)) return false;
-  return keyReplicas.store.find(channel, key) === undefined;
+  return router.hasNoRecipient(channel, route) && keyReplicas.store.find(channel, key) === undefined;
 }
 
 function send(
   { history, router, peers, earlySubscribes }: MeshComponents,
   message: Message,
   policy: HistoryRule | null,
-  { key, skipHistory, steps, allNodes, ifPosition, erases, cancellation, onRouted }: PublishOptions & RouteCallbacks,
+  options: PublishOptions,
   done: Done,
+  { cancellation = options.cancellation, onRouted, route }: RouteOptions = NO_OPTIONS,
 ): PublishRefusal | null {
+  const { key, skipHistory, steps, allNodes, ifPosition, erases } = options;
   const canceled = cancellation?.();
   if (canceled) return canceled;
   if (policy?.map)
@@ -119,7 +126,9 @@ function send(
   // The rule has been removed since the condition was accepted.
   if (!rule && ifPosition) return conditionRefusal(message.channel, false, peers);
   if (skipHistory && policy?.durable) earlySubscribes.unstored.published(message.channel);
-  if (!rule) return router.publish(message, done, { steps, allNodes, cancellation, onRouted });
+  // A batch lookup does not follow rule D20, so its route does not apply to a channel that has since become durable.
+  if (!rule)
+    return router.publish(message, done, { steps, allNodes, cancellation, onRouted, route: policy ? null : route });
   router.entered();
   const sent = ifPosition
     ? { ...message, headers: encodeCondition(formatPosition(ifPosition), message.headers) }

@@ -196,6 +196,11 @@ export interface PublishOptions {
    * Receives the trace of the publish. Channels with history are not traced, because their leader routes the message.
    */
   readonly steps?: TraceStep[];
+  /**
+   * Marks a message of an ordered batch. Its retry key is recorded even if it has no recipient, because another attempt could
+   * otherwise deliver it after a later message.
+   */
+  readonly isOrdered?: boolean;
   /** Called before a publish that has waited is sent or resent. If it returns a refusal, the publish fails with it. */
   readonly cancellation?: () => PublishRefusal | null;
 }

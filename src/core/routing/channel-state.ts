@@ -178,6 +178,15 @@ export interface RouteCallbacks {
   readonly onRouted?: (refusal: PublishRefusal | null, local?: DeliveredLocally) => void;
 }
 
+/** The result of a batch lookup for one channel (batch-lookups.ts). */
+export interface FoundRoute {
+  readonly rows: readonly RouteEntry[];
+  /** The route applies to the publishes that began in this `BatchLookups.round` or an earlier one. */
+  readonly round: number;
+  /** The value of `PeerTable.changes` when the lookup began. Any later change invalidates the route. */
+  readonly peerChanges: number;
+}
+
 /** A cached lookup response that is valid until `until`. */
 export interface HeldLease {
   readonly owner: Peer;

@@ -86,14 +86,15 @@ export class Lookups {
   }
 
   /**
-   * Sends the publish using the channel's lease, or queues it for a lookup. Returns a refusal if the queue is
-   * full.
+   * Sends the publish using the channel's lease or the entries that a batch lookup has `found`, or queues it for a lookup.
+   * Returns a refusal if the queue is full.
    */
-  publish(channel: ChannelState, queued: Queued): PublishRefusal | null {
+  publish(channel: ChannelState, queued: Queued, found: readonly RouteEntry[] | null = null): PublishRefusal | null {
     const now = this.ports.clock.now();
     const state = this.stateOf(channel, now);
     if (state.queue.length === 0) {
-      const rows = this.leased(channel);
+      // A busy channel needs a regular lookup to obtain a lease.
+      const rows = this.leased(channel) ?? (state.count < this.limits.leaseFromPerSecond ? found : null);
       if (rows !== null && this.forwarding.forwardTo(rows, queued)) return null;
     }
     if (state.queue.length >= this.limits.lookupQueue || this.queued >= this.limits.lookupQueueTotal) {
@@ -111,6 +112,16 @@ export class Lookups {
     if (queued.wait !== null && queued.message.position === undefined)
       wait.leaveBacklog = this.ports.backlog?.add(channel.name, 0);
     return null;
+  }
+
+  /** Returns true if the channel has waiting publishes or a lease with recipients, or its next publish will request a lease. */
+  isBusy(channel: ChannelState): boolean {
+    const state = channel.publisher;
+    if (state === null) return false;
+    if (state.queue.length > 0) return true;
+    const leased = this.leased(channel);
+    if (leased !== null) return leased.length > 0;
+    return state.count + 1 >= this.limits.leaseFromPerSecond && this.ports.clock.now() - state.since < 1000;
   }
 
   /** Returns the entries of the channel's lease if it is unexpired and its session and view are unchanged. */
@@ -248,7 +259,7 @@ export class Lookups {
     if (this.isOpen(lookup)) lookup.stopAwaiting(owner);
   }
 
-  private rowsOf(nodes: readonly string[]): RouteEntry[] {
+  rowsOf(nodes: readonly string[]): RouteEntry[] {
     const rows: RouteEntry[] = [];
     for (const nodeId of nodes) {
       const peer = this.peers.find(nodeId);

@@ -22,16 +22,24 @@ export class Owners {
 
   /** Returns the owners that a lookup tries, in order. Gateways spread their lookups over the owners of a small ring. */
   toAsk(channel: ChannelState): readonly string[] {
+    return this.peers.view.ring.isFullyReplicated ? this.toAskByName(channel.name) : this.of(channel);
+  }
+
+  /** Like `toAsk`, for a channel that may have no state on this node. */
+  toAskByName(name: string): readonly string[] {
     const { view, selfId } = this.peers;
-    return view.ring.isFullyReplicated && view.gateways.has(selfId)
-      ? view.ring.replicas(channel.name)
-      : this.of(channel);
+    return view.ring.isFullyReplicated && view.gateways.has(selfId) ? view.ring.replicas(name) : view.ring.owners(name);
   }
 
   /** Returns true if this node owns the channel. */
   owns(channel: ChannelState): boolean {
     this.of(channel);
     return channel.owned;
+  }
+
+  /** Like `owns`, for a channel that may have no state on this node. */
+  ownsName(name: string): boolean {
+    return this.ownsAll() || this.peers.view.ring.owners(name).includes(this.peers.selfId);
   }
 
   /** Returns true if every member of the ring, including this node, owns every channel. */

@@ -18,7 +18,7 @@ import type { Cancel, Delivered, Ports } from '../ports.js';
 import type { Timeouts } from '../timeouts.js';
 import { timeoutAfterIo } from '../util/timeout.js';
 import { TokenBucket } from '../util/token-bucket.js';
-import type { ChannelState, Queued, RouteCallbacks, RouteEntry } from './channel-state.js';
+import type { ChannelState, FoundRoute, Queued, RouteCallbacks, RouteEntry } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
 import type { Forwarding, Lookups } from './lookup.js';
 import type { Owners } from './owners.js';
@@ -34,6 +34,8 @@ export interface RouteOptions extends RouteCallbacks {
   readonly steps?: TraceStep[];
   /** See `PublishOptions.allNodes`. */
   readonly allNodes?: boolean;
+  /** The result of a batch lookup that was sent after the publish began. It saves the regular lookup. */
+  readonly route?: FoundRoute | null;
 }
 
 const NO_OPTIONS: RouteOptions = {};
@@ -59,7 +61,7 @@ export class Router implements Forwarding {
   constructor(
     private readonly channels: ChannelTable,
     private readonly peers: PeerTable,
-    private readonly owners: Pick<Owners, 'owns' | 'ownsAll'>,
+    private readonly owners: Pick<Owners, 'owns' | 'ownsName' | 'ownsAll'>,
     private readonly node: RouterHost,
     private readonly ports: Pick<Ports, 'clock' | 'log' | 'meter'>,
     private readonly limits: Pick<Tuning, 'publishTimeoutMs' | 'floodsPerSecond' | 'floodBurst'> & Timeouts,
@@ -81,7 +83,7 @@ export class Router implements Forwarding {
     const pending = done === null ? null : this.countsFor(done, options.steps);
     const channel = this.channels.find(message.channel);
     const queued: Queued = { message, pending, allNodes: options.allNodes, wait: null };
-    const problem = this.route(channel, queued);
+    const problem = this.route(channel, queued, this.validRows(options.route));
     if (problem !== null) return problem;
     const isStored = message.position !== undefined;
     if (!isStored) this.entered();
@@ -112,30 +114,41 @@ export class Router implements Forwarding {
   // ── Route: choose the recipients (rules 6 and 7) ──
 
   /**
-   * Returns true if a message that is published now would be neither delivered here nor sent to a peer. Only an owner of
-   * the channel can prove that without a lookup.
+   * Returns true if a message that is published now would be neither delivered here nor sent to a peer. A node that does
+   * not own the channel needs a route to prove that, and must pass the same route to `publish`.
    */
-  hasNoRecipient(name: string): boolean {
+  hasNoRecipient(name: string, route?: FoundRoute | null): boolean {
     const { peers, channels } = this;
     const channel = channels.find(name);
     if (channel?.localSubscribers || channel?.publisher?.queue.length) return false;
-    if (!this.owners.ownsAll() && !peers.view.ring.owners(name).includes(peers.selfId)) return false;
-    const { rows, uncertain } = planAsOwner(channel, peers);
+    const found = this.validRows(route);
+    if (found === null && !this.owners.ownsName(name)) return false;
+    const { rows, uncertain } = found === null ? planAsOwner(channel, peers) : planFromLookup(found, peers);
     return rows.length === 0 && uncertain.length === 0 && channels.matching(name).length === 0;
+  }
+
+  /** Rule 7: a route is used only if no view, announcement or session has changed since its lookup began. */
+  private validRows(route: FoundRoute | null | undefined): readonly RouteEntry[] | null {
+    return route && route.peerChanges === this.peers.changes ? route.rows : null;
   }
 
   /**
    * An owner routes from its own directory. Other nodes use a lease or a lookup. An owner also uses the lookup queue if
    * earlier publishes are still in it (to preserve order) or if its flood budget is exhausted.
    */
-  private route(channel: ChannelState | undefined, queued: Queued): PublishRefusal | null {
+  private route(
+    channel: ChannelState | undefined,
+    queued: Queued,
+    found: readonly RouteEntry[] | null,
+  ): PublishRefusal | null {
     if (!channel?.publisher?.queue.length) {
       if (this.peers.inView.length === 0) return null;
+      if (found?.length === 0 && this.forwardTo(found, queued)) return null;
       if (this.owners.ownsAll() || (channel !== undefined && this.owners.owns(channel))) {
         if (this.forwardAsOwner(channel, queued)) return null;
       }
     }
-    return this.node.lookups.publish(channel ?? this.channels.get(queued.message.channel), queued);
+    return this.node.lookups.publish(channel ?? this.channels.get(queued.message.channel), queued, found);
   }
 
   forwardAsOwner(channel: ChannelState | undefined, queued: Queued): boolean {

@@ -51,11 +51,11 @@ export class MeteredMesh extends Mesh {
 }
 
 /** A publish counts only until it is sent, so a recipient that returns no counts does not slow the publishers. */
-function backlogOf(routing: AdmissionQueue): PublishBacklog {
+export function backlogOf(routing: AdmissionQueue): PublishBacklog {
   return {
     add(channel, bytes) {
       const operation = routing.begin(channel, bytes);
-      return () => routing.end(operation);
+      return (wasSkipped) => (wasSkipped ? routing.discard(operation) : routing.end(operation));
     },
   };
 }

@@ -51,6 +51,7 @@ export class KeyChecker {
       const { channel, data } = message;
       if (!channel.startsWith('k')) return publish(message, done, options);
       const publication = this.oracle.publications[new DataView(data.buffer, data.byteOffset).getUint32(0)];
+      if (options?.route) this.count(`keys: batch lookups ${options.onRouted ? 'before' : 'without'} a reservation`);
       const attempt = { ...reservationOf(channel), publication, commits };
       return publish(message, done, {
         ...options,

@@ -1,6 +1,6 @@
 /** A simulated process: the real core Mesh with simulated ports. */
 
-import { FEATURES, GATEWAY_ROLE, RETRY_KEYS, SHARED_SETTINGS, ZONES } from '../../core/features.js';
+import { FEATURES, GATEWAY_ROLE, SHARED_SETTINGS, ZONES } from '../../core/features.js';
 import type { Frame } from '../../core/frames/index.js';
 import type { HistoryRule, MeshOptions, Tuning } from '../../core/mesh-options.js';
 import type { Message } from '../../core/message/message.js';
@@ -8,7 +8,7 @@ import type { ChannelSubscribers, Delivered, Log, LogFields, Meter, Ports } from
 import type { PresenceEvent } from '../../core/presence/entry-codec.js';
 import type { OccupancySink } from '../../core/presence/occupancy.js';
 import type { SafetyRule } from '../safety-rules.js';
-import { type KeyShape, lacksRetryKeys } from '../scenario/keys.js';
+import { type KeyShape, missingKeyFeatures } from '../scenario/keys.js';
 import { type RingChanges, ringOfProcess } from '../scenario/rings.js';
 import { lacksRoles, type RoleShape } from '../scenario/roles.js';
 import { lacksZones, type ZoneShape } from '../scenario/zones.js';
@@ -176,7 +176,7 @@ export class SimNode implements Host {
     const lacks = [...(this.site.lacks ?? [])];
     if (lacksZones(seed, this.index, zones)) lacks.push(ZONES, GATEWAY_ROLE);
     if (lacksRoles(seed, this.index, roles)) lacks.push(GATEWAY_ROLE);
-    if (lacksRetryKeys(seed, this.index, this.world.keys)) lacks.push(RETRY_KEYS);
+    lacks.push(...missingKeyFeatures(seed, this.index, this.world.keys));
     const ring = this.world.rings && ringOfProcess(seed, this.index, this.world.rings);
     if (ring === 'older') lacks.push(SHARED_SETTINGS);
     const features = FEATURES.filter((name) => !isOldest && !lacks.includes(name));

@@ -122,6 +122,8 @@ function setUpLookup(key) {
   const cluster = setUp(4, { floodsPerSecond: 0.001, floodBurst: 0 }, [3]);
   const { stage, start } = cluster;
   for (const index of [0, 1, 2]) stage.sim.cluster.hold(stage.site(index), stage.site(3), ['control']);
+  // A route from a batch lookup would replace the regular lookup.
+  stage.node(3).mesh.components.batchLookups.find = () => false;
   const results = start(3, key);
   stage.until('the publish waits for a lookup', () => stage.node(3).mesh.components.lookups.queued > 0);
   return { ...cluster, results };
