@@ -29,6 +29,7 @@ import { isolation } from './isolation.mjs';
 import { latestOnly } from './latest-only.mjs';
 import { LIVE_ROOM } from './live-room.mjs';
 import { maps } from './maps.mjs';
+import { MEMORY_LIMIT } from './memory-limit.mjs';
 import { oneNode } from './one-node.mjs';
 import { OUTBOX } from './outbox.mjs';
 import { publishPauses } from './publish-pauses.mjs';
@@ -71,6 +72,7 @@ export const SCENARIOS = {
   'one-node': oneNode,
   'inbox-messages': inboxMessages,
   ...CAPACITY,
+  ...MEMORY_LIMIT,
   'scale-nodes': scaleNodes,
   'scale-connections': scaleConnections,
 };

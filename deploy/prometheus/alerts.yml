@@ -66,6 +66,11 @@ groups:
         for: 3m
         annotations:
           summary: "{{ or $labels.pod $labels.instance }} is overloaded and refuses new work"
+      - alert: LumeshMemoryFull
+        expr: lumesh_memory_pressure > 0
+        for: 2m
+        annotations:
+          summary: "{{ or $labels.pod $labels.instance }} is nearly out of memory and has reached step {{ $value }} of 3"
       - alert: LumeshPublishSlow
         expr: histogram_quantile(0.99, sum by (job, namespace, lumesh_cluster, le) (rate(lumesh_publish_seconds_bucket[5m]))) > 0.25
         for: 5m

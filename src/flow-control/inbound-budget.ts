@@ -16,11 +16,17 @@ export interface InboundSource {
 export const CHUNK_OVERHEAD_BYTES = 128;
 /** Smaller requests are not tracked, because the connection itself uses about this much memory. */
 const MIN_TRACKED_BYTES = 4096;
+const GROWTH_BYTES = 256 * 1024;
 
 export class InboundBudget {
   /** Buffered bytes per sender, oldest request first. */
   private readonly senders = new Map<InboundSource, number>();
   private totalBytes = 0;
+  /** A lower limit that applies while the container is nearly full. */
+  private reducedBytes = Number.POSITIVE_INFINITY;
+  private grownBytes = 0;
+  /** Called after every `GROWTH_BYTES` of buffered input. */
+  onGrowth = (): void => {};
 
   constructor(
     readonly maxBytes = Number.POSITIVE_INFINITY,
@@ -37,7 +43,22 @@ export class InboundBudget {
     if (now < before) this.senders.delete(sender);
     if (now > 0) this.senders.set(sender, now);
     this.totalBytes += now - before;
-    if (this.totalBytes > this.maxBytes) this.evictOldest();
+    if (now < before) return;
+    if (this.isOverLimit) this.evictOldest();
+    this.grownBytes += now - before;
+    if (this.grownBytes < GROWTH_BYTES) return;
+    this.grownBytes = 0;
+    this.onGrowth();
+  }
+
+  /** Sets a temporary limit, which takes effect when more input is buffered. Infinity removes it. */
+  shrinkTo(bytes: number): void {
+    this.reducedBytes = bytes;
+  }
+
+  /** A single request may exceed the temporary limit, because it could otherwise never succeed. */
+  private get isOverLimit(): boolean {
+    return this.totalBytes > this.maxBytes || (this.totalBytes > this.reducedBytes && this.senders.size > 1);
   }
 
   /** Releases the bytes of a closed connection. */
@@ -47,13 +68,12 @@ export class InboundBudget {
 
   private evictOldest(): void {
     for (const [sender, bytes] of this.senders) {
-      if (this.totalBytes <= this.maxBytes) return;
+      if (!this.isOverLimit) return;
+      const limit = this.totalBytes > this.maxBytes ? `${this.maxBytes} bytes (maxBufferedBytes)` : 'its free memory';
       this.senders.delete(sender);
       this.totalBytes -= bytes;
       if (this.reporter) recordDrop(this.reporter, 'unfinished', { address: sender.remoteAddress, bytes });
-      sender.rejectPartial(
-        `unfinished requests on this node exceed ${this.maxBytes} bytes (maxBufferedBytes), and this request is the oldest`,
-      );
+      sender.rejectPartial(`unfinished requests on this node exceed ${limit}, and this request is the oldest`);
     }
   }
 }

@@ -23,6 +23,10 @@ const LOW_WATER_FRACTION = 0.75;
 const CLOSING_FRACTION = 0.25;
 /** How long a closed socket can retain unsent data. uWebSockets.js discards it after 16 to 20 s. */
 const CLOSING_TIMEOUT_MS = 20_000;
+/** The minimum time between two searches for backlogs, and the time that each connection adds to it. */
+const SEARCH_INTERVAL_MS = 100;
+const SEARCH_MS_PER_CONNECTION = 0.01;
+const GROWTH_BYTES = 256 * 1024;
 
 const NONE: readonly Uint8Array[] = [];
 
@@ -35,6 +39,14 @@ export class OutboundBudget {
   /** Bytes reserved by closing connections. */
   private closingBytes = 0;
   private readonly sources: (() => Iterable<BufferedConnection>)[] = [];
+  /** A lower limit that applies while the container is nearly full. */
+  private reducedBytes = Number.POSITIVE_INFINITY;
+  /** The size of each buffer that was not empty in the last search for backlogs. */
+  private backlogs = new Map<BufferedConnection, number>();
+  private nextSearchAt = 0;
+  private grownBytes = 0;
+  /** Called after every `GROWTH_BYTES` of output that may be buffered. */
+  onGrowth = (): void => {};
 
   constructor(
     private readonly maxBytes: number,
@@ -52,6 +64,42 @@ export class OutboundBudget {
   recordWrite(bytes: number): void {
     this.headroom -= bytes;
     if (this.headroom < 0) this.enforce();
+    this.grownBytes += bytes;
+    if (this.grownBytes < GROWTH_BYTES) return;
+    this.grownBytes = 0;
+    this.onGrowth();
+  }
+
+  /**
+   * Sets a temporary limit for the buffers that are not draining, and closes the largest of them. The caller must repeat
+   * the call, because two searches are needed to tell such a buffer from a burst. Infinity removes the limit.
+   */
+  shrinkTo(bytes: number): void {
+    this.reducedBytes = bytes;
+    if (this.clock.now() < this.nextSearchAt) return;
+    if (bytes === Number.POSITIVE_INFINITY) return this.backlogs.clear();
+    this.nextSearchAt = Number.POSITIVE_INFINITY;
+    this.clock.defer(() => this.closeBacklogs());
+  }
+
+  private closeBacklogs(): void {
+    const earlier = this.backlogs;
+    this.backlogs = new Map();
+    this.nextSearchAt = this.clock.now() + SEARCH_INTERVAL_MS;
+    for (const source of this.sources) {
+      for (const client of source()) {
+        this.nextSearchAt += SEARCH_MS_PER_CONNECTION;
+        const bytes = client.socketBufferedBytes;
+        if (bytes > 0) this.backlogs.set(client, bytes);
+      }
+    }
+    const stuck = [...earlier].filter(([client, bytes]) => (this.backlogs.get(client) ?? 0) >= bytes);
+    let sum = stuck.reduce((total, [, bytes]) => total + bytes, 0);
+    for (const [client, bytes] of stuck.sort((a, b) => b[1] - a[1])) {
+      if (sum <= this.reducedBytes) return;
+      client.evict();
+      sum -= bytes;
+    }
   }
 
   /**
@@ -59,7 +107,7 @@ export class OutboundBudget {
    * if closing connections would exceed their share of the limit.
    */
   reserveForClose(bytes: number): boolean {
-    if (this.closingBytes + bytes > this.maxBytes * CLOSING_FRACTION) return false;
+    if (this.closingBytes + bytes > Math.min(this.maxBytes, this.reducedBytes) * CLOSING_FRACTION) return false;
     this.closingBytes += bytes;
     this.clock.after(CLOSING_TIMEOUT_MS, () => {
       this.closingBytes -= bytes;

@@ -72,6 +72,8 @@ export interface ServerOptions<Script> {
   readonly witness: WitnessHandler;
   /** Returns true while the node accepts no clients because it is cut off from the cluster. */
   readonly isCutOff: () => boolean;
+  /** Returns false if the node has no memory for another client after `pending` handshakes. */
+  readonly hasMemory: (pending: number) => boolean;
   readonly isLatestOnly: (channel: string) => boolean;
   readonly sendWaiting: (connection: Subscriber) => void;
   readonly newClientId: () => string;

@@ -116,6 +116,8 @@ export class Listeners {
   isReady = (): boolean => true;
   /** Handles the witness header of `/readyz`. The node replaces it too. */
   witness = NO_WITNESS;
+  /** Returns false if the node has no memory for another client after `pending` handshakes. The node replaces it too. */
+  hasMemory = (_pending: number): boolean => true;
   private isPaused = false;
   /** The drain that `stopServing` has started, or null while the node serves. */
   private cutOffDrain: Quota | null = null;
@@ -165,6 +167,7 @@ export class Listeners {
       proxies,
       isReady: () => this.isReady(),
       witness: (request, done) => this.witness(request, done),
+      hasMemory: (pending) => this.hasMemory(pending),
       isCutOff: () => this.cutOffDrain !== null,
       isLatestOnly: (channel) => fanout.latestOnly.intervalOf(channel) !== null,
       sendWaiting: (connection) => fanout.latestOnly.sendWaiting(connection),

@@ -22,6 +22,7 @@ import type { Clock } from '../core/ports.js';
 import { Admission } from '../flow-control/admission.js';
 import { createHeapBudgets, type HeapBudgets } from '../flow-control/heap-budget.js';
 import { InboundBudget } from '../flow-control/inbound-budget.js';
+import type { MemoryPressure } from '../flow-control/memory-pressure.js';
 import { checkEngine } from '../listeners/engine/select.js';
 import { Listeners } from '../listeners/listeners.js';
 import { createLog, type NodeLog } from '../observability/log.js';
@@ -124,6 +125,8 @@ export interface NodeState {
   witnessWarning?: string | undefined;
   /** Describes the presence and occupancy hooks of this node that miss events. */
   hookWarnings?: readonly string[];
+  /** Undefined if the process has no memory limit. */
+  memory?: Pick<MemoryPressure, 'step' | 'warning'>;
   /** True once the client listeners are open. A node is not ready before that, even if the mesh is. */
   open: boolean;
   leaving: boolean;
@@ -380,6 +383,7 @@ function buildBackplane(
       ...(state.hookWarnings ?? []),
     ];
     if (state.witnessWarning !== undefined) warnings.push(state.witnessWarning);
+    if (state.memory?.warning) warnings.push(state.memory.warning);
     return {
       connections: listeners.count(),
       channels,

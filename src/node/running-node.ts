@@ -9,6 +9,7 @@ import type { Clock, Resolver } from '../core/ports.js';
 import type { OccupancyEvent } from '../core/presence/occupancy.js';
 import type { Admission } from '../flow-control/admission.js';
 import type { NodeLog } from '../observability/log.js';
+import type { ContainerMemory } from '../runtime/container-memory.js';
 import type { ScriptFakes } from '../scripting/host.js';
 import type { ClientRouter } from './clients/client-router.js';
 import type { WorkerGroup } from './workers/worker-group.js';
@@ -70,8 +71,13 @@ export class StartError extends Error {
 export interface NodeOptions {
   /** Shares the client and API ports with other nodes on this machine (SO_REUSEPORT). */
   readonly share?: boolean;
-  /** Number of processes that share the memory of this machine or container. */
+  /** Number of processes that share the memory of this machine or container. It is not set for an embedded node. */
   readonly processes?: number;
+  /**
+   * Reports the container's memory use. Defaults to the cgroup of the process.
+   * @internal Tests use it.
+   */
+  readonly memory?: ContainerMemory;
   /** The number of this worker, from 1. Undefined without `--workers`. */
   readonly workerIndex?: number;
   /** The other workers that share the ports. Responses on the shared API port cover all of them. */

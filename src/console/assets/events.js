@@ -5,7 +5,7 @@ import { time } from './format.js';
 
 const MAX_EVENTS = 500;
 const TONES = { info: 'off', warn: 'warn', error: 'bad' };
-const GOOD_EVENTS = ['joined', 'ready', 'cleared', 'storage_available', 'storage_freed'];
+const GOOD_EVENTS = ['joined', 'ready', 'cleared', 'storage_available', 'storage_freed', 'memory_freed'];
 const FIELD_LABELS = { why: 'cause', cure: 'hint' };
 let selected = '';
 

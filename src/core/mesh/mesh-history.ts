@@ -57,6 +57,16 @@ export class MeshHistory {
     return this.parts.history?.explain(channel) ?? null;
   }
 
+  /** The memory that the history in memory has taken from the system. */
+  get allocatedBytes(): number {
+    return this.parts.history?.memory.logs.allocatedBytes ?? 0;
+  }
+
+  /** Sets a temporary limit for the history in memory (history/memory/shrinker.ts). Infinity removes it. */
+  shrinkTo(bytes: number): void {
+    this.parts.history?.memory.logs.shrinker.shrinkTo(bytes);
+  }
+
   counts(): HistoryCounts | null {
     return this.parts.history?.counts() ?? null;
   }

@@ -52,15 +52,15 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     cure: 'Subscribes are slow, so look for a slow node or link with `lumesh members`.',
   },
   history_bytes: {
-    what: 'History exceeded `historyBytes`, so the least recently written channels lost their messages. Clients cannot recover those messages.',
-    cure: 'Raise `historyBytes`, or lower `history[].size`.',
+    what: 'History exceeded `historyBytes` or the free memory, so the least recently written channels lost their messages. Clients cannot recover those messages.',
+    cure: 'Raise `historyBytes` or the memory limit, or lower `history[].size`.',
   },
   waiting_bytes: {
-    what: 'All send buffers together exceeded `maxBufferedBytes`, so the connections with the largest buffers were closed.',
+    what: 'All send buffers together exceeded `maxBufferedBytes` or the free memory, so the connections with the largest buffers were closed.',
     cure: 'Find the slow readers, or add memory.',
   },
   unfinished: {
-    what: 'Partial requests and unprocessed messages together exceeded `maxBufferedBytes`, so the oldest were rejected.',
+    what: 'Partial requests and unprocessed messages together exceeded `maxBufferedBytes` or the free memory, so the oldest were rejected.',
     cure: 'Find stalled senders or slow Lua callbacks, or add memory.',
   },
   login_overload: {
@@ -183,8 +183,8 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     cure: 'Check the PROXY protocol settings of the proxy.',
   },
   connection_limit: {
-    what: 'A connection was rejected because the listener reached `maxConnections`.',
-    cure: 'Raise `maxConnections`, or add nodes.',
+    what: 'A connection was rejected because the listener reached `maxConnections` or memory is nearly full.',
+    cure: 'Raise `maxConnections` or the memory limit, or add nodes.',
   },
   user_connection_limit: {
     what: 'A connection was rejected because its user reached `clients.maxConnectionsPerUser` on this node.',

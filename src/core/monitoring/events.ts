@@ -20,6 +20,8 @@ export const EVENTS = {
   gap: 'Messages may have been lost, and subscribers were notified (on_gap).',
   limit: 'A message, request or connection was dropped; the reason field has the cause.',
   stalled: 'The process stalled for more than a second; the logged CPU time shows whether it was busy or paused.',
+  memory_full: 'The container’s memory is nearly full; the message says what the node gives up.',
+  memory_freed: 'The container has enough free memory again.',
   internal_error: 'A bug in lumesh caused an exception; the log has the stack trace.',
   script_failed: 'A Lua callback raised an error.',
   webhook_failed: 'A webhook request failed.',

@@ -45,6 +45,10 @@ export const METRICS = {
   },
   drops_total: { type: 'counter', help: 'Dropped messages, requests and connections, by reason.', label: 'reason' },
   internal_errors_total: { type: 'counter', help: 'Unexpected exceptions, each of which is a bug in lumesh.' },
+  memory_pressure: {
+    type: 'gauge',
+    help: 'The step that a nearly full container requires: none (0), shrink history (1), refuse clients (2) or close backlogged connections (3).',
+  },
   restart_needed: { type: 'gauge', help: 'Whether the node keeps running after an uncaught exception (1) or not (0).' },
   time_seconds: { type: 'gauge', help: 'System time of the node, in seconds since the Unix epoch.' },
   tokens_rejected_total: { type: 'counter', help: 'Client tokens that were rejected, by reason.', label: 'reason' },

@@ -11,7 +11,8 @@ import { type HeaderList, RETRY_AFTER } from './response-headers.js';
 
 export type RetryLater = (reason: string) => void;
 
-export const FULL_OR_DRAINING = 'This server is full (maxConnections), shutting down or cut off from its cluster.';
+export const FULL_OR_DRAINING =
+  'This server is full (maxConnections or memory), shutting down or cut off from its cluster.';
 
 /** An EventSource has no backoff, so the delay is spread widely. */
 const JITTER_MS = 4000;

@@ -41,7 +41,7 @@ export class TcpListener {
     this.server = createServer(SETTINGS, (socket) => {
       if (options.isCutOff()) return void socket.destroy();
       if (this.paused || isOutOfDescriptors('clients')) return this.refuse(socket, 'no_descriptors');
-      if (this.connections.size + this.pending.size >= config.maxConnections)
+      if (this.connections.size + this.pending.size >= config.maxConnections || !options.hasMemory(this.pending.size))
         return this.refuse(socket, 'connection_limit');
       const peer = remoteEndpoint(socket);
       if (proxies.trusts(peer.ip)) this.readProxyHeader(socket, peer);

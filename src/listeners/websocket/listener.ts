@@ -172,15 +172,20 @@ export class WebSocketListener {
   }
 
   private get full(): HttpRejection {
-    const body = `This server is full: the limit is ${this.config.maxConnections} connections (maxConnections).\n`;
-    return { status: 503, body, drop: 'connection_limit' };
+    const cause = this.isAtLimit
+      ? `the limit is ${this.config.maxConnections} connections (maxConnections)`
+      : 'it has no memory for another client';
+    return { status: 503, body: `This server is full: ${cause}.\n`, drop: 'connection_limit' };
   }
 
-  /** Returns true, and records the rejection, if the listener has reached maxConnections. */
-  private isFull(address: string): boolean {
+  private get isAtLimit(): boolean {
     const others = this.others.reduce((sum, { connections }) => sum + connections.size, 0);
-    const clients = this.connections.size + others + this.handshakes.size;
-    if (clients < this.config.maxConnections) return false;
+    return this.connections.size + others + this.handshakes.size >= this.config.maxConnections;
+  }
+
+  /** Returns true, and records the rejection, if the listener has reached maxConnections or memory is nearly full. */
+  private isFull(address: string): boolean {
+    if (!this.isAtLimit && this.options.hasMemory(this.handshakes.size)) return false;
     this.shared.refused(address, this.full);
     return true;
   }

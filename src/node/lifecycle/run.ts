@@ -17,6 +17,7 @@ import { HookCoverage } from '../hooks/hook-coverage.js';
 import { addOccupancySinks } from '../hooks/occupancy-hooks.js';
 import { createPresenceSink } from '../hooks/presence-hooks.js';
 import { WebhookConsumers } from '../hooks/webhook-consumers.js';
+import { guardMemory } from '../limits/memory-guard.js';
 import { registerGauges } from '../monitoring/gauges.js';
 import { type Addresses, type NodeOptions, type RunningNode, StartError } from '../running-node.js';
 import { reachable } from '../settings/advertise.js';
@@ -31,6 +32,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   const { config, log, mesh, listeners, router, store } = components;
   registerGauges(components);
   cleanup.add(guardDescriptors(components, options));
+  cleanup.add(guardMemory(components, options));
   cleanup.add(() => listeners.close());
   listeners.isReady = components.api.isReady;
   const hooks = startHooks(components, cleanup, options);

@@ -23,6 +23,7 @@ interface Page {
 
 export class BlockAllocator {
   private used = 0;
+  private pageCount = 0;
   private readonly pages: (Page | null)[] = [];
   /**
    * The pages with free blocks, in descending order. The lowest page is filled first, so that the others can become
@@ -33,6 +34,41 @@ export class BlockAllocator {
   /** The bytes in use. */
   get size(): number {
     return this.used * (BLOCK_BYTES + LINK_BYTES);
+  }
+
+  /** The bytes of the free blocks in pages that cannot be released, because they also have used blocks. */
+  get freeBytes(): number {
+    return (this.pageCount * PAGE_BLOCKS - this.used) * (BLOCK_BYTES + LINK_BYTES);
+  }
+
+  /** Returns the first block of the pages that would be empty if the used blocks filled the lowest pages. */
+  compactEnd(): number {
+    let number = 0;
+    for (let left = this.used; left > 0; number++) if (this.pages[number] !== null) left -= PAGE_BLOCKS;
+    return number * PAGE_BLOCKS;
+  }
+
+  /** Moves the blocks of a chain that lie at or after `end` to the lowest pages. Returns the ends of the new chain. */
+  compact(first: number, last: number, end: number): [first: number, last: number] {
+    const newFirst = this.moveBelow(first, end);
+    let moved = newFirst;
+    for (let block = first; block !== last; ) {
+      block = this.after(moved);
+      const next = this.moveBelow(block, end);
+      this.page(moved).links[moved % PAGE_BLOCKS] = next;
+      moved = next;
+    }
+    return [newFirst, moved];
+  }
+
+  private moveBelow(block: number, end: number): number {
+    if (block < end) return block;
+    const target = this.allocate();
+    const start = this.startOf(block);
+    this.bytesOf(target).set(this.bytesOf(block).subarray(start, start + BLOCK_BYTES), this.startOf(target));
+    this.page(target).links[target % PAGE_BLOCKS] = this.after(block);
+    this.release(block);
+    return target;
   }
 
   private page(block: number): Page {
@@ -97,6 +133,9 @@ export class BlockAllocator {
     this.used--;
     if (page.used > 0 || this.availablePages.length === 1) return;
     this.pages[number] = null;
+    this.pageCount--;
+    // Detaching the buffer frees it without a garbage collection. Node.js 20 does not have this method.
+    (page.bytes.buffer as { transfer?(length: number): unknown }).transfer?.(0);
     this.availablePages.splice(this.availablePages.indexOf(number), 1);
   }
 
@@ -107,6 +146,7 @@ export class BlockAllocator {
     const hole = this.pages.indexOf(null);
     const number = hole < 0 ? this.pages.length : hole;
     this.pages[number] = page;
+    this.pageCount++;
     this.markAvailable(number);
   }
 

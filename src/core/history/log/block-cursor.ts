@@ -5,6 +5,9 @@ import { BLOCK_BYTES, type BlockAllocator } from './block-allocator.js';
 const ADDRESSES_PER_BLOCK = 2 * BLOCK_BYTES;
 
 export const blockAt = (address: number): number => Math.floor(address / ADDRESSES_PER_BLOCK);
+/** Returns the address with the same index in another block. */
+export const movedTo = (address: number, block: number): number =>
+  block * ADDRESSES_PER_BLOCK + (address % ADDRESSES_PER_BLOCK);
 
 export class BlockCursor {
   private block = 0;

@@ -5,7 +5,7 @@
 
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import { targetsOf, withTombstones } from '../../message/erasure.js';
-import { type BlockCursor, blockAt } from './block-cursor.js';
+import { type BlockCursor, blockAt, movedTo } from './block-cursor.js';
 
 /**
  * Identifies a publish for deduplication: the caller's idempotency key, or else the publishing process and its sequence
@@ -242,6 +242,15 @@ export class EntryLog {
     this.compressed = 0;
     this.lastErasure = 0;
     this.dropIndexes();
+  }
+
+  /** Moves the entries out of the blocks at or after `end`, so that the allocator can release their pages. */
+  compact(end: number): void {
+    if (this.length === 0) return;
+    const [first, last] = this.cursor.blocks.compact(blockAt(this.head), blockAt(this.tail), end);
+    this.head = movedTo(this.head, first);
+    this.tail = movedTo(this.tail, last);
+    this.offsetIndex = null;
   }
 
   // ── compression ──

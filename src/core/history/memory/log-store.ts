@@ -12,7 +12,7 @@ import { budgetBytes } from '../../heap-shares.js';
 import type { HistoryRule, Tuning } from '../../mesh-options.js';
 import type { Clock, Meter } from '../../ports.js';
 import { Fifo } from '../../util/fifo.js';
-import { BlockAllocator } from '../log/block-allocator.js';
+import { BLOCK_BYTES, BlockAllocator } from '../log/block-allocator.js';
 import { BlockCursor } from '../log/block-cursor.js';
 import { ChannelLog, type RetentionRule } from '../log/channel-log.js';
 import { EntryLog } from '../log/entry-log.js';
@@ -20,6 +20,7 @@ import { withFormerPositions } from '../log/former-positions.js';
 import { canTrimOldest } from '../log/retention.js';
 import { IdleLogPacker, type PackerDeps } from './idle-logs.js';
 import { MapMemory } from './map-memory.js';
+import { Shrinker } from './shrinker.js';
 
 /** The approximate memory overhead of a log's name. */
 const LOG_BYTES = 100;
@@ -29,6 +30,8 @@ const INTERNAL_LOG_BYTES = 1000;
 const MIN_NAMES_BYTES = 4 * 1024 * 1024;
 /** A written log moves to the end of the eviction order at most once in this interval. */
 const ORDER_MS = 1000;
+/** An eviction passes all emptied logs, so it continues down to this share of `historyBytes` and runs rarely. */
+const EVICT_TO_SHARE = 0.99;
 const SWEEP_MS = 1000;
 /**
  * The maximum number of logs that one sweep step visits. Compressing a log counts as several visits. If the store
@@ -92,6 +95,7 @@ export class LogStore {
   private readonly cursor = new BlockCursor(new BlockAllocator());
   readonly packer: IdleLogPacker;
   readonly maps: MapMemory;
+  readonly shrinker: Shrinker;
   /** The memory of `byName`, which lives in the JavaScript heap. */
   private namesBytes = 0;
   /** The value of `namesBytes` at which `evictNames` runs again. */
@@ -113,6 +117,14 @@ export class LogStore {
   ) {
     this.packer = new IdleLogPacker(this.cursor, deps);
     this.maps = new MapMemory(limits, (name) => ruleOf(name)?.map?.clients.includes('set') ?? false);
+    this.shrinker = new Shrinker(clock, meter, limits, this.cursor.blocks, {
+      bytes: () => this.bytes,
+      fixedBytes: () => this.maps.bytes + this.namesBytes + this.size * BLOCK_BYTES,
+      names: () => this.names(),
+      hasEntries: (name) => this.entriesIn(this.byName.get(name)) > 0,
+      visit: (name, change) => this.visit(name, change),
+      evictOldest: (channelLog) => this.evictOldest(channelLog),
+    });
   }
 
   get size(): number {
@@ -121,6 +133,10 @@ export class LogStore {
   /** The approximate memory used by all logs. */
   get bytes(): number {
     return this.cursor.blocks.size + this.namesBytes;
+  }
+  /** Like `bytes`, but with the unused parts of the pages. */
+  get allocatedBytes(): number {
+    return this.bytes + this.cursor.blocks.freeBytes;
   }
   names(): string[] {
     return [...this.byName.keys()];
@@ -194,6 +210,25 @@ export class LogStore {
     return channelLog;
   }
 
+  private entriesIn(slot: ChannelLog | number | undefined): number {
+    return typeof slot === 'number' ? this.packer.peek(slot).entries : (slot?.log.length ?? 0);
+  }
+
+  /** Packs a packed log again at once, because the objects of many visited logs would fill the heap. */
+  private visit(name: string, change: (channelLog: ChannelLog) => void): void {
+    const slot = this.byName.get(name);
+    if (slot === undefined) return;
+    if (typeof slot !== 'number') return change(slot);
+    const { wakeAt } = this.packer.peek(slot);
+    const channelLog = this.blank(name);
+    this.packer.unpack(channelLog, slot);
+    change(channelLog);
+    if (this.pack(channelLog, wakeAt)) return;
+    this.byName.set(name, channelLog);
+    this.unpacked.add(channelLog);
+    this.schedulePack(channelLog);
+  }
+
   /** Schedules the log to be packed as soon as it has no pending work. */
   private schedulePack(channelLog: ChannelLog): void {
     this.packQueue.push(channelLog);
@@ -247,6 +282,7 @@ export class LogStore {
       this.evicting = true;
       this.clock.defer(() => this.evict());
     }
+    this.shrinker.check();
     return offset;
   }
 
@@ -339,15 +375,27 @@ export class LogStore {
    */
   private evict(): void {
     this.evicting = false;
+    if (this.bytes + this.reservedBytes <= this.limits.historyBytes) return;
     for (const shouldDrop of [false, true]) {
       for (const [name, slot] of this.byName) {
-        if (this.bytes + this.reservedBytes <= this.limits.historyBytes) return;
+        if (this.bytes + this.reservedBytes <= EVICT_TO_SHARE * this.limits.historyBytes) return;
         if (this.isProtectedMap(name)) continue;
         if (!shouldDrop && typeof slot === 'number' && this.packer.peek(slot).entries === 0) continue;
         const channelLog = this.find(name)!;
         if (!hasUndeliveredEvents(channelLog)) this.evictLog(channelLog, shouldDrop);
       }
     }
+  }
+
+  private evictOldest(channelLog: ChannelLog): boolean {
+    const { name, log, ttlMs, leaderState, lastOffset } = channelLog;
+    if (ttlMs === FOREVER || this.maps.has(name) || hasUndeliveredEvents(channelLog)) return false;
+    const committed = leaderState?.committed ?? lastOffset;
+    if (log.length === 0 || log.first! > committed) return false;
+    // Removing one entry would expand a compressed log.
+    if (log.isCompressed && committed === lastOffset) this.empty(channelLog);
+    else this.shift(channelLog);
+    return true;
   }
 
   /** Leaders keep the maps within their limit. Twice as much can only arrive from leaders that have more memory. */
@@ -375,7 +423,7 @@ export class LogStore {
       if (this.namesBytes <= limit) break;
       for (const [name, slot] of this.byName) {
         if (this.namesBytes <= 0.9 * limit) break;
-        const entries = typeof slot === 'number' ? this.packer.peek(slot).entries : slot.log.length;
+        const entries = this.entriesIn(slot);
         if ((unusedOnly && (entries > 0 || this.deps.hasSubscribers(name))) || this.isProtectedMap(name)) continue;
         this.evictLog(this.find(name)!, true);
       }

@@ -1,7 +1,9 @@
 import t from 'tap';
 import { LeaderState } from '../../../../src/core/history/log/leader-state.js';
+import { UNLIMITED_RULE } from '../../../../src/core/history/log/policy.js';
 import { FOREVER, LogStore, type StreamLimits } from '../../../../src/core/history/memory/log-store.js';
 import { DEFAULTS } from '../../../../src/core/mesh-options.js';
+import { override } from '../../../../src/sim/world/override.js';
 import { testClock } from '../../test-clock.js';
 import { epoch } from '../fixtures.js';
 
@@ -231,4 +233,62 @@ t.test('LogStore: limits the internal logs without members, and keeps those that
     ...Array(4).fill('1 to 2'),
     'nothing',
   ]);
+});
+
+t.test('LogStore: a full store does not visit the emptied logs for every message', async (t) => {
+  const { logs, add } = setup({ historyBytes: 2_000_000 });
+  for (let i = 0; i < 2500; i++) add(`user ${i}`, 1, 1000);
+  let visits = 0;
+  override(logs.packer, 'peek', (peek) => (address) => {
+    visits++;
+    return peek(address);
+  });
+  override(logs, 'find', (find) => (name) => {
+    visits++;
+    return find(name);
+  });
+  for (let i = 0; i < 100; i++) add(`later ${i}`, 1, 1000);
+  t.ok(visits < 20_000, `${visits} visits`);
+});
+
+t.test('LogStore: shrinks to a third, oldest first, and releases pages that the logs shared', async (t) => {
+  const { logs, add, run, stored, dropped } = setup({ historyBytes: 4_500_000, historyAwakeMs: 1000 });
+  const payload = (log: number, round: number) => new Uint8Array(4000).fill(log + round);
+  const entry = { key: '', by: 1, binary: false, ageMs: 0, headers: '' };
+  for (let i = 0; i < 100; i++) add(`c${i}`, 0);
+  for (let round = 0; round < 10; round++)
+    for (let i = 0; i < 100; i++) logs.append(logs.get(`c${i}`), { ...entry, seq: round, data: payload(i, round) });
+  run(3000);
+  logs.find('c99')!.pins++;
+  logs.shrinker.shrinkTo(0);
+  run(10);
+  t.ok(logs.bytes > 1_500_000 && logs.allocatedBytes < 2_000_000, `${logs.bytes} of ${logs.allocatedBytes} bytes`);
+  t.equal(logs.awake().length, 1, 'packed logs stay packed');
+  t.strictSame([stored('c0'), dropped], ['11 to 10', []], 'an emptied log keeps its position');
+  const isIntact = (i: number): boolean =>
+    logs
+      .find(`c${i}`)!
+      .log.from(1)
+      .filter(({ data, seq }) => Buffer.compare(data, payload(i, seq)) === 0).length === 10;
+  t.ok(Array.from({ length: 35 }, (_, i) => 65 + i).every(isIntact));
+  add('new', 10, 50_000);
+  run(10);
+  t.ok(logs.bytes < 1_600_000, 'new messages replace old ones');
+  logs.shrinker.shrinkTo(Number.POSITIVE_INFINITY);
+  add('newer', 10, 50_000);
+  run(10);
+  t.ok(logs.bytes > 2_000_000, 'the history grows again');
+});
+
+t.test('LogStore: shrinking keeps maps, undelivered events and uncommitted entries', async (t) => {
+  const { logs, add, run, stored } = setup({ historyBytes: 300_000 });
+  const names = ['map', 'presence events', 'presence members', 'uncommitted', 'plain'];
+  logs.applyRule(logs.get('map'), UNLIMITED_RULE);
+  for (const name of names) add(name, 5, 10_000);
+  logs.get('presence events').notifyOffset = 1;
+  logs.get('presence members').ttlMs = FOREVER;
+  logs.get('uncommitted').leaderState = new LeaderState('a-1', 2);
+  logs.shrinker.shrinkTo(0);
+  run(10);
+  t.strictSame(names.map(stored), ['1 to 5', '1 to 5', '1 to 5', '3 to 5', '6 to 5']);
 });

@@ -10,6 +10,11 @@ import { addNodes, apiOf, expectAlerts, metric, monitor, writeScript } from './m
 const THROW_ON_SIGNAL = `process.on('SIGUSR2', () => { throw new Error('a bug'); });`;
 const DISK_WITH_100_MB = `import fs from 'node:fs/promises'; import { syncBuiltinESMExports } from 'node:module';
   fs.statfs = async () => ({ bsize: 1000, blocks: 1e6, bavail: 1e5 }); syncBuiltinESMExports();`;
+/** A test cannot create a cgroup without root, so this replaces the kernel's files with those of one that is 85% full. */
+const FULL_CONTAINER = `import syncFs from 'node:fs'; const { readFileSync } = syncFs;
+  const files = { '/proc/self/cgroup': '0::/', '/proc/self/mountinfo': '1 1 0:1 / /cgroup rw - cgroup2 cgroup2 rw',
+    '/proc/self/status': 'RssAnon: 850000 kB', '/cgroup/memory.max': '1000000000', '/cgroup/memory.stat': 'active_anon 850000000' };
+  syncFs.readFileSync = (path, options) => files[path] ?? readFileSync(path, options); syncBuiltinESMExports();`;
 
 function flipBits(database: string): void {
   for (const name of readdirSync(database).filter((one) => one.endsWith('.ldb'))) {
@@ -60,7 +65,7 @@ export async function storageFaults(t: Test): Promise<void> {
     `servers=[{port: 0, bind: 127.0.0.1, entry: '${writeScript(t, 'function on_message() end')}'}]`,
   ];
   await restart(one);
-  two.preload += DISK_WITH_100_MB;
+  two.preload += DISK_WITH_100_MB + FULL_CONTAINER;
   await cluster.start([two]);
   await until(async () => (await one.members()).length === 3 && (await metric(two, 'storage_full')) === 1);
   two.signal('SIGUSR2');
@@ -69,9 +74,9 @@ export async function storageFaults(t: Test): Promise<void> {
   await expectAlerts(
     t,
     prometheus,
-    'a node returns with a bad disk and another script, and has an exception before its first scrape',
+    'a node returns with a bad disk, little memory and another script, and has an exception before its first scrape',
     [
-      ...['StorageDamaged', 'StorageFull', 'StorageDiskLow', 'InternalError', 'RestartNeeded'].map(
+      ...['StorageDamaged', 'StorageFull', 'StorageDiskLow', 'InternalError', 'RestartNeeded', 'MemoryFull'].map(
         (name) => `Lumesh${name} node-2`,
       ),
       'LumeshScriptVersionsDiffer lua/entry.websocket.lua',

@@ -39,6 +39,7 @@ const FAILURE_METRICS = [
   'admission_waiting',
   'budget_bytes',
   'internal_errors_total',
+  'memory_pressure',
   'restart_needed',
   'lua_script_refused',
 ];

@@ -1,0 +1,63 @@
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import t, { type Test } from 'tap';
+import { openContainerMemory } from '../../src/runtime/container-memory.js';
+
+const MIB = 2 ** 20;
+const V1 = 'cgroup cgroup rw,memory';
+const V2 = 'cgroup2 cgroup2 rw';
+const stat = (figures: Record<string, number>): string =>
+  Object.entries(figures)
+    .map(([name, mib]) => `${name} ${mib * MIB}\n`)
+    .join('');
+const V2_STAT = stat({ file: 99, sock: 7, inactive_anon: 90, active_anon: 10, active_file: 99, slab_reclaimable: 40 });
+
+/** Writes the files of a process with 40 MiB, and of a cgroup mount that shows the hierarchy from `root`. */
+function system(t: Test, type: string, root: string, files: Record<string, string | number>): string {
+  const folder = t.testdir();
+  const mountinfo = `30 25 0:26 ${root} ${folder.replaceAll(' ', '\\040')}/fs rw shared:4 - ${type}\n`;
+  for (const [name, content] of Object.entries({ mountinfo, status: 'RssAnon:\t   40960 kB\n', ...files })) {
+    mkdirSync(dirname(join(folder, name)), { recursive: true });
+    writeFileSync(join(folder, name), `${content}\n`);
+  }
+  return folder;
+}
+
+t.test('Container memory: counts socket buffers but no caches under cgroup v2', async (t) => {
+  const proc = system(t, V2, '/', { cgroup: '0::/', 'fs/memory.max': 256 * MIB, 'fs/memory.stat': V2_STAT });
+  const memory = openContainerMemory(1, proc)!;
+  t.strictSame(memory.read(0), { limitBytes: 256 * MIB, usedBytes: 111 * MIB, foreignBytes: 60 * MIB });
+  t.equal(memory.read(2048)?.usedBytes, 114 * MIB, 'sockets pin a part of the reclaimable memory');
+  t.equal(openContainerMemory(2, proc)!.read(0)?.foreignBytes, 20 * MIB, 'another worker is not another program');
+  writeFileSync(join(proc, 'fs/memory.max'), `${512 * MIB}\n`);
+  t.equal(memory.read(0)?.limitBytes, 512 * MIB, 'a resized container has a new limit');
+  rmSync(join(proc, 'fs/memory.stat'));
+  t.equal(memory.read(0), null);
+});
+
+t.test('Container memory: finds a cgroup v1 that is mounted as the root', async (t) => {
+  const proc = system(t, V1, '/docker/abc', {
+    cgroup: '5:cpu,cpuacct:/other\n4:memory:/docker/abc\n0::/',
+    'fs/memory.limit_in_bytes': 256 * MIB,
+    'fs/memory.kmem.usage_in_bytes': 100 * MIB,
+    'fs/memory.stat': stat({ inactive_anon: 1, total_cache: 100, total_inactive_anon: 40 }),
+  });
+  t.strictSame(openContainerMemory(1, proc)!.read(1024), {
+    limitBytes: 256 * MIB,
+    usedBytes: 49 * MIB,
+    foreignBytes: 0,
+  });
+});
+
+t.test('Container memory: uses the limit of an ancestor, and is absent without any limit', async (t) => {
+  const proc = system(t, V2, '/', {
+    cgroup: '0::/slice/service',
+    'fs/slice/service/memory.max': 'max',
+    'fs/slice/memory.max': 256 * MIB,
+    'fs/slice/memory.stat': V2_STAT,
+  });
+  t.equal(openContainerMemory(1, proc)!.read(0)?.limitBytes, 256 * MIB);
+  writeFileSync(join(proc, 'fs/slice/memory.max'), 'max\n');
+  t.equal(openContainerMemory(1, proc), null);
+  t.equal(openContainerMemory(1, join(proc, 'missing')), null);
+});
