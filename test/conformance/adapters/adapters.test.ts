@@ -3,9 +3,9 @@ import t, { type Test } from 'tap';
 import { MeshSubscriptions } from '../../../src/core/mesh/mesh-subscriptions.js';
 import type { PublishResult } from '../../../src/core/message/outcome.js';
 import type { RunningNode } from '../../../src/node/running-node.js';
-import { startMesh, startNode } from '../../node/cluster.js';
 import { Arrivals } from '../../support/arrivals.js';
 import { repeatUntil, until } from '../../support/until.js';
+import { startSubjects } from '../topology.js';
 import { PROTOCOLS, type Protocol, SERVERS } from './protocols.js';
 
 const LIMIT = { maxBackpressureBytes: 262_144 };
@@ -56,8 +56,7 @@ async function drops({ addresses }: RunningNode, reason: string): Promise<number
 
 const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
 
-const [node, publisher] = await startMesh(2, SETTINGS);
-t.teardown(() => Promise.all([node.close(), publisher.close()]));
+const [node, publisher] = await startSubjects(t, 2, SETTINGS);
 const subscribers = (channel: string): number => [...node.mesh.subscriptions.subscribersTo(channel)].length;
 
 for (const [index, protocol] of PROTOCOLS.entries()) {
@@ -161,8 +160,7 @@ for (const [index, protocol] of PROTOCOLS.entries()) {
 }
 
 t.test('Drain: every protocol delivers its queued messages and then closes with its own code', async (t) => {
-  const leaving = await startNode('leaving', SETTINGS);
-  t.teardown(() => leaving.close());
+  const [leaving] = await startSubjects(t, 1, SETTINGS);
   const clients = PROTOCOLS.map((protocol) => connect(t, protocol, leaving, 'drain'));
   await Promise.all(clients.map(({ events }) => events.next()));
   await Promise.all([...range(50).map((i) => publish(leaving, 'drain', i)), leaving.close()]);

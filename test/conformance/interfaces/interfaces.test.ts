@@ -2,14 +2,16 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { createHandle } from '../../../src/library/node-handle.js';
 import { packagePath } from '../../../src/runtime/package-path.js';
-import { embeddedNode, failure } from '../../library/embedded.js';
+import { failure } from '../../library/embedded.js';
 import { accepts, TOKEN_SECRET } from '../../node/tokens.js';
 import { temporaryDirectory } from '../../support/directories.js';
 import { until } from '../../support/until.js';
+import { startSubjects } from '../topology.js';
 import { DRIVERS, type Driver, Refused, SCRIPT, type SubscribeOptions } from './drivers.js';
 
-const node = await embeddedNode(t, {
+const [running] = await startSubjects(t, 1, {
   servers: [
     { port: 0, bind: '127.0.0.1', centrifuge: true },
     { port: 0, bind: '127.0.0.1', entry: join(t.testdir({ 'entry.lua': SCRIPT }), 'entry.lua') },
@@ -20,8 +22,8 @@ const node = await embeddedNode(t, {
     { channels: ['log:*'], durable: true, presence: true },
     { channels: ['map:*'], map: { clients: ['set'] } },
   ],
-  drainSeconds: 0,
 });
+const node = createHandle(running, 1_000_000);
 await until(async () => (await failure(node.publish('log:0', 'x'))) === null);
 
 const [OLD, NEW] = ['"earlier"', '"later"'];

@@ -9,8 +9,9 @@ import { scripted } from '../../../adapters/centrifuge/servers.js';
 import { APP, backend, listener } from '../../../adapters/pusher/harness.js';
 import { lumeshClient } from '../../../api/grpc/lumesh-client.js';
 import { centrifuge as centrifugeDriver, DRIVERS, Refused, SCRIPT } from '../../../conformance/interfaces/drivers.js';
+import { startSubjects } from '../../../conformance/topology.js';
 import { failure } from '../../../library/embedded.js';
-import { Client, post, startNode } from '../../../node/cluster.js';
+import { Client, post } from '../../../node/cluster.js';
 import { TOKEN_SECRET, tokenOf } from '../../../node/tokens.js';
 import { temporaryDirectory } from '../../../support/directories.js';
 import { extendDeadlines } from '../../../support/long-timeouts.js';
@@ -18,7 +19,7 @@ import { until } from '../../../support/until.js';
 
 t.after(extendDeadlines());
 
-const running = await startNode('node-1', {
+const [running] = await startSubjects(t, 1, {
   servers: [
     { port: 0, bind: '127.0.0.1', centrifuge: true },
     scripted(t, SCRIPT, { protocol: 'websocket' }),
@@ -35,7 +36,6 @@ const running = await startNode('node-1', {
   ],
 });
 const node = createHandle(running, 1_000_000);
-t.teardown(() => running.close());
 await until(async () => (await failure(node.publish('log-full', '0'))) === null);
 
 const { addresses } = node;
