@@ -27,8 +27,8 @@ function workersByName(node: string, disks: readonly string[]): string[] {
   const stem = node.replace(/\.\d+$/, '');
   const machine = disks.includes(stem) ? stem : node;
   const indexes = disks.map((name) => {
-    const index = Number(name.slice(machine.length + 1));
-    return Number.isInteger(index) && name === workerId(machine, index) ? index : 1;
+    const index = Number(/\.(\d{1,3})$/.exec(name)?.[1] ?? 1);
+    return name === workerId(machine, index) ? index : 1;
   });
   return Array.from({ length: Math.max(...indexes) }, (_, i) => workerId(machine, i + 1));
 }

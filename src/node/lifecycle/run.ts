@@ -108,8 +108,8 @@ function startHooks(components: NodeComponents, cleanup: CleanupStack, options: 
 }
 
 /** The setting matters only until the node has joined a cluster, and only the first worker has the configured seeds. */
-function warnOfBootstrap({ config, mesh, log }: NodeComponents, { workerIndex = 1, processes }: NodeOptions): void {
-  if (workerIndex > 1 || mesh.storage.status()?.clusterId !== null) return;
+function warnOfBootstrap({ config, store, log }: NodeComponents, { workerIndex = 1, processes }: NodeOptions): void {
+  if (workerIndex > 1 || store?.node?.rosters) return;
   for (const warning of bootstrapWarnings(config, processes)) log.warn(warning);
 }
 
