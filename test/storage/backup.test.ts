@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import t from 'tap';
 import { SeededRandom } from '../../src/sim/world/random.js';
-import { encodePage, writeBackup } from '../../src/storage/offline/backup.js';
+import { encodePage, writeBackup, writeBackupGroup } from '../../src/storage/offline/backup.js';
 import { verifyStore } from '../../src/storage/offline/verify.js';
 import { temporaryDirectory } from '../support/directories.js';
 import { Model } from './model.js';
@@ -112,6 +112,16 @@ t.test('Backup: refuses a target that is not empty, and accepts an empty one', a
     store.backup(join(target, 'file'), () => undefined),
     /ENOTDIR/,
   );
+});
+
+t.test('Backup: a group that fails leaves none of its finished parts behind', async (t) => {
+  const target = temporaryDirectory(t);
+  const group = writeBackupGroup(target, async (unfinished) => {
+    mkdirSync(join(unfinished, 'worker-1'), { recursive: true });
+    throw new Error('the second worker stopped');
+  });
+  await t.rejects(group, /the second worker stopped/);
+  t.strictSame(readdirSync(target), []);
 });
 
 t.test('Backup: fails and leaves nothing behind if a page is lost or altered on its way', async (t) => {

@@ -97,12 +97,14 @@ t.test('Deadlines: a map without a rule fails config check, and is a lasting err
   t.equal(lines.filter(({ level }) => level === 'error').length, 1);
   t.match(script.deadlines(), [{ problem: 'deadlines is not a map' }]);
 
-  const check = async (history) => (await checkScripts(loadSettings('a', { history, servers: [server] }))).problems;
+  const check = async (history, seeds: string[] = []) =>
+    (await checkScripts(loadSettings('a', { history, cluster: { seeds }, servers: [server] }))).problems;
   t.strictSame(await check(HISTORY), []);
   t.match(await check(undefined), [
     { path: 'servers.0.entry', text: 'the map deadlines, but no history rule matches' },
   ]);
   t.match(await check([{ channels: ['dead*'] }]), [{ text: 'has no map setting' }]);
+  t.strictSame(await check(undefined, ['full:6788']), [], 'a node with seeds can take its rules from the cluster');
 });
 
 t.test('Scripts: a refused version is a metric and a warning until the files load again', async (t) => {

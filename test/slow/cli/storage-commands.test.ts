@@ -1,6 +1,6 @@
 /** Operates durable history on real processes: status, remove, forget, workers, and backup and restore. */
 import { spawn } from 'node:child_process';
-import { cpSync, readdirSync, rmSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Centrifuge } from 'centrifuge';
 import t, { type Test } from 'tap';
@@ -15,7 +15,7 @@ import { MAIN, NODE } from '../../support/program.js';
 import { until } from '../../support/until.js';
 
 /** Starts a machine and waits until all its nodes are in `state`. */
-async function start(t: Test, directory: string, state: string, workers = 1) {
+async function start(t: Test, directory: string, state: string, workers = 1, more: string[] = []) {
   const [port] = await claimPorts(1);
   const settings = [
     ...ALONE,
@@ -28,6 +28,7 @@ async function start(t: Test, directory: string, state: string, workers = 1) {
     'storage.bootstrap=1',
     'storage.minFreeBytes=16777216',
     'history=[{channels: ["orders.*"], durable: true}]',
+    ...more,
   ];
   const running = run(t, settings, { args: ['--workers', `${workers}`], group: true });
   const line = await running.line(({ msg }) =>
@@ -41,6 +42,7 @@ async function start(t: Test, directory: string, state: string, workers = 1) {
   await until(async () => isInState(await call({ api }, '/v1/storage')));
   return {
     api,
+    running,
     endpoint: `ws://${clients[0]}/connection/websocket`,
     publish: (data: number) => call({ api }, '/v1/mesh/publish', { c: 'orders.1', d: String(data) }),
     messages: async () =>
@@ -113,6 +115,31 @@ t.test('Storage: remove replaces the replicas of a stopped node at once, and ref
   t.equal(await cluster.missingReplicas(), 0);
   t.notMatch((await storage('status')).output, /node-4/);
   await cluster.check(asked);
+});
+
+t.test('Storage: a backup covers all workers, and fails while one is down', async (t) => {
+  const root = temporaryDirectory(t);
+  const [port] = await claimPorts(1);
+  const network = [`cluster={port: ${port}, advertise: "localhost:${port}"}`];
+  const { api, running } = await start(t, join(root, 'data'), 'settled', 4, network);
+  for (const { address } of await call<{ address: string }[]>({ api }, '/v1/nodes'))
+    t.match(address, /^localhost:/, 'every worker advertises the configured host');
+  for (let i = 0; i < 20; i++) await call({ api }, '/v1/mesh/publish', { c: `orders.${i}`, d: 'text' });
+  const backup = (name: string, ...args: string[]) =>
+    lumesh('storage', 'backup', join(root, name), ...args, '--api', api);
+
+  const { output } = await backup('all', '--json');
+  t.match(JSON.parse(/^\{.*/m.exec(output)![0]), { node: 'a', messages: 3 * 20, omitted: [] });
+  t.strictSame(readdirSync(join(root, 'all')).sort(), ['worker-1', 'worker-2', 'worker-3', 'worker-4']);
+
+  // The surplus directory prevents the restart of a worker.
+  mkdirSync(join(root, 'data/worker-5'));
+  const { pid } = await running.line(({ msg, node }) => msg === 'worker process is ready' && node === 'a.4');
+  process.kill(pid as number, 'SIGKILL');
+  await running.line(({ msg }) => msg.startsWith('a worker process exited'));
+  t.match(await backup('partial'), { code: 1, output: /its worker process a.4 is not running/ });
+  t.strictSame(readdirSync(join(root, 'partial')), []);
+  t.match(await backup('worker-2', '--node', 'a.2'), { code: 0, output: /nodes with disks: a, a.3, a.4\./ });
 });
 
 t.test('Storage: centrifuge-js recovers after all workers are killed', async (t) => {
