@@ -51,8 +51,8 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
   abstract send(data: Uint8Array, binary: boolean): SendOutcome;
   abstract onMessage(message: Message, name?: string): boolean;
 
-  /** Like `onMessage`, but the transport may leave the write to a pass (broadcast/scheduler.ts). */
-  onBroadcast(message: Message, name: string): boolean {
+  /** Like `onMessage`, but the transport may leave the write to a pass (coalescing/scheduler.ts). */
+  onCoalescedMessage(message: Message, name: string): boolean {
     return this.onMessage(message, name);
   }
 

@@ -16,7 +16,7 @@ import type { InboundBudget } from '../flow-control/inbound-budget.js';
 import type { OutboundBudget } from '../flow-control/outbound-budget.js';
 import type { TrustedProxies } from '../net/trusted-proxies.js';
 import type { WitnessHandler } from '../net/witness-header.js';
-import type { BroadcastScheduler } from './broadcast/scheduler.js';
+import type { CoalescingScheduler } from './coalescing/scheduler.js';
 import type { MessageEncoder, ServerScript, Subscribe } from './handlers.js';
 import { Responder } from './http/responder.js';
 import type { InputThrottle } from './input-throttle.js';
@@ -56,7 +56,7 @@ export interface ServerOptions<Script> {
   /** The connections of all listeners by user ID, without the anonymous ones. */
   readonly users: MultiMap<ClientIdentity>;
   readonly batcher: WriteBatcher;
-  readonly broadcasts: BroadcastScheduler;
+  readonly coalescing: CoalescingScheduler;
   readonly readThrottle: ReadThrottle;
   readonly inputThrottle: InputThrottle;
   readonly outboundBudget: OutboundBudget;
@@ -102,7 +102,7 @@ export class ListenerContext<Script extends ServerScript> {
   readonly compression: Compression | null;
   readonly script: Script;
   readonly batcher: WriteBatcher;
-  readonly broadcasts: BroadcastScheduler;
+  readonly coalescing: CoalescingScheduler;
   readonly readThrottle: ReadThrottle;
   readonly inputThrottle: InputThrottle;
   readonly responder: Responder;
@@ -146,7 +146,7 @@ export class ListenerContext<Script extends ServerScript> {
       observer,
       users,
       batcher,
-      broadcasts,
+      coalescing,
       readThrottle: intake,
       inputThrottle,
       outboundBudget,
@@ -173,7 +173,7 @@ export class ListenerContext<Script extends ServerScript> {
     this.users = users;
     this.refusals = new TokenBucket(REFUSALS_PER_SECOND, REFUSAL_LOG_BURST, clock.now());
     this.batcher = batcher;
-    this.broadcasts = broadcasts;
+    this.coalescing = coalescing;
     this.readThrottle = intake;
     this.inputThrottle = inputThrottle;
     const onEvicted = (): void => recordDrop(this, 'waiting_bytes', { port: config.port });

@@ -13,7 +13,7 @@ import { type BufferedConnection, OutboundBudget } from '../flow-control/outboun
 import { TrustedProxies } from '../net/trusted-proxies.js';
 import { NO_WITNESS } from '../net/witness-header.js';
 import { processCpuMs } from '../runtime/clock.js';
-import { BroadcastScheduler } from './broadcast/scheduler.js';
+import { CoalescingScheduler } from './coalescing/scheduler.js';
 import { type Closable, closeGradually, type Quota } from './drain.js';
 import { Fanout } from './fanout.js';
 import type { Subscribe, TcpHandler, WebSocketHandler } from './handlers.js';
@@ -158,7 +158,7 @@ export class Listeners {
       users: new MultiMap(),
       share,
       batcher,
-      broadcasts: new BroadcastScheduler({ clock, cpuMs, batcher, budget: this.outbound, budgetBytes: waitingBytes }),
+      coalescing: new CoalescingScheduler({ clock, cpuMs, batcher, budget: this.outbound, budgetBytes: waitingBytes }),
       readThrottle,
       inputThrottle: new InputThrottle(clock, batcher),
       outputPacer: new OutputPacer(batcher),
@@ -315,7 +315,7 @@ export class Listeners {
 
   /** Closes all listeners and connections immediately. */
   close(): void {
-    this.shared.broadcasts.writeAll();
+    this.shared.coalescing.writeAll();
     for (const server of this.servers) server.close();
   }
 }

@@ -7,15 +7,15 @@
  * result, a topic never drops a message.
  *
  * The engine writes to all sockets of a topic without interruption. A large channel therefore uses the engine only for
- * bursts. Its other messages are broadcasts: they are admitted in the same way, but broadcast/scheduler.ts writes them.
+ * bursts. Its other messages are coalesced: they are admitted in the same way, but coalescing/scheduler.ts writes them.
  */
 
 import type { Miss } from '../core/clients/client-observer.js';
 import { isExcluded } from '../core/message/exclusion.js';
 import type { Message } from '../core/message/message.js';
 import type { ChannelSubscribers, Clock, Delivered, Subscriber } from '../core/ports.js';
-import { BurstDetector } from './broadcast/burst-detector.js';
 import { ClientConnection } from './client-connection.js';
+import { BurstDetector } from './coalescing/burst-detector.js';
 import type { Topics } from './engine/types.js';
 import type { MessageEncoder, WebSocketHandler } from './handlers.js';
 import type { ListenerContext } from './listener-context.js';
@@ -31,12 +31,12 @@ const REJOIN_AT = 0.25;
  * never joined a topic.
  */
 const LARGE = 16 * 1024;
-/** The messages of a channel with at least this many local subscribers are broadcasts. */
-const BROADCAST_THRESHOLD = 32;
+/** The messages of a channel with at least this many local subscribers are coalesced. */
+const COALESCING_THRESHOLD = 32;
 
 /**
  * Estimated CPU cost in microseconds of a delivery that needs its own write, and of one that shares a write. The scheduler
- * adds the measured cost of the writes of broadcasts.
+ * adds the measured cost of the writes of coalesced messages.
  */
 export const WRITE_US = 5;
 const SHARED_WRITE_US = 0.15;
@@ -57,7 +57,7 @@ export function deliverEach(
   message: Message,
   name: string,
   misses: Misses,
-  isBroadcast = false,
+  mayCoalesce = false,
 ): Delivered {
   let success = 0;
   let fail = 0;
@@ -66,7 +66,7 @@ export function deliverEach(
     else if (isExcluded(subscriber, message)) {
       subscriber.skipped?.(message);
       misses?.set(subscriber, 'excluded');
-    } else if (deliverTo(subscriber, message, name, isBroadcast)) success++;
+    } else if (deliverTo(subscriber, message, name, mayCoalesce)) success++;
     else {
       fail++;
       misses?.set(subscriber, 'failed');
@@ -75,8 +75,8 @@ export function deliverEach(
   return { success, fail };
 }
 
-function deliverTo(subscriber: Subscriber, message: Message, name: string, isBroadcast: boolean): boolean {
-  if (isBroadcast && subscriber instanceof ClientConnection) return subscriber.onBroadcast(message, name);
+function deliverTo(subscriber: Subscriber, message: Message, name: string, mayCoalesce: boolean): boolean {
+  if (mayCoalesce && subscriber instanceof ClientConnection) return subscriber.onCoalescedMessage(message, name);
   return subscriber.onMessage(message, name);
 }
 
@@ -95,9 +95,9 @@ class NativeTopic {
    * LARGE.
    */
   private used = false;
-  /** The scheduler's version at which no member had waiting broadcasts. */
+  /** The scheduler's version at which no member had coalesced messages. */
   private emptyAtVersion = -1;
-  /** True if the members' broadcasts are followed by a message that must be written in this tick. */
+  /** True if the members' coalesced messages are followed by a message that must be written in this tick. */
   private mustWrite = false;
 
   /** The channel and encoder names, separated by a space, which channel names cannot contain. */
@@ -108,8 +108,8 @@ class NativeTopic {
     readonly app: Topics,
     readonly encoder: MessageEncoder | null,
     private readonly shared: ListenerContext<WebSocketHandler>,
-    private readonly fanout: Pick<TopicFanout, 'isLarge' | 'isBroadcast'>,
-    /** True if broadcasts are compressed together, which is cheaper than the engine's topic even in a burst. */
+    private readonly fanout: Pick<TopicFanout, 'isLarge' | 'mayCoalesce'>,
+    /** True if coalesced messages are compressed together, which is cheaper than the engine's topic even in a burst. */
     private readonly compressesTogether: boolean,
   ) {
     this.name = encoder === null ? channel : `${channel} ${encoder.name}`;
@@ -202,12 +202,12 @@ class NativeTopic {
       return this.members.size;
     }
     batcher.flush();
-    // A large channel uses broadcasts even in a burst. Otherwise, the flush above would make one write per message and socket.
+    // A large channel coalesces messages even in a burst. Otherwise, the flush above would make one write per message and socket.
     return this.deliverIndividually(message, batcher, misses, this.fanout.isLarge);
   }
 
-  private deliverIndividually(message: Message, batcher: WriteBatcher, misses: Misses, isBroadcast = false): number {
-    const { success, fail } = deliverEach(this.members, message, this.channel, misses, isBroadcast);
+  private deliverIndividually(message: Message, batcher: WriteBatcher, misses: Misses, mayCoalesce = false): number {
+    const { success, fail } = deliverEach(this.members, message, this.channel, misses, mayCoalesce);
     if (fail > 0 && [...this.members].some(hasGaps)) {
       // The next message must not reach these members through the topic, even in this tick.
       batcher.flush();
@@ -220,7 +220,7 @@ class NativeTopic {
     const now = this.shared.clock.now();
     if (this.bytesInTick > 0) for (const connection of this.members) connection.readProgress.add(this.bytesInTick, now);
     this.bytesInTick = 0;
-    if (this.mustWrite) for (const connection of this.members) connection.writeBroadcasts();
+    if (this.mustWrite) for (const connection of this.members) connection.writeCoalesced();
     this.mustWrite = false;
   }
 
@@ -230,13 +230,13 @@ class NativeTopic {
     for (const connection of this.members) connection.subscribe(this.name);
   }
 
-  /** Passes an encoded message to the members' broadcast queues or to the native topic. Called by WriteBatcher. */
+  /** Passes an encoded message to the members' coalescing queues or to the native topic. Called by WriteBatcher. */
   publish(message: Message, excluded?: WebSocketConnection): void {
-    const isBroadcast = this.compressesTogether ? this.fanout.isLarge : this.fanout.isBroadcast;
-    // On the native topic, the message would overtake waiting broadcasts.
-    if (isBroadcast || this.hasBroadcasts()) {
-      this.mustWrite ||= !isBroadcast;
-      for (const member of this.members) if (member !== excluded) member.addBroadcast(message);
+    const mayCoalesce = this.compressesTogether ? this.fanout.isLarge : this.fanout.mayCoalesce;
+    // On the native topic, the message would overtake coalesced messages.
+    if (mayCoalesce || this.hasCoalesced()) {
+      this.mustWrite ||= !mayCoalesce;
+      for (const member of this.members) if (member !== excluded) member.addCoalesced(message);
       return;
     }
     this.bytesInTick += message.data.length + FRAME_HEADER_BYTES;
@@ -246,10 +246,10 @@ class NativeTopic {
     this.shared.outboundBudget.recordWrite(message.data.length * this.members.size);
   }
 
-  private hasBroadcasts(): boolean {
-    const { isEmpty, version } = this.shared.broadcasts;
+  private hasCoalesced(): boolean {
+    const { isEmpty, version } = this.shared.coalescing;
     if (isEmpty || version === this.emptyAtVersion) return false;
-    for (const member of this.members) if (member.hasBroadcasts) return true;
+    for (const member of this.members) if (member.hasCoalesced) return true;
     this.emptyAtVersion = version;
     return false;
   }
@@ -292,10 +292,10 @@ export class TopicFanout {
   }
 
   get isLarge(): boolean {
-    return this.local.subscribers.size >= BROADCAST_THRESHOLD;
+    return this.local.subscribers.size >= COALESCING_THRESHOLD;
   }
 
-  get isBroadcast(): boolean {
+  get mayCoalesce(): boolean {
     return this.isLarge && !this.bursts.isBurst;
   }
 
@@ -349,7 +349,7 @@ export class TopicFanout {
   /** `excluded` is the connection that `message.exclude` names, if it is on this node. */
   deliver(message: Message, excluded: Subscriber | undefined, misses: Misses, except: Except): Delivered {
     this.bursts.count(this.batcher.number, message.data.length, this.local.subscribers.size);
-    const others = deliverEach(without(this.others, except), message, this.local.channel, misses, this.isBroadcast);
+    const others = deliverEach(without(this.others, except), message, this.local.channel, misses, this.mayCoalesce);
     const isOnTopic = excluded instanceof WebSocketConnection && this.topicOf(excluded)?.has(excluded);
     const skipped = isOnTopic && !except.has(excluded) ? excluded : null;
     let sockets = this.local.subscribers.size - this.others.size - (skipped === null ? 0 : 1);

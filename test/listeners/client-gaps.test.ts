@@ -1,6 +1,6 @@
 /** The gaps of a client with `slowConsumerPolicy: drop` that reads steadily, but too slowly. */
 import t from 'tap';
-import { startRoom } from './broadcast/harness.js';
+import { startRoom } from './coalescing/harness.js';
 import { turn } from './harness.js';
 
 t.test('drop policy: a busy channel does not postpone the gap notice of another channel', async (t) => {

@@ -5,9 +5,9 @@
 
 import type { FramedConnection, SendOutcome } from '../../core/clients/connection.js';
 import type { Message } from '../../core/message/message.js';
-import { BroadcastQueue } from '../broadcast/queue.js';
 import { ClientConnection } from '../client-connection.js';
 import { type CloseReason, SLOW_CONSUMER } from '../close-reasons.js';
+import { CoalescingQueue } from '../coalescing/queue.js';
 import type { HttpResponse } from '../engine/types.js';
 import type { WebSocketHandler } from '../handlers.js';
 import type { ListenerContext } from '../listener-context.js';
@@ -20,8 +20,8 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   /** `asked`: waiting for the handler's decision. `joining`: accepted, but the response has not started. */
   protected phase: 'asked' | 'joining' | 'open' | 'over' = 'asked';
   private retryLater: RetryLater | null = null;
-  /** True during `onBroadcast`. */
-  private isBroadcasting = false;
+  /** True during `onCoalescedMessage`. */
+  private isCoalescing = false;
 
   constructor(
     id: string,
@@ -74,12 +74,12 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   onMessage(message: Message): boolean {
     return this.writeMessage(message, true);
   }
-  override onBroadcast(message: Message): boolean {
-    this.isBroadcasting = true;
+  override onCoalescedMessage(message: Message): boolean {
+    this.isCoalescing = true;
     try {
       return this.onMessage(message);
     } finally {
-      this.isBroadcasting = false;
+      this.isCoalescing = false;
     }
   }
   replay(messages: readonly Message[]): boolean {
@@ -109,14 +109,14 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     const { response, shared } = this;
     if (!bounded) this.addReplayCredit(chunk.length);
     else if (this.admit(chunk.length) !== 'sent') return 'slow_consumer';
-    if (this.isBroadcasting && this.phase === 'open' && response.bufferedBytes === 0) {
-      response.broadcasts ??= new BroadcastQueue(this, shared.broadcasts, shared.maxBufferedBytes);
-      if (response.broadcasts.fits(chunk.length)) {
-        response.broadcasts.add({ data: chunk, binary: false });
+    if (this.isCoalescing && this.phase === 'open' && response.bufferedBytes === 0) {
+      response.coalesced ??= new CoalescingQueue(this, shared.coalescing, shared.maxBufferedBytes);
+      if (response.coalesced.fits(chunk.length)) {
+        response.coalesced.add({ data: chunk, binary: false });
         return 'sent';
       }
     }
-    const delayedBytes = response.broadcasts?.bytes ?? 0;
+    const delayedBytes = response.coalesced?.bytes ?? 0;
     // The node has delayed these bytes, so they must not make the client exceed its limit in this tick.
     this.addReplayCredit(delayedBytes);
     response.add(chunk);
@@ -132,8 +132,8 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     return this.response.completesWritesLater;
   }
 
-  writeBroadcasts(): void {
-    this.response.takeBroadcasts();
+  writeCoalesced(): void {
+    this.response.takeCoalesced();
     this.response.flush();
     this.shared.outboundBudget.recordWrite(this.bufferedBytes);
   }
@@ -164,7 +164,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
 
   private finish(closeReason: CloseReason): void {
     if (this.phase !== 'open' || closeReason === SLOW_CONSUMER) return this.cut();
-    if (this.response.broadcasts?.isEmpty === false) this.writeBroadcasts();
+    if (this.response.coalesced?.isEmpty === false) this.writeCoalesced();
     const { bufferedBytes } = this;
     if (bufferedBytes > 0 && !this.shared.outboundBudget.reserveForClose(bufferedBytes)) return this.cut();
     this.response.add(this.closeFrame(closeReason));

@@ -1,8 +1,8 @@
 /** A long-lived HTTP response that is written in chunks, with backpressure. */
 
 import { retainedBytes } from '../../runtime/retained.js';
-import { joinFrames, NO_SEPARATOR } from '../broadcast/join.js';
-import type { BroadcastQueue } from '../broadcast/queue.js';
+import { joinFrames, NO_SEPARATOR } from '../coalescing/join.js';
+import type { CoalescingQueue } from '../coalescing/queue.js';
 import type { HttpResponse } from '../engine/types.js';
 import type { OutputPacer } from '../output-pacer.js';
 import type { WriteBatcher } from '../write-batcher.js';
@@ -26,8 +26,8 @@ export class StreamingResponse {
   private writtenOfFirst = 0;
   /** Set if the sender waits for the client, so that writes can be spread over several ticks. */
   pacer: OutputPacer | null = null;
-  /** Null until the client receives a broadcast. It has frames only while nothing else is buffered. */
-  broadcasts: BroadcastQueue | null = null;
+  /** Null until the client receives a coalesced message. It has frames only while nothing else is buffered. */
+  coalesced: CoalescingQueue | null = null;
   private isDeferred = false;
   /** True during the tick of `begin`. */
   private isBeginning = false;
@@ -67,15 +67,15 @@ export class StreamingResponse {
 
   /** Queues a chunk until the end of the tick, or until `begin` if the response has not started. */
   add(chunk: Buffer): void {
-    this.takeBroadcasts();
+    this.takeCoalesced();
     this.queuedBytes += chunk.length;
     const waitsUnshared = this.unflushedBytes > 0 && chunk.length < MIN_SHARED_BYTES;
     if (this.queue.push(waitsUnshared ? retainedBytes(chunk) : chunk) === 1) this.batcher.send(this);
   }
 
-  /** Turns the waiting broadcasts into an ordinary chunk. */
-  takeBroadcasts(): void {
-    if (this.broadcasts?.isEmpty === false) this.add(joinFrames(this.broadcasts.take(), NO_SEPARATOR));
+  /** Turns the coalesced messages into an ordinary chunk. */
+  takeCoalesced(): void {
+    if (this.coalesced?.isEmpty === false) this.add(joinFrames(this.coalesced.take(), NO_SEPARATOR));
   }
 
   begin(head: readonly (readonly [string, string])[]): void {

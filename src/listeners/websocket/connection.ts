@@ -11,8 +11,6 @@ import { type ReceiptLink, ReplayWindow } from '../../core/clients/replay-window
 import type { Message } from '../../core/message/message.js';
 import type { Schedulable } from '../../flow-control/fair-scheduler.js';
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
-import { packFrames } from '../broadcast/join.js';
-import { BroadcastQueue, type Frame } from '../broadcast/queue.js';
 import { ClientConnection } from '../client-connection.js';
 import {
   BUDGET_EXCEEDED,
@@ -25,6 +23,8 @@ import {
   TOO_LARGE,
   TOO_MANY_PINGS,
 } from '../close-reasons.js';
+import { packFrames } from '../coalescing/join.js';
+import { CoalescingQueue, type Frame } from '../coalescing/queue.js';
 import type { EngineSocket, FrameReceiver, SocketPauser, Topics } from '../engine/types.js';
 import type { Codec, MessageEncoder, WebSocketHandler } from '../handlers.js';
 import { InboundBuffer } from '../inbound-buffer.js';
@@ -59,7 +59,7 @@ interface Queued {
   /** The number of topic messages that were queued before this message (write-batcher.ts). */
   readonly place: number;
   /** Set if the message may wait for a pass. */
-  readonly broadcast: Frame | null;
+  readonly coalescible: Frame | null;
   next: Queued | null;
 }
 
@@ -95,10 +95,10 @@ export class WebSocketConnection
   private first: Queued | null = null;
   private last: Queued | null = null;
   private queuedBytes = 0;
-  /** Null until the client receives a broadcast. */
-  private broadcasts: BroadcastQueue | null = null;
+  /** Null until the client receives a coalesced message. */
+  private coalesced: CoalescingQueue | null = null;
   /**
-   * True if the socket's buffer was empty while broadcasts were waiting. Every write takes those first, so the buffer stays
+   * True if the socket's buffer was empty while coalesced messages were waiting. Every write takes those first, so the buffer stays
    * empty until then, which saves a native call for each delivery.
    */
   private isDrained = false;
@@ -132,12 +132,12 @@ export class WebSocketConnection
     return this.ws;
   }
 
-  /** Broadcasts count only if the client is behind. Otherwise they wait because of the node, not because of the client. */
+  /** Coalesced messages count only if the client is behind. Otherwise they wait because of the node, not because of the client. */
   get bufferedBytes(): number {
     if (this.ws === null) return 0;
     const unsent = this.isDrained ? 0 : this.ws.getBufferedAmount();
-    this.isDrained = unsent === 0 && this.hasBroadcasts;
-    return this.queuedBytes + (unsent === 0 ? 0 : unsent + (this.broadcasts?.bytes ?? 0));
+    this.isDrained = unsent === 0 && this.hasCoalesced;
+    return this.queuedBytes + (unsent === 0 ? 0 : unsent + (this.coalesced?.bytes ?? 0));
   }
 
   /** Excludes queued messages, whose memory is shared by all recipients. */
@@ -165,7 +165,7 @@ export class WebSocketConnection
     // uWebSockets.js batches and copies sends that happen during a read of the same socket.
     if (this.shared.dispatching === this && !hasPlace) {
       this.flush();
-      this.writeBroadcasts();
+      this.writeCoalesced();
       this.sendNow(data, binary);
       this.countWrite(data.length, 1);
       this.chargeBudget(data.length);
@@ -183,11 +183,11 @@ export class WebSocketConnection
     return this.queueMessage(message, name, false);
   }
 
-  override onBroadcast(message: Message, name: string): boolean {
+  override onCoalescedMessage(message: Message, name: string): boolean {
     return this.queueMessage(message, name, true);
   }
 
-  private queueMessage(message: Message, name: string, isBroadcast: boolean): boolean {
+  private queueMessage(message: Message, name: string, mayCoalesce: boolean): boolean {
     if (this.dropAfterGap(message, name)) return false;
     const sent = this.encode(message, name);
     if (sent === null) {
@@ -200,7 +200,7 @@ export class WebSocketConnection
       if (outcome === 'dropped') this.dropped(message, name);
       return false;
     }
-    this.queue(sent.data, sent.binary, isBroadcast ? sent : null);
+    this.queue(sent.data, sent.binary, mayCoalesce ? sent : null);
     return true;
   }
 
@@ -256,7 +256,7 @@ export class WebSocketConnection
 
   protected override flushEarly(): void {
     if (this.first !== null) this.flushInOrder();
-    this.writeBroadcasts();
+    this.writeCoalesced();
   }
 
   protected override get completesWritesLater(): boolean {
@@ -270,9 +270,9 @@ export class WebSocketConnection
     else this.flush();
   }
 
-  private queue(data: Uint8Array, binary: boolean, broadcast: Frame | null = null): void {
+  private queue(data: Uint8Array, binary: boolean, coalescible: Frame | null = null): void {
     const { batcher } = this.shared;
-    const queued = { data, binary, place: batcher.place, broadcast, next: null };
+    const queued = { data, binary, place: batcher.place, coalescible, next: null };
     if (this.last?.place !== queued.place) batcher.send(this);
     if (this.last === null) this.first = queued;
     else this.last.next = queued;
@@ -286,49 +286,49 @@ export class WebSocketConnection
     return this.ws?.send(data, binary, this.compression?.appliesTo(data) ?? false) === 1;
   }
 
-  get hasBroadcasts(): boolean {
-    return this.broadcasts?.isEmpty === false;
+  get hasCoalesced(): boolean {
+    return this.coalesced?.isEmpty === false;
   }
 
-  /** The bytes between the broadcasts in one frame, or undefined if each needs its own frame. */
+  /** The bytes between the coalesced messages in one frame, or undefined if each needs its own frame. */
   private get separator(): Uint8Array | undefined {
     // A closing connection gets separate frames, because centrifuge-js on Node.js can discard the last compressed frame.
-    return this.shared.broadcasts.joinsFrames && this.closeReason === null ? this.codec?.separator : undefined;
+    return this.shared.coalescing.joinsFrames && this.closeReason === null ? this.codec?.separator : undefined;
   }
 
   /** Queues a frame instead of writing it. The message must have been admitted, and earlier messages must have been flushed. */
-  addBroadcast(frame: Frame): void {
-    this.broadcasts ??= new BroadcastQueue(this, this.shared.broadcasts, this.shared.maxBufferedBytes);
-    if (!this.broadcasts.fits(frame.data.length)) return this.writeFrames([...this.takeBroadcasts(), frame]);
-    this.broadcasts.add(frame, this.compression?.costUs(frame.data, this.separator !== undefined));
+  addCoalesced(frame: Frame): void {
+    this.coalesced ??= new CoalescingQueue(this, this.shared.coalescing, this.shared.maxBufferedBytes);
+    if (!this.coalesced.fits(frame.data.length)) return this.writeFrames([...this.takeCoalesced(), frame]);
+    this.coalesced.add(frame, this.compression?.costUs(frame.data, this.separator !== undefined));
   }
 
-  writeBroadcasts(): void {
-    if (this.hasBroadcasts) this.writeFrames(this.takeBroadcasts());
+  writeCoalesced(): void {
+    if (this.hasCoalesced) this.writeFrames(this.takeCoalesced());
   }
 
-  private takeBroadcasts(): Frame[] {
-    if (!this.hasBroadcasts) return [];
+  private takeCoalesced(): Frame[] {
+    if (!this.hasCoalesced) return [];
     this.isDrained = false;
-    const frames = this.broadcasts!.take();
+    const frames = this.coalesced!.take();
     const { separator } = this;
     if (frames.length === 1 || separator === undefined) return frames;
     return packFrames(frames, separator);
   }
 
   /**
-   * Writes the queued messages up to position `upTo`, in one write if possible. If all of them are broadcasts, they wait for
+   * Writes the queued messages up to position `upTo`, in one write if possible. If all of them are coalesced, they wait for
    * a pass instead. Called by WriteBatcher.
    */
   flush(upTo = Number.POSITIVE_INFINITY): void {
     const { ws, first } = this;
     if (first === null || first.place > upTo) return;
-    let mayWait = first.broadcast !== null;
+    let mayWait = first.coalescible !== null;
     let last = first;
     this.queuedBytes -= last.data.length;
     while (last.next !== null && last.next.place <= upTo) {
       last = last.next;
-      mayWait &&= last.broadcast !== null;
+      mayWait &&= last.coalescible !== null;
       this.queuedBytes -= last.data.length;
     }
     this.first = last.next;
@@ -336,11 +336,11 @@ export class WebSocketConnection
     last.next = null;
     if (ws === null) return;
     if (mayWait) {
-      for (let next: Queued | null = first; next !== null; next = next.next) this.addBroadcast(next.broadcast!);
+      for (let next: Queued | null = first; next !== null; next = next.next) this.addCoalesced(next.coalescible!);
       return;
     }
-    if (first === last && !this.hasBroadcasts) return this.writeFrame(first);
-    const frames = this.takeBroadcasts();
+    if (first === last && !this.hasCoalesced) return this.writeFrame(first);
+    const frames = this.takeCoalesced();
     for (let next: Queued | null = first; next !== null; next = next.next) frames.push(next);
     this.writeFrames(frames);
   }
@@ -394,7 +394,7 @@ export class WebSocketConnection
   private finish(closeReason: CloseReason): void {
     const { code, reason } = this.codec === null ? closeReason : this.codec.closeReason(closeReason);
     this.flush();
-    this.writeBroadcasts();
+    this.writeCoalesced();
     // Resume reading in order to receive the client's close frame and FIN.
     if (this.stopped) this.shared.readThrottle.start(this);
     const { bufferedBytes } = this;
@@ -554,8 +554,8 @@ export class WebSocketConnection
 
   probe(): boolean {
     if (!this.isOpen || this.stopped) return false;
-    // The deadline must include the time to read the waiting broadcasts.
-    this.writeBroadcasts();
+    // The deadline must include the time to read the coalesced messages.
+    this.writeCoalesced();
     const now = this.shared.clock.now();
     // A repeated probe keeps the first deadline, so that further messages cannot keep a lost connection open.
     this.answerDueAt ||= now + this.readProgress.remainingMs(now) + ROUND_TRIP_MS;
@@ -581,8 +581,8 @@ export class WebSocketConnection
   }
 
   sendPing(replayReceipt?: number): void {
-    // The pong must confirm the broadcasts too.
-    this.writeBroadcasts();
+    // The pong must confirm the coalesced messages too.
+    this.writeCoalesced();
     const { sentBytes } = this.readProgress;
     this.ws?.ping(encodePing({ sentBytes, replayReceipt, latestReceipt: this.latestWindow?.requested }));
   }

@@ -47,11 +47,11 @@ export class WsTopics implements Topics {
   }
 
   publish(topic: string, data: Uint8Array, binary: boolean): void {
-    this.broadcast(topic, messageFrame(data, binary), null);
+    this.publishFrame(topic, messageFrame(data, binary), null);
   }
 
   /** Each member gets the frames of consecutive calls in one write. */
-  broadcast(topic: string, frame: Buffer, excluded: FrameWriter | null): void {
+  publishFrame(topic: string, frame: Buffer, excluded: FrameWriter | null): void {
     for (const writer of this.members.get(topic) ?? []) {
       if (writer !== excluded && writer.add(frame) && this.unflushed.push(writer) === 1) process.nextTick(this.flush);
     }
@@ -142,7 +142,7 @@ export class WsSocket<Receiver extends FrameReceiver = FrameReceiver> implements
   }
 
   publish(topic: string, data: Uint8Array, binary: boolean): void {
-    this.topics.broadcast(topic, messageFrame(data, binary), this.writer);
+    this.topics.publishFrame(topic, messageFrame(data, binary), this.writer);
   }
 
   end(code: number, reason: string): void {

@@ -1,8 +1,8 @@
 /**
- * The broadcasts that wait for one client until the next pass (scheduler.ts). They are older than all of the client's other
+ * The coalesced messages that wait for one client until the next pass (scheduler.ts). They are older than all of the client's other
  * unwritten output, so the connection may write them at any time, and must do so before it writes anything else.
  */
-import type { BroadcastScheduler } from './scheduler.js';
+import type { CoalescingScheduler } from './scheduler.js';
 
 /** A larger write would save almost no more time. */
 const MAX_BYTES = 65_536;
@@ -18,12 +18,12 @@ export interface Frame {
   readonly binary: boolean;
 }
 
-export interface BroadcastWriter {
+export interface CoalescingWriter {
   /** Takes the frames from the queue and writes them. */
-  writeBroadcasts(): void;
+  writeCoalesced(): void;
 }
 
-export class BroadcastQueue {
+export class CoalescingQueue {
   bytes = 0;
   /** The number of ticks that have added frames, each of which would have needed its own write. */
   ticks = 0;
@@ -35,8 +35,8 @@ export class BroadcastQueue {
   private readonly maxBytes: number;
 
   constructor(
-    readonly writer: BroadcastWriter,
-    private readonly scheduler: BroadcastScheduler,
+    readonly writer: CoalescingWriter,
+    private readonly scheduler: CoalescingScheduler,
     maxBufferedBytes: number,
   ) {
     this.maxBytes = Math.min(MAX_BYTES, maxBufferedBytes * BUFFER_SHARE);

@@ -1,14 +1,14 @@
 /**
- * Decides when a node writes its broadcasts, which are the messages of channels with many local subscribers. A write costs
+ * Decides when a node writes its coalesced messages, which are those of channels with many local subscribers. A write costs
  * about the same for one message as for ten, so a busy node saves most of its time by writing less often.
  *
- * A pass gives each client its queued broadcasts (queue.ts) in one write. It runs in slices, one per tick, so that the node
+ * A pass gives each client its queued messages (queue.ts) in one write. It runs in slices, one per tick, so that the node
  * serves other clients in between. A pass starts at once unless the node is busy (write-load.ts).
  */
 import type { Cancel, Clock } from '../../core/ports.js';
 import type { BufferedConnection, SharedBudget } from '../../flow-control/outbound-budget.js';
 import type { WriteBatcher } from '../write-batcher.js';
-import type { BroadcastQueue } from './queue.js';
+import type { CoalescingQueue } from './queue.js';
 import { costMsOf, WriteLoad } from './write-load.js';
 
 /** On a busy node, passes start this many times their cost apart, up to the maximum. */
@@ -36,7 +36,7 @@ export interface SchedulerDeps {
 }
 
 class Pass {
-  readonly queues: BroadcastQueue[] = [];
+  readonly queues: CoalescingQueue[] = [];
   written = 0;
   /** The memory of the frames that were added before this pass started. All of them are written when it ends. */
   bytes = 0;
@@ -48,7 +48,7 @@ class Pass {
   savesWrites = false;
 }
 
-export class BroadcastScheduler implements BufferedConnection {
+export class CoalescingScheduler implements BufferedConnection {
   /** Changes whenever an empty queue receives a frame. */
   version = 0;
   /** True while the node is busy, and until it has caught up. Clients then get joined frames, which are cheaper to compress. */
@@ -104,7 +104,7 @@ export class BroadcastScheduler implements BufferedConnection {
   }
 
   /** Called for the first frame that a queue receives in a tick. */
-  requestWrite(queue: BroadcastQueue): void {
+  requestWrite(queue: CoalescingQueue): void {
     this.version++;
     this.newWrites++;
     this.schedule();
@@ -195,7 +195,7 @@ export class BroadcastScheduler implements BufferedConnection {
     this.running = pass.written < pass.queues.length ? pass : null;
     const { ticks } = queue;
     queue.isListed = false;
-    queue.writer.writeBroadcasts();
+    queue.writer.writeCoalesced();
     return ticks;
   }
 

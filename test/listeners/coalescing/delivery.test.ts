@@ -1,4 +1,4 @@
-/** Broadcasts that wait for a pass, with a WebSocket client and an SSE client. */
+/** Coalesced messages that wait for a pass, with a WebSocket client and an SSE client. */
 import { once } from 'node:events';
 import t from 'tap';
 import { advanceUntil } from '../../support/manual-clock.js';
@@ -23,22 +23,22 @@ async function withWaitingMessage(t, server = {}) {
   return { ...stage, room, expectTexts };
 }
 
-t.test('broadcasts: clients receive the same as with direct delivery', (t) => compareWithDirectDelivery(t, 1));
+t.test('coalesced messages: clients receive the same as with direct delivery', (t) => compareWithDirectDelivery(t, 1));
 
-t.test('broadcasts: a waiting message is sent after 200 ms, and does not hold up a replay', async (t) => {
+t.test('coalesced messages: a waiting message is sent after 200 ms, and does not hold up a replay', async (t) => {
   const { clock, clients, expectTexts } = await withWaitingMessage(t);
   for (const { connection } of clients) t.ok(connection.hasRoom(0));
   await clock.advance(200);
   await expectTexts(['held']);
 });
 
-t.test('broadcasts: a message of a small channel does not wait behind them', async (t) => {
+t.test('coalesced messages: a message of a small channel does not wait behind them', async (t) => {
   const { addRoom, expectTexts } = await withWaitingMessage(t);
   addRoom('team', 10).publish('urgent');
   await expectTexts(['held', 'urgent']);
 });
 
-t.test('broadcasts: a waiting message precedes a reply', async (t) => {
+t.test('coalesced messages: a waiting message precedes a reply', async (t) => {
   const { script, clients } = await withWaitingMessage(t);
   const [{ socket, texts }] = clients;
   script.message = (connection) => connection.send(Buffer.from('reply'), false);
@@ -47,14 +47,14 @@ t.test('broadcasts: a waiting message precedes a reply', async (t) => {
   t.strictSame(texts, ['held', 'reply']);
 });
 
-t.test('broadcasts: a waiting message precedes a ping', async (t) => {
+t.test('coalesced messages: a waiting message precedes a ping', async (t) => {
   const [{ connection, socket, texts }] = (await withWaitingMessage(t)).clients;
   connection.ping();
   await once(socket, 'ping');
   t.strictSame(texts, ['held']);
 });
 
-t.test('broadcasts: a probed client gets the time to read the waiting messages', async (t) => {
+t.test('coalesced messages: a probed client gets the time to read the waiting messages', async (t) => {
   const { clock, clients } = await withWaitingMessage(t, { minBytesPerSecond: 1000 });
   const [{ connection, socket }] = clients;
   socket.pause();
@@ -66,7 +66,7 @@ t.test('broadcasts: a probed client gets the time to read the waiting messages',
   socket.resume();
 });
 
-t.test('broadcasts: a waiting message precedes the close of a drain', async (t) => {
+t.test('coalesced messages: a waiting message precedes the close of a drain', async (t) => {
   const { listeners, clock, clients } = await withWaitingMessage(t);
   const drained = listeners.drain(0);
   await Promise.all(clients.map(({ closed }) => closed));
@@ -74,19 +74,22 @@ t.test('broadcasts: a waiting message precedes the close of a drain', async (t) 
   await advanceUntil(clock, drained);
 });
 
-t.test('broadcasts: a client that keeps up stays connected, whatever the size of the waiting messages', async (t) => {
-  const { addRoom, room, expectTexts } = await withWaitingMessage(t);
-  const rooms = ['a', 'b', 'c'].map((name) => addRoom(name, 40));
-  const texts = Array.from({ length: 40 }, (_, i) => String(i));
-  for (const [i, text] of texts.entries()) {
-    rooms[i % 3].publish(text.padEnd(4000));
-    await turn();
-  }
-  t.equal(room.publish('large'.padEnd(2 * LIMIT)).fail, 0);
-  await expectTexts(['held', ...texts, 'large']);
-});
+t.test(
+  'coalesced messages: a client that keeps up stays connected, whatever the size of the waiting messages',
+  async (t) => {
+    const { addRoom, room, expectTexts } = await withWaitingMessage(t);
+    const rooms = ['a', 'b', 'c'].map((name) => addRoom(name, 40));
+    const texts = Array.from({ length: 40 }, (_, i) => String(i));
+    for (const [i, text] of texts.entries()) {
+      rooms[i % 3].publish(text.padEnd(4000));
+      await turn();
+    }
+    t.equal(room.publish('large'.padEnd(2 * LIMIT)).fail, 0);
+    await expectTexts(['held', ...texts, 'large']);
+  },
+);
 
-t.test('broadcasts: messages share writes after a tick has exceeded the limit for topics', async (t) => {
+t.test('coalesced messages: messages share writes after a tick has exceeded the limit for topics', async (t) => {
   const { addRoom, clients } = await startRoom(t, { server: { maxBackpressureBytes: LIMIT } });
   const [{ connection, texts }] = clients;
   const room = addRoom('room', 40);
@@ -98,7 +101,7 @@ t.test('broadcasts: messages share writes after a tick has exceeded the limit fo
   t.equal(singleWrites().length, 0);
 });
 
-t.test('broadcasts: joined frames stay within 16 KiB', async (t) => {
+t.test('coalesced messages: joined frames stay within 16 KiB', async (t) => {
   const { room, clients } = await withWaitingMessage(t, { maxBackpressureBytes: 1_000_000 });
   const [{ connection, socket }] = clients;
   const frames = [];
@@ -117,7 +120,7 @@ t.test('broadcasts: joined frames stay within 16 KiB', async (t) => {
   t.strictSame(frames, [[5000, 11_383], [5001], [11_383]]);
 });
 
-t.test('broadcasts: the messages before a close are not joined', async (t) => {
+t.test('coalesced messages: the messages before a close are not joined', async (t) => {
   const { room, clients } = await withWaitingMessage(t);
   const [{ connection, closed, texts }] = clients;
   connection.codec = { separator: Buffer.from('\n'), closeReason: (reason) => reason };
@@ -128,7 +131,7 @@ t.test('broadcasts: the messages before a close are not joined', async (t) => {
   t.strictSame(texts, ['held', 'last']);
 });
 
-t.test('broadcasts: a stalled client stays within its limit, and receives every counted message', async (t) => {
+t.test('coalesced messages: a stalled client stays within its limit, and receives every counted message', async (t) => {
   const { room, clients } = await withWaitingMessage(t);
   const [{ connection, socket, closed, texts }, stream] = clients;
   room.leave(stream.connection);

@@ -34,7 +34,7 @@ export async function startRoom(t, { sockets = 1, streams = 0, server = {} } = {
     const client = await (i < sockets ? openSocket(port) : openStream(port));
     clients.push({ ...client, connection: script.handshakes.all.at(-1).connection });
   }
-  const scheduler = clients[0].connection.shared.broadcasts;
+  const scheduler = clients[0].connection.shared.coalescing;
 
   /** `others` further subscribers, which accept every message, determine the kind of fan-out. */
   function addRoom(name: string, others: number) {

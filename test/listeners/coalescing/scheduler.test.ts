@@ -1,7 +1,7 @@
 /** The scheduler on a simulated thread, whose time passes only through writes and through the test's other work. */
 import t from 'tap';
-import { BroadcastQueue } from '../../../src/listeners/broadcast/queue.js';
-import { BroadcastScheduler } from '../../../src/listeners/broadcast/scheduler.js';
+import { CoalescingQueue } from '../../../src/listeners/coalescing/queue.js';
+import { CoalescingScheduler } from '../../../src/listeners/coalescing/scheduler.js';
 import { WriteBatcher } from '../../../src/listeners/write-batcher.js';
 
 /** `contention` is the ratio of wall time to CPU time, and `otherMs` is the other work of each tick. */
@@ -20,7 +20,7 @@ function simulate({ rooms = 1, viewers = 200, frameMs = 0, contention = 1, other
   };
   const batcher = new WriteBatcher(clock);
   const budget = { track() {}, recordWrite() {} };
-  const scheduler = new BroadcastScheduler({ clock, cpuMs: () => cpuMs, batcher, budget, budgetBytes });
+  const scheduler = new CoalescingScheduler({ clock, cpuMs: () => cpuMs, batcher, budget, budgetBytes });
   const noFigures = () => ({
     delayMs: 0,
     tickMs: 0,
@@ -32,7 +32,7 @@ function simulate({ rooms = 1, viewers = 200, frameMs = 0, contention = 1, other
   });
   let most = noFigures();
   function createQueue() {
-    const writeBroadcasts = () => {
+    const writeCoalesced = () => {
       const frames = queue.take();
       const ms = writeMs + frames.length * frameMs;
       cpuMs += ms;
@@ -41,7 +41,7 @@ function simulate({ rooms = 1, viewers = 200, frameMs = 0, contention = 1, other
       if (!scheduler.joinsFrames) most.unjoined = Math.max(most.unjoined, frames.length);
       most.framesPerWrite = Math.max(most.framesPerWrite, frames.length);
     };
-    const queue = new BroadcastQueue({ writeBroadcasts }, scheduler, 1_048_576);
+    const queue = new CoalescingQueue({ writeCoalesced }, scheduler, 1_048_576);
     return queue;
   }
   const queues = Array.from({ length: rooms }, () => Array.from({ length: viewers }, createQueue));
@@ -74,53 +74,56 @@ const below = (t, figures, limits) => {
   for (const [name, limit] of Object.entries(limits)) t.ok(figures[name] < limit, `${name} is ${figures[name]}`);
 };
 
-t.test('BroadcastScheduler: delays nothing below half of the thread, also after a busy period', async (t) => {
+t.test('CoalescingScheduler: delays nothing below half of the thread, also after a busy period', async (t) => {
   const { run, settle } = simulate();
   below(t, run(22), { framesPerWrite: 2, delayMs: 30, tickMs: 3 });
   t.ok(settle(100).framesPerWrite > 10);
   below(t, settle(20), { framesPerWrite: 2, delayMs: 30 });
 });
 
-t.test('BroadcastScheduler: a small room is no longer delayed a few messages after a peak', async (t) => {
+t.test('CoalescingScheduler: a small room is no longer delayed a few messages after a peak', async (t) => {
   const { scheduler, run, settle } = simulate({ viewers: 17 });
   settle(1000);
   t.ok(scheduler.joinsFrames);
   below(t, run(200), { busyMs: 40 });
 });
 
-t.test('BroadcastScheduler: a node that gets 25% of a core is busy at 25% of the rate', async (t) => {
+t.test('CoalescingScheduler: a node that gets 25% of a core is busy at 25% of the rate', async (t) => {
   below(t, simulate({ contention: 4 }).settle(5), { framesPerWrite: 2 });
   below(t, simulate({ contention: 4 }).settle(20), { share: 0.12 });
 });
 
 for (const rooms of [1, 40])
-  t.test(`BroadcastScheduler: a busy node writes in short slices, at most 200 ms apart (${rooms} rooms)`, async (t) => {
-    const { scheduler, run, settle } = simulate({ rooms, viewers: 400 / rooms });
-    below(t, settle(50), { share: 0.25, delayMs: 250, tickMs: 3 });
-    run(0);
-    t.strictSame([scheduler.isEmpty, scheduler.socketBufferedBytes], [true, 0]);
-  });
+  t.test(
+    `CoalescingScheduler: a busy node writes in short slices, at most 200 ms apart (${rooms} rooms)`,
+    async (t) => {
+      const { scheduler, run, settle } = simulate({ rooms, viewers: 400 / rooms });
+      below(t, settle(50), { share: 0.25, delayMs: 250, tickMs: 3 });
+      run(0);
+      t.strictSame([scheduler.isEmpty, scheduler.socketBufferedBytes], [true, 0]);
+    },
+  );
 
-t.test('BroadcastScheduler: rarely delays a publisher that waits for each delivery', async (t) => {
+t.test('CoalescingScheduler: rarely delays a publisher that waits for each delivery', async (t) => {
   const { scheduler, run } = simulate({ viewers: 50, otherMs: 0.1 });
   t.ok(run(1000, () => scheduler.isEmpty).share > 0.7);
 });
 
-t.test('BroadcastScheduler: other work does not starve a pass', async (t) => {
+t.test('CoalescingScheduler: other work does not starve a pass', async (t) => {
   below(t, simulate({ viewers: 1000, otherMs: 20 }).settle(1), { delayMs: 250 });
 });
 
-t.test('BroadcastScheduler: writes early instead of exceeding its share of the memory limit', async (t) => {
+t.test('CoalescingScheduler: writes early instead of exceeding its share of the memory limit', async (t) => {
   below(t, simulate({ budgetBytes: 24_000 }).settle(100), { bytes: 3000 });
 });
 
-t.test('BroadcastScheduler: throttles publishers if even combined writes cannot keep up', async (t) => {
+t.test('CoalescingScheduler: throttles publishers if even combined writes cannot keep up', async (t) => {
   const figures = simulate({ frameMs: 0.1 }).run(60);
   below(t, figures, { framesPerWrite: 60 });
   t.ok(simulate({ frameMs: 0.1 }).run(100).wasThrottled);
 });
 
-t.test('BroadcastScheduler: a node stays busy while its writes make the ticks long', async (t) => {
+t.test('CoalescingScheduler: a node stays busy while its writes make the ticks long', async (t) => {
   const { scheduler, run } = simulate({ frameMs: 0.1 });
   const always = () => true;
   t.ok(run(200, always).tickMs > 1000);

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import t from 'tap';
 import { WebSocket } from 'ws';
-import { WriteLoad } from '../../../../src/listeners/broadcast/write-load.js';
+import { WriteLoad } from '../../../../src/listeners/coalescing/write-load.js';
 import { connect, connectBinary, subscribe } from '../../../adapters/centrifuge/servers.js';
 import { join, pusherJs } from '../../../adapters/pusher/harness.js';
 import { post } from '../../../node/cluster.js';
@@ -27,48 +27,51 @@ async function startBusyRoom(t, latestOnly = []) {
   return { ...stage, viewers, ids: replies.map(({ id }) => id), comment };
 }
 
-t.test('broadcasts: every protocol receives each message once, and only Centrifugo frames are joined', async (t) => {
-  const { time, node, addresses, viewers, comment } = await startBusyRoom(t);
-  const url = (path: string, scheme = 'ws') => `${scheme}://${addresses.bundled}/connection/${path}`;
-  const frames = [];
-  class Recording extends WebSocket {
-    constructor(...args) {
-      super(...args);
-      this.on('message', (data) => frames.push(String(data)));
+t.test(
+  'coalesced messages: every protocol receives each message once, and only Centrifugo frames are joined',
+  async (t) => {
+    const { time, node, addresses, viewers, comment } = await startBusyRoom(t);
+    const url = (path: string, scheme = 'ws') => `${scheme}://${addresses.bundled}/connection/${path}`;
+    const frames = [];
+    class Recording extends WebSocket {
+      constructor(...args) {
+        super(...args);
+        this.on('message', (data) => frames.push(String(data)));
+      }
     }
-  }
-  const stream = [{ transport: 'http_stream', endpoint: url('http_stream', 'http') }];
-  const subscribed = await time.wait(
-    Promise.all([
-      subscribe(connect(t, url('websocket'), { websocket: Recording }), 'kept'),
-      subscribe(connect(t, url('websocket')), 'kept', { delta: 'fossil' }),
-      subscribe(connectBinary(t, url('websocket')), 'kept'),
-      subscribe(connect(t, stream, { emulationEndpoint: `http://${addresses.bundled}/emulation` }), 'kept'),
-    ]),
-  );
-  const oneWay = [];
-  const { events } = await time.wait(join(pusherJs(t, node), 'kept'));
-  const socket = new WebSocket(url('uni_websocket?cf_connect={}')).on('error', () => {});
-  t.teardown(() => socket.terminate());
-  const { client } = JSON.parse((await time.wait(once(socket, 'message')))[0]).connect;
-  socket.on('message', (text) => oneWay.push(...[JSON.parse(text).pub?.data ?? []].flat()));
-  await time.wait(post(node, '/v2/connections.subscribe', { client, channels: ['kept'] }));
+    const stream = [{ transport: 'http_stream', endpoint: url('http_stream', 'http') }];
+    const subscribed = await time.wait(
+      Promise.all([
+        subscribe(connect(t, url('websocket'), { websocket: Recording }), 'kept'),
+        subscribe(connect(t, url('websocket')), 'kept', { delta: 'fossil' }),
+        subscribe(connectBinary(t, url('websocket')), 'kept'),
+        subscribe(connect(t, stream, { emulationEndpoint: `http://${addresses.bundled}/emulation` }), 'kept'),
+      ]),
+    );
+    const oneWay = [];
+    const { events } = await time.wait(join(pusherJs(t, node), 'kept'));
+    const socket = new WebSocket(url('uni_websocket?cf_connect={}')).on('error', () => {});
+    t.teardown(() => socket.terminate());
+    const { client } = JSON.parse((await time.wait(once(socket, 'message')))[0]).connect;
+    socket.on('message', (text) => oneWay.push(...[JSON.parse(text).pub?.data ?? []].flat()));
+    await time.wait(post(node, '/v2/connections.subscribe', { client, channels: ['kept'] }));
 
-  await comment(range(1, 30));
-  const lists = [...subscribed.map(([, got]) => got), oneWay, viewers[0].frames];
-  await time.pass(400);
-  const numberOf = (data) => (data instanceof Uint8Array ? JSON.parse(Buffer.from(data)) : data).n ?? [];
-  for (const list of lists) t.strictSame(list.flatMap(numberOf), range(1, 30));
-  t.strictSame(
-    JSON.stringify(events.all)
-      .match(/(?<="n":)\d+/g)
-      .map(Number),
-    range(1, 30),
-  );
-  t.ok(frames.filter((frame) => frame.includes('"pub"')).length < 15);
-});
+    await comment(range(1, 30));
+    const lists = [...subscribed.map(([, got]) => got), oneWay, viewers[0].frames];
+    await time.pass(400);
+    const numberOf = (data) => (data instanceof Uint8Array ? JSON.parse(Buffer.from(data)) : data).n ?? [];
+    for (const list of lists) t.strictSame(list.flatMap(numberOf), range(1, 30));
+    t.strictSame(
+      JSON.stringify(events.all)
+        .match(/(?<="n":)\d+/g)
+        .map(Number),
+      range(1, 30),
+    );
+    t.ok(frames.filter((frame) => frame.includes('"pub"')).length < 15);
+  },
+);
 
-t.test('broadcasts: a client that reconnects recovers each message once', async (t) => {
+t.test('coalesced messages: a client that reconnects recovers each message once', async (t) => {
   const { time, addresses, comment } = await startBusyRoom(t);
   const client = connect(t, `ws://${addresses.bundled}/connection/websocket`);
   const [, got] = await time.wait(subscribe(client, 'kept'));
@@ -85,7 +88,7 @@ t.test('broadcasts: a client that reconnects recovers each message once', async 
 });
 
 t.test(
-  'broadcasts: an unsubscribe and a close by the API follow the earlier messages, and end the later',
+  'coalesced messages: an unsubscribe and a close by the API follow the earlier messages, and end the later',
   async (t) => {
     const { time, node, viewers, ids, comment } = await startBusyRoom(t);
     await comment(range(1, 3));
@@ -98,7 +101,7 @@ t.test(
   },
 );
 
-t.test('broadcasts: their delay does not make a client of a latest-only channel skip messages', async (t) => {
+t.test('coalesced messages: their delay does not make a client of a latest-only channel skip messages', async (t) => {
   const { time, viewers, comment } = await startBusyRoom(t, [{ channels: ['kept'], intervalMs: 0 }]);
   await comment(range(1, 60));
   await time.until(() => viewers[0].numbers().includes(60));

@@ -1,4 +1,4 @@
-/** Measures the cost of writes, and decides whether the node has the time to write every broadcast in its own tick. */
+/** Measures the cost of writes, and decides whether the node has the time to write every message in its own tick. */
 
 /** The node is busy if immediate writes would take more than this share of its thread. */
 const MAX_SHARE = 0.5;

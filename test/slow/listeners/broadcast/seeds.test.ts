@@ -1,9 +1,0 @@
-import t from 'tap';
-import { compareWithDirectDelivery } from '../../../listeners/broadcast/harness.js';
-
-const FIRST_SEED = 100 * Number(process.env.SEED ?? 1);
-
-for (let seed = FIRST_SEED; seed < FIRST_SEED + 12; seed++)
-  t.test(`broadcasts: clients receive the same as with direct delivery (seed ${seed})`, (t) =>
-    compareWithDirectDelivery(t, seed),
-  );
