@@ -1,3 +1,4 @@
+/** Drops the connection of a client that has stopped reading. */
 import type { Socket } from 'node:net';
 import { tcpSocketOf } from './tls.js';
 

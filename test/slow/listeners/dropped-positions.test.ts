@@ -37,13 +37,14 @@ async function start(t, otherViewers = 0) {
     await time.wait(subscribe(client, 'comments'));
     return { client, id };
   }
-  /** Publishes gifts of these sizes in one tick. */
-  const burst = (sizes: number[]) =>
-    time.wait(
-      Promise.all(
-        sizes.map((size, i) => library.publish('gifts', JSON.stringify({ n: i + 1, text: 'x'.repeat(size) }))),
-      ),
-    );
+  /** Publishes three gifts in one tick. After the first, comments fill the client's buffers, so that the second does not fit. */
+  function burst() {
+    const send = (channel: string, size: number, n?: number) =>
+      library.publish(channel, JSON.stringify({ n, text: 'x'.repeat(size) }));
+    const first = send('gifts', 20_000, 1);
+    const comments = Array.from({ length: 150 }, () => send('comments', 50_000));
+    return time.wait(Promise.all([first, send('gifts', 65_000, 2), send('gifts', 10, 3), ...comments]));
+  }
   return { ...stage, sockets, stall, connectViewer, burst };
 }
 
@@ -67,7 +68,7 @@ for (const otherViewers of [10, 32])
   t.test(`drop policy: a message does not overtake one dropped in its tick (${otherViewers} viewers)`, async (t) => {
     const { time, burst, connectViewer } = await start(t, otherViewers);
     const [, got] = await time.wait(subscribe((await connectViewer()).client, 'gifts'));
-    t.equal((await burst([20_000, 60_000, 10]))[1].fail, 1);
+    t.match((await burst()).slice(0, 2), [{ fail: 0 }, { fail: 1 }]);
     await time.until(() => got.at(-1)?.n === 3);
     t.equal(got.map(({ n }) => n).join(), '1,2,3');
   });
