@@ -163,7 +163,7 @@ export class Guard {
     // Without `access.enforce`, the rules do not restrict what the server gives to a client that has logged in, or
     // whose request `on_sse` checks.
     const isTrusted = caller === null && !isEnforced(this.permissions.callback().rights.enforcement);
-    if (isTrusted && (subscriber.login !== 'none' || subscriber.isSse)) return null;
+    if (isTrusted && (subscriber.login !== 'none' || subscriber.isCheckedByOnSse)) return null;
     const denied = caller && this.checkTarget(L, caller);
     if (denied !== null) return denied;
     if (kind === CHANNELS) return this.checkChannels(subscriber, 'subscribe', names);
