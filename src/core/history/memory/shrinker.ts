@@ -103,7 +103,7 @@ export class Shrinker {
 
   /** Returns false if the entries that must be kept exceed the limit. */
   private *trim(): Generator<number, boolean> {
-    const { logs, meter } = this;
+    const { logs } = this;
     for (const name of logs.names()) {
       yield SKIP_BYTES;
       if (!logs.hasEntries(name)) continue;
@@ -115,8 +115,8 @@ export class Shrinker {
         isDone = !this.isOverLimit;
       });
       if (removed > 0) {
-        meter.count('history_evictions_total');
-        meter.count('drops_total', 1, 'history_bytes');
+        this.meter.count('history_evictions_total');
+        this.meter.count('drops_total', 1, 'history_bytes');
       }
       if (isDone) return true;
       yield VISIT_BYTES + removed * SKIP_BYTES;
