@@ -142,12 +142,18 @@ export class LinkAcceptor {
       return;
     }
     this.pendingLinks.delete(join.link);
+    for (const lane of [pending.control, data]) lane.peerFrameBytes = join.maxFrameBytes;
     data.sendAlone(this.welcome(key, 'listener data', pending.transcript));
     this.outcome.opened(pending.transcript.dialer, { control: pending.control, data }, [pending.remote, remote]);
   }
 
   private welcome(key: Uint8Array, step: 'listener control' | 'listener data', transcript: Transcript): LinkFrame {
-    return { kind: 'welcome', nodeId: this.self.nodeId, proof: prove(key, step, transcript) };
+    return {
+      kind: 'welcome',
+      nodeId: this.self.nodeId,
+      proof: prove(key, step, transcript),
+      maxFrameBytes: this.limits.maxFrameBytes,
+    };
   }
 
   private deny(stream: GrpcStream, remote: string, peer: string, why: Refusal): void {

@@ -158,7 +158,7 @@ export class Dial {
     });
   }
 
-  private onWelcome({ nodeId, proof }: LinkFrame & { kind: 'welcome' }): void {
+  private onWelcome({ nodeId, proof, maxFrameBytes }: LinkFrame & { kind: 'welcome' }): void {
     const transcript: Transcript = { ...this.transcript!, listener: nodeId };
     const key = provenKey([proof], this.keys, 'listener control', transcript);
     const problem = key === null ? WRONG_SECRET : validateNodeId(nodeId);
@@ -170,7 +170,13 @@ export class Dial {
     this.key = key;
     this.expects = 'data welcome';
     this.data = this.open('data');
-    this.data.sendAlone({ kind: 'join', link: transcript.link, proof: prove(key, 'dialer data', transcript) });
+    for (const lane of [this.control!, this.data]) lane.peerFrameBytes = maxFrameBytes;
+    this.data.sendAlone({
+      kind: 'join',
+      link: transcript.link,
+      proof: prove(key, 'dialer data', transcript),
+      maxFrameBytes: this.limits.maxFrameBytes,
+    });
   }
 
   private onDataWelcome(proof: Uint8Array): void {

@@ -7,7 +7,8 @@ import type { Duplex } from 'node:stream';
 import { status as Status } from '@grpc/grpc-js';
 import { BatchWriter } from '../wire/batch.js';
 import type { WireFrame } from '../wire/frame-registry.js';
-import type { LinkLimits } from './options.js';
+import { encodePart } from './batch-parts.js';
+import { BATCH_OVERHEAD, type LinkLimits } from './options.js';
 
 /** A client or server gRPC stream of Buffers. */
 export type GrpcStream = Duplex;
@@ -30,6 +31,11 @@ export interface LaneEvents {
 export class Lane {
   /** The current event handlers: first those of the handshake, then those of the link. */
   events: LaneEvents;
+  /** The peer's `maxFrameBytes`. It is 0 before authentication, and for a release that cannot join the parts of a batch. */
+  peerFrameBytes = 0;
+  private readonly ownFrameBytes: number;
+  /** The unsent remainder of a batch that is sent in parts. */
+  private remainder: Buffer | null = null;
   private readonly stream: GrpcStream;
   private readonly writer: BatchWriter;
   private readonly highWater: number;
@@ -54,6 +60,7 @@ export class Lane {
   ) {
     this.events = events;
     this.stream = stream;
+    this.ownFrameBytes = limits.maxFrameBytes;
     this.highWater = limits.highWaterBytes;
     this.writer = new BatchWriter(limits.maxBatchBytes, limits.maxFrameBytes);
     stream.on('data', (bytes: Buffer) => {
@@ -71,7 +78,12 @@ export class Lane {
 
   /** Bytes that are encoded but not yet accepted by the connection. */
   get queuedBytes(): number {
-    return this.writer.bytes + this.writing;
+    return this.writer.bytes + this.writing + (this.remainder?.length ?? 0);
+  }
+
+  /** Raises the size limit for the frames that this lane sends, if the peer can receive them. */
+  allowFrames(bytes: number): void {
+    if (this.peerFrameBytes > 0) this.writer.maxFrameBytes = bytes;
   }
 
   /**
@@ -124,9 +136,19 @@ export class Lane {
     else this.reportEnd(end);
   }
 
+  /** Returns the next batch, or its next part if gRPC would refuse the whole batch on either node. */
+  private nextMessage(): Buffer | null {
+    const batch = this.remainder ?? this.writer.take();
+    const maxBytes = Math.min(this.ownFrameBytes, this.peerFrameBytes);
+    const partBytes = maxBytes - BATCH_OVERHEAD;
+    if (batch === null || partBytes <= 0 || (this.remainder === null && batch.length <= maxBytes)) return batch;
+    this.remainder = batch.length > partBytes ? batch.subarray(partBytes) : null;
+    return encodePart(batch.subarray(0, partBytes), this.remainder === null, this.writer.maxFrameBytes);
+  }
+
   private pump(): void {
     if (this.writing > 0 || this.dead) return;
-    const batch = this.writer.take();
+    const batch = this.nextMessage();
     if (batch === null) {
       if (this.finishing) this.stream.end();
       return;

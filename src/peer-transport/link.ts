@@ -9,6 +9,7 @@ import { readBatch } from '../wire/batch.js';
 import type { WireFrame } from '../wire/frame-registry.js';
 import { MalformedBatch } from '../wire/protobuf.js';
 import { ChannelInterner } from '../wire/string-interner.js';
+import { BatchAssembler, type FrameLimit } from './batch-parts.js';
 import type { Lane, StreamEnd } from './lane.js';
 import type { LinkLimits } from './options.js';
 
@@ -19,6 +20,7 @@ export interface Lanes {
 
 /** The events that a link reports to its transport. */
 export interface LinkOwner {
+  readonly frameLimit: FrameLimit;
   received(link: LinkId, lane: LaneName, frames: readonly Frame[]): void;
   drained(link: LinkId, lane: LaneName): void;
   /** The peer, a network failure or a protocol violation ended the link. Not called after `close`. */
@@ -48,6 +50,7 @@ const NO_FRAMES: readonly WireFrame[] = [];
 
 export class Link {
   private readonly names = new ChannelInterner();
+  private readonly assemblers: Readonly<Record<LaneName, BatchAssembler>>;
   private readonly onSkipped = (cause: string): void => this.owner.skipped(this, cause);
   /** Lanes on which the peer has sent a closing frame or whose stream has closed. */
   private readonly over = { control: false, data: false };
@@ -78,6 +81,8 @@ export class Link {
     private readonly outflow: OutputThrottle,
     private readonly readClientsFirst: boolean,
   ) {
+    owner.frameLimit.raiseTo(lanes.data.peerFrameBytes);
+    this.assemblers = { control: new BatchAssembler(owner.frameLimit), data: new BatchAssembler(owner.frameLimit) };
     for (const lane of LANES) {
       lanes[lane].events = {
         batch: (bytes) => this.batch(lane, bytes),
@@ -95,6 +100,7 @@ export class Link {
 
   send(lane: LaneName, frames: readonly Frame[]): boolean {
     if (this.state !== 'open') return false;
+    this.lanes[lane].allowFrames(this.owner.frameLimit.bytes);
     return this.lanes[lane].send(frames, (frame) => this.owner.refused(this, frame));
   }
 
@@ -115,6 +121,10 @@ export class Link {
     this.releaseIfEnded();
   }
 
+  private read(lane: LaneName, bytes: Buffer): WireFrame[] {
+    return readBatch(bytes, lane, this.names, this.owner.frameLimit.bytes, this.onSkipped);
+  }
+
   private batch(lane: LaneName, bytes: Buffer): void {
     if (this.state !== 'open') return;
     this.meter.count('peer_received_bytes_total', bytes.length, lane);
@@ -122,7 +132,12 @@ export class Link {
     else this.controlReceivedAt = performance.now();
     let frames: WireFrame[];
     try {
-      frames = readBatch(bytes, lane, this.names, this.limits.maxFrameBytes, this.onSkipped);
+      frames = this.read(lane, bytes);
+      if (frames.length === 1 && frames[0].kind === 'batchPart') {
+        const whole = this.assemblers[lane].add(frames[0]);
+        if (whole === null) return;
+        frames = this.read(lane, whole);
+      }
     } catch (error) {
       if (!(error instanceof MalformedBatch)) throw error;
       this.meter.count('drops_total', 1, 'malformed_batch');

@@ -10,7 +10,7 @@ export interface TlsFiles {
 }
 
 export interface LinkLimits {
-  /** Maximum size of a sent or received frame. It must exceed the largest payload that can be published. */
+  /** Maximum size of a frame, unless a peer has a higher limit (batch-parts.ts). It must exceed the largest payload that can be published. */
   readonly maxFrameBytes: number;
   /** Maximum size of a batch of several frames. Larger batches would only use more memory at the receiver. */
   readonly maxBatchBytes: number;
@@ -60,7 +60,7 @@ export interface LinksOptions {
 }
 
 /** Room for batch framing, so that the largest frame fits within gRPC's message size limit. */
-const BATCH_OVERHEAD = 64;
+export const BATCH_OVERHEAD = 64;
 
 /**
  * Returns the grpc-js options for both ends of a connection. Retries are disabled because they would buffer and resend

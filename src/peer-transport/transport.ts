@@ -9,6 +9,7 @@ import type { Lane as LaneName, LinkEvents, LinkId, Links, Log, Meter } from '..
 import { ENDLESS } from '../core/ports.js';
 import { prepareCodecs } from '../wire/frame-registry.js';
 import { LinkAcceptor } from './accept.js';
+import { FrameLimit } from './batch-parts.js';
 import { type Certificates, loadCertificates } from './certificates.js';
 import { Dial, type LocalIdentity } from './dial.js';
 import { deriveKeys, type Keys } from './key-derivation.js';
@@ -53,6 +54,7 @@ export class GrpcTransport implements Links {
       called: (lane, call, remote, problem) => acceptor.accept(lane, call, remote, problem),
     });
     this.owner = {
+      frameLimit: new FrameLimit(this.limits.maxFrameBytes),
       received: (link, lane, frames) => this.emit((events) => events.received(link, lane, frames)),
       drained: (link, lane) => this.emit((events) => events.drained(link, lane)),
       closed: (link, end, text) => {

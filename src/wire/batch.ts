@@ -25,7 +25,7 @@ export class BatchWriter {
   /** A batch exceeds `maxBatchBytes` only if it consists of a single larger frame. */
   constructor(
     readonly maxBatchBytes: number,
-    readonly maxFrameBytes: number,
+    public maxFrameBytes: number,
   ) {}
 
   /** The number of buffered bytes. */
@@ -148,7 +148,7 @@ function readFrame(
   // The frame probably comes from a newer version.
   if (kind === undefined) return onSkipped(`unknown frame number ${number}`);
   // A closing frame can end any lane, and a relay frame uses the lane of the frames that it contains.
-  const onEither = kind.name === 'closing' || (kind.name === 'relay' && lane !== 'link');
+  const onEither = kind.name === 'closing' || ((kind.name === 'relay' || kind.name === 'batchPart') && lane !== 'link');
   if (laneOfNumber(number) !== lane && !onEither)
     throw new MalformedBatch(`unexpected ${kind.name} frame on the ${lane} lane`);
   try {

@@ -22,8 +22,9 @@ export type LinkFrame =
       readonly link: number;
     }
   | { readonly kind: 'proof'; readonly proofs: readonly Uint8Array[] }
-  | { readonly kind: 'welcome'; readonly nodeId: string; readonly proof: Uint8Array }
-  | { readonly kind: 'join'; readonly link: number; readonly proof: Uint8Array }
+  | { readonly kind: 'welcome'; readonly nodeId: string; readonly proof: Uint8Array; readonly maxFrameBytes: number }
+  | { readonly kind: 'join'; readonly link: number; readonly proof: Uint8Array; readonly maxFrameBytes: number }
+  | { readonly kind: 'batchPart'; readonly data: Uint8Array; readonly isLast: boolean; readonly maxFrameBytes: number }
   | { readonly kind: 'closing'; readonly reason: string };
 
 export type WireFrame = Frame | LinkFrame;

@@ -100,7 +100,7 @@ t.test('Handshake: the dialer rejects a listener that accepts it but does not kn
       const [frame] = readBatch(bytes, 'link', new ChannelInterner(), 4096);
       if (frame.kind === 'greeting') {
         call.write(batchOf({ kind: 'challenge', nonce: newNonce(), link: 7 }));
-      } else call.write(batchOf({ kind: 'welcome', nodeId: 'node-b', proof: Buffer.alloc(32) }));
+      } else call.write(batchOf({ kind: 'welcome', maxFrameBytes: 0, nodeId: 'node-b', proof: Buffer.alloc(32) }));
     });
   };
   server.addService(
@@ -264,7 +264,7 @@ t.test('Handshake: rejects invalid frame sequences without affecting other links
       [batchOf(greeting), batchOf({ kind: 'proof', proofs: Array(50).fill(newNonce()) })],
       'control',
     ],
-    ['a join of no link', [batchOf({ kind: 'join', link: 1, proof: Buffer.alloc(32) })], 'data'],
+    ['a join of no link', [batchOf({ kind: 'join', link: 1, maxFrameBytes: 0, proof: Buffer.alloc(32) })], 'data'],
     ['a publish without a join', [batchOf({ kind: 'canary', id: 1 })], 'data'],
   ];
   for (const [what, batches, lane] of cases) {
@@ -300,7 +300,7 @@ t.test('Handshake: rejects a join that is early or uses the proof of another ste
     listenerNonce: challenge.nonce,
     link: challenge.link,
   };
-  const join = { kind: 'join', link: challenge.link } as const;
+  const join = { kind: 'join', link: challenge.link, maxFrameBytes: 0 } as const;
   const early = rawPeer(b.links.address(), 'data');
   const [key] = await deriveKeys('test', 'a secret of the tests');
   early.send(batchOf({ ...join, proof: prove(key, 'dialer data', transcript) }));

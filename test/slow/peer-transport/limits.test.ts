@@ -93,15 +93,48 @@ t.test('Link: an oversized batch closes the link without being delivered', async
   const b = await node(t, 'node-b', { maxFrameBytes: 10_000 });
   const bad = await openRawLink(t, b.links.address());
   await until('the link is open', () => b.events.opens.length === 1);
+  // Like an older release, the sender does not split the batch.
+  bad.data.peerFrameBytes = 0;
   bad.data.send([publish(1_000_000)], never);
   await until('the link has ended', () => b.events.ends.length === 1);
   t.match(b.events.ends, [{ end: 'reset' }]);
   t.strictSame(b.events.frames, []);
 });
 
+t.test('Link: a node with a lower frame limit receives and forwards larger frames', async (t) => {
+  const a = await node(t, 'node-a');
+  const b = await node(t, 'node-b', { maxFrameBytes: 10_000 });
+  const c = await node(t, 'node-c', { maxFrameBytes: 10_000 });
+  const sizes = [5, 9990, 500_000, 6000, 6000];
+  for (const [from, to] of [
+    [a, b],
+    [b, c],
+  ]) {
+    const opened = from.events.opens.length;
+    const link = from.links.dial(to.links.address());
+    await until('the link is open', () => from.events.opens.length > opened);
+    from.links.send(
+      link,
+      'data',
+      sizes.map((size) => publish(size)),
+    );
+    await until('all frames have arrived', () => to.events.frames.length === sizes.length || to.events.ends.length > 0);
+    t.strictSame(to.events.ends, []);
+  }
+});
+
+t.test('Link: parts of a batch that exceed the frame limit close the link', async (t) => {
+  const b = await node(t, 'node-b', { maxFrameBytes: 10_000 });
+  const bad = await openRawLink(t, b.links.address(), { maxFrameBytes: 10_000 });
+  for (let i = 0; i < 40; i++)
+    bad.data.sendAlone({ kind: 'batchPart', data: Buffer.alloc(9000), isLast: false, maxFrameBytes: 10_000 });
+  await until('the link has ended', () => b.events.ends.length === 1);
+  t.equal(b.meter.counts.get('drops_total malformed_batch'), 1);
+});
+
 t.test('Link: an oversized frame is dropped, counted and logged, and the link stays open', async (t) => {
   const a = await node(t, 'node-a', { maxFrameBytes: 10_000 });
-  const b = await node(t, 'node-b');
+  const b = await node(t, 'node-b', { maxFrameBytes: 10_000 });
   const link = a.links.dial(b.links.address());
   await until('the link is open', () => a.events.opens.length + b.events.opens.length === 2);
   t.ok(a.links.send(link, 'data', [publish(20_000), publish(5)]));
