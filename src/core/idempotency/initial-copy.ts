@@ -1,9 +1,11 @@
 /**
  * Protects the idempotency keys of a small cluster while it grows. If two nodes join a single node, they are a majority of
  * the replicas before they have received its keys. A node that joins such a cluster therefore also looks each key up on the
- * earlier replicas, until they confirm that they have copied their keys.
+ * earlier replicas, until they confirm that they have copied their keys. All nodes do the same if `cluster.ring.replicas` more
+ * than doubles.
  */
 import { LEADER_KEYS } from '../features.js';
+import type { MemberRecord } from '../frames/index.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { View } from '../peers/view.js';
 import type { Ports } from '../ports.js';
@@ -29,14 +31,23 @@ export class InitialCopy {
     const { selfId } = this.peers;
     for (const [nodeId, boot] of this.sources)
       if (!view.members.some((member) => member.boot === boot)) this.sources.delete(nodeId);
-    if (before.ring.ids.includes(selfId) || !view.ring.ids.includes(selfId)) return;
-    const earlier = view.members.filter(({ nodeId }) => nodeId !== selfId && view.ring.ids.includes(nodeId));
-    const areInEveryMajority = 2 * earlier.length >= view.shape.replicas;
-    if (areInEveryMajority) return;
-    for (const { nodeId, boot } of earlier) {
+    if (!view.ring.ids.includes(selfId)) return;
+    for (const { nodeId, boot } of this.outnumberedReplicas(before, view)) {
+      if (!this.sources.has(nodeId)) this.pollLater(nodeId, this.ports.clock.now());
       this.sources.set(nodeId, boot);
-      this.pollLater(nodeId, this.ports.clock.now());
     }
+  }
+
+  /** Returns the members that may hold keys which a majority of the new replicas lacks. */
+  private outnumberedReplicas(before: View, view: View): MemberRecord[] {
+    const { selfId } = this.peers;
+    const othersOn = ({ ring }: View): MemberRecord[] =>
+      view.members.filter(({ nodeId }) => nodeId !== selfId && ring.ids.includes(nodeId));
+    const { replicas } = view.shape;
+    if (2 * before.shape.replicas < replicas && !before.ring.isEmpty) return othersOn(before);
+    if (before.ring.ids.includes(selfId)) return [];
+    const earlier = othersOn(view);
+    return 2 * earlier.length >= replicas ? [] : earlier;
   }
 
   /**

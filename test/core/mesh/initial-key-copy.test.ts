@@ -105,3 +105,32 @@ t.test('Initial key copy: a release without lookups receives none, because it wo
   t.equal(start(1, 'new')().kind, 'accepted');
   t.equal(requests.filter(({ op }) => op === 'idempotency.reserve').length, 2);
 });
+
+t.test(
+  'Initial key copy: new replicas wait for the node that has the key after cluster.ring.replicas has risen',
+  async (t) => {
+    const stage = new HistoryStage({ nodes: 2, tuning: { profile: 'wan', replicas: 1 } }).ready();
+    const { cluster, time } = stage.sim;
+    const channels = [...'abcdefg'].filter((name) => stage.node(0).mesh.replicasOf(name)[0] === 'n1');
+    const results = [];
+    const publishAll = () => {
+      const node = stage.node(1);
+      for (const channel of channels) {
+        const message = { channel, data: bytes('x'), binary: false };
+        time.turn(node, () => node.mesh.publish(message, { key: 'own' }, ({ kind }) => results.push(kind)));
+      }
+    };
+    for (const channel of channels) stage.join(1, stage.client(1), channel);
+    publishAll();
+    stage.run(1000).node(0).mesh.components.keyReplicas.startTransfer = () => {};
+    for (const site of [cluster.addSite(), cluster.addSite()])
+      cluster.start(Object.assign(site, { tuning: { replicas: 3 } }), [stage.site(0)]);
+    stage.run(2000).partition([0], [1, 2, 3]);
+    publishAll();
+    stage
+      .run(400)
+      .heal()
+      .until('all publishes have results', () => results.length === 2 * channels.length);
+    t.strictSame([...new Set(results.slice(channels.length))], ['duplicate']);
+  },
+);
