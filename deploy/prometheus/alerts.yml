@@ -40,6 +40,12 @@ groups:
         for: 2m
         annotations:
           summary: "{{ or $labels.pod $labels.instance }} reaches only {{ $value }} of the other nodes; check for a network partition or a one-way link"
+      - alert: LumeshSettingsDiffer
+        # The delay leaves time for a rolling restart that changes the setting.
+        expr: max by (job, namespace, lumesh_cluster, setting) (lumesh_setting_differs) > 0
+        for: 15m
+        annotations:
+          summary: "{{ $labels.setting }} is not the same on all nodes"
       - alert: LumeshNodeCutOff
         expr: max without (node) (lumesh_cut_off) > 0
         for: 1m

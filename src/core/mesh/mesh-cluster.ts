@@ -3,6 +3,8 @@ import type { MemberRecord } from '../frames/index.js';
 import type { RpcOutcome } from '../message/message.js';
 import type { DepartedMember, PeerReport } from '../monitoring/mesh-status.js';
 import { PeerRequest, type RequestHandler, type RequestType } from '../peers/request.js';
+import type { RingShape } from '../peers/ring.js';
+import { ringSettingOf } from '../peers/ring-settings.js';
 import type { RpcHandler } from '../peers/rpc.js';
 import type { MeshComponents } from './components.js';
 import { departedMembers, membersOf } from './status.js';
@@ -41,6 +43,19 @@ export class MeshCluster {
   /** Returns true if the seeds include this node. */
   isOwnSeed(): boolean {
     return this.parts.gate.isOwnSeed();
+  }
+
+  /** Returns the known `cluster.ring` of each other member, and the values in use. A roster's number of replicas takes precedence. */
+  ringSettings(): { members: Map<string, RingShape>; inUse: RingShape } {
+    const { membership, peers, history } = this.parts;
+    const members = new Map<string, RingShape>();
+    for (const record of membership.live()) {
+      const setting = ringSettingOf(record);
+      if (setting !== null && record.nodeId !== peers.selfId) members.set(record.nodeId, setting);
+    }
+    const { shape } = peers.view;
+    const { replicas } = history?.durable.cluster.lastPlacement?.roster ?? shape;
+    return { members, inUse: { replicateAllUpTo: shape.replicateAllUpTo, replicas } };
   }
 
   digest(): string {

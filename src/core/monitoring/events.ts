@@ -26,6 +26,7 @@ export const EVENTS = {
   script_failed: 'A Lua callback raised an error.',
   webhook_failed: 'A webhook request failed.',
   rules_differ: 'Members have different history settings. Each channel keeps the most messages that any member allows.',
+  settings_differ: 'A setting that should be the same on all nodes has another value on some members.',
   storage_damaged: 'The store was damaged, so the node moved it to damaged/ and started with an empty one.',
   storage_failed: 'The data directory failed, stalled or is damaged, and the node is stopping.',
   storage_full: 'The disk is nearly full, and durable publishes are refused.',

@@ -28,6 +28,11 @@ export const METRICS = {
   },
   cut_off: { type: 'gauge', help: 'Whether the node has stopped serving because it is cut off (1) or not (0).' },
   witness_failing: { type: 'gauge', help: 'Whether cluster.witnessUrl fails to lead to this cluster (1) or not (0).' },
+  setting_differs: {
+    type: 'gauge',
+    help: 'Whether a member has another value for a setting that should be the same on all nodes (1) or not (0).',
+    label: 'setting',
+  },
   peer_dead: {
     type: 'gauge',
     help: 'Whether a peer was declared dead in the last hour and has not returned (1), or is a member (0).',

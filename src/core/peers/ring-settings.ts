@@ -21,7 +21,7 @@ export function formatRingSetting({ replicateAllUpTo, replicas }: RingShape, kin
 }
 
 /** Returns null if the member's setting is unknown. */
-function ringSettingOf({ ring }: MemberRecord): RingSetting | null {
+export function ringSettingOf({ ring }: MemberRecord): RingSetting | null {
   const match = /^(\d{1,4}) ([1-9]\d?)( fixed)?$/.exec(ring);
   return match && { replicateAllUpTo: Number(match[1]), replicas: Number(match[2]), isFixed: match[3] !== undefined };
 }

@@ -19,6 +19,7 @@ import { createPresenceSink } from '../hooks/presence-hooks.js';
 import { WebhookConsumers } from '../hooks/webhook-consumers.js';
 import { guardMemory } from '../limits/memory-guard.js';
 import { registerGauges } from '../monitoring/gauges.js';
+import { SharedSettings } from '../monitoring/shared-settings.js';
 import { type Addresses, type NodeOptions, type RunningNode, StartError } from '../running-node.js';
 import { reachable } from '../settings/advertise.js';
 import { WitnessService } from '../witness/service.js';
@@ -27,10 +28,17 @@ import { CrashGuard } from './crash-guard.js';
 import { applyConfig } from './reload.js';
 import { leave } from './shutdown.js';
 
+function compareSettings({ config, mesh, clock, log, metrics }: NodeComponents, cleanup: CleanupStack): void {
+  const settings = new SharedSettings(config, mesh.cluster, clock, log);
+  metrics.gauge('setting_differs', () => settings.gauge());
+  cleanup.add(() => settings.stop());
+}
+
 /** Starts joining the cluster and returns the node's handle. */
 export function run(components: NodeComponents, cleanup: CleanupStack, options: NodeOptions = {}): RunningNode {
   const { config, log, mesh, listeners, router, store } = components;
   registerGauges(components);
+  compareSettings(components, cleanup);
   cleanup.add(guardDescriptors(components, options));
   cleanup.add(guardMemory(components, options));
   cleanup.add(() => listeners.close());

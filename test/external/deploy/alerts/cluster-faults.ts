@@ -39,6 +39,14 @@ export async function rollingRestart(t: Test): Promise<void> {
     [],
     'no node logs a gap',
   );
+
+  const [first] = nodes;
+  await first.end('SIGTERM');
+  first.flags = [...first.flags, 'cluster.ring.replicas=5'];
+  await first.start();
+  await cluster.agrees();
+  await prometheus.record(17 * 60);
+  await expectAlerts(t, prometheus, 'one node has another setting', ['LumeshSettingsDiffer cluster.ring.replicas']);
 }
 
 export async function clusterFaults(t: Test): Promise<void> {
