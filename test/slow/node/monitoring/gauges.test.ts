@@ -23,6 +23,7 @@ const FAILURE_METRICS = [
   'refutations_total',
   'peer_dropped',
   'peer_dead',
+  'setting_differs',
   'cut_off',
   'witness_failing',
   'publishes_waiting',
