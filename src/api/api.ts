@@ -25,6 +25,7 @@ import { protocolErrorReply, serveBy } from './http/handlers.js';
 import { HttpListener } from './http/listener.js';
 import { createRoutes } from './http/routes.js';
 import { type Asset, routePages, serveOther } from './http/system-routes.js';
+import { recordPortOverload } from './port-overload.js';
 import type { Queue } from './queue/queue.js';
 import { TlsContext } from './tls-context.js';
 import { routeVersion1 } from './v1/http.js';
@@ -258,6 +259,7 @@ function createListener(
     errorReply: (error, path) => protocolErrorReply(guard, error, path),
     draining: () => guard.refusesConnections,
     refused: (address) => recordDrop(backplane, 'connection_limit', { address, limit: 'api.http.maxConnections' }),
+    overloaded: () => recordPortOverload(backplane, 'api.port'),
   });
 }
 

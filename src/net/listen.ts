@@ -21,6 +21,9 @@ const EXCLUSIVE = 1;
  */
 export const KEEP_ALIVE_MS = 30_000;
 
+/** With the default of 511, one backend's burst of connections makes those of others wait for a SYN retransmission. */
+export const BACKLOG = 4096;
+
 /** Number of attempts for port 0. Another process can take a free port before this one binds it. */
 const MAX_ATTEMPTS = 10;
 
@@ -71,8 +74,7 @@ export async function openServer(
   options: ListenOptions = {},
 ): Promise<number> {
   try {
-    // With the default of 511, one backend's burst of connections makes those of others wait for a SYN retransmission.
-    server.listen({ backlog: 4096, ...options, host: listenHost(bind), port });
+    server.listen({ backlog: BACKLOG, ...options, host: listenHost(bind), port });
     await once(server, 'listening');
   } catch (error) {
     throw await portError(bind, port, (error as NodeJS.ErrnoException).code);

@@ -2,10 +2,11 @@
  * Listens on the gRPC port, which also accepts HTTP/1.1 for CONNMIX clients. The protocol is chosen by ALPN if the
  * client uses it, and otherwise by whether the connection starts with the HTTP/2 preface (RFC 9113, 3.4).
  */
-import { createServer, type Server, type Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { Endpoint } from '../../net/address.js';
-import { KEEP_ALIVE_MS, openServer } from '../../net/listen.js';
+import { BackendPort } from '../../net/backend-port.js';
+import { KEEP_ALIVE_MS } from '../../net/listen.js';
 import type { ClientAddressResolver } from '../auth/client-address.js';
 import type { TlsContext } from '../tls-context.js';
 
@@ -22,6 +23,8 @@ export interface GrpcPortOptions {
   refused(address: string): void;
   /** Reports a connection that was closed because it sent no request. */
   timedOut(address: string): void;
+  /** Called repeatedly while the port turns connections away because of an overload. */
+  overloaded(): void;
   readonly http2: ConnectionHandler;
   readonly http1: ConnectionHandler;
 }
@@ -34,35 +37,47 @@ const HTTP2 = 'h2';
 
 export class GrpcPort {
   port = 0;
-  private readonly server: Server;
+  private readonly server: BackendPort;
+  private connectionCount = 0;
   /** Connections whose protocol is not known yet. */
   private readonly sockets = new Set<Socket>();
 
   constructor(private readonly options: GrpcPortOptions) {
-    this.server = createServer({ keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }, (raw) =>
-      options.clients.accept(raw, (client) => {
-        const socket = options.certificate.secured(raw, [HTTP2, 'http/1.1']);
-        this.track(socket);
-        if (!(socket instanceof TLSSocket)) return this.detectProtocol(socket, client);
-        socket.once('secure', () => {
-          // The value is null or false if the client did not use ALPN, as with some proxies.
-          if (socket.alpnProtocol) this.handOver(socket, client, socket.alpnProtocol === HTTP2);
-          else this.detectProtocol(socket, client);
-        });
-      }),
-    );
-    this.server.maxConnections = options.maxConnections;
-    this.server.on('drop', (dropped) => options.refused(dropped?.remoteAddress ?? ''));
+    this.server = new BackendPort({
+      socketOptions: { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
+      accept: (socket) => this.accept(socket),
+      overloaded: options.overloaded,
+    });
   }
 
   /** Opens the port, or throws a MeshError. */
   async listen(): Promise<void> {
-    this.port = await openServer(this.server, this.options.bind, this.options.port);
+    this.port = await this.server.open(this.options.bind, this.options.port);
   }
 
   close(): void {
     this.server.close();
     for (const socket of this.sockets) socket.destroy();
+  }
+
+  private accept(raw: Socket): void {
+    const { options } = this;
+    if (this.connectionCount >= options.maxConnections) {
+      options.refused(raw.remoteAddress ?? '');
+      return void raw.destroy();
+    }
+    this.connectionCount++;
+    raw.once('close', () => this.connectionCount--);
+    options.clients.accept(raw, (client) => {
+      const socket = options.certificate.secured(raw, [HTTP2, 'http/1.1']);
+      this.track(socket);
+      if (!(socket instanceof TLSSocket)) return this.detectProtocol(socket, client);
+      socket.once('secure', () => {
+        // The value is null or false if the client did not use ALPN, as with some proxies.
+        if (socket.alpnProtocol) this.handOver(socket, client, socket.alpnProtocol === HTTP2);
+        else this.detectProtocol(socket, client);
+      });
+    });
   }
 
   /** Reads enough bytes to identify the protocol, and then puts them back. */

@@ -26,6 +26,7 @@ import { invalid } from '../json.js';
 import type { Fields } from '../methods/declaration.js';
 import { rolesToPublish } from '../methods/publishing.js';
 import { METHODS } from '../methods/table.js';
+import { recordPortOverload } from '../port-overload.js';
 import { type Published, tracedBackplane, validateAndPublish } from '../publisher.js';
 import type { TlsContext } from '../tls-context.js';
 import type { GrpcAdapter } from './adapter.js';
@@ -169,6 +170,7 @@ export class GrpcApi {
       maxConnections: limits.maxConnections,
       refused: (address) => recordDrop(deps.backplane, 'connection_limit', { address, limit: 'api.maxConnections' }),
       timedOut: (address) => recordDrop(deps.backplane, 'silent_back_end', { address, transport: 'grpc' }),
+      overloaded: () => recordPortOverload(deps.backplane, 'api.grpcPort'),
       http1: deps.http1,
       http2: (socket) => injector.injectConnection(socket),
     });

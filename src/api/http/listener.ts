@@ -1,7 +1,8 @@
 /** Listens on the API port, with or without TLS, and runs the timeout checks of all its connections. */
-import { createServer, type Server, Socket } from 'node:net';
+import { Socket } from 'node:net';
 import type { Endpoint } from '../../net/address.js';
-import { KEEP_ALIVE_MS, openServer, settingError } from '../../net/listen.js';
+import { BackendPort } from '../../net/backend-port.js';
+import { KEEP_ALIVE_MS, settingError } from '../../net/listen.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
 import type { ClientAddressResolver } from '../auth/client-address.js';
@@ -20,6 +21,8 @@ export interface ListenerOptions extends Omit<HttpConnectionDeps, 'server' | 'on
   readonly maxConnections: number;
   /** Called when a connection is closed because of `maxConnections`. */
   refused(address: string): void;
+  /** Called repeatedly while the port turns connections away because of an overload. */
+  overloaded(): void;
 }
 
 /** An object that checks its timeouts once per tick. */
@@ -29,6 +32,8 @@ export interface Ticking {
 
 /** The IPC message that accompanies a passed connection. */
 export const API_CONNECTION = 'lumesh: a connection of the API port';
+/** The IPC message with which the parent process reports that it has closed waiting connections. */
+export const API_OVERLOAD = 'lumesh: the API port is overloaded';
 
 const TICK_MS = 1000;
 /** At shutdown, idle connections stay open this long in case a request is already in transit. */
@@ -39,7 +44,7 @@ export class HttpListener {
   port = 0;
   /** Other components whose timeouts are checked on each tick, such as the WebSocket API. */
   readonly ticking = new Set<Ticking>();
-  private readonly server: Server;
+  private readonly server: BackendPort;
   private readonly connections = new Set<HttpConnection>();
   /** Connections that are still reading requests or have a response pending. */
   private readonly active = new Set<HttpConnection>();
@@ -59,7 +64,11 @@ export class HttpListener {
       },
     };
     options.outbound.track(() => this.connections);
-    this.server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => this.accept(socket));
+    this.server = new BackendPort({
+      socketOptions: { allowHalfOpen: true, noDelay: true },
+      accept: (socket) => this.accept(socket),
+      overloaded: options.overloaded,
+    });
   }
 
   /** Opens the port, or throws a MeshError. */
@@ -69,13 +78,14 @@ export class HttpListener {
     this.port = port;
     if (shared) return void process.on('message', this.onHandedOver);
     try {
-      this.port = await openServer(this.server, bind, port);
+      this.port = await this.server.open(bind, port);
     } catch (error) {
       throw settingError('api.port', error as Error);
     }
   }
 
   private readonly onHandedOver = (message: unknown, socket: unknown): void => {
+    if (message === API_OVERLOAD) return this.options.overloaded();
     // The socket is missing if the connection closed while it was being passed.
     if (message !== API_CONNECTION || !(socket instanceof Socket)) return;
     socket.allowHalfOpen = true;

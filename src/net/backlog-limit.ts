@@ -1,0 +1,58 @@
+/**
+ * Chooses the backlog of a port, which limits the connections that wait in the kernel. A long queue absorbs bursts. Under
+ * a lasting overload, however, it would hold every request until its caller has timed out. The backlog is then reduced,
+ * and the kernel ignores the excess connection attempts, which costs this process nothing.
+ */
+import { BACKLOG } from './listen.js';
+
+/** A port is overloaded if a new connection would wait this long. Many backends time out after 5 seconds. */
+export const OVERLOAD_WAIT_MS = 3000;
+/** The wait at an overloaded port. It is short, because a caller may have spent most of its time on connection attempts. */
+const SHORT_WAIT_MS = 500;
+const MIN_BACKLOG = 16;
+/** An overload ends when the queue has been short for this long. TCP repeats a connection attempt after a second or more. */
+const CALM_MS = 2000;
+/** The rate of accepts is the average of this many samples. One is not enough, because the process may have stalled. */
+const MIN_SAMPLES = 2;
+const MAX_SAMPLES = 8;
+
+export interface QueueSample {
+  /** The time since the previous sample. */
+  readonly ms: number;
+  /** The number of connections that were accepted in that time. */
+  readonly accepted: number;
+  /** The number of connections that are waiting now. */
+  readonly waiting: number;
+}
+
+export class BacklogLimit {
+  backlog = BACKLOG;
+  /** The latest samples that began and ended with waiting connections. Only those show how fast the process can accept. */
+  private busy: QueueSample[] = [];
+  private wasWaiting = false;
+  private calmMs = 0;
+
+  get isReduced(): boolean {
+    return this.backlog < BACKLOG;
+  }
+
+  update(sample: QueueSample): void {
+    const { ms, waiting } = sample;
+    this.busy = this.wasWaiting && waiting > 0 ? [...this.busy, sample].slice(-MAX_SAMPLES) : [];
+    this.wasWaiting = waiting > 0;
+    this.calmMs = this.isReduced && waiting < this.backlog / 2 ? this.calmMs + ms : 0;
+    if (this.calmMs >= CALM_MS) this.backlog = BACKLOG;
+    else if (this.busy.length >= MIN_SAMPLES && (this.isReduced || this.isOverloaded(waiting)))
+      this.backlog = Math.min(BACKLOG, this.acceptsIn(SHORT_WAIT_MS));
+  }
+
+  /** A full queue already turns callers away, so its length only adds to their delay. */
+  private isOverloaded(waiting: number): boolean {
+    return waiting > Math.min(0.9 * BACKLOG, this.acceptsIn(OVERLOAD_WAIT_MS));
+  }
+
+  private acceptsIn(ms: number): number {
+    const total = (field: keyof QueueSample): number => this.busy.reduce((sum, sample) => sum + sample[field], 0);
+    return Math.max(MIN_BACKLOG, Math.round((ms * total('accepted')) / total('ms')));
+  }
+}

@@ -1,0 +1,49 @@
+import { connect, isIPv6 } from 'node:net';
+import t from 'tap';
+import { acceptQueueLength } from '../../src/net/accept-queue.js';
+import { BackendPort } from '../../src/net/backend-port.js';
+import { ownAddresses } from '../../src/net/listen.js';
+import { until } from '../support/until.js';
+
+const skip = process.platform !== 'linux' && 'only Linux reports the length of an accept queue';
+const hasIPv6 = ownAddresses().some(({ address }) => address === '::1');
+
+for (const address of hasIPv6 ? ['127.0.0.1', '::1'] : ['127.0.0.1'])
+  t.test(
+    `BackendPort: an overloaded port on ${address} keeps its queue and adds nothing to it`,
+    { skip },
+    async (t) => {
+      let [accepted, reports] = [0, 0];
+      const server = new BackendPort({
+        socketOptions: {},
+        accept(socket) {
+          socket.destroy();
+          // Each of the first connections appears to take a second.
+          if (++accepted <= 3) server.sample(1000);
+        },
+        overloaded: () => reports++,
+      });
+      const port = await server.open(address, 0);
+      t.teardown(() => server.close());
+      const waiting = () => acceptQueueLength({ address, port, family: isIPv6(address) ? 'IPv6' : 'IPv4' });
+      /** Resolves when the attempts have been sent, but before the server can accept another connection. */
+      const attempt = async (count: number) => {
+        const sockets = Array.from({ length: count }, () => connect(port, address));
+        await new Promise(process.nextTick);
+        return sockets;
+      };
+
+      await attempt(100);
+      while (accepted < 3) await new Promise(setImmediate);
+      t.ok(reports > 0, 'the overload is reported');
+      for (const socket of await attempt(50)) socket.destroy();
+      await until(() => waiting() === 0);
+      t.equal(accepted, 100);
+
+      server.sample(2000);
+      for (const socket of await attempt(100)) socket.destroy();
+      await until(() => accepted === 200, 'a burst fits after the overload');
+      server.close();
+      t.equal(waiting(), null, 'the port is closed');
+    },
+  );
