@@ -161,6 +161,7 @@ spec:
             - name: LUMESH_CLUSTER_ADVERTISE
               # The brackets are required for IPv6 and allowed for IPv4.
               value: "[$(POD_IP)]:6788"
+            - { name: LUMESH_READY_FILE, value: /dev/shm/lumesh-ready }
           ports:
             - { name: clients-6790, containerPort: 6790 }
             - { name: clients-6791, containerPort: 6791 }
@@ -169,17 +170,29 @@ spec:
             - { name: grpc, containerPort: 6787 }
             - { name: redis, containerPort: 6786 }
           # A node is ready when it has joined, has loaded its scripts, has verified each peer link and is not draining.
-          # The failure threshold keeps one slow response from removing the node from its Services. A deleted pod is
-          # removed immediately, regardless of probes. If you set api.tls, add `scheme: HTTPS` to all three probes.
+          # The node rewrites its ready file every second while it is ready, and its .alive file while it runs. These two
+          # probes test the files' age, because HTTP requests to an overloaded node would wait behind those of backends.
+          # A deleted pod is removed from its Services immediately, regardless of probes.
           readinessProbe:
-            httpGet: { path: /readyz, port: api }
+            exec:
+              command:
+                - sh
+                - -c
+                - f=$LUMESH_READY_FILE; stale=$(find "$f" "$f"* ! -newermt '5 seconds ago') && test -z "$stale"
             periodSeconds: 2
-            failureThreshold: 3
+            timeoutSeconds: 5
+            failureThreshold: 2
+          # Images up to 0.13.0 have no .alive file, so the probe then tests the ready file if that exists.
           livenessProbe:
-            httpGet: { path: /healthz, port: api }
+            exec:
+              command:
+                - sh
+                - -c
+                - f=$LUMESH_READY_FILE; test -e "$f.alive" && f=$f.alive; test -z "$(find "$f" ! -newermt '5 seconds ago')"
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3
+          # If you set api.tls, add `scheme: HTTPS`.
           startupProbe:
             httpGet: { path: /healthz, port: api }
             periodSeconds: 1

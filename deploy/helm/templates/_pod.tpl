@@ -56,6 +56,9 @@ containers:
         valueFrom: { fieldRef: { fieldPath: status.podIP } }
       - name: LUMESH_CLUSTER_ADVERTISE
         value: "[$(POD_IP)]:6788"
+      {{- if not (contains "LUMESH_READY_FILE" (toJson .Values.env)) }}
+      - { name: LUMESH_READY_FILE, value: /dev/shm/lumesh-ready }
+      {{- end }}
       {{- with .Values.env }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
@@ -72,11 +75,20 @@ containers:
       - { name: grpc, containerPort: 6787 }
       - { name: redis, containerPort: 6786 }
     readinessProbe:
-      httpGet: { path: /readyz, port: api{{ if $secure }}, scheme: HTTPS{{ end }} }
+      exec:
+        command:
+          - sh
+          - -c
+          - f=$LUMESH_READY_FILE; stale=$(find "$f" "$f"* ! -newermt '5 seconds ago') && test -z "$stale"
       periodSeconds: 2
-      failureThreshold: 3
+      timeoutSeconds: 5
+      failureThreshold: 2
     livenessProbe:
-      httpGet: { path: /healthz, port: api{{ if $secure }}, scheme: HTTPS{{ end }} }
+      exec:
+        command:
+          - sh
+          - -c
+          - f=$LUMESH_READY_FILE; test -e "$f.alive" && f=$f.alive; test -z "$(find "$f" ! -newermt '5 seconds ago')"
       periodSeconds: 10
       timeoutSeconds: 5
       failureThreshold: 3

@@ -1,6 +1,6 @@
 /**
- * Reports readiness through a file, for the image's health check. Unlike a request to /readyz, this does not depend on the
- * API's address, TLS or authentication.
+ * Reports readiness and liveness through files, for the image's health check and Kubernetes probes. Unlike a request to the
+ * API port, this does not wait behind the backends' connections, and does not depend on its address, TLS or authentication.
  */
 import { rmSync, writeFileSync } from 'node:fs';
 import { messageOf } from '../../errors.js';
@@ -13,7 +13,12 @@ const INTERVAL_MS = 1000;
  * Rewrites the file every second while the node is ready, and removes it otherwise. An old modification time means that
  * the process is blocked or was killed. Returns a function that stops the updates and removes the file.
  */
-export function maintainReadyFile(path: string, isReady: () => boolean, log: RunningNode['log']): () => void {
+export function maintainReadyFile(
+  path: string,
+  isReady: () => boolean,
+  log: Pick<RunningNode['log'], 'warn'>,
+  isInitiallyReady = false,
+): () => void {
   let isFailing = false;
   const update = (ready: boolean): void => {
     try {
@@ -29,10 +34,16 @@ export function maintainReadyFile(path: string, isReady: () => boolean, log: Run
       isFailing = true;
     }
   };
-  update(false);
+  update(isInitiallyReady);
   const stop = setSharedInterval(INTERVAL_MS, () => update(isReady()));
   return () => {
     stop();
     update(false);
   };
+}
+
+/** Rewrites `READY_PATH.alive` every second, whether or not the node is ready. Returns a function that stops that. */
+export function maintainAliveFile(readyPath: string): () => void {
+  // The ready file is in the same directory, and its failure is logged.
+  return maintainReadyFile(`${readyPath}.alive`, () => true, { warn: () => {} }, true);
 }

@@ -16,7 +16,7 @@ import { exitSoon } from './force-exit.js';
 import { allowYoungGenerationGrowth, disablePretenuring, limitHeapGrowth } from './gc-tuning.js';
 import { restartWithFittingHeap, SMALL_YOUNG_GENERATION } from './heap-limit.js';
 import { limitRecompilation, optimizeEarlier } from './jit-tuning.js';
-import { maintainReadyFile } from './ready-file.js';
+import { maintainAliveFile, maintainReadyFile } from './ready-file.js';
 import { onHangup, onSignals, requestShutdown } from './signals.js';
 import { prepareTemporaryNode } from './temporary-node.js';
 
@@ -46,7 +46,8 @@ export async function start(options: StartOptions): Promise<void> {
     };
   }
   const { origins, loaded } = loadOwnConfig(options);
-  if (options.workers > 1) return (await import('../supervisor/supervisor.js')).supervise(options, loaded.config);
+  if (options.workers > 1)
+    return (await import('../supervisor/supervisor.js')).supervise(options, loaded.config).finally(reportLiveness());
   const lifecycle = new NodeLifecycle();
   onSignals({
     leave: () => lifecycle.leave(),
@@ -87,7 +88,7 @@ export async function start(options: StartOptions): Promise<void> {
     else node.log.info('using configuration file', { file: loaded.file });
     reloadOnChange(origins, loaded, node);
     exitOnUncaughtException(node);
-    await lifecycle.run(node).finally(reportReadiness(node, siblings));
+    await lifecycle.run(node).finally(reportReadiness(node, siblings)).finally(reportLiveness());
   } catch (error) {
     if (error instanceof StartError) throw startFailure(error);
     throw error;
@@ -112,6 +113,15 @@ function loadOwnConfig({ config, set, workers }: StartOptions): { origins: Origi
   if (own.length === 0) return { origins: shared, loaded };
   const origins = { ...shared, flags: [...set, ...own] };
   return { origins, loaded: loadConfig(origins) };
+}
+
+/**
+ * Maintains the file for liveness probes, and returns a function that stops that. With workers, the supervisor does so,
+ * because it replaces a frozen worker itself.
+ */
+function reportLiveness(): () => void {
+  const path = readVariable(env, 'LUMESH_READY_FILE');
+  return path === '' || sharing !== undefined ? () => undefined : maintainAliveFile(path);
 }
 
 /** Maintains LUMESH_READY_FILE, and returns a function that stops that. The first worker reports for all workers. */

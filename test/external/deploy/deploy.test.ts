@@ -133,7 +133,6 @@ t.test('Kubernetes manifest: the resources are consistent and the node configura
   t.equal(nodes.spec.clusterIP, 'None');
   t.equal(nodes.spec.publishNotReadyAddresses, true);
   const [container] = set.spec.template.spec.containers;
-  t.equal(container.readinessProbe.httpGet.path, '/readyz');
   t.equal(find('PodDisruptionBudget', 'lumesh').spec.maxUnavailable, 1);
   const ports = new Set(container.ports.map((port: { containerPort: number }) => port.containerPort));
   for (const service of objects.filter((o) => o.kind === 'Service')) {

@@ -104,7 +104,7 @@ function rendered(): void {
     t.ok(ok, out);
     t.match(out, /mountPath: \/scripts[\s\S]*secretName: mine/);
     const secure = helm('template', 'x', chart, ...SECRETS, '--set', 'config.api.tls.cert=/run/secrets/lumesh/tls.crt');
-    t.equal(secure.out.match(/scheme: HTTPS/g)?.length, 3, 'the probes use HTTPS if the API has TLS');
+    t.equal(secure.out.match(/scheme: HTTPS/g)?.length, 1, 'the startup probe uses HTTPS if the API has TLS');
   });
 
   t.test('Helm chart: every listener requires a token unless anonymous clients are allowed', async (t) => {

@@ -3,8 +3,8 @@
 #   sh image.sh COMMAND ARGUMENTS…
 #
 # ROOT is an empty folder. COPIED lists the files that the Dockerfile copies, and MOUNTED the volumes, as FROM:TO.
-# USER_ID, GROUP_ID and GROUPS_TOO set the user and its groups. The host's /usr serves as the base image. All mounts are
-# read-only, and the process has no capabilities and cannot gain any.
+# USER_ID, GROUP_ID and GROUPS_TOO set the user and its groups. The host's /usr serves as the base image. All mounts except
+# /dev/shm are read-only, and the process has no capabilities and cannot gain any.
 set -e
 cd "$ROOT"
 mount -t tmpfs -o mode=755 image .
@@ -18,6 +18,7 @@ cp /etc/ld.so.cache /etc/nsswitch.conf /etc/passwd /etc/resolv.conf etc/
 echo '127.0.0.1 localhost' >etc/hosts
 printf 'search default.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5\n' >>etc/resolv.conf
 for name in null zero random urandom; do : >dev/$name && mount -o bind /dev/$name dev/$name; done
+mkdir dev/shm && mount -t tmpfs shm dev/shm
 mount -t proc proc proc
 for pair in $COPIED $MOUNTED; do
   from=${pair%%:*} to=.${pair#*:}

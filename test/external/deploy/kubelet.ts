@@ -5,7 +5,7 @@
  * Based on the behavior of Kubernetes' pkg/kubelet/kubelet_pods.go (makeEnvironmentVariables),
  * pkg/volume/util/atomic_writer.go and pkg/volume/volume_linux.go.
  */
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { chmodSync, chownSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -30,11 +30,13 @@ export interface PodSpec {
   readonly volumes: readonly VolumeSpec[];
 }
 interface Container {
-  readonly args: readonly string[];
+  args: readonly string[];
   readonly env: readonly { name: string; value?: string; valueFrom?: { fieldRef: { fieldPath: string } } }[];
   readonly ports: readonly { name: string; containerPort: number }[];
   readonly volumeMounts: readonly { name: string; mountPath: string }[];
-  readonly [probe: `${string}Probe`]: { readonly httpGet: { readonly path: string; readonly port: string } };
+  readonly [probe: `${string}Probe`]:
+    | { readonly httpGet: { readonly path: string; readonly port: string } }
+    | { readonly exec: { readonly command: readonly string[] } };
 }
 interface VolumeSpec {
   readonly name: string;
@@ -140,7 +142,9 @@ export class Pod {
 
   /** Runs one of the manifest's probes once and returns whether it succeeded. */
   async probe(name: 'startup' | 'readiness' | 'liveness'): Promise<boolean> {
-    const { path, port } = this.container[`${name}Probe`].httpGet;
+    const probe = this.container[`${name}Probe`];
+    if ('exec' in probe) return this.exec(probe.exec.command);
+    const { path, port } = probe.httpGet;
     const number = this.container.ports.find((one) => one.name === port)?.containerPort;
     const headers = { 'user-agent': 'kube-probe/1.31', accept: '*/*', connection: 'close' };
     try {
@@ -149,6 +153,14 @@ export class Pod {
     } catch {
       return false;
     }
+  }
+
+  /** Runs a command in the container, and returns whether it succeeded. */
+  exec(command: readonly string[]): boolean {
+    const [pid] = childrenOf((this.running as Running).child);
+    const user = `--setuid=${this.spec.securityContext.runAsUser}`;
+    const args = [`--target=${pid}`, '--mount', '--pid', '--root', '--wd', user, ...command];
+    return spawnSync('nsenter', args, { env: this.variables() }).status === 0;
   }
 
   /** Waits until the probe succeeds. Throws if the container exits first. */
@@ -165,7 +177,8 @@ export class Pod {
     this.signal('SIGTERM');
   }
 
-  private signal(signal: NodeJS.Signals): void {
+  /** Sends a signal to the container's first process. */
+  signal(signal: NodeJS.Signals): void {
     for (const first of childrenOf((this.running as Running).child)) process.kill(first, signal);
   }
 

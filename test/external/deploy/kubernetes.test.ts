@@ -3,7 +3,7 @@ import t from 'tap';
 import { Client } from '../../node/cluster.js';
 import { Hosts, noHosts } from '../../processes/hosts.js';
 import { until } from '../../support/until.js';
-import { manifest, Pod } from './kubelet.js';
+import { manifest, Pod, type PodSpec } from './kubelet.js';
 
 const why = noHosts();
 if (why !== null) {
@@ -61,6 +61,35 @@ if (why !== null) {
         [],
         'the logs contain no errors',
       );
+    },
+  );
+
+  t.test(
+    'Kubernetes manifest: the probes fail on a frozen process, also if it is unready or has workers',
+    async (t) => {
+      const withWorkers = (spec: PodSpec): void => {
+        spec.containers[0].args = [...spec.containers[0].args, '--workers', '2'];
+      };
+      const pods = [new Pod(t, hosts, 0), new Pod(t, hosts, 1), new Pod(t, hosts, 2, manifest(), withWorkers)];
+      const [, draining] = pods;
+      hosts.names.answers.set(
+        'lumesh-nodes.default.svc.cluster.local',
+        pods.map(({ ip }) => ip),
+      );
+      for (const pod of pods) pod.start();
+      for (const pod of pods) await pod.passes('readiness');
+      const fails = (pod: Pod, probe: 'readiness' | 'liveness') =>
+        t.resolves(
+          until(async () => !(await pod.probe(probe))),
+          `${pod.name} fails its ${probe} probe`,
+        );
+      draining.terminate();
+      await fails(draining, 'readiness');
+      for (const pod of pods) t.ok(await pod.probe('liveness'));
+      for (const pod of pods) pod.signal('SIGSTOP');
+      for (const pod of pods) for (const probe of ['liveness', 'readiness'] as const) await fails(pod, probe);
+      pods[0].signal('SIGCONT');
+      await pods[0].passes('liveness');
     },
   );
 }
