@@ -15,12 +15,14 @@ export interface SlotPool {
 export class Slots implements SlotPool {
   private readonly firstAttempts = new Set<(hasSlot: boolean) => void>();
   private readonly retries = new Set<(hasSlot: boolean) => void>();
+  private used = 0;
 
-  constructor(private free: number) {}
+  /** The limit may change before each release. */
+  constructor(private readonly capacity: { readonly limit: number }) {}
 
   tryAcquire(): Release | null {
-    if (this.free === 0) return null;
-    this.free--;
+    if (this.used + 1 > this.capacity.limit) return null;
+    this.used++;
     return this.release;
   }
 
@@ -41,8 +43,11 @@ export class Slots implements SlotPool {
   }
 
   private readonly release = (): void => {
-    const [next] = this.retries.size > 0 ? this.retries : this.firstAttempts;
-    if (next) next(true);
-    else this.free++;
+    this.used--;
+    for (;;) {
+      const [next] = this.retries.size > 0 ? this.retries : this.firstAttempts;
+      if (next === undefined || this.tryAcquire() === null) return;
+      next(true);
+    }
   };
 }

@@ -1,4 +1,5 @@
 /** Sends calls over HTTP, and retries them on the next node. */
+import { Congestion } from './congestion.js';
 import { toBase64, utf8 } from './encoding.js';
 import { LumeshError } from './error.js';
 import type { HttpResponse, Post, Stage } from './exchange.js';
@@ -83,6 +84,7 @@ export class Transport {
   private readonly timeoutSeconds: number;
   private readonly attemptTimeoutSeconds: number;
   private readonly slots: SlotPool;
+  private readonly congestion: Congestion;
   /** The index of the URL that the next attempt uses. */
   private current = 0;
 
@@ -100,7 +102,8 @@ export class Transport {
     this.attemptTimeoutSeconds = checkDuration('attemptTimeoutSeconds', attemptTimeoutSeconds ?? 10);
     // Cloudflare limits connections itself, and abandoned calls would fill a low limit until their slots expire.
     const count = checkCount('maxInFlight', maxInFlight ?? (IS_WORKERD ? MAX_IN_FLIGHT : 256), MAX_IN_FLIGHT);
-    this.slots = IS_WORKERD ? new ExpiringSlots(count, this.attemptTimeoutSeconds) : new Slots(count);
+    this.congestion = new Congestion(count);
+    this.slots = IS_WORKERD ? new ExpiringSlots(count, this.attemptTimeoutSeconds) : new Slots(this.congestion);
   }
 
   get addressCount(): number {
@@ -119,14 +122,18 @@ export class Transport {
     for (let failures = 1; ; failures++) {
       signal?.throwIfAborted();
       const release = needsSlot
-        ? (this.slots.tryAcquire() ?? (await this.waitForSlot(secondsLeft(), signal, lastError)))
+        ? (this.slots.tryAcquire() ?? (await this.waitForSlot(secondsLeft, timeoutSeconds, signal, lastError)))
         : null;
       const node = this.current;
       const seconds = Math.max(Math.min(attemptSeconds + waitSeconds, secondsLeft()), 0);
       const limits = { seconds, signal, connectSeconds: failover.connectSeconds(secondsLeft()) };
+      const sentAt = performance.now() / 1000;
       try {
-        return await attempt((method, body) => send(this.endpoints[node]!, `/v2/${method}`, body, limits));
+        const result = await attempt((method, body) => send(this.endpoints[node]!, `/v2/${method}`, body, limits));
+        if (needsSlot) this.congestion.record(sentAt, performance.now() / 1000);
+        return result;
       } catch (error) {
+        if (needsSlot && error instanceof LumeshError) this.congestion.record(sentAt, performance.now() / 1000, error);
         // A refusal says nothing about the earlier attempts.
         if (error instanceof LumeshError && lastError && lastError.executed !== false) error.executed = undefined;
         if (!(error instanceof LumeshError && (error.retry || error.code === 'invalid_response'))) throw error;
@@ -156,12 +163,19 @@ export class Transport {
     return Math.max(backoffSeconds(failures), retryAfterSeconds + jitter);
   }
 
-  private async waitForSlot(secondsLeft: number, signal?: AbortSignal, lastError?: LumeshError): Promise<Release> {
-    const seconds = Math.max(secondsLeft - RESPONSE_RESERVE_SECONDS, secondsLeft / 2, 0);
+  private async waitForSlot(
+    secondsLeft: () => number,
+    timeoutSeconds: number,
+    signal?: AbortSignal,
+    lastError?: LumeshError,
+  ): Promise<Release> {
+    const seconds = Math.max(secondsLeft() - RESPONSE_RESERVE_SECONDS, secondsLeft() / 2, 0);
     const release = await this.slots.wait(seconds, lastError !== undefined, signal);
-    if (release !== null) return release;
+    if (release !== null && secondsLeft() >= this.congestion.neededSeconds(timeoutSeconds)) return release;
+    release?.();
     signal?.throwIfAborted();
-    const message = 'the call timed out while too many requests were in flight; use batch or raise maxInFlight';
+    const message =
+      'the call timed out while too many requests were in flight; use batch, or raise maxInFlight if the nodes are not overloaded';
     throw lastError ?? new LumeshError({ code: 'timeout', message, retry: true, executed: false });
   }
 }

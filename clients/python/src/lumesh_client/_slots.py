@@ -8,9 +8,12 @@ import asyncio
 import threading
 import time
 
+from ._congestion import Congestion
+
 
 class Slots:
     def __init__(self, count: int) -> None:
+        self.congestion = Congestion(count)
         self._free = threading.Semaphore(count)
         self._queue = threading.Lock()
 
@@ -27,11 +30,13 @@ class Slots:
             self._queue.release()
 
     def release(self) -> None:
-        self._free.release()
+        for _ in range(self.congestion.release()):
+            self._free.release()
 
 
 class AsyncSlots:
     def __init__(self, count: int) -> None:
+        self.congestion = Congestion(count)
         self._free = asyncio.Semaphore(count)
         # Unlike a lock, a semaphore still counts as locked while it passes from one waiter to the next.
         self._queue = asyncio.Semaphore(1)
@@ -50,4 +55,5 @@ class AsyncSlots:
             return await self._free.acquire()
 
     def release(self) -> None:
-        self._free.release()
+        for _ in range(self.congestion.release()):
+            self._free.release()

@@ -4,11 +4,14 @@ import asyncio
 import json
 import random
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Generic
 
 from ._async_http import AsyncPools
 from ._codec import Params, ResultT, encode, result_type
+from ._congestion import Congestion
 from ._error import LumeshError
 from ._failover import Failover
 from ._http import Endpoint, NotSentError, Request, Response
@@ -20,6 +23,8 @@ FIRST_BACKOFF_SECONDS = 0.05
 MAX_BACKOFF_SECONDS = 2.0
 MIN_ATTEMPT_SECONDS = 0.25
 """An attempt with less time than this would only replace the last error with a timeout."""
+MIN_WAIT_SECONDS = 0.01
+"""A call that gets its slot faster than this is not part of a backlog."""
 MAX_WAIT_SECONDS = 2_000_000.0
 """Sockets and locks raise OverflowError for much longer timeouts."""
 RESPONSE_RESERVE_SECONDS = 2.0
@@ -93,6 +98,7 @@ class Attempts(Generic[ResultT]):
         limit = cluster.timeout_seconds if timeout_seconds is None else timeout_seconds
         self._cluster = cluster
         self._call = call
+        self._timeout_seconds = limit
         self._deadline = time.monotonic() + check_duration("timeout_seconds", limit) + wait_seconds
         self._attempt_seconds = min(attempt_timeout_seconds, cluster.attempt_timeout_seconds) + wait_seconds
         self._max_attempts = max_attempts
@@ -108,11 +114,15 @@ class Attempts(Generic[ResultT]):
     def run(self, pools: Pools) -> ResultT:
         while True:
             pool = pools.current()
+            asked_at = time.monotonic()
             if self._needs_slot and not pool.slots.acquire(self._slot_seconds(), is_retry=self._failures > 0):
-                return self._give_up_waiting()
+                break
             try:
+                if self._has_waited_too_long(pool.slots.congestion, asked_at):
+                    break
                 request = self._request()
-                return self._result(request, pool.send(request))
+                with self._recorded_in(pool.slots.congestion):
+                    return self._result(request, pool.send(request))
             except LumeshError as error:
                 if (delay := self._delay_after(error)) is None:
                     return self._call.give_up(error)
@@ -120,17 +130,22 @@ class Attempts(Generic[ResultT]):
                 if self._needs_slot:
                     pool.slots.release()
             time.sleep(delay)
+        return self._give_up_waiting()
 
     async def run_async(self, pools: AsyncPools) -> ResultT:
         if is_in_trio():
             return await run_in_asyncio(lambda: self.run_async(pools))
         while True:
             pool = await pools.current()
+            asked_at = time.monotonic()
             if self._needs_slot and not await pool.slots.acquire(self._slot_seconds(), is_retry=self._failures > 0):
-                return self._give_up_waiting()
+                break
             try:
+                if self._has_waited_too_long(pool.slots.congestion, asked_at):
+                    break
                 request = self._request()
-                return self._result(request, await pool.send(request))
+                with self._recorded_in(pool.slots.congestion):
+                    return self._result(request, await pool.send(request))
             except LumeshError as error:
                 if (delay := self._delay_after(error)) is None:
                     return self._call.give_up(error)
@@ -138,6 +153,7 @@ class Attempts(Generic[ResultT]):
                 if self._needs_slot:
                     pool.slots.release()
             await asyncio.sleep(delay)
+        return self._give_up_waiting()
 
     def _seconds_left(self) -> float:
         return max(self._deadline - time.monotonic(), 0.001)
@@ -146,8 +162,26 @@ class Attempts(Generic[ResultT]):
         seconds = min(self._seconds_left(), MAX_WAIT_SECONDS)
         return max(seconds - RESPONSE_RESERVE_SECONDS, seconds / 2)
 
+    def _has_waited_too_long(self, congestion: Congestion, asked_at: float) -> bool:
+        has_waited = self._needs_slot and time.monotonic() - asked_at > MIN_WAIT_SECONDS
+        return has_waited and self._seconds_left() < congestion.needed_seconds(self._timeout_seconds)
+
+    @contextmanager
+    def _recorded_in(self, congestion: Congestion) -> Iterator[None]:
+        try:
+            yield
+        except LumeshError as error:
+            if self._needs_slot:
+                congestion.record(self.sent_at, time.monotonic(), error)
+            raise
+        if self._needs_slot:
+            congestion.record(self.sent_at, time.monotonic())
+
     def _give_up_waiting(self) -> ResultT:
-        message = "the call timed out while too many requests were in flight; use batch or raise max_in_flight"
+        message = (
+            "the call timed out while too many requests were in flight; "
+            "use batch, or raise max_in_flight if the nodes are not overloaded"
+        )
         return self._call.give_up(self._last_error or LumeshError("timeout", message, retry=True, executed=False))
 
     def _encode(self) -> None:

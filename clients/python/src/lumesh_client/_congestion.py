@@ -1,0 +1,59 @@
+"""Adapts a client to overloaded nodes.
+
+A refusal or a new connection costs a node nearly as much as a publish, so excess calls must wait in the client, and a
+call must not be sent if its response would come too late.
+"""
+
+import threading
+
+from ._error import LumeshError
+
+SLOW_SECONDS = 0.5
+"""A node that responds faster has CPU time left, even if it refuses the calls for a busy channel."""
+MIN_LIMIT = 16
+CAUTION_SECONDS = 10.0
+"""For this long after a reduction, a slow response raises the limit by SLOW_GROWTH instead of 1."""
+SLOW_GROWTH = 0.1
+SAMPLES = 32
+"""The average covers about this many responses, so that one slow call does not end the waiting ones."""
+MAX_MARGIN_SECONDS = 5.0
+"""A call that would finish this long before its deadline is always sent."""
+
+
+class Congestion:
+    def __init__(self, max_in_flight: int) -> None:
+        self._max_in_flight = max_in_flight
+        self._limit: float = max_in_flight
+        self._slots = max_in_flight
+        """The number of slots that are free or in use. It follows the limit as calls release their slots."""
+        self._reduced_at = float("-inf")
+        self._average_seconds = 0.0
+        self._lock = threading.Lock()
+
+    def record(self, sent_at: float, now: float, error: LumeshError | None = None) -> None:
+        """Records a finished attempt."""
+        is_slow = now - sent_at >= SLOW_SECONDS
+        # Only a network failure has a cause.
+        has_response = error is None or error.__cause__ is None
+        with self._lock:
+            if has_response:
+                self._average_seconds += (now - sent_at - self._average_seconds) / SAMPLES
+            if is_slow and error is not None and error.code == ("overloaded" if has_response else "timeout"):
+                # Attempts that fail together, as on a frozen node, reduce the limit only once.
+                if sent_at >= self._reduced_at:
+                    self._reduced_at = now
+                    self._limit = max(self._limit / 2, MIN_LIMIT)
+            elif has_response:
+                self._limit += SLOW_GROWTH if is_slow and now - self._reduced_at < CAUTION_SECONDS else 1
+            self._limit = min(self._limit, self._max_in_flight)
+
+    def release(self) -> int:
+        """Takes back one slot, and returns the number of slots that become free."""
+        with self._lock:
+            change = max(int(self._limit) - self._slots, -1)
+            self._slots += change
+            return 1 + change
+
+    def needed_seconds(self, timeout_seconds: float) -> float:
+        """Returns the time that a call must have left after it has waited for a slot."""
+        return min(3 * self._average_seconds, self._average_seconds + MAX_MARGIN_SECONDS, timeout_seconds / 3)
