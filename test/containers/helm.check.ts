@@ -161,6 +161,24 @@ scenario('a downgrade replaces one pod per step, and a rollback undoes it', DURA
   await checkLoad(t, load);
 });
 
+const THROTTLED = { ...DURABLE, resources: { ...SMALL.resources, limits: { cpu: '200m', memory: '512Mi' } } };
+
+scenario('an overload restarts no pod and loses no confirmed message', THROTTLED, async (t, release) => {
+  const { project, sh, ofPods } = release;
+  await sh(`helm install lumesh deploy/helm --values values.json ${WAIT}`);
+  const readySince = () => ofPods('.status.conditions[?(@.type=="Ready")].lastTransitionTime');
+  const load = await startLoad(t, project, LOAD);
+  const before = await readySince();
+  const { lost, ...counts } = await load.overload();
+  t.comment(JSON.stringify(counts));
+  t.ok(counts.confirmed < counts.offered / 2, 'the load exceeds the capacity');
+  t.ok(counts.pushes > 0 && counts.comments > 0, 'users and viewers still get messages');
+  t.strictSame(lost, [], 'every confirmed push is stored');
+  t.strictSame(await ofPods('.status.containerStatuses[0].restartCount'), thrice('0'), 'no pod restarts');
+  t.strictSame(await readySince(), before, 'every pod stays ready');
+  await checkLoad(t, load);
+});
+
 scenario('a release gets volumes and gateways', SMALL, async (t, { sh, documented, ofPods, upgrade, settled }) => {
   await sh(documented('Helm')[0].replace(/--set image\S+/, `--values values.json ${WAIT}`));
   await sh(documented('Add volumes to a release')[0]);

@@ -8,6 +8,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Centrifuge } from 'centrifuge';
 import { SignJWT } from 'jose';
 import { until } from '../support/until.js';
+import { runPeak } from './peak.js';
 
 const CHANNEL = 'orders.1';
 const SUBSCRIBERS = 6;
@@ -84,6 +85,7 @@ const commands = {
   async signWith(key: string) {
     secret = key;
   },
+  overload: () => runPeak(password, () => createClient('lumesh', () => secret)),
   async stop() {
     isRunning = false;
     await loops;

@@ -44,7 +44,12 @@ export async function startLoad(t: Test, project: Project, options: LoadOptions)
     if (done) throw new Error('the load program has exited');
     return JSON.parse(value);
   };
-  const load = { logInEverywhere: command('logInEverywhere'), signWith: command('signWith'), stop: command('stop') };
+  const load = {
+    logInEverywhere: command('logInEverywhere'),
+    signWith: command('signWith'),
+    overload: command('overload'),
+    stop: command('stop'),
+  };
   await load.signWith(tokenSecret);
   return load;
 }
