@@ -1,0 +1,48 @@
+/** Offers requests at a fixed rate without waiting for responses, and records the outcomes for each second. */
+import { setTimeout as sleep } from 'node:timers/promises';
+
+const STEP_MS = 10;
+
+export class OfferedLoad {
+  confirmed = 0;
+  /** The requests of each second: their number, and the delays of those that have been confirmed. */
+  seconds = [];
+
+  /** `send` resolves with true if the request was confirmed. */
+  constructor(send) {
+    this.send = send;
+  }
+
+  /** Offers `rate` requests per second, and resolves with the confirmations per second in that time. */
+  async offer(rate, seconds) {
+    const [began, before] = [performance.now(), this.confirmed];
+    for (let second = 0; second < seconds; second++) {
+      const record = { offered: Math.ceil(rate), delays: [] };
+      this.seconds.push(record);
+      for (let i = 1; i <= record.offered; i++) {
+        const due = began + 1000 * (second + i / record.offered);
+        while (performance.now() < due) await sleep(STEP_MS);
+        // The delay counts from the scheduled time, so that a late sender cannot hide it.
+        void this.send().then((isConfirmed) => {
+          if (!isConfirmed) return;
+          this.confirmed++;
+          record.delays.push(performance.now() - due);
+        });
+        // A sender that is behind its schedule must still read responses.
+        if (i % 64 === 0) await new Promise(setImmediate);
+      }
+    }
+    return (1000 * (this.confirmed - before)) / (performance.now() - began);
+  }
+
+  /** Keeps `concurrency` requests in flight, and resolves with the confirmations per second. */
+  async saturate(concurrency, seconds) {
+    const began = performance.now();
+    let confirmed = 0;
+    const sender = async () => {
+      while (performance.now() - began < 1000 * seconds) if (await this.send()) confirmed++;
+    };
+    await Promise.all(Array.from({ length: concurrency }, sender));
+    return (1000 * confirmed) / (performance.now() - began);
+  }
+}
