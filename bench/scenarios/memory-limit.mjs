@@ -43,6 +43,8 @@ async function fillHistory(system, messages) {
 class Clients {
   open = new Set();
   attempts = 0;
+  /** It stays 0 if another limit, such as that of open files, ends the load. */
+  refused = 0;
 
   constructor(system) {
     this.system = system;
@@ -51,7 +53,10 @@ class Clients {
   /** Tries to add a client to `channel`, or to a channel of its own. */
   async add(node, channel) {
     const number = this.attempts++;
-    const client = await RawClient.open(this.system.address(node)).catch(() => null);
+    const client = await RawClient.open(this.system.address(node)).catch((error) => {
+      if (error.message.includes('no memory')) this.refused++;
+      return null;
+    });
     if (client === null) return;
     try {
       await this.system.subscribe(client, channel ?? `user.${number}`);
@@ -148,7 +153,7 @@ async function measure(start, { mebibytes = 256, nodes = 1, workers = 1, load })
   try {
     const loaded = fillHistory(system, (MESSAGES_PER_MIB * mebibytes) / workers).then(() => load(system, clients));
     const more = await Promise.race([loaded, died]);
-    return { killed: killed(), clients: killed() > 0 ? 0 : clients.open.size, peak, ...more };
+    return { killed: killed(), clients: killed() > 0 ? 0 : clients.open.size, refused: clients.refused, peak, ...more };
   } finally {
     clearInterval(timer);
     clients.close();
@@ -166,6 +171,7 @@ const scenario = (title, description, options) => ({
   metrics: {
     killed: lower('Nodes that ran out of memory'),
     clients: higher('Clients connected at the end'),
+    refused: lower('Attempts refused for lack of memory'),
     peak: lower('Highest memory use, % of the limit'),
     returned: higher('Clients that could reconnect, %'),
   },
@@ -182,8 +188,9 @@ export const MEMORY_LIMIT = {
       scenario(`Clients in ${mebibytes} MiB`, UNTIL_REFUSED, { mebibytes, load: connect }),
     ]),
   ),
-  'memory-workers': scenario('Two workers in 512 MiB', UNTIL_REFUSED, { mebibytes: 512, workers: 2, load: connect }),
-  'memory-reconnect': scenario('Reconnects in 256 MiB', `${UNTIL_REFUSED} All of them then reconnect.`, {
+  'memory-workers': scenario('Two workers in 384 MiB', UNTIL_REFUSED, { mebibytes: 384, workers: 2, load: connect }),
+  'memory-reconnect': scenario('Reconnects in 192 MiB', `${UNTIL_REFUSED} All of them then reconnect.`, {
+    mebibytes: 192,
     load: reconnect,
   }),
   'memory-stalled': scenario(
