@@ -37,6 +37,12 @@ export class RejectionLog {
       suppressed,
     });
   }
+
+  /** Logs a sample of the values that have no effect in an accepted token, or in the result of `on_connect`. */
+  recordIgnored(source: 'a client token' | 'the result of on_connect', problem: string, user: string): void {
+    const suppressed = this.logLimiter.take(performance.now(), source);
+    if (suppressed !== null) this.log.warn(`part of ${source} is ignored`, { problem, user, suppressed });
+  }
 }
 
 /** Returns a claim as text of limited length, or null if it is missing. */

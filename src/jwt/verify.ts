@@ -2,6 +2,7 @@
 import { base64url, errors, type JWTClaimVerificationOptions, jwtVerify, UnsecuredJWT } from 'jose';
 import { payloadIfSigned } from './hmac.js';
 import { KeysUnavailable } from './jwks.js';
+import { numericTime, withNumericTimes } from './time-claims.js';
 import { type FoundKeys, importKey, Rejected, type VerificationKey, WrongClaim } from './verification-key.js';
 
 export interface TokenOptions {
@@ -46,8 +47,11 @@ export async function verifyWith(
   const earlySeconds = options.earlySeconds ?? options.clockTolerance ?? DEFAULT_EARLY_SECONDS;
   try {
     const verifying = 'find' in key ? jwtVerify(token, key.find, checks) : verifyWithKey(token, key, checks);
-    await verifying.catch((error) => recheckTimes(error, checks, earlySeconds));
-    return Buffer.from(token.split('.')[1] ?? '', 'base64url');
+    const payload = (): Buffer => Buffer.from(token.split('.')[1], 'base64url');
+    return await verifying.then(payload, (error) => {
+      recheckTimes(error, checks, earlySeconds);
+      return withNumericTimes(payload());
+    });
   } catch (error) {
     if (error instanceof KeysUnavailable) return new Rejected(error.message, 'keys_unavailable');
     // jose reports an RSA key of fewer than 2,048 bits as a TypeError.
@@ -80,13 +84,14 @@ function checkClaims(payload: string, checks: JWTClaimVerificationOptions): void
 }
 
 /**
- * Accepts two things that jose refuses: a time claim of null, which many libraries write for a token without an expiry, and an
- * `nbf` that is slightly in the future. jose checks claims only after the signature, so the claims in its error are authentic.
- * They are adjusted and checked again. Any other error is rethrown.
+ * Accepts three things that jose refuses: a time claim of null, which many libraries write for a token without an expiry, a time
+ * in a string, and an `nbf` that is slightly in the future. jose checks claims only after the signature, so the claims in its
+ * error are authentic. They are adjusted and checked again. Any other error is rethrown.
  */
 function recheckTimes(error: unknown, checks: JWTClaimVerificationOptions, earlySeconds: number): void {
   if (!(error instanceof errors.JWTClaimValidationFailed)) throw error;
-  const { iss, aud, exp, nbf, iat } = error.payload;
+  const { iss, aud } = error.payload;
+  const [exp, nbf, iat] = [error.payload.exp, error.payload.nbf, error.payload.iat].map(numericTime);
   const now = checks.currentDate?.getTime() ?? Date.now();
   const hasBegun = nbf === null || (typeof nbf === 'number' && nbf <= now / 1000 + earlySeconds);
   const claims = { iss, aud, exp: exp ?? undefined, nbf: hasBegun ? undefined : nbf, iat: iat ?? undefined };
@@ -97,6 +102,7 @@ function explain(error: Error): string {
   if (error instanceof errors.JWTExpired) return 'the token has expired';
   if (error instanceof errors.JWTClaimValidationFailed) {
     if (error.claim === 'nbf' && error.reason !== 'invalid') return 'the token is not valid yet';
+    if (error.reason === 'invalid') return `the token's ${error.claim} must be a time in Unix seconds`;
     return error.reason === 'missing'
       ? `the token has no ${error.claim}`
       : `the token's ${error.claim} does not have the expected value`;

@@ -3,7 +3,7 @@
  * tokens.
  */
 import { generateKeyPairSync, type KeyObject } from 'node:crypto';
-import { SignJWT } from 'jose';
+import { CompactSign, SignJWT } from 'jose';
 import t from 'tap';
 import { Rejected } from '../../src/jwt/verification-key.js';
 import { type TokenOptions, verifyToken } from '../../src/jwt/verify.js';
@@ -121,4 +121,27 @@ t.test('verifyToken: checks the validity period, issuer and audience', async (t)
     "refused: the token's iss does not have the expected value",
   );
   t.equal(await check(await token({}), secret, { audience: ['y'] }), 'refused: the token has no aud');
+});
+
+t.test('verifyToken: checks a time in a string, and returns it as a number', async (t) => {
+  for (const [alg, signing, key] of [
+    ['HS256', Buffer.from(secret), secret],
+    ['ES256', p256.privateKey, pem(p256.publicKey)],
+  ] as const) {
+    const verify = async (claims: string, options: TokenOptions = {}) => {
+      const token = await new CompactSign(Buffer.from(claims)).setProtectedHeader({ alg }).sign(signing);
+      const result = await verifyToken(token, Buffer.from(key), options);
+      return result instanceof Rejected ? result.error : result.toString();
+    };
+    const others = '"id":18446744073709551615,"info":{"exp":"1"}';
+    t.equal(
+      await verify(`{"iat":"${now}","nbf":"1.5","exp":"1e10",${others}}`),
+      `{"iat":${now},"nbf":1.5,"exp":10000000000,${others}}`,
+    );
+    t.equal(await verify('{"exp":"1000"}'), 'the token has expired');
+    t.equal(await verify('{"nbf":"1e10"}'), 'the token is not valid yet');
+    t.match(await verify('{"iat":"1","iss":"other"}', { issuer: ['shop'] }), /token's iss/);
+    for (const time of ['', ' 1', '0x7fffffffff', 'Infinity', '1e999', '2030-01-01'])
+      t.equal(await verify(`{"exp":"${time}"}`), "the token's exp must be a time in Unix seconds", time);
+  }
 });

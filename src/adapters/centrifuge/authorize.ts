@@ -77,7 +77,9 @@ export function connectGrants(
   socket: Socket,
   approval: Allow | null,
 ): [string, Grant][] {
-  const grants = approval?.grants ?? [];
+  const grants =
+    approval?.grants((problem) => access.rejections.recordIgnored('the result of on_connect', problem, socket.user)) ??
+    [];
   if (!access.isEnforced) return grants;
   return grants.filter(([channel]) => {
     const denial = centrifugoDenial(access, 'subscribe', channel, socket, allowsAllSubscriptions);

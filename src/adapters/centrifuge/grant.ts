@@ -1,5 +1,8 @@
 /** The properties that a token or a callback grants to a subscription or a connection. */
+
+import { idOf } from '../../access/claims.js';
 import { stringifyBigIntJson } from '../../core/util/bigint-json.js';
+import { numericTime } from '../../jwt/time-claims.js';
 import { type Override, readOverride } from './override.js';
 import { isObject } from './wire/json.js';
 import { Payload } from './wire/payload.js';
@@ -27,6 +30,14 @@ export interface SerializedGrant {
   readonly override?: Override;
 }
 
+/** Receives the reason why a claim, or a part of one, has no effect. */
+export type Warn = (problem: string) => void;
+
+/** Centrifugo reads these claims in any letter case, although RFC 7519 makes `Sub` a different claim than `sub`. */
+const CLAIM_NAMES: ReadonlySet<string> = new Set(
+  'sub exp nbf iat expire_at info b64info data b64data meta channel channels subs override'.split(' '),
+);
+
 /** A grant with no info, data or expiry. */
 export const PLAIN: Grant = { info: null, data: null, expireAt: 0 };
 
@@ -34,29 +45,68 @@ export const PLAIN: Grant = { info: null, data: null, expireAt: 0 };
  * Reads a grant from token claims. `expire_at` takes precedence over `exp`, and `b64info` and `b64data` carry binary
  * values.
  */
-export function grantOf(claims: Claims): Grant {
-  const until = typeof claims.expire_at === 'number' ? claims.expire_at : claims.exp;
+export function grantOf(claims: Claims, warn: Warn): Grant {
+  for (const name in claims) {
+    const meant = name.toLowerCase();
+    if (CLAIM_NAMES.has(meant) && !(meant in claims))
+      warn(`claim names are case-sensitive; rename ${name} to ${meant}`);
+  }
+  for (const name of ['b64info', 'b64data'])
+    if (typeof (claims[name] ?? '') !== 'string') warn(`${name} must be a string in base64`);
   return {
     info: payloadOf(textOf(claims.info), claims.b64info),
     data: payloadOf(textOf(claims.data), claims.b64data),
-    expireAt: typeof until === 'number' ? Math.max(0, until) : 0,
+    expireAt: expiryOf(claims, 'expire_at', warn) ?? expiryOf(claims, 'exp', warn) ?? 0,
     override: readOverride(claims.override),
   };
+}
+
+function expiryOf(claims: Claims, name: string, warn: Warn): number | undefined {
+  const time = numericTime(claims[name]);
+  if (typeof time === 'number') return Math.max(0, time);
+  // A time such as the largest 64-bit integer is never reached.
+  if (typeof time === 'bigint') return 0;
+  if (time != null) warn(`${name} must be a time in Unix seconds, not ${shown(time)}`);
+  return undefined;
 }
 
 export function readGrant({ info, b64info, data, b64data, expire_at: expireAt, override }: SerializedGrant): Grant {
   return { info: payloadOf(info, b64info), data: payloadOf(data, b64data), expireAt, override };
 }
 
-/** Reads a list of channel names, or an object that maps names to subscription options. */
-export function grantsOf(channels: unknown): ReadonlyMap<string, Grant> {
-  if (Array.isArray(channels))
-    return new Map(channels.map((name) => [typeof name === 'string' ? name : stringifyBigIntJson(name), PLAIN]));
-  if (!isObject(channels)) return new Map();
-  return new Map(
-    Object.entries(channels).map(([channel, options]) => [channel, isObject(options) ? grantOf(options) : PLAIN]),
-  );
+/** Reads the claim `name`, which is a list of channel names, or an object that maps names to subscription options. */
+export function grantsOf(name: string, channels: unknown, warn: Warn): ReadonlyMap<string, Grant> {
+  const grants = new Map<string, Grant>();
+  if (Array.isArray(channels)) {
+    for (const item of channels) {
+      const channel = idOf(item);
+      if (channel) grants.set(channel, PLAIN);
+      else warn(`${name} contains ${shown(item)}, which is not a channel name`);
+    }
+  } else if (isObject(channels)) {
+    for (const [channel, options] of Object.entries(channels)) {
+      if (channel === '') warn(`${name} contains an empty channel name`);
+      else if (isObject(options)) grants.set(channel, grantOf(options, warn));
+      else if (isPlainGrant(channel, options)) grants.set(channel, PLAIN);
+      else
+        warn(
+          `${name} maps ${shown(channel)} to ${shown(options)}, which grants nothing; use a list of channel names (array_values in PHP), or map each name to an object`,
+        );
+    }
+  } else if (channels != null) warn(`${name} must be a list of channel names, not ${shown(channels)}`);
+  return grants;
 }
+
+/**
+ * Returns true if the value grants the channel without options. Go writes empty options as null, and PHP as an empty list. PHP
+ * also writes a filtered list as an object, so under a numeric key, 1 is an item of such a list and does not mean true.
+ */
+function isPlainGrant(channel: string, value: unknown): boolean {
+  if (value === 1) return !/^\d+$/.test(channel);
+  return value === true || value === null || (Array.isArray(value) && value.length === 0);
+}
+
+const shown = (value: unknown): string => stringifyBigIntJson(value).slice(0, 100);
 
 /** The `meta` claim as JSON text, because a Lua table would lose nulls and the digits of large integers. */
 export const metaOf = (claims: Claims | undefined): string | undefined => textOf(claims?.meta) || undefined;

@@ -7,7 +7,7 @@ import { parseBigIntJson } from '../../core/util/bigint-json.js';
 import { InvalidJson, parseJsonInput } from '../../wire/json-input.js';
 import { DISCONNECTS, disconnectOf, ERRORS, errorOf, MAX_DISCONNECT_CODE, MIN_DISCONNECT_CODE } from './codes.js';
 import type { Headers, HookValue, Script, Socket } from './deps.js';
-import { type Grant, grantsOf } from './grant.js';
+import { type Grant, grantsOf, type Warn } from './grant.js';
 import { Payload } from './wire/payload.js';
 
 export interface Deny {
@@ -34,8 +34,8 @@ export class Allow {
   }
 
   /** The subscriptions in the field `channels`. */
-  get grants(): [string, Grant][] {
-    const grants = [...grantsOf(this.json('channels'))];
+  grants(warn: Warn): [string, Grant][] {
+    const grants = [...grantsOf('channels', this.json('channels'), warn)];
     return grants.map(([channel, grant]) => [channel, { ...grant, expireAt: this.toNodeTime(grant.expireAt) }]);
   }
 

@@ -40,6 +40,9 @@ import {
 import type { Fields } from './wire/frames.js';
 import { withCurrentRun } from './wire/publication.js';
 
+/** One year, as in Centrifugo. The `ttl` field has 32 bits, which a distant expiry time would overflow. */
+const MAX_TTL_SECONDS = 365 * 24 * 3600;
+
 const NO_PATTERNS = 'Centrifugo clients cannot subscribe to patterns; subscribe the client to each channel instead';
 
 const SUBSCRIBE_ERRORS: Readonly<Record<Refused, ErrorCode>> = {
@@ -271,7 +274,8 @@ export class Subscriptions {
   /** Returns the `expires` and `ttl` fields, or no fields if the client does not need to refresh. */
   expiryFields({ expireAt, refreshes }: Expirable): Fields {
     if (expireAt === 0 || !refreshes) return {};
-    return { expires: true, ttl: Math.max(1, Math.ceil(expireAt - this.context.unixTime())) };
+    const seconds = Math.ceil(expireAt - this.context.unixTime());
+    return { expires: true, ttl: Math.max(1, Math.min(seconds, MAX_TTL_SECONDS)) };
   }
 
   /** Unsubscribes the client without sending a push. */

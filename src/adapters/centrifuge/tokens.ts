@@ -8,7 +8,7 @@ import { booleanOption } from '../../access/listener-options.js';
 import type { VerifiedToken } from '../../access/token-verifier.js';
 import { Rejected } from '../../jwt/verification-key.js';
 import type { Headers, Logins, Socket } from './deps.js';
-import { type Claims, type Grant, grantOf, grantsOf } from './grant.js';
+import { type Claims, type Grant, grantOf, grantsOf, type Warn } from './grant.js';
 
 const OTHER_USER = 'the token is for another user';
 
@@ -87,8 +87,9 @@ export class Tokens {
       if (tokens.userClaim === 'sub' && typeof (claims.sub ?? '') !== 'string')
         return new Rejected('sub must be a string');
       if (currentUser !== undefined && user !== currentUser) return new Rejected(OTHER_USER, 'mismatch', user);
-      const subs = new Map([...grantsOf(claims.channels), ...grantsOf(claims.subs)]);
-      const granted = { ...grantOf(claims), user, subs, all: claims };
+      const warn = this.warnAbout(user);
+      const subs = new Map([...grantsOf('channels', claims.channels, warn), ...grantsOf('subs', claims.subs, warn)]);
+      const granted = { ...grantOf(claims, warn), user, subs, all: claims };
       return this.logins.checkToken({ user, sid, claims }, socket) ?? granted;
     });
   }
@@ -103,10 +104,14 @@ export class Tokens {
         if (user !== currentUser) return new Rejected(OTHER_USER, 'mismatch', user);
         if ((claims.client ?? '') !== '' && claims.client !== socket.id)
           return new Rejected('the token is for another connection', 'mismatch', user);
-        return this.logins.checkToken({ user, sid, claims }, null) ?? grantOf(claims);
+        return this.logins.checkToken({ user, sid, claims }, null) ?? grantOf(claims, this.warnAbout(user));
       },
       channel,
     );
+  }
+
+  private warnAbout(user: string): Warn {
+    return (problem) => this.access.rejections.recordIgnored('a client token', problem, user);
   }
 
   private async read<T>(

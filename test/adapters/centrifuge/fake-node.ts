@@ -69,6 +69,7 @@ export class FakeSocket implements Socket {
 
 export class FakeNode {
   readonly clock = new TestClock();
+  readonly log = new Lines();
   readonly counts = new Counts();
   readonly budgets = createHeapBudgets(64 << 20);
   readonly published: string[] = [];
@@ -92,7 +93,7 @@ export class FakeNode {
     const listed = Object.entries(options).map(([name, value]) => ({ name, value }));
     const settings: CentrifugeSettings = {
       options: listed,
-      access: new ClientAccess(mergeOptions({ protocol: 'centrifuge', options: listed }), new Lines(), this.counts),
+      access: new ClientAccess(mergeOptions({ protocol: 'centrifuge', options: listed }), this.log, this.counts),
       idleTimeoutSeconds: 60,
       version: 'test',
       isLoopback: true,
@@ -101,7 +102,7 @@ export class FakeNode {
     this.adapter = new CentrifugeAdapter(settings, {
       budgets: this.budgets,
       clock: this.clock,
-      log: new Lines(),
+      log: this.log,
       meter: this.counts,
       random: { fraction: () => 0.5, uint32: () => 7 },
       unixTime: () => this.startSeconds + this.clock.now() / 1000,

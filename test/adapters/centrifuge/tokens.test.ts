@@ -146,10 +146,43 @@ t.test('Centrifugo tokens: time claims give the same results as in Centrifugo', 
   const result = async (claims: object) => connect(node, await sign({ sub: 'ann', ...claims }));
   t.match(await result({ nbf: node.now + 3600 }), { error: { code: 109 } });
   t.match(await result({ expire_at: 1000 }), { error: { code: 110 } });
+  t.match(await result({ exp: node.now * 1000 }), { connect: { ttl: 31_536_000 } });
   t.match(await result({ exp: 'soon' }), { code: 3500 });
   for (const claims of [{ expire_at: -1, exp: node.now + 60 }, { exp: null }]) {
     const reply = (await result(claims)) as { connect: { expires?: boolean } };
     t.equal(reply.connect.expires, undefined, JSON.stringify(claims));
+  }
+});
+
+t.test('Centrifugo tokens: a time in a string has the effect of the number', async (t) => {
+  const node = new FakeNode({}, { token_hmac_secret: SECRET });
+  const result = async (claims: object) => connect(node, await sign({ sub: 'ann', ...claims }));
+  for (const name of ['exp', 'expire_at'])
+    t.match(await result({ [name]: `${node.now + 600}` }), { connect: { expires: true, ttl: 600 } }, name);
+  t.match(await result({ iat: `${node.now}` }), { connect: {} });
+  t.match(await result({ exp: '1000' }), { error: { code: 109 } });
+});
+
+t.test('Centrifugo tokens: a malformed claim grants nothing and is logged, but the client connects', async (t) => {
+  const cases: [claims: object, channels: string[], warning?: RegExp][] = [
+    [{ channels: 'news' }, [], /channels must be a list of channel names, not "news"/],
+    [{ channels: { 0: 'news', 2: 'sport' } }, [], /channels maps "0" to "news"/],
+    [{ channels: { 3: 1 } }, [], /channels maps "3" to 1/],
+    [{ subs: { news: false, sport: {} } }, ['sport'], /subs maps "news" to false/],
+    [{ channels: ['news', null, ['sport'], true] }, ['news'], /channels contains null/],
+    [{ channels: ['news', ''], subs: { '': {} } }, ['news'], /channels contains ""/],
+    [{ Channels: ['news'] }, [], /rename Channels to channels/],
+    [{ subs: { news: { expire_at: 'soon' } } }, ['news'], /expire_at must be a time/],
+    [{ b64info: [1] }, [], /b64info must be a string/],
+    [{ channels: { a: true, b: [], c: null, d: 1, 7: {} } }, ['7', 'a', 'b', 'c', 'd']],
+    [{ channels: [7], subs: null }, ['7']],
+  ];
+  for (const [claims, channels, warning] of cases) {
+    const node = new FakeNode({}, { token_hmac_secret: SECRET });
+    const earlier = node.log.warnings.length;
+    const reply = (await connect(node, await sign({ sub: 'ann', ...claims }))) as { connect: { subs?: object } };
+    t.strictSame(Object.keys(reply.connect.subs ?? {}), channels, JSON.stringify(claims));
+    t.match(node.log.warnings.slice(earlier), warning ? [{ problem: warning, user: 'ann' }] : []);
   }
 });
 
