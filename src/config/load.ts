@@ -31,6 +31,7 @@ import { parseYaml, YamlError } from './sources/yaml.js';
 import { allowsAllIfUnset } from './validation/blank-settings.js';
 import { crossValidate } from './validation/cross-validation.js';
 import { metricsWarnings } from './validation/metrics-warning.js';
+import { originWarnings } from './validation/origin-warnings.js';
 import { quoteWarnings } from './validation/quote-warnings.js';
 import { checkTokenKeys, hasTokenKey, isTokenKey } from './validation/token-keys.js';
 
@@ -123,7 +124,12 @@ export function loadConfig(origins: Origins): Loaded {
   if (!parsed.success || problems.length > 0) throw new ConfigError(problems, files);
   certificateFiles(parsed.data).forEach(watch);
   const quoted = quoteWarnings(origins, [...sources.values(), ...layers.referenced]);
-  const warnings = [...layers.warnings, ...quoted, ...metricsWarnings(parsed.data, sources)];
+  const warnings = [
+    ...layers.warnings,
+    ...quoted,
+    ...metricsWarnings(parsed.data, sources),
+    ...originWarnings(parsed.data),
+  ];
   return { config: parsed.data, sources, folder, files, file, secretPaths, warnings };
 }
 

@@ -4,8 +4,9 @@ import { domainToASCII } from 'node:url';
 const compiled = new WeakMap<readonly string[], RegExp>();
 
 /**
- * Letter case, a default port and a trailing slash in the list make no difference. A leading `*.` matches one or more subdomain
- * labels, `:*` matches any port, and any other `*` matches characters within one label. An empty list matches nothing.
+ * Letter case, a default port and a trailing slash make no difference. A leading `*.` matches one or more subdomain labels, `:*`
+ * matches any port, and any other `*` matches characters within one label. An entry that is not of the form `scheme://host`, such
+ * as `file://`, matches only its own text. An empty list matches nothing.
  */
 export function matchesOrigin(allowed: readonly string[], origin: string): boolean {
   let pattern = compiled.get(allowed);
@@ -19,24 +20,31 @@ export function matchesOrigin(allowed: readonly string[], origin: string): boole
 /** Returns true if an entry of the list can match more than one host. */
 export const hasWildcardHost = (entry: string): boolean => entry.replace(/:\*\/?$/, '').includes('*');
 
+/** Returns true if a browser or web view can send this origin. Native libraries also send WebSocket URLs, paths and bare hosts. */
+export const isPageOrigin = (entry: string): boolean =>
+  /^(?!wss?:|https?:\/*$)[a-z][a-z\d+.-]*:\/\/(?:[^\s/]+\/?)?$/i.test(entry);
+
 /** A host name has at most 253 characters. The limit also bounds the time that matching takes. */
 const MAX_ORIGIN_LENGTH = 300;
 
 const DEFAULT_PORTS: ReadonlyMap<string, string> = new Map([
   ['http', '80'],
   ['https', '443'],
+  ['ws', '80'],
+  ['wss', '443'],
 ]);
 
 const escapeExceptStars = (text: string): string => text.replace(/[\\^$.+?()[\]{}|]/g, '\\$&');
 
 function patternOf(origin: string): string {
-  const [, scheme, host, port] = /^([\w+.-]+):\/\/(.+?)(?::(\d+|\*))?\/?$/.exec(origin.toLowerCase()) ?? [];
-  if (host === undefined) return '(?!)';
+  const [, scheme, host, port] = /^([\w+.-]+):\/\/([^/]+?)(?::(\d+|\*))?\/?$/.exec(origin.toLowerCase()) ?? [];
+  const literal = escapeExceptStars(origin).replaceAll('*', '\\*');
+  if (host === undefined) return literal;
   // Browsers send international names as Punycode.
   const hostPattern = escapeExceptStars(domainToASCII(host) || host).replace(/^\*\\\.|\*+/g, (star) =>
     star.endsWith('.') ? '(?:[\\w-]+\\.)+' : '[\\w-]+',
   );
-  return `${escapeExceptStars(scheme)}://${hostPattern}${portPattern(port, DEFAULT_PORTS.get(scheme))}`;
+  return `${literal}|${escapeExceptStars(scheme)}://${hostPattern}${portPattern(port, DEFAULT_PORTS.get(scheme))}/?`;
 }
 
 function portPattern(port: string | undefined, defaultPort: string | undefined): string {

@@ -127,7 +127,8 @@ t.test('Migrate: allows every origin only if Centrifugo did', async (t) => {
   const cases = [
     [['https://*.example.com']],
     [['capacitor://localhost', 'http://localhost:*', 'moz-extension://*']],
-    [['https://{a,b}.example.com', '*.example.com', 'https://*', 'wss://example.com'], none],
+    [['https://{a,b}.example.com', '*.example.com', 'https://*', 'null'], none],
+    [['file://', 'wss://example.com']],
     [[], none],
     [['*'], []],
   ];

@@ -35,6 +35,13 @@ const CASES: readonly (readonly [string, string[], string[]])[] = [
   ['chrome-extension://abcdef/', ['chrome-extension://abcdef'], ['chrome-extension://abcdeg']],
   ['moz-extension://*', ['moz-extension://0b1c-4d2e'], ['https://localhost', 'null']],
   ['com.example+app://main', ['com.example+app://main'], ['com-exampleapp://main']],
+  ['file://', ['file://', 'FILE://'], ['file://host', 'null', 'https://file']],
+  ['wss://push.example.com', ['wss://push.example.com:443', 'wss://push.example.com/'], ['https://push.example.com']],
+  ['http://localhost/', ['http://localhost/', 'http://localhost'], ['http://localhost/a']],
+  ['example.com:6790', ['example.com:6790'], ['http://example.com:6790', 'examplexcom:6790']],
+  ['https://example.com/ws?v=1', ['https://example.com/ws?v=1'], ['https://example.com']],
+  ['app://1', ['app://1'], ['app://2']],
+  ['My App|null', ['My App|null'], ['null']],
 ];
 
 t.test('matchesOrigin: supports wildcards, any letter case and default ports', async (t) => {
@@ -47,10 +54,19 @@ t.test('matchesOrigin: supports wildcards, any letter case and default ports', a
   t.notOk(matchesOrigin([], ''));
 });
 
-t.test('origins: accepts the schemes of apps and extensions, but no WebSocket URL', async (t) => {
+t.test('origins: accepts the origin of any app, but not null or a misplaced wildcard', async (t) => {
   const load = (...origins: string[]) => loadConfig({ settings: { api: { origins }, servers: [{ origins }] } }).config;
   const valid = ['tauri://localhost', ...CASES.map(([pattern]) => pattern)];
   t.strictSame(load(...valid).servers[0].origins, valid);
-  for (const invalid of ['wss://example.com', 'WS://example.com', 'file://', 'null', '*://example.com', 'app://a/b'])
+  for (const invalid of ['null', 'NULL', '*', '*.example.com', '*://example.com', 'app://a/*'])
     t.throws(() => load(invalid), /servers\.0\.origins\.0.*an origin such as/, invalid);
+});
+
+t.test('origins: warns about an entry that no browser sends', async (t) => {
+  const origins = ['file://', 'https://example.com/', 'wss://example.com', 'https://example.com/app', 'https://'];
+  const { warnings } = loadConfig({ settings: { api: { origins: ['example.com'] }, servers: [{ origins }] } });
+  t.match(warnings, [
+    'api.origins lists "example.com"',
+    ...origins.slice(2).map((entry) => `servers.0.origins lists "${entry}"`),
+  ]);
 });

@@ -6,8 +6,8 @@ import type { Source } from './centrifugo-source.js';
 /** Fills a list that would allow everything if it were empty. The domain is reserved (RFC 2606), so no site can use it. */
 const PLACEHOLDER = 'replace-me.invalid';
 
-/** The wildcards that mean the same in both products: any subdomain, any port, and any browser extension. */
-const PORTABLE_ORIGIN = /^[^/]+:\/\/(\*\.)?[^/*?[{\\]+(:\*)?$|-extension:\/\/\*$/;
+/** The entries that mean the same in both products: plain text, any subdomain, any port, and any browser extension. */
+const PORTABLE_ORIGIN = /^[^*?[{\\]+$|^[^/]+:\/\/(\*\.)?[^/*?[{\\]+(:\*)?$|-extension:\/\/\*$/;
 
 /** Without `allowed_origins`, Centrifugo admits only same-host pages, and that host name is not in the file. */
 export function convertOrigins(source: Source): string[] {

@@ -51,15 +51,15 @@ const PORT = /(?:[1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|65
 export const HOST_PORT = new RegExp(`^(\\[[0-9a-fA-F:.]+\\]|[^\\s:[\\]]+):${PORT}$`);
 export const hostPort = () => z.string().regex(HOST_PORT, 'host:port with a port from 1 to 65535');
 /**
- * An origin in any letter case, with wildcards or a trailing slash; net/origins.ts matches it. Apps and browser extensions have
- * their own schemes, but no page has the scheme of a WebSocket URL.
+ * An origin in any letter case, with wildcards or a trailing slash; net/origins.ts matches it. A native app can send any
+ * text. `null` is refused because every site can send it from a sandboxed frame, and so is a wildcard that would have no effect.
  */
 export const origin = () =>
   z
     .string()
     .regex(
-      /^(?!wss?:)[a-z][a-z\d+.-]*:\/\/[^\s/]+\/?$/i,
-      'an origin such as https://app.example.com, https://*.example.com or capacitor://localhost',
+      /^(?:[a-z][a-z\d+.-]*:\/\/[^\s/]+\/?|(?!null$)[^\s*]+(?: +[^\s*]+)*)$/i,
+      'an origin such as https://app.example.com, https://*.example.com or file:// (any site can send null, so it cannot be listed)',
     );
 /** Declares the file setting for a secret that can be reloaded. */
 export const liveFile = (doc: string) => z.string().default('').meta({ doc, live: true });
