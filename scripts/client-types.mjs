@@ -163,6 +163,6 @@ export function clientTypes(description) {
 }
 
 if (process.argv[1] === import.meta.filename) {
-  const { openApi } = await import('../dist/src/api/openapi/openapi.js');
-  for (const [path, content] of Object.entries(clientTypes(openApi('')))) writeFileSync(path, content);
+  const { exactOpenApi } = await import('../dist/src/api/openapi/openapi.js');
+  for (const [path, content] of Object.entries(clientTypes(exactOpenApi('')))) writeFileSync(path, content);
 }

@@ -11,6 +11,9 @@ type JsonObject = Readonly<Record<string, unknown>>;
 export const isObject = (value: unknown): value is JsonObject =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
+/** Replaces an empty list with an empty object, because PHP encodes both as `[]`. */
+export const emptyListAsObject = (value: unknown): unknown => (Array.isArray(value) && value.length === 0 ? {} : value);
+
 /**
  * Parses a JSON object, ignoring a byte order mark (RFC 8259, 8.1). Returns null for other input or excessive nesting.
  */

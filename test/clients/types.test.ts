@@ -2,10 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import t from 'tap';
-import { openApi } from '../../src/api/openapi/openapi.js';
+import { exactOpenApi } from '../../src/api/openapi/openapi.js';
 
 t.test('lumesh-client: the generated types are up to date (npm run docs)', async (t) => {
   const { clientTypes } = await import(pathToFileURL('scripts/client-types.mjs').href);
-  for (const [path, content] of Object.entries(clientTypes(openApi(''))))
+  for (const [path, content] of Object.entries(clientTypes(exactOpenApi(''))))
     t.equal(readFileSync(path, 'utf8'), content, path);
 });

@@ -44,6 +44,9 @@ class HttpCall implements Call {
   }
 }
 
+/** PHP encodes an empty object as `[]`, and Go encodes omitted parameters as `null`. */
+const EMPTY_BODIES = ['', '[]', 'null'];
+
 /** Returns the handler of a route that takes its parameters as a JSON object in the body. */
 export function servePost(deps: HttpDeps, endpoint: Endpoint, options: RouteOptions): Serve {
   const run = runner(deps, endpoint, options);
@@ -52,7 +55,7 @@ export function servePost(deps: HttpDeps, endpoint: Endpoint, options: RouteOpti
       deps.maxBodyBytes,
       (known) => exchange.admit(endpoint.roles, known, NO_CHANNELS),
       (caller, body) => {
-        const params = body === '' && options.allowsEmptyBody ? {} : parseObject(body);
+        const params = options.allowsEmptyBody && EMPTY_BODIES.includes(body.trim()) ? {} : parseObject(body);
         if (params === null)
           return exchange.refuse(
             new MeshError('invalid_argument', objectProblem(body, 'the body must be a JSON object')),
@@ -102,7 +105,8 @@ export function queryValue(method: Method, field: string, text: string): unknown
   if (!schemas.has(method)) schemas.set(method, fromZod(method.params).properties as never);
   const type = schemas.get(method)?.[field]?.type;
   if ((type === 'integer' || type === 'number') && /^-?[0-9]{1,16}(\.[0-9]+)?$/.test(text)) return Number(text);
-  if (type === 'boolean' && (text === 'true' || text === 'false')) return text === 'true';
+  // PHP writes 1 and 0, and Python and C# write True and False.
+  if (type === 'boolean' && /^(true|false|1|0)$/i.test(text)) return /^(true|1)$/i.test(text);
   return text;
 }
 

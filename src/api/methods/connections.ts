@@ -1,7 +1,7 @@
 /** The methods that list, address and close client connections. */
 import * as z from 'zod';
 import { PUBLISHERS } from '../auth/authenticator.js';
-import { isObject } from '../json.js';
+import { emptyListAsObject, isObject } from '../json.js';
 import { filled, none, refusing } from './combinations.js';
 import { validateCloseCode, validateCloseReason, validateContext } from './connection-arguments.js';
 import { count, countByNode, EXAMPLE_CLIENT, method, nextCursor, noResult, text, texts } from './declaration.js';
@@ -159,6 +159,7 @@ export const CLIENT_METHODS = {
         { type: 'object', additionalProperties: true, description: 'The new context.' },
       ),
     }),
+    keepSource: (params) => ({ ...params, context: emptyListAsObject(params.context) }),
     example: { params: { client, context: { plan: 'pro' } }, result: {} },
   }),
   'connections.setContextValue': method({

@@ -21,7 +21,7 @@ import { asString, NOT_ONE_PAYLOAD, onePayload, payloadFields, payloadParams, wi
 
 const MAX_LIMIT = 1_000_000;
 const SHORT_TEXT = { type: 'string', minLength: 1, maxLength: 255 };
-const KEY = { ...SHORT_TEXT, pattern: '^[^\\u0000-\\u001f\\u007f-\\u009f]+$' };
+const KEY = { ...SHORT_TEXT, pattern: '^[^\\x00-\\x1f\\x7f]+$' };
 
 const key = checked<string>((value) => validateMapKey(value, 'a key'), { ...KEY, description: 'The key.' });
 

@@ -33,7 +33,8 @@ export const noParams = z.strictObject({});
 export const shortText = z.string(expected(`text of at most ${MAX_TEXT_LENGTH} characters`)).max(MAX_TEXT_LENGTH);
 export const option = z.boolean(expected('true or false'));
 
-const NAME_CHARACTER = '[^\\s\\u0000-\\u001f\\u007f-\\u009f]';
+/** The patterns exclude only ASCII characters, because generated PHP clients match them against the bytes of UTF-8. */
+const NAME_CHARACTER = '[^\\x00-\\x20\\x7f]';
 const NAME = { type: 'string', minLength: 1, maxLength: 1024, pattern: `^${NAME_CHARACTER}+$` };
 const NAMES = { type: 'array', items: NAME, minItems: 1, maxItems: MAX_NAMES_PER_CALL };
 

@@ -3,7 +3,7 @@ import * as z from 'zod';
 import type { WriterMetadata } from '../../core/message/metadata.js';
 import { memberText } from '../../core/util/raw-json.js';
 import { isBase64 } from '../../wire/text-encoding.js';
-import { all, given, none, present } from './combinations.js';
+import { all, given, none, present, refusing } from './combinations.js';
 import { count, type Fields, text } from './declaration.js';
 import { checked, option } from './params.js';
 
@@ -25,7 +25,9 @@ export const payloadParams = {
   }).optional(),
   base64: checked<string>(validateBase64, {
     type: 'string',
-    pattern: '^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}(==)?|[A-Za-z0-9+/]{3}=?)?$',
+    // Generated PHP clients apply `pattern`, and the exact one overflows PCRE's stack on a large message.
+    pattern: '^[A-Za-z0-9+/]*={0,2}$',
+    ...refusing(none({ pattern: '^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/]{2}(==)?|[A-Za-z0-9+/]{3}=?)?$' })),
     description: 'A binary message, instead of `data`.',
   }).optional(),
 };

@@ -3,7 +3,7 @@ import * as z from 'zod';
 import { validateConsumerName } from '../../core/history/consumers/protocol.js';
 import { validatePosition } from '../../core/history/log/position.js';
 import { READERS } from '../auth/authenticator.js';
-import { excerpt, isObject } from '../json.js';
+import { emptyListAsObject, excerpt, isObject } from '../json.js';
 import { count, type EventDeclaration, EXAMPLE_POSITION, flag, method, noResult, text } from './declaration.js';
 import { channelName, channelNames, checked, expected, option, patterns } from './params.js';
 import { payloadFields, provenanceFields } from './payload.js';
@@ -79,6 +79,7 @@ export const SUBSCRIPTION_METHODS = {
           "If false, the consumer's unacknowledged messages are [counted instead of replayed](../consumers.md#unread-counts).",
         ),
     }),
+    keepSource: (params) => ({ ...params, since: emptyListAsObject(params.since) }),
     result: z.object({
       channels: z
         .array(

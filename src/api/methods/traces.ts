@@ -70,7 +70,11 @@ export const TRACE_METHODS = {
     details:
       'Repeat the call, on any node, until `nextCursor` is null. A node keeps its 16 most recent traces, so a trace stays readable after it ends.',
     kind: 'read',
-    params: z.strictObject({ id, cursor: cursorOf(/^([0-9a-f]{8}:[0-9]{1,15};){0,2000}$/) }),
+    params: z.strictObject({
+      id,
+      // PHP and Go cannot compile that many repetitions, so the published pattern omits the limit.
+      cursor: cursorOf(/^([0-9a-f]{8}:[0-9]{1,15};){0,2000}$/).meta({ pattern: '^([0-9a-f]{8}:[0-9]{1,15};)*$' }),
+    }),
     result: z.object({
       events: z.array(event).describe('Oldest first, and up to 250 from each node.'),
       omitted: count('Number of events since the previous read that were dropped because there were too many.'),

@@ -4,6 +4,7 @@ import { quoteRoles } from '../auth/authenticator.js';
 import { apiError } from '../methods/error.js';
 import { METHODS, type Method } from '../methods/table.js';
 import { jsonContent, preamble, SECURITY_SCHEMES } from './common.js';
+import { withGeneratorHints } from './generator-hints.js';
 import { fromZod, mapSchemas, type Schema, withNullableOptions, withoutLinks } from './json-schema.js';
 
 /** The statuses that no named error uses. */
@@ -23,7 +24,10 @@ class Components {
   }
 }
 
-export function openApi(version: string): object {
+export const openApi = (version: string): object => withGeneratorHints(exactOpenApi(version));
+
+/** The description without adjustments for other generators. The types of lumesh-client are generated from it. */
+export function exactOpenApi(version: string): object {
   const components = new Components();
   const methods = Object.values(METHODS).filter(({ needsConnection }) => !needsConnection);
   const error = components.refer({

@@ -5,7 +5,7 @@ import { isBase64 } from '../../wire/text-encoding.js';
 import { CONNECTION_CALLS, type ConnectionCall } from '../backplane.js';
 import type { JsonRequest } from '../dispatcher.js';
 import { withFormerNames } from '../former-names.js';
-import { excerpt, isObject, stringifyWithRaw } from '../json.js';
+import { emptyListAsObject, excerpt, isObject, stringifyWithRaw } from '../json.js';
 import type { Fields } from '../methods/declaration.js';
 import { type Payload, withDataAsText } from '../methods/payload.js';
 import type { Receipt } from '../methods/publishing.js';
@@ -89,8 +89,7 @@ const CALLS: Readonly<Record<ConnectionCall, readonly [MethodName, (args: readon
   set_context: [
     'connections.setContext',
     ([context, ...rest]) => {
-      // PHP encodes an empty object as an empty array.
-      const object = Array.isArray(context) && context.length === 0 ? {} : context;
+      const object = emptyListAsObject(context);
       return rest.length === 0 && isObject(object) ? { context: object } : 'set_context takes one object';
     },
   ],

@@ -2,6 +2,7 @@
 import { ERRORS } from '../../errors.js';
 import { quoteRoles } from '../auth/authenticator.js';
 import { jsonContent as content, preamble, SECURITY_SCHEMES } from '../openapi/common.js';
+import { withGeneratorHints } from '../openapi/generator-hints.js';
 import type { Schema } from '../openapi/json-schema.js';
 import { ROUTED_METHODS } from './http.js';
 import { PLAIN_PUBLISH } from './messaging.js';
@@ -23,14 +24,14 @@ export function version1OpenApi(version: string): object {
     const [verb, path] = method.route!.replace('*', '{channel}').split(' ');
     paths[path] = { [verb.toLowerCase()]: method === PLAIN_PUBLISH ? publishOperation() : operation(method) };
   }
-  return {
+  return withGeneratorHints({
     ...preamble(version, 'Version 1 of the API. New programs should use version 2, which /v2/openapi.json describes.'),
     paths: { ...paths, ...operatorPaths() },
     components: {
       securitySchemes: SECURITY_SCHEMES,
       schemas: { Error: ERROR_ENVELOPE, PublishRequest: PUBLISH_REQUEST, PublishResponse: PUBLISH_RESPONSE },
     },
-  };
+  });
 }
 
 function publishOperation(): object {

@@ -1,6 +1,8 @@
 /** Tests what HTTP and JSON-RPC add to the methods of version 2. */
 import t from 'tap';
-import { EVENTS } from '../../../src/api/methods/table.js';
+import type { Fields } from '../../../src/api/methods/declaration.js';
+import { parseParams } from '../../../src/api/methods/parse.js';
+import { EVENTS, METHODS, type Method } from '../../../src/api/methods/table.js';
 import { until } from '../../support/until.js';
 import { live } from '../live.js';
 import { RawHttp, request } from '../live-raw.js';
@@ -17,13 +19,32 @@ t.test('HTTP: takes a body, an empty body, or a typed query for a method that on
   t.strictSame(mesh.questions, [{ reverse: true, limit: 2, since: { epoch: '', offset: -5 } }]);
 });
 
+t.test('HTTP: accepts the ways in which other languages write no parameters and booleans', async (t) => {
+  const { url, answer, mesh } = await live(t);
+  for (const body of ['[]', 'null\n']) t.equal((await answer('/v2/version', body))[0], 200, body);
+  for (const value of ['1', 'True', '0', 'False']) await fetch(`${url}/v2/history?channel=a&reverse=${value}`);
+  t.strictSame(
+    mesh.questions.map(({ reverse }) => reverse),
+    [true, true, false, false],
+  );
+  t.equal((await fetch(`${url}/v2/history?channel=a&reverse=2`)).status, 400);
+});
+
+t.test('Parameters: an empty list counts as an empty object, because PHP encodes both alike', async (t) => {
+  const parse = (method: Method, params: Fields) =>
+    parseParams(method, method.keepSource?.(params, () => JSON.stringify(params)) ?? params);
+  t.strictSame(parse(METHODS['connections.setContext'], { client: '1', context: [] }), { client: '1', context: {} });
+  t.strictSame((parse(METHODS.subscribe, { channels: ['a'], since: [] }) as Fields).since, {});
+  t.match(parse(METHODS.subscribe, { channels: ['a'], since: ['0'] }), { field: 'since' });
+});
+
 t.test('HTTP: every failure has the error format of version 2', async (t) => {
   const { url, mesh } = await live(t, { api: { maxBodyBytes: 1024 } });
   const post = (body: string, headers = {}) => ({ method: 'POST', body, headers });
   mesh.refusal = 'the queue to node-2 is full';
   for (const [path, init, status, error] of [
     ['publish', post('{"channel":"a","data":1}'), 429, { code: 'overloaded', retry: true, retryAfterSeconds: 1 }],
-    ['publish', post('[]'), 400, { code: 'invalid_argument', retry: false }],
+    ['publish', post('[1]'), 400, { code: 'invalid_argument', retry: false }],
     ['publish', post(''), 400, { field: 'channel' }],
     ['publish', post(' '.repeat(2000)), 413, { code: 'too_large' }],
     ['publish', post('{}', { origin: 'https://example.com' }), 403, { code: 'forbidden' }],
