@@ -47,7 +47,7 @@ export default {
     outline: [2, 3],
     sidebar: [
       section('From installation to production', ['installation', 'concepts', 'guides/backend', 'guides/notifications', 'guides/offline-inbox', 'production', 'proxies', 'security', 'failures']),
-      section('Guides', inDirectory('guides', ['chat', 'mobile', 'background-jobs', 'resumable-answers', 'live-state', 'live-rooms', 'auction', 'tenants', 'kafka', 'grpc', 'html'])),
+      section('Guides', inDirectory('guides', ['chat', 'mobile', 'background-jobs', 'resumable-answers', 'live-state', 'live-rooms', 'auction', 'tenants', 'kafka', 'other-languages', 'grpc', 'html'])),
       section('Features', ['clients', 'authentication', 'history', 'durability', 'consumers', 'webhooks', 'outbox', 'presence', 'maps', 'scripting', 'library']),
       section('Running in production', ['deployment', 'clustering', 'monitoring', 'sizing', 'upgrading', 'upgrade-notes', 'troubleshooting', 'storage-recovery']),
       {

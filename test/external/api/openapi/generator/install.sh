@@ -1,0 +1,9 @@
+#!/bin/sh
+# Installs OpenAPI Generator and the Java libraries into node_modules/.cache, and downloads the Go modules.
+set -e
+cd "$(dirname "$0")"
+folder=$PWD/../../../../../node_modules/.cache/openapi-generator
+plugin=org.apache.maven.plugins:maven-dependency-plugin:3.6.1
+mvn -q -B $plugin:copy -Dartifact=org.openapitools:openapi-generator-cli:7.27.0 -Dmdep.stripVersion -DoutputDirectory="$folder"
+mvn -q -B $plugin:copy-dependencies -DoutputDirectory="$folder/jars"
+go mod download
