@@ -6,7 +6,7 @@ import { scripted } from '../adapters/centrifuge/servers.js';
 import { Client, startNode } from '../node/cluster.js';
 import { claimPort } from '../support/ports.js';
 import { until } from '../support/until.js';
-import { LOGIN, type Scenarios, storedIn, TOKEN_SECRET, WEBHOOK_SECRETS } from './context.js';
+import { LIMITED_LOGIN, LOGIN, type Scenarios, storedIn, TOKEN_SECRET, WEBHOOK_SECRETS } from './context.js';
 import { startProxy } from './http-proxy.js';
 
 export const CALL_SCENARIOS: Scenarios = {
@@ -319,6 +319,33 @@ export const CALL_SCENARIOS: Scenarios = {
     const partial = (await broadcast(5001)).results;
     t.match([partial[999], partial[1000]], [{ delivered: 0 }, { channel: channels[1000], error }]);
     t.match(partial.at(-1), { channel: channels[5000], error: { message: /an earlier part/, executed: false } });
+  },
+
+  async 'fails only the refused channels of a large broadcast, or publishes nothing'(t, { client, urls }) {
+    const proxy = await startProxy(t, urls[0]);
+    await client.run('connect', { url: proxy.url, ...LIMITED_LOGIN });
+    const channels = Array.from({ length: 2003 }, (_, i) => `campaign.${i}`);
+    const broadcast = (names: string[]) =>
+      client.run('broadcast', { channels: names, data: 'x', idempotencyKey: null });
+    await t.rejects(broadcast(['a b', ...channels]), { code: 'invalid_argument', executed: false });
+    t.equal(proxy.calls.length, 1);
+
+    Object.assign(channels, { 1500: 'campaign.a b', 1501: `campaign.${'张'.repeat(400)}`, 1502: '', 2001: 'other' });
+    const { results } = await broadcast(channels);
+    t.equal(results.map(({ channel }) => channel).join(), channels.join());
+    t.equal(
+      results
+        .flatMap(({ error }, i) => (error ? `${i} ${error.code} ${error.executed}` : []))
+        .slice(0, 5)
+        .join(', '),
+      '1500 invalid_argument false, 1501 invalid_argument false, 1502 invalid_argument false, 2001 forbidden false',
+    );
+    t.equal(proxy.calls.length, 37);
+
+    const firstPart = { status: 200, body: JSON.stringify({ results: results.slice(0, 1000) }) };
+    proxy.faults.push(firstPart, { status: 413, body: '' });
+    const afterSplit = (await broadcast(channels.slice(0, 1002))).results.slice(1000);
+    t.match(afterSplit, [{ delivered: 0 }, { delivered: 0 }], 'a part whose names exceed a size limit is split too');
   },
 
   async 'repeats only the failed parts of a broadcast or batch'(t, context) {

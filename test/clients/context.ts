@@ -5,6 +5,8 @@ import type { DurableCluster } from '../processes/durable-cluster.js';
 import type { Driver } from './driver.js';
 
 export const LOGIN = { user: 'shop', password: 'pässword:with-a-colon' };
+/** This user may use only the channels `campaign.*`. */
+export const LIMITED_LOGIN = { user: 'marketing', password: 'only-for-this-test' };
 export const TOKEN_SECRET = 'only-for-this-test-ö-0123456789abcdef';
 export const WEBHOOK_SECRETS = ['a-raw-secret-0123456789abcdef', 'whsec_b25seS1mb3ItdGhpcy10ZXN0LTAxMjM0NTY3ODk='];
 

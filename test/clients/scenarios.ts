@@ -7,7 +7,7 @@ import type { Test } from 'tap';
 import { DurableCluster } from '../processes/durable-cluster.js';
 import { until } from '../support/until.js';
 import { CALL_SCENARIOS } from './call-scenarios.js';
-import { type Context, LOGIN, TOKEN_SECRET, WEBHOOK_SECRETS } from './context.js';
+import { type Context, LIMITED_LOGIN, LOGIN, TOKEN_SECRET, WEBHOOK_SECRETS } from './context.js';
 import { Driver } from './driver.js';
 import { WORKER_SCENARIOS } from './worker-scenarios.js';
 
@@ -43,9 +43,13 @@ export async function runScenarios(t: Test, runtimes: readonly Runtime[]): Promi
     { channels: ['room.*'], presence: true },
   ];
   const webhooks = WEBHOOK_SECRETS.map((secret, i) => ({ url: `${receiver.url}/${i}`, secret }));
+  const users = [
+    { username: LOGIN.user, password: LOGIN.password },
+    { username: LIMITED_LOGIN.user, password: LIMITED_LOGIN.password, roles: ['publish'], channels: ['campaign.*'] },
+  ];
   const cluster = new DurableCluster(t, [
     `history=${JSON.stringify(history)}`,
-    `access.users=${JSON.stringify([{ username: LOGIN.user, password: LOGIN.password }])}`,
+    `access.users=${JSON.stringify(users)}`,
     `clients=${JSON.stringify({ token: { hmacSecret: TOKEN_SECRET }, subscribe: ['room.*'] })}`,
     `presence.webhooks=${JSON.stringify(webhooks)}`,
     `consumers.webhooks=${JSON.stringify([{ ...webhooks[0], channel: 'orders.hook', consumer: 'hook' }])}`,

@@ -6,6 +6,8 @@ import type * as api from './generated/api.js';
 const CHANNELS_PER_PART = 1000;
 /** More parts would only wait in the node's queue, and use up their time limits there. */
 const PARTS_IN_FLIGHT = 4;
+/** A refused part is split into this many, so that even a list of only invalid names costs 1.11 requests per name. */
+const SPLIT_FACTOR = 10;
 
 type Results = api.BroadcastResult['results'];
 
@@ -17,6 +19,8 @@ export async function broadcastInParts(
   channels: readonly string[],
   send: (part: string[]) => Promise<api.BroadcastResult>,
 ): Promise<api.BroadcastResult> {
+  // A name that cannot be encoded must throw before the first part is published.
+  JSON.stringify(channels.slice(CHANNELS_PER_PART));
   const parts = [(await send(channels.slice(0, CHANNELS_PER_PART))).results];
   let failure = outageOf(parts[0]!);
   const resultsOf = async (part: string[]): Promise<Results> => {
@@ -26,14 +30,23 @@ export async function broadcastInParts(
     }
     try {
       const { results } = await send(part);
-      failure ??= outageOf(results);
+      if (part.length > 1) failure ??= outageOf(results);
       return results;
     } catch (error) {
       if (!(error instanceof LumeshError)) throw error;
+      if (isCausedByNames(error) && part.length > 1) return resultsOfSplit(part);
       const { code, message, retry, field, retryAfterSeconds, executed } = error;
-      failure = { code, message, retry, field, retryAfterSeconds, executed };
-      return failAll(part, failure);
+      const details = { code, message, retry, field, retryAfterSeconds, executed };
+      if (!isCausedByNames(error)) failure = details;
+      return failAll(part, details);
     }
+  };
+  const resultsOfSplit = async (part: string[]): Promise<Results> => {
+    const size = Math.ceil(part.length / SPLIT_FACTOR);
+    const results: Results[] = [];
+    for (let start = 0; start < part.length; start += size)
+      results.push(await resultsOf(part.slice(start, start + size)));
+    return results.flat();
   };
   let next = 1;
   const sendRemaining = async (): Promise<void> => {
@@ -44,6 +57,12 @@ export async function broadcastInParts(
   };
   await Promise.all(Array.from({ length: PARTS_IN_FLIGHT }, sendRemaining));
   return { results: parts.flat() };
+}
+
+/** A node refuses a whole request for one name. It has accepted the other parameters with the first part. */
+function isCausedByNames({ code, field, message }: LumeshError): boolean {
+  if (code === 'forbidden') return message.includes('access.users[].channels');
+  return code === 'too_large' || (code === 'invalid_argument' && field === 'channels');
 }
 
 const failAll = (channels: string[], error: api.ApiError): Results => channels.map((channel) => ({ channel, error }));

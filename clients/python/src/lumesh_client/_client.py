@@ -137,7 +137,9 @@ class Lumesh(_Client):
 
         The time limit applies to each part of 1,000 channels.
         """
-        parts = Broadcast(channels, data, idempotency_key, as_string=as_string, exclude=exclude, wait=wait)
+        parts = Broadcast(
+            self._cluster.encoder, channels, data, idempotency_key, as_string=as_string, exclude=exclude, wait=wait
+        )
         for call in parts:
             try:
                 parts.add(Attempts(self._cluster, call, timeout_seconds).run(self._pools))
@@ -301,7 +303,9 @@ class AsyncLumesh(_Client):
 
         The time limit applies to each part of 1,000 channels.
         """
-        parts = Broadcast(channels, data, idempotency_key, as_string=as_string, exclude=exclude, wait=wait)
+        parts = Broadcast(
+            self._cluster.encoder, channels, data, idempotency_key, as_string=as_string, exclude=exclude, wait=wait
+        )
         for call in parts:
             try:
                 parts.add(await Attempts(self._cluster, call, timeout_seconds).run_async(self._async_pools))

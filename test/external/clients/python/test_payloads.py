@@ -50,3 +50,11 @@ def test_an_encoder_precedes_the_built_in_conversions(lumesh_node):
 def test_start_node_reports_an_invalid_setting():
     with pytest.raises(RuntimeError, match="api.nonsense"), start_node(settings={"api.nonsense": 1}):
         pass
+
+
+@pytest.mark.parametrize("name", ["\ud800", object()])
+def test_a_broadcast_with_a_name_that_cannot_be_encoded_publishes_nothing(lumesh_node, name):
+    lumesh, first = Lumesh(lumesh_node.url), f"log:before-{type(name).__name__}"
+    with pytest.raises((UnicodeEncodeError, TypeError)):
+        lumesh.broadcast([first, *map(str, range(1000)), name], "x")
+    assert lumesh.publish(first, "x").position.endswith(":1")
