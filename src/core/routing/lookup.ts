@@ -140,7 +140,8 @@ export class Lookups {
   }
 
   private keep(channel: ChannelState, lease: HeldLease): void {
-    if (this.held.size >= this.limits.maxLeases && this.leases >= this.limits.maxLeases) return;
+    // The sweep removes expired leases. Looking for them here would scan all leases for each lookup.
+    if (this.held.size >= this.limits.maxLeases) return;
     channel.publisher!.lease = lease;
     this.held.add(channel);
   }

@@ -1,5 +1,6 @@
 /** Tests the limits, timing and counts of leases, lookups and registrations. */
 import t from 'tap';
+import { Lookups } from '../../../src/core/routing/lookup.js';
 import { Stage } from '../../sim/stages/stage.js';
 
 /** Gives each channel a single owner. */
@@ -127,3 +128,19 @@ t.test('Mesh leases: the owner honors a lease for 10% plus the grace period long
   t.strictSame(stage.run(190) && held(), [0, 1]);
   t.strictSame(stage.run(20) && held(), [0, 0]);
 });
+
+t.test(
+  'Mesh leases: a node at maxLeases does not scan its leases for a lookup, and has room once they expire',
+  async (t) => {
+    const stage = new Stage({ nodes: 3, tuning: { ...ONE_OWNER, maxLeases: 1, leaseFromPerSecond: 1 } }).ready();
+    const [held, other] = [1, 2].map((owner) => stage.channelOwnedBy(owner));
+    stage.published(0, held);
+    const checks = t.capture(Lookups.prototype, 'leased', Lookups.prototype.leased);
+    stage.published(0, other);
+    t.equal(checks().filter(({ args }) => args[0].name === held).length, 0);
+    t.equal(stage.node(0).mesh.counts().leasesHeld, 1);
+    stage.run(7000);
+    stage.published(0, other);
+    t.equal(stage.node(0).mesh.counts().leasesHeld, 1);
+  },
+);
