@@ -8,7 +8,6 @@ import { CENTRIFUGO, LUMESH } from '../systems/index.mjs';
 
 const USERS = quick ? 10_000 : 200_000;
 const WARM_UP_USERS = USERS / 10;
-const ONLINE_USERS = quick ? 100 : 1000;
 const USERS_PER_CALL = 1000;
 const CALLS_IN_FLIGHT = 30;
 const VARIANT = { protocols: [], hasPassword: true, roundTripMs: 2 };
@@ -24,13 +23,13 @@ async function sendCampaign(cluster, id, firstUser, users) {
   return failedCalls;
 }
 
-async function measure(cluster) {
+async function measure(cluster, onlineUsers) {
   const { servers, entry = servers[0] } = cluster;
   const deliveries = new Map();
   const delivered = (user) => deliveries.set(user, (deliveries.get(user) ?? 0) + 1);
   const devices = [];
-  await repeat(ONLINE_USERS, 20, async (i) => {
-    const user = i * (USERS / ONLINE_USERS);
+  await repeat(onlineUsers, 20, async (i) => {
+    const user = i * (USERS / onlineUsers);
     devices.push(await openCentrifugeDevice(cluster, user, { delivered, finished() {} }));
   });
   await sendCampaign(cluster, 0, USERS, WARM_UP_USERS);
@@ -65,25 +64,30 @@ async function startWithGateway(variant) {
 
 const GATEWAY = { ...LUMESH, start: startWithGateway };
 
-const campaignOf = (kind, variant) => ({
+const scaled = (onlineUsers) => (quick ? onlineUsers / 10 : onlineUsers);
+const ratioAim = (limit) => ({ aim: { limit, of: CENTRIFUGO.name } });
+
+const campaignOf = (kind, variant, { online = 1000, seconds, cpu } = {}) => ({
   title: `A campaign to 200,000 users, ${kind}`,
-  description:
-    'A backend sends one message to 200,000 users, of whom 1,000 are connected to three nodes. It keeps 30 broadcasts of 1,000 channels in flight, each with an idempotency key. lumesh receives them on a gateway, from lumesh-client with its defaults. A proxy adds a round trip of at least 2 ms between any two nodes.',
+  description: `A backend sends one message to 200,000 users, of whom ${online.toLocaleString('en-US')} are connected to three nodes. It keeps 30 broadcasts of 1,000 channels in flight, each with an idempotency key. lumesh receives them on a gateway, from lumesh-client with its defaults. A proxy adds a round trip of at least 2 ms between any two nodes.`,
   caveat:
-    'Centrifugo receives the same calls on one of its three nodes, and the same proxy is in front of Redis. It keeps the keys in that one Redis server, whereas lumesh replicates them.',
+    'Centrifugo receives the same calls on one of its three nodes, and the same proxy is in front of Redis. It stores every key in that one Redis server. lumesh replicates its keys, but stores none for an offline user without history.',
   systems: [GATEWAY, { ...CENTRIFUGO, start: startCentrifugoCluster }],
   metrics: {
-    reached: higher('Online users who received it exactly once, of 1,000', { aim: { limit: ONLINE_USERS } }),
+    reached: higher(`Online users who received it exactly once, of ${online.toLocaleString('en-US')}`, {
+      aim: { limit: scaled(online) },
+    }),
     failedCalls: lower('Failed calls', { aim: { limit: 0 } }),
-    seconds: lower('Duration, seconds'),
-    cpu: lower('CPU µs per user'),
+    seconds: lower('Duration, seconds', seconds),
+    cpu: lower('CPU µs per user', cpu),
     memory: lower('Peak memory of the node that receives the calls, MB'),
   },
-  run: async (start) => measure(await start({ ...VARIANT, ...variant })),
+  run: async (start) => measure(await start({ ...VARIANT, ...variant }), scaled(online)),
 });
 
 export const CAMPAIGNS = {
-  campaign: campaignOf('without history', { isLiveOnly: true }),
+  campaign: campaignOf('without history', { isLiveOnly: true }, { seconds: ratioAim(0.8), cpu: ratioAim(0.6) }),
+  'campaign-online': campaignOf('of whom 10% are online', { isLiveOnly: true }, { online: 20_000 }),
   'campaign-history': campaignOf('with history in memory', { isInMemory: true }),
   'campaign-durable': { ...campaignOf('with durable history', {}), systems: [GATEWAY], caveat: undefined },
 };

@@ -82,6 +82,7 @@ export const PUBLISHED = Object.fromEntries(
   [
     'user-messages',
     'campaign',
+    'campaign-online',
     'devices-kill-live',
     'devices-kill',
     'devices-restart',
