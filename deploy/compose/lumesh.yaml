@@ -2,7 +2,7 @@
 cluster:
   bind: "::" # all IPv6 and IPv4 addresses
   secretFile: /run/secrets/lumesh/cluster
-  previousSecretFile: /run/secrets/lumesh/previous # empty except during secret rotation (docs/security.md)
+  previousSecretFile: /run/secrets/lumesh/previous # empty except during secret rotation (docs/rotation.md)
 api:
   bind: "::"
   tls: { cert: /run/secrets/lumesh/cert.pem, key: /run/secrets/lumesh/key.pem }

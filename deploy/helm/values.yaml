@@ -30,7 +30,7 @@ image:
 
 # `cluster` is the shared secret that nodes use to authenticate each other. `api` is the password of the API user
 # `back-end`. Both are required. To rotate the cluster secret, put the old value in `previousCluster`
-# (docs/security.md).
+# (docs/rotation.md).
 secrets:
   cluster: ""
   previousCluster: ""

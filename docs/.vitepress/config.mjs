@@ -46,14 +46,14 @@ export default {
     search: { provider: 'local' },
     outline: [2, 3],
     sidebar: [
-      section('From installation to production', ['installation', 'concepts', 'guides/backend', 'guides/notifications', 'guides/offline-inbox', 'production', 'proxies', 'security', 'failures']),
+      section('From installation to production', ['installation', 'concepts', 'guides/backend', 'guides/notifications', 'guides/offline-inbox', 'guides/first-script', 'production', 'proxies', 'security', 'failures']),
       section('Guides', inDirectory('guides', ['chat', 'mobile', 'background-jobs', 'resumable-answers', 'live-state', 'live-rooms', 'auction', 'tenants', 'kafka', 'other-languages', 'grpc', 'html'])),
-      section('Features', ['clients', 'authentication', 'history', 'durability', 'consumers', 'webhooks', 'outbox', 'presence', 'maps', 'scripting', 'library']),
-      section('Running in production', ['deployment', 'clustering', 'monitoring', 'sizing', 'upgrading', 'upgrade-notes', 'troubleshooting', 'storage-recovery']),
+      section('Features', ['clients', 'authentication', 'history', 'durability', 'consumers', 'webhooks', 'outbox', 'presence', 'maps', 'scripting', 'testing-scripts', 'library']),
+      section('Running in production', ['deployment', 'clustering', 'api-proxies', 'rotation', 'monitoring', 'sizing', 'upgrading', 'upgrade-notes', 'troubleshooting', 'storage-recovery']),
       {
         text: 'Reference',
         items: [
-          ...inDirectory('reference', ['api', 'lumesh-client', 'lua', 'configuration', 'cli', 'metrics', 'limits', 'errors']).map(page),
+          ...inDirectory('reference', ['api', 'lumesh-client', 'lua', 'configuration', 'cli', 'metrics', 'limits', 'errors', 'interfaces', 'proxy-details', 'failover', 'glossary']).map(page),
           { text: 'Library types', link: '/types/index.html', target: '_self' },
         ],
       },

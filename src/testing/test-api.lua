@@ -1,4 +1,4 @@
--- The module "lumesh.test": test declarations, clients and assertions (docs/scripting.md). This file receives its host
+-- The module "lumesh.test": test declarations, clients and assertions (docs/testing-scripts.md). This file receives its host
 -- functions from test-file.ts.
 local host = ...
 local encode, decode = mix.json_encode, mix.json_decode

@@ -1,4 +1,4 @@
-/** Follows the procedures in docs/security.md "Rotating secrets" on running nodes. */
+/** Follows the procedures in docs/rotation.md on running nodes. */
 import { generateKeyPairSync } from 'node:crypto';
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';

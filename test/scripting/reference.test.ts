@@ -44,7 +44,7 @@ t.test('Lua reference: every entry has a signature, a description and an example
 });
 
 t.test('Lua reference: every example compiles', async (t) => {
-  for (const file of ['reference/lua.md', 'scripting.md']) {
+  for (const file of ['reference/lua.md', 'scripting.md', 'testing-scripts.md']) {
     const text = readFileSync(new URL(file, docs), 'utf8');
     for (const [, code] of text.matchAll(/```lua\n([\s\S]*?)```/g)) {
       const lines = code!.split('\n').filter((line) => !line.includes('-->'));

@@ -148,7 +148,7 @@ const step = z
     event: z
       .enum(['asked', 'answered', 'sent', 'delivered', 'silent'])
       .describe(
-        '`asked` and `answered` enclose the request to an [owner](../concepts.md#glossary) for the nodes with subscribers. `silent` means that a node did not confirm.',
+        '`asked` and `answered` enclose the request to an [owner](glossary.md) for the nodes with subscribers. `silent` means that a node did not confirm.',
       ),
     node: text('The node that the step refers to, or null for an owner.').nullable(),
     delivered: count('Successful deliveries of a `delivered` step.'),

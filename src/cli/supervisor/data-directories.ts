@@ -11,7 +11,7 @@ import { CommandError, EXIT } from '../exit.js';
 const WORKER_DIRECTORY = /^worker-([1-9][0-9]*)$/;
 /** Matches the names that file systems and tools create in an otherwise empty directory. */
 const IGNORED_NAME = /^(\..*|lost\+found)$/;
-const HELP = 'see "Workers" in docs/durability.md';
+const HELP = 'see "Worker processes" in docs/durability.md';
 
 /**
  * Returns the `--set` values that give worker `index` (from 1) its own subdirectory. The user's `storage.bootstrap`

@@ -192,7 +192,7 @@ const sse: Connect = (t, node) => ({
   },
 });
 
-/** The keys are the column titles of docs/concepts.md. */
+/** The keys are the column titles of docs/reference/interfaces.md. */
 export const DRIVERS: Readonly<Record<string, Connect>> = {
   HTTP: http,
   'WebSocket API': webSocketApi,

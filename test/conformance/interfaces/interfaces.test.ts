@@ -1,4 +1,4 @@
-/** Tries every cell of the table in docs/concepts.md on a real node. A request must take effect or be refused. */
+/** Tries every cell of the table in docs/reference/interfaces.md on a real node. A request must take effect or be refused. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -118,8 +118,7 @@ async function createFixture(): Promise<Fixture> {
   return { channel, map, position: (await node.publish(channel, OLD)).position! };
 }
 
-const [[, ...interfaces], ...rows] = readFileSync(packagePath('docs/concepts.md'), 'utf8')
-  .match(/^## Interfaces$.*?^## /ms)![0]
+const [[, ...interfaces], ...rows] = readFileSync(packagePath('docs/reference/interfaces.md'), 'utf8')
   .replace(/\[(.+?)\]\(.+?\)/g, '$1')
   .match(/(?<=^\| ).*(?= \|$)/gm)!
   .map((line) => line.split(' | '));

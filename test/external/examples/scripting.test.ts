@@ -13,7 +13,9 @@ import WebSocket from 'ws';
 import { createNode, type Settings } from '../../../src/index.js';
 import { NODE } from '../../support/program.js';
 
-const page = readFileSync(new URL('../../../docs/scripting.md', import.meta.url), 'utf8');
+const page = ['scripting.md', 'testing-scripts.md']
+  .map((name) => readFileSync(new URL(`../../../docs/${name}`, import.meta.url), 'utf8'))
+  .join('');
 
 /** Returns the first code block that contains `text`. */
 function example(text: string): string {

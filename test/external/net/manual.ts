@@ -30,7 +30,7 @@ export const PROXIES = {
 export type ProxyName = keyof typeof PROXIES;
 
 /**
- * Writes a proxy's configuration from docs/proxies.md to `folder`, and returns the command that starts it there. `rewrite` changes
+ * Writes a proxy's configuration from the manual to `folder`, and returns the command that starts it there. `rewrite` changes
  * the addresses.
  */
 export function configureProxy(
@@ -40,7 +40,7 @@ export function configureProxy(
 ): [string, ...string[]] {
   const info = name === 'Traefik' ? 'yaml traefik' : name.toLowerCase();
   const forClients = rewrite(codeBlock('proxies.md', info));
-  const forBackends = backends ? rewrite(codeBlock('proxies.md', `${info} backends`)) : '';
+  const forBackends = backends ? rewrite(codeBlock('api-proxies.md', `${info} backends`)) : '';
   const write = (file: string, text: string): string => {
     writeFileSync(join(folder, file), text);
     return join(folder, file);
@@ -58,7 +58,8 @@ export function configureProxy(
       mkdirSync(join(folder, 'dynamic'));
       write('dynamic/clients.yaml', forClients);
       if (backends) write('dynamic/backends.yaml', forBackends);
-      const lists = [...read('proxies.md').matchAll(/^Save this as `dynamic.*`(--.*?)`/gm)].slice(0, backends ? 2 : 1);
+      const text = read('proxies.md') + (backends ? read('api-proxies.md') : '');
+      const lists = [...text.matchAll(/^Save this as `dynamic.*`(--.*?)`/gm)];
       const flags = lists.flatMap(([, list]) => rewrite(list).split(' '));
       const located = flags.map((flag) => flag.replace('=dynamic', `=${folder}/dynamic`));
       return ['traefik', '--global.checkNewVersion=false', ...located];

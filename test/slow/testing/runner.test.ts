@@ -68,8 +68,10 @@ t.test('lumesh test: exits with 2 if there is nothing to run', async (t) => {
   for (const [args, stderr] of cases) t.match(lumesh(app, 'test', ...args), { status: 2, stderr }, args.join(' '));
 });
 
-t.test('lumesh test: the examples in docs/scripting.md pass', async (t) => {
-  const page = readFileSync(new URL('../../../docs/scripting.md', import.meta.url), 'utf8');
+t.test('lumesh test: the examples in docs/testing-scripts.md pass', async (t) => {
+  const page = ['scripting.md', 'testing-scripts.md']
+    .map((name) => readFileSync(new URL(`../../../docs/${name}`, import.meta.url), 'utf8'))
+    .join('');
   const blocks = [...page.matchAll(/```\w+\n([\s\S]*?)```/g)].map(([, code]) => code);
   const block = (text: string): string => blocks.find((code) => code.includes(text)) ?? '';
   const directory = t.testdir({

@@ -1,5 +1,5 @@
 /**
- * Runs every event behind every proxy, and prints the table of pauses in docs/failures.md. Arguments replace that selection; see
+ * Runs every event behind every proxy, and prints the table of pauses in docs/reference/failover.md. Arguments replace that selection; see
  * matrix.check.ts.
  */
 import t from 'tap';

@@ -1,4 +1,4 @@
-/** Collects the measured pauses, and formats the table in docs/failures.md. */
+/** Collects the measured pauses, and formats the table in docs/reference/failover.md. */
 
 import { EVENTS } from './events.js';
 import { INTERVAL_MS } from './publishers.js';

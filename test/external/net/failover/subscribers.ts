@@ -72,7 +72,7 @@ function sse(subscription: Subscription): () => void {
   };
 }
 
-/** Follows the advice in docs/proxies.md. The channel named `user` only lets the test find the subscriber's node. */
+/** Follows the advice in docs/api-proxies.md. The channel named `user` only lets the test find the subscriber's node. */
 function grpcSubscribe({ host, channel, user, progress, onSubscribed }: Subscription): () => void {
   const client = connectGrpc(host);
   const since = {};

@@ -42,7 +42,7 @@ const { addresses } = node;
 const postJson = async (path, body) => JSON.parse(await post(running, path, body));
 const refuse = (cause) => Promise.reject(new Refused('', { cause }));
 
-/** The interfaces that docs/concepts.md does not list. These drivers only publish. */
+/** The interfaces that docs/reference/interfaces.md does not list. These drivers only publish. */
 const PUBLISHERS = {
   'gRPC stream': (t) => async (_, params) => {
     const client = lumeshClient(addresses.grpc);
