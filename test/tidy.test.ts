@@ -485,7 +485,7 @@ t.test('Source: has no TODO markers, focused tests, machine-specific paths or #p
 const DOCUMENTS = [
   'README.md',
   'CHANGELOG.md',
-  ...existing('CONTRIBUTING.md', 'bench/aims.md', 'bench/results.md'),
+  ...existing('CONTRIBUTING.md', 'bench/README.md', 'bench/aims.md', 'bench/results.md'),
   ...folder('docs'),
 ];
 
@@ -533,7 +533,7 @@ function headings(text: string): string[] {
 
 t.test('Documents: every link points to an existing file and heading', async (t) => {
   const violations: string[] = [];
-  const documents = [...DOCUMENTS, 'SECURITY.md', 'bench/README.md', ...folder('examples')];
+  const documents = [...DOCUMENTS, 'SECURITY.md', ...folder('examples')];
   let links = 0;
   for (const document of documents) {
     const code = /^```[\s\S]*?^```|`[^`\n]*`/gm;
