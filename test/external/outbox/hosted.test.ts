@@ -19,7 +19,7 @@ const node = await startNode('node-1', { history });
 const api = `http://${node.addresses.api}`;
 t.teardown(() => Promise.all([postgres?.stop(), node.close()]));
 
-const [, SETUP] = /```sql\n(.*?)```/s.exec(readFileSync('docs/outbox.md', 'utf8'));
+const [, SETUP] = /```sql\n(CREATE.*?)```/s.exec(readFileSync('docs/outbox.md', 'utf8'));
 const SUPABASE = `CREATE ROLE anon; CREATE ROLE authenticated; CREATE ROLE app;
   ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO anon, authenticated, app`;
 

@@ -1,0 +1,61 @@
+/** Checks the references to the manual in the messages, alerts, scripts, templates and charts of every release. */
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { baselineMissing, CHECKOUT, COMMITS } from './baseline.js';
+
+const SHIPPED = ['src', 'lua', 'deploy', 'templates', 'docker-compose.yml'];
+const SOURCE_COMMENT = /^\s*(\/\/|\/?\*)/;
+
+/** The topics for which releases cite a page. The page must cover each one, or link to the page that does. */
+const TOPICS: Record<string, readonly string[]> = {
+  'authentication.md': ['clients.publish', '# Client tokens'],
+  'centrifugo.md': ['(compatibility/centrifugo.md)'],
+  'clients.md': ['# WebSocket', '# Errors'],
+  'clustering.md': ['# Zones'],
+  'compatibility/centrifugo.md': ['Centrifugo'],
+  'compatibility/pusher.md': ['apps'],
+  'compatibility/redis.md': ['Laravel'],
+  'configuration.md': ['(reference/configuration.md)'],
+  'consumers.md': ['user ID'],
+  'deployment.md': ['# Rotate the token secret', '# Add volumes', '# The check before an upgrade', '(production.md)'],
+  'durability.md': ['# Worker processes', 'storage.directory'],
+  'failures.md': ['cluster.witnessUrl'],
+  'guides/live-state.md': ['# State in your database'],
+  'history.md': ['# Positions', '(presence.md)'],
+  'maps.md': ['# Maps'],
+  'monitoring.md': ['# Alerts', '# Refusals'],
+  'operations.md': ['(monitoring.md)', '(sizing.md)', '(reference/metrics.md#events)'],
+  'outbox.md': ['LUMESH_OUTBOX_DATABASE', '# Monitoring'],
+  'production.md': ['systemd'],
+  'proxies.md': ['trustedProxies', 'proxy_read_timeout'],
+  'redis.md': ['(compatibility/redis.md)'],
+  'reference/configuration.md': ['cluster.seeds'],
+  'reference/limits.md': ['historyBytes'],
+  'reference/lua.md': ['# The deadlines module'],
+  'scripting.md': ['timers = "client"', '(testing-scripts.md)'],
+  'security.md': ['# Secrets', '(rotation.md)', '(authentication.md)', 'NODE_EXTRA_CA_CERTS'],
+  'sizing.md': ['MALLOC_MMAP_THRESHOLD_', '# Durable history'],
+};
+
+function read(page: string): string {
+  const path = join(CHECKOUT, 'docs', page);
+  return existsSync(path) ? readFileSync(path, 'utf8').replaceAll('`', '') : '';
+}
+
+t.test('Released links: every cited page still leads to its topics', async (t) => {
+  for (const [page, topics] of Object.entries(TOPICS)) {
+    const lost = topics.filter((topic) => !read(page).includes(topic));
+    t.strictSame(lost, [], page);
+  }
+});
+
+t.test('Released links: TOPICS lists every page that a release cites', { skip: baselineMissing }, async (t) => {
+  const args = ['grep', '-hI', 'docs/', ...Object.values(COMMITS), '--', ...SHIPPED];
+  const pages = execFileSync('git', args, { cwd: CHECKOUT, encoding: 'utf8' })
+    .split('\n')
+    .filter((line) => !SOURCE_COMMENT.test(line))
+    .flatMap((line) => line.match(/(?<=docs\/)[\w/-]+\.md/g) ?? []);
+  t.strictSame([...new Set(pages)].sort(), Object.keys(TOPICS).sort());
+});
