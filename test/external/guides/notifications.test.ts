@@ -25,4 +25,8 @@ testGuide(t, 'notifications', options, async (t, guide) => {
   demo.child.stdin?.write('1\n');
   for (const tab of tabs.slice(0, 2)) await tab.waitForSelector('li:nth-child(2)');
   t.strictSame(await Promise.all(tabs.map((tab) => tab.locator('li').count())), [2, 2, 0]);
+
+  await waitForText(tabs[2], '#state', 'Connected as bob');
+  await guide.check('campaign.ts');
+  await waitForText(tabs[2], 'li', 'The sale has started');
 });
