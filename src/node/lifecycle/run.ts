@@ -28,7 +28,9 @@ import { CrashGuard } from './crash-guard.js';
 import { applyConfig } from './reload.js';
 import { leave } from './shutdown.js';
 
-function compareSettings({ config, mesh, clock, log, metrics }: NodeComponents, cleanup: CleanupStack): void {
+function startMonitoring(components: NodeComponents, cleanup: CleanupStack): void {
+  const { config, mesh, clock, log, metrics } = components;
+  registerGauges(components);
   const settings = new SharedSettings(config, mesh.cluster, clock, log);
   metrics.gauge('setting_differs', () => settings.gauge());
   cleanup.add(() => settings.stop());
@@ -37,8 +39,7 @@ function compareSettings({ config, mesh, clock, log, metrics }: NodeComponents, 
 /** Starts joining the cluster and returns the node's handle. */
 export function run(components: NodeComponents, cleanup: CleanupStack, options: NodeOptions = {}): RunningNode {
   const { config, log, mesh, listeners, router, store } = components;
-  registerGauges(components);
-  compareSettings(components, cleanup);
+  startMonitoring(components, cleanup);
   cleanup.add(guardDescriptors(components, options));
   cleanup.add(guardMemory(components, options));
   cleanup.add(() => listeners.close());
