@@ -32,6 +32,7 @@ import { maps } from './maps.mjs';
 import { MEMORY_LIMIT } from './memory-limit.mjs';
 import { oneNode } from './one-node.mjs';
 import { OUTBOX } from './outbox.mjs';
+import { OVERLOAD } from './overload.mjs';
 import { publishPauses } from './publish-pauses.mjs';
 import { stalledReplays } from './replay.mjs';
 import { RESTARTS } from './restarts.mjs';
@@ -62,6 +63,7 @@ export const SCENARIOS = {
   'frozen-node': frozenNode,
   'round-trips': roundTrips,
   isolation,
+  ...OVERLOAD,
   ...DURABLE,
   consumers,
   ...FORWARDING,
@@ -88,6 +90,7 @@ export const PUBLISHED = Object.fromEntries(
     'devices-restart',
     'publish-pauses',
     'isolation',
+    'overload',
     'inbox-messages',
     'capacity',
     'one-node',
