@@ -39,12 +39,13 @@ export interface QueueLimits extends WindowLimits {
 export interface Waiter extends Source {
   /** The memory that the request retains while it waits, or null if another limit covers it. */
   readonly bytes: number | null;
-  /** The deadline, if it is longer than WAIT_MS. With Infinity, only a lack of memory refuses the waiter. */
+  /**
+   * The deadline, if it is longer than WAIT_MS. A finite deadline may change during the wait. With Infinity, only a lack of
+   * memory refuses the waiter.
+   */
   readonly maxWaitMs?: number;
   /** Replaces the queue's `burstWaitMs`. */
   readonly burstWaitMs?: number;
-  /** Returns true if the waiter must be refused before its deadline. It is called only after WAIT_MS. */
-  expiresEarly?(waitedMs: number): boolean;
   /** Returns true if the caller has disconnected. The waiter is then refused, which does not count as overload. */
   isCancelled?(): boolean;
   start(): void;
@@ -239,7 +240,6 @@ export class AdmissionQueue {
       const waitedMs = this.window.all.time - since;
       if (waitedMs >= (waiter.maxWaitMs ?? WAIT_MS) || waiter.isCancelled?.()) this.refuse(waiter);
       else if (waitedMs < WAIT_MS) break;
-      else if (waiter.expiresEarly?.(waitedMs)) this.refuse(waiter);
     }
     this.scheduleStarts();
   };

@@ -127,13 +127,14 @@ export class Admission {
     const source = { user: request.user, channel: isBulk ? undefined : busiest };
     queue.wait({
       ...source,
-      maxWaitMs: request.maxWaitMs ?? burstWaitMs,
+      // A caller that has timed out sends its request again, so an abandoned attempt gets a shorter deadline.
+      get maxWaitMs(): number | undefined {
+        return request.maxWaitMs ?? (burstWaitMs && request.isCancelled?.() ? BULK_WAIT_MS : burstWaitMs);
+      },
       burstWaitMs,
       bytes: request.hasOwnLimit ? null : heapBytesOf(request.params),
       // Some backends disconnect without reading the response, and a burst must not lose their publishes.
       isCancelled: () => queue.isOverloadedBy(source) && request.isCancelled?.() === true,
-      // A caller that has timed out sends its request again, so abandoned attempts must not pile up.
-      expiresEarly: (waitedMs) => waitedMs >= BULK_WAIT_MS && request.isCancelled?.() === true,
       start: request.start,
       refuse: () => request.refuse(OVERLOADED),
     });
