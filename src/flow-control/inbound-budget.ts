@@ -56,9 +56,15 @@ export class InboundBudget {
     this.reducedBytes = bytes;
   }
 
-  /** A single request may exceed the temporary limit, because it could otherwise never succeed. */
+  /**
+   * The temporary limit spares a single request, which could otherwise never succeed, and a burst in which many clients
+   * each send a small message.
+   */
   private get isOverLimit(): boolean {
-    return this.totalBytes > this.maxBytes || (this.totalBytes > this.reducedBytes && this.senders.size > 1);
+    const { size } = this.senders;
+    return (
+      this.totalBytes > this.maxBytes || (size > 1 && this.totalBytes > this.reducedBytes + size * MIN_TRACKED_BYTES)
+    );
   }
 
   /** Releases the bytes of a closed connection. */

@@ -30,6 +30,27 @@ const GROWTH_BYTES = 256 * 1024;
 
 const NONE: readonly Uint8Array[] = [];
 
+interface Buffered {
+  readonly client: BufferedConnection;
+  readonly own: number;
+  readonly shared: readonly Uint8Array[];
+}
+
+/** Returns the connections that buffer anything, and the number of holders of each shared buffer. */
+function measure(clients: readonly BufferedConnection[]): { buffers: Buffered[]; holders: Map<Uint8Array, number> } {
+  const buffers: Buffered[] = [];
+  const holders = new Map<Uint8Array, number>();
+  for (const client of clients) {
+    const { socketBufferedBytes: own, sharedBuffers: shared = NONE } = client;
+    if (own > 0 || shared.length > 0) buffers.push({ client, own, shared });
+    for (const buffer of shared) holders.set(buffer, (holders.get(buffer) ?? 0) + 1);
+  }
+  return { buffers, holders };
+}
+
+const shareOf = ({ own, shared }: Buffered, holders: ReadonlyMap<Uint8Array, number>): number =>
+  shared.reduce((share, buffer) => share + buffer.length / holders.get(buffer)!, own);
+
 /** The part of the budget that listeners outside the gateway use. */
 export type SharedBudget = Pick<OutboundBudget, 'track' | 'recordWrite'>;
 
@@ -84,15 +105,10 @@ export class OutboundBudget {
 
   private closeBacklogs(): void {
     const earlier = this.backlogs;
-    this.backlogs = new Map();
-    this.nextSearchAt = this.clock.now() + SEARCH_INTERVAL_MS;
-    for (const source of this.sources) {
-      for (const client of source()) {
-        this.nextSearchAt += SEARCH_MS_PER_CONNECTION;
-        const bytes = client.socketBufferedBytes;
-        if (bytes > 0) this.backlogs.set(client, bytes);
-      }
-    }
+    const clients = this.sources.flatMap((source) => [...source()]);
+    this.nextSearchAt = this.clock.now() + SEARCH_INTERVAL_MS + clients.length * SEARCH_MS_PER_CONNECTION;
+    const { buffers, holders } = measure(clients);
+    this.backlogs = new Map(buffers.map((one) => [one.client, shareOf(one, holders)]));
     const stuck = [...earlier].filter(([client, bytes]) => (this.backlogs.get(client) ?? 0) >= bytes);
     let sum = stuck.reduce((total, [, bytes]) => total + bytes, 0);
     for (const [client, bytes] of stuck.sort((a, b) => b[1] - a[1])) {
@@ -116,19 +132,11 @@ export class OutboundBudget {
   }
 
   private enforce(): void {
-    const holders = new Map<Uint8Array, number>();
-    const clients = this.sources
-      .flatMap((source) => [...source()])
-      .map((client) => ({ client, own: client.socketBufferedBytes, shared: client.sharedBuffers ?? NONE, share: 0 }));
-    let sum = this.closingBytes;
-    for (const { own, shared } of clients) {
-      sum += own;
-      for (const buffer of shared) holders.set(buffer, (holders.get(buffer) ?? 0) + 1);
-    }
+    const { buffers, holders } = measure(this.sources.flatMap((source) => [...source()]));
+    let sum = buffers.reduce((total, { own }) => total + own, this.closingBytes);
     for (const { length } of holders.keys()) sum += length;
     if (sum > this.maxBytes) {
-      for (const one of clients)
-        one.share = one.shared.reduce((share, buffer) => share + buffer.length / holders.get(buffer)!, one.own);
+      const clients = buffers.map((one) => ({ ...one, share: shareOf(one, holders) }));
       for (const { client, own, shared, share } of clients.sort((a, b) => b.share - a.share)) {
         if (sum <= this.maxBytes * LOW_WATER_FRACTION || share === 0) break;
         client.evict();

@@ -97,6 +97,29 @@ t.test('OutboundBudget: a temporary limit closes only the largest buffers that d
   t.strictSame(closed, ['stalled']);
 });
 
+t.test('OutboundBudget: a temporary limit counts shared buffers once', async (t) => {
+  const { clock, pass } = testClock();
+  const budget = new OutboundBudget(1e9, clock);
+  let closed = 0;
+  const sharedBuffers = [new Uint8Array(1000)];
+  const clients = [1, 2].map(() => ({ socketBufferedBytes: 0, sharedBuffers, evict: () => closed++ }));
+  budget.track(() => clients);
+  const closedAt = (limit: number): number => {
+    budget.shrinkTo(limit);
+    pass(250);
+    return closed;
+  };
+  t.strictSame([1000, 1000, 100].map(closedAt), [0, 0, 2]);
+});
+
+t.test('InboundBudget: a temporary limit spares many clients that each send a small message', async (t) => {
+  const budget = new InboundBudget(1e9);
+  let rejected = 0;
+  budget.shrinkTo(MB);
+  for (let i = 0; i < 1000; i++) budget.update({ rejectPartial: () => rejected++ }, 4096);
+  t.equal(rejected, 0);
+});
+
 t.test('InboundBudget: a temporary limit rejects the oldest input, but not a single large request', async (t) => {
   const budget = new InboundBudget(1e9);
   const rejected: string[] = [];
