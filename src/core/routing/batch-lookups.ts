@@ -16,15 +16,14 @@ import { ChannelState, type FoundRoute, NO_ROWS } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
 import type { Directory } from './directory.js';
 import type { Lookups } from './lookup.js';
-import { OwnerRequests, type SentRequest } from './owner-requests.js';
+import { MAX_OUTSTANDING, OwnerRequests, type SentRequest } from './owner-requests.js';
 import type { Owners } from './owners.js';
 
 const MAX_CHANNELS = 1000;
 /** These limits keep a request and its response within the smallest `cluster.maxFrameBytes`. */
 const MAX_REQUEST_CHARACTERS = 17_000;
 const MAX_RESPONSE_NODES = 10_000;
-/** A lookup fails once this many owners have been silent. */
-const MAX_OWNERS = 3;
+const NO_OWNERS: readonly Owner[] = [];
 
 interface BatchRequest {
   readonly digest: string;
@@ -40,7 +39,7 @@ type BatchResponse = readonly (readonly number[])[];
 interface ChannelLookup extends Omit<FoundRoute, 'rows'> {
   readonly channel: string;
   readonly done: (route: FoundRoute | null) => void;
-  ownersAsked: number;
+  asked: readonly Owner[];
   isDone: boolean;
 }
 
@@ -56,6 +55,8 @@ interface Owner {
   open: Batch | null;
   /** The batches that have no response and have not been passed on to other owners. */
   readonly awaited: Set<Batch>;
+  /** The number of batches without a response, including those that were passed on. */
+  unanswered: number;
   isWatched: boolean;
 }
 
@@ -105,7 +106,7 @@ export class BatchLookups {
   find(channel: string, done: ChannelLookup['done']): boolean {
     if (!this.isWorthAsking(channel)) return false;
     const peerChanges = this.parts.peers.changes;
-    return this.askNextOwner({ channel, done, round: this.round, peerChanges, ownersAsked: 0, isDone: false });
+    return this.askNextOwner({ channel, done, round: this.round, peerChanges, asked: NO_OWNERS, isDone: false });
   }
 
   private isWorthAsking(name: string): boolean {
@@ -117,37 +118,54 @@ export class BatchLookups {
     return channels.matching(name).length === 0;
   }
 
+  /** Asks an owner that is not silent, or else all silent ones. Returns false if the lookup is not worth a longer wait. */
   private askNextOwner(lookup: ChannelLookup): boolean {
-    if (lookup.ownersAsked === MAX_OWNERS) return false;
-    for (const nodeId of this.parts.owners.toAskByName(lookup.channel)) {
-      const peer = this.parts.peers.find(nodeId);
+    const { owners, peers } = this.parts;
+    const silent: Owner[] = [];
+    for (const nodeId of owners.toAskByName(lookup.channel)) {
+      const peer = peers.find(nodeId);
       if (!peer?.session || !peer.supports(BATCH_LOOKUP)) continue;
       const owner = this.ownerOf(peer, peer.session);
-      if (owner.requests.isSilent) continue;
-      this.add(owner, lookup);
-      return true;
+      if (owner.unanswered === MAX_OUTSTANDING) continue;
+      if (!owner.requests.isSilent) {
+        this.add(owner, lookup);
+        return true;
+      }
+      silent.push(owner);
     }
-    return false;
+    // If all replicas of the key are silent, a reservation would wait just as long, and add load to nodes that may be busy.
+    const isSilent = (nodeId: string): boolean => silent.some(({ requests }) => requests.peer.nodeId === nodeId);
+    if (silent.length === 0 || !peers.view.ring.replicas(lookup.channel).every(isSilent)) return false;
+    for (const owner of silent) this.add(owner, lookup);
+    return true;
   }
 
   private ownerOf(peer: Peer, session: Session): Owner {
     let owner = this.ownersBySession.get(session);
     if (owner === undefined) {
       const sender = { clock: this.ports.clock, send: this.send, roundTripTo: this.roundTripTo };
-      owner = { requests: new OwnerRequests(peer, session, sender), open: null, awaited: new Set(), isWatched: false };
+      owner = {
+        requests: new OwnerRequests(peer, session, sender),
+        open: null,
+        awaited: new Set(),
+        unanswered: 0,
+        isWatched: false,
+      };
       this.ownersBySession.set(session, owner);
     }
     return owner;
   }
 
   private add(owner: Owner, lookup: ChannelLookup): void {
+    if (lookup.asked.includes(owner)) return;
+    lookup.asked = lookup.asked === NO_OWNERS ? [owner] : [...lookup.asked, owner];
     if (owner.open === null) {
+      owner.unanswered++;
       owner.open = { owner, lookups: [], characters: 0 };
       if (this.unsent.length === 0) this.ports.clock.defer(() => this.flush());
       this.unsent.push(owner.open);
     }
     const batch = owner.open;
-    lookup.ownersAsked++;
     batch.lookups.push(lookup);
     batch.characters += lookup.channel.length;
     if (batch.lookups.length === MAX_CHANNELS || batch.characters >= MAX_REQUEST_CHARACTERS) owner.open = null;
@@ -172,6 +190,7 @@ export class BatchLookups {
     this.ports.meter.count('lookups_total');
     this.request.send(peer.nodeId, { digest, channels }, (response) => {
       batch.owner.requests.complete(id);
+      batch.owner.unanswered--;
       batch.owner.awaited.delete(batch);
       for (let i = 0; i < channels.length; i++) this.finish(batch.lookups[i], response?.[i]?.map(nodeIdAt));
     });
@@ -199,7 +218,6 @@ export class BatchLookups {
       owner.requests.checkSilence(dueAt, lookupHedgeMs);
       if (!owner.requests.isSilent) return this.watch(owner);
       for (const batch of owner.awaited) {
-        owner.requests.cancel(batch);
         for (const lookup of batch.lookups)
           if (!lookup.isDone && !this.askNextOwner(lookup)) this.finish(lookup, undefined);
       }
@@ -220,7 +238,7 @@ export class BatchLookups {
       nodeCount += nodes.length;
       if (nodeCount > MAX_RESPONSE_NODES) break;
       // The directory can still have entries of former members.
-      response.push(nodes.map(indexOf).filter((index) => index >= 0));
+      response.push(nodes.length === 0 ? [] : nodes.map(indexOf).filter((index) => index >= 0));
     }
     return response;
   }

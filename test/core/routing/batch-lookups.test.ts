@@ -161,11 +161,22 @@ t.test('BatchLookups: another owner replaces a silent one, which delays only the
   t.equal(count('idempotency.reserve'), 0);
 });
 
+t.test('BatchLookups: a short silence of all owners causes no reservation, even if one stays silent', async (t) => {
+  const { stage, start, count, holdResponses } = setUp();
+  holdResponses();
+  const finishEarly = start(users(10));
+  stage.run(300);
+  const finishLate = start(users(10, 'late'));
+  stage.run(300).release(1, GATEWAY);
+  t.ok([...finishEarly(), ...finishLate()].every(({ kind }) => kind === 'accepted'));
+  t.equal(count('idempotency.reserve'), 0);
+});
+
 t.test('BatchLookups: a gateway that is cut off does not wait for two request timeouts', async (t) => {
   const { stage, publish } = setUp();
   const { now } = stage.partition(OWNERS, [GATEWAY]);
   t.equal(publish('ann'), 'refused');
-  t.ok(stage.now - now < 2500, `took ${stage.now - now} ms`);
+  t.ok(stage.now - now < 2100, `took ${stage.now - now} ms`);
 });
 
 t.test('BatchLookups: the key is reserved if the owner runs an earlier release', async (t) => {
