@@ -76,6 +76,10 @@ export function readTlsSettings(parameters: Values, env: Values): TlsSettings | 
       'sslmode=verify-ca requires sslrootcert=FILE; for a public certificate authority, use sslmode=verify-full',
       ...warnings,
     ].join('; ');
+  if (rootCert === undefined && mode === 'require' && parameters.sslnegotiation === 'direct')
+    warnings.push(
+      'sslmode=require does not verify the server, although release 0.13.0 did with sslnegotiation=direct; set sslmode=verify-full to verify it, or sslmode=no-verify to remove this warning',
+    );
   const cert = parameters.sslcert || variable('PGSSLCERT', fileProblem);
   const key = parameters.sslkey || variable('PGSSLKEY', fileProblem);
   return { mode, source, rootCert, cert, key, negotiation: parameters.sslnegotiation, warnings };
@@ -88,13 +92,16 @@ export function readTlsSettings(parameters: Values, env: Values): TlsSettings | 
 function selectMode(parameters: Values, PGSSLMODE?: string, rootCert?: string): { mode: string; source: string } {
   const verifying = (source: string) => ({ mode: 'verify-full', source });
   const { sslmode, ssl, uselibpqcompat } = parameters;
+  const isDirect = parameters.sslnegotiation === 'direct';
   if ((sslmode === 'require' || sslmode === 'verify-ca') && uselibpqcompat && uselibpqcompat !== 'true')
     return verifying('uselibpqcompat');
+  // psql refuses these modes with direct TLS.
+  if (isDirect && ['allow', 'prefer'].includes(sslmode ?? ssl ?? '')) return verifying('sslnegotiation');
   if (sslmode !== undefined) return { mode: sslmode, source: 'sslmode' };
   const file = ['sslrootcert', 'sslcert', 'sslkey'].find((name) => parameters[name]);
   if (file !== undefined) return verifying(file);
   if (ssl) return { mode: SSL_FLAGS.get(ssl) ?? ssl, source: 'ssl' };
-  if (parameters.sslnegotiation === 'direct') return verifying('sslnegotiation');
+  if (isDirect) return verifying('sslnegotiation');
   if (!PGSSLMODE) return rootCert === SYSTEM ? verifying('PGSSLROOTCERT') : { mode: 'prefer', source: 'sslmode' };
   if (
     PGSSLMODE === 'prefer' ||

@@ -51,3 +51,12 @@ t.test('checkDatabaseUrl: warns about an unusable variable, because release 0.12
     t.equal(tls?.rootCert, undefined);
   }
 });
+
+t.test('checkDatabaseUrl: does not silently stop verifying the server with sslnegotiation=direct', async (t) => {
+  const tlsOf = (query: string, env = {}) => checkDatabaseUrl(`${BASE}?sslnegotiation=direct&${query}`, env).tls;
+  for (const query of ['', 'sslmode=prefer', 'sslmode=allow', 'ssl=prefer'])
+    t.equal(tlsOf(query).mode, 'verify-full', query);
+  t.equal(tlsOf('', { PGSSLMODE: 'no-verify' }).mode, 'verify-full');
+  t.match(tlsOf('sslmode=require'), { mode: 'require', warnings: [/does not verify the server/] });
+  t.strictSame(tlsOf('sslmode=no-verify').warnings, []);
+});

@@ -115,12 +115,12 @@ t.test('Outbox: applies the TLS settings with sslnegotiation=direct', { skip: di
   const resultOf = (query: string) => relayResult(`${server.url}?sslnegotiation=direct&${query}`);
   for (const query of [
     'sslmode=require',
-    'sslmode=prefer',
+    `sslmode=prefer&sslrootcert=${CERT}`,
     `sslrootcert=${CERT}`,
     `sslmode=verify-full&sslrootcert=${CERT}`,
   ])
     t.equal(await resultOf(query), true, query);
-  t.match(await resultOf(''), /sslnegotiation makes the relay verify/);
+  for (const query of ['', 'sslmode=prefer']) t.match(await resultOf(query), /sslnegotiation makes the relay verify/);
   t.match(await resultOf(`sslmode=verify-full&sslrootcert=${OTHER_CERT}`), /no authority in .*second/);
   t.match(await resultOf('sslmode=disable'), /sslnegotiation=direct requires SSL/);
   t.match(await resultOf('sslnegotiation=fast'), /Invalid sslnegotiation/);
