@@ -97,11 +97,10 @@ export function grantsOf(name: string, channels: unknown, warn: Warn): ReadonlyM
   return grants;
 }
 
-/**
- * Returns true if the value grants the channel without options. Go writes empty options as null, and PHP as an empty list. PHP
- * also writes a filtered list as an object, so under a numeric key, 1 is an item of such a list and does not mean true.
- */
+/** Returns true if the value grants the channel without options. Go writes empty options as null, and PHP as an empty list. */
 function isPlainGrant(channel: string, value: unknown): boolean {
+  if (idOf(value) === channel) return true;
+  // PHP writes a filtered list as an object with numeric keys. In such an object, 1 is an item and does not mean true.
   if (value === 1) return !/^\d+$/.test(channel);
   return value === true || value === null || (Array.isArray(value) && value.length === 0);
 }

@@ -175,6 +175,7 @@ t.test('Centrifugo tokens: a malformed claim grants nothing and is logged, but t
     [{ subs: { news: { expire_at: 'soon' } } }, ['news'], /expire_at must be a time/],
     [{ b64info: [1] }, [], /b64info must be a string/],
     [{ channels: { a: true, b: [], c: null, d: 1, 7: {} } }, ['7', 'a', 'b', 'c', 'd']],
+    [{ channels: { news: 'news', 7: 7 } }, ['7', 'news']],
     [{ channels: [7], subs: null }, ['7']],
   ];
   for (const [claims, channels, warning] of cases) {
