@@ -31,6 +31,12 @@ t.test('lumesh-client: publishes once for each key, and reads the history', asyn
   t.match(await lumesh.history('orders.1'), { messages: [{ data: 'paid' }, { data: 'shipped' }] });
 });
 
+t.test('lumesh-client: a large broadcast publishes nothing if a name cannot be encoded', async (t) => {
+  const channels = ['orders.2', ...Array.from({ length: 1000 }, (_, i) => `news.${i}`), 7n];
+  await t.rejects(lumesh.broadcast(channels, 'paid'), /BigInt/);
+  t.strictSame((await lumesh.history('orders.2')).messages, []);
+});
+
 t.test('lumesh-client: writes to a map', async (t) => {
   for (const key of ['ann', 'bob']) await lumesh.map.set('board', key, 'here');
   await lumesh.map.remove('board', 'ann');

@@ -6,7 +6,7 @@ import type * as api from './generated/api.js';
 const CHANNELS_PER_PART = 1000;
 /** More parts would only wait in the node's queue, and use up their time limits there. */
 const PARTS_IN_FLIGHT = 4;
-/** A refused part is split into this many, so that even a list of only invalid names costs 1.11 requests per name. */
+/** Number of smaller parts into which a refused part is split. The worst case is 1.11 requests per channel. */
 const SPLIT_FACTOR = 10;
 
 type Results = api.BroadcastResult['results'];
@@ -59,10 +59,12 @@ export async function broadcastInParts(
   return { results: parts.flat() };
 }
 
-/** A node refuses a whole request for one name. It has accepted the other parameters with the first part. */
-function isCausedByNames({ code, field, message }: LumeshError): boolean {
-  if (code === 'forbidden') return message.includes('access.users[].channels');
-  return code === 'too_large' || (code === 'invalid_argument' && field === 'channels');
+/**
+ * Returns true if some of a part's channel names can explain its error. A node refuses a whole request because of one name, and
+ * it has already accepted the user and the other parameters in the first part.
+ */
+function isCausedByNames({ code, field }: LumeshError): boolean {
+  return code === 'forbidden' || code === 'too_large' || (code === 'invalid_argument' && field === 'channels');
 }
 
 const failAll = (channels: string[], error: api.ApiError): Results => channels.map((channel) => ({ channel, error }));

@@ -13,7 +13,7 @@ from ._transport import Call
 
 CHANNELS_PER_PART = 1000
 SPLIT_FACTOR = 10
-"""A refused part is split into this many, so that even a list of only invalid names costs 1.11 requests per name."""
+"""Number of smaller parts into which a refused part is split. The worst case is 1.11 requests per channel."""
 
 
 class Broadcast:
@@ -88,7 +88,9 @@ def _part_sizes(total: int, size: int) -> list[int]:
 
 
 def _is_caused_by_names(error: LumeshError) -> bool:
-    """A node refuses a whole request for one name. It has accepted the other parameters with the first part."""
-    if error.code == "forbidden":
-        return "access.users[].channels" in error.message
-    return error.code == "too_large" or (error.code == "invalid_argument" and error.field == "channels")
+    """Returns true if some of a part's channel names can explain its error.
+
+    A node refuses a whole request because of one name, and it has already accepted the user and the other parameters
+    in the first part.
+    """
+    return error.code in ("forbidden", "too_large") or (error.code == "invalid_argument" and error.field == "channels")
