@@ -403,7 +403,8 @@ function storage(root: Command): void {
   );
   client('backup', "copy a running node's store to a directory on this machine")
     .argument('<directory>', 'a new or empty directory')
-    .option('--node <name>', 'the node to back up, with its workers (default: the node that serves the API)')
+    .option('--machine <name>', 'the node to back up, with all its workers (default: the node that serves the API)')
+    .addOption(new Option('--node <name>', 'back up only this node or worker process').conflicts('machine'))
     .action(async (target, options) =>
       (await import('./storage/backup.js')).backup(options, target, print, printError),
     );

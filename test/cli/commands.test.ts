@@ -65,7 +65,7 @@ t.test('lumesh start --workers, and storage backup of one of the workers', { ski
   });
   await client.publish('orders', 'first');
   const [{ node }] = (await client.call('nodes.list', {})).nodes;
-  const backup = lumesh('.', 'storage', 'backup', join(root, 'worker-1'), '--node', node, '--api', `127.0.0.1:${port}`);
+  const backup = lumesh('.', 'storage', 'backup', join(root, 'backup'), '--node', node, '--api', `127.0.0.1:${port}`);
   t.equal(backup.status, 0, backup.stderr);
-  t.ok(readdirSync(join(root, 'worker-1')).includes('db'));
+  t.ok(readdirSync(join(root, 'backup')).includes('db'));
 });

@@ -3,20 +3,27 @@ import { basename, dirname } from 'node:path';
 import type { BackupStart, StorageReport } from '../../node/admin/reports.js';
 import { workerId } from '../../node/workers/worker-group.js';
 
-/**
- * Returns the nodes to copy. Several nodes are the workers of one machine, in order. `named` is the value of `--node`,
- * and `started` is the response of that node or of the one that serves the API.
- */
-export function nodesToCopy(
-  directory: string,
-  named: string | undefined,
-  started: Pick<BackupStart, 'node' | 'workers'>,
-  disks: readonly string[],
-): readonly string[] {
+export interface BackupScope {
+  /** The value of `--node`, which always selects one store. */
+  readonly node?: string;
+  /** The value of `--machine`, which selects the stores of all its workers. */
+  readonly machine?: string;
+}
+
+/** Returns the nodes of the machine on which a snapshot was started, in the order of their `worker-N` directories. */
+export function workersOf(started: Pick<BackupStart, 'node' | 'workers'>, disks: readonly string[]): readonly string[] {
   const workers = started.workers ?? workersByName(started.node, disks);
-  // The first worker has the name of its machine, so only the names of the others select a single worker.
+  return workers.length === 0 ? [started.node] : workers;
+}
+
+/**
+ * Returns the nodes to copy. Without an option, these are all workers, unless the directory is named `worker-1`. Jobs that
+ * copy each worker separately use that name, and may omit `--node` for the first worker.
+ */
+export function nodesToCopy(directory: string, scope: BackupScope, workers: readonly string[]): readonly string[] {
+  if (scope.node) return [scope.node];
+  if (scope.machine) return workers;
   const [machine] = workers;
-  if (workers.length < 2 || (named && named !== machine)) return [started.node];
   // A machine can itself be called worker-1, and so can the directory of its backup.
   const isMachineDirectory = basename(directory) === machine && basename(dirname(directory)) !== machine;
   return basename(directory) === 'worker-1' && !isMachineDirectory ? [machine] : workers;

@@ -1,5 +1,5 @@
 /** `lumesh storage backup`: reads snapshots of a running machine's stores through the API, and writes them on this one. */
-import { join, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import type { BackupPart, BackupStart, StorageReport } from '../../node/admin/reports.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { StorageError } from '../../storage/files/errors.js';
@@ -8,12 +8,12 @@ import { CommandError, EXIT } from '../exit.js';
 import { formatBytes } from '../output/table.js';
 import { call } from '../remote/api-client.js';
 import type { ApiCommandOptions } from '../remote/api-commands.js';
-import { nodesToCopy, nodesWithDisks } from './backup-scope.js';
+import { type BackupScope, nodesToCopy, nodesWithDisks, workersOf } from './backup-scope.js';
 import { fetchReports } from './commands.js';
 import { progressPrinter } from './progress.js';
 
 type Print = (text: string) => void;
-type BackupOptions = ApiCommandOptions & { readonly node?: string };
+type BackupOptions = ApiCommandOptions & BackupScope;
 
 interface Copy extends BackupSummary {
   readonly node: string;
@@ -46,8 +46,14 @@ async function copyStores(
   await prepareBackup(directory);
   const reports = await fetchReports(options);
   const disks = nodesWithDisks(reports);
-  const first = await takeSnapshot(options, options.node);
-  const nodes = nodesToCopy(directory, options.node, first, disks);
+  const first = await takeSnapshot(options, options.node ?? options.machine);
+  const workers = workersOf(first, disks);
+  const nodes = nodesToCopy(directory, options, workers);
+  // The first worker has the name of its machine, so a job from before `--workers` was added selects only that worker.
+  if (workers.length > 1 && options.node === workers[0] && basename(directory) !== 'worker-1')
+    warn(
+      `warning: --node copies only the first of this machine's ${workers.length} worker processes; use --machine instead to copy all of them`,
+    );
   const omitted = disks.filter((node) => !nodes.includes(node));
   const copy = async (node: string, path: string): Promise<Copy> => {
     const snapshot = node === first.node && node === nodes[0] ? first : await takeSnapshot(options, node);
@@ -68,7 +74,10 @@ async function copyStores(
       copies.push({ ...(await copy(node, join(unfinished, name))), directory: join(directory, name) });
     }
     if (placementOf(nodes, await fetchReports(options)) !== before)
-      throw refusal(nodes[0], 'the cluster changed during the copy, so channels may have moved between its workers');
+      throw refusal(
+        nodes[0],
+        'the nodes with disks changed during the copy, so channels may have moved between its workers',
+      );
   });
   return { copies, omitted };
 }

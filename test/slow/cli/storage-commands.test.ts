@@ -131,13 +131,15 @@ t.test('Storage: a backup covers all workers, and fails while one is down', asyn
   const { output } = await backup('all', '--json');
   t.match(JSON.parse(/^\{.*/m.exec(output)![0]), { node: 'a', messages: 3 * 20, omitted: [] });
   t.strictSame(readdirSync(join(root, 'all')).sort(), ['worker-1', 'worker-2', 'worker-3', 'worker-4']);
+  t.match(await backup('first', '--node', 'a'), { code: 0, output: /only the first of .* 4 worker .*use --machine/ });
+  t.ok(readdirSync(join(root, 'first')).includes('db'));
 
   // The surplus directory prevents the restart of a worker.
   mkdirSync(join(root, 'data/worker-5'));
   const { pid } = await running.line(({ msg, node }) => msg === 'worker process is ready' && node === 'a.4');
   process.kill(pid as number, 'SIGKILL');
   await running.line(({ msg }) => msg.startsWith('a worker process exited'));
-  t.match(await backup('partial'), { code: 1, output: /its worker process a.4 is not running/ });
+  t.match(await backup('partial', '--machine', 'a'), { code: 1, output: /its worker process a.4 is not running/ });
   t.strictSame(readdirSync(join(root, 'partial')), []);
   t.match(await backup('worker-2', '--node', 'a.2'), { code: 0, output: /nodes with disks: a, a.3, a.4\./ });
 });

@@ -196,7 +196,7 @@ t.test('Growth: the backup commands of a single node still restore everything', 
   const backedUp = structuredClone(traffic.acknowledged);
   await traffic.during(async () => {
     t.match((await a.storage('backup', `${a.directory}-backup`)).stdout, 'nodes with disks: b, b.2, c, c.2.');
-    for (const { id, directory } of [b, c]) await gateway.storage('backup', `${directory}-backup`, '--node', id);
+    for (const { id, directory } of [b, c]) await gateway.storage('backup', `${directory}-backup`, '--machine', id);
   });
   await Promise.all([gateway, ...machines].map((machine) => machine.stop('SIGKILL')));
   for (const { directory } of machines) {
