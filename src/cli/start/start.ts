@@ -9,7 +9,7 @@ import { balancesSharedPorts } from '../../runtime/platform.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import { CommandError, EXIT, startFailure } from '../exit.js';
 import { checkDataDirectory, storageFlags } from '../supervisor/data-directories.js';
-import { checkWorkerPorts } from '../supervisor/flags.js';
+import { checkWorkerPorts, keepAdvertise } from '../supervisor/flags.js';
 import { DEMO, type Report, SHARING, WORKER_INDEX } from '../supervisor/ipc-messages.js';
 import { SupervisedNode } from '../supervisor/worker-ipc.js';
 import { exitSoon } from './force-exit.js';
@@ -105,13 +105,14 @@ export async function start(options: StartOptions): Promise<void> {
  * since the supervisor read it.
  */
 function loadOwnConfig({ config, set, workers }: StartOptions): { origins: Origins; loaded: Loaded } {
-  const shared: Origins = { file: config, env, flags: set };
+  const flags = keepAdvertise(set, Number(workerIndex ?? 1));
+  const shared: Origins = { file: config, env, flags };
   const loaded = loadConfig(shared);
   checkDataDirectory(loaded, Number(sharing ?? workers));
   checkWorkerPorts(loaded.config, workers);
   const own = sharing === undefined ? [] : storageFlags(loaded, Number(workerIndex), Number(sharing));
   if (own.length === 0) return { origins: shared, loaded };
-  const origins = { ...shared, flags: [...set, ...own] };
+  const origins = { ...shared, flags: [...flags, ...own] };
   return { origins, loaded: loadConfig(origins) };
 }
 

@@ -6,6 +6,18 @@ import { CommandError, EXIT } from '../exit.js';
 import type { WorkerSlot } from './worker-slot.js';
 
 /**
+ * After a rollback, a running supervisor starts workers of the older release. Before 0.14.0, they need this flag, because
+ * they would otherwise advertise the port of the first worker.
+ */
+const CLEAR_ADVERTISE = 'cluster.advertise=';
+
+/** Returns a worker's flags without the supervisor's `CLEAR_ADVERTISE`, so that it can derive its address from the setting. */
+export function keepAdvertise(flags: readonly string[], workerIndex: number): readonly string[] {
+  const position = workerIndex > 1 ? flags.lastIndexOf(CLEAR_ADVERTISE) : -1;
+  return flags.filter((_, i) => i !== position);
+}
+
+/**
  * Returns the `--set` values for a slot's next process. The first worker uses the configured cluster, gRPC and Redis
  * ports. If it chose free ports, its replacements reuse them, because other processes already know them.
  */
@@ -37,6 +49,7 @@ export function flagsOf(slot: WorkerSlot, slots: readonly WorkerSlot[], config: 
     ...shared,
     `node.id=${workerId(first.id, slot.index)}`,
     `cluster.port=${workerPort === undefined ? 0 : workerPort + slot.index - 2}`,
+    CLEAR_ADVERTISE,
     `cluster.seeds=${(joins.length > 0 ? joins : config.cluster.seeds).join(',')}`,
     'api.grpcPort=0',
     'api.redisPort=0',

@@ -1,6 +1,7 @@
 /** Checks the addresses and ports of the workers after the first. */
 import t from 'tap';
-import { checkWorkerPorts } from '../../../src/cli/supervisor/flags.js';
+import { checkWorkerPorts, flagsOf, keepAdvertise } from '../../../src/cli/supervisor/flags.js';
+import type { WorkerSlot } from '../../../src/cli/supervisor/worker-slot.js';
 import { loadConfig } from '../../../src/config/load.js';
 import { workerAdvertise } from '../../../src/node/workers/peer-address.js';
 import { createResolver } from '../../../src/peer-transport/resolver.js';
@@ -27,6 +28,20 @@ t.test('Worker address: keeps the advertised host if it is local or the port is 
 t.test('Worker address: warns if the advertised host cannot lead to a random port', async (t) => {
   t.match(await advertise('nat.test:6788'), [/^$/, /does not listen on nat.test .*set cluster.workerPort/]);
   t.match(await advertise('127.0.0.2:6788', { bind: '127.0.0.1' }), [/^$/, /advertises 127.0.0.1:7000/]);
+});
+
+t.test('Worker address: after a rollback, an older worker does not advertise the port of the first', async (t) => {
+  const peers = '127.0.0.2:6788';
+  const load = (flags: readonly string[]) => loadConfig({ flags: [`cluster.advertise=${peers}`, ...flags] }).config;
+  const slots = [{ index: 1, state: 'ready', addresses: { id: 'a', peers } }, { index: 2 }] as WorkerSlot[];
+  const flags = flagsOf(slots[1], slots, load([]), 6789);
+  t.equal(load(flags).cluster.advertise, '', 'an older worker applies all flags');
+  t.equal(load(keepAdvertise(flags, 2)).cluster.advertise, peers);
+  t.equal(
+    load(keepAdvertise(['cluster.advertise=', ...flags], 2)).cluster.advertise,
+    '',
+    "the user's own flag applies",
+  );
 });
 
 t.test('Worker ports: a range that overlaps another port or exceeds 65535 is refused', async (t) => {
