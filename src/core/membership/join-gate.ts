@@ -161,6 +161,12 @@ export class JoinGate {
     return this.deps.seeds.addresses().some((address) => this.isOwnAddress(address));
   }
 
+  /** Returns true if a seed is unresolved, or has an address that is not known to be this node's own. */
+  hasOtherSeeds(): boolean {
+    const { seeds } = this.deps;
+    return seeds.problems().length > 0 || seeds.addresses().some((address) => !this.isOwnAddress(address));
+  }
+
   isOwnAddress(address: string): boolean {
     return address === this.deps.selfAddress || this.results.get(address)?.end === 'self';
   }

@@ -45,6 +45,11 @@ export class MeshCluster {
     return this.parts.gate.isOwnSeed();
   }
 
+  /** Returns true if the seeds may include another node. */
+  hasOtherSeeds(): boolean {
+    return this.parts.gate.hasOtherSeeds();
+  }
+
   /** Returns the known `cluster.ring` of each other member, and the values in use. A roster's number of replicas takes precedence. */
   ringSettings(): { members: Map<string, RingShape>; inUse: RingShape } {
     const { membership, peers, history } = this.parts;

@@ -1,7 +1,7 @@
 /** Detects a single node's `storage.bootstrap` in the configuration of a cluster. */
 import type { Config } from '../../config/schema.js';
 
-/** Each of a machine's `workers` has multiplied the setting by their number. */
+/** In a worker process, `storage.bootstrap` is the configured value multiplied by the number of `workers`. */
 export function bootstrapWarnings({ storage, cluster }: Config, workers = 1): string[] {
   if (storage.directory === '' || storage.bootstrap > workers || cluster.seeds.length === 0) return [];
   return [

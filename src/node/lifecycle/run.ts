@@ -45,7 +45,6 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   cleanup.add(() => listeners.close());
   listeners.isReady = components.api.isReady;
   const hooks = startHooks(components, cleanup, options);
-  warnOfBootstrap(components, options);
   reportGaps(components);
   if (store !== undefined) mesh.consumers.forwarding.isOverloaded = () => components.admission.isOverloaded;
   const webhooks = new WebhookConsumers(config, components.adapterContext);
@@ -88,6 +87,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
     .then(() => (closing === undefined ? openClients(components, clients) : Promise.reject(closedEarly())))
     .then(() => witness.update())
     .then(() => hooks.check())
+    .then(createBootstrapCheck(components, options))
     .catch(async (error) => {
       await close();
       throw error;
@@ -116,10 +116,17 @@ function startHooks(components: NodeComponents, cleanup: CleanupStack, options: 
   return coverage;
 }
 
-/** The setting matters only until the node has joined a cluster, and only the first worker has the configured seeds. */
-function warnOfBootstrap({ config, store, log }: NodeComponents, { workerIndex = 1, processes }: NodeOptions): void {
-  if (workerIndex > 1 || store?.node?.rosters) return;
-  for (const warning of bootstrapWarnings(config, processes)) log.warn(warning);
+/**
+ * Returns a function that warns about `storage.bootstrap: 1` if the node started with a new data directory. It runs once the
+ * seeds are resolved, because a node that is its own only seed needs that value, as in a Helm release with one replica.
+ */
+function createBootstrapCheck({ config, store, mesh, log }: NodeComponents, options: NodeOptions): () => void {
+  const isNew = !store?.node?.rosters;
+  return () => {
+    // Only the first worker has the configured seeds.
+    if (!isNew || (options.workerIndex ?? 1) > 1 || !mesh.cluster.hasOtherSeeds()) return;
+    for (const warning of bootstrapWarnings(config, options.processes)) log.warn(warning);
+  };
 }
 
 function reportGaps({ mesh, scripts, listeners }: NodeComponents): void {

@@ -23,12 +23,19 @@ t.test('Bootstrap: config check warns about the value 1 only together with seeds
   t.notOk(await warns({ cluster, storage: { ...storage, bootstrap: 3 } }));
 });
 
-t.test('Bootstrap: a node with seeds warns only while its data directory is new', async (t) => {
-  for (const expected of [1, 0]) {
-    const lines: { level: string; message: string }[] = [];
-    const node = await startNode('a', { servers: [], cluster, storage }, quietLog(lines));
-    await until(() => node.mesh.storage.status()?.state === 'settled');
-    await node.close();
-    t.equal(lines.filter(({ message }) => isWarning(message)).length, expected);
-  }
+async function countWarnings(settings): Promise<number> {
+  const lines: { level: string; message: string }[] = [];
+  const node = await startNode('a', { servers: [], ...settings }, quietLog(lines));
+  await until(() => node.mesh.storage.status()?.state === 'settled');
+  await node.close();
+  return lines.filter(({ message }) => isWarning(message)).length;
+}
+
+t.test('Bootstrap: a node with other seeds warns only while its data directory is new', async (t) => {
+  const seeds = [...cluster.seeds, `127.0.0.1:${await claimPort()}`];
+  for (const expected of [1, 0]) t.equal(await countWarnings({ cluster: { port, seeds }, storage }), expected);
+});
+
+t.test('Bootstrap: a node that is its own only seed does not warn', async (t) => {
+  t.equal(await countWarnings({ cluster, storage: { ...storage, directory: temporaryDirectory(t) } }), 0);
 });
