@@ -67,12 +67,36 @@ export class IdleLogPacker {
 
   /** Serializes the log and returns its address. `wakeAt` is the time at which the sweep must visit it. */
   pack(channelLog: ChannelLog, wakeAt: number): number {
-    const { leaderState, epochHistory, log } = channelLog;
+    const { name, leaderState } = channelLog;
+    const replicaSet = leaderState === null ? 0 : this.replicaSetOf(name, leaderState).number;
+    return this.write(channelLog, wakeAt, replicaSet, leaderState?.lastSeqs ?? null);
+  }
+
+  /**
+   * Lets `change` remove or move the entries of a packed log, and returns the log's new address. The log keeps its replica
+   * set, so this also works while that set is outdated. `blank` is an empty log with the same name.
+   */
+  repack(blank: ChannelLog, address: number, change: (channelLog: ChannelLog) => void): number {
+    const { wakeAt } = this.peek(address);
+    const replicaSet = this.read(blank, address);
+    const lastSeqs = replicaSet === 0 ? null : readLast(this.cursor);
+    blank.log.open(address);
+    change(blank);
+    return this.write(blank, wakeAt, replicaSet, lastSeqs);
+  }
+
+  private write(
+    channelLog: ChannelLog,
+    wakeAt: number,
+    replicaSet: number,
+    lastSeqs: Map<number, number> | null,
+  ): number {
+    const { epochHistory, log } = channelLog;
     const cursor = log.end();
     const { address } = cursor;
     cursor.writeSigned(Math.round(wakeAt));
     cursor.writeNumber(log.length);
-    cursor.writeNumber(leaderState === null ? 0 : this.replicaSetOf(channelLog.name, leaderState).number);
+    cursor.writeNumber(replicaSet);
     log.save(cursor);
     cursor.writeSigned(Math.floor(channelLog.touchedAt));
     cursor.writeSigned(Math.floor(channelLog.touchedAt) - Math.floor(channelLog.createdAt));
@@ -85,7 +109,7 @@ export class IdleLogPacker {
       cursor.writeText(epoch);
       cursor.writeNumber(2 * from + (unverified ? 1 : 0));
     }
-    if (leaderState !== null) writeLast(cursor, leaderState.lastSeqs);
+    if (replicaSet !== 0) writeLast(cursor, lastSeqs);
     // Clear the log object's state, in case a stale reference to it remains.
     channelLog.leaderState = null;
     channelLog.replicaReports = null;

@@ -30,7 +30,7 @@ const INTERNAL_LOG_BYTES = 1000;
 const MIN_NAMES_BYTES = 4 * 1024 * 1024;
 /** A written log moves to the end of the eviction order at most once in this interval. */
 const ORDER_MS = 1000;
-/** An eviction passes all emptied logs, so it continues down to this share of `historyBytes` and runs rarely. */
+/** Each eviction must skip all emptied logs. It frees memory down to this share of `historyBytes`, so that it runs rarely. */
 const EVICT_TO_SHARE = 0.99;
 const SWEEP_MS = 1000;
 /**
@@ -214,19 +214,11 @@ export class LogStore {
     return typeof slot === 'number' ? this.packer.peek(slot).entries : (slot?.log.length ?? 0);
   }
 
-  /** Packs a packed log again at once, because the objects of many visited logs would fill the heap. */
+  /** Calls `change` with the log. A packed log stays packed, because the objects of many logs would fill the heap. */
   private visit(name: string, change: (channelLog: ChannelLog) => void): void {
     const slot = this.byName.get(name);
-    if (slot === undefined) return;
-    if (typeof slot !== 'number') return change(slot);
-    const { wakeAt } = this.packer.peek(slot);
-    const channelLog = this.blank(name);
-    this.packer.unpack(channelLog, slot);
-    change(channelLog);
-    if (this.pack(channelLog, wakeAt)) return;
-    this.byName.set(name, channelLog);
-    this.unpacked.add(channelLog);
-    this.schedulePack(channelLog);
+    if (typeof slot === 'number') this.byName.set(name, this.packer.repack(this.blank(name), slot, change));
+    else if (slot !== undefined) change(slot);
   }
 
   /** Schedules the log to be packed as soon as it has no pending work. */

@@ -16,14 +16,14 @@ const DEPS = {
   isInternal: (name: string) => name.startsWith('presence '),
 };
 
-function setup(some: Partial<StreamLimits> = {}) {
+function setup(some: Partial<StreamLimits> = {}, deps = DEPS) {
   const { clock, pass: run } = testClock();
   const counted: string[] = [];
   const meter = { count: (name: string) => void counted.push(name), observe: () => {} };
   const limits = { ...DEFAULTS, historyBytes: 1e9, historyMetaTtlMs: 1e9, historyCompressMs: 1e9, historyRecent: 0 };
   const dropped: string[] = [];
   const logs = new LogStore(clock, meter, { ...limits, ...some }, () => RULE, {
-    ...DEPS,
+    ...deps,
     dropped: ({ name }) => void dropped.push(name),
   });
   const add = (name: string, count: number, bytes = 1, ageMs = 0): void => {
@@ -278,6 +278,24 @@ t.test('LogStore: shrinks to a third, oldest first, and releases pages that the 
   add('newer', 10, 50_000);
   run(10);
   t.ok(logs.bytes > 2_000_000, 'the history grows again');
+});
+
+t.test('LogStore: shrinking unpacks no log that waits for its check after a change of the cluster', async (t) => {
+  const replicas = ['a'];
+  const { logs, add, run } = setup({ historyBytes: 300_000 }, { ...DEPS, digest: () => 'v', replicas: () => replicas });
+  const lastSeqs = new Map([[1, 1]]);
+  for (let i = 0; i < 20; i++) {
+    const leaderState = Object.assign(new LeaderState('a-1', 1), { ready: true, lastSeqs });
+    add(`c${i}`, 1, 10_000);
+    Object.assign(logs.get(`c${i}`), { leaderState, checkedViewDigest: 'v' });
+  }
+  run(DEFAULTS.historyAwakeMs + 2000);
+  t.equal(logs.awake().length, 0);
+  logs.packer.invalidateReplicaSets();
+  logs.shrinker.shrinkTo(0);
+  run(10);
+  t.strictSame([logs.entries, logs.awake().length, logs.isPackedUpToDate('c0')], [9, 0, false]);
+  t.strictSame(logs.find('c0')!.leaderState?.lastSeqs, lastSeqs);
 });
 
 t.test('LogStore: shrinking keeps maps, undelivered events and uncommitted entries', async (t) => {
