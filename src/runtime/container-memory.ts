@@ -4,6 +4,7 @@ import { totalmem } from 'node:os';
 import { posix } from 'node:path';
 
 export interface MemoryReading {
+  /** The memory limit, plus the swap space that the container can still use. */
   readonly limitBytes: number;
   /** The memory that the kernel cannot reclaim. It excludes the file cache. */
   readonly usedBytes: number;
@@ -63,10 +64,16 @@ function findCgroups(proc: string): Cgroup[] {
 const unescapeOctal = (text: string): string =>
   text.replace(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8)));
 
+/** Returns infinity if the file is missing or contains `max`. */
+function readLimit(path: string): number {
+  const limit = Number.parseInt(readOptional(path), 10);
+  return Number.isNaN(limit) ? Number.POSITIVE_INFINITY : limit;
+}
+
 /** Without a limit, version 2 reports `max`, and version 1 reports a huge number. */
 function limitOf({ version, directory }: Cgroup): number {
   const file = version === 2 ? 'memory.max' : 'memory.limit_in_bytes';
-  return Number(readOptional(`${directory}/${file}`)) || Number.POSITIVE_INFINITY;
+  return readLimit(`${directory}/${file}`) || Number.POSITIVE_INFINITY;
 }
 
 /** Returns the sum of the named figures in a file with one figure per line. */
@@ -88,13 +95,31 @@ function usageOf({ version, directory }: Cgroup, sockets: number): { userBytes: 
   };
 }
 
+/** Returns the number of bytes that a cgroup's own limit still allows it to swap out. */
+function swapAllowanceOf(cgroup: Cgroup): number {
+  const file = (name: string): string => `${cgroup.directory}/memory.${name}`;
+  if (cgroup.version === 2) return readLimit(file('swap.max')) - Number(readOptional(file('swap.current')));
+  // Version 1 limits the sum of memory and swap.
+  return readLimit(file('memsw.limit_in_bytes')) - limitOf(cgroup) - sumOf(readOptional(file('stat')), 'total_swap');
+}
+
+/** Returns the swap space that is left. Until it is used up, the kernel swaps at the limit and does not kill the node. */
+function freeSwapBytes(proc: string, limiting: Cgroup, all: readonly Cgroup[]): number {
+  const machineBytes = 1024 * sumOf(readOptional(`${proc}/../meminfo`), 'SwapFree:');
+  const isLegacy = limiting.version === 1;
+  const swappiness = isLegacy ? `${all[0].directory}/memory.swappiness` : `${proc}/../sys/vm/swappiness`;
+  if (machineBytes === 0 || readOptional(swappiness).trim() === '0') return 0;
+  return Math.max(0, Math.min(machineBytes, ...(isLegacy ? [limiting] : all).map(swapAllowanceOf)));
+}
+
 /**
  * Returns a reader for the cgroup with the lowest limit, or null if no cgroup limits this process. The reader assumes
  * that each of the node's `processes` is as large as this one, so the largest worker is the first to react.
  */
 export function openContainerMemory(processes: number, proc = '/proc/self'): ContainerMemory | null {
   const machineBytes = totalmem();
-  const limited = findCgroups(proc).filter((one) => limitOf(one) < machineBytes);
+  const all = findCgroups(proc);
+  const limited = all.filter((one) => limitOf(one) < machineBytes);
   const cgroup = limited.sort((a, b) => limitOf(a) - limitOf(b)).at(0);
   if (cgroup === undefined) return null;
   return {
@@ -104,7 +129,11 @@ export function openContainerMemory(processes: number, proc = '/proc/self'): Con
       const { userBytes, kernelBytes } = usageOf(cgroup, sockets * processes);
       if (limitBytes >= machineBytes || userBytes === 0) return null;
       const ownBytes = 1024 * sumOf(readOptional(`${proc}/status`), 'RssAnon:') * processes;
-      return { limitBytes, usedBytes: userBytes + kernelBytes, foreignBytes: Math.max(0, userBytes - ownBytes) };
+      return {
+        limitBytes: limitBytes + freeSwapBytes(proc, cgroup, all),
+        usedBytes: userBytes + kernelBytes,
+        foreignBytes: Math.max(0, userBytes - ownBytes),
+      };
     },
   };
 }

@@ -14,7 +14,7 @@ const V2_STAT = stat({ file: 99, sock: 7, inactive_anon: 90, active_anon: 10, ac
 
 /** Writes the files of a process with 40 MiB, and of a cgroup mount that shows the hierarchy from `root`. */
 function system(t: Test, type: string, root: string, files: Record<string, string | number>): string {
-  const folder = t.testdir();
+  const folder = join(t.testdir(), 'self');
   const mountinfo = `30 25 0:26 ${root} ${folder.replaceAll(' ', '\\040')}/fs rw shared:4 - ${type}\n`;
   for (const [name, content] of Object.entries({ mountinfo, status: 'RssAnon:\t   40960 kB\n', ...files })) {
     mkdirSync(dirname(join(folder, name)), { recursive: true });
@@ -48,6 +48,26 @@ t.test('Container memory: finds a cgroup v1 that is mounted as the root', async 
     foreignBytes: 0,
   });
 });
+
+for (const [type, files] of Object.entries({
+  [V1]: {
+    cgroup: '4:memory:/',
+    'fs/memory.limit_in_bytes': 256 * MIB,
+    'fs/memory.stat': stat({ total_inactive_anon: 250, total_swap: 28 }),
+  },
+  [V2]: { cgroup: '0::/', 'fs/memory.max': 256 * MIB, 'fs/memory.stat': V2_STAT, 'fs/memory.swap.current': 28 * MIB },
+})) {
+  t.test(`Container memory: adds the swap space that the container can still use (${type})`, async (t) => {
+    const limitWith = (more: Record<string, number>): number => {
+      const proc = system(t, type, '/', { ...files, '../meminfo': 'SwapFree:  1024000 kB', ...more });
+      return openContainerMemory(1, proc)!.read(0)!.limitBytes / MIB;
+    };
+    const swap = (mib: number): Record<string, number> =>
+      type === V1 ? { 'fs/memory.memsw.limit_in_bytes': (256 + mib) * MIB } : { 'fs/memory.swap.max': mib * MIB };
+    const neverSwaps = { [type === V1 ? 'fs/memory.swappiness' : '../sys/vm/swappiness']: 0 };
+    t.strictSame([{}, swap(128), swap(0), neverSwaps].map(limitWith), [1256, 356, 256, 256]);
+  });
+}
 
 t.test('Container memory: uses the limit of an ancestor, and is absent without any limit', async (t) => {
   const proc = system(t, V2, '/', {
