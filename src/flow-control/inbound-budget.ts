@@ -5,6 +5,7 @@
  */
 import { recordDrop } from '../core/monitoring/drop-reasons.js';
 import type { Log, Meter } from '../core/ports.js';
+import { LinkedMap } from '../core/util/linked-map.js';
 
 export interface InboundSource {
   readonly remoteAddress?: string;
@@ -20,7 +21,7 @@ const GROWTH_BYTES = 256 * 1024;
 
 export class InboundBudget {
   /** Buffered bytes per sender, oldest request first. */
-  private readonly senders = new Map<InboundSource, number>();
+  private readonly senders = new LinkedMap<InboundSource, { bytes: number }>();
   private totalBytes = 0;
   /** A lower limit that applies while the container is nearly full. */
   private reducedBytes = Number.POSITIVE_INFINITY;
@@ -36,15 +37,17 @@ export class InboundBudget {
   /** Records the size of the sender's partial request. Pass 0 when the request is complete. */
   update(sender: InboundSource, bytes: number): void {
     if (bytes < MIN_TRACKED_BYTES && this.senders.size === 0) return;
-    const before = this.senders.get(sender) ?? 0;
+    const request = this.senders.get(sender);
+    const before = request?.bytes ?? 0;
     const now = bytes < MIN_TRACKED_BYTES ? 0 : bytes;
     if (now === before) return;
+    if (now === 0) this.senders.delete(sender);
     // A smaller size means that a new request has started.
-    if (now < before) this.senders.delete(sender);
-    if (now > 0) this.senders.set(sender, now);
+    else if (request === undefined || now < before) this.senders.set(sender, { bytes: now });
+    else request.bytes = now;
     this.totalBytes += now - before;
     if (now < before) return;
-    if (this.isOverLimit) this.evictOldest();
+    this.evictOldest();
     this.grownBytes += now - before;
     if (this.grownBytes < GROWTH_BYTES) return;
     this.grownBytes = 0;
@@ -73,8 +76,9 @@ export class InboundBudget {
   }
 
   private evictOldest(): void {
-    for (const [sender, bytes] of this.senders) {
-      if (!this.isOverLimit) return;
+    while (this.isOverLimit) {
+      const { key: sender, value } = this.senders.oldest!;
+      const { bytes } = value;
       const limit = this.totalBytes > this.maxBytes ? `${this.maxBytes} bytes (maxBufferedBytes)` : 'its free memory';
       this.senders.delete(sender);
       this.totalBytes -= bytes;
