@@ -18,7 +18,7 @@ const STEPS = [
 const REFUSE_REPLACEMENTS = 0.96;
 /** In the last step, output and input may each use this share of the free memory. */
 const BUFFER_SHARE = 0.25;
-/** A node always accepts one client for each multiple of this that is free, because so few cannot be the cause. */
+/** A node always accepts as many clients as would fit into its free memory if each had this size. */
 const LARGE_CLIENT_BYTES = 64 * 1024;
 
 /** An embedded node shares its process with an application, so its own memory is estimated. */
@@ -41,7 +41,7 @@ export interface PressureOptions {
   readonly isEmbedded: boolean;
   clients(): number;
   historyBytes(): number;
-  /** These two receive infinity when their step does not apply. They may be called during a delivery. */
+  /** Both limits are infinite while their step does not apply. They may be set during a delivery. */
   limitHistory(bytes: number): void;
   limitBuffers(bytes: number): void;
 }

@@ -26,6 +26,11 @@ const CLOSING_TIMEOUT_MS = 20_000;
 /** The minimum time between two searches for backlogs, and the time that each connection adds to it. */
 const SEARCH_INTERVAL_MS = 100;
 const SEARCH_MS_PER_CONNECTION = 0.01;
+/**
+ * A buffer that keeps its size counts as not draining only after this long. The client may well be reading, because a
+ * Node.js socket reports no progress until a write is complete, and the kernel accepts data in large steps.
+ */
+const UNCHANGED_MS = 2000;
 const GROWTH_BYTES = 256 * 1024;
 
 const NONE: readonly Uint8Array[] = [];
@@ -62,8 +67,8 @@ export class OutboundBudget {
   private readonly sources: (() => Iterable<BufferedConnection>)[] = [];
   /** A lower limit that applies while the container is nearly full. */
   private reducedBytes = Number.POSITIVE_INFINITY;
-  /** The size of each buffer that was not empty in the last search for backlogs. */
-  private backlogs = new Map<BufferedConnection, number>();
+  /** The buffers that the last search found, each with its size and the time from which it counts as not draining. */
+  private backlogs = new Map<BufferedConnection, { readonly bytes: number; readonly stuckAt: number }>();
   private nextSearchAt = 0;
   private grownBytes = 0;
   /** Called after every `GROWTH_BYTES` of output that may be buffered. */
@@ -106,10 +111,21 @@ export class OutboundBudget {
   private closeBacklogs(): void {
     const earlier = this.backlogs;
     const clients = this.sources.flatMap((source) => [...source()]);
-    this.nextSearchAt = this.clock.now() + SEARCH_INTERVAL_MS + clients.length * SEARCH_MS_PER_CONNECTION;
+    const now = this.clock.now();
+    this.nextSearchAt = now + SEARCH_INTERVAL_MS + clients.length * SEARCH_MS_PER_CONNECTION;
     const { buffers, holders } = measure(clients);
-    this.backlogs = new Map(buffers.map((one) => [one.client, shareOf(one, holders)]));
-    const stuck = [...earlier].filter(([client, bytes]) => (this.backlogs.get(client) ?? 0) >= bytes);
+    this.backlogs = new Map();
+    const stuck: [client: BufferedConnection, bytes: number][] = [];
+    for (const buffer of buffers) {
+      const bytes = shareOf(buffer, holders);
+      const before = earlier.get(buffer.client);
+      let stuckAt = now + UNCHANGED_MS;
+      if (before !== undefined && bytes >= before.bytes) {
+        stuckAt = bytes > before.bytes ? now : before.stuckAt;
+        if (stuckAt <= now) stuck.push([buffer.client, before.bytes]);
+      }
+      this.backlogs.set(buffer.client, { bytes, stuckAt });
+    }
     let sum = stuck.reduce((total, [, bytes]) => total + bytes, 0);
     for (const [client, bytes] of stuck.sort((a, b) => b[1] - a[1])) {
       if (sum <= this.reducedBytes) return;

@@ -97,6 +97,21 @@ t.test('OutboundBudget: a temporary limit closes only the largest buffers that d
   t.strictSame(closed, ['stalled']);
 });
 
+t.test('OutboundBudget: a temporary limit gives a client time to receive one large message', async (t) => {
+  const { clock, pass } = testClock();
+  const budget = new OutboundBudget(1e9, clock);
+  let isClosed = false;
+  const client = { socketBufferedBytes: 9000, evict: () => (isClosed = true) };
+  budget.track(() => [client]);
+  const isClosedAfter = (ms: number): boolean => {
+    pass(ms);
+    budget.shrinkTo(1000);
+    clock.endTurn();
+    return isClosed;
+  };
+  t.strictSame([0, 250, 1000, 1000].map(isClosedAfter), [false, false, false, true]);
+});
+
 t.test('OutboundBudget: a temporary limit counts shared buffers once', async (t) => {
   const { clock, pass } = testClock();
   const budget = new OutboundBudget(1e9, clock);
@@ -106,7 +121,7 @@ t.test('OutboundBudget: a temporary limit counts shared buffers once', async (t)
   budget.track(() => clients);
   const closedAt = (limit: number): number => {
     budget.shrinkTo(limit);
-    pass(250);
+    pass(2500);
     return closed;
   };
   t.strictSame([1000, 1000, 100].map(closedAt), [0, 0, 2]);
