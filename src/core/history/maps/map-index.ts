@@ -176,8 +176,10 @@ export class MapIndex {
 
   /** The payload is copied, because a view would keep a whole network buffer or page in memory. */
   private set({ key, data, binary, headers, offset, at, version, versionEpoch }: Value): void {
-    const value = { key, data: new Uint8Array(data), binary, headers, offset, at, version, versionEpoch };
     const before = this.values.get(key);
+    // The map keeps the string of the first write, so the new value shares it instead of holding a second copy.
+    key = before?.key ?? key;
+    const value = { key, data: new Uint8Array(data), binary, headers, offset, at, version, versionEpoch };
     this.release(key);
     this.values.set(key, value);
     this.bytes += sizeOf(value) - (before === undefined ? 0 : sizeOf(before));
