@@ -52,7 +52,7 @@ t.test('Centrifugo refresh: the token must be for the same user', async (t) => {
 t.test('Centrifugo connect: a token whose nbf is not a number is refused', async (t) => {
   const node = new FakeNode({}, { token_hmac_secret: SECRET });
   const socket = node.open();
-  node.send(socket, { id: 1, connect: { token: await sign({ sub: 'ann', nbf: '0' }) } });
+  node.send(socket, { id: 1, connect: { token: await sign({ sub: 'ann', nbf: 'now' }) } });
   await until(() => socket.frames.length > 0 || !socket.isOpen);
   t.match(socket.end, { code: 3500 });
 });

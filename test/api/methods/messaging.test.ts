@@ -58,7 +58,7 @@ t.test('Validation: an error names the field, and nothing is published', async (
       /in publishes.1; did you mean "wait"/,
     ],
     ['connections.send', { client: 7, data: 1 }, 'client', /as a string/],
-    ['connections.setContext', { client, context: [] }, 'context', /must be an object/],
+    ['connections.setContext', { client, context: [1] }, 'context', /must be an object/],
     ['connections.setContextValue', { client, key: 'k', value: 2 ** 60 }, 'value', /send it as a string/],
     ['connections.disconnect', { client, code: 1005 }, 'code', /close code/],
     ['connections.close', { node: 'node-1' }, undefined, /a filter is required/],

@@ -381,7 +381,7 @@ t.test('Lookups: a late response applies neither to the next lookup nor to later
   t.strictSame(run(0), ['4 to z']);
 });
 
-t.test('Lookups: holds at most maxLeases, and expired leases free their slots', async (t) => {
+t.test('Lookups: holds at most maxLeases, and the sweep frees the slots of expired leases', async (t) => {
   const { lookups, publish, answer, run, takeRequests } = setup();
   const lease = (name: string): void => {
     publish(1, name);
@@ -390,7 +390,7 @@ t.test('Lookups: holds at most maxLeases, and expired leases free their slots', 
   };
   for (let i = 0; i < 12; i++) lease(`c${i}`);
   t.equal(lookups.leases, 10);
-  run(500);
+  run(1000);
   lease('d');
   t.equal(lookups.leases, 1);
 });

@@ -47,6 +47,7 @@ function routing(count = 3, limits: object = {}) {
     selfId: 'me',
     digest: 'd',
     inView,
+    view: { shape: { replicateAllUpTo: 2 } },
     all: () => inView,
     unsynced: () => inView.filter(({ synced }) => synced !== 'd'),
     mismatched: () => inView.filter(({ announced }) => announced !== 'd'),
@@ -79,7 +80,6 @@ function routing(count = 3, limits: object = {}) {
       stalledRequestMs: 300,
       floodsPerSecond: 1,
       floodBurst: 2,
-      replicateAllUpTo: 2,
       ...limits,
     },
   );
