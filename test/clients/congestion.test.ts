@@ -2,6 +2,8 @@ import t, { type Test } from 'tap';
 
 const load = (name: string) => import(new URL(`../../clients/typescript/dist/${name}.js`, import.meta.url).href);
 const [{ Transport }, { LumeshError }] = await Promise.all([load('transport'), load('error')]);
+const overloaded = new LumeshError({ code: 'overloaded', message: '', retry: true, executed: false });
+const timeout = new LumeshError({ code: 'timeout', message: '', retry: true }, { cause: new Error('aborted') });
 
 /** Starts calls on a virtual clock. `round` ends the attempts in flight, and returns the number of those that follow. */
 function startBacklog(t: Test, count: number) {
@@ -30,8 +32,6 @@ function startBacklog(t: Test, count: number) {
 
 t.test('lumesh-client: halves its requests in flight after slow refusals or timeouts, and then recovers', async (t) => {
   const { round, drain } = startBacklog(t, 1600);
-  const overloaded = new LumeshError({ code: 'overloaded', message: '', retry: true });
-  const timeout = new LumeshError({ code: 'timeout', message: '', retry: true }, { cause: new Error('aborted') });
   t.equal(await round(0.1, overloaded), 256, 'fast refusals change nothing');
   for (const count of [128, 64]) t.equal(await round(1, overloaded), count);
   for (const count of [32, 16, 16]) t.equal(await round(2, timeout), count);
@@ -40,9 +40,23 @@ t.test('lumesh-client: halves its requests in flight after slow refusals or time
   await drain(0);
 });
 
-t.test('lumesh-client: sends no waiting call whose response would come after its deadline', async (t) => {
-  const outcomes = ['confirmed', 'timeout, executed: false'];
-  t.strictSame(await startBacklog(t, 6 * 256).drain(7), { outcomes, seconds: 21 });
+t.test('lumesh-client: during an overload, sends no waiting call whose response would be late', async (t) => {
+  const outcomes = ['overloaded, executed: false', 'confirmed', 'timeout, executed: false'];
+  const { round, drain } = startBacklog(t, 6 * 256);
+  await round(1, overloaded);
+  t.strictSame(await drain(7), { outcomes, seconds: 22 });
+});
+
+t.test('lumesh-client: keeps its limit after a frozen node, unless later attempts time out too', async (t) => {
+  const { round, drain } = startBacklog(t, 3 * 256);
+  for (const count of [256, 128]) t.equal(await round(10, timeout), count);
+  await drain(0);
+});
+
+t.test('lumesh-client: sends fast calls that have waited behind slow ones', async (t) => {
+  const { round, drain } = startBacklog(t, 4 * 256);
+  for (let i = 0; i < 3; i++) await round(8);
+  t.strictSame(await drain(1), { outcomes: ['confirmed'], seconds: 25 });
 });
 
 t.test('lumesh-client: completes a backlog that takes 25 seconds', async (t) => {

@@ -14,11 +14,14 @@ const SLOW_GROWTH = 0.1;
 const SAMPLES = 32;
 /** A call that would finish this long before its deadline is always sent. */
 const MAX_MARGIN_SECONDS = 5;
+/** The nodes count as overloaded for this long after a reduction. A first timeout is remembered for the same time. */
+const OVERLOAD_SECONDS = 60;
 
 export class Congestion {
   /** The number of requests that may be in flight. It can have a fraction. */
   limit: number;
   private reducedAt = -Infinity;
+  private firstTimeoutAt = -Infinity;
   private averageSeconds = 0;
 
   constructor(private readonly maxInFlight: number) {
@@ -32,8 +35,11 @@ export class Congestion {
     const hasResponse = error?.cause === undefined;
     if (hasResponse) this.averageSeconds += (now - sentAt - this.averageSeconds) / SAMPLES;
     if (isSlow && error?.code === (hasResponse ? 'overloaded' : 'timeout')) {
-      // Attempts that fail together, as on a frozen node, reduce the limit only once.
-      if (sentAt < this.reducedAt) return;
+      if (!hasResponse && now - this.firstTimeoutAt > OVERLOAD_SECONDS) this.firstTimeoutAt = now;
+      // The first timeouts may come from one frozen node, so they show an overload only if a later attempt times out too.
+      const showsOverload = hasResponse || this.isOverloaded(now) || sentAt >= this.firstTimeoutAt;
+      // Attempts that fail together reduce the limit only once.
+      if (!showsOverload || sentAt < this.reducedAt) return;
       this.reducedAt = now;
       this.limit = Math.max(this.limit / 2, MIN_LIMIT);
     } else if (hasResponse) this.limit += isSlow && now - this.reducedAt < CAUTION_SECONDS ? SLOW_GROWTH : 1;
@@ -41,7 +47,13 @@ export class Congestion {
   }
 
   /** Returns the time that a call must have left after it has waited for a slot. */
-  neededSeconds(timeoutSeconds: number): number {
+  neededSeconds(timeoutSeconds: number, now: number): number {
+    // On healthy nodes, a slow call does not predict the duration of the next one.
+    if (!this.isOverloaded(now)) return 0;
     return Math.min(3 * this.averageSeconds, this.averageSeconds + MAX_MARGIN_SECONDS, timeoutSeconds / 3);
+  }
+
+  private isOverloaded(now: number): boolean {
+    return now - this.reducedAt < OVERLOAD_SECONDS;
   }
 }

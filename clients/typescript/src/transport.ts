@@ -171,7 +171,8 @@ export class Transport {
   ): Promise<Release> {
     const seconds = Math.max(secondsLeft() - RESPONSE_RESERVE_SECONDS, secondsLeft() / 2, 0);
     const release = await this.slots.wait(seconds, lastError !== undefined, signal);
-    if (release !== null && secondsLeft() >= this.congestion.neededSeconds(timeoutSeconds)) return release;
+    const neededSeconds = this.congestion.neededSeconds(timeoutSeconds, performance.now() / 1000);
+    if (release !== null && secondsLeft() >= neededSeconds) return release;
     release?.();
     signal?.throwIfAborted();
     const message =

@@ -18,6 +18,8 @@ SAMPLES = 32
 """The average covers about this many responses, so that one slow call does not end the waiting ones."""
 MAX_MARGIN_SECONDS = 5.0
 """A call that would finish this long before its deadline is always sent."""
+OVERLOAD_SECONDS = 60.0
+"""The nodes count as overloaded for this long after a reduction. A first timeout is remembered for the same time."""
 
 
 class Congestion:
@@ -27,6 +29,7 @@ class Congestion:
         self._slots = max_in_flight
         """The number of slots that are free or in use. It follows the limit as calls release their slots."""
         self._reduced_at = float("-inf")
+        self._first_timeout_at = float("-inf")
         self._average_seconds = 0.0
         self._lock = threading.Lock()
 
@@ -39,8 +42,13 @@ class Congestion:
             if has_response:
                 self._average_seconds += (now - sent_at - self._average_seconds) / SAMPLES
             if is_slow and error is not None and error.code == ("overloaded" if has_response else "timeout"):
-                # Attempts that fail together, as on a frozen node, reduce the limit only once.
-                if sent_at >= self._reduced_at:
+                if not has_response and now - self._first_timeout_at > OVERLOAD_SECONDS:
+                    self._first_timeout_at = now
+                # The first timeouts may come from one frozen node, so they show an overload only if a later attempt
+                # times out too.
+                shows_overload = has_response or self._is_overloaded(now) or sent_at >= self._first_timeout_at
+                # Attempts that fail together reduce the limit only once.
+                if shows_overload and sent_at >= self._reduced_at:
                     self._reduced_at = now
                     self._limit = max(self._limit / 2, MIN_LIMIT)
             elif has_response:
@@ -54,6 +62,12 @@ class Congestion:
             self._slots += change
             return 1 + change
 
-    def needed_seconds(self, timeout_seconds: float) -> float:
+    def needed_seconds(self, timeout_seconds: float, now: float) -> float:
         """Returns the time that a call must have left after it has waited for a slot."""
+        # On healthy nodes, a slow call does not predict the duration of the next one.
+        if not self._is_overloaded(now):
+            return 0.0
         return min(3 * self._average_seconds, self._average_seconds + MAX_MARGIN_SECONDS, timeout_seconds / 3)
+
+    def _is_overloaded(self, now: float) -> bool:
+        return now - self._reduced_at < OVERLOAD_SECONDS

@@ -163,8 +163,9 @@ class Attempts(Generic[ResultT]):
         return max(seconds - RESPONSE_RESERVE_SECONDS, seconds / 2)
 
     def _has_waited_too_long(self, congestion: Congestion, asked_at: float) -> bool:
-        has_waited = self._needs_slot and time.monotonic() - asked_at > MIN_WAIT_SECONDS
-        return has_waited and self._seconds_left() < congestion.needed_seconds(self._timeout_seconds)
+        now = time.monotonic()
+        has_waited = self._needs_slot and now - asked_at > MIN_WAIT_SECONDS
+        return has_waited and self._seconds_left() < congestion.needed_seconds(self._timeout_seconds, now)
 
     @contextmanager
     def _recorded_in(self, congestion: Congestion) -> Iterator[None]:

@@ -4,7 +4,8 @@ import asyncio
 from types import SimpleNamespace
 
 import pytest
-from lumesh_client import AsyncLumesh, _async_http, _transport
+from lumesh_client import AsyncLumesh, LumeshError, _async_http, _transport
+from lumesh_client._congestion import Congestion
 from lumesh_client._http import Response
 
 CONFIRMED = Response(200, None, b'{"delivered":0,"failed":0,"unconfirmed":[],"position":null,"duplicate":false}')
@@ -47,7 +48,22 @@ def test_slow_refusals_halve_the_requests_in_flight(run_backlog):
 
 
 def test_a_waiting_call_is_not_sent_if_its_response_would_be_late(run_backlog):
-    assert run_backlog(320, 5 * [(7, CONFIRMED)]) == [64, 64, 64, 0, 0]
+    sizes = run_backlog(320, [(1, OVERLOADED)] + 4 * [(7, CONFIRMED)])
+    assert all(sizes[:4])
+    assert sizes[4] == 0
+
+
+def test_fast_calls_are_sent_after_waiting_behind_slow_ones(run_backlog):
+    assert run_backlog(256, 3 * [(8, CONFIRMED)] + [(1, CONFIRMED)]) == 4 * [64]
+
+
+def test_only_repeated_timeouts_reduce_the_limit():
+    timeout = LumeshError("timeout", "", retry=True)
+    timeout.__cause__ = TimeoutError()
+    congestion = Congestion(64)
+    for sent_at, freed_slots in [(0, 1), (1, 1), (10, 0)]:
+        congestion.record(sent_at, sent_at + 10, timeout)
+        assert congestion.release() == freed_slots
 
 
 def test_a_backlog_of_25_seconds_completes(run_backlog):
