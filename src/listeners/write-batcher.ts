@@ -29,6 +29,8 @@ export class WriteBatcher implements OutputThrottle {
   /** The current tick number, which callers use to do work once per tick. */
   number = 1;
   private scheduled = false;
+  /** The time at which this tick was scheduled, or null once its sends have been written. */
+  private scheduledAt: number | null = null;
   /**
    * The sockets to flush, with the position of each flush at the same index in `places`. A socket appears again if
    * topic messages lie between its sends.
@@ -51,6 +53,11 @@ export class WriteBatcher implements OutputThrottle {
   /** The position of a new send relative to the queued topic messages. */
   get place(): number {
     return this.topics.length;
+  }
+
+  /** The current time, which may be up to one tick old. It saves a clock read for each write. */
+  get coarseNow(): number {
+    return this.scheduledAt ?? this.clock.now();
   }
 
   /** Schedules a flush of the socket's sends at the current position. */
@@ -118,12 +125,14 @@ export class WriteBatcher implements OutputThrottle {
   private schedule(): void {
     if (this.scheduled) return;
     this.scheduled = true;
+    this.scheduledAt = this.clock.now();
     this.clock.defer(this.run);
   }
 
   private readonly run = (): void => {
     this.scheduled = false;
     this.flush();
+    this.scheduledAt = null;
     this.number++;
     this.pendingUs = 0;
     const { callbacks } = this;

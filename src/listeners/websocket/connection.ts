@@ -365,7 +365,7 @@ export class WebSocketConnection
   }
 
   private countWrite(payloadBytes: number, frames: number): void {
-    this.readProgress.add(payloadBytes + frames * FRAME_HEADER_BYTES, this.shared.clock.now());
+    this.readProgress.add(payloadBytes + frames * FRAME_HEADER_BYTES, this.shared.batcher.coarseNow);
   }
 
   /** Charges written bytes to the node-wide budget if the socket is buffering. */
@@ -557,6 +557,7 @@ export class WebSocketConnection
     // The deadline must include the time to read the coalesced messages.
     this.writeCoalesced();
     const now = this.shared.clock.now();
+    this.readProgress.limitToBuffers(this.socketBufferedBytes, now);
     // A repeated probe keeps the first deadline, so that further messages cannot keep a lost connection open.
     this.answerDueAt ||= now + this.readProgress.remainingMs(now) + ROUND_TRIP_MS;
     this.sendPing();
@@ -573,6 +574,7 @@ export class WebSocketConnection
 
   ping(): void {
     this.sendPing();
+    this.readProgress.limitToBuffers(this.socketBufferedBytes, this.shared.clock.now());
     this.bytesBeforePing = this.bytesSinceActivity;
   }
 

@@ -44,6 +44,11 @@ export class ReadProgress {
     this.limitUnread(Math.min(unreadBytes, maxBackpressureBytes + KERNEL_BYTES), now);
   }
 
+  /** Lowers the estimate to the most that can still be in transit: the socket's buffer and that of the kernel. */
+  limitToBuffers(socketBufferedBytes: number, now: number): void {
+    this.limitUnread(socketBufferedBytes + KERNEL_BYTES, now);
+  }
+
   private limitUnread(bytes: number, now: number): void {
     this.unconfirmedBytes = Math.min(this.unconfirmedBytes, bytes);
     this.readBy = Math.min(this.readBy, now + this.msFor(bytes));

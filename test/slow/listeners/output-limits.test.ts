@@ -177,3 +177,22 @@ for (const sendsRequest of [false, true]) {
     }
   });
 }
+
+t.test('Idle timeout: output that no buffer can still hold does not keep a lost connection open', async (t) => {
+  for (const size of ROOM_SIZES) {
+    const { script, clock, client, publish } = await startRoom(t, 'WebSocket', size, {
+      idleTimeoutSeconds: 10,
+      minBytesPerSecond: 100_000,
+    });
+    let received = 0;
+    client.removeAllListeners('message').on('message', () => received++);
+    // Reading all 10 MB would take 100 seconds at that rate.
+    for (let sent = 200; sent <= 10_000; sent += 200) {
+      publish(200);
+      await until(() => received === sent);
+    }
+    client.pause();
+    await clock.advance(65_000);
+    t.equal(script.closes.all[0]?.error, 'idle timeout', `${size} subscribers`);
+  }
+});
