@@ -34,8 +34,8 @@ export function limitHeapGrowth(): void {
 
 /**
  * If most objects from one place in the code survive, V8 allocates that place's later objects in the old generation
- * ("pretenuring"). This happens to the metadata of durable channels while their cache fills. Once the cache is full, most
- * of that metadata is short-lived, and only full collections could free it.
+ * ("pretenuring"). This happens to the publishes of a broadcast while they wait for another node, and to the metadata of
+ * durable channels while their cache fills. Most of the later objects are short-lived, but only full collections could free them.
  */
 export function disablePretenuring(): void {
   setV8Flag('--no-allocation-site-pretenuring');

@@ -57,7 +57,7 @@ export async function start(options: StartOptions): Promise<void> {
   process.on('disconnect', requestShutdown);
   const { createNodeFrom } = await import('../../node/index.js');
   // This precedes the node, because code that V8 has already optimized would ignore the flag.
-  if (loaded.config.storage.directory !== '') disablePretenuring();
+  disablePretenuring();
   try {
     const siblings = sharing === undefined ? undefined : new SupervisedNode();
     siblings?.reportLoading(loaded.config.storage.directory !== '');
