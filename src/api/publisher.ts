@@ -19,8 +19,10 @@ import {
 import type { PublishRefusal } from '../core/message/publish-refusal.js';
 import { type ErrorName, MeshError, notExecuted } from '../errors.js';
 import type { Backplane } from './backplane.js';
+import { describeError } from './methods/error.js';
 import { metadataOf } from './methods/payload.js';
 import type { Receipt } from './methods/publishing.js';
+import type { ResultOf } from './methods/table.js';
 
 export type PublishTarget = Pick<Backplane, 'publish' | 'rules'>;
 /** After an error, only `unconfirmed` of the result is meaningful. */
@@ -78,8 +80,8 @@ export function coreOptions({
     key,
     exclude,
     erases,
-    ...(edit && { edit }),
-    ...(asString && { metadata: metadataOf({ asString }) }),
+    edit: edit || undefined,
+    metadata: asString ? metadataOf({ asString }) : undefined,
     ifPosition: ifPosition === undefined ? undefined : parsePosition(ifPosition)!,
   };
 }
@@ -118,6 +120,18 @@ export const refusalError = (refusal: PublishRefusal): MeshError => failureError
 export function receiptOf({ success, fail, unconfirmed, position, kind }: WriteSuccess): Receipt {
   const at = position === undefined ? null : formatPosition(position);
   return { delivered: success, failed: fail, unconfirmed, position: at, duplicate: kind === 'duplicate' };
+}
+
+/** Returns one entry of the results of a broadcast or batch. */
+export function channelResultOf(
+  channel: string,
+  error: MeshError | null,
+  result: WriteSuccess,
+): ResultOf<'batch'>['results'][number] {
+  if (error !== null) return { channel, error: describeError(error) };
+  // The fields are listed because an object spread with added fields is slow.
+  const { delivered, failed, unconfirmed, position, duplicate } = receiptOf(result);
+  return { channel, delivered, failed, unconfirmed, position, duplicate };
 }
 
 /** Returns the backplane for one publish, which records an OpenTelemetry span if the caller asks for one. */

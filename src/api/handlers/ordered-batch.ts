@@ -1,9 +1,8 @@
 /** Implements `batch` with `ordered: true`. Each channel's messages succeed or fail independently of the other channels. */
 import { type OrderedTarget, publishInOrder } from '../../core/mesh/ordered-publishes.js';
-import { describeError } from '../methods/error.js';
 import { decodePayload } from '../methods/payload.js';
 import type { ParamsOf, ResultOf } from '../methods/table.js';
-import { coreOptions, receiptOf, report } from '../publisher.js';
+import { channelResultOf, coreOptions, report } from '../publisher.js';
 
 type Publishes = ParamsOf<'batch'>['publishes'];
 type Results = ResultOf<'batch'>;
@@ -25,8 +24,7 @@ export function publishOrderedBatch(
     publishInOrder(target, performance, ofChannel, (outcomes) => {
       for (const [i, index] of indexes.entries())
         report(outcomes[i], (error, result) => {
-          results[index] =
-            error === null ? { channel, ...receiptOf(result) } : { channel, error: describeError(error) };
+          results[index] = channelResultOf(channel, error, result);
         });
       pending--;
       if (pending === 0) done({ results });

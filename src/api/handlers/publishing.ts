@@ -6,11 +6,11 @@ import { NO_COUNTS } from '../../core/message/outcome.js';
 import { MeshError } from '../../errors.js';
 import type { Backplane } from '../backplane.js';
 import { withCurrentNames } from '../former-names.js';
-import { describeError } from '../methods/error.js';
 import { decodePayload } from '../methods/payload.js';
 import type { PUBLISH_METHODS } from '../methods/publishing.js';
 import type { Handlers, ParamsOf, ResultOf } from '../methods/table.js';
 import {
+  channelResultOf,
   type Published,
   type PublisherOptions,
   receiptOf,
@@ -36,8 +36,8 @@ export function publishHandlers(backplane: Backplane): Handlers<keyof typeof PUB
       if (refused !== null) fail(refused);
     },
     broadcast(params: BroadcastParams, done, fail, context) {
-      const payload = decodePayload(params);
-      const all = [...new Set(params.channels)].map((channel) => [{ channel, ...payload }, params] as const);
+      const { data, binary } = decodePayload(params);
+      const all = [...new Set(params.channels)].map((channel) => [{ channel, data, binary }, params] as const);
       publishAll(tracedBackplane(backplane, context), all, done, params.stopsAtRefusal && fail);
     },
     batch({ publishes, ordered }, done, _fail, context) {
@@ -66,12 +66,12 @@ function publishAll(
   done: (results: Results) => void,
   stop?: (error: MeshError) => void,
 ): void {
-  const results: Results['results'][number][] = [];
+  const results: Results['results'][number][] = new Array(all.length);
   let pending = all.length;
-  for (const [index, [message, options]] of all.entries()) {
-    const { channel } = message;
+  for (let index = 0; index < all.length; index++) {
+    const [message, options] = all[index];
     const published: Published = (error, result) => {
-      results[index] = error === null ? { channel, ...receiptOf(result) } : { channel, error: describeError(error) };
+      results[index] = channelResultOf(message.channel, error, result);
       if (--pending === 0) done({ results });
     };
     const refused = validateAndPublish(backplane, message, options, published);

@@ -118,10 +118,13 @@ export class BatchLookups {
     return channels.matching(name).length === 0;
   }
 
-  /** Asks an owner that is not silent, or else all silent ones. Returns false if the lookup is not worth a longer wait. */
+  /**
+   * Asks the first owner that is not silent, or all owners if every replica of the channel is silent. Returns false if it
+   * can do neither, in which case the publish reserves its key.
+   */
   private askNextOwner(lookup: ChannelLookup): boolean {
     const { owners, peers } = this.parts;
-    const silent: Owner[] = [];
+    let silent = NO_OWNERS;
     for (const nodeId of owners.toAskByName(lookup.channel)) {
       const peer = peers.find(nodeId);
       if (!peer?.session || !peer.supports(BATCH_LOOKUP)) continue;
@@ -131,9 +134,14 @@ export class BatchLookups {
         this.add(owner, lookup);
         return true;
       }
-      silent.push(owner);
+      silent = [...silent, owner];
     }
-    // If all replicas of the key are silent, a reservation would wait just as long, and add load to nodes that may be busy.
+    return this.askSilentOwners(lookup, silent);
+  }
+
+  /** Asks only if all replicas of the key are silent, because a reservation would then wait just as long and add more load. */
+  private askSilentOwners(lookup: ChannelLookup, silent: readonly Owner[]): boolean {
+    const { peers } = this.parts;
     const isSilent = (nodeId: string): boolean => silent.some(({ requests }) => requests.peer.nodeId === nodeId);
     if (silent.length === 0 || !peers.view.ring.replicas(lookup.channel).every(isSilent)) return false;
     for (const owner of silent) this.add(owner, lookup);
@@ -185,24 +193,27 @@ export class BatchLookups {
   private readonly send = (peer: Peer, batch: Batch): SentRequest<Batch> => {
     const id = ++this.lastRequestId;
     const { digest, members } = this.parts.peers.view;
-    const nodeIdAt = (index: number): string => members[index].nodeId;
+    const rowsOf = (indexes: readonly number[]): FoundRoute['rows'] =>
+      indexes.length === 0 ? NO_ROWS : this.parts.lookups.rowsOf(indexes.map((index) => members[index].nodeId));
     const channels = batch.lookups.map(({ channel }) => channel);
     this.ports.meter.count('lookups_total');
     this.request.send(peer.nodeId, { digest, channels }, (response) => {
       batch.owner.requests.complete(id);
       batch.owner.unanswered--;
       batch.owner.awaited.delete(batch);
-      for (let i = 0; i < channels.length; i++) this.finish(batch.lookups[i], response?.[i]?.map(nodeIdAt));
+      const { lookups } = batch;
+      for (let i = 0; i < lookups.length; i++) {
+        const indexes = response?.[i];
+        this.finish(lookups[i], indexes === undefined ? null : rowsOf(indexes));
+      }
     });
     return { lookup: batch, id, digest, sentAt: this.ports.clock.now(), covers: channels.length };
   };
 
-  private finish(lookup: ChannelLookup, nodes: readonly string[] | undefined): void {
+  private finish(lookup: ChannelLookup, rows: FoundRoute['rows'] | null): void {
     if (lookup.isDone) return;
     lookup.isDone = true;
-    if (nodes === undefined) return lookup.done(null);
-    const rows = nodes.length === 0 ? NO_ROWS : this.parts.lookups.rowsOf(nodes);
-    lookup.done({ rows, round: lookup.round, peerChanges: lookup.peerChanges });
+    lookup.done(rows && { rows, round: lookup.round, peerChanges: lookup.peerChanges });
   }
 
   /** Passes the lookups of a silent owner on to the next one (rule 17). The first response is used. */
@@ -218,8 +229,7 @@ export class BatchLookups {
       owner.requests.checkSilence(dueAt, lookupHedgeMs);
       if (!owner.requests.isSilent) return this.watch(owner);
       for (const batch of owner.awaited) {
-        for (const lookup of batch.lookups)
-          if (!lookup.isDone && !this.askNextOwner(lookup)) this.finish(lookup, undefined);
+        for (const lookup of batch.lookups) if (!lookup.isDone && !this.askNextOwner(lookup)) this.finish(lookup, null);
       }
       owner.awaited.clear();
     });

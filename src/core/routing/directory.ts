@@ -170,6 +170,7 @@ export class Directory {
 
   /** Returns the registered nodes and every member that has not synced its registrations for this view. */
   interested(channel: ChannelState): string[] {
+    if (channel.rows.length === 0 && channel.interest === null && this.peers.unsynced().length === 0) return [];
     const nodes = this.registeredNodes(channel);
     for (const { nodeId } of this.peers.unsynced()) nodes.add(nodeId);
     return [...nodes];
