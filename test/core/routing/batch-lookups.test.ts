@@ -82,6 +82,24 @@ t.test('BatchLookups: a busy channel obtains a lease, and then needs no request'
   t.strictSame([got.length, count(FIND), lookups.length], [10, 2, 1]);
 });
 
+t.test('BatchLookups: publishes with and without keys keep their order', async (t) => {
+  const { stage, subscribe } = setUp();
+  const node = stage.node(GATEWAY);
+  const prefixes = [undefined, KEY, 'own'];
+  for (const gapMs of [0, 1])
+    for (const first of prefixes)
+      for (const second of prefixes) {
+        const channel = `${gapMs}:${first}:${second}`;
+        const got = subscribe(0, channel);
+        for (const [i, prefix] of [first, second, KEY, undefined].entries()) {
+          stage.sim.time.turn(node, () => node.mesh.publish(messageOf(channel, `${i}`), { key: prefix && prefix + i }));
+          stage.run(gapMs);
+        }
+        stage.until('all messages have arrived', () => got.length === 4);
+        t.strictSame(got, ['0', '1', '2', '3'], channel);
+      }
+});
+
 t.test('BatchLookups: a response does not apply to a publish that began after its request', async (t) => {
   const { stage, start, subscribe, count, holdResponses } = setUp();
   holdResponses();
