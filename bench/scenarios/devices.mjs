@@ -166,7 +166,7 @@ const aim = (limit, of) => ({ aim: { limit, of } });
 const RECOVERY = {
   seconds: lower('Seconds until all devices are back', {
     ...aim(30),
-    headline: 'Killed node, 3 disks against Redis memory: seconds to recover',
+    headline: 'Killed node, 3 disks against Redis: seconds to recover',
   }),
   out: lower('Devices that did not return within 120 seconds', aim(0)),
   timeouts: lower('Timeouts per device', aim(0.5)),
