@@ -26,6 +26,8 @@ const CLOSING_TIMEOUT_MS = 20_000;
 /** The minimum time between two searches for backlogs, and the time that each connection adds to it. */
 const SEARCH_INTERVAL_MS = 100;
 const SEARCH_MS_PER_CONNECTION = 0.01;
+/** A search that includes the kernel's buffers takes longer, so it runs less often. */
+const KERNEL_SEARCH_MS_PER_CONNECTION = 0.03;
 /**
  * A buffer that keeps its size counts as not draining only after this long. The client may well be reading, because a
  * Node.js socket reports no progress until a write is complete, and the kernel accepts data in large steps.
@@ -35,6 +37,9 @@ const GROWTH_BYTES = 256 * 1024;
 
 const NONE: readonly Uint8Array[] = [];
 
+/** The bytes that the kernel holds for each client that has stopped receiving. */
+export type KernelBacklogs = ReadonlyMap<BufferedConnection, number>;
+
 interface Buffered {
   readonly client: BufferedConnection;
   readonly own: number;
@@ -42,11 +47,15 @@ interface Buffered {
 }
 
 /** Returns the connections that buffer anything, and the number of holders of each shared buffer. */
-function measure(clients: readonly BufferedConnection[]): { buffers: Buffered[]; holders: Map<Uint8Array, number> } {
+function measure(
+  clients: readonly BufferedConnection[],
+  kernel: KernelBacklogs | null = null,
+): { buffers: Buffered[]; holders: Map<Uint8Array, number> } {
   const buffers: Buffered[] = [];
   const holders = new Map<Uint8Array, number>();
   for (const client of clients) {
-    const { socketBufferedBytes: own, sharedBuffers: shared = NONE } = client;
+    const { socketBufferedBytes, sharedBuffers: shared = NONE } = client;
+    const own = socketBufferedBytes + (kernel?.get(client) ?? 0);
     if (own > 0 || shared.length > 0) buffers.push({ client, own, shared });
     for (const buffer of shared) holders.set(buffer, (holders.get(buffer) ?? 0) + 1);
   }
@@ -73,6 +82,11 @@ export class OutboundBudget {
   private grownBytes = 0;
   /** Called after every `GROWTH_BYTES` of output that may be buffered. */
   onGrowth = (): void => {};
+  /**
+   * Returns null unless the kernel's buffers use more than `limitBytes` of the container. They count toward a temporary limit,
+   * because they can fill the container before this process buffers anything. A close may not free them, but ends their growth.
+   */
+  kernelBacklogs = (_limitBytes: number): KernelBacklogs | null => null;
 
   constructor(
     private readonly maxBytes: number,
@@ -111,9 +125,11 @@ export class OutboundBudget {
   private closeBacklogs(): void {
     const earlier = this.backlogs;
     const clients = this.sources.flatMap((source) => [...source()]);
+    const kernel = this.kernelBacklogs(this.reducedBytes);
+    const msPerConnection = kernel === null ? SEARCH_MS_PER_CONNECTION : KERNEL_SEARCH_MS_PER_CONNECTION;
     const now = this.clock.now();
-    this.nextSearchAt = now + SEARCH_INTERVAL_MS + clients.length * SEARCH_MS_PER_CONNECTION;
-    const { buffers, holders } = measure(clients);
+    this.nextSearchAt = now + SEARCH_INTERVAL_MS + clients.length * msPerConnection;
+    const { buffers, holders } = measure(clients, kernel);
     this.backlogs = new Map();
     const stuck: [client: BufferedConnection, bytes: number][] = [];
     for (const buffer of buffers) {

@@ -25,6 +25,8 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
   private userId = '';
   claims: Readonly<Record<string, unknown>> | undefined = undefined;
   info = '';
+  /** The remote end of the socket. It differs from `remoteAddress` behind a trusted proxy. */
+  peerAddress: string;
   /** Number of the idle sweep in which the client was last active. */
   lastActivityTick: number;
   protected closeReason: CloseReason | null = null;
@@ -42,6 +44,7 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
     limit: SendLimit = shared.sendLimit,
   ) {
     super(limit);
+    this.peerAddress = remoteAddress;
     this.lastActivityTick = shared.tick;
     this.connectedAt = shared.second;
   }

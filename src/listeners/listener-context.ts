@@ -106,6 +106,7 @@ export class ListenerContext<Script extends ServerScript> {
   readonly readThrottle: ReadThrottle;
   readonly inputThrottle: InputThrottle;
   readonly responder: Responder;
+  readonly proxies: TrustedProxies;
   readonly users: MultiMap<ClientIdentity>;
   readonly outboundBudget: OutboundBudget;
   readonly outputPacer: OutputPacer;
@@ -145,6 +146,7 @@ export class ListenerContext<Script extends ServerScript> {
       meter,
       observer,
       users,
+      proxies,
       batcher,
       coalescing,
       readThrottle: intake,
@@ -171,6 +173,7 @@ export class ListenerContext<Script extends ServerScript> {
     this.log = log;
     this.observer = observer;
     this.users = users;
+    this.proxies = proxies;
     this.refusals = new TokenBucket(REFUSALS_PER_SECOND, REFUSAL_LOG_BURST, clock.now());
     this.batcher = batcher;
     this.coalescing = coalescing;

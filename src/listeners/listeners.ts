@@ -9,7 +9,8 @@ import type { Admission } from '../flow-control/admission.js';
 import type { DrainExtension } from '../flow-control/drain-pacer.js';
 import { createHeapBudgets, type HeapBudget } from '../flow-control/heap-budget.js';
 import { InboundBudget } from '../flow-control/inbound-budget.js';
-import { type BufferedConnection, OutboundBudget } from '../flow-control/outbound-budget.js';
+import { type BufferedConnection, type KernelBacklogs, OutboundBudget } from '../flow-control/outbound-budget.js';
+import type { SendQueues } from '../net/send-queues.js';
 import { TrustedProxies } from '../net/trusted-proxies.js';
 import { NO_WITNESS } from '../net/witness-header.js';
 import { processCpuMs } from '../runtime/clock.js';
@@ -71,7 +72,10 @@ export interface ListenersOptions {
 /** The connections of one transport. */
 interface ConnectionGroup {
   readonly protocol: string;
-  readonly connections: ReadonlyMap<string, Connection & Closable & BufferedConnection>;
+  readonly connections: ReadonlyMap<
+    string,
+    Connection & Closable & BufferedConnection & { readonly peerAddress: string }
+  >;
 }
 
 /** The protocol-independent interface of a listener. */
@@ -214,6 +218,20 @@ export class Listeners {
 
   *connections(): Iterable<Connection & Closable & BufferedConnection> {
     for (const { connections } of this.groups()) yield* connections.values();
+  }
+
+  /** Finds the clients that own the kernel's send queues. uWebSockets.js 20.51 reports no ports, so its clients are not found. */
+  backlogsIn(queues: SendQueues): KernelBacklogs {
+    const backlogs = new Map<BufferedConnection, number>();
+    for (const server of this.servers) {
+      const peers = queues.get(server.port);
+      if (peers === undefined) continue;
+      for (const client of [server, ...(server.others ?? [])].flatMap(({ connections }) => [...connections.values()])) {
+        const bytes = peers.get(client.peerAddress);
+        if (bytes !== undefined) backlogs.set(client, bytes);
+      }
+    }
+    return backlogs;
   }
 
   /** Returns a user's connections. Anonymous clients are not indexed, so an empty user ID returns all connections. */

@@ -15,6 +15,8 @@ export interface MemoryReading {
 export interface ContainerMemory {
   /** Returns null if there is no limit or it cannot be read. `sockets` is the number of this process's connections. */
   read(sockets: number): MemoryReading | null;
+  /** Returns the memory of the socket buffers that count toward the limit, which they do only in version 2. */
+  socketBytes?(): number;
 }
 
 interface Cgroup {
@@ -123,6 +125,7 @@ export function openContainerMemory(processes: number, proc = '/proc/self'): Con
   const cgroup = limited.sort((a, b) => limitOf(a) - limitOf(b)).at(0);
   if (cgroup === undefined) return null;
   return {
+    socketBytes: () => sumOf(readOptional(`${cgroup.directory}/memory.stat`), 'sock'),
     read(sockets) {
       // The limit of a running container can change.
       const limitBytes = limitOf(cgroup);

@@ -27,6 +27,7 @@ t.test('Container memory: counts socket buffers but no caches under cgroup v2', 
   const proc = system(t, V2, '/', { cgroup: '0::/', 'fs/memory.max': 256 * MIB, 'fs/memory.stat': V2_STAT });
   const memory = openContainerMemory(1, proc)!;
   t.strictSame(memory.read(0), { limitBytes: 256 * MIB, usedBytes: 111 * MIB, foreignBytes: 60 * MIB });
+  t.equal(memory.socketBytes!(), 7 * MIB);
   t.equal(memory.read(2048)?.usedBytes, 114 * MIB, 'sockets pin a part of the reclaimable memory');
   t.equal(openContainerMemory(2, proc)!.read(0)?.foreignBytes, 20 * MIB, 'another worker is not another program');
   writeFileSync(join(proc, 'fs/memory.max'), `${512 * MIB}\n`);

@@ -5,9 +5,11 @@
 
 import type { FramedConnection, SendOutcome } from '../../core/clients/connection.js';
 import type { Message } from '../../core/message/message.js';
+import { endpointText } from '../../net/address.js';
 import { ClientConnection } from '../client-connection.js';
 import { type CloseReason, SLOW_CONSUMER } from '../close-reasons.js';
 import { CoalescingQueue } from '../coalescing/queue.js';
+import { engine } from '../engine/select.js';
 import type { HttpResponse } from '../engine/types.js';
 import type { WebSocketHandler } from '../handlers.js';
 import type { ListenerContext } from '../listener-context.js';
@@ -31,6 +33,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     private readonly onClosed: () => void,
   ) {
     super(id, remoteAddress, shared, { ...shared.sendLimit, skip: false });
+    if (!shared.proxies.none) this.peerAddress = endpointText(engine().peerOf(res));
     this.response = new StreamingResponse(
       res,
       shared.batcher,

@@ -122,6 +122,7 @@ export class TcpListener {
 
   private accept(socket: Socket, client: Endpoint): void {
     const connection = new TcpConnection(this.options.newClientId(), endpointText(client), socket, this.shared);
+    if (!this.options.proxies.none) connection.peerAddress = endpointText(remoteEndpoint(socket));
     this.connections.set(connection.id, connection);
     let failure: string | null = null;
     // A 'close' event always follows.

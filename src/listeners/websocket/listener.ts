@@ -134,6 +134,7 @@ export class WebSocketListener {
     if (refusal !== null) return this.reject(res, address, refusal);
     const id = this.options.newClientId();
     const connection = new WebSocketConnection(id, address, topics, this.shared, this.server.pauser);
+    if (!this.options.proxies.none) connection.peerAddress = endpointText(engine().peerOf(res));
     const request = requestOf(req, address);
     const handshake = new Handshake(connection, res, req, upgrade, {
       over: (over) => this.handshakes.delete(over),

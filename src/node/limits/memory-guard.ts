@@ -1,5 +1,6 @@
 /** Connects the container's memory use to the history, the listeners and the buffers of a node. */
 import { MemoryPressure, SHRINK_HISTORY } from '../../flow-control/memory-pressure.js';
+import { stalledSendQueues } from '../../net/send-queues.js';
 import { openContainerMemory } from '../../runtime/container-memory.js';
 import { memoryFor } from '../../runtime/memory.js';
 import { setSharedInterval } from '../../runtime/timers.js';
@@ -35,6 +36,8 @@ export function guardMemory(components: NodeComponents, options: NodeOptions): (
   state.memory = pressure;
   listeners.hasMemory = (pending) => pressure.admitsClient(pending);
   listeners.outbound.onGrowth = check;
+  listeners.outbound.kernelBacklogs = (limitBytes) =>
+    (memory.socketBytes?.() ?? 0) > limitBytes ? listeners.backlogsIn(stalledSendQueues()) : null;
   unfinished.onGrowth = check;
   return setSharedInterval(CHECK_INTERVAL_MS, check);
 }
