@@ -346,11 +346,6 @@ export const CALL_SCENARIOS: Scenarios = {
     proxy.faults.push(firstPart, { status: 413, body: '' });
     const afterSplit = (await broadcast(channels.slice(0, 1002))).results.slice(1000);
     t.match(afterSplit, [{ delivered: 0 }, { delivered: 0 }], 'a part whose names exceed a size limit is split too');
-
-    const error = { code: 'forbidden', message: 'the wording of a later release', retry: false, executed: false };
-    proxy.faults.push(firstPart, { status: 403, body: JSON.stringify({ error }) });
-    const afterRefusal = (await broadcast(channels.slice(0, 1002))).results.slice(1000);
-    t.match(afterRefusal, [{ delivered: 0 }, { delivered: 0 }], "the error's message makes no difference");
   },
 
   async 'repeats only the failed parts of a broadcast or batch'(t, context) {

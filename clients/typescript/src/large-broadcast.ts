@@ -63,8 +63,10 @@ export async function broadcastInParts(
  * Returns true if some of a part's channel names can explain its error. A node refuses a whole request because of one name, and
  * it has already accepted the user and the other parameters in the first part.
  */
-function isCausedByNames({ code, field }: LumeshError): boolean {
-  return code === 'forbidden' || code === 'too_large' || (code === 'invalid_argument' && field === 'channels');
+function isCausedByNames({ code, field, message }: LumeshError): boolean {
+  // A revoked role has the same code. Only the refusal of a channel names this setting.
+  if (code === 'forbidden') return message.includes('access.users[].channels');
+  return code === 'too_large' || (code === 'invalid_argument' && field === 'channels');
 }
 
 const failAll = (channels: string[], error: api.ApiError): Results => channels.map((channel) => ({ channel, error }));

@@ -364,6 +364,7 @@ function channelProblem({ channels }: User, scope: ChannelScope): string | null 
   if (names === null)
     return 'is limited to certain channels (access.users[].channels), but this call needs access to all channels';
   const denied = names.find((name) => !channels.some((pattern) => pattern.matches(name)));
+  // The backend clients recognize this refusal by the setting's name, so the message must keep it.
   return denied === undefined ? null : `may not use ${JSON.stringify(denied.slice(0, 200))} (access.users[].channels)`;
 }
 

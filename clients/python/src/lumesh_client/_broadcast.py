@@ -93,4 +93,7 @@ def _is_caused_by_names(error: LumeshError) -> bool:
     A node refuses a whole request because of one name, and it has already accepted the user and the other parameters
     in the first part.
     """
-    return error.code in ("forbidden", "too_large") or (error.code == "invalid_argument" and error.field == "channels")
+    if error.code == "forbidden":
+        # A revoked role has the same code. Only the refusal of a channel names this setting.
+        return "access.users[].channels" in error.message
+    return error.code == "too_large" or (error.code == "invalid_argument" and error.field == "channels")
