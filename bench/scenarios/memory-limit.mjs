@@ -50,7 +50,7 @@ class Clients {
     this.system = system;
   }
 
-  /** Tries to add a client to `channel`, or to a channel of its own. */
+  /** Tries to add a client to `channel`, or to its own channel. */
   async add(node, channel) {
     const number = this.attempts++;
     const client = await RawClient.open(this.system.address(node)).catch((error) => {

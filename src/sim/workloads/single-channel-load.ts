@@ -1,4 +1,4 @@
-/** The base of a workload that publishes to one channel and has no subscribers of its own. */
+/** The base of a workload that publishes to one channel and creates no subscribers. */
 import type { Message } from '../../core/message/message.js';
 import type { ChannelSubscribers, Delivered } from '../../core/ports.js';
 import type { SimNode } from '../world/sim-node.js';
