@@ -118,7 +118,7 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
 
   await t.test('shows earlier messages and online users', async (t) => {
     for (const page of [ann, bob]) await sees(page, 'Online: ann, bob');
-    await bob.getByRole('listitem').waitFor();
+    await sees(bob, '<b>Hello</b>');
     t.strictSame(await messagesOf(bob), ['ann: <b>Hello</b>']);
   });
 
@@ -156,7 +156,8 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
   const [, root] = /stored in (\S+) until/.exec(demo.output)!;
   const countCopies = (): number => readdirSync(root).filter((node) => mayHoldText(`${root}/${node}`, PASSWORD)).length;
   await send(phone, PASSWORD);
-  t.equal(countCopies(), 3);
+  // A majority confirms the message, so the third copy can follow later.
+  await until(() => countCopies() === 3);
 
   await t.test('recovers the messages that it missed while its node was down', async (t) => {
     // Bob cannot reconnect until the messages have been published.
@@ -172,6 +173,8 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
 
     await bob.context().setOffline(false);
     for (const page of [ann, bob]) await sees(page, 'Online: ann, bob');
+    // Presence has its own channel, whose subscription can complete before the room's.
+    await sees(bob, 'second');
     t.strictSame(await messagesOf(bob), ['ann: <b>Hello</b>', 'ann: first', 'ann: second']);
     t.match(frames.join(), /"recovered":true/);
   });
