@@ -21,6 +21,11 @@ const LIBRARIES = ['coroutine', 'debug', 'math', 'string', 'table', 'utf8'] as c
 
 /** The VM counts as nearly full above this fraction of its memory limit. */
 const NEARLY_FULL = 7 / 8;
+/**
+ * Collections back off if they leave more than this fraction in use. It is lower than `NEARLY_FULL`, because a VM just below
+ * that threshold would otherwise be collected after every few callbacks.
+ */
+const BACKOFF_ABOVE = 0.85;
 const MAX_SKIPPED_CHECKS = 256;
 
 export class Vm {
@@ -145,7 +150,7 @@ export class Vm {
     this.stack.pushRef(this.L, this.collector);
     this.call(this.L, 0, 0);
     // A script often frees memory after a failed allocation, so such a failure restarts the backoff.
-    const backsOff = this.isNearlyFull && !this.isOutOfMemory;
+    const backsOff = this.wasm.used() > this.memoryLimitBytes * BACKOFF_ABOVE && !this.isOutOfMemory;
     this.isOutOfMemory = false;
     // Set the threshold halfway to the limit, so that a VM with much live data is not collected constantly.
     this.collectAbove = (this.wasm.used() + this.memoryLimitBytes) / 2;

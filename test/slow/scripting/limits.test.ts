@@ -297,6 +297,26 @@ t.test('Memory limit: a full VM rejects allocations and recovers when memory is 
   t.notMatch(host.errors.join(), /internal error in/);
 });
 
+t.test('Memory limit: collections back off if a little garbage makes the VM nearly full', async (t) => {
+  // Each collection clears the weak table.
+  const entry = `
+    local weak, collections, retained = setmetatable({}, { __mode = "v" }), 0, nil
+    function on_message(msg)
+      if msg.data == "count" then return mix.websocket():send(tostring(collections)) end
+      if not weak[1] then
+        weak[1], collections = {}, collections + 1
+        while collectgarbage("count") < 0.874 * 8192 do retained = { retained } end
+      end
+      local garbage = { 1, 2, 3, 4 }
+    end`;
+  const { run, sendText, connect, host } = await loadScript(t, entry, { memoryLimitMb: 8, cpuLimitMs: 10_000 });
+  const connection = connect();
+  for (let i = 0; i < 10_000; i++) sendText(connection, 'work');
+  const collections = Number(run('count'));
+  t.ok(collections > 1 && collections < 25, `${collections} collections`);
+  t.strictSame(host.errors, []);
+});
+
 t.test('Allocator: reuses freed small blocks for other sizes without overlap and within the limit', async (t) => {
   const { run, script } = await loadScript(t, RUN_ENTRY, { memoryLimitMb: 8, cpuLimitMs: 20_000 });
   // Fill most of the memory with blocks of each size in turn.
