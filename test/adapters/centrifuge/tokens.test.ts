@@ -187,6 +187,20 @@ t.test('Centrifugo tokens: a malformed claim grants nothing and is logged, but t
   }
 });
 
+t.test('on_connect: a malformed entry in channels grants nothing and is logged once', async (t) => {
+  const result = new Map([
+    ['user', Buffer.from('ann')],
+    ['channels', Buffer.from('{"news":false,"sport":{}}')],
+  ]);
+  const node = new FakeNode({ on_connect: () => [result] });
+  const [lines, warnings] = [node.log.all.length, node.log.warnings.length];
+  const sockets = [node.connected(), node.connected()];
+  t.equal(node.on('sport').size, sockets.length);
+  t.equal(node.on('news').size, 0);
+  t.strictSame(node.log.all.slice(lines), ['part of the result of on_connect is ignored']);
+  t.match(node.log.warnings[warnings], { problem: /^channels maps "news" to false/, user: 'ann' });
+});
+
 async function subscribeWith(options: Record<string, string>, user: string, claims?: (id: string) => object) {
   const node = new FakeNode({}, { token_hmac_secret: SECRET, ...options });
   const socket = node.open();
