@@ -82,7 +82,7 @@ export const DELIVERY = {
     metrics: {
       [COST]: lower('CPU µs per message', {
         aim: { limit: 0.7, of: NATS.name },
-        headline: 'WebSocket API, no password or keys: CPU µs each, 512 in flight',
+        headline: 'WebSocket API, no password or keys: CPU µs each',
       }),
     },
     rounds: CPU_AIM_ROUNDS,

@@ -174,7 +174,7 @@ const RECOVERY = {
   undelivered: lower('Confirmed messages that were not delivered', aim(0)),
 };
 const LIVE_RECOVERY = {
-  seconds: { ...RECOVERY.seconds, headline: 'Killed node, 20,000 devices, no history: seconds to recover' },
+  seconds: { ...RECOVERY.seconds, headline: 'Killed node, no history: seconds to recover' },
   out: RECOVERY.out,
   timeouts: RECOVERY.timeouts,
   failed: RECOVERY.failed,
