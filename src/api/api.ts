@@ -9,8 +9,9 @@ import type { OutputThrottle } from '../core/ports.js';
 import { FairScheduler } from '../flow-control/fair-scheduler.js';
 import { createHeapBudgets, type HeapBudgets } from '../flow-control/heap-budget.js';
 import type { InboundBudget } from '../flow-control/inbound-budget.js';
-import type { SharedBudget } from '../flow-control/outbound-budget.js';
+import { OutboundBudget, type SharedBudget } from '../flow-control/outbound-budget.js';
 import type { WitnessHandler } from '../net/witness-header.js';
+import { createClock } from '../runtime/clock.js';
 import { type AdapterHost, type AdapterListener, createAdapterHost } from './adapter-host.js';
 import { ClientAddressResolver } from './auth/client-address.js';
 import { RequestGuard, type Transport } from './auth/request-guard.js';
@@ -105,8 +106,6 @@ export interface Api {
   close(): Promise<void>;
 }
 
-const UNLIMITED: SharedBudget = { track: () => {}, recordWrite: () => {} };
-
 /**
  * How long `close` waits for in-flight requests. It exceeds the two seconds that a publish waits for delivery counts.
  */
@@ -121,7 +120,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const guard = new RequestGuard(api, access, backplane, now, clients);
   const dispatcher = new Dispatcher(backplane, guard);
   const scheduler = new FairScheduler(now, options.outflow, options.unfinished, backplane.admission);
-  const outbound = options.outbound ?? UNLIMITED;
+  const outbound = options.outbound ?? new OutboundBudget(Number.POSITIVE_INFINITY, createClock());
   const deps = { outbound, guard, dispatcher, backplane, limits: api, scheduler, now };
   const sockets = new WebSocketApi({
     ...deps,

@@ -6,8 +6,8 @@
  */
 
 import type { SendOutcome } from '../core/clients/connection.js';
-import type { BufferedConnection } from './outbound-budget.js';
-import { WriteGrace } from './write-grace.js';
+import { BurstAllowance } from './burst-allowance.js';
+import type { BufferedConnection, BurstBudget } from './outbound-budget.js';
 
 /** The send buffer limit of a listener's clients. */
 export interface SendLimit {
@@ -16,11 +16,15 @@ export interface SendLimit {
   readonly reason: 'slow_consumer' | 'slow_back_end';
   /** If true, messages over the limit are skipped and the client stays connected. */
   readonly skip?: boolean;
+  readonly budget: BurstBudget;
 }
 
 /** Returns the limit for API clients, which are always disconnected when they are too slow. */
-export function apiSendLimit({ maxBackpressureBytes }: { readonly maxBackpressureBytes: number }): SendLimit {
-  return { maxBytes: maxBackpressureBytes, reason: 'slow_back_end' };
+export function apiSendLimit(
+  { maxBackpressureBytes }: { readonly maxBackpressureBytes: number },
+  budget: BurstBudget,
+): SendLimit {
+  return { maxBytes: maxBackpressureBytes, reason: 'slow_back_end', budget };
 }
 
 export abstract class ClientOutput implements BufferedConnection {
@@ -31,8 +35,8 @@ export abstract class ClientOutput implements BufferedConnection {
    * catch up with history.
    */
   private replayCredit = 0;
-  /** Set when a transport that completes writes later reaches the limit, until half of its buffer is free again. */
-  private grace: WriteGrace | null = null;
+  /** Set while the buffer is above its limit. An expired allowance remains until half of the buffer is free. */
+  private allowance: BurstAllowance | null = null;
 
   constructor(private readonly limit: SendLimit) {}
 
@@ -51,11 +55,6 @@ export abstract class ClientOutput implements BufferedConnection {
   /** A transport overrides this to write the output that it has queued until the end of the tick. */
   protected flushEarly(): void {}
 
-  /** True if written bytes count as buffered until a later tick, even if the kernel has accepted them (write-grace.ts). */
-  protected get completesWritesLater(): boolean {
-    return false;
-  }
-
   /** A transport overrides this to leave out queued messages whose memory is shared with other clients. */
   get socketBufferedBytes(): number {
     return this.bufferedBytes;
@@ -63,6 +62,18 @@ export abstract class ClientOutput implements BufferedConnection {
 
   get dropsMessages(): boolean {
     return this.limit.skip === true;
+  }
+
+  /** A client that may skip messages would stay connected without its allowance, so a burst must not count against it. */
+  get isEvictedFirst(): boolean {
+    if (this.allowance === null || this.bufferedBytes <= this.limit.maxBytes + this.replayCredit) return false;
+    return !this.dropsMessages || this.allowance.isExpired;
+  }
+
+  /** True if the bytes above the limit were admitted in a burst, even if its time has passed. */
+  protected get isExcessReserved(): boolean {
+    const excess = this.excessWith(0);
+    return this.allowance?.covers(excess) === true;
   }
 
   /** Returns false while history replay should wait for the client to read. */
@@ -85,32 +96,53 @@ export abstract class ClientOutput implements BufferedConnection {
   }
 
   /**
-   * Returns true if `bytes` more fit in the send buffer. If necessary, it first writes the output of this tick, which the
-   * client has had no chance to read.
+   * Returns true if `bytes` more fit in the send buffer or its burst allowance. If necessary, it first writes the output of
+   * this tick, which the client has had no chance to read.
    */
   protected makeRoom(bytes: number): boolean {
-    if (this.excessWith(bytes) <= 0) return true;
+    const excess = this.excessWith(bytes);
+    if (excess <= 0) return true;
+    const isReserved = this.allowance?.isExpired === false && this.allowance.covers(excess);
+    // A write or a reservation can enforce the node-wide limit, and so evict this client.
+    return (isReserved || this.flushAndReserve(bytes)) && !this.isSlow;
+  }
+
+  private flushAndReserve(bytes: number): boolean {
     this.flushEarly();
-    // The write may have exceeded the node-wide limit, and so have evicted this client.
     if (this.isSlow) return false;
     const excess = this.excessWith(bytes);
     if (excess <= 0) return true;
-    if (!this.completesWritesLater) return false;
-    this.grace ??= new WriteGrace(this);
-    return this.grace.allows(excess);
+    this.allowance ??= new BurstAllowance(this.limit.maxBytes, this.limit.budget, () => this.pollAllowance());
+    return this.allowance.reserve(excess);
+  }
+
+  /** Closes a stalled client even if no further message follows the burst. */
+  private pollAllowance(): void {
+    const excess = this.excessWith(0);
+    if (this.allowance === null || this.isSlow) return;
+    this.allowance.advance();
+    if (excess > 0 && this.allowance.isOverdue && !this.dropsMessages) this.closeSlow();
+  }
+
+  /** Ends the allowance if the client has caught up enough to accept `bytes` more. */
+  private updateAllowance(buffered: number, bytes: number): void {
+    const allowance = this.allowance!;
+    const excess = buffered - this.limit.maxBytes - this.replayCredit;
+    const neededRoom = allowance.isExpired ? this.limit.maxBytes / 2 : bytes;
+    if (buffered > 0 && excess + neededRoom > 0) return allowance.observe(excess);
+    allowance.end();
+    this.allowance = null;
   }
 
   /**
    * Returns the amount by which `bytes` more would exceed the limit. An empty buffer accepts any message, so a message larger
-   * than the limit can still be delivered.
+   * than the limit can still be delivered. The measurement also updates the replay credit and the allowance.
    */
   private excessWith(bytes: number): number {
     const buffered = this.bufferedBytes;
     if (this.replayCredit > buffered) this.replayCredit = buffered;
-    if (this.grace !== null && buffered + bytes <= this.limit.maxBytes / 2) this.grace = null;
-    if (buffered > 0) return buffered + bytes - this.limit.maxBytes - this.replayCredit;
-    this.grace = null;
-    return 0;
+    if (this.allowance !== null) this.updateAllowance(buffered, bytes);
+    return buffered > 0 ? buffered + bytes - this.limit.maxBytes - this.replayCredit : 0;
   }
 
   /** Accounts for replayed bytes, which are buffered without a call to `admit`. */

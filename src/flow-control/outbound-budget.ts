@@ -11,6 +11,8 @@ export interface BufferedConnection {
   readonly socketBufferedBytes: number;
   /** Further memory that other connections may hold too. Each buffer counts once, divided among its holders. */
   readonly sharedBuffers?: readonly Uint8Array[];
+  /** True if the connection is above its own limit. Its excess must not cause the eviction of another connection. */
+  readonly isEvictedFirst?: boolean;
   /** Closes the connection without a close handshake and frees its send buffer. */
   evict(): void;
 }
@@ -34,6 +36,9 @@ const KERNEL_SEARCH_MS_PER_CONNECTION = 0.03;
  */
 const UNCHANGED_MS = 2000;
 const GROWTH_BYTES = 256 * 1024;
+/** Before a burst is refused, the total is recomputed if it is this old or has grown by this fraction of the limit. */
+const STALE_MS = 100;
+const STALE_FRACTION = 1 / 16;
 
 const NONE: readonly Uint8Array[] = [];
 
@@ -42,6 +47,7 @@ export type KernelBacklogs = ReadonlyMap<BufferedConnection, number>;
 
 interface Buffered {
   readonly client: BufferedConnection;
+  readonly isEvictedFirst: boolean;
   readonly own: number;
   readonly shared: readonly Uint8Array[];
 }
@@ -54,9 +60,9 @@ function measure(
   const buffers: Buffered[] = [];
   const holders = new Map<Uint8Array, number>();
   for (const client of clients) {
-    const { socketBufferedBytes, sharedBuffers: shared = NONE } = client;
+    const { socketBufferedBytes, sharedBuffers: shared = NONE, isEvictedFirst = false } = client;
     const own = socketBufferedBytes + (kernel?.get(client) ?? 0);
-    if (own > 0 || shared.length > 0) buffers.push({ client, own, shared });
+    if (own > 0 || shared.length > 0) buffers.push({ client, isEvictedFirst, own, shared });
     for (const buffer of shared) holders.set(buffer, (holders.get(buffer) ?? 0) + 1);
   }
   return { buffers, holders };
@@ -65,12 +71,18 @@ function measure(
 const shareOf = ({ own, shared }: Buffered, holders: ReadonlyMap<Uint8Array, number>): number =>
   shared.reduce((share, buffer) => share + buffer.length / holders.get(buffer)!, own);
 
+export type BurstBudget = Pick<OutboundBudget, 'clock' | 'reserveForBurst'>;
+
 /** The part of the budget that listeners outside the gateway use. */
-export type SharedBudget = Pick<OutboundBudget, 'track' | 'recordWrite'>;
+export type SharedBudget = Pick<OutboundBudget, 'track' | 'recordWrite'> & BurstBudget;
 
 export class OutboundBudget {
-  /** Bytes that can be written before the total must be recomputed. */
-  private headroom: number;
+  /** The last computed total plus the bytes written since. */
+  private estimatedBytes = 0;
+  private measuredBytes = 0;
+  private measuredAt = Number.NEGATIVE_INFINITY;
+  /** Bytes reserved for bursts in this tick, which the total includes only once they are written. */
+  private burstBytes = 0;
   /** Bytes reserved by closing connections. */
   private closingBytes = 0;
   private readonly sources: (() => Iterable<BufferedConnection>)[] = [];
@@ -90,10 +102,8 @@ export class OutboundBudget {
 
   constructor(
     private readonly maxBytes: number,
-    private readonly clock: Clock,
-  ) {
-    this.headroom = maxBytes;
-  }
+    readonly clock: Clock,
+  ) {}
 
   /** Adds the connections of one listener to the budget. `connections` is called whenever the total is recomputed. */
   track(connections: () => Iterable<BufferedConnection>): void {
@@ -102,8 +112,8 @@ export class OutboundBudget {
 
   /** Records bytes that were written to sockets and may still be buffered. */
   recordWrite(bytes: number): void {
-    this.headroom -= bytes;
-    if (this.headroom < 0) this.enforce();
+    this.estimatedBytes += bytes;
+    if (this.estimatedBytes > this.maxBytes) this.enforce();
     this.grownBytes += bytes;
     if (this.grownBytes < GROWTH_BYTES) return;
     this.grownBytes = 0;
@@ -163,12 +173,34 @@ export class OutboundBudget {
     return true;
   }
 
+  /** Returns true if a client may buffer `bytes` above its own limit. Bursts get only memory that the node can spare. */
+  reserveForBurst(bytes: number): boolean {
+    const maxTotal = Math.min(this.maxBytes * LOW_WATER_FRACTION, this.reducedBytes) - this.burstBytes - bytes;
+    if (this.estimatedBytes > maxTotal && this.isEstimateStale) this.enforce();
+    if (this.estimatedBytes > maxTotal) return false;
+    if (this.burstBytes === 0) {
+      this.clock.defer(() => {
+        this.burstBytes = 0;
+      });
+    }
+    this.burstBytes += bytes;
+    return true;
+  }
+
+  private get isEstimateStale(): boolean {
+    const writtenBytes = this.estimatedBytes - this.measuredBytes;
+    return writtenBytes > this.maxBytes * STALE_FRACTION || this.clock.now() - this.measuredAt >= STALE_MS;
+  }
+
   private enforce(): void {
     const { buffers, holders } = measure(this.sources.flatMap((source) => [...source()]));
     let sum = buffers.reduce((total, { own }) => total + own, this.closingBytes);
     for (const { length } of holders.keys()) sum += length;
-    if (sum > this.maxBytes) {
-      const clients = buffers.map((one) => ({ ...one, share: shareOf(one, holders) }));
+    for (const isFirstPass of [true, false]) {
+      if (sum <= this.maxBytes) break;
+      const clients = buffers
+        .filter(({ isEvictedFirst }) => isEvictedFirst === isFirstPass)
+        .map((one) => ({ ...one, share: shareOf(one, holders) }));
       for (const { client, own, shared, share } of clients.sort((a, b) => b.share - a.share)) {
         if (sum <= this.maxBytes * LOW_WATER_FRACTION || share === 0) break;
         client.evict();
@@ -180,6 +212,8 @@ export class OutboundBudget {
         }
       }
     }
-    this.headroom = this.maxBytes - sum;
+    this.estimatedBytes = sum;
+    this.measuredBytes = sum;
+    this.measuredAt = this.clock.now();
   }
 }

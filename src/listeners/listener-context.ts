@@ -164,7 +164,12 @@ export class ListenerContext<Script extends ServerScript> {
   ) {
     this.config = config;
     this.maxBufferedBytes = config.maxBackpressureBytes;
-    this.sendLimit = { maxBytes: this.maxBufferedBytes, reason: 'slow_consumer', skip: config.onSlow !== 'close' };
+    this.sendLimit = {
+      maxBytes: this.maxBufferedBytes,
+      reason: 'slow_consumer',
+      skip: config.onSlow !== 'close',
+      budget: outboundBudget,
+    };
     this.maxPayload = config.maxPayloadBytes;
     this.compression = config.compression ? new Compression(config, batcher, inputThrottle) : null;
     this.script = script;

@@ -1,6 +1,8 @@
 import t from 'tap';
+import { BURST_BYTES, BURST_MS, OVERDUE_MS } from '../../src/flow-control/burst-allowance.js';
 import { ClientOutput, type SendLimit } from '../../src/flow-control/client-output.js';
-import { GRACE_BYTES } from '../../src/flow-control/write-grace.js';
+import { OutboundBudget } from '../../src/flow-control/outbound-budget.js';
+import { TestClock, turn } from '../listeners/harness.js';
 
 class TestSession extends ClientOutput {
   bufferedBytes = 0;
@@ -26,7 +28,22 @@ class TestSession extends ClientOutput {
   }
 }
 
-const LIMIT: SendLimit = { maxBytes: 100, reason: 'slow_consumer' };
+/** The budget has no room for bursts. */
+const LIMIT: SendLimit = { maxBytes: 100, reason: 'slow_consumer', budget: new OutboundBudget(0, new TestClock()) };
+
+function withBudget(budgetBytes = Number.POSITIVE_INFINITY) {
+  const clock = new TestClock();
+  const budget = new OutboundBudget(budgetBytes, clock);
+  /** Adds a session whose buffer is full. */
+  function open(limit: Partial<SendLimit> = {}): TestSession {
+    const session = new TestSession({ ...LIMIT, budget, ...limit });
+    budget.track(() => [session]);
+    session.send(limit.maxBytes ?? LIMIT.maxBytes);
+    budget.recordWrite(session.bufferedBytes);
+    return session;
+  }
+  return { clock, budget, open };
+}
 
 t.test('ClientOutput: disconnects a client over the limit and records one drop', async (t) => {
   const session = new TestSession(LIMIT);
@@ -36,19 +53,60 @@ t.test('ClientOutput: disconnects a client over the limit and records one drop',
   t.strictSame(session.events, ['slow_consumer', 'disconnect', 'abort']);
 });
 
-t.test('ClientOutput: a transport that completes writes later has a limited grace in size and time', async (t) => {
-  class TlsSession extends TestSession {
-    protected override get completesWritesLater(): boolean {
-      return true;
-    }
-  }
-  const session = new TlsSession({ ...LIMIT, skip: true });
-  t.strictSame(
-    [100, 500, GRACE_BYTES].map((bytes) => session.send(bytes)),
-    ['sent', 'sent', 'dropped'],
-  );
-  for (let tick = 0; tick < 4; tick++) await new Promise(setImmediate);
-  t.equal(session.send(1), 'dropped');
+t.test('ClientOutput: a burst may exceed the limit by a fixed size', async (t) => {
+  const session = withBudget().open();
+  t.strictSame([session.send(BURST_BYTES), session.send(1)], ['sent', 'slow_consumer']);
+});
+
+t.test('ClientOutput: disconnects a client that stays above its limit, unless it keeps up', async (t) => {
+  const { clock, open } = withBudget();
+  const sessions = [open(), open(), open(), open()];
+  const [stalled, slow, busy, drained] = sessions;
+  for (const session of sessions) session.send(1000);
+  await clock.advance(BURST_MS - 1);
+  t.equal(stalled.send(1), 'sent');
+  slow.bufferedBytes -= 100;
+  busy.bufferedBytes -= 900;
+  drained.bufferedBytes = 100;
+  await clock.advance(1);
+  t.strictSame([slow.send(1), busy.send(1)], ['slow_consumer', 'sent']);
+  await clock.advance(OVERDUE_MS - BURST_MS);
+  t.strictSame([stalled.events, busy.events, drained.events], [['slow_consumer', 'disconnect'], [], []]);
+});
+
+t.test('ClientOutput: a client that skips messages gets a new allowance once half of its buffer is free', async (t) => {
+  const { clock, open } = withBudget();
+  const session = open({ skip: true });
+  session.send(1000);
+  await clock.advance(BURST_MS);
+  session.bufferedBytes = 60;
+  t.equal(session.send(50), 'dropped');
+  session.bufferedBytes = 50;
+  await clock.advance(BURST_MS);
+  // A topic fills the buffer without a call to `admit`.
+  session.bufferedBytes = 100;
+  t.equal(session.send(1000), 'sent');
+});
+
+t.test('ClientOutput: bursts use only the spare part of the node-wide limit and of a full container', async (t) => {
+  const { budget, open } = withBudget(10_000);
+  // These bytes have left the buffers, which only a new measurement shows.
+  budget.recordWrite(9000);
+  const [first, second] = [open({ skip: true }), open({ skip: true })];
+  t.strictSame([first.send(4000), second.send(4000)], ['sent', 'dropped']);
+  first.bufferedBytes = 0;
+  await turn();
+  budget.shrinkTo(1000);
+  t.strictSame([second.send(4000), second.send(500)], ['dropped', 'sent']);
+});
+
+t.test('ClientOutput: a burst does not cause the eviction of a client that is within its limit', async (t) => {
+  const { budget, open } = withBudget(10_000);
+  const bursting = open();
+  t.equal(bursting.send(3000), 'sent');
+  budget.recordWrite(3000);
+  const backend = open({ maxBytes: 9000 });
+  t.strictSame([bursting.events, backend.events], [['waiting_bytes', 'abort'], []]);
 });
 
 t.test('ClientOutput: accepts a message larger than the limit if the buffer is empty', async (t) => {

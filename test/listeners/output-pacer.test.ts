@@ -29,7 +29,7 @@ t.test('OutputPacer: spreads writes over ticks in order, and a new write does no
 });
 
 t.test('OutboundBudget: counts a shared buffer once, and first closes the clients that hold their own', async (t) => {
-  const budget = new OutboundBudget(10 * MIB, {} as Clock);
+  const budget = new OutboundBudget(10 * MIB, { now: () => 0 } as Clock);
   const shared = new Uint8Array(4 * MIB);
   const clients = new Set<{ socketBufferedBytes: number; sharedBuffers: Uint8Array[]; evict(): void }>();
   budget.track(() => clients);

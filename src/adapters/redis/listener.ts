@@ -70,7 +70,7 @@ export class RedisListener {
       queries: new PubSubQueries(deps.mesh, registry),
       pushes: new PushCache(),
       outputs: new OutputBatcher(deps.host.outbound),
-      sendLimit: apiSendLimit(settings),
+      sendLimit: apiSendLimit(settings, deps.host.outbound),
       clients: this.clients,
       totals: { connections: 0, commands: 0 },
       limits: {

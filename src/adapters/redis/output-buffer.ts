@@ -4,7 +4,6 @@
  */
 
 import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
 import { ClientOutput, type SendLimit } from '../../flow-control/client-output.js';
 import type { SharedBudget } from '../../flow-control/outbound-budget.js';
 import { abortSocket } from '../../net/abort-socket.js';
@@ -153,10 +152,6 @@ export class OutputBuffer extends ClientOutput {
 
   protected override flushEarly(): void {
     if (this.socket.writableLength === 0) this.flush();
-  }
-
-  protected override get completesWritesLater(): boolean {
-    return this.socket instanceof TLSSocket;
   }
 
   /** Discards the output of this tick and accepts no more. */

@@ -20,6 +20,10 @@ class StreamBuffer implements BufferedConnection {
     return this.stream.destroyed ? 0 : (this.call?.bufferedBytes ?? 0) + this.stream.writableLength;
   }
 
+  get isEvictedFirst(): boolean {
+    return this.call?.isEvictedFirst === true;
+  }
+
   /**
    * Resets the stream, because a gRPC status would be queued behind the unread data and only a reset frees that data.
    * Clients report the reset as RESOURCE_EXHAUSTED.

@@ -35,7 +35,7 @@ export abstract class StreamOutput<Context extends StreamContext = StreamContext
     protected readonly ended: (error: MeshError | null) => void,
     private readonly logFields: LogFields,
   ) {
-    super(apiSendLimit(context.limits));
+    super(apiSendLimit(context.limits, context.outbound));
     this.writer = new FramedWriter(call, () => this.written());
     call.on('cancelled', () => {
       clearInterval(this.heartbeats);
@@ -52,10 +52,6 @@ export abstract class StreamOutput<Context extends StreamContext = StreamContext
 
   get bufferedBytes(): number {
     return this.writer.queuedBytes;
-  }
-
-  protected override get completesWritesLater(): boolean {
-    return true;
   }
 
   recordDrop(reason: string): void {

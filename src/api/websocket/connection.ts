@@ -38,7 +38,7 @@ import type { ServerWebSocket } from './socket.js';
 /** The WebSocket or event stream that carries a connection. */
 export type ApiSocket = Pick<
   ServerWebSocket,
-  'send' | 'cork' | 'hold' | 'getBufferedAmount' | 'completesWritesLater' | 'tick' | 'end' | 'abort'
+  'send' | 'cork' | 'hold' | 'getBufferedAmount' | 'tick' | 'end' | 'abort'
 >;
 
 /** The dependencies that all WebSocket API connections share. */
@@ -121,7 +121,7 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
     private readonly address: string,
     private readonly flushLater: (connection: ApiConnection) => void,
   ) {
-    super(apiSendLimit(deps.limits));
+    super(apiSendLimit(deps.limits, deps.outbound));
     this.bucket = deps.guard.connectionRate();
     this.subscriptions = new BackendSubscriptions(deps.backplane, this, deps.limits.maxPatterns);
     this.watches = new PresenceWatches(deps.backplane, (change) =>
@@ -376,10 +376,6 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
 
   protected override flushEarly(): void {
     this.flush();
-  }
-
-  protected override get completesWritesLater(): boolean {
-    return this.socket?.completesWritesLater === true;
   }
 
   protected abort(): void {

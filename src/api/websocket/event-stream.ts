@@ -4,8 +4,6 @@
  */
 
 import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
-import { GRACE_BYTES } from '../../flow-control/write-grace.js';
 import { abortSocket } from '../../net/abort-socket.js';
 import { retainedBytes } from '../../runtime/retained.js';
 import type { ApiSocket } from './connection.js';
@@ -84,10 +82,6 @@ export class EventStream implements ApiSocket {
   /** There is no further input to hold back. */
   hold(): void {}
 
-  get completesWritesLater(): boolean {
-    return this.socket instanceof TLSSocket;
-  }
-
   getBufferedAmount(): number {
     return this.socket.writableLength;
   }
@@ -112,8 +106,7 @@ export class EventStream implements ApiSocket {
     if (text === '' || !this.socket.writable) return;
     const bytes = Buffer.from(text);
     this.socket.write(this.getBufferedAmount() > 0 ? retainedBytes(bytes) : bytes, this.onWritten);
-    const maxBytes = this.limits.maxBackpressureBytes + (this.completesWritesLater ? GRACE_BYTES : 0);
-    if (this.getBufferedAmount() > maxBytes) this.abort();
+    if (this.getBufferedAmount() > this.limits.maxBackpressureBytes) this.abort();
     else if (this.getBufferedAmount() > 0) this.events.buffered(bytes.length);
   }
 }

@@ -8,6 +8,7 @@ import type { Socket } from 'node:net';
 import type { WebSocketServer } from 'ws';
 import { recordDrop } from '../../core/monitoring/drop-reasons.js';
 import { MeshError } from '../../errors.js';
+import { BURST_BYTES } from '../../flow-control/burst-allowance.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
 import type { Principal } from '../auth/authenticator.js';
 import type { Exchange } from '../http/exchange.js';
@@ -40,8 +41,8 @@ export class WebSocketApi {
     // A message of up to twice the limit gets an error response. A larger one closes the connection.
     this.server = createWebSocketServer(limits.maxBodyBytes * 2);
     this.socketLimits = {
-      // A slow subscriber gets a close frame at the limit (see connection.ts) and is aborted at twice the limit.
-      maxBackpressureBytes: limits.maxBackpressureBytes * 2,
+      // A slow subscriber gets a close frame (see connection.ts) before it reaches this size, at which it is aborted.
+      maxBackpressureBytes: limits.maxBackpressureBytes * 2 + BURST_BYTES,
       idleMs: limits.idleTimeoutSeconds * 1000,
     };
     deps.outbound.track(() => this.open.keys());

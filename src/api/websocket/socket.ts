@@ -8,11 +8,9 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import { TLSSocket } from 'node:tls';
 import { WebSocket, WebSocketServer } from 'ws';
 import type { FairScheduler, Schedulable } from '../../flow-control/fair-scheduler.js';
 import type { InboundSource } from '../../flow-control/inbound-budget.js';
-import { GRACE_BYTES } from '../../flow-control/write-grace.js';
 import { abortSocket } from '../../net/abort-socket.js';
 import { retainedBytes } from '../../runtime/retained.js';
 import { closeReason } from '../../wire/text-encoding.js';
@@ -316,10 +314,6 @@ export class ServerWebSocket implements Schedulable, InboundSource {
     this.schedule();
   }
 
-  get completesWritesLater(): boolean {
-    return this.socket instanceof TLSSocket;
-  }
-
   /** Returns the number of bytes that the operating system has not accepted yet. */
   getBufferedAmount(): number {
     return this.socket.writableLength;
@@ -414,8 +408,7 @@ export class ServerWebSocket implements Schedulable, InboundSource {
   private write(bytes: Buffer): void {
     if (this.socketClosed || this.socket.writableEnded) return;
     this.socket.write(this.socket.writableLength > 0 ? retainedBytes(bytes) : bytes, this.onWritten);
-    const maxBytes = this.limits.maxBackpressureBytes + (this.completesWritesLater ? GRACE_BYTES : 0);
-    if (this.socket.writableLength > maxBytes) this.abort();
+    if (this.socket.writableLength > this.limits.maxBackpressureBytes) this.abort();
     else if (this.socket.writableLength > 0) this.events.buffered(bytes.length);
   }
 }

@@ -21,8 +21,6 @@ export interface HttpRequest {
 
 /** A response must be written inside `cork`, and must not be used after it has ended or was aborted. */
 export interface HttpResponse {
-  /** True if a write counts as buffered until a later tick, even if the kernel has accepted it. */
-  readonly completesWritesLater?: boolean;
   cork(write: () => void): void;
   /** `status` has the form "404 Not Found". The default is 200. */
   writeStatus(status: string): void;
@@ -52,8 +50,6 @@ export interface Topics {
 
 /** An open WebSocket. It copies the data that it is given, and its `publish` skips the socket itself. */
 export interface EngineSocket extends Topics {
-  /** True if a write counts as buffered until a later tick, even if the kernel has accepted it. */
-  readonly completesWritesLater?: boolean;
   /** Returns 1 if no bytes had to be buffered. */
   send(data: Uint8Array, binary: boolean, compress: boolean): number;
   /** Combines the sends of `write` into one write. */

@@ -131,10 +131,6 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     this.response.flushEarly();
   }
 
-  protected override get completesWritesLater(): boolean {
-    return this.response.completesWritesLater;
-  }
-
   writeCoalesced(): void {
     this.response.takeCoalesced();
     this.response.flush();

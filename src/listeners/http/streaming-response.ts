@@ -51,10 +51,6 @@ export class StreamingResponse {
     return this.queuedBytes + this.unflushedBytes;
   }
 
-  get completesWritesLater(): boolean {
-    return this.isBeginning || this.res.completesWritesLater === true;
-  }
-
   /** The queued chunks that other responses may hold too. */
   get sharedBuffers(): readonly Buffer[] {
     return this.queue.filter(({ length }) => length >= MIN_SHARED_BYTES);

@@ -6,7 +6,6 @@
  */
 
 import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
 import type { Connection, SendOutcome } from '../../core/clients/connection.js';
 import type { Message } from '../../core/message/message.js';
 import { abortSocket } from '../../net/abort-socket.js';
@@ -147,10 +146,6 @@ export class TcpConnection extends ClientConnection<TcpHandler> implements Conne
 
   protected override flushEarly(): void {
     if (this.corked && !this.hasBacklog) this.uncork();
-  }
-
-  protected override get completesWritesLater(): boolean {
-    return this.socket instanceof TLSSocket;
   }
 
   private readonly uncork = (): void => {

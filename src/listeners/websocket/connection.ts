@@ -259,10 +259,6 @@ export class WebSocketConnection
     this.writeCoalesced();
   }
 
-  protected override get completesWritesLater(): boolean {
-    return this.ws?.completesWritesLater === true;
-  }
-
   /** Writes the queued messages, together with the topic messages that lie between them. */
   private flushInOrder(): void {
     const { batcher } = this.shared;
@@ -528,7 +524,7 @@ export class WebSocketConnection
   pinged(): void {
     this.recordActivity();
     this.countControlFrame();
-    if (this.isOpen && !this.makeRoom(0)) this.closeSlow();
+    if (this.isOpen && !this.makeRoom(0) && !this.isExcessReserved) this.closeSlow();
   }
 
   ponged(payload: Uint8Array): void {

@@ -6,6 +6,7 @@ import { RedisListener } from '../../../src/adapters/redis/listener.js';
 import type { AdapterHost } from '../../../src/api/adapter-host.js';
 import { FairScheduler } from '../../../src/flow-control/fair-scheduler.js';
 import { createHeapBudgets } from '../../../src/flow-control/heap-budget.js';
+import { OutboundBudget } from '../../../src/flow-control/outbound-budget.js';
 import { Counts, TestClock } from '../../listeners/harness.js';
 import { quietLog } from '../../node/cluster.js';
 import { LocalMesh } from '../local-mesh.js';
@@ -20,7 +21,7 @@ export async function startListener(t: Test, overrides: Partial<AdapterHost> = {
   } as unknown as Mesh;
   const host: AdapterHost = {
     scheduler: new FairScheduler(() => 0),
-    outbound: { track() {}, recordWrite() {} },
+    outbound: new OutboundBudget(Number.POSITIVE_INFINITY, new TestClock()),
     accept: (socket, taken) => taken(socket, { ip: '127.0.0.1', port: 1 }),
     open: true,
     login() {},

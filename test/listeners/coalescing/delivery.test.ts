@@ -1,6 +1,7 @@
 /** Coalesced messages that wait for a pass, with a WebSocket client and an SSE client. */
 import { once } from 'node:events';
 import t from 'tap';
+import { BURST_BYTES } from '../../../src/flow-control/burst-allowance.js';
 import { advanceUntil } from '../../support/manual-clock.js';
 import { until } from '../../support/until.js';
 import { turn } from '../harness.js';
@@ -132,7 +133,8 @@ t.test('coalesced messages: the messages before a close are not joined', async (
 });
 
 t.test('coalesced messages: a stalled client stays within its limit, and receives every counted message', async (t) => {
-  const { room, clients } = await withWaitingMessage(t);
+  // Without an idle timeout, uWebSockets.js discards a closed socket's buffer at any time within four seconds.
+  const { room, clients } = await withWaitingMessage(t, { idleTimeoutSeconds: 60 });
   const [{ connection, socket, closed, texts }, stream] = clients;
   room.leave(stream.connection);
   socket.pause();
@@ -141,7 +143,7 @@ t.test('coalesced messages: a stalled client stays within its limit, and receive
     await turn();
     mostBytes = Math.max(mostBytes, connection.bufferedBytes);
   }
-  t.ok(mostBytes <= LIMIT + 10, `${mostBytes} bytes were buffered, with the header of the last frame`);
+  t.ok(mostBytes <= LIMIT + BURST_BYTES + 10, `${mostBytes} bytes were buffered, with the header of the last frame`);
   socket.resume();
   t.match(await closed, { code: 1013 });
   t.equal(texts.length, counted);

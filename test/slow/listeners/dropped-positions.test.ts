@@ -42,7 +42,7 @@ async function start(t, otherViewers = 0) {
     const send = (channel: string, size: number, n?: number) =>
       library.publish(channel, JSON.stringify({ n, text: 'x'.repeat(size) }));
     const first = send('gifts', 20_000, 1);
-    const comments = Array.from({ length: 150 }, () => send('comments', 50_000));
+    const comments = Array.from({ length: 240 }, () => send('comments', 50_000));
     return time.wait(Promise.all([first, send('gifts', 65_000, 2), send('gifts', 10, 3), ...comments]));
   }
   return { ...stage, sockets, stall, connectViewer, burst };

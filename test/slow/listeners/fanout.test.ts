@@ -42,10 +42,10 @@ t.test('Fanout: reports exact counts when a burst exceeds the buffer limit withi
   t.teardown(() => listeners.close());
   for (const client of clients) client.socket.pause();
   let success = 0;
-  for (let i = 0; i < 500; i++) success += localSubscribers.publish(CHUNK).success;
-  t.ok(success < 500 * WIDE, 'some messages are skipped');
+  for (let i = 0; i < 920; i++) success += localSubscribers.publish(CHUNK).success;
+  t.ok(success < 920 * WIDE, 'some messages are skipped');
   t.equal(counts.get('deliveries_total'), success);
-  t.equal(counts.get('drops_total:slow_consumer_skipped'), 500 * WIDE - success);
+  t.equal(counts.get('drops_total:slow_consumer_skipped'), 920 * WIDE - success);
   for (const client of clients) client.socket.resume();
   let received = 0;
   await turn();

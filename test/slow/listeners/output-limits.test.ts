@@ -9,6 +9,7 @@ import t, { type Test } from 'tap';
 import { WebSocket } from 'ws';
 import type { ServerConfig } from '../../../src/config/schema.js';
 import type { Connection } from '../../../src/core/clients/connection.js';
+import { BURST_BYTES, BURST_MS } from '../../../src/flow-control/burst-allowance.js';
 import { packagePath } from '../../../src/runtime/package-path.js';
 import { CONFIG, NO_CONTEXTS, setup, TestAudience, turn } from '../../listeners/harness.js';
 import { Arrivals } from '../../support/arrivals.js';
@@ -82,7 +83,15 @@ async function startRoom(t: Test, transport: (typeof TRANSPORTS)[number], size: 
     await until(() => text.includes(sent.at(-1)!));
     return text.match(/<\d+>/g)!.join() === sent.join();
   }
-  return { listeners, script, clock, port, client, connection, publish, hasReceivedAll };
+  /** Stops reading, and publishes until a message is refused. */
+  async function stall(): Promise<void> {
+    client.pause();
+    while (publish(30) === 0) {
+      await turn();
+      if (connection.bufferedBytes > LIMIT) await clock.advance(BURST_MS);
+    }
+  }
+  return { listeners, script, clock, port, client, connection, publish, stall, hasReceivedAll };
 }
 
 /** Returns the bytes in the kernel's send buffers for the connections to a port. */
@@ -110,11 +119,28 @@ for (const transport of TRANSPORTS) {
       }
     });
 
+    t.test(`${name}: a client receives a burst that the kernel does not accept at once`, async (t) => {
+      for (const size of ROOM_SIZES) {
+        const { clock, client, connection, publish, hasReceivedAll } = await startRoom(t, transport, size, { tls });
+        client.pause();
+        let failed = 0;
+        while (failed === 0 && connection.bufferedBytes < BURST_BYTES / 4) {
+          failed = publish(200);
+          await turn();
+        }
+        await clock.advance(BURST_MS / 2);
+        client.resume();
+        if (t.equal(failed, 0, `${size} subscribers`)) t.ok(await hasReceivedAll());
+        await until(() => connection.bufferedBytes === 0);
+        await clock.advance(BURST_MS);
+        t.ok(connection.isOpen);
+      }
+    });
+
     t.test(`${name}: a stalled client is disconnected`, async (t) => {
       for (const size of ROOM_SIZES) {
-        const { listeners, port, client, connection, publish } = await startRoom(t, transport, size, { tls });
-        client.pause();
-        while (publish(30) === 0) await turn();
+        const { listeners, port, connection, stall } = await startRoom(t, transport, size, { tls });
+        await stall();
         t.ok(connection.bufferedBytes < 4 * LIMIT, `${size} subscribers`);
         await until(() => listeners.count() === 0);
         // uWebSockets.js cannot reset a connection, and a WebSocket first gets time to read its close frame.
@@ -126,26 +152,34 @@ for (const transport of TRANSPORTS) {
     if (transport === 'SSE') continue;
     t.test(`${name}: the drop policy skips messages only while the client is stalled`, async (t) => {
       for (const size of ROOM_SIZES) {
-        const { client, connection, publish } = await startRoom(t, transport, size, { tls, onSlow: 'drop' });
+        const { script, clock, client, connection, publish, stall } = await startRoom(t, transport, size, {
+          tls,
+          onSlow: 'drop',
+        });
         t.equal(publish(300), 0, `${size} subscribers`);
-        client.pause();
-        while (publish(30) === 0) await turn();
+        await stall();
         for (let tick = 0; tick < 20; tick++) {
           publish(30);
           await turn();
         }
         t.ok(connection.bufferedBytes < 4 * LIMIT);
+        if (client instanceof WebSocket) {
+          client.ping();
+          client.send('after the ping');
+          await until(() => script.messages.all.length > 0 || !connection.isOpen);
+          t.ok(connection.isOpen, 'the excess of the burst does not count as unread pongs');
+        }
         client.resume();
         await until(() => connection.bufferedBytes === 0);
+        await clock.advance(BURST_MS);
         t.equal(publish(300), 0);
       }
     });
 
     if (transport !== 'WebSocket' || !IS_FALLBACK || !existsSync('/proc/net/tcp')) continue;
     t.test(`${name}: an eviction frees the kernel's send buffer`, async (t) => {
-      const { port, client, connection, publish } = await startRoom(t, transport, 1, { tls, onSlow: 'drop' });
-      client.pause();
-      while (publish(30) === 0) await turn();
+      const { port, connection, stall } = await startRoom(t, transport, 1, { tls, onSlow: 'drop' });
+      await stall();
       connection.evict();
       await turn();
       t.equal(kernelBytes(port), 0);

@@ -63,10 +63,6 @@ export class WsResponse implements HttpResponse {
     connection.stopTimeout();
   }
 
-  get completesWritesLater(): boolean {
-    return this.connection.socket instanceof TLSSocket;
-  }
-
   private get isPending(): boolean {
     return this.connection.pending === this;
   }
@@ -103,7 +99,7 @@ export class WsResponse implements HttpResponse {
     socket.uncork();
     const { writableLength } = this.output;
     if (writableLength > 0) this.connection.startTimeout();
-    this.isBlocked = writableLength > 0 && !(this.completesWritesLater && this.writes < TLS_WRITES);
+    this.isBlocked = writableLength > 0 && !(socket instanceof TLSSocket && this.writes < TLS_WRITES);
     return !this.isBlocked;
   }
 

@@ -1,7 +1,6 @@
 /** The WebSockets and topics of the ws engine. The library parses the input and performs the closing handshake. */
 
 import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { abortSocket } from '../../../net/abort-socket.js';
 import { closeReason } from '../../../wire/text-encoding.js';
@@ -120,10 +119,6 @@ export class WsSocket<Receiver extends FrameReceiver = FrameReceiver> implements
     write();
     this.isCorked = false;
     this.writer.flush();
-  }
-
-  get completesWritesLater(): boolean {
-    return this.socket instanceof TLSSocket;
   }
 
   getBufferedAmount(): number {

@@ -1,0 +1,83 @@
+/**
+ * Lets a send buffer exceed its limit for a short time. A full buffer alone does not show that a client is slow: the kernel
+ * accepts only about 50 KB on a new connection, and Node.js counts a write as buffered until all of it is complete.
+ */
+import type { Cancel } from '../core/ports.js';
+import type { BurstBudget } from './outbound-budget.js';
+
+/** The most that a client may exceed its limit by. */
+export const BURST_BYTES = 4 * 1024 * 1024;
+/** The time after which an allowance expires, so that it admits no further message. */
+export const BURST_MS = 2000;
+/** The time that a client has to return below its limit if no further message arrives. */
+export const OVERDUE_MS = 10_000;
+/** The time is counted in polls, so that a blocked event loop does not use it up. */
+const POLL_MS = 250;
+/** Memory is reserved ahead in steps, because the caller writes its queued output before each reservation. */
+const STEP_FRACTION = 0.25;
+const MAX_STEP_BYTES = 65_536;
+
+export class BurstAllowance {
+  private readonly stepBytes: number;
+  private reservedBytes = 0;
+  private lastExcess = 0;
+  /** A lower bound of the bytes that the client has read during `elapsedMs`. */
+  private readBytes = 0;
+  private elapsedMs = 0;
+  private cancelPoll: Cancel;
+
+  constructor(
+    private readonly maxBytes: number,
+    private readonly budget: BurstBudget,
+    /** Called after each interval. It must call `advance` for the polls to continue. */
+    private readonly poll: () => void,
+  ) {
+    this.stepBytes = Math.min(maxBytes * STEP_FRACTION, MAX_STEP_BYTES);
+    this.cancelPoll = budget.clock.after(POLL_MS, poll);
+  }
+
+  get isExpired(): boolean {
+    return this.elapsedMs >= BURST_MS;
+  }
+
+  get isOverdue(): boolean {
+    return this.elapsedMs >= OVERDUE_MS;
+  }
+
+  /** Returns true if the memory for this excess is already reserved. */
+  covers(excess: number): boolean {
+    return excess <= this.reservedBytes;
+  }
+
+  /** Returns true if the buffer may grow to `excess` bytes above its limit. */
+  reserve(excess: number): boolean {
+    if (this.isExpired || excess > BURST_BYTES) return false;
+    if (this.covers(excess)) return true;
+    const bytes = Math.min(excess + this.stepBytes, BURST_BYTES);
+    if (!this.budget.reserveForBurst(bytes - this.reservedBytes)) return false;
+    this.reservedBytes = bytes;
+    return true;
+  }
+
+  /** Records the buffer's current size, relative to its limit. */
+  observe(excess: number): void {
+    if (excess < this.lastExcess) {
+      this.readBytes += this.lastExcess - excess;
+      this.reservedBytes = Math.min(this.reservedBytes, Math.max(0, excess) + this.stepBytes);
+    }
+    this.lastExcess = excess;
+  }
+
+  /** Counts one poll. Consecutive bursts can keep a fast client above its limit, so it gets more time if it keeps up. */
+  advance(): void {
+    this.cancelPoll = this.budget.clock.after(POLL_MS, this.poll);
+    this.elapsedMs += POLL_MS;
+    if (this.elapsedMs !== BURST_MS || this.readBytes < this.maxBytes + this.lastExcess) return;
+    this.elapsedMs = 0;
+    this.readBytes = 0;
+  }
+
+  end(): void {
+    this.cancelPoll();
+  }
+}
