@@ -28,8 +28,12 @@ const CLOSING_TIMEOUT_MS = 20_000;
 /** The minimum time between two searches for backlogs, and the time that each connection adds to it. */
 const SEARCH_INTERVAL_MS = 100;
 const SEARCH_MS_PER_CONNECTION = 0.01;
-/** A search that includes the kernel's buffers takes longer, so it runs less often. */
-const KERNEL_SEARCH_MS_PER_CONNECTION = 0.03;
+/**
+ * Reading the kernel's buffers delays the next search by a multiple of its duration. The number of clients does not predict
+ * that duration, because the kernel also lists recently closed sockets and those of other processes.
+ */
+const KERNEL_PAUSE_FACTOR = 3;
+const MAX_KERNEL_PAUSE_MS = 2000;
 /**
  * A buffer that keeps its size counts as not draining only after this long. The client may well be reading, because a
  * Node.js socket reports no progress until a write is complete, and the kernel accepts data in large steps.
@@ -50,6 +54,14 @@ interface Buffered {
   readonly isEvictedFirst: boolean;
   readonly own: number;
   readonly shared: readonly Uint8Array[];
+}
+
+interface Backlog {
+  readonly bytes: number;
+  /** The part of `bytes` that is not in the kernel. */
+  readonly processBytes: number;
+  /** The time from which the buffer counts as not draining. */
+  readonly stuckAt: number;
 }
 
 /** Returns the connections that buffer anything, and the number of holders of each shared buffer. */
@@ -88,8 +100,8 @@ export class OutboundBudget {
   private readonly sources: (() => Iterable<BufferedConnection>)[] = [];
   /** A lower limit that applies while the container is nearly full. */
   private reducedBytes = Number.POSITIVE_INFINITY;
-  /** The buffers that the last search found, each with its size and the time from which it counts as not draining. */
-  private backlogs = new Map<BufferedConnection, { readonly bytes: number; readonly stuckAt: number }>();
+  /** The buffers that the last search found. */
+  private backlogs = new Map<BufferedConnection, Backlog>();
   private nextSearchAt = 0;
   private grownBytes = 0;
   /** Called after every `GROWTH_BYTES` of output that may be buffered. */
@@ -135,22 +147,26 @@ export class OutboundBudget {
   private closeBacklogs(): void {
     const earlier = this.backlogs;
     const clients = this.sources.flatMap((source) => [...source()]);
+    const startedAt = this.clock.now();
     const kernel = this.kernelBacklogs(this.reducedBytes);
-    const msPerConnection = kernel === null ? SEARCH_MS_PER_CONNECTION : KERNEL_SEARCH_MS_PER_CONNECTION;
     const now = this.clock.now();
-    this.nextSearchAt = now + SEARCH_INTERVAL_MS + clients.length * msPerConnection;
+    const kernelPauseMs = Math.min((now - startedAt) * KERNEL_PAUSE_FACTOR, MAX_KERNEL_PAUSE_MS);
+    this.nextSearchAt = now + SEARCH_INTERVAL_MS + clients.length * SEARCH_MS_PER_CONNECTION + kernelPauseMs;
     const { buffers, holders } = measure(clients, kernel);
     this.backlogs = new Map();
     const stuck: [client: BufferedConnection, bytes: number][] = [];
     for (const buffer of buffers) {
       const bytes = shareOf(buffer, holders);
+      const processBytes = Math.round(bytes - (kernel?.get(buffer.client) ?? 0));
       const before = earlier.get(buffer.client);
       let stuckAt = now + UNCHANGED_MS;
       if (before !== undefined && bytes >= before.bytes) {
-        stuckAt = bytes > before.bytes ? now : before.stuckAt;
+        // While output waits in this process, the kernel's queue grows whenever it accepts more of that output.
+        const hasGrown = before.processBytes > 0 ? processBytes > before.processBytes : bytes > before.bytes;
+        stuckAt = hasGrown ? now : before.stuckAt;
         if (stuckAt <= now) stuck.push([buffer.client, before.bytes]);
       }
-      this.backlogs.set(buffer.client, { bytes, stuckAt });
+      this.backlogs.set(buffer.client, { bytes, processBytes, stuckAt });
     }
     let sum = stuck.reduce((total, [, bytes]) => total + bytes, 0);
     for (const [client, bytes] of stuck.sort((a, b) => b[1] - a[1])) {

@@ -112,6 +112,44 @@ t.test('OutboundBudget: a temporary limit gives a client time to receive one lar
   t.strictSame([0, 250, 1000, 1000].map(isClosedAfter), [false, false, false, true]);
 });
 
+t.test("OutboundBudget: a temporary limit spares a reading client when the kernel's queue is refilled", async (t) => {
+  const isClosedAfter = (...searches: [processBytes: number, kernelBytes: number][]): boolean => {
+    const { clock, pass } = testClock();
+    const budget = new OutboundBudget(1e9, clock);
+    let isClosed = false;
+    const client = { socketBufferedBytes: 0, evict: () => (isClosed = true) };
+    budget.track(() => [client]);
+    for (const [processBytes, kernelBytes] of searches) {
+      client.socketBufferedBytes = processBytes;
+      budget.kernelBacklogs = () => new Map([[client, kernelBytes]]);
+      budget.shrinkTo(1000);
+      pass(1000);
+    }
+    return isClosed;
+  };
+  t.notOk(isClosedAfter([9000, 2000], [9000, 3000]), 'the kernel accepts more of a write that is in progress');
+  t.notOk(isClosedAfter([9000, 0], [8000, 3000]), 'the queue was in transit during the first search');
+  t.ok(isClosedAfter([0, 2000], [0, 3000]), 'new output collects in the kernel');
+  t.ok(isClosedAfter([2000, 3000], [2100, 3000]), 'new output collects in the process');
+  t.ok(isClosedAfter([9000, 0], [9000, 3000], [9000, 3000]), 'the client has stopped receiving');
+});
+
+t.test("OutboundBudget: searches less often if reading the kernel's queues is slow", async (t) => {
+  const pauseAfter = (readMs: number): number => {
+    let now = 0;
+    const budget = new OutboundBudget(1e9, { now: () => now, defer: (run) => run(), after: () => () => {} });
+    const startedAt: number[] = [];
+    budget.kernelBacklogs = () => {
+      startedAt.push(now);
+      now += readMs;
+      return new Map();
+    };
+    for (; startedAt.length < 2; now += 10) budget.shrinkTo(1000);
+    return startedAt[1] - readMs;
+  };
+  t.strictSame([0, 150, 60_000].map(pauseAfter), [100, 550, 2100]);
+});
+
 t.test('OutboundBudget: a temporary limit counts shared buffers once', async (t) => {
   const { clock, pass } = testClock();
   const budget = new OutboundBudget(1e9, clock);
