@@ -17,6 +17,20 @@ const POLL_MS = 250;
 const STEP_FRACTION = 0.25;
 const MAX_STEP_BYTES = 65_536;
 
+interface BurstPolicy {
+  /** The time after which the allowance expires. It must be a multiple of `POLL_MS`. */
+  readonly durationMs: number;
+  /** The allowance grows only while all send buffers together stay below this fraction of the node-wide limit. */
+  readonly budgetFraction: number;
+}
+
+export const CLOSE_POLICY: BurstPolicy = { durationMs: BURST_MS, budgetFraction: 0.75 };
+/**
+ * A slow client that skips messages stays connected and keeps its excess. That excess delays newer messages and can fill
+ * the node-wide budget, so such a client gets a smaller allowance.
+ */
+export const DROP_POLICY: BurstPolicy = { durationMs: POLL_MS, budgetFraction: 0.25 };
+
 export class BurstAllowance {
   private readonly stepBytes: number;
   private reservedBytes = 0;
@@ -29,6 +43,7 @@ export class BurstAllowance {
   constructor(
     private readonly maxBytes: number,
     private readonly budget: BurstBudget,
+    private readonly policy: BurstPolicy,
     /** Called after each interval. It must call `advance` for the polls to continue. */
     private readonly poll: () => void,
   ) {
@@ -37,7 +52,7 @@ export class BurstAllowance {
   }
 
   get isExpired(): boolean {
-    return this.elapsedMs >= BURST_MS;
+    return this.elapsedMs >= this.policy.durationMs;
   }
 
   get isOverdue(): boolean {
@@ -54,7 +69,7 @@ export class BurstAllowance {
     if (this.isExpired || excess > BURST_BYTES) return false;
     if (this.covers(excess)) return true;
     const bytes = Math.min(excess + this.stepBytes, BURST_BYTES);
-    if (!this.budget.reserveForBurst(bytes - this.reservedBytes)) return false;
+    if (!this.budget.reserveForBurst(bytes - this.reservedBytes, this.policy.budgetFraction)) return false;
     this.reservedBytes = bytes;
     return true;
   }
@@ -72,7 +87,7 @@ export class BurstAllowance {
   advance(): void {
     this.cancelPoll = this.budget.clock.after(POLL_MS, this.poll);
     this.elapsedMs += POLL_MS;
-    if (this.elapsedMs !== BURST_MS || this.readBytes < this.maxBytes + this.lastExcess) return;
+    if (this.elapsedMs !== this.policy.durationMs || this.readBytes < this.maxBytes + this.lastExcess) return;
     this.elapsedMs = 0;
     this.readBytes = 0;
   }

@@ -6,8 +6,11 @@
  */
 
 import type { SendOutcome } from '../core/clients/connection.js';
-import { BurstAllowance } from './burst-allowance.js';
+import { BurstAllowance, CLOSE_POLICY, DROP_POLICY } from './burst-allowance.js';
 import type { BufferedConnection, BurstBudget } from './outbound-budget.js';
+
+/** A client that has missed messages because it is slow gets a new allowance after this long without an overflow. */
+const COOLDOWN_MS = 2000;
 
 /** The send buffer limit of a listener's clients. */
 export interface SendLimit {
@@ -37,6 +40,7 @@ export abstract class ClientOutput implements BufferedConnection {
   private replayCredit = 0;
   /** Set while the buffer is above its limit. An expired allowance remains until half of the buffer is free. */
   private allowance: BurstAllowance | null = null;
+  private cooldownEndsAt: number | null = null;
 
   constructor(private readonly limit: SendLimit) {}
 
@@ -112,8 +116,19 @@ export abstract class ClientOutput implements BufferedConnection {
     if (this.isSlow) return false;
     const excess = this.excessWith(bytes);
     if (excess <= 0) return true;
-    this.allowance ??= new BurstAllowance(this.limit.maxBytes, this.limit.budget, () => this.pollAllowance());
+    if (bytes > 0 && this.isKnownSlow) {
+      this.cooldownEndsAt = this.limit.budget.clock.now() + COOLDOWN_MS;
+      return false;
+    }
+    const policy = this.dropsMessages ? DROP_POLICY : CLOSE_POLICY;
+    this.allowance ??= new BurstAllowance(this.limit.maxBytes, this.limit.budget, policy, () => this.pollAllowance());
     return this.allowance.reserve(excess);
+  }
+
+  /** An empty buffer does not show that a slow client has recovered, because the kernel accepts data in large steps. */
+  private get isKnownSlow(): boolean {
+    if (this.allowance?.isExpired) return true;
+    return this.cooldownEndsAt !== null && this.limit.budget.clock.now() < this.cooldownEndsAt;
   }
 
   /** Closes a stalled client even if no further message follows the burst. */

@@ -189,9 +189,9 @@ export class OutboundBudget {
     return true;
   }
 
-  /** Returns true if a client may buffer `bytes` above its own limit. Bursts get only memory that the node can spare. */
-  reserveForBurst(bytes: number): boolean {
-    const maxTotal = Math.min(this.maxBytes * LOW_WATER_FRACTION, this.reducedBytes) - this.burstBytes - bytes;
+  /** Returns true if a client may buffer `bytes` above its own limit. The total must stay below `fraction` of the budget. */
+  reserveForBurst(bytes: number, fraction: number): boolean {
+    const maxTotal = Math.min(this.maxBytes * fraction, this.reducedBytes) - this.burstBytes - bytes;
     if (this.estimatedBytes > maxTotal && this.isEstimateStale) this.enforce();
     if (this.estimatedBytes > maxTotal) return false;
     if (this.burstBytes === 0) {

@@ -88,10 +88,40 @@ t.test('ClientOutput: a client that skips messages gets a new allowance once hal
   t.equal(session.send(1000), 'sent');
 });
 
+t.test('ClientOutput: a slow client that skips messages does not buffer seconds of a stream', async (t) => {
+  const { clock, open } = withBudget();
+  const session = open({ skip: true });
+  t.equal(session.send(1000), 'sent');
+  await clock.advance(250);
+  t.equal(session.send(1000), 'dropped');
+  for (let second = 0; second < 3; second++) {
+    session.bufferedBytes = 0;
+    await clock.advance(1000);
+    t.strictSame([session.send(100), session.send(1000)], ['sent', 'dropped'], 'it gets no new allowance');
+  }
+});
+
+t.test('ClientOutput: a stalled client that skips messages stays connected when other buffers fill', async (t) => {
+  const { clock, budget, open } = withBudget(10_000);
+  const session = open({ skip: true });
+  while (session.send(500) === 'sent') {
+    budget.recordWrite(500);
+    await turn();
+  }
+  await clock.advance(BURST_MS);
+  open({ maxBytes: 7500 });
+  t.strictSame(session.events, ['slow_consumer_skipped']);
+});
+
+t.test('ClientOutput: a burst leaves a quarter of the node-wide limit free', async (t) => {
+  const outcomes = [7000, 7500].map((bytes) => withBudget(10_000).open().send(bytes));
+  t.strictSame(outcomes, ['sent', 'slow_consumer']);
+});
+
 t.test('ClientOutput: bursts use only the spare part of the node-wide limit and of a full container', async (t) => {
-  const { budget, open } = withBudget(10_000);
+  const { budget, open } = withBudget(30_000);
   // These bytes have left the buffers, which only a new measurement shows.
-  budget.recordWrite(9000);
+  budget.recordWrite(27_000);
   const [first, second] = [open({ skip: true }), open({ skip: true })];
   t.strictSame([first.send(4000), second.send(4000)], ['sent', 'dropped']);
   first.bufferedBytes = 0;
