@@ -30,7 +30,7 @@ export function watchLogs(
       if (model === undefined) return;
       const position = endOf(channelLog);
       note(model, () => `appends ${formatPosition(position)} ${entry.headers} to ${retained} entries`);
-      model.appended({ previous, position, entry, retained });
+      model.appended({ previous, position, entry, retained, leader: node });
     });
   watch(history.memory.leader);
   if (history.durable.storage) inEachTerm(history.durable.storage, ({ leader }) => watch(leader));

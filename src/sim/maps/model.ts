@@ -15,7 +15,18 @@ import type {
 import { decodeMapHeaders } from '../../core/message/map-headers.js';
 import type { Position } from '../../core/message/message.js';
 import { FASTEST_TIMER } from '../oracle/history-guarantees.js';
-import { type Content, describe, idOf, includes, ORIGIN, Reference, type Revision, verdictOn } from './reference.js';
+import {
+  type Content,
+  describe,
+  idOf,
+  includes,
+  ORIGIN,
+  type Process,
+  Reference,
+  type Revision,
+  verdictOn,
+} from './reference.js';
+import { UnrecordedKeys } from './unrecorded-keys.js';
 
 /** What differs between the simulations of maps in memory and on disk. */
 export interface MapOracle {
@@ -43,6 +54,7 @@ export interface Appended {
   readonly position: Position;
   readonly entry: StoredEntry;
   readonly retained: number;
+  readonly leader: Process;
 }
 
 /** A node retries a write for this many times `publishTimeoutMs`. */
@@ -53,6 +65,7 @@ export class MapModel {
   latest = ORIGIN;
   /** The set writes by their ID. */
   readonly sets: MapSet[] = [];
+  readonly unrecordedKeys = new UnrecordedKeys();
   private readonly reference = new Reference();
   /** The calls whose result was a suppression, by their retry key. */
   private readonly suppressedCalls = new Map<string, Baseline & { readonly answeredAt: number }>();
@@ -79,7 +92,7 @@ export class MapModel {
 
   // ── The leaders' logs ──
 
-  appended({ previous, position, entry, retained }: Appended): void {
+  appended({ previous, position, entry, retained, leader }: Appended): void {
     const { oracle } = this;
     const parent = this.reference.at(previous) ?? ORIGIN;
     if (this.reference.at(previous) === undefined)
@@ -93,6 +106,7 @@ export class MapModel {
       op: mark[0],
       key: mark[0] === 'set' || mark[0] === 'remove' ? mark[1] : '',
       writer: { key: idempotencyKey, by, seq },
+      leader,
       moment: oracle.moment(),
       time: oracle.now(),
     };
@@ -254,10 +268,14 @@ export class MapModel {
 
   /** No attempt of a suppressed call may be among the changes that have led to the final state. */
   checkSuppressed(final: Revision): void {
+    // A snapshot or a clear purges the entries before it.
+    let purgedAt = Number.POSITIVE_INFINITY;
     for (let revision: Revision | null = final; revision !== null; revision = revision.parent) {
       const { op, key, writer, time } = revision;
+      if (op === 'snapshot' || op === 'clear') purgedAt = time;
       const call = this.suppressedCalls.get(writer.key);
       if (call === undefined || this.oracle.mayHaveForked(this.name, call.latest.moment)) continue;
+      if (purgedAt <= call.answeredAt && this.unrecordedKeys.includes(revision, call.answeredAt)) continue;
       const keyMayExpireAt = call.time + FASTEST_TIMER * this.oracle.tuning.idempotencyWindowMs;
       if (Math.max(time, call.answeredAt) < keyMayExpireAt)
         this.fail('a suppressed write is never applied', `a ${op} of ${key} with ${writer.key} was applied`);

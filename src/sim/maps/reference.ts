@@ -27,9 +27,16 @@ export interface Revision {
   readonly key: string;
   /** The idempotency key, or the writer's instance ID and sequence number. An entry of the leader itself has neither. */
   readonly writer: { readonly key: string; readonly by: number; readonly seq: number };
+  /** The process that appended the entry. */
+  readonly leader?: Process;
   /** The order of events in the run, and the virtual time. */
   readonly moment: number;
   readonly time: number;
+}
+
+export interface Process {
+  /** Infinity unless the process has crashed. */
+  readonly crashedAt: number;
 }
 
 /** The map before its first entry. */

@@ -212,14 +212,16 @@ export class MapWorkload {
     const baseline = model.baseline();
     const attempt = (count: number): void => {
       let state: 'waiting' | 'answered' | 'abandoned' = 'waiting';
-      this.onAnyNode((node) =>
+      this.onAnyNode((node) => {
+        const sent = model.unrecordedKeys.sent(idempotencyKey, node, this.host.now());
         this.send(node, model, write, { ...baseline }, (outcome) => {
+          sent.endedAt = this.host.now();
           if (state === 'abandoned' || !outcome.ok) return;
           state = 'answered';
           if (outcome.suppressed !== null && outcome.suppressed !== 'duplicate')
             model.reportedAsSuppressed(idempotencyKey, baseline);
-        }),
-      );
+        });
+      });
       this.later(this.random.logUniform(50, 2000), () => {
         if (state === 'answered') return;
         state = 'abandoned';

@@ -101,6 +101,8 @@ const MAX_TURNS_AT_ONCE = 100_000;
 
 export class SimNode implements Host {
   alive = true;
+  /** Infinity unless the process has crashed. */
+  crashedAt = Number.POSITIVE_INFINITY;
   stalledUntil = 0;
   /** The time at which the current stall began. */
   stalledFrom = 0;

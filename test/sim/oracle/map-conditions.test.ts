@@ -36,21 +36,42 @@ t.test(
   },
 );
 
-t.test('Simulator: a suppressed write may be applied only after its retry key has expired', async (t) => {
-  const failuresIfAppliedAt = (ms: number): string[] => {
-    const reported: string[] = [];
-    const oracle = {
-      tuning: { idempotencyWindowMs: 100 },
-      now: () => 0,
-      count: () => {},
-      report: (invariant) => reported.push(invariant),
-      mayHaveForked: () => false,
-    };
-    const model = new MapModel('map', {}, oracle);
-    model.reportedAsSuppressed('retry', model.baseline());
-    model.checkSuppressed({ parent: null, op: 'remove', key: 'k', writer: { key: 'retry' }, time: ms });
-    return reported;
+const NEVER = Number.POSITIVE_INFINITY;
+const APPLIED = ['a suppressed write is never applied'];
+
+/** One attempt of a call is sent at time 0 and applied. Another attempt is reported as suppressed at time 1000. */
+function suppressionFailures({
+  appliedAt,
+  endedAt = NEVER,
+  publisherCrash = NEVER,
+  leaderCrash = NEVER,
+  snapshotAt = NEVER,
+}): string[] {
+  const reported: string[] = [];
+  const oracle = {
+    tuning: { idempotencyWindowMs: 10_000 },
+    now: () => 1000,
+    count: () => {},
+    report: (invariant) => reported.push(invariant),
+    mayHaveForked: () => false,
   };
-  t.strictSame(failuresIfAppliedAt(100), []);
-  t.strictSame(failuresIfAppliedAt(50), ['a suppressed write is never applied']);
+  const model = new MapModel('map', {}, oracle);
+  model.unrecordedKeys.sent('retry', { crashedAt: publisherCrash }, 0).endedAt = endedAt;
+  model.reportedAsSuppressed('retry', { ...model.baseline(), time: 0 });
+  const leader = { crashedAt: leaderCrash };
+  const parent = { parent: null, op: 'remove', key: 'k', writer: { key: 'retry' }, leader, time: appliedAt };
+  model.checkSuppressed({ parent, op: 'snapshot', writer: { key: '' }, time: snapshotAt });
+  return reported;
+}
+
+t.test('Simulator: a suppressed write may be applied after its retry key has expired', async (t) => {
+  t.strictSame(suppressionFailures({ appliedAt: 10_000 }), []);
+  t.strictSame(suppressionFailures({ appliedAt: 5000 }), APPLIED);
+});
+
+t.test('Simulator: a retry may miss a purged write only if its publisher and its leader have crashed', async (t) => {
+  const forgotten = { appliedAt: 10, publisherCrash: 500, leaderCrash: 500, snapshotAt: 700 };
+  t.strictSame(suppressionFailures(forgotten), []);
+  for (const change of [{ publisherCrash: 1100 }, { leaderCrash: 1100 }, { snapshotAt: 1100 }, { endedAt: 20 }])
+    t.strictSame(suppressionFailures({ ...forgotten, ...change }), APPLIED, JSON.stringify(change));
 });

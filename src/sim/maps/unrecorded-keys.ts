@@ -1,0 +1,32 @@
+/** Finds the idempotency keys that crashes may have left unrecorded (docs/guarantees.md "Duplicates"). */
+import type { Process, Revision } from './reference.js';
+
+/** The time that a publishing node may take to record a key. */
+const RECORDING_MS = 250;
+
+interface Attempt {
+  readonly publisher: Process;
+  readonly sentAt: number;
+  /** The time of the result, or infinity. */
+  endedAt: number;
+}
+
+export class UnrecordedKeys {
+  private readonly attempts = new Map<string, Attempt[]>();
+
+  /** Registers an attempt of a write. The caller sets its `endedAt`. */
+  sent(key: string, publisher: Process, now: number): Attempt {
+    const attempt = { publisher, sentAt: now, endedAt: Number.POSITIVE_INFINITY };
+    this.attempts.set(key, [...(this.attempts.get(key) ?? []), attempt]);
+    return attempt;
+  }
+
+  /** Returns true if both the entry's leader and its publisher had crashed by `until`, the latter before it recorded the key. */
+  includes({ leader, writer, time }: Revision, until: number): boolean {
+    if (leader === undefined || leader.crashedAt > until) return false;
+    return (this.attempts.get(writer.key) ?? []).some(
+      ({ publisher, sentAt, endedAt }) =>
+        sentAt <= time && time <= endedAt && publisher.crashedAt <= Math.min(until, endedAt + RECORDING_MS),
+    );
+  }
+}
