@@ -35,7 +35,7 @@ export class BurstAllowance {
   private readonly stepBytes: number;
   private reservedBytes = 0;
   private lastExcess = 0;
-  /** A lower bound of the bytes that the client has read during `elapsedMs`. */
+  /** The client has read at least this many bytes during `elapsedMs`. */
   private readBytes = 0;
   private elapsedMs = 0;
   private cancelPoll: Cancel;

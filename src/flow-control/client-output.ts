@@ -68,13 +68,16 @@ export abstract class ClientOutput implements BufferedConnection {
     return this.limit.skip === true;
   }
 
-  /** A client that may skip messages would stay connected without its allowance, so a burst must not count against it. */
+  /**
+   * True if the buffer is above its limit. A client that skips messages is exempt until its allowance expires, because a
+   * burst alone must not disconnect it.
+   */
   get isEvictedFirst(): boolean {
     if (this.allowance === null || this.bufferedBytes <= this.limit.maxBytes + this.replayCredit) return false;
     return !this.dropsMessages || this.allowance.isExpired;
   }
 
-  /** True if the bytes above the limit were admitted in a burst, even if its time has passed. */
+  /** True if the bytes above the limit were admitted in a burst, even if the allowance has since expired. */
   protected get isExcessReserved(): boolean {
     const excess = this.excessWith(0);
     return this.allowance?.covers(excess) === true;
@@ -125,7 +128,10 @@ export abstract class ClientOutput implements BufferedConnection {
     return this.allowance.reserve(excess);
   }
 
-  /** An empty buffer does not show that a slow client has recovered, because the kernel accepts data in large steps. */
+  /**
+   * True if the allowance has expired or the cooldown is running. The cooldown is needed because the kernel accepts data
+   * in large steps, so even a slow client's buffer is sometimes empty.
+   */
   private get isKnownSlow(): boolean {
     if (this.allowance?.isExpired) return true;
     return this.cooldownEndsAt !== null && this.limit.budget.clock.now() < this.cooldownEndsAt;

@@ -11,7 +11,7 @@ export interface BufferedConnection {
   readonly socketBufferedBytes: number;
   /** Further memory that other connections may hold too. Each buffer counts once, divided among its holders. */
   readonly sharedBuffers?: readonly Uint8Array[];
-  /** True if the connection is above its own limit. Its excess must not cause the eviction of another connection. */
+  /** True if the connection is above its own limit. At the node-wide limit, such connections are closed first. */
   readonly isEvictedFirst?: boolean;
   /** Closes the connection without a close handshake and frees its send buffer. */
   evict(): void;
