@@ -11,6 +11,8 @@ export const BURST_BYTES = 4 * 1024 * 1024;
 export const BURST_MS = 2000;
 /** The time that a client has to return below its limit if no further message arrives. */
 export const OVERDUE_MS = 10_000;
+/** A client that has missed messages because it is slow gets a new allowance after this long without an overflow. */
+export const COOLDOWN_MS = 2000;
 /** The time is counted in polls, so that a blocked event loop does not use it up. */
 const POLL_MS = 250;
 /** Memory is reserved ahead in steps, because the caller writes its queued output before each reservation. */

@@ -6,11 +6,8 @@
  */
 
 import type { SendOutcome } from '../core/clients/connection.js';
-import { BurstAllowance, CLOSE_POLICY, DROP_POLICY } from './burst-allowance.js';
+import { BurstAllowance, CLOSE_POLICY, COOLDOWN_MS, DROP_POLICY } from './burst-allowance.js';
 import type { BufferedConnection, BurstBudget } from './outbound-budget.js';
-
-/** A client that has missed messages because it is slow gets a new allowance after this long without an overflow. */
-const COOLDOWN_MS = 2000;
 
 /** The send buffer limit of a listener's clients. */
 export interface SendLimit {
@@ -68,12 +65,17 @@ export abstract class ClientOutput implements BufferedConnection {
     return this.limit.skip === true;
   }
 
+  /** The buffer size above which the client needs a burst allowance. */
+  private get limitWithCredit(): number {
+    return this.limit.maxBytes + this.replayCredit;
+  }
+
   /**
    * True if the buffer is above its limit. A client that skips messages is exempt until its allowance expires, because a
    * burst alone must not disconnect it.
    */
   get isEvictedFirst(): boolean {
-    if (this.allowance === null || this.bufferedBytes <= this.limit.maxBytes + this.replayCredit) return false;
+    if (this.allowance === null || this.bufferedBytes <= this.limitWithCredit) return false;
     return !this.dropsMessages || this.allowance.isExpired;
   }
 
@@ -148,7 +150,7 @@ export abstract class ClientOutput implements BufferedConnection {
   /** Ends the allowance if the client has caught up enough to accept `bytes` more. */
   private updateAllowance(buffered: number, bytes: number): void {
     const allowance = this.allowance!;
-    const excess = buffered - this.limit.maxBytes - this.replayCredit;
+    const excess = buffered - this.limitWithCredit;
     const neededRoom = allowance.isExpired ? this.limit.maxBytes / 2 : bytes;
     if (buffered > 0 && excess + neededRoom > 0) return allowance.observe(excess);
     allowance.end();
@@ -163,7 +165,7 @@ export abstract class ClientOutput implements BufferedConnection {
     const buffered = this.bufferedBytes;
     if (this.replayCredit > buffered) this.replayCredit = buffered;
     if (this.allowance !== null) this.updateAllowance(buffered, bytes);
-    return buffered > 0 ? buffered + bytes - this.limit.maxBytes - this.replayCredit : 0;
+    return buffered > 0 ? buffered + bytes - this.limitWithCredit : 0;
   }
 
   /** Accounts for replayed bytes, which are buffered without a call to `admit`. */
