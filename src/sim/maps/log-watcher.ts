@@ -4,14 +4,15 @@ import type { AnyChannelLog } from '../../core/history/log/channel-log.js';
 import { formatPosition, positionAt } from '../../core/history/log/position.js';
 import type { Position } from '../../core/message/message.js';
 import { inEachTerm } from '../durable/overrides.js';
-import { override } from '../world/override.js';
+import { before, override } from '../world/override.js';
 import type { SimNode } from '../world/sim-node.js';
 import type { MapModel } from './model.js';
 
 const endOf = ({ epochHistory, lastOffset }: AnyChannelLog): Position =>
   epochHistory.length === 0 ? { epoch: '', offset: 0 } : positionAt(epochHistory, lastOffset);
+const retainedBy = ({ firstOffset, lastOffset }: AnyChannelLog): number => lastOffset - firstOffset + 1;
 
-/** Tells the models of each entry that the node appends as a leader, and of the entries that it moves to a new epoch. */
+/** Tells the models of the writes that the node evaluates and appends as a leader, and of the entries that it moves to a new epoch. */
 export function watchLogs(
   node: SimNode,
   models: readonly MapModel[],
@@ -25,7 +26,7 @@ export function watchLogs(
     override(leader, 'push', (push) => (channelLog, state, entry, respond) => {
       const model = modelOf(channelLog);
       const previous = endOf(channelLog);
-      const retained = channelLog.lastOffset - channelLog.firstOffset + 1;
+      const retained = retainedBy(channelLog);
       push(channelLog, state, entry, respond);
       if (model === undefined) return;
       const position = endOf(channelLog);
@@ -34,6 +35,9 @@ export function watchLogs(
     });
   watch(history.memory.leader);
   if (history.durable.storage) inEachTerm(history.durable.storage, ({ leader }) => watch(leader));
+  before(history.maps.leader, 'write', ({ channelLog }, { key }) =>
+    modelOf(channelLog)?.evaluating(key, endOf(channelLog), retainedBy(channelLog)),
+  );
   override(history.memory.logs, 'rebase', (rebase) => (channelLog, epoch, purgedOffset) => {
     const last = endOf(channelLog);
     rebase(channelLog, epoch, purgedOffset);

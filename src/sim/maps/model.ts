@@ -68,7 +68,12 @@ export class MapModel {
   readonly unrecordedKeys = new UnrecordedKeys();
   private readonly reference = new Reference();
   /** The calls whose result was a suppression, by their retry key. */
-  private readonly suppressedCalls = new Map<string, Baseline & { readonly answeredAt: number }>();
+  private readonly suppressedCalls = new Map<
+    string,
+    Baseline & { readonly sentAt: number; readonly answeredAt: number }
+  >();
+  /** The time at which a leader first evaluated a retry of an entry that had left its log. */
+  private readonly missedAt = new Map<Revision, number>();
   private snapshotAt = Number.NEGATIVE_INFINITY;
 
   constructor(
@@ -115,6 +120,17 @@ export class MapModel {
     if (mark[0] === 'snapshot' && mark[1] === 1) oracle.count('map snapshots in several parts');
     if (idempotencyKey !== '' || by !== 0) this.checkRetry(revision, retained);
     else this.checkOwnEntry(revision);
+  }
+
+  /**
+   * A leader evaluates a write with an idempotency key while its log has `retained` entries up to `last`. The earlier entries
+   * have left that log, whether by a purge, expiry or eviction, or because the leader copied a log that lacked them.
+   */
+  evaluating(key: string, last: Position, retained: number): void {
+    if (key === '') return;
+    for (let earlier = this.reference.at(last) ?? null, left = retained; earlier; earlier = earlier.parent, left--)
+      if (left <= 0 && earlier.writer.key === key && !this.missedAt.has(earlier))
+        this.missedAt.set(earlier, this.oracle.now());
   }
 
   /** After a partition, the entries up to `last` have moved to a new epoch, in which they end at `moved`. */
@@ -261,21 +277,20 @@ export class MapModel {
     if (isStored && !isThisWrite) this.fail('acknowledged writes are stored', text);
   }
 
-  reportedAsSuppressed(retryKey: string, baseline: Baseline): void {
+  /** `baseline` belongs to the call's first attempt, and `sentAt` to the attempt that was suppressed. */
+  reportedAsSuppressed(retryKey: string, baseline: Baseline, sentAt: number): void {
     this.oracle.count('map calls that were suppressed');
-    this.suppressedCalls.set(retryKey, { ...baseline, answeredAt: this.oracle.now() });
+    this.suppressedCalls.set(retryKey, { ...baseline, sentAt, answeredAt: this.oracle.now() });
   }
 
   /** No attempt of a suppressed call may be among the changes that have led to the final state. */
   checkSuppressed(final: Revision): void {
-    // A snapshot or a clear purges the entries before it.
-    let purgedAt = Number.POSITIVE_INFINITY;
     for (let revision: Revision | null = final; revision !== null; revision = revision.parent) {
       const { op, key, writer, time } = revision;
-      if (op === 'snapshot' || op === 'clear') purgedAt = time;
       const call = this.suppressedCalls.get(writer.key);
       if (call === undefined || this.oracle.mayHaveForked(this.name, call.latest.moment)) continue;
-      if (purgedAt <= call.answeredAt && this.unrecordedKeys.includes(revision, call.answeredAt)) continue;
+      const hadLeftLog = (this.missedAt.get(revision) ?? Number.POSITIVE_INFINITY) <= call.answeredAt;
+      if (hadLeftLog && this.unrecordedKeys.includes(revision, call.sentAt, call.answeredAt)) continue;
       const keyMayExpireAt = call.time + FASTEST_TIMER * this.oracle.tuning.idempotencyWindowMs;
       if (Math.max(time, call.answeredAt) < keyMayExpireAt)
         this.fail('a suppressed write is never applied', `a ${op} of ${key} with ${writer.key} was applied`);

@@ -216,10 +216,11 @@ export class MapWorkload {
         const sent = model.unrecordedKeys.sent(idempotencyKey, node, this.host.now());
         this.send(node, model, write, { ...baseline }, (outcome) => {
           sent.endedAt = this.host.now();
+          sent.isApplied = outcome.ok && outcome.suppressed === null;
           if (state === 'abandoned' || !outcome.ok) return;
           state = 'answered';
           if (outcome.suppressed !== null && outcome.suppressed !== 'duplicate')
-            model.reportedAsSuppressed(idempotencyKey, baseline);
+            model.reportedAsSuppressed(idempotencyKey, baseline, sent.sentAt);
         });
       });
       this.later(this.random.logUniform(50, 2000), () => {

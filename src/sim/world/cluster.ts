@@ -84,7 +84,7 @@ export class Cluster {
     const { node } = site;
     if (!node?.alive) return;
     this.note(node.name, silent ? 'is lost in a host failure' : 'is killed');
-    node.crashedAt = this.world.time.now;
+    node.crashedAt = this.world.time.elapsed;
     this.end(node);
     this.world.network.kill(this.place(site), silent);
   }

@@ -39,28 +39,46 @@ t.test(
 const NEVER = Number.POSITIVE_INFINITY;
 const APPLIED = ['a suppressed write is never applied'];
 
-/** One attempt of a call is sent at time 0 and applied. Another attempt is reported as suppressed at time 1000. */
+/**
+ * One attempt of a call is sent at time 0. The call is applied, and a snapshot follows. A retry is sent at time 900 and reported
+ * as suppressed at time 1000. The leader that evaluates it has `retained` of the two entries. `other` is a third attempt.
+ */
 function suppressionFailures({
   appliedAt,
   endedAt = NEVER,
   publisherCrash = NEVER,
   leaderCrash = NEVER,
-  snapshotAt = NEVER,
+  evaluatedAt = 950,
+  retained = 2,
+  other = null,
 }): string[] {
   const reported: string[] = [];
+  let now = appliedAt;
   const oracle = {
     tuning: { idempotencyWindowMs: 10_000 },
-    now: () => 1000,
+    now: () => now,
+    moment: () => 0,
     count: () => {},
     report: (invariant) => reported.push(invariant),
     mayHaveForked: () => false,
   };
-  const model = new MapModel('map', {}, oracle);
+  const model = new MapModel('map', { maxKeys: 10 }, oracle);
   model.unrecordedKeys.sent('retry', { crashedAt: publisherCrash }, 0).endedAt = endedAt;
-  model.reportedAsSuppressed('retry', { ...model.baseline(), time: 0 });
-  const leader = { crashedAt: leaderCrash };
-  const parent = { parent: null, op: 'remove', key: 'k', writer: { key: 'retry' }, leader, time: appliedAt };
-  model.checkSuppressed({ parent, op: 'snapshot', writer: { key: '' }, time: snapshotAt });
+  if (other) Object.assign(model.unrecordedKeys.sent('retry', { crashedAt: other.crashedAt }, 5), other);
+  const data = new Uint8Array(4);
+  model.sets.push({ op: 'set', key: 'k', data, binary: true });
+  const append = (offset: number, key: string, map: unknown[]): void => {
+    const entry = { key, by: 0, seq: 0, data, headers: JSON.stringify({ map }) };
+    const leader = { crashedAt: leaderCrash };
+    model.appended({ previous: at(offset - 1), position: at(offset), entry, retained: offset - 1, leader });
+  };
+  append(1, 'retry', ['set', 'k']);
+  append(2, '', ['snapshot', 0, 1, 1]);
+  now = evaluatedAt;
+  model.evaluating('retry', at(2), retained);
+  now = 1000;
+  model.reportedAsSuppressed('retry', { ...model.baseline(), time: 0 }, 900);
+  model.checkSuppressed(model.see(at(2)));
   return reported;
 }
 
@@ -69,9 +87,26 @@ t.test('Simulator: a suppressed write may be applied after its retry key has exp
   t.strictSame(suppressionFailures({ appliedAt: 5000 }), APPLIED);
 });
 
+const FORGOTTEN = { appliedAt: 10, publisherCrash: 500, leaderCrash: 500, retained: 1 };
+
 t.test('Simulator: a retry may miss a purged write only if its publisher and its leader have crashed', async (t) => {
-  const forgotten = { appliedAt: 10, publisherCrash: 500, leaderCrash: 500, snapshotAt: 700 };
-  t.strictSame(suppressionFailures(forgotten), []);
-  for (const change of [{ publisherCrash: 1100 }, { leaderCrash: 1100 }, { snapshotAt: 1100 }, { endedAt: 20 }])
-    t.strictSame(suppressionFailures({ ...forgotten, ...change }), APPLIED, JSON.stringify(change));
+  t.strictSame(suppressionFailures(FORGOTTEN), []);
+  for (const change of [{ publisherCrash: 1100 }, { leaderCrash: 1100 }, { endedAt: 20 }])
+    t.strictSame(suppressionFailures({ ...FORGOTTEN, ...change }), APPLIED, JSON.stringify(change));
+});
+
+t.test('Simulator: a retry may miss a write only after that write has left the log', async (t) => {
+  t.strictSame(suppressionFailures({ ...FORGOTTEN, retained: 0 }), [], 'an empty log');
+  t.strictSame(suppressionFailures({ ...FORGOTTEN, retained: 2 }), APPLIED, 'a snapshot without a purge');
+  t.strictSame(suppressionFailures({ ...FORGOTTEN, evaluatedAt: 1100 }), APPLIED, 'a purge after the result');
+});
+
+t.test('Simulator: a crashed attempt does not excuse a key that another node had to record', async (t) => {
+  const other = { endedAt: 20, isApplied: true, crashedAt: NEVER };
+  const failuresWith = (change) =>
+    suppressionFailures({ ...FORGOTTEN, publisherCrash: 1, other: { ...other, ...change } });
+  t.strictSame(failuresWith({}), APPLIED, 'a healthy publisher');
+  t.strictSame(failuresWith({ crashedAt: 280 }), APPLIED, 'a crash after the key was recorded');
+  for (const change of [{ crashedAt: 260 }, { endedAt: 660 }, { isApplied: false }])
+    t.strictSame(failuresWith(change), [], JSON.stringify(change));
 });
