@@ -7,7 +7,7 @@ import type { BurstBudget } from './outbound-budget.js';
 
 /** The most that a client may exceed its limit by. */
 export const BURST_BYTES = 4 * 1024 * 1024;
-/** The time after which an allowance expires, so that it admits no further message. */
+/** The time after which an allowance expires, so that it can no longer grow. */
 export const BURST_MS = 2000;
 /** The time that a client has to return below its limit if no further message arrives. */
 export const OVERDUE_MS = 10_000;
@@ -18,6 +18,11 @@ const POLL_MS = 250;
 /** Memory is reserved ahead in steps, because the caller writes its queued output before each reservation. */
 const STEP_FRACTION = 0.25;
 const MAX_STEP_BYTES = 65_536;
+/**
+ * After an allowance has expired, its reservation shrinks by this fraction of the bytes that the client reads. A client that
+ * skips messages can use the rest for new messages, so it still receives replies while it reads a burst.
+ */
+const RELEASED_FRACTION = 0.5;
 
 interface BurstPolicy {
   /** The time after which the allowance expires. It must be a multiple of `POLL_MS`. */
@@ -78,11 +83,12 @@ export class BurstAllowance {
 
   /** Records the buffer's current size, relative to its limit. */
   observe(excess: number): void {
-    if (excess < this.lastExcess) {
-      this.readBytes += this.lastExcess - excess;
-      this.reservedBytes = Math.min(this.reservedBytes, Math.max(0, excess) + this.stepBytes);
-    }
+    const drainedBytes = this.lastExcess - excess;
     this.lastExcess = excess;
+    if (drainedBytes <= 0) return;
+    this.readBytes += drainedBytes;
+    if (this.isExpired) this.reservedBytes = Math.max(0, this.reservedBytes - drainedBytes * RELEASED_FRACTION);
+    else this.reservedBytes = Math.min(this.reservedBytes, Math.max(0, excess) + this.stepBytes);
   }
 
   /** Counts one poll. Consecutive bursts can keep a fast client above its limit, so it gets more time if it keeps up. */

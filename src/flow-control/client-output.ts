@@ -122,6 +122,9 @@ export abstract class ClientOutput implements BufferedConnection {
     const excess = this.excessWith(bytes);
     if (excess <= 0) return true;
     if (bytes > 0 && this.isKnownSlow) {
+      // A buffer that has returned to its limit must stay there, even if some of its reservation remains.
+      const isReadingBurst = this.dropsMessages && excess > bytes;
+      if (isReadingBurst && this.allowance?.covers(excess)) return true;
       this.cooldownEndsAt = this.limit.budget.clock.now() + COOLDOWN_MS;
       return false;
     }

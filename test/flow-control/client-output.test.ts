@@ -101,6 +101,31 @@ t.test('ClientOutput: a slow client that skips messages does not buffer seconds 
   }
 });
 
+t.test('ClientOutput: a client that skips messages receives replies while it reads a burst', async (t) => {
+  const { clock, open } = withBudget();
+  const session = open({ skip: true });
+  session.send(10_000);
+  await clock.advance(BURST_MS);
+  t.equal(session.send(20), 'sent', 'a small reply fits before the client has read anything');
+  for (let step = 0; step < 5; step++) {
+    session.bufferedBytes -= 1000;
+    t.strictSame([session.send(500), session.send(20)], ['sent', 'dropped'], 'it gets half of what it has read');
+  }
+});
+
+t.test('ClientOutput: a client that skips messages returns to its limit during a steady overload', async (t) => {
+  const { clock, open } = withBudget();
+  const session = open({ skip: true });
+  session.send(1000);
+  await clock.advance(BURST_MS);
+  const sizes = Array.from({ length: 200 }, () => {
+    session.bufferedBytes -= 20;
+    for (let i = 0; i < 10; i++) session.send(5);
+    return session.bufferedBytes;
+  });
+  t.strictSame(new Set(sizes.slice(110)), new Set([LIMIT.maxBytes]));
+});
+
 t.test('ClientOutput: a stalled client that skips messages stays connected when other buffers fill', async (t) => {
   const { clock, budget, open } = withBudget(10_000);
   const session = open({ skip: true });
