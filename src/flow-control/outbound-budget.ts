@@ -57,7 +57,10 @@ interface Buffered {
 }
 
 interface Backlog {
+  /** The client's unsent output. Shared buffers count in full, so this does not change when another holder has finished. */
   readonly bytes: number;
+  /** The memory that the backlog uses, with each shared buffer divided among its holders. */
+  readonly share: number;
   /** The part of `bytes` that is not in the kernel. */
   readonly processBytes: number;
   /** The time from which the buffer counts as not draining. */
@@ -156,17 +159,17 @@ export class OutboundBudget {
     this.backlogs = new Map();
     const stuck: [client: BufferedConnection, bytes: number][] = [];
     for (const buffer of buffers) {
-      const bytes = shareOf(buffer, holders);
-      const processBytes = Math.round(bytes - (kernel?.get(buffer.client) ?? 0));
+      const bytes = buffer.shared.reduce((total, { length }) => total + length, buffer.own);
+      const processBytes = bytes - (kernel?.get(buffer.client) ?? 0);
       const before = earlier.get(buffer.client);
       let stuckAt = now + UNCHANGED_MS;
       if (before !== undefined && bytes >= before.bytes) {
         // While output waits in this process, the kernel's queue grows whenever it accepts more of that output.
         const hasGrown = before.processBytes > 0 ? processBytes > before.processBytes : bytes > before.bytes;
         stuckAt = hasGrown ? now : before.stuckAt;
-        if (stuckAt <= now) stuck.push([buffer.client, before.bytes]);
+        if (stuckAt <= now) stuck.push([buffer.client, before.share]);
       }
-      this.backlogs.set(buffer.client, { bytes, processBytes, stuckAt });
+      this.backlogs.set(buffer.client, { bytes, share: shareOf(buffer, holders), processBytes, stuckAt });
     }
     let sum = stuck.reduce((total, [, bytes]) => total + bytes, 0);
     for (const [client, bytes] of stuck.sort((a, b) => b[1] - a[1])) {

@@ -165,6 +165,24 @@ t.test('OutboundBudget: a temporary limit counts shared buffers once', async (t)
   t.strictSame([1000, 1000, 100].map(closedAt), [0, 0, 2]);
 });
 
+t.test('OutboundBudget: a shared buffer does not count as growing when one of its holders has finished', async (t) => {
+  const { clock, pass } = testClock();
+  const budget = new OutboundBudget(1e9, clock);
+  let closed = 0;
+  const sharedBuffers = [new Uint8Array(1000)];
+  const clients = [1, 2, 3].map(() => ({ socketBufferedBytes: 0, sharedBuffers, evict: () => closed++ }));
+  budget.track(() => clients);
+  const closedAfter = (ms: number): number => {
+    pass(ms);
+    budget.shrinkTo(100);
+    pass(0);
+    return closed;
+  };
+  closedAfter(0);
+  clients.pop();
+  t.strictSame([200, 2500].map(closedAfter), [0, 2]);
+});
+
 t.test('InboundBudget: a temporary limit spares many clients that each send a small message', async (t) => {
   const budget = new InboundBudget(1e9);
   let rejected = 0;
