@@ -22,10 +22,10 @@ const LIBRARIES = ['coroutine', 'debug', 'math', 'string', 'table', 'utf8'] as c
 /** The VM counts as nearly full above this fraction of its memory limit. */
 const NEARLY_FULL = 7 / 8;
 /**
- * Collections back off if they leave more than this fraction in use. It is lower than `NEARLY_FULL`, because a VM just below
- * that threshold would otherwise be collected after every few callbacks.
+ * A VM just below `NEARLY_FULL` may create this fraction of its limit as garbage, so that it is not collected after every few
+ * callbacks. The fraction is small, because garbage takes the room that a long string buffer needs.
  */
-const BACKOFF_ABOVE = 0.85;
+const MIN_GARBAGE = 1 / 64;
 const MAX_SKIPPED_CHECKS = 256;
 
 export class Vm {
@@ -39,6 +39,8 @@ export class Vm {
   /** True if an allocation has failed since the last full collection between callbacks. */
   isOutOfMemory = false;
   private collectAbove: number;
+  /** Above this size, a collection is due after `checksToSkip` checks. */
+  private dueAbove: number;
   /** Number of checks skipped since the last collection while the VM is nearly full. */
   private skippedChecks = 0;
   /** Number of checks to skip before the next collection. It doubles while the VM stays nearly full. */
@@ -53,6 +55,7 @@ export class Vm {
     readonly dialect: Dialect,
   ) {
     this.collectAbove = memoryLimitBytes / 2;
+    this.dueAbove = memoryLimitBytes * NEARLY_FULL;
     this.stack = new Stack(wasm.lua);
     this.stack.isConnmix = dialect === 'connmix';
     this.L = wasm.lua.lua_newstate(wasm.allocator, 0);
@@ -149,21 +152,21 @@ export class Vm {
     if (this.cpu.running !== 0 || !(this.isOutOfMemory || this.wasm.used() > this.collectAbove || this.isDue())) return;
     this.stack.pushRef(this.L, this.collector);
     this.call(this.L, 0, 0);
+    const liveBytes = this.wasm.used();
+    const nearlyFullBytes = this.memoryLimitBytes * NEARLY_FULL;
+    const isNearlyFull = liveBytes > nearlyFullBytes;
     // A script often frees memory after a failed allocation, so such a failure restarts the backoff.
-    const backsOff = this.wasm.used() > this.memoryLimitBytes * BACKOFF_ABOVE && !this.isOutOfMemory;
+    const backsOff = isNearlyFull && !this.isOutOfMemory;
     this.isOutOfMemory = false;
     // Set the threshold halfway to the limit, so that a VM with much live data is not collected constantly.
-    this.collectAbove = (this.wasm.used() + this.memoryLimitBytes) / 2;
+    this.collectAbove = (liveBytes + this.memoryLimitBytes) / 2;
+    this.dueAbove = Math.max(nearlyFullBytes, isNearlyFull ? 0 : liveBytes + this.memoryLimitBytes * MIN_GARBAGE);
     this.skippedChecks = 0;
     this.checksToSkip = backsOff ? Math.min(this.checksToSkip * 2, MAX_SKIPPED_CHECKS) : 1;
   }
 
-  private get isNearlyFull(): boolean {
-    return this.wasm.used() > this.memoryLimitBytes * NEARLY_FULL;
-  }
-
   private isDue(): boolean {
-    return this.isNearlyFull && ++this.skippedChecks > this.checksToSkip;
+    return this.wasm.used() > this.dueAbove && ++this.skippedChecks > this.checksToSkip;
   }
 
   /** Compiles Lua source and pushes the function, or returns the syntax error. */

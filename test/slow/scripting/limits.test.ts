@@ -317,6 +317,26 @@ t.test('Memory limit: collections back off if a little garbage makes the VM near
   t.strictSame(host.errors, []);
 });
 
+t.test('Memory limit: garbage leaves room for a large string if the live data is below nearly full', async (t) => {
+  const entry = `
+    local retained, peak = {}, 0
+    function on_message(msg)
+      if msg.data == "peak" then return mix.websocket():send(tostring(peak / 8192)) end
+      while msg.data == "fill" and collectgarbage("count") < 0.86 * 8192 do
+        retained[#retained + 1] = string.rep("k", 16000)
+        collectgarbage()
+      end
+      local garbage = string.rep("g", 4000)
+      peak = math.max(peak, collectgarbage("count"))
+    end`;
+  const { run, sendText, connect } = await loadScript(t, entry, { memoryLimitMb: 8, cpuLimitMs: 10_000 });
+  const connection = connect();
+  sendText(connection, 'fill');
+  for (let i = 0; i < 3000; i++) sendText(connection, 'work');
+  const peak = Number(run('peak'));
+  t.ok(peak > 0.86 && peak < 0.9, `${peak} of the limit`);
+});
+
 t.test('Allocator: reuses freed small blocks for other sizes without overlap and within the limit', async (t) => {
   const { run, script } = await loadScript(t, RUN_ENTRY, { memoryLimitMb: 8, cpuLimitMs: 20_000 });
   // Fill most of the memory with blocks of each size in turn.
