@@ -71,6 +71,11 @@ export class BurstAllowance {
     return excess <= this.reservedBytes;
   }
 
+  /** Like `covers`, but leaves room for pongs and frame headers, which are buffered without a reservation. */
+  coversWithOverhead(excess: number): boolean {
+    return this.covers(excess - this.stepBytes);
+  }
+
   /** Returns true if the buffer may grow to `excess` bytes above its limit. */
   reserve(excess: number): boolean {
     if (this.isExpired || excess > BURST_BYTES) return false;

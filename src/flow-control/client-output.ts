@@ -82,7 +82,7 @@ export abstract class ClientOutput implements BufferedConnection {
   /** True if the bytes above the limit were admitted in a burst, even if the allowance has since expired. */
   protected get isExcessReserved(): boolean {
     const excess = this.excessWith(0);
-    return this.allowance?.covers(excess) === true;
+    return this.allowance?.coversWithOverhead(excess) === true;
   }
 
   /** Returns false while history replay should wait for the client to read. */
@@ -122,7 +122,8 @@ export abstract class ClientOutput implements BufferedConnection {
     const excess = this.excessWith(bytes);
     if (excess <= 0) return true;
     if (bytes > 0 && this.isKnownSlow) {
-      // A buffer that has returned to its limit must stay there, even if some of its reservation remains.
+      // The remaining reservation applies only while the buffer is already above its limit. Otherwise, a client that has
+      // caught up could exceed the limit again.
       const isReadingBurst = this.dropsMessages && excess > bytes;
       if (isReadingBurst && this.allowance?.covers(excess)) return true;
       this.cooldownEndsAt = this.limit.budget.clock.now() + COOLDOWN_MS;

@@ -13,6 +13,11 @@ class TestSession extends ClientOutput {
     if (outcome === 'sent') this.bufferedBytes += bytes;
     return outcome;
   }
+  /** Buffers a pong as a WebSocket engine does, and returns false if the client must be closed. */
+  pong(bytes: number): boolean {
+    this.bufferedBytes += bytes;
+    return this.makeRoom(0) || this.isExcessReserved;
+  }
   replay(bytes: number): void {
     this.addReplayCredit(bytes);
     this.bufferedBytes += bytes;
@@ -111,6 +116,15 @@ t.test('ClientOutput: a client that skips messages receives replies while it rea
     session.bufferedBytes -= 1000;
     t.strictSame([session.send(500), session.send(20)], ['sent', 'dropped'], 'it gets half of what it has read');
   }
+});
+
+t.test('ClientOutput: a few pongs fit after messages have used the rest of a reservation', async (t) => {
+  const { clock, open } = withBudget();
+  const session = open({ skip: true });
+  session.send(1000);
+  await clock.advance(BURST_MS);
+  while (session.send(1) === 'sent');
+  t.strictSame([session.pong(10), session.pong(10), session.pong(10)], [true, true, false]);
 });
 
 t.test('ClientOutput: a client that skips messages returns to its limit during a steady overload', async (t) => {
