@@ -22,8 +22,8 @@ const LIBRARIES = ['coroutine', 'debug', 'math', 'string', 'table', 'utf8'] as c
 /** The VM counts as nearly full above this fraction of its memory limit. */
 const NEARLY_FULL = 7 / 8;
 /**
- * A VM just below `NEARLY_FULL` may create this fraction of its limit as garbage, so that it is not collected after every few
- * callbacks. The fraction is small, because garbage takes the room that a long string buffer needs.
+ * The minimum garbage between two collections, as a fraction of the memory limit. Without it, a VM just below `NEARLY_FULL`
+ * would be collected after every few callbacks. It is small, because long string buffers need the remaining memory.
  */
 const MIN_GARBAGE = 1 / 64;
 const MAX_SKIPPED_CHECKS = 256;
