@@ -20,6 +20,10 @@ const OVERLOAD_SECONDS = 60;
 export class Congestion {
   /** The number of requests that may be in flight. It can have a fraction. */
   limit: number;
+  /** The number of slots in use. */
+  inFlight = 0;
+  /** When the latest attempt that succeeded quickly was sent. */
+  private fastSentAt = -Infinity;
   private reducedAt = -Infinity;
   private firstTimeoutAt = -Infinity;
   private averageSeconds = 0;
@@ -28,21 +32,18 @@ export class Congestion {
     this.limit = maxInFlight;
   }
 
-  /** Records a finished attempt. The times are in seconds. */
+  /** Records a finished attempt that still holds its slot. The times are in seconds. */
   record(sentAt: number, now: number, error?: LumeshError): void {
     const isSlow = now - sentAt >= SLOW_SECONDS;
     // Only a network failure has a cause.
     const hasResponse = error?.cause === undefined;
     if (hasResponse) this.averageSeconds += (now - sentAt - this.averageSeconds) / SAMPLES;
-    if (isSlow && error?.code === (hasResponse ? 'overloaded' : 'timeout')) {
-      if (!hasResponse && now - this.firstTimeoutAt > OVERLOAD_SECONDS) this.firstTimeoutAt = now;
-      // The first timeouts may come from one frozen node, so they show an overload only if a later attempt times out too.
-      const showsOverload = hasResponse || this.isOverloaded(now) || sentAt >= this.firstTimeoutAt;
-      // Attempts that fail together reduce the limit only once.
-      if (!showsOverload || sentAt < this.reducedAt) return;
-      this.reducedAt = now;
-      this.limit = Math.max(this.limit / 2, MIN_LIMIT);
-    } else if (hasResponse) this.limit += isSlow && now - this.reducedAt < CAUTION_SECONDS ? SLOW_GROWTH : 1;
+    if (!isSlow && error === undefined) this.fastSentAt = Math.max(this.fastSentAt, sentAt);
+    // A write that times out on a slow disk also has the code `overloaded`, but it is not marked as a refusal.
+    const isRefusal = error?.code === 'overloaded' && error.executed === false;
+    const isTimeout = !hasResponse && error?.code === 'timeout';
+    if (isSlow && (isRefusal || isTimeout)) this.reduce(sentAt, now, isTimeout);
+    else if (hasResponse) this.limit += isSlow && now - this.reducedAt < CAUTION_SECONDS ? SLOW_GROWTH : 1;
     this.limit = Math.min(this.limit, this.maxInFlight);
   }
 
@@ -51,6 +52,21 @@ export class Congestion {
     // On healthy nodes, a slow call does not predict the duration of the next one.
     if (!this.isOverloaded(now)) return 0;
     return Math.min(3 * this.averageSeconds, this.averageSeconds + MAX_MARGIN_SECONDS, timeoutSeconds / 3);
+  }
+
+  /** Halves the limit after a slow refusal or a timeout, unless only one channel, disk or node may be slow. */
+  private reduce(sentAt: number, now: number, isTimeout: boolean): void {
+    // If a later call has succeeded quickly, the nodes have capacity, and a lower limit would only delay such calls.
+    if (this.fastSentAt > sentAt) return;
+    // A client with few calls in flight keeps its limit. Otherwise, those slow calls would soon hold every slot.
+    if (this.inFlight <= this.limit / 2) return;
+    if (isTimeout && now - this.firstTimeoutAt > OVERLOAD_SECONDS) this.firstTimeoutAt = now;
+    // The first timeouts may come from one frozen node, so they show an overload only if a later attempt times out too.
+    if (isTimeout && !this.isOverloaded(now) && sentAt < this.firstTimeoutAt) return;
+    // Attempts that fail together reduce the limit only once.
+    if (sentAt < this.reducedAt) return;
+    this.reducedAt = now;
+    this.limit = Math.max(this.limit / 2, MIN_LIMIT);
   }
 
   private isOverloaded(now: number): boolean {

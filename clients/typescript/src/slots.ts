@@ -15,14 +15,13 @@ export interface SlotPool {
 export class Slots implements SlotPool {
   private readonly firstAttempts = new Set<(hasSlot: boolean) => void>();
   private readonly retries = new Set<(hasSlot: boolean) => void>();
-  private used = 0;
 
   /** The limit may change before each release. */
-  constructor(private readonly capacity: { readonly limit: number }) {}
+  constructor(private readonly capacity: { readonly limit: number; inFlight: number }) {}
 
   tryAcquire(): Release | null {
-    if (this.used + 1 > this.capacity.limit) return null;
-    this.used++;
+    if (this.capacity.inFlight + 1 > this.capacity.limit) return null;
+    this.capacity.inFlight++;
     return this.release;
   }
 
@@ -43,7 +42,7 @@ export class Slots implements SlotPool {
   }
 
   private readonly release = (): void => {
-    this.used--;
+    this.capacity.inFlight--;
     for (;;) {
       const [next] = this.retries.size > 0 ? this.retries : this.firstAttempts;
       if (next === undefined || this.tryAcquire() === null) return;

@@ -19,8 +19,12 @@ class Slots:
 
     def acquire(self, seconds: float, *, is_retry: bool) -> bool:
         """Returns False if no slot becomes free in time."""
-        if is_retry:
-            return self._free.acquire(timeout=seconds)
+        has_slot = self._free.acquire(timeout=seconds) if is_retry else self._acquire_in_turn(seconds)
+        if has_slot:
+            self.congestion.acquired()
+        return has_slot
+
+    def _acquire_in_turn(self, seconds: float) -> bool:
         deadline = time.monotonic() + seconds
         if not self._queue.acquire(timeout=seconds):
             return False
@@ -44,11 +48,14 @@ class AsyncSlots:
     async def acquire(self, seconds: float, *, is_retry: bool) -> bool:
         """Returns False if no slot becomes free in time."""
         if not self._free.locked() and not self._queue.locked():
-            return await self._free.acquire()
-        try:
-            return await asyncio.wait_for(self._free.acquire() if is_retry else self._acquire_in_turn(), seconds)
-        except asyncio.TimeoutError:
-            return False
+            await self._free.acquire()
+        else:
+            try:
+                await asyncio.wait_for(self._free.acquire() if is_retry else self._acquire_in_turn(), seconds)
+            except asyncio.TimeoutError:
+                return False
+        self.congestion.acquired()
+        return True
 
     async def _acquire_in_turn(self) -> bool:
         async with self._queue:

@@ -9,7 +9,19 @@ from lumesh_client._congestion import Congestion
 from lumesh_client._http import Response
 
 CONFIRMED = Response(200, None, b'{"delivered":0,"failed":0,"unconfirmed":[],"position":null,"duplicate":false}')
-OVERLOADED = Response(429, "60", b'{"error":{"code":"overloaded","message":"","retry":true,"retryAfterSeconds":60}}')
+ERROR = b'{"error":{"code":"overloaded","message":"","retry":true,"retryAfterSeconds":60%s}}'
+OVERLOADED = Response(429, "60", ERROR % b',"executed":false')
+WRITE_TIMEOUT = Response(429, "60", ERROR % b"")
+REFUSAL = LumeshError("overloaded", "", retry=True, executed=False)
+TIMEOUT = LumeshError("timeout", "", retry=True)
+TIMEOUT.__cause__ = TimeoutError()
+
+
+def with_calls_in_flight(count):
+    congestion = Congestion(64)
+    for _ in range(count):
+        congestion.acquired()
+    return congestion
 
 
 @pytest.fixture
@@ -34,7 +46,9 @@ def run_backlog(monkeypatch):
                 clock.now += seconds
                 while in_flight:
                     in_flight.pop().set_result(response)
-            await calls
+            # A call that is still waiting would never end on the virtual clock.
+            calls.cancel()
+            await asyncio.gather(calls, return_exceptions=True)
         return sizes
 
     monkeypatch.setattr(_transport, "time", clock)
@@ -44,7 +58,7 @@ def run_backlog(monkeypatch):
 
 def test_slow_refusals_halve_the_requests_in_flight(run_backlog):
     rounds = [(0.1, OVERLOADED)] + 3 * [(1, OVERLOADED)] + 3 * [(0.1, CONFIRMED)]
-    assert run_backlog(288, rounds) == [64, 64, 32, 16, 16, 32, 64]
+    assert run_backlog(2 * 288, 2 * rounds) == 2 * [64, 64, 32, 16, 16, 32, 64]
 
 
 def test_a_waiting_call_is_not_sent_if_its_response_would_be_late(run_backlog):
@@ -58,13 +72,33 @@ def test_fast_calls_are_sent_after_waiting_behind_slow_ones(run_backlog):
 
 
 def test_only_repeated_timeouts_reduce_the_limit():
-    timeout = LumeshError("timeout", "", retry=True)
-    timeout.__cause__ = TimeoutError()
-    congestion = Congestion(64)
+    congestion = with_calls_in_flight(64)
     for sent_at, freed_slots in [(0, 1), (1, 1), (10, 0)]:
-        congestion.record(sent_at, sent_at + 10, timeout)
+        congestion.record(sent_at, sent_at + 10, TIMEOUT)
         assert congestion.release() == freed_slots
 
 
 def test_a_backlog_of_25_seconds_completes(run_backlog):
     assert run_backlog(320, 5 * [(5, CONFIRMED)]) == 5 * [64]
+
+
+def test_writes_that_time_out_on_a_slow_disk_keep_the_limit(run_backlog):
+    assert run_backlog(192, 3 * [(2, WRITE_TIMEOUT)]) == 3 * [64]
+
+
+@pytest.mark.parametrize("error", [REFUSAL, TIMEOUT])
+def test_a_slow_channel_keeps_the_limit_while_other_calls_are_fast(error):
+    congestion = with_calls_in_flight(64)
+    for sent_at in (0, 4, 8):
+        congestion.record(sent_at + 1, sent_at + 1.1)
+        congestion.record(sent_at, sent_at + 4, error)
+        assert congestion.release() == 1
+
+
+@pytest.mark.parametrize("error", [REFUSAL, TIMEOUT])
+def test_a_few_slow_calls_keep_the_limit(error):
+    congestion = with_calls_in_flight(32)
+    for sent_at in (0, 4, 8):
+        congestion.record(sent_at, sent_at + 4, error)
+        assert congestion.release() == 1
+        congestion.acquired()
