@@ -4,41 +4,28 @@ import { access, constants } from 'node:fs/promises';
 import { join } from 'node:path';
 import { openDatabase, openWithoutDiagnostics } from './files/database.js';
 import { isOutOfSpace, orIfFailed, StoreDamage, throwStorageError } from './files/errors.js';
-import { checkRoom, createDirectory, namesIn, removeTree, renameSynced, sizeOfFiles, sync } from './files/files.js';
+import { checkRoom, createDirectory, namesIn, removeTree, renameSynced, sync } from './files/files.js';
 import { holdsStore, NAMES, readFormat, removeLeftovers, writeMarker, writePendingFormat } from './files/layout.js';
-import { linkOrCopy, supportsHardLinks } from './files/links.js';
+import { supportsHardLinks } from './files/links.js';
 import { lockDirectory } from './files/lock.js';
-import {
-  markErasures,
-  markSynced,
-  markVerified,
-  readSuspicion,
-  readUncheckedStarts,
-  writeUncheckedStarts,
-} from './files/marks.js';
+import { markErasures, markSynced, markVerified } from './files/marks.js';
 import { LevelStore, type OpenedDatabase, type StoreOptions } from './level-store.js';
 import { Removals } from './log/removals.js';
 import { moveDamagedStore } from './offline/damaged.js';
 import { convertFormat1 } from './offline/format-1/convert.js';
-import { adoptWorkingCopy, deleteUnfinishedTables, recover, sizeOfFullCopy } from './offline/recovery.js';
+import { adoptWorkingCopy, deleteUnfinishedTables, sizeOfFullCopy } from './offline/recovery.js';
+import { progressLogger, recoverForStart, type StartCheckOptions } from './offline/start-checks.js';
 import { summarize } from './offline/verify.js';
-import { checkBatches, checkRecords } from './records/checks.js';
 import { readNode } from './records/node-record.js';
 import { RecordBatch } from './records/record-batch.js';
 import { emptyTotals } from './records/totals.js';
 
-export interface OpenOptions extends StoreOptions {
-  /** The size of the largest database that is verified completely before it is used. */
-  readonly maxVerifiedBytes?: number;
+export interface OpenOptions extends StoreOptions, StartCheckOptions {
   /** The size of LevelDB's write buffer. A larger one means fewer compactions. */
   readonly writeBufferBytes?: number;
 }
 
 type Contents = Pick<OpenedDatabase, 'totals' | 'isVerified'>;
-
-const MAX_VERIFIED_BYTES = 16_777_216;
-/** A store of any size is verified after this many starts that ended abruptly before the scrub had checked its tables. */
-const MAX_UNCHECKED_STARTS = 2;
 
 /** Resolves with a store whose contents are on disk. Rejects with a StorageError. */
 export async function openStore(options: OpenOptions): Promise<LevelStore> {
@@ -77,7 +64,7 @@ async function prepareWithRoom(options: OpenOptions): Promise<OpenedDatabase> {
   } catch (error) {
     if (!isOutOfSpace(error)) throw error;
     await removeTree(join(options.directory, NAMES.pendingDatabase));
-    if (!(await deleteUnfinishedTables(options.directory, summarize))) throw error;
+    if (!(await deleteUnfinishedTables(options.directory, summarize, progressLogger(options)))) throw error;
     return prepare(options);
   }
 }
@@ -122,37 +109,14 @@ async function recoverOrReplace(options: OpenOptions, hasHardLinks: boolean): Pr
       const bytes = await sizeOfFullCopy(join(directory, NAMES.database));
       await checkRoom(directory, bytes, 'the copy that a start makes on a file system without hard links');
     }
-    return await recoverInPlace(options);
+    const contents = await recoverForStart(options);
+    await adoptWorkingCopy(directory);
+    return contents;
   } catch (error) {
     if (!(error instanceof StoreDamage)) throw error;
     await moveDamagedStore(directory, error.message, log);
     return create(directory);
   }
-}
-
-async function recoverInPlace({
-  directory,
-  log,
-  maxVerifiedBytes = MAX_VERIFIED_BYTES,
-}: OpenOptions): Promise<Contents> {
-  const [database, workingCopy] = [NAMES.database, NAMES.pendingDatabase].map((name) => join(directory, name));
-  const [suspicion, uncheckedStarts] = [await readSuspicion(directory), await readUncheckedStarts(directory)];
-  const isLarge = (await sizeOfFiles(database, maxVerifiedBytes)) > maxVerifiedBytes;
-  const isVerified = !isLarge || suspicion !== null || uncheckedStarts >= MAX_UNCHECKED_STARTS;
-  if (!isVerified) await writeUncheckedStarts(directory, uncheckedStarts + 1);
-  else if (isLarge)
-    log.warn('verifying the whole store before starting, which takes about as long as reading it', {
-      directory,
-      reason: suspicion ?? `this node crashed or was killed after each of its last ${MAX_UNCHECKED_STARTS} starts`,
-    });
-  const recovery = { workingCopy, link: linkOrCopy, skipsTables: !isVerified };
-  const totals = await recover(directory, recovery, (copy, marker) =>
-    isVerified ? checkRecords(copy, marker) : checkBatches(copy, marker),
-  );
-  if (suspicion !== null)
-    log.warn('the store is intact despite an earlier error; check the disk and the memory', { reason: suspicion });
-  await adoptWorkingCopy(directory);
-  return { totals, isVerified };
 }
 
 /**

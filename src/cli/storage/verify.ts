@@ -5,6 +5,7 @@ import { StorageError } from '../../storage/files/errors.js';
 import { storesIn, type Verification, verifyStore } from '../../storage/offline/verify.js';
 import { configFile } from '../config-file.js';
 import { CommandError, EXIT } from '../exit.js';
+import { verificationPrinter } from './progress.js';
 
 export interface VerifyOptions {
   readonly config?: string;
@@ -16,13 +17,14 @@ export async function verifyStorage(
   given: string | undefined,
   options: VerifyOptions,
   print: (text: string) => void,
+  warn: (text: string) => void = console.error,
 ): Promise<void> {
   if (given !== undefined && options.config !== undefined)
     throw new CommandError(EXIT.usage, 'both a directory and --config were given; give only one');
   const stores: Verification[] = [];
   try {
     for (const directory of await storesIn(given === undefined ? configuredDirectory(options) : resolve(given)))
-      stores.push(await verifyStore(directory));
+      stores.push(await verifyStore(directory, verificationPrinter(warn)));
   } catch (error) {
     throw error instanceof StorageError ? new CommandError(EXIT.usage, error.message) : error;
   }

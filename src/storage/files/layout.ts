@@ -24,6 +24,8 @@ export const NAMES = {
   /** A database in format 1 that a downgrade is writing. It can be deleted at any start. */
   format1Database: 'db.v1',
   uncheckedStarts: 'lumesh.unchecked',
+  /** The dot keeps the file out of the backups of releases that do not know it. */
+  checkedTable: '.lumesh.checked',
   removals: 'lumesh.removals',
   erasures: 'lumesh.erasures',
   suspect: 'lumesh.suspect',

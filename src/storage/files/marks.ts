@@ -1,28 +1,44 @@
 /** Small files in a data directory through which one start of a node informs the next. */
 import { closeSync, fsyncSync, openSync, writeFileSync } from 'node:fs';
-import { readFile, stat, writeFile } from 'node:fs/promises';
+import { readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
 import { isSystemError, orIfFailed, StoreDamage } from './errors.js';
 import { namesIn, numberFileText, readNumberFile, removeTree, sync, unlessMissing, writeSynced } from './files.js';
 import { NAMES } from './layout.js';
 
 const SYNCED = 'SYNCED';
+const CHECKPOINT = 'VERIFIED';
 const STARTS_LABEL = 'unchecked starts';
+const TABLE_LABEL = 'checked table';
+
+/** Returns null if the file is missing or was only partly written. */
+const readMark = (path: string, label: string): Promise<number | null> =>
+  readNumberFile(path, label).catch((error) => (error instanceof StoreDamage ? null : Promise.reject(error)));
 
 /**
  * Returns the number of starts in a row that ended abruptly before they had checked the tables. A damaged table can crash
- * the process before the scrub reaches it. A file that was only partly written counts as many such starts.
+ * the process before the scrub reaches it. Returns null if the file was only partly written.
  */
-export async function readUncheckedStarts(directory: string): Promise<number> {
+export async function readUncheckedStarts(directory: string): Promise<number | null> {
   if (!(await namesIn(directory)).includes(NAMES.uncheckedStarts)) return 0;
-  return readNumberFile(join(directory, NAMES.uncheckedStarts), STARTS_LABEL).catch((error) =>
-    error instanceof StoreDamage ? Number.POSITIVE_INFINITY : Promise.reject(error),
-  );
+  return readMark(join(directory, NAMES.uncheckedStarts), STARTS_LABEL);
 }
 
-export function writeUncheckedStarts(directory: string, starts: number): Promise<void> {
+export async function writeUncheckedStarts(directory: string, starts: number): Promise<void> {
   const path = join(directory, NAMES.uncheckedStarts);
-  return starts === 0 ? removeTree(path) : writeSynced(path, numberFileText(STARTS_LABEL, starts));
+  if (starts > 0) return writeSynced(path, numberFileText(STARTS_LABEL, starts));
+  await removeTree(path);
+  await writeCheckedTable(directory, null);
+}
+
+/** Returns the number of the last table that the starts after crashes have checked, or null. */
+export const readCheckedTable = (directory: string): Promise<number | null> =>
+  readMark(join(directory, NAMES.checkedTable), TABLE_LABEL);
+
+export function writeCheckedTable(directory: string, table: number | null): Promise<void> {
+  const path = join(directory, NAMES.checkedTable);
+  return table === null ? removeTree(path) : writeSynced(path, numberFileText(TABLE_LABEL, table));
 }
 
 /** Makes the next start verify the whole store. It is synchronous, because the process may be about to exit. */
@@ -47,7 +63,8 @@ export const readSuspicion = (directory: string): Promise<string | null> =>
 
 /** Removes the marks that ask for a verification. */
 export async function markVerified(directory: string): Promise<void> {
-  for (const name of [NAMES.suspect, NAMES.uncheckedStarts]) await removeTree(join(directory, name));
+  for (const name of [NAMES.suspect, NAMES.uncheckedStarts, NAMES.checkedTable])
+    await removeTree(join(directory, name));
 }
 
 /** LevelDB replaces this file only when it opens a database, and any copy or restore changes its identity. */
@@ -64,6 +81,30 @@ export async function markSynced(database: string): Promise<void> {
 /** Returns false if the tables may exist only in the page cache, for example after a restore from a backup. */
 export async function isMarkedSynced(database: string): Promise<boolean> {
   return (await orIfFailed(readFile(join(database, SYNCED), 'utf8'), null)) === (await identityOf(database));
+}
+
+/** The checksum covers the identity of the database, so a checkpoint is not valid for a copy. */
+const checkpointText = async (database: string, json: string): Promise<string> =>
+  `${json}\n${crc32(json + (await identityOf(database)))}\n`;
+
+/**
+ * Saves the position of a verification, unless the disk refuses the write. A successful start of any release replaces the
+ * directory of the database, so the position never outlives the contents that it describes.
+ */
+export async function writeCheckpoint(database: string, checkpoint: object): Promise<void> {
+  const path = join(database, CHECKPOINT);
+  const written = writeFile(`${path}.new`, await checkpointText(database, JSON.stringify(checkpoint)));
+  await orIfFailed(
+    written.then(() => rename(`${path}.new`, path)),
+    undefined,
+  );
+}
+
+/** Returns the value that was given to `writeCheckpoint`, or null. */
+export async function readCheckpoint<Checkpoint>(database: string): Promise<Checkpoint | null> {
+  const text = await orIfFailed(readFile(join(database, CHECKPOINT), 'utf8'), '');
+  const [json] = text.split('\n');
+  return text === (await checkpointText(database, json)) ? JSON.parse(json) : null;
 }
 
 /** Records that a release with erasures has opened the directory. Returns true if one had opened it before. */

@@ -1,4 +1,4 @@
-/** Reports the progress of a conversion or backup at intervals. */
+/** Reports the progress of a conversion, backup or verification at intervals. */
 
 export interface ProgressReport {
   readonly bytes: number;
@@ -6,20 +6,39 @@ export interface ProgressReport {
   readonly percent: number;
 }
 
+/** A verification reads the tables and then the records. The percentage refers to the current part. */
+export type VerificationListener = (progress: {
+  readonly part: 'tables' | 'records';
+  readonly percent: number;
+}) => void;
+
+/** Returns a function that calls `action` only if the interval has passed since its creation or the previous action. */
+export function throttled<Value, Result>(
+  intervalMs: number,
+  action: (value: Value) => Result,
+): (value: Value) => Result | undefined {
+  let calledAt = performance.now();
+  return (value) => {
+    if (performance.now() - calledAt < intervalMs) return undefined;
+    calledAt = performance.now();
+    return action(value);
+  };
+}
+
 export class Progress {
   private bytes = 0;
-  private reportedAt = performance.now();
+  private readonly report: (progress: ProgressReport) => void;
 
   constructor(
     private readonly totalBytes: number,
-    private readonly report: (progress: ProgressReport) => void,
-    private readonly intervalMs = 0,
-  ) {}
+    report: (progress: ProgressReport) => void,
+    intervalMs = 0,
+  ) {
+    this.report = throttled(intervalMs, report);
+  }
 
   advance(bytes: number): void {
     this.bytes += bytes;
-    if (performance.now() - this.reportedAt < this.intervalMs) return;
-    this.reportedAt = performance.now();
     this.report({ bytes: this.bytes, percent: Math.min(99, Math.floor((100 * this.bytes) / (this.totalBytes + 1))) });
   }
 }

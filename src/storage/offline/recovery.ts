@@ -19,18 +19,25 @@ import { currentDatabase, NAMES, readFormat, readMarker } from '../files/layout.
 import { linkIntoScratch, linkOrCopy, supportsHardLinks } from '../files/links.js';
 import { isMarkedSynced } from '../files/marks.js';
 import { checkTable } from '../files/table-checksums.js';
+import type { VerificationListener } from './progress.js';
 
 export interface RecoveryOptions {
   /** The path at which the working copy is created. It holds the recovered database afterwards. */
   readonly workingCopy: string;
   /** Makes a file available in the working copy. LevelDB only reads and unlinks it. */
   link(from: string, to: string): Promise<void>;
-  /** True to leave the checksums of the tables to the background scrub. */
-  readonly skipsTables?: boolean;
+  /** Replaces the check of all tables. It runs before LevelDB reads any of them. */
+  checkTables?(names: readonly string[]): Promise<void>;
+  readonly onProgress?: VerificationListener;
 }
 
 /** Checks the records of a recovered database. `marker` is the number of a batch that it must contain. */
-export type RecordCheck<T> = (database: Database, marker: number, format: number) => Promise<T>;
+export type RecordCheck<T> = (
+  database: Database,
+  marker: number,
+  format: number,
+  onProgress?: VerificationListener,
+) => Promise<T>;
 
 const TABLE_NAME = /^\d+\.ldb$/;
 const LOG_NAME = /^\d+\.log$/;
@@ -46,7 +53,7 @@ export async function recover<T>(directory: string, options: RecoveryOptions, ch
     const database = await openDatabase(options.workingCopy);
     try {
       await checkLogsWereRead(options.workingCopy);
-      return await check(database, marker, format);
+      return await check(database, marker, format, options.onProgress);
     } finally {
       await database.close();
     }
@@ -81,7 +88,11 @@ export async function adoptWorkingCopy(directory: string): Promise<void> {
  * Deletes the tables that the database does not use, and returns true if there were any. It needs no space in the data
  * directory. It deletes nothing unless the store passes all checks without those tables.
  */
-export async function deleteUnfinishedTables(directory: string, check: RecordCheck<unknown>): Promise<boolean> {
+export async function deleteUnfinishedTables(
+  directory: string,
+  check: RecordCheck<unknown>,
+  onProgress: VerificationListener,
+): Promise<boolean> {
   const used = new Set<string>();
   const link = (from: string, to: string): Promise<void> => {
     used.add(basename(from));
@@ -90,7 +101,7 @@ export async function deleteUnfinishedTables(directory: string, check: RecordChe
   try {
     const scratch = await createScratchDirectory();
     const workingCopy = join(scratch, NAMES.database);
-    await recover(directory, { workingCopy, link }, check).finally(() => removeTree(scratch));
+    await recover(directory, { workingCopy, link, onProgress }, check).finally(() => removeTree(scratch));
   } catch (error) {
     // The caller reports the lack of space.
     if (isExpected(error)) return false;
@@ -102,15 +113,33 @@ export async function deleteUnfinishedTables(directory: string, check: RecordChe
   return unused.length > 0;
 }
 
+/**
+ * Checks the tables that follow the one with the number `after`, and yields the number of each. The newest comes first, so
+ * that a pass over several starts ends although the node adds tables between them.
+ */
+export async function* checkedTables(
+  database: string,
+  names: readonly string[],
+  after: number | null = null,
+): AsyncIterable<{ table: number; percent: number }> {
+  const tables = names.map((name) => ({ name, table: Number.parseInt(name, 10) })).sort((a, b) => b.table - a.table);
+  for (const [i, { name, table }] of tables.entries()) {
+    if (after !== null && table >= after) continue;
+    checkTable(name, await readFile(join(database, name)));
+    yield { table, percent: Math.floor((100 * (i + 1)) / tables.length) };
+  }
+}
+
 async function createWorkingCopy(original: string, options: RecoveryOptions): Promise<void> {
-  const { workingCopy, link, skipsTables } = options;
+  const { workingCopy, link, checkTables, onProgress } = options;
   const names = await namesIn(original);
   const tables = await liveTables(original, names, workingCopy);
+  if (checkTables !== undefined) await checkTables(tables);
+  else for await (const { percent } of checkedTables(original, tables)) onProgress?.({ part: 'tables', percent });
   await copyManifest(original, names, workingCopy);
   for (const name of [...tables, ...names.filter((one) => LOG_NAME.test(one))]) {
     // LevelDB would skip a log that it cannot read.
     if (LOG_NAME.test(name)) await readFile(join(original, name));
-    else if (!skipsTables) checkTable(name, await readFile(join(original, name)));
     await link(join(original, name), join(workingCopy, name));
   }
 }

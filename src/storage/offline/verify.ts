@@ -17,6 +17,7 @@ import { isChunkKey, isKind, logIdOf } from '../records/keys.js';
 import { readNode } from '../records/node-record.js';
 import type { Totals } from '../records/totals.js';
 import { readFormat1 } from './format-1/records.js';
+import type { VerificationListener } from './progress.js';
 import { recover } from './recovery.js';
 
 export interface StoreSummary {
@@ -59,11 +60,11 @@ const looksLikeStore = (path: string): Promise<boolean> =>
   holdsStore(path).catch((error) => (isExpected(error) ? existsSync(join(path, NAMES.format)) : Promise.reject(error)));
 
 /** Rejects with a StorageError if the store at the absolute path cannot be read. */
-export async function verifyStore(directory: string): Promise<Verification> {
+export async function verifyStore(directory: string, onProgress?: VerificationListener): Promise<Verification> {
   try {
     if (!(await holdsStore(directory))) throw new StorageError('it does not exist or holds no lumesh store');
     const scratch = await scratchFor(directory);
-    return await verifyIn(directory, scratch).finally(() => removeTree(scratch));
+    return await verifyIn(directory, scratch, onProgress).finally(() => removeTree(scratch));
   } catch (error) {
     return throwStorageError(`cannot verify ${directory}`, directory, error);
   }
@@ -78,13 +79,17 @@ async function scratchFor(directory: string): Promise<string> {
   return scratch;
 }
 
-async function verifyIn(directory: string, scratch: string): Promise<Verification> {
+async function verifyIn(directory: string, scratch: string, onProgress?: VerificationListener): Promise<Verification> {
   const list = async (name: string) => (await namesIn(join(directory, name))).map((one) => join(directory, name, one));
   const [damagedStores, setAsideFiles] = [await list(NAMES.damaged), await list(NAMES.setAside)];
   const unlock = await lockReadOnly(directory, join(scratch, 'lock'));
   const common = { directory, wasLocked: unlock !== null, damagedStores, setAsideFiles };
   try {
-    const summary = await recover(directory, { workingCopy: join(scratch, 'db'), link: linkIntoScratch }, summarize);
+    const summary = await recover(
+      directory,
+      { workingCopy: join(scratch, 'db'), link: linkIntoScratch, onProgress },
+      summarize,
+    );
     return { ...common, damage: null, summary };
   } catch (error) {
     if (!(error instanceof StoreDamage)) throw error;
@@ -95,8 +100,15 @@ async function verifyIn(directory: string, scratch: string): Promise<Verificatio
 }
 
 /** Checks all records of a database in either format. */
-export async function summarize(database: Database, marker: number, format: number): Promise<StoreSummary> {
-  const { node, ...counts } = await (format === 1 ? countFormat1 : countFormat2)(database, marker);
+export async function summarize(
+  database: Database,
+  marker: number,
+  format: number,
+  onProgress?: VerificationListener,
+): Promise<StoreSummary> {
+  const { node, ...counts } = await (format === 1
+    ? countFormat1(database, marker)
+    : countFormat2(database, marker, onProgress));
   return {
     format,
     nodeId: node?.nodeId ?? null,
@@ -125,8 +137,8 @@ async function countFormat1(database: Database, marker: number): Promise<Content
   return { batches, ...found };
 }
 
-async function countFormat2(database: Database, marker: number): Promise<Contents> {
-  const { totals, ...counts } = await checkAndCount(database, marker);
+async function countFormat2(database: Database, marker: number, onProgress?: VerificationListener): Promise<Contents> {
+  const { totals, ...counts } = await checkAndCount(database, marker, onProgress);
   return { node: readNode(database), batches: totals.batch, channels: totals.channels, ...counts };
 }
 
@@ -134,12 +146,14 @@ async function countFormat2(database: Database, marker: number): Promise<Content
 export async function checkAndCount(
   database: Database,
   marker: number,
+  onProgress?: VerificationListener,
 ): Promise<Pick<StoreSummary, 'messages' | 'mapEntries' | 'payloadBytes'> & { readonly totals: Totals }> {
   // The heads and the notes of dropped logs precede the logs, so it is known which entries only wait for a sweep.
   const firstOffsets = new Map<number, number>();
   let payloadBytes = 0;
   let mapEntries = 0;
-  const totals = await checkRecords(database, marker, (page) => {
+  const totals = await checkRecords(database, marker, (page, percent) => {
+    onProgress?.({ part: 'records', percent });
     for (const record of page) {
       const [key, value] = record;
       if (isKind(key, 'dropped')) firstOffsets.set(logIdOf(key), Number.POSITIVE_INFINITY);

@@ -22,17 +22,27 @@ export async function checkBatches(database: Database, marker: number): Promise<
   return totals;
 }
 
-/** Returns the totals, after checking every record against them. */
+/** The state of `checkRecords` after a page. It is valid only while the database ends with the same batch. */
+export interface RecordPosition extends Pick<Totals, 'batch' | 'records' | 'checksum'> {
+  /** In hexadecimal. */
+  readonly lastKey: string;
+}
+
+/** Returns the totals, after checking every record against them. It continues at `position` if that is still valid. */
 export async function checkRecords(
   database: Database,
   marker: number,
-  onPage?: (page: readonly StoredRecord[]) => void,
+  onPage?: (page: readonly StoredRecord[], percent: number, position: RecordPosition) => unknown,
+  position?: RecordPosition,
 ): Promise<Totals> {
   const totals = await checkBatches(database, marker);
-  const tally = new Tally();
-  for await (const page of new Scan(database, {})) {
+  const start = position?.batch === totals.batch ? position : undefined;
+  const tally = new Tally(start?.records, start?.checksum);
+  for await (const page of new Scan(database, start ? { gt: Buffer.from(start.lastKey, 'hex') } : {})) {
     tally.countPage(page);
-    onPage?.(page);
+    const { records, checksum } = tally;
+    const percent = records >= totals.records ? 100 : Math.floor((100 * records) / totals.records);
+    await onPage?.(page, percent, { batch: totals.batch, records, checksum, lastKey: page.at(-1)![0].toString('hex') });
   }
   tally.compare(totals);
   return totals;

@@ -47,8 +47,10 @@ export function decodeTotals(value: Buffer): Totals {
 
 /** Counts the records that a scan finds, for comparison with the totals. */
 export class Tally {
-  private records = 0;
-  private checksum = 0;
+  constructor(
+    public records = 0,
+    public checksum = 0,
+  ) {}
 
   /** Adds a record, or removes it if `sign` is -1. */
   count(checksum: number, sign: 1 | -1): void {

@@ -252,23 +252,6 @@ t.test('Damage: a read stops the store instead of returning less', async (t) => 
   }
 });
 
-t.test('Damage: a large store is verified after two starts that crashed before the scrub', async (t) => {
-  const directory = copy(t);
-  await HIDDEN_DAMAGES['an altered payload'][0](directory);
-  // An orderly stop does not count.
-  for (let i = 0; i < 3; i++) await (await open(directory, [], LARGE)).close();
-  const outcomes: boolean[] = [];
-  for (let i = 0; i < 3; i++) {
-    const store = await open(directory, [], LARGE);
-    outcomes.push(store.wasDamaged);
-    // A crash would leave the file that an orderly stop removes.
-    const mark = i < 2 ? readFileSync(join(directory, 'lumesh.unchecked')) : null;
-    await store.close();
-    if (mark !== null) writeFileSync(join(directory, 'lumesh.unchecked'), mark);
-  }
-  t.strictSame(outcomes, [false, false, true]);
-});
-
 t.test('Damage: a suspect store that passes the verification is kept', async (t) => {
   const directory = copy(t);
   writeFileSync(join(directory, 'lumesh.suspect'), 'Input/output error');
