@@ -421,7 +421,9 @@ function storage(root: Command): void {
     .argument('[directory]', 'data directory (default: storage.directory of the configuration)')
     .option('--config <file>', 'YAML configuration file (default: LUMESH_CONFIG, or ./lumesh.yaml if it exists)')
     .option('--json', 'print JSON')
-    .action(async (given, options) => (await import('./storage/verify.js')).verifyStorage(given, options, print));
+    .action(async (given, options) =>
+      (await import('./storage/verify.js')).verifyStorage(given, options, print, printError),
+    );
   group
     .command('downgrade')
     .description("convert a stopped node's data directory to the format of an earlier release, before a rollback")

@@ -17,7 +17,7 @@ export async function verifyStorage(
   given: string | undefined,
   options: VerifyOptions,
   print: (text: string) => void,
-  warn: (text: string) => void = console.error,
+  warn: (text: string) => void,
 ): Promise<void> {
   if (given !== undefined && options.config !== undefined)
     throw new CommandError(EXIT.usage, 'both a directory and --config were given; give only one');
