@@ -7,11 +7,17 @@ import asyncio
 import atexit
 import math
 from collections.abc import AsyncGenerator
+from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
 
 from ._http import MAX_IDLE_SECONDS, Request, Response, network_error
 from ._process import ProcessId, current_process
 from ._slots import AsyncSlots
+from ._tracebacks import hides_async_frames
 from ._trio import is_in_trio, run_in_asyncio
+
+if TYPE_CHECKING:
+    from aiohttp import ClientResponseError
 
 CONNECT_SHARE = 0.9
 """Connecting times out before the whole request does, so that the error shows that nothing was sent."""
@@ -34,6 +40,7 @@ class AsyncPool:
         self._session = aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar())
         _open_pools.add(self)
 
+    @hides_async_frames
     async def send(self, request: Request) -> Response:
         import aiohttp
 
@@ -43,21 +50,26 @@ class AsyncPool:
             connect=min(request.connect_seconds or seconds, seconds * CONNECT_SHARE),
             ceil_threshold=math.inf,
         )
+        # aiohttp sends `proxy_headers` only when it opens a tunnel. Tracers modify the headers, so they are copied.
+        is_https = urlsplit(endpoint.url).scheme == "https"
+        headers = endpoint.headers | ({} if is_https else endpoint.proxy_headers)
         try:
             async with self._session.post(
                 request.url,
                 data=request.body,
-                headers=endpoint.headers,
+                headers=headers,
                 proxy=endpoint.proxy,
+                proxy_headers=endpoint.proxy_headers if is_https else None,
                 ssl=endpoint.ssl_context() or True,
                 allow_redirects=False,
                 timeout=timeout,
             ) as response:
                 return Response(response.status, response.headers.get("retry-after"), await response.read())
         except aiohttp.ClientHttpProxyError as refusal:
-            # The text of this error contains the proxy's password.
             return Response(refusal.status, None, b"")
         except (aiohttp.ClientError, asyncio.TimeoutError) as cause:
+            if isinstance(cause, aiohttp.ClientResponseError):
+                _remove_request_headers(cause)
             is_timeout = isinstance(cause, asyncio.TimeoutError)
             was_connected = not isinstance(cause, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError)
             raise network_error(request, cause, is_timeout=is_timeout, was_connected=was_connected) from cause
@@ -65,6 +77,15 @@ class AsyncPool:
     async def close(self) -> None:
         _open_pools.discard(self)
         await self._session.close()
+
+
+def _remove_request_headers(error: "ClientResponseError") -> None:
+    """The error for an invalid response would show the request's credentials in its repr."""
+    info = error.request_info
+    headers = info.headers.copy()
+    headers.clear()
+    error.request_info = type(info)(info.url, info.method, type(info.headers)(headers), info.real_url)
+    error.args = (error.request_info, error.history)
 
 
 async def _close_with_loop(pool: AsyncPool) -> AsyncGenerator[None, None]:

@@ -20,12 +20,14 @@ from ._paging import check_paged, next_history_page, next_page
 from ._payload import Encoder, json_encoder
 from ._publish import Message, batch_call, publish_params
 from ._sync_http import Pools
+from ._tracebacks import hides_frames
 from ._transport import Attempts, Call, Cluster, check_duration
 from ._trio import is_in_trio
 from ._worker import Consumer, Worker
 
 
 class _Client:
+    @hides_frames
     def __init__(
         self,
         url: str | Sequence[str] = "http://127.0.0.1:6789",

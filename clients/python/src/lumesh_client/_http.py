@@ -4,6 +4,7 @@ import base64
 import functools
 import ipaddress
 import os
+import re
 import ssl
 import urllib.request
 from collections.abc import Callable, Sequence
@@ -26,7 +27,9 @@ class Endpoint:
 
     url: str
     headers: dict[str, str] = field(repr=False)
-    proxy: str | None = field(repr=False)
+    proxy: str | None
+    """The proxy's address has no credentials, because the HTTP libraries quote it in their errors."""
+    proxy_headers: dict[str, str] = field(repr=False)
     ssl_context: Callable[[], ssl.SSLContext | None]
 
 
@@ -59,7 +62,6 @@ def network_error(request: Request, cause: Exception, *, is_timeout: bool, was_c
         early_seconds = None if was_connected else request.connect_seconds
         seconds = early_seconds or request.timeout_seconds
         return kind("timeout", f"{request.url} did not {expected} within {seconds:.1f} seconds", True)
-    # The repr of an aiohttp error can contain the request's credentials.
     return kind("unreachable", f"the request to {request.url} failed: {type(cause).__name__}: {cause}", True)
 
 
@@ -81,7 +83,7 @@ def create_endpoints(
         headers["authorization"] = _basic(f"{user}:{password}")
     needs_default = ssl_context is None and any(urlsplit(text).scheme == "https" for text in urls)
     context = _default_context() if needs_default else lambda: ssl_context
-    return [Endpoint(text, headers, _proxy_for(text, proxy), context) for text in urls]
+    return [Endpoint(text, headers, *_split_proxy(_proxy_for(text, proxy)), context) for text in urls]
 
 
 def _default_context() -> Callable[[], ssl.SSLContext]:
@@ -100,9 +102,14 @@ def _default_context() -> Callable[[], ssl.SSLContext]:
     return lambda: context_for(ssl.SSLContext)
 
 
-def proxy_headers(proxy: str) -> dict[str, str]:
-    credentials = urlsplit(proxy).netloc.rpartition("@")[0]
-    return {"proxy-authorization": _basic(unquote(credentials))} if credentials else {}
+def _split_proxy(proxy: str | None) -> tuple[str | None, dict[str, str]]:
+    """Returns the address of a proxy without its credentials, and the headers that carry them instead."""
+    url = urlsplit(proxy or "")
+    credentials, _, host = url.netloc.rpartition("@")
+    if not credentials:
+        return proxy, {}
+    user, _, password = credentials.partition(":")
+    return url._replace(netloc=host).geturl(), {"proxy-authorization": _basic(unquote(f"{user}:{password}"))}
 
 
 def _basic(credentials: str) -> str:
@@ -118,10 +125,20 @@ def _is_http_address(text: str) -> bool:
 
 
 def _check_url(text: str) -> str:
-    if "@" in text.split("://")[-1].partition("/")[0]:
+    is_valid = _is_http_address(text)
+    # A password with a character such as "/" makes the address invalid.
+    if "@" in (urlsplit(text).netloc if is_valid else text):
         raise ValueError("url must not contain credentials; use user and password")
-    if not _is_http_address(text):
-        raise ValueError(f'url must be an address such as http://127.0.0.1:6789, but is "{text}"')
+    scheme = text.partition("://")[0].lower()
+    if scheme in ("ws", "wss"):
+        raise ValueError(
+            "url must be an HTTP address, because only the TypeScript client publishes over a WebSocket; "
+            f"replace {scheme}:// with {scheme.replace('ws', 'http')}://, and use batch to publish faster"
+        )
+    if not is_valid:
+        # A query may contain a secret.
+        shown = re.sub(r"([?#]).+", r"\1...", text)
+        raise ValueError(f'url must be an address such as http://127.0.0.1:6789, but is "{shown}"')
     return text.rstrip("/")
 
 

@@ -10,9 +10,10 @@ from urllib3 import exceptions
 
 from ._connection import add_timeouts, connect_seconds
 from ._failover import CONNECT_SECONDS
-from ._http import Endpoint, NotSentError, Request, Response, network_error, proxy_headers
+from ._http import Endpoint, NotSentError, Request, Response, network_error
 from ._process import ProcessId, current_process
 from ._slots import Slots
+from ._tracebacks import hides_frames
 
 NO_RETRIES = urllib3.Retry(False)
 
@@ -24,6 +25,7 @@ class Pool:
         self.slots = Slots(max_in_flight)
         self._routes = {endpoint: _route(endpoint, max_in_flight) for endpoint in endpoints}
 
+    @hides_frames
     def send(self, request: Request) -> Response:
         if request.connect_seconds is not None or request.timeout_seconds < 3 * CONNECT_SECONDS:
             return self._send(request, request.connect_seconds)
@@ -46,8 +48,9 @@ class Pool:
             response = connections.urlopen(
                 "POST",
                 prefix + request.path,
-                request.body,
-                request.endpoint.headers,
+                body=request.body,
+                # Tracers look for the headers among the keyword arguments, and add their own to the dictionary.
+                headers=dict(request.endpoint.headers),
                 retries=NO_RETRIES,
                 redirect=False,
                 assert_same_host=False,
@@ -67,6 +70,7 @@ class Pool:
             connections.close()
 
 
+@hides_frames
 def _route(endpoint: Endpoint, size: int) -> tuple[urllib3.HTTPConnectionPool, str]:
     """Returns the connections to a node, and the text that precedes a method's path in the request line."""
     url, proxy, context = urlsplit(endpoint.url), endpoint.proxy, endpoint.ssl_context()
@@ -77,7 +81,7 @@ def _route(endpoint: Endpoint, size: int) -> tuple[urllib3.HTTPConnectionPool, s
         proxy_context = ssl.create_default_context() if urlsplit(proxy).scheme == "https" else None
         manager = urllib3.ProxyManager(
             proxy,
-            proxy_headers=proxy_headers(proxy),
+            proxy_headers=endpoint.proxy_headers,
             proxy_ssl_context=proxy_context,
             maxsize=size,
             ssl_context=context,

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from ._payload import json_encoder
+from ._tracebacks import hides_frames
 
 
 def _base64url(data: bytes) -> str:
@@ -17,6 +18,7 @@ def _encode_part(value: Mapping[str, Any]) -> str:
     return _base64url(json_encoder().encode(value).encode())
 
 
+@hides_frames
 def sign_token(*, secret: str, user: str, ttl_seconds: int = 600, claims: Mapping[str, Any] | None = None) -> str:
     """Returns an HS256 token with which a user connects. It has the `iat` claim that revocation needs.
 
@@ -38,6 +40,7 @@ def sign_token(*, secret: str, user: str, ttl_seconds: int = 600, claims: Mappin
     return f"{text}.{_base64url(hmac.digest(secret.encode(), text.encode(), 'sha256'))}"
 
 
+@hides_frames
 def sign_subscription_token(
     *, secret: str, user: str, channel: str, ttl_seconds: int = 600, claims: Mapping[str, Any] | None = None
 ) -> str:

@@ -13,6 +13,7 @@ from . import api
 from ._codec import decode
 from ._error import LumeshError
 from ._payload import Payload
+from ._tracebacks import hides_frames
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -77,6 +78,7 @@ def _header(headers: Headers, name: str) -> str:
     raise _refusal(f"it has no {name} header; set the webhook's secret in lumesh")
 
 
+@hides_frames
 def verify_webhook(*, secret: str, body: bytes | str, headers: Headers, tolerance_seconds: float = 300) -> Webhook:
     """Returns the events of a webhook request, or raises `LumeshError` with the code `invalid_signature`.
 

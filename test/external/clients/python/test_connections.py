@@ -90,7 +90,7 @@ def test_other_addresses_follow_the_environment(proxy, monkeypatch):
         return Lumesh(url, **options)._cluster.endpoints[0].proxy
 
     monkeypatch.setenv("NO_PROXY", "direct.invalid")
-    assert proxy_for("http://node.invalid") == os.environ["HTTP_PROXY"]
+    assert proxy_for("http://node.invalid") == os.environ["HTTP_PROXY"].replace("me:p%40ss@", "")
     assert proxy_for("http://node.invalid", proxy=None) is None
     assert proxy_for("http://a.direct.invalid:6789") is None
     for entry in ("*", " * ", "http://node.invalid", "all://node.invalid:6789"):
@@ -98,7 +98,7 @@ def test_other_addresses_follow_the_environment(proxy, monkeypatch):
         assert proxy_for("http://node.invalid:6789") is None
     monkeypatch.setenv("NO_PROXY", "2001:db8::1,https://node.invalid")
     assert proxy_for("http://[2001:db8::1]:6789") is None
-    assert proxy_for("http://node.invalid") == os.environ["HTTP_PROXY"]
+    assert proxy_for("http://node.invalid") == os.environ["HTTP_PROXY"].replace("me:p%40ss@", "")
 
 
 @both_classes
