@@ -1,4 +1,5 @@
 /** The error class of this package. */
+import { redact, withoutCredentials } from './redact.js';
 
 export interface ErrorDetails {
   readonly code: string;
@@ -40,7 +41,10 @@ export class LumeshError extends Error {
   }
 
   constructor(details: ErrorDetails, options?: { cause?: unknown }) {
-    super(details.message, options);
+    super(
+      options?.cause === undefined ? details.message : redact(details.message),
+      options?.cause === undefined ? options : { cause: withoutCredentials(options.cause) },
+    );
     this.code = details.code;
     this.retry = details.retry;
     this.field = details.field;

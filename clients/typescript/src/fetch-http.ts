@@ -34,7 +34,8 @@ export function postWithFetch(url: string, headers: HeaderValues, fetch: Fetch, 
         }
       }
       stage = 'waiting';
-      const response = await fetch(url + path, { ...init, method: 'POST', headers, body });
+      // The headers are copied, because a wrapper of `fetch` may add its own.
+      const response = await fetch(url + path, { ...init, method: 'POST', headers: { ...headers }, body });
       respondedAt = Date.now();
       const retryAfter = response.status === 200 ? null : response.headers.get('retry-after');
       return { status: response.status, retryAfter, text: await response.text() };
