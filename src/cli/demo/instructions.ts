@@ -1,4 +1,6 @@
 /** The addresses and the commands to try that `lumesh demo` prints when its nodes are ready. */
+import { relative } from 'node:path';
+import { KEY_OPTIONS, mergeOptions } from '../../access/listener-options.js';
 import type { Loaded } from '../../config/load.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { Addresses } from '../../node/running-node.js';
@@ -34,7 +36,7 @@ Console: ${apiUrl(first)}/
 
 ${subscribe}
   npx lumesh publish user:1001 Hello --api ${apiUrl(nodes[nodes.length - 1])}${login}
-${browserInstructions(nodes, centrifugeIndex)}
+${browserInstructions(nodes, centrifugeIndex, apiUrl(first), loaded)}
 Press Ctrl-C to stop all nodes.`;
 }
 
@@ -50,20 +52,36 @@ function clientUrl(server: ServerConfig | undefined, address: string): string {
 }
 
 /** Describes a page that subscribes to a channel and fails over between the nodes, if a listener can serve it. */
-function browserInstructions(nodes: readonly Addresses[], listener: number): string {
+function browserInstructions(nodes: readonly Addresses[], listener: number, apiUrl: string, loaded: Loaded): string {
   const ports = nodes.map(({ clients }) => clients[listener]?.split(':').at(-1));
   if (ports.includes(undefined)) return '';
+  const server = loaded.config.servers[listener];
+  const url = clientUrl({ ...server, protocol: 'centrifuge' }, `127.0.0.1:\${port}`);
+  const open = server.origins.length === 0 ? 'open it' : `serve it from ${server.origins[0]}`;
+  const tokenStep = tokenInstructions(listener, loaded);
   return `
-To try a browser client, save this as messages.html, open it, and publish to the channel user:1001.
-If you kill a node by its PID, the page reconnects to another one.
-<script src="http://${nodes[0].api}/centrifuge.js"></script>
-<script>
+To try a browser client, save this as messages.html, ${open}, and publish to the channel user:1001.
+If you kill a node by its PID, the page reconnects to another one.${tokenStep}
+<script src="${apiUrl}/centrifuge.js"></script>
+<script>${tokenStep && "\n  const token = prompt('Token of user 1001').trim();"}
+  const show = (value) => document.body.append(typeof value === 'string' ? value : JSON.stringify(value), document.createElement('hr'));
+  const showRefusal = ({ code, reason }) => code && show(reason);
   (function follow([port, ...others]) {
-    const node = new Centrifuge(\`ws://127.0.0.1:\${port}/connection/websocket\`);
+    const node = new Centrifuge(\`${url}\`${tokenStep && ', { token }'});
     const next = () => { node.disconnect(); follow([...others, port]); };
-    node.on('connecting', ({ code }) => code && next()).on('error', next).connect();
-    node.newSubscription('user:1001').on('publication', ({ data }) => document.body.append(data, document.createElement('hr'))).subscribe();
+    node.on('connecting', ({ code }) => code && next()).on('disconnected', showRefusal);
+    node.on('error', ({ error }) => /token/.test(error.message) ? show(error.message) : next()).connect();
+    node.newSubscription('user:1001').on('publication', ({ data }) => show(data)).on('unsubscribed', showRefusal).subscribe();
   })([${ports.join(', ')}]);
 </script>
 `;
+}
+
+/** Explains how to get a token, if the listener needs one. The demo signs none itself, because its output may be logged. */
+function tokenInstructions(listener: number, { config, file }: Loaded): string {
+  const options = mergeOptions(config.servers[listener], config.clients);
+  if (!KEY_OPTIONS.some((name) => options.has(name))) return '';
+  if (!options.has('token_hmac_secret')) return "\nThe page asks for a token of user 1001 from your tokens' issuer.";
+  const path = file === undefined ? '' : ` '${relative('.', file).replaceAll("'", "'\\''")}'`;
+  return `\nThe page asks for a token, which this command prints:\n  npx lumesh token${path} --sub 1001 --listener ${listener}`;
 }
