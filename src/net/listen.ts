@@ -34,6 +34,14 @@ const MAX_ATTEMPTS = 10;
 export const listenHost = (bind: string): string | undefined => (bind === '::' ? undefined : bind);
 
 /**
+ * Returns the address options for node:net. The workers of node:cluster share a fixed port, but each needs its own
+ * socket for port 0, or they would all receive the same port.
+ */
+export function listenAddress(bind: string, port: number): ListenOptions {
+  return { host: listenHost(bind), port, exclusive: port === 0 };
+}
+
+/**
  * Listens on the port, and returns null on failure. With `share`, other processes of the same user can listen on it
  * too.
  */
@@ -74,7 +82,7 @@ export async function openServer(
   options: ListenOptions = {},
 ): Promise<number> {
   try {
-    server.listen({ backlog: BACKLOG, ...options, host: listenHost(bind), port });
+    server.listen({ backlog: BACKLOG, ...options, ...listenAddress(bind, port) });
     await once(server, 'listening');
   } catch (error) {
     throw await portError(bind, port, (error as NodeJS.ErrnoException).code);
@@ -128,12 +136,16 @@ export function settingError(setting: string, error: Error): MeshError {
   return new Type('invalid_argument', `${setting}: ${error.message}`);
 }
 
+export async function isPortInUse(bind: string, port: number): Promise<boolean> {
+  return (await probePort(bind, port)) === 'EADDRINUSE';
+}
+
 /** Opens and closes a port. Returns its number, or the system error code on failure. */
 function probePort(bind: string, port: number): Promise<number | string> {
   return new Promise((resolve) => {
     const probe = createServer();
     probe.once('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
-    probe.listen({ host: listenHost(bind), port }, () => {
+    probe.listen({ host: listenHost(bind), port, exclusive: true }, () => {
       const opened = (probe.address() as AddressInfo).port;
       probe.close(() => resolve(opened));
     });

@@ -92,6 +92,8 @@ export interface NodeOptions {
   readonly onOccupancy?: (event: OccupancyEvent) => unknown;
   /** If false, no API ports are opened. */
   readonly api?: boolean;
+  /** Cancels the wait for `cluster.port` in a worker of node:cluster. */
+  readonly signal?: AbortSignal;
   /** Resolves the host names of seeds. Defaults to the operating system's resolver. */
   readonly names?: Resolver;
   /** The clock for the node's timeouts. Defaults to the system's monotonic clock. */

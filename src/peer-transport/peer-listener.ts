@@ -3,6 +3,7 @@
  * can limit unauthenticated connections and abort stalled ones.
  */
 
+import cluster from 'node:cluster';
 import { createServer, isIPv6, type Server as NetServer, type Socket } from 'node:net';
 import { createServer as createTlsServer, type TLSSocket, type Server as TlsServer } from 'node:tls';
 import { type ConnectionInjector, Server, ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
@@ -22,6 +23,10 @@ export interface ListenerEvents {
   /** `problem` is the reason to reject the caller before the handshake, or null to let it authenticate. */
   called(lane: 'control' | 'data', call: GrpcStream, remote: string, problem: string | null): void;
 }
+
+const IN_USE_ADVICE = cluster.isWorker
+  ? "the workers of PM2's cluster mode or node:cluster cannot share this port, so run lumesh start --workers in fork mode, or set cluster.port to 0 and list other nodes in cluster.seeds"
+  : 'another lumesh node or demo is probably running, so stop it or choose other ports';
 
 const identity = (bytes: Buffer) => bytes;
 const METHODS = { requestStream: true, responseStream: true } as const;
@@ -79,13 +84,12 @@ export class PeerListener {
     return new Promise((resolve, reject) => {
       this.accept.once('error', (error: NodeJS.ErrnoException) => {
         const where = isIPv6(bind) ? `[${bind}]:${port}` : `${bind}:${port}`;
-        const inUse =
-          'address already in use; another lumesh node or demo is probably running, so stop it or choose other ports';
-        const why = error.code === 'EADDRINUSE' ? inUse : error.message;
+        const why = error.code === 'EADDRINUSE' ? `address already in use; ${IN_USE_ADVICE}` : error.message;
         const Type = error.code === 'EACCES' ? MeshError : BusyError;
         reject(new Type('invalid_argument', `cannot listen on ${where} (cluster.bind, cluster.port): ${why}`));
       });
-      this.accept.listen({ host: listenHost(bind), port, backlog: 511 }, () => {
+      // Without `exclusive`, the nodes in the workers of node:cluster would share one address and never meet.
+      this.accept.listen({ host: listenHost(bind), port, backlog: 511, exclusive: true }, () => {
         resolve((this.accept.address() as { port: number }).port);
       });
     });

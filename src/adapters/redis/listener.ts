@@ -8,7 +8,7 @@ import { READERS } from '../../api/auth/authenticator.js';
 import { recordDrop } from '../../core/monitoring/drop-reasons.js';
 import { apiSendLimit } from '../../flow-control/client-output.js';
 import { type Endpoint, endpointText } from '../../net/address.js';
-import { KEEP_ALIVE_MS, listenHost, portError, settingError } from '../../net/listen.js';
+import { KEEP_ALIVE_MS, listenAddress, portError, settingError } from '../../net/listen.js';
 import { Client, type ClientContext } from './client.js';
 import { COMMANDS } from './commands/index.js';
 import type { RedisDeps } from './deps.js';
@@ -109,7 +109,7 @@ export class RedisListener {
         portError(bind, port, error.code).then((cause) => reject(settingError('api.redisPort', cause)), reject);
       };
       this.server.once('error', failed);
-      this.server.listen({ host: listenHost(bind), port }, () => {
+      this.server.listen(listenAddress(bind, port), () => {
         this.server.off('error', failed);
         this.server.on('error', (error) => this.deps.log.error('Redis listener failed', { reason: error.message }));
         this.port = (this.server.address() as AddressInfo).port;
