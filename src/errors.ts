@@ -175,6 +175,15 @@ export function messageOf(error: Error): string {
   return library === 'SSL routines' && reason ? `SSL ${reason}` : error.message;
 }
 
+/**
+ * Works like `instanceof` for a built-in error class. In a sandbox such as Jest's, the errors of Node.js itself are not
+ * instances of the sandbox's classes.
+ */
+export function isError(value: unknown, name?: 'AggregateError' | 'RangeError'): value is Error {
+  const isAnyError = value instanceof Error || Object.prototype.toString.call(value) === '[object Error]';
+  return isAnyError && (name === undefined || (value as Error).name === name);
+}
+
 /** A port, address or directory is unavailable now, but may become available without a change to the configuration. */
 export class BusyError extends MeshError {}
 

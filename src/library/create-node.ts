@@ -1,10 +1,15 @@
 /** Starts an embedded node. */
 
+import { isMainThread } from 'node:worker_threads';
 import { loadConfig } from '../config/load.js';
 import { watchConfig } from '../config/reload/watch.js';
+import type { ServerConfig } from '../config/schema.js';
 import type { Settings } from '../config/sources/renamed.js';
 import { largestPayload } from '../config/validation/cross-validation.js';
 import { MeshError } from '../errors.js';
+import { requestWsEngine } from '../listeners/engine/select.js';
+import { HEADER_SLACK_BYTES } from '../listeners/listeners.js';
+import { raiseHeaderLimitFromThread } from '../listeners/uws.js';
 import { createNodeFrom } from '../node/index.js';
 import type { NodeEvent, NodeOptions, RunningNode } from '../node/running-node.js';
 import { createHandle } from './node-handle.js';
@@ -24,13 +29,14 @@ const READY_WITHIN_MS = 60_000;
  */
 export async function createNode(
   settings: Settings = {},
-  { readyWithinMs = READY_WITHIN_MS, signal, log, onEvent, onOccupancy, api }: CreateOptions = {},
+  { readyWithinMs = READY_WITHIN_MS, signal, log, onEvent, onOccupancy, api, engine }: CreateOptions = {},
 ): Promise<LumeshNode> {
   signal?.throwIfAborted();
   const origins = { settings };
   const loaded = loadConfig(origins);
+  await prepareEngine(engine, loaded.config.servers);
   const listener = onEvent && ((event: NodeEvent) => invokeUserCallback(() => onEvent(event)));
-  const running = await createNodeFrom(loaded, { onEvent: listener, onOccupancy, api, log: toNodeLog(log) });
+  const running = await createNodeFrom(loaded, { onEvent: listener, onOccupancy, api, signal, log: toNodeLog(log) });
   try {
     await readyWithin(running, readyWithinMs, signal);
   } catch (error) {
@@ -50,6 +56,14 @@ export async function createNode(
   );
   void running.closed.then(() => watcher.stop());
   return createHandle(running, largestPayload(loaded.config));
+}
+
+async function prepareEngine(engine: CreateOptions['engine'], servers: readonly ServerConfig[]): Promise<void> {
+  if (engine === 'ws') return requestWsEngine();
+  if (engine !== undefined) throw new MeshError('invalid_argument', `engine must be 'ws' or absent, not '${engine}'`);
+  if (isMainThread || servers.every(({ protocol }) => protocol === 'socket')) return;
+  const maxHeaderBytes = Math.max(...servers.map((server) => server.maxHeaderBytes));
+  await raiseHeaderLimitFromThread(maxHeaderBytes + HEADER_SLACK_BYTES);
 }
 
 const noop = (): void => undefined;

@@ -51,7 +51,7 @@ export interface MapWriteResult {
 /** The value of a key. */
 export interface MapValue {
   /** The payload. Readers share this buffer, so copy it before you modify it. */
-  readonly data: Uint8Array;
+  readonly data: Bytes;
   /** True for a binary value and false for text. */
   readonly binary: boolean;
   /** Decodes the payload as UTF-8. */
@@ -91,3 +91,6 @@ export interface MapSubscription {
   /** Unsubscribes. No callback runs after this call. */
   close(): void;
 }
+
+/** `Uint8Array<ArrayBuffer>`, which web APIs require, in a form that TypeScript before 5.7 also accepts. */
+export type Bytes = ReturnType<Uint8Array['slice']>;

@@ -2,7 +2,7 @@
 import type { ConfigError } from '../config/errors.js';
 import type { Addresses, NodeEvent } from '../node/running-node.js';
 import type { Consumers, DeadLetter } from './consumer-types.js';
-import type { Maps } from './map-types.js';
+import type { Bytes, Maps } from './map-types.js';
 
 /** A running node. Its methods reject with a `MeshError` if an argument is invalid or the operation fails. */
 export interface LumeshNode {
@@ -66,6 +66,11 @@ export interface CreateOptions {
   readonly onOccupancy?: (event: OccupancyEvent) => unknown;
   /** If false, the HTTP, gRPC and Redis API ports are not opened. */
   readonly api?: boolean;
+  /**
+   * Serves clients with the slower ws engine, which lets you terminate a worker thread while its node is open. The choice
+   * also applies to the thread's later nodes.
+   */
+  readonly engine?: 'ws';
   /** Startup timeout in milliseconds, or 0 for none. Defaults to 60,000. */
   readonly readyWithinMs?: number;
   /** Cancels startup. It has no effect once the node is ready. */
@@ -107,7 +112,7 @@ export interface Message {
   /** The channel that the message was published to. */
   readonly channel: string;
   /** The payload. Subscribers share this buffer, so copy it before you modify it. */
-  readonly data: Uint8Array;
+  readonly data: Bytes;
   /** True for a binary message and false for text. */
   readonly binary: boolean;
   /** The message's position, for use as `since`. Set only on channels with history. */

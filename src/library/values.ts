@@ -2,14 +2,14 @@
 import type { Message } from '../core/message/message.js';
 import { MeshError } from '../errors.js';
 import { retainedBytes } from '../runtime/retained.js';
-import type { MapValue } from './map-types.js';
+import type { Bytes, MapValue } from './map-types.js';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** Returns the payload fields of a message or a map entry, which the application may keep for any length of time. */
 export function payloadFields(message: Pick<Message, 'data' | 'binary'>): MapValue {
-  const data = retainedBytes(message.data);
+  const data = retainedBytes(message.data) as Bytes;
   return { data, binary: message.binary, text: () => decoder.decode(data) };
 }
 

@@ -107,7 +107,7 @@ export interface Listening {
  * Headers that exceed maxHeaderBytes by up to this many bytes get a 431 response. If they are larger still,
  * uWebSockets.js closes the connection.
  */
-const HEADER_SLACK_BYTES = 4096;
+export const HEADER_SLACK_BYTES = 4096;
 /** How long a drain waits for clients to complete the close handshake. */
 const CLOSE_TIMEOUT_MS = 3000;
 
@@ -133,9 +133,12 @@ export class Listeners {
     const { observer = NO_OBSERVER, cpuMs = processCpuMs, requests = createHeapBudgets().requests } = options;
     const batcher = new WriteBatcher(clock);
     if (!raiseHeaderLimit(maxHeaderBytes + HEADER_SLACK_BYTES))
-      log.warn('cannot raise maxHeaderBytes: the process-wide limit is already set; restart the process to apply it', {
-        maxHeaderBytes,
-      });
+      log.warn(
+        'cannot raise maxHeaderBytes: the process-wide limit is already set; start the process with UWS_HTTP_MAX_HEADERS_SIZE set to twice maxHeaderBytes plus 8192',
+        {
+          maxHeaderBytes,
+        },
+      );
     this.outflow = batcher;
     this.outbound = new OutboundBudget(waitingBytes, clock);
     this.outbound.track(() => this.connections());

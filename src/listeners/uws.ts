@@ -6,6 +6,7 @@
 import type * as Library from 'uWebSockets.js';
 import { createRequire } from 'node:module';
 import { MeshError } from '../errors.js';
+import { raiseProcessVariable, threadEnvironment } from '../runtime/environment.js';
 
 /** Dependency names in package.json, newest first. */
 const RELEASES = ['uWebSockets.js', 'uWebSockets.js-20.51'];
@@ -23,19 +24,31 @@ export interface LoadResult {
 const load = createRequire(import.meta.url);
 let loaded: LoadResult | undefined;
 
-/** The process-wide header size limit, which the library reads once when it loads. The default is 4096 bytes. */
+/** The process-wide header size limit, which the library reads once when it loads. */
 const HEADER_LIMIT_VARIABLE = 'UWS_HTTP_MAX_HEADERS_SIZE';
+const DEFAULT_HEADER_LIMIT = 4096;
+/** In a worker thread, the limit that the library is known to allow. */
+let limitInThread: number | undefined;
 
-/** Raises the header size limit. Returns false if the library is already loaded with a lower limit. */
+/** The event ID of a reconnecting SSE client has its own allowance of `headBytes` (sse/request.ts). */
+const limitFor = (headBytes: number): number => 2 * headBytes;
+const limitInEnvironment = (): number => Number(threadEnvironment()[HEADER_LIMIT_VARIABLE] ?? DEFAULT_HEADER_LIMIT);
+
+/** Raises the header size limit. Returns false if the library may keep a lower limit. */
 export function raiseHeaderLimit(headBytes: number): boolean {
-  // The limit is doubled because the event ID of a reconnecting SSE client has its own allowance of `headBytes`
-  // (sse/request.ts).
-  const bytes = 2 * headBytes;
-  const allowed = Number(process.env[HEADER_LIMIT_VARIABLE] ?? 4096);
-  if (allowed >= bytes) return true;
-  if (loaded?.library) return false;
-  process.env[HEADER_LIMIT_VARIABLE] = String(bytes);
-  return true;
+  const bytes = limitFor(headBytes);
+  if ((limitInThread ?? limitInEnvironment()) >= bytes) return true;
+  if (loaded !== undefined) return loaded.library === null;
+  threadEnvironment()[HEADER_LIMIT_VARIABLE] = String(bytes);
+  return limitInThread === undefined;
+}
+
+/** A worker thread must await this before it calls `raiseHeaderLimit`, because the library ignores its `process.env`. */
+export async function raiseHeaderLimitFromThread(headBytes: number): Promise<void> {
+  if (loaded !== undefined) return;
+  const before = await raiseProcessVariable(HEADER_LIMIT_VARIABLE, limitFor(headBytes));
+  // Another thread may have loaded the library with the previous value.
+  limitInThread = before === 0 ? limitFor(headBytes) : (before ?? limitInEnvironment());
 }
 
 /** Loads the library on first use, so that commands without listeners do not need it. Later calls have the same result. */

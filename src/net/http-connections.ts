@@ -6,7 +6,7 @@ import * as http from 'node:http';
 import * as https from 'node:https';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { messageOf } from '../errors.js';
+import { isError, messageOf } from '../errors.js';
 import { addressWatcher } from './address-watcher.js';
 import { hostResolver } from './host-resolver.js';
 import { type HttpProxy, requestToProxy, TunnelAgent, type TunnelOptions } from './proxy-tunnel.js';
@@ -175,7 +175,7 @@ export function connectionErrorText(error: NodeJS.ErrnoException): string {
   const tlsReason = /:SSL routines:[^:]*:([^:]+):/.exec(error.message)?.[1];
   if (tlsReason !== undefined) return `SSL ${tlsReason}`;
   // A host with several addresses fails with an AggregateError, which has no message.
-  const [first] = error instanceof AggregateError ? error.errors : [];
+  const [first] = isError(error, 'AggregateError') ? (error as AggregateError).errors : [];
   return messageOf(error) || first?.message || error.code || error.name;
 }
 

@@ -5,6 +5,7 @@
 import { connect, type Socket } from 'node:net';
 import { Client, status as Status } from '@grpc/grpc-js';
 import type { LinkEnd } from '../core/ports.js';
+import { isError } from '../errors.js';
 import { hostResolver } from '../net/host-resolver.js';
 import { setIoTimeout } from '../runtime/timers.js';
 import { readBatch } from '../wire/batch.js';
@@ -239,7 +240,7 @@ export class Dial {
 
 /** A name with several addresses, such as localhost, fails with one error for each. A timeout proves nothing. */
 function isRefusal(error: Error): boolean {
-  const errors: NodeJS.ErrnoException[] = error instanceof AggregateError ? error.errors : [error];
+  const errors: NodeJS.ErrnoException[] = isError(error, 'AggregateError') ? (error as AggregateError).errors : [error];
   const codes = errors.map(({ code }) => code);
   return codes.includes('ECONNREFUSED') && !codes.includes('ETIMEDOUT');
 }

@@ -78,11 +78,11 @@ await node.close();
 `;
 
 /** Returns the folder of the project in which the package is installed. */
-async function worksAsDependency(t: Test, specifier: string): Promise<string> {
+async function worksAsDependency(t: Test, ...specifier: string[]): Promise<string> {
   const project = temporaryDirectory(t);
   writeFileSync(join(project, 'package.json'), '{ "type": "module" }');
   writeFileSync(join(project, 'program.js'), PROGRAM);
-  await run(project, 'npm', 'install', specifier);
+  await run(project, 'npm', 'install', ...specifier);
   const command = join(project, 'node_modules/.bin/lumesh');
   t.equal(await run(project, command, '--version'), version);
   await deliversMessage(t, project, [command, 'start']);
@@ -95,7 +95,7 @@ const clone = await copyLastCommit(t);
 const tarball = join(clone, `lumesh-${version}.tgz`);
 
 t.test('Install: the package works when installed from a git URL', async (t) => {
-  await worksAsDependency(t, `git+${pathToFileURL(clone)}`);
+  await worksAsDependency(t, '--allow-git=root', `git+${pathToFileURL(clone)}`);
 });
 
 t.test('Install: npm ci --omit=dev succeeds without the build tools', async (t) => {

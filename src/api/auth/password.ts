@@ -4,6 +4,7 @@
  */
 import { scrypt, timingSafeEqual } from 'node:crypto';
 import { SCRYPT_HASH } from '../../config/password-hash.js';
+import { isError } from '../../errors.js';
 
 /** Prevents excessive scrypt parameters from exhausting the node's memory. */
 const MAX_MEMORY_BYTES = 256 * 1024 * 1024;
@@ -22,7 +23,7 @@ export function verifyScrypt(password: string, encoded: string): Promise<boolean
       );
     } catch (error) {
       // The hash has parameters that scrypt does not accept.
-      if (!(error instanceof RangeError)) throw error;
+      if (!isError(error, 'RangeError')) throw error;
       resolve(false);
     }
   });

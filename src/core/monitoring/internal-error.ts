@@ -1,4 +1,5 @@
 /** Reports an exception that only a bug in lumesh can cause. */
+import { isError } from '../../errors.js';
 import type { Log, Meter } from '../ports.js';
 
 /**
@@ -11,6 +12,6 @@ export function recordInternalError(
   error: unknown,
 ): void {
   meter.count('internal_errors_total');
-  const { message, stack } = error instanceof Error ? error : { message: String(error), stack: undefined };
+  const { message, stack } = isError(error) ? error : { message: String(error), stack: undefined };
   log.error(`internal error in ${during}; please report this bug`, { event: 'internal_error', error: message, stack });
 }

@@ -1,4 +1,5 @@
 /** The two kinds of storage failures. Only damage lets a node discard its store. Any other exception is a bug. */
+import { isError } from '../../errors.js';
 import { ownerRemedy } from './owner.js';
 
 /** The data directory cannot be used, for a reason that says nothing about its contents. The message is for operators. */
@@ -28,7 +29,7 @@ export const isOutOfDescriptors = (error: unknown): boolean => OUT_OF_DESCRIPTOR
 
 /** Returns true for an error of the operating system or of LevelDB's files. */
 export function isSystemError(error: unknown): boolean {
-  if (!(error instanceof Error)) return false;
+  if (!isError(error)) return false;
   const { code = '', syscall, message } = rootCause(error);
   return syscall !== undefined || LEVEL_FAILURES.includes(code) || LEVEL_STATUS.test(message);
 }
@@ -79,5 +80,5 @@ export function throwStorageError(operation: string, directory: string, error: u
 /** Returns the system or LevelDB error, which classic-level wraps if a database fails to open. */
 export function rootCause(error: unknown): NodeJS.ErrnoException {
   const outer = error as NodeJS.ErrnoException;
-  return outer.code === 'LEVEL_DATABASE_NOT_OPEN' && outer.cause instanceof Error ? outer.cause : outer;
+  return outer.code === 'LEVEL_DATABASE_NOT_OPEN' && isError(outer.cause) ? outer.cause : outer;
 }

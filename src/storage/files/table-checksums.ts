@@ -6,6 +6,7 @@
  * blocks. Each block is followed by a compression type and a masked CRC-32C of both.
  */
 import protobuf from 'protobufjs';
+import { isError } from '../../errors.js';
 import { StoreDamage } from './errors.js';
 
 const FOOTER_BYTES = 48;
@@ -26,7 +27,7 @@ function isIntactTable(table: Buffer): boolean {
     );
   } catch (error) {
     // A damaged footer can hold an invalid number, or make a read go out of range.
-    if (error instanceof RangeError || (error as Error).message === 'invalid varint encoding') return false;
+    if (isError(error, 'RangeError') || (error as Error).message === 'invalid varint encoding') return false;
     throw error;
   }
 }

@@ -17,6 +17,7 @@ const TYPES = ['@types/node', 'undici-types'];
 
 const PROGRAM = `
 import type * as L from 'lumesh';
+import type { Payload } from ${JSON.stringify(join(root, 'clients/typescript/dist/payload.js'))};
 import { createNode, ConfigError, MeshError, type LumeshNode, type PublishResult } from 'lumesh';
 
 const node: LumeshNode = await createNode({ cluster: { port: 0, secret: process.env.NOBODY_SETS_THIS }, api: { port: 0, grpcPort: 0, redisPort: 0 }, servers: [{ port: 0, maxPayloadBytes: '64KB', options: { path: '/ws' } }], history: [{ channels: ['h'], ttlSeconds: '10m' }], logging: { level: 'error' } });
@@ -35,6 +36,8 @@ if (!(wrong instanceof ConfigError)) throw new Error('a bad setting was accepted
 type Deprecated = [L.Who, L.Received, L.SubscribeFrom, L.Problem, L.HistoryQuestion, L.HistoryAnswer, L.PresenceAnswer, L.FollowedPresence];
 type Current = [L.PresenceIdentity, L.Message, L.SinceOption, L.ConfigIssue, L.HistoryQuery, L.HistoryResult, L.PresenceResult, L.PresenceWatch];
 export const convert = (old: Deprecated, current: Current): [Current, Deprecated] => [old, current];
+// Web APIs such as Blob and Response refuse bytes that may belong to a SharedArrayBuffer.
+export const bytes = (message: L.Message, value: L.MapValue, payload: Payload): Uint8Array<ArrayBuffer>[] => [message.data, value.data, payload.bytes()];
 console.log('fine');
 `;
 

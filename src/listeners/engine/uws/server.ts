@@ -8,6 +8,7 @@ import type {
   WebSocket,
   WebSocketBehavior,
 } from 'uWebSockets.js';
+import { isMainThread } from 'node:worker_threads';
 import type { ServerConfig } from '../../../config/schema.js';
 import { type Endpoint, ipOfBytes } from '../../../net/address.js';
 import { listenOn, openPort } from '../../../net/listen.js';
@@ -32,6 +33,13 @@ const isOlderRelease = (res: HttpResponse): boolean => res.getRemotePort === und
 interface SocketData {
   readonly receiver: FrameReceiver;
 }
+
+/** Node.js aborts the whole process if a worker thread exits while the library has open sockets. */
+const openInThread = new Set<EngineServer>();
+if (!isMainThread)
+  process.once('exit', () => {
+    for (const server of openInThread) server.closeConnections();
+  });
 
 class UwsServer<Receiver extends FrameReceiver> implements EngineServer {
   readonly pauser = new UwsPauser();
@@ -58,6 +66,7 @@ class UwsServer<Receiver extends FrameReceiver> implements EngineServer {
     const { bind, port } = this.options.config;
     await this.upgradeCork?.open();
     this.port = await openPort(bind, port, (free) => this.listen(free));
+    if (!isMainThread) openInThread.add(this);
     return this.port;
   }
 
@@ -160,6 +169,7 @@ class UwsServer<Receiver extends FrameReceiver> implements EngineServer {
   }
 
   closeConnections(): void {
+    openInThread.delete(this);
     for (const app of [...this.replaced, this.app]) app.close();
     for (const ref of this.handlerRefs) ref.handle = null;
     this.upgradeCork?.close();
