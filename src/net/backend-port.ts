@@ -19,9 +19,14 @@ export class BackendPort {
   private server: Server;
   private readonly limit = new BacklogLimit();
   private accepted = 0;
+  /** The total time that the event loop had slept at the previous sample. */
+  private idleMs = 0;
   private stopSampling = (): void => {};
 
-  constructor(private readonly options: BackendPortOptions) {
+  constructor(
+    private readonly options: BackendPortOptions,
+    private readonly readQueueLength = acceptQueueLength,
+  ) {
     this.server = this.createServer();
   }
 
@@ -48,8 +53,12 @@ export class BackendPort {
   sample(ms: number): void {
     const [accepted, limit] = [this.accepted, this.limit];
     const before = limit.backlog;
-    // Every event-loop iteration accepts a waiting connection, so an idle port needs no system call.
-    const waiting = accepted === 0 ? 0 : (acceptQueueLength(this.server.address() as AddressInfo) ?? 0);
+    const idleMs = performance.nodeTiming.idleTime;
+    // While connections wait, the event loop accepts one in every iteration and never sleeps. Otherwise, skip the read,
+    // because gVisor lists all sockets for each one.
+    const wasEmpty = accepted === 0 || idleMs > this.idleMs;
+    const waiting = wasEmpty ? 0 : (this.readQueueLength(this.server.address() as AddressInfo) ?? 0);
+    this.idleMs = idleMs;
     this.accepted = 0;
     limit.update({ ms, accepted, waiting });
     // A server cannot listen twice, but another one can take over its socket. The waiting connections stay queued.

@@ -7,6 +7,7 @@ import { until } from '../support/until.js';
 
 const skip = process.platform !== 'linux' && 'only Linux reports the length of an accept queue';
 const hasIPv6 = ownAddresses().some(({ address }) => address === '::1');
+const SLOW_ACCEPTS = 10;
 
 for (const address of hasIPv6 ? ['127.0.0.1', '::1'] : ['127.0.0.1'])
   t.test(
@@ -19,7 +20,7 @@ for (const address of hasIPv6 ? ['127.0.0.1', '::1'] : ['127.0.0.1'])
         accept(socket) {
           socket.destroy();
           // Each of the first connections appears to take a second.
-          if (++accepted <= 3) server.sample(1000);
+          if (++accepted <= SLOW_ACCEPTS) server.sample(1000);
         },
         overloaded: () => reports++,
       });
@@ -33,17 +34,45 @@ for (const address of hasIPv6 ? ['127.0.0.1', '::1'] : ['127.0.0.1'])
         return sockets;
       };
 
-      await attempt(100);
-      while (accepted < 3) await new Promise(setImmediate);
-      t.ok(reports > 0, 'the overload is reported');
-      for (const socket of await attempt(50)) socket.destroy();
-      await until(() => waiting() === 0);
-      t.equal(accepted, 100);
+      for (const overload of [1, 2]) {
+        [accepted, reports] = [0, 0];
+        await attempt(100);
+        while (accepted < SLOW_ACCEPTS) await new Promise(setImmediate);
+        t.ok(reports > 0, `overload ${overload} is reported`);
+        for (const socket of await attempt(50)) socket.destroy();
+        await until(() => waiting() === 0);
+        t.equal(accepted, 100);
 
-      server.sample(2000);
-      for (const socket of await attempt(100)) socket.destroy();
-      await until(() => accepted === 200, 'a burst fits after the overload');
+        server.sample(2000);
+        for (const socket of await attempt(100)) socket.destroy();
+        await until(() => accepted === 200, 'a burst fits after the overload');
+      }
       server.close();
       t.equal(waiting(), null, 'the port is closed');
     },
   );
+
+t.test('BackendPort: reads the length of its queue only if the event loop has not slept', async (t) => {
+  let [accepted, reads] = [0, 0];
+  const accept = (socket) => {
+    socket.destroy();
+    accepted++;
+  };
+  const server = new BackendPort({ socketOptions: {}, accept, overloaded() {} }, () => reads++);
+  const port = await server.open('127.0.0.1', 0);
+  t.teardown(() => server.close());
+  // The test takes all samples itself.
+  server.stopSampling();
+  const readsAfter = async (pause: 'sleeps' | 'is busy') => {
+    server.sample(250);
+    [accepted, reads] = [0, 0];
+    const { idleTime } = performance.nodeTiming;
+    connect(port, '127.0.0.1').on('error', () => {});
+    while (accepted === 0) await new Promise(setImmediate);
+    if (pause === 'sleeps') await until(() => performance.nodeTiming.idleTime > idleTime);
+    server.sample(250);
+    return reads;
+  };
+  for (const round of [1, 2])
+    t.strictSame([await readsAfter('sleeps'), await readsAfter('is busy')], [0, 1], `round ${round}`);
+});
