@@ -48,11 +48,14 @@ export interface Waiter extends Source {
   readonly burstWaitMs?: number;
   /** Returns true if the caller has disconnected. The waiter is then refused, which does not count as overload. */
   isCancelled?(): boolean;
+  /** Returns true once the caller's own deadline has passed. The waiter is then refused. */
+  isExpired?(): boolean;
   start(): void;
   refuse(): void;
 }
 
 const hasDeadline = ({ maxWaitMs }: Waiter): boolean => maxWaitMs !== Number.POSITIVE_INFINITY;
+const isAbandoned = (waiter: Waiter): boolean => waiter.isCancelled?.() === true || waiter.isExpired?.() === true;
 
 export class AdmissionQueue {
   /** The number of operations that have ever begun. */
@@ -68,6 +71,8 @@ export class AdmissionQueue {
   private readonly refusedChannels = new Map<Source['channel'], number>();
   private readonly refusedUsers = new Map<Source['user'], number>();
   private refusedAt = Number.NEGATIVE_INFINITY;
+  /** The time at which the queue was last empty. */
+  private emptyAt = 0;
   private tickedAt: number;
   private isTicking = false;
   private isStartScheduled = false;
@@ -166,6 +171,7 @@ export class AdmissionQueue {
 
   private add(waiter: Waiter): void {
     this.startTicking();
+    if (this.waiters.size === 0) this.emptyAt = this.window.all.time;
     this.waiters.add(waiter);
     if (hasDeadline(waiter)) this.arrivals.set(waiter, this.window.all.time);
     this.hasQuietWaiters ||= !this.window.isBusy(waiter.channel);
@@ -178,9 +184,18 @@ export class AdmissionQueue {
   }
 
   private refuse(waiter: Waiter): void {
-    if (!waiter.isCancelled?.()) this.recordRefusal(waiter);
+    if (this.showsOverload(waiter)) this.recordRefusal(waiter);
     this.remove(waiter);
     waiter.refuse();
+  }
+
+  /**
+   * Returns true if the refusal of this waiter counts as overload. A short deadline can expire in a mere burst or failover. In a
+   * lasting queue it must count, because the queue would otherwise start every request just before its deadline.
+   */
+  private showsOverload(waiter: Waiter): boolean {
+    if (!waiter.isExpired?.()) return !waiter.isCancelled?.();
+    return this.isOverloadedBy(waiter) || this.window.all.time - this.emptyAt >= WAIT_MS;
   }
 
   private recordRefusal(source: Source): void {
@@ -212,7 +227,7 @@ export class AdmissionQueue {
   private readonly start = (waiter: Waiter): number => {
     const { begun } = this;
     this.arrivals.delete(waiter);
-    if (waiter.isCancelled?.()) waiter.refuse();
+    if (isAbandoned(waiter)) this.refuse(waiter);
     else waiter.start();
     return this.begun - begun;
   };
@@ -238,7 +253,7 @@ export class AdmissionQueue {
     for (const [waiter, since] of this.arrivals) {
       if (this.waiters.size <= minSize) break;
       const waitedMs = this.window.all.time - since;
-      if (waitedMs >= (waiter.maxWaitMs ?? WAIT_MS) || waiter.isCancelled?.()) this.refuse(waiter);
+      if (waitedMs >= (waiter.maxWaitMs ?? WAIT_MS) || isAbandoned(waiter)) this.refuse(waiter);
       else if (waitedMs < WAIT_MS) break;
     }
     this.scheduleStarts();

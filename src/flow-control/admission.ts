@@ -66,6 +66,8 @@ export interface BackendRequest {
   /** Returns the channels that the request reads or writes, or null if it may use any, as a script does. */
   channels(): readonly string[] | null;
   isCancelled?(): boolean;
+  /** Returns true once the caller's own deadline has passed. The request then does not start. */
+  readonly isExpired?: () => boolean;
   start(): void;
   refuse(error: MeshError): void;
 }
@@ -135,6 +137,7 @@ export class Admission {
       bytes: request.hasOwnLimit ? null : heapBytesOf(request.params),
       // Some backends disconnect without reading the response, and a burst must not lose their publishes.
       isCancelled: () => queue.isOverloadedBy(source) && request.isCancelled?.() === true,
+      isExpired: request.isExpired,
       start: request.start,
       refuse: () => request.refuse(OVERLOADED),
     });

@@ -203,3 +203,51 @@ t.test('Admission: a stream is not read while its publishes fill the backlog of 
   pass(1);
   t.equal(read, 3);
 });
+
+t.test('Admission: refuses requests in each of two overloads, and accepts a burst after each', async (t) => {
+  const { admission, counts, pass, request } = setup(200);
+  for (const round of [1, 2]) {
+    request(2000);
+    pass(4500);
+    t.ok(admission.isOverloaded && counts.refused > 0, `overload ${round}`);
+    pass(10_000);
+    Object.assign(counts, { completed: 0, refused: 0 });
+    for (const count of [600, 100]) {
+      request(count);
+      pass(500);
+    }
+    pass(10_000);
+    t.match(counts, { completed: 700, refused: 0 });
+  }
+});
+
+t.test('Admission: expired requests do not start, and do not turn a burst into an overload', async (t) => {
+  const { counts, pass, request } = setup(200);
+  for (const round of [1, 2]) {
+    request(600);
+    request(10, { isExpired: () => true });
+    pass(10_000);
+    t.match(counts, { started: 600 * round, refused: 10 * round, drops: 0 });
+  }
+});
+
+t.test('Admission: under a lasting overload, requests with short deadlines complete in time', async (t) => {
+  const { admission, clock, pass, request } = setup(0);
+  let [busyUntil, inTime] = [0, 0];
+  for (let step = 0; step < 200; step++) {
+    if (step === 160) inTime = 0;
+    const deadline = clock.now() + 2000;
+    const isExpired = () => clock.now() >= deadline;
+    const start = () => {
+      const operation = admission.requests.begin();
+      busyUntil = Math.max(busyUntil, clock.now()) + 4;
+      clock.after(busyUntil - clock.now(), () => {
+        admission.requests.end(operation);
+        if (!isExpired()) inTime++;
+      });
+    };
+    request(60, { isExpired, isCancelled: isExpired, start });
+    pass(50);
+  }
+  t.ok(inTime > 350, `${inTime} of the last 500 completions were in time`);
+});

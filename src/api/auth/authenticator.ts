@@ -48,6 +48,8 @@ export interface Principal {
 export interface Authorize extends Pick<Principal, 'clientScope'> {
   readonly user?: string;
   readonly address?: string;
+  /** Returns true once the caller's deadline has passed. */
+  readonly isExpired?: () => boolean;
   (roles: Roles, scope: ChannelScope): MeshError | null;
 }
 

@@ -22,9 +22,13 @@ export const RESET_LIMIT =
     ? { burst: 10_000, perSecond: 1000 }
     : { burst: 900, perSecond: 33 };
 
-export const NGHTTP2_RESET_LIMIT = {
+/** Raises the limits at which Node.js fails a whole connection above `RESET_LIMIT`. */
+export const HTTP2_LIMITS = {
   streamResetBurst: 2 * RESET_LIMIT.burst,
   streamResetRate: 2 * RESET_LIMIT.perSecond,
+  // Node.js 24 counts a canceled call as open until it has parsed the whole read, and rejects the calls over the limit. After
+  // a pause, one read can hold thousands of expired calls.
+  maxSessionRejectedStreams: 2 * RESET_LIMIT.burst,
 };
 
 /** The methods whose calls can stay open for a long time. */

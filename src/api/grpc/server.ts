@@ -40,7 +40,7 @@ import {
   statusOf,
 } from './auth-interceptor.js';
 import { validatePayload } from './codec.js';
-import { type ConnectionDeps, GrpcConnections, MAX_CALLS_PER_CONNECTION, NGHTTP2_RESET_LIMIT } from './connections.js';
+import { type ConnectionDeps, GrpcConnections, HTTP2_LIMITS, MAX_CALLS_PER_CONNECTION } from './connections.js';
 import { GrpcFrameDecoder } from './frame-decoder.js';
 import { type StreamHandler, serializeBatch, setHttp2Options } from './grpc-js-internals.js';
 import { GrpcHealth, healthCheck } from './health.js';
@@ -106,6 +106,15 @@ const SERVICE = 'lumesh.v1.Lumesh';
 /** Frequent calls whose responses are too small to count toward the limit for send buffers. */
 const UNCOUNTED_PATHS: readonly string[] = ['Publish', 'PublishWithKey', 'Send'].map((name) => `/${SERVICE}/${name}`);
 
+/**
+ * Returns true if a call's deadline has passed. A cancellation counts too, because the client usually notices first: the
+ * node's copy of the deadline does not include the time that the call waited in the client or in transit.
+ */
+function isExpired(call: ServerUnaryCall<unknown, unknown>): boolean {
+  const deadline = Number(call.getDeadline());
+  return Number.isFinite(deadline) && (call.cancelled || Date.now() >= deadline);
+}
+
 export class GrpcApi {
   private readonly server: grpc.Server;
   private readonly listener: GrpcPort;
@@ -138,7 +147,7 @@ export class GrpcApi {
         }),
       ],
     });
-    setHttp2Options(this.server, NGHTTP2_RESET_LIMIT);
+    setHttp2Options(this.server, HTTP2_LIMITS);
     this.buffers = new StreamBuffers(deps.outbound, () =>
       recordDrop(deps.backplane, 'waiting_bytes', { transport: 'grpc' }),
     );
@@ -263,6 +272,7 @@ export class GrpcApi {
           authorize.address = address;
           authorize.clientScope = caller.clientScope;
           authorize.user = caller.name;
+          authorize.isExpired = () => isExpired(call);
           adapter.call(name, call.request as object, authorize, (response) => callback(null, response));
         } catch (error) {
           this.refuse(callback, this.deps.guard.bug(error));
@@ -314,6 +324,7 @@ export class GrpcApi {
       const context = {
         ...callerOf(this.callers, metadata),
         isCancelled: () => call.cancelled,
+        isExpired: () => isExpired(call),
         traceparent: () => metadata.get('traceparent')[0],
       };
       this.deps.dispatcher.run(method, fields, context, presenter, (error, response) => {
@@ -367,6 +378,7 @@ export class GrpcApi {
       user,
       channels,
       isCancelled: () => call.cancelled,
+      isExpired: () => isExpired(call),
       start,
       refuse,
     });

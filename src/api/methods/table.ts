@@ -80,6 +80,8 @@ export interface CallContext {
 export interface Call extends CallContext {
   readonly caller: Principal;
   readonly address: string;
+  /** Returns true once the caller's deadline has passed. Only gRPC calls have one. */
+  readonly isExpired?: () => boolean;
   /** Present on a WebSocket connection. */
   readonly connectionHandlers?: ConnectionHandlers;
 }

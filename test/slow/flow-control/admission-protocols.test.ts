@@ -1,5 +1,6 @@
 /** Tests how each protocol of a real node waits for admission and reports a refusal. The test occupies the slots itself. */
 import { once } from 'node:events';
+import { constants } from 'node:http2';
 import { connect } from 'node:net';
 import grpc from '@grpc/grpc-js';
 import { Redis } from 'ioredis';
@@ -8,6 +9,7 @@ import t from 'tap';
 import { WebSocket } from 'ws';
 import type { AdmissionQueue } from '../../../src/flow-control/admission-queue.js';
 import { lumeshClient, publishStream } from '../../api/grpc/lumesh-client.js';
+import { closed, openSession, PUBLISH } from '../../api/grpc/raw-calls.js';
 import { Client as ApiClient } from '../../api/live.js';
 import { startNodeWithClock } from '../../support/manual-clock.js';
 import { until } from '../../support/until.js';
@@ -92,6 +94,26 @@ t.test('Admission: refused backend requests are retryable, store nothing, and ar
   const { nodes } = await (await post('/v2/nodes.list', {})).json();
   t.match(nodes[0].stats, { overloaded: true, drops: { request_overload: 5 } });
 });
+
+for (const path of [PUBLISH, '/centrifugal.centrifugo.api.CentrifugoApi/Publish'])
+  t.test(`Admission: a canceled call of ${path} starts only if it has no deadline`, async (t) => {
+    const session = await openSession(t, { grpcPort: portOf(addresses.grpc) });
+    await clock.advance(3000);
+    const before = (await stored('inbox.c')).length;
+    const release = occupy(requests);
+    const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc' };
+    // The first two fields of each request are the channel and the data.
+    const calls = [{ 'grpc-timeout': '1H' }, {}].map((deadline, i) =>
+      session.request({ ...headers, ...deadline }).end(`\0\0\0\0\x0c\x0a\x07inbox.c\x12\x01${i}`),
+    );
+    await until(() => requests.waiting === 2, 'both calls wait');
+    for (const call of calls) call.close(constants.NGHTTP2_CANCEL);
+    await Promise.all(calls.map(closed));
+    await new Promise((resolve) => session.ping(resolve));
+    release();
+    await until(() => requests.waiting === 0);
+    t.strictSame((await stored('inbox.c')).slice(before), ['1']);
+  });
 
 t.test('Admission: streaming protocols are paused, and continue in order', async (t) => {
   const redis = new Redis(`redis://${addresses.redis}`);

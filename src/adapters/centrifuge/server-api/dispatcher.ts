@@ -56,6 +56,7 @@ export class MethodDispatcher {
       params: request,
       user: authorize.user,
       channels: () => channelsOf(definition.channels?.(request)),
+      isExpired: authorize.isExpired,
       start: () => definition.run(this.mesh, request, done, authorize.clientScope),
       refuse: (error) => done(refusalOf(error), {}),
     });
