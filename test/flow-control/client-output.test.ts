@@ -1,5 +1,5 @@
 import t from 'tap';
-import { BURST_BYTES, BURST_MS, OVERDUE_MS } from '../../src/flow-control/burst-allowance.js';
+import { BURST_BYTES, BURST_MS, COOLDOWN_MS, OVERDUE_MS } from '../../src/flow-control/burst-allowance.js';
 import { ClientOutput, type SendLimit } from '../../src/flow-control/client-output.js';
 import { OutboundBudget } from '../../src/flow-control/outbound-budget.js';
 import { TestClock, turn } from '../listeners/harness.js';
@@ -77,6 +77,33 @@ t.test('ClientOutput: disconnects a client that stays above its limit, unless it
   t.strictSame([slow.send(1), busy.send(1)], ['slow_consumer', 'sent']);
   await clock.advance(OVERDUE_MS - BURST_MS);
   t.strictSame([stalled.events, busy.events, drained.events], [['slow_consumer', 'disconnect'], [], []]);
+});
+
+t.test('ClientOutput: a client must keep up in each period to extend its allowance', async (t) => {
+  const { clock, open } = withBudget();
+  const session = open();
+  const outcomes = [session.send(1000)];
+  for (const readBytes of [900, 900, 0]) {
+    await clock.advance(BURST_MS - 1);
+    session.bufferedBytes -= readBytes;
+    await clock.advance(1);
+    outcomes.push(session.send(900));
+  }
+  t.strictSame(outcomes, ['sent', 'sent', 'sent', 'slow_consumer']);
+});
+
+t.test('ClientOutput: a client that skips messages stays connected through long stalls', async (t) => {
+  const { clock, open } = withBudget();
+  const session = open({ skip: true });
+  for (const stall of [1, 2]) {
+    t.equal(session.send(1000), 'sent');
+    await clock.advance(OVERDUE_MS);
+    t.equal(session.send(1000), 'dropped', `stall ${stall}`);
+    session.bufferedBytes = 0;
+    await clock.advance(COOLDOWN_MS);
+    session.send(100);
+  }
+  t.strictSame(session.events, ['slow_consumer_skipped', 'slow_consumer_skipped']);
 });
 
 t.test('ClientOutput: a client that skips messages gets a new allowance once half of its buffer is free', async (t) => {

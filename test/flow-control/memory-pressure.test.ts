@@ -37,13 +37,20 @@ const HEALTHY = { step: 0, history: Infinity, admits: true, buffers: Infinity };
 
 t.test('MemoryPressure: takes the steps in order, logs each once and recovers', async (t) => {
   const { at, logged } = setup();
-  t.strictSame(at(790, 30_000), HEALTHY);
-  t.strictSame(at(830, 31_000), { ...HEALTHY, step: 1, history: 220 });
-  t.strictSame(at(890, 32_000), { ...HEALTHY, step: 2, history: 160, admits: false });
-  t.strictSame(at(920, 32_000), { step: 3, history: 130, admits: false, buffers: 20 });
-  t.strictSame(at(700, 32_000), { ...HEALTHY, step: 3, history: 350 }, 'only the report outlasts the pressure');
-  t.strictSame(at(700, 32_000, 30_000), HEALTHY);
-  t.match(logged, [/shrinks its history/, /refuses additional clients;/, /closes connections/, /enough free memory/]);
+  for (let round = 0; round < 2; round++) {
+    t.strictSame(at(790, 30_000), HEALTHY);
+    t.strictSame(at(830, 31_000), { ...HEALTHY, step: 1, history: 220 });
+    t.strictSame(at(890, 32_000), { ...HEALTHY, step: 2, history: 160, admits: false });
+    t.strictSame(at(920, 32_000), { step: 3, history: 130, admits: false, buffers: 20 });
+    t.strictSame(at(700, 32_000), { ...HEALTHY, step: 3, history: 350 }, 'only the report outlasts the pressure');
+    t.strictSame(at(700, 32_000, 30_000), HEALTHY);
+    t.match(logged.splice(0), [
+      /shrinks its history/,
+      /refuses additional clients;/,
+      /closes connections/,
+      /enough free memory/,
+    ]);
+  }
 });
 
 t.test('MemoryPressure: accepts as many clients as the node had while their memory stays resident', async (t) => {
@@ -74,6 +81,29 @@ t.test('MemoryPressure: divides the excess and the free memory among the workers
 
 t.test('MemoryPressure: does nothing without a reading', async (t) => {
   t.strictSame(setup({ memory: { read: () => null } }).at(990, 30_000), HEALTHY);
+});
+
+t.test('OutboundBudget: closing connections get their share again after their timeout', async (t) => {
+  const { clock, pass } = testClock();
+  const budget = new OutboundBudget(1000, clock);
+  for (const round of [1, 2]) {
+    t.strictSame([budget.reserveForClose(250), budget.reserveForClose(1)], [true, false], `round ${round}`);
+    pass(20_001);
+  }
+});
+
+t.test('OutboundBudget: a second temporary limit does not judge a buffer by the first one', async (t) => {
+  const { clock, pass } = testClock();
+  const budget = new OutboundBudget(1e9, clock);
+  let closed = 0;
+  const client = { socketBufferedBytes: 9000, evict: () => closed++ };
+  budget.track(() => [client]);
+  const closedAt = (limit: number): number => {
+    budget.shrinkTo(limit);
+    pass(2500);
+    return closed;
+  };
+  t.strictSame([1000, Infinity, 1000, 1000].map(closedAt), [0, 0, 0, 1]);
 });
 
 t.test('OutboundBudget: a temporary limit closes only the largest buffers that do not drain', async (t) => {

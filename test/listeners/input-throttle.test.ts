@@ -3,6 +3,7 @@ import type { Socket } from 'node:net';
 import { constants, deflateRawSync } from 'node:zlib';
 import t from 'tap';
 import type { WebSocket } from 'ws';
+import { InputThrottle } from '../../src/listeners/input-throttle.js';
 import { NEEDS_UWS } from '../support/engine.js';
 import { frame } from '../support/raw-web-socket.js';
 import { until } from '../support/until.js';
@@ -55,4 +56,15 @@ t.test('Compression: limits the input that all clients together inflate in one t
   for (const client of clients) socketOf(client).write(burst);
   await until(() => counts.get('drops_total:inflated_burst') === 6);
   t.equal(handled, 512 + 5 * 2, '32 MiB, and then two messages for each client');
+});
+
+t.test('InputThrottle: each tick gets the full time and counts its own inflated bytes', async (t) => {
+  let now = 0;
+  const atEnd: (() => void)[] = [];
+  const throttle = new InputThrottle({ now: () => now }, { atEnd: (run) => atEnd.push(run) });
+  for (const tick of [1, 2]) {
+    for (; now < 1000 && throttle.admits(4096); now += 10) throttle.countInflated(1);
+    t.equal(throttle.inflatedBytes, 5, `tick ${tick}`);
+    atEnd.shift()!();
+  }
 });

@@ -9,23 +9,25 @@ const MIB = 1024 * 1024;
 t.test('OutputPacer: spreads writes over ticks in order, and a new write does not wait behind them', async (t) => {
   const atEnd: (() => void)[] = [];
   const pacer = new OutputPacer({ atEnd: (fn) => void atEnd.push(fn) });
-  const written: number[] = [];
-  for (let i = 0; i < 30; i++) {
-    const write = (): void => {
-      written.push(i);
-      pacer.count(MIB);
-    };
-    if (pacer.hasRoom) write();
-    else pacer.defer(write);
+  for (let round = 0; round < 2; round++) {
+    const written: number[] = [];
+    for (let i = 0; i < 30; i++) {
+      const write = (): void => {
+        written.push(i);
+        pacer.count(MIB);
+      };
+      if (pacer.hasRoom) write();
+      else pacer.defer(write);
+    }
+    const counts = [written.length];
+    while (atEnd.length > 0) {
+      atEnd.shift()!();
+      counts.push(written.length);
+      t.ok(pacer.hasRoom);
+    }
+    t.strictSame(counts, [8, 16, 24, 30]);
+    t.strictSame(written, [...Array(30).keys()]);
   }
-  const counts = [written.length];
-  while (atEnd.length > 0) {
-    atEnd.shift()!();
-    counts.push(written.length);
-    t.ok(pacer.hasRoom);
-  }
-  t.strictSame(counts, [8, 16, 24, 30]);
-  t.strictSame(written, [...Array(30).keys()]);
 });
 
 t.test('OutboundBudget: counts a shared buffer once, and first closes the clients that hold their own', async (t) => {

@@ -26,10 +26,12 @@ interface ReasonState {
 export class DropLogLimiter {
   private readonly reasons = new Map<string, ReasonState>();
 
+  constructor(private readonly now: () => number = () => performance.now()) {}
+
   /** Returns true if this drop may be logged individually. */
   shouldLog(reason: string, subject: string): boolean {
     const state = this.stateOf(reason);
-    const now = performance.now();
+    const now = this.now();
     if (now - state.subjectsSince >= SUBJECT_TTL_MS) {
       state.subjects.clear();
       state.subjectsSince = now;
@@ -42,7 +44,7 @@ export class DropLogLimiter {
 
   /** Logs a summary of the drops that have not been logged yet, given the totals by reason. */
   logSummaries(sums: ReadonlyMap<string, number>, log: Log): void {
-    const now = performance.now();
+    const now = this.now();
     for (const [reason, sum] of sums) {
       const { what = 'data was dropped', cure, routine = false } = DROPS[reason] ?? {};
       const state = this.stateOf(reason);
@@ -57,7 +59,7 @@ export class DropLogLimiter {
   private stateOf(reason: string): ReasonState {
     let state = this.reasons.get(reason);
     if (state === undefined) {
-      const now = performance.now();
+      const now = this.now();
       const lines = new TokenBucket(LOG_RATE_PER_SECOND, LOG_BURST, now);
       state = { count: 0, summarizedAt: Number.NEGATIVE_INFINITY, lines, subjects: new Set(), subjectsSince: now };
       this.reasons.set(reason, state);

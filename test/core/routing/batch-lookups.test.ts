@@ -3,6 +3,7 @@ import t from 'tap';
 import { patternName } from '../../../src/core/channels/pattern.js';
 import { BATCH_LOOKUP } from '../../../src/core/features.js';
 import { publishInOrder } from '../../../src/core/mesh/ordered-publishes.js';
+import { MAX_OUTSTANDING } from '../../../src/core/routing/owner-requests.js';
 import { AdmissionQueue } from '../../../src/flow-control/admission-queue.js';
 import { backlogOf } from '../../../src/node/limits/metered-mesh.js';
 import { bytes, HistoryStage } from '../../sim/stages/history-stage.js';
@@ -67,6 +68,20 @@ t.test('BatchLookups: a request is limited in its number of channels and in its 
   t.equal(count(FIND), 2);
   start(users(100, '語'.repeat(340)))();
   t.ok(requests.every(({ body }) => body.length < 60 * 1024));
+});
+
+t.test('BatchLookups: limits the unanswered requests to an owner, and asks again after its responses', async (t) => {
+  const { stage, parts } = setUp(1);
+  for (const round of [1, 2]) {
+    let [asked, answered] = [0, 0];
+    for (let i = 0; i <= MAX_OUTSTANDING; i++)
+      stage.sim.time.turn(stage.node(1), () => {
+        if (parts.batchLookups.find('ann', () => answered++)) asked++;
+      });
+    t.equal(asked, MAX_OUTSTANDING, `round ${round}`);
+    stage.until('the lookups have ended', () => answered === asked);
+    stage.run(100);
+  }
 });
 
 t.test('BatchLookups: an online user needs no second lookup, and a retry is a duplicate', async (t) => {

@@ -1,7 +1,11 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import t, { type Test } from 'tap';
+import { InboundBudget } from '../../../src/flow-control/inbound-budget.js';
+import { OutboundBudget } from '../../../src/flow-control/outbound-budget.js';
 import { createNodeFrom } from '../../../src/node/index.js';
+import { guardMemory } from '../../../src/node/limits/memory-guard.js';
+import { testClock } from '../../core/test-clock.js';
 import { until } from '../../support/until.js';
 import { Client, loadSettings, luaFolder, post, quietLog } from '../cluster.js';
 
@@ -59,3 +63,30 @@ t.test('A node warns of a historyBytes that does not fit into its container', as
   const { logged } = await start(t, { historyBytes: 200 * 2 ** 20 });
   t.match(logged(), /historyBytes does not fit into this node's memory; lower it to \d+ or less/);
 });
+
+for (const direction of ['output', 'input'])
+  t.test(`guardMemory: growing ${direction} is checked each time, without waiting for the timer`, async (t) => {
+    const { clock, pass } = testClock();
+    const [outbound, unfinished] = [new OutboundBudget(LIMIT, clock), new InboundBudget()];
+    const reading = { limitBytes: LIMIT, usedBytes: 0, foreignBytes: 0 };
+    const components = {
+      clock,
+      unfinished,
+      listeners: { outbound, count: () => 0 },
+      mesh: { history: { allocatedBytes: 0, shrinkTo() {} } },
+      config: { historyBytes: 0 },
+      metrics: { gauge() {} },
+      log: quietLog(),
+      state: {},
+    };
+    t.teardown(guardMemory(components, { processes: 1, memory: { read: () => reading } }));
+    const stepAfter = (usedShare: number, bytes = 2 ** 18): number => {
+      pass(30_000);
+      reading.usedBytes = LIMIT * usedShare;
+      if (direction === 'output') outbound.recordWrite(bytes);
+      else unfinished.update({ rejectPartial() {} }, bytes);
+      return components.state.memory.step;
+    };
+    t.strictSame([stepAfter(0.95), stepAfter(0.5), stepAfter(0.95)], [3, 0, 3]);
+    t.equal(stepAfter(0.5, 5000), 3, 'a small growth causes no reading');
+  });

@@ -10,6 +10,7 @@ t.test('HandoverQueue: serves the newest connection first only during an overloa
   };
   t.strictSame(orderOf(0, 1000, 3000), [3000, 1000, 0]);
   t.strictSame(orderOf(4000, 5000, 6000), [4000, 5000, 6000]);
+  t.strictSame(orderOf(7000, 8000, 10_000), [10_000, 8000, 7000]);
 });
 
 t.test('HandoverQueue: refuses the oldest connections above its limit, once they are late', async (t) => {

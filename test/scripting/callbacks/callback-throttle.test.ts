@@ -72,3 +72,18 @@ t.test('CallbackThrottle: flooding clients get nearly all the time on an otherwi
   const part = (callbacks * CALLBACK_MS) / (clock.now - before);
   t.ok(part > 0.95, `callbacks got ${part} of the time`);
 });
+
+t.test('CallbackThrottle: each tick gets the full time after one that overran', async (t) => {
+  let now = 0;
+  const throttle = new CallbackThrottle(
+    () => {},
+    DEFAULT_THROTTLE,
+    () => now,
+  );
+  for (const tick of [1, 2]) {
+    let started = 0;
+    for (; started < 100 && throttle.tryStart(new ConnectionState({} as ScriptConnection, started)); started++) now++;
+    t.equal(started, 55, `tick ${tick}`);
+    await new Promise(setImmediate);
+  }
+});

@@ -29,6 +29,8 @@ t.test('RecoveryLimiter: runs eight recoveries at a time and starts the rest in 
   t.equal(started.length, 10);
   queue.enqueue(subscriber, { name: 'again', begin: () => started.push('again') });
   t.equal(started.at(-1), 'again', 'a new recovery starts immediately');
+  for (let i = 0; i < 10; i++) queue.enqueue(subscriber, { name: `${i}`, begin: () => started.push('later') });
+  t.equal(started.length, 18, 'the limit applies again');
 });
 
 t.test('RecoveryLimiter: starts nothing while the send buffer is full and polls it with one timer', async (t) => {
