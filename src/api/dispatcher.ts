@@ -105,6 +105,7 @@ export class Dispatcher {
         user: call.caller.name,
         channels: () => (method.name === 'scripts.call' ? null : channelsOf(method.channels?.(parsed))),
         isCancelled: () => call.isCancelled(),
+        isExpired: call.isExpired,
         start,
         refuse: fail,
       });

@@ -95,7 +95,7 @@ t.test('Admission: refused backend requests are retryable, store nothing, and ar
   t.match(nodes[0].stats, { overloaded: true, drops: { request_overload: 5 } });
 });
 
-for (const path of [PUBLISH, '/centrifugal.centrifugo.api.CentrifugoApi/Publish'])
+for (const path of [PUBLISH, '/lumesh.v1.Lumesh/Broadcast', '/centrifugal.centrifugo.api.CentrifugoApi/Publish'])
   t.test(`Admission: a canceled call of ${path} starts only if it has no deadline`, async (t) => {
     const session = await openSession(t, { grpcPort: portOf(addresses.grpc) });
     await clock.advance(3000);
