@@ -28,6 +28,7 @@ export interface Backplane extends Pick<Mesh, 'nodeId' | 'publish'> {
   readonly history: Pick<Mesh['history'], 'read' | 'remove' | 'positionOf'>;
   readonly presence: Pick<Mesh['presence'], 'list'>;
   readonly admin: Admin;
+  readonly publishObserver?: Mesh['publishObserver'];
   /** Without it, every request starts at once. */
   readonly admission?: Admission;
   readonly maps: Pick<Mesh['maps'], 'read' | 'write' | 'compact' | 'ruleOf'>;

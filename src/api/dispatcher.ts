@@ -78,12 +78,16 @@ export class Dispatcher {
       else respond(null, outcome);
     };
     const fail = (error: MeshError): void => settle(presenter.error?.(error) ?? error);
+    const refuse = (error: MeshError): void => {
+      this.refused(method, fields, call, error);
+      fail(error);
+    };
     try {
       const parsed = parseParams(method, fields);
-      if (parsed instanceof MeshError) return fail(notExecuted(parsed));
+      if (parsed instanceof MeshError) return refuse(notExecuted(parsed));
       const refused = this.guard.callRefusal(call, method, parsed);
-      if (refused !== null) return fail(notExecuted(refused));
-      if (this.guard.isCutOff && this.needsCluster(method)) return fail(cutOffError());
+      if (refused !== null) return refuse(notExecuted(refused));
+      if (this.guard.isCutOff && this.needsCluster(method)) return refuse(cutOffError());
       const params = (presenter.overrides ? { ...parsed, ...presenter.overrides } : parsed) as never;
       const done = (result: unknown): void => settle(this.present(presenter, result, params));
       const recheck = (): MeshError | null => this.guard.callRefusal(call, method, parsed);
@@ -92,7 +96,7 @@ export class Dispatcher {
         try {
           const handler = this.handlerOf(method, call);
           const revoked = hasWaited ? recheck() : null;
-          if (revoked !== null) fail(notExecuted(revoked));
+          if (revoked !== null) refuse(notExecuted(revoked));
           else (parsed.waitSeconds ? whileAuthorized(handler, recheck) : handler)(params, done, fail, call);
         } catch (error) {
           fail(this.guard.bug(error));
@@ -107,12 +111,17 @@ export class Dispatcher {
         isCancelled: () => call.isCancelled(),
         isExpired: call.isExpired,
         start,
-        refuse: fail,
+        refuse,
       });
       hasWaited = true;
     } catch (error) {
       fail(this.guard.bug(error));
     }
+  }
+
+  /** Reports a call that was refused before its handler ran. */
+  refused({ name }: Method, params: Fields, { address }: Call, error: MeshError): void {
+    this.guard.refusedCall({ method: name, address, params }, error);
   }
 
   /** Returns true if the method would reach only a part of its channel's or user's connections during a partition. */

@@ -24,7 +24,7 @@ import { metadataOf } from './methods/payload.js';
 import type { Receipt } from './methods/publishing.js';
 import type { ResultOf } from './methods/table.js';
 
-export type PublishTarget = Pick<Backplane, 'publish' | 'rules'>;
+export type PublishTarget = Pick<Backplane, 'publish' | 'rules' | 'publishObserver'>;
 /** After an error, only `unconfirmed` of the result is meaningful. */
 export type Published = (error: MeshError | null, result: WriteSuccess) => void;
 
@@ -37,6 +37,8 @@ export interface PublisherOptions {
   readonly edit?: boolean;
   readonly asString?: boolean;
   readonly wait?: boolean;
+  /** See `PublishOptions.isBulk`. Callers of the API cannot set it. */
+  readonly isBulk?: boolean;
 }
 
 /**
@@ -57,7 +59,10 @@ export function validateAndPublish(
     validateExclude(exclude) ??
     validateCondition(ifPosition) ??
     validateErases(erases);
-  if (problem !== null) return notExecuted(new MeshError('invalid_argument', problem));
+  if (problem !== null) {
+    target.publishObserver?.refused({ channels: [channel], reason: 'invalid_argument', text: problem });
+    return notExecuted(new MeshError('invalid_argument', problem));
+  }
   // A publish must not report success before a durable message is stored or its positions are checked.
   const mustWait = wait !== false || (ifPosition ?? erases) !== undefined || target.rules.isDurable(channel);
   const counted = mustWait ? (result: PublishResult): void => report(result, done) : null;
@@ -67,6 +72,8 @@ export function validateAndPublish(
   return null;
 }
 
+const BULK: PublishOptions = { isBulk: true };
+
 export function coreOptions({
   idempotencyKey: key,
   exclude,
@@ -74,12 +81,14 @@ export function coreOptions({
   erases,
   edit,
   asString,
+  isBulk,
 }: PublisherOptions): PublishOptions | undefined {
-  if ((key ?? exclude ?? ifPosition ?? erases ?? edit ?? asString) === undefined) return undefined;
+  if ((key ?? exclude ?? ifPosition ?? erases ?? edit ?? asString) === undefined) return isBulk ? BULK : undefined;
   return {
     key,
     exclude,
     erases,
+    isBulk,
     edit: edit || undefined,
     metadata: asString ? metadataOf({ asString }) : undefined,
     ifPosition: ifPosition === undefined ? undefined : parsePosition(ifPosition)!,

@@ -347,6 +347,7 @@ function monitoring(root: Command): void {
     .option('--user-id <id>', 'trace all connections of this user')
     .option('--id <client-id>', 'trace one connection')
     .option('--channel <name>', 'trace this channel')
+    .option('--since <duration>', 'first print the past events of this period, such as 90s, 30m or 24h', pastSeconds)
     .option('--seconds <n>', 'time until the trace ends (default: 300)', atLeastOne)
     .action(async (options) => (await import('./remote/watch.js')).watch(options, print, printError));
   client('top', 'show live node statistics, the busiest channels and the slowest links')
@@ -531,6 +532,13 @@ function atLeastOne(value: string): number {
   const number = count(value);
   if (number === 0) throw new InvalidArgumentError('expected 1 or more');
   return number;
+}
+
+function pastSeconds(value: string): number {
+  const [, amount, unit] = /^([0-9]+)([smhd])$/.exec(value) ?? [];
+  const total = Number(amount) * ({ s: 1, m: 60, h: 3600, d: 86_400 }[unit] ?? 0);
+  if (total >= 1 && total <= 86_400) return total;
+  throw new InvalidArgumentError('expected a duration from 1s to 24h, such as 30m');
 }
 
 function between(min: number, max: number): (value: string) => number {

@@ -52,6 +52,7 @@ export const SESSION_REVOCATIONS = 'session-revocations';
 export const STORAGE_ADMIN = 'storage-admin';
 export const STORAGE_REPORT = 'storage-report';
 export const STREAMS = 'streams';
+export const TIMELINE = 'timeline';
 export const WALL_CLOCK = 'wall-clock';
 export const WHEN_FULL = 'when-full';
 export const ZONES = 'zones';
@@ -136,6 +137,9 @@ export const FEATURES_BY_RELEASE: Readonly<Record<string, readonly string[]>> = 
     BATCH_LOOKUP, // The request that returns the interested nodes of many channels.
     HOOK_LIST, // The request that lists a node's presence and occupancy hooks.
     SHARED_SETTINGS, // Member records carry `cluster.ring`, and a request reads the other settings that must match.
+  ],
+  '0.15.0': [
+    TIMELINE, // The requests that search a node's records for the past events of a trace.
   ],
 };
 

@@ -1,13 +1,16 @@
 /** The transport-independent state of a client connection: identity, limits and close reason. */
+
+import { isInternalChannel } from '../core/channels/internal-names.js';
 import type { Transport } from '../core/clients/client-observer.js';
 import type { Refusal } from '../core/clients/client-refusal.js';
 import type { AdapterClient, ContextStore, SendOutcome } from '../core/clients/connection.js';
+import type { DisconnectCause } from '../core/clients/disconnect-cause.js';
 import type { Message, SubscriptionEnd } from '../core/message/message.js';
 import { type ChannelView, PLAIN, type SubscriptionRecord } from '../core/message/subscription-record.js';
 import type { PresenceIdentity } from '../core/ports.js';
 import { ClientOutput, type SendLimit } from '../flow-control/client-output.js';
 import { ClientGaps } from './client-gaps.js';
-import { type CloseReason, requestedClose, SLOW_CONSUMER } from './close-reasons.js';
+import { type CloseReason, causeOfServerClose, requestedClose, SLOW_CONSUMER } from './close-reasons.js';
 import type { ServerScript } from './handlers.js';
 import type { ListenerContext } from './listener-context.js';
 
@@ -18,6 +21,9 @@ export interface ClientBacklog {
   /** Sends the waiting messages of one subscription, or of all, whether or not the client is ready. */
   flush(name?: string): void;
 }
+
+/** The list of a closing connection's channels stops growing at this length, which is more than its record can hold. */
+const MAX_LAST_CHANNELS_LENGTH = 256;
 
 export abstract class ClientConnection<Script extends ServerScript> extends ClientOutput {
   scriptState: unknown = null;
@@ -31,6 +37,9 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
   lastActivityTick: number;
   protected closeReason: CloseReason | null = null;
   private readonly connectedAt: number;
+  loginAt = Date.now();
+  /** See `Disconnect.channels`. */
+  private lastChannels = '';
   records: ReadonlyMap<string, SubscriptionRecord> | undefined = undefined;
   /** Null until the client receives a message of a latest-only channel. */
   backlog: ClientBacklog | null = null;
@@ -63,6 +72,10 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
     return this.userId;
   }
   set user(user: string) {
+    if (user !== this.userId) {
+      if (this.userId !== '' && this.isOpen) this.shared.observer.loggedOut(this);
+      this.loginAt = Date.now();
+    }
     this.shared.users.delete(this.userId, this);
     this.userId = user;
     if (this.isOpen) this.reportConnect();
@@ -195,10 +208,43 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
     this.shared.observer.tracer?.connected(this);
   }
 
-  /** Reports the closed connection to the index of users and to running traces. `error` is null for a clean close. */
-  protected reportDisconnect(error: string | null, server = this.closeReason): void {
-    this.shared.users.delete(this.userId, this);
-    this.shared.observer.tracer?.disconnected(this, { server, error });
+  /** Called for each subscription that ends. A closing connection remembers the name for its record. */
+  left(name: string): void {
+    this.gaps?.delete(name);
+    if (!this.isOpen && this.lastChannels.length < MAX_LAST_CHANNELS_LENGTH && !isInternalChannel(name))
+      this.lastChannels += `${name}\n`;
+  }
+
+  /** Returns true if `on_publish` has just chosen not to send the message to this subscription. */
+  hasSkipped(message: Message, name: string): boolean {
+    return this.shared.isSkipped(message) && (this.transport === 'sse' || this.usesPublishHook(name));
+  }
+
+  /** Returns the code and reason in the client's protocol. */
+  protected translateClose(closeReason: CloseReason): CloseReason {
+    return closeReason;
+  }
+
+  /**
+   * Reports the closed connection to the index of users and to the observer. `error` is null for a clean close, and
+   * `remoteCause` applies unless this node has closed the connection.
+   */
+  protected reportDisconnect(
+    error: string | null,
+    server = this.closeReason,
+    remoteCause: DisconnectCause = error === null ? 'client' : 'connection_lost',
+  ): void {
+    const { users, observer } = this.shared;
+    users.delete(this.userId, this);
+    const cause = server === null ? remoteCause : causeOfServerClose(server);
+    const disconnect = { server: server && this.translateClose(server), error, cause, channels: this.lastChannels };
+    if (!this.isLongPoll) observer.disconnected(this, disconnect);
+    observer.tracer?.disconnected(this, disconnect);
+  }
+
+  /** A long poll ends with every response, so it is neither counted nor recorded as a disconnect. */
+  protected get isLongPoll(): boolean {
+    return false;
   }
 
   recordDrop(reason: string): void {

@@ -1,4 +1,6 @@
 /** The listener's close codes and reasons, and the errors that scripts receive for them. */
+
+import type { DisconnectCause } from '../core/clients/disconnect-cause.js';
 import { closeReason } from '../wire/text-encoding.js';
 
 /** `code` and `reason` go to the client. `error` goes to the script and is null for a clean close. */
@@ -81,4 +83,34 @@ export function classifyClose(code: number, reason: string): CloseOutcome {
   if (code === 1000 || code === 1001 || code === 1005 || code === 0) return { error: null, drop: null };
   if (code === 1006) return NATIVE_CLOSES[reason] ?? { error: '1006 abnormal closure', drop: null };
   return { error: reason ? `${code} ${reason}` : String(code), drop: null };
+}
+
+/** The codes from 3000 are those of the Centrifugo protocol, and 4401 is that of the bundled scripts. */
+const CAUSES_BY_CODE: Readonly<Record<number, DisconnectCause | undefined>> = {
+  1002: 'invalid_input',
+  1007: 'invalid_input',
+  1008: 'invalid_input',
+  1009: 'invalid_input',
+  1012: 'shutdown',
+  3005: 'token',
+  3008: 'slow_consumer',
+  3012: 'idle_timeout',
+  3013: 'invalid_input',
+  3500: 'token',
+  3501: 'invalid_input',
+  4401: 'token',
+};
+
+/** Classifies a close by this node. `closeReason` must not have been translated by a codec. */
+export function causeOfServerClose({ code, error }: CloseReason): DisconnectCause {
+  if (error === IDLE.error) return 'idle_timeout';
+  return error === SLOW_CONSUMER.error ? 'slow_consumer' : (CAUSES_BY_CODE[code] ?? 'server');
+}
+
+/** Classifies a WebSocket close that the client, the network or the library initiated. */
+export function causeOfSocketClose(code: number, reason: string): DisconnectCause {
+  if (code !== 1006 || reason === ENGINE_CLOSE.invalidCloseCode) return 'client';
+  const { drop } = classifyClose(code, reason);
+  if (drop === null) return 'connection_lost';
+  return drop === 'idle_timeout' ? drop : 'invalid_input';
 }

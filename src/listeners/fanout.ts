@@ -62,6 +62,9 @@ export class Fanout implements LocalDelivery {
         ? deliverEach(without(local.subscribers, except), message, local.channel, misses)
         : topics.deliver(message, excluded, misses, except);
     if (misses !== undefined) {
+      for (const [one, miss] of misses)
+        if (miss === 'failed' && one instanceof ClientConnection && one.hasSkipped(message, local.channel))
+          misses.set(one, 'skipped');
       const subscribers = { has: (one: Subscriber) => local.subscribers.has(one) && !except.has(one) };
       tracer?.delivered({ ...counts, message, name: local.channel, subscribers, misses });
     }
@@ -85,7 +88,7 @@ export class Fanout implements LocalDelivery {
     this.remove(local, subscriber);
     this.latestOnly.left(local, subscriber);
     if (!(subscriber instanceof ClientConnection)) return;
-    subscriber.gaps?.delete(local.channel);
+    subscriber.left(local.channel);
     this.observer.tracer?.unsubscribed(subscriber, local.channel);
   }
 

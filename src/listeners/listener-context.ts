@@ -239,9 +239,8 @@ export class ListenerContext<Script extends ServerScript> {
       this.lastMessage = message;
       this.lastTransformed = lastTransformed;
     }
-    if (this.lastTransformed !== null && this.lastTransformed !== 'skipped') return this.lastTransformed;
-    this.drop('on_publish_failed');
-    return null;
+    if (this.lastTransformed === null) this.drop('on_publish_failed');
+    return this.lastTransformed === 'skipped' ? null : this.lastTransformed;
   }
 
   /** Returns true if `publishHook` has just returned null because the script chose not to send the message. */

@@ -18,7 +18,7 @@ import { WebhookBudget } from '../api/webhooks/budget.js';
 import type { Loaded } from '../config/load.js';
 import type { Config } from '../config/schema.js';
 import { consoleAsset } from '../console/static-files.js';
-import type { Clock } from '../core/ports.js';
+import type { Clock, Subscriber } from '../core/ports.js';
 import { Admission } from '../flow-control/admission.js';
 import { createHeapBudgets, type HeapBudgets } from '../flow-control/heap-budget.js';
 import { InboundBudget } from '../flow-control/inbound-budget.js';
@@ -39,6 +39,8 @@ import type { Script } from '../scripting/script.js';
 import type { LevelStore } from '../storage/level-store.js';
 import { LocalTraces } from './activity/local-traces.js';
 import { NodeObserver } from './activity/observer.js';
+import { PublishRecorder } from './activity/publish-recorder.js';
+import { Records, timelineBytes } from './activity/timeline/records.js';
 import { EventLog } from './admin/event-log.js';
 import type { SelfReport } from './admin/node-list.js';
 import { createAdmin } from './admin/reports.js';
@@ -254,7 +256,8 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   cleanup.add(metrics.loop.stop);
   const events = new EventLog(config.logging.events, options.onEvent);
   const log = events.wrap(options.log ?? createLog(config.logging, { node: nodeId }, metrics));
-  const limits = memoryLimits(config, memoryFor(options.processes ?? 1));
+  const memory = memoryFor(options.processes ?? 1);
+  const limits = memoryLimits(config, memory);
   // The store is opened before any port, because peers would connect and time out while it loads.
   const store = await openDataDirectory(loaded, limits.historyBytes, log, metrics, cleanup);
   const clock = options.clock ?? createClock();
@@ -263,7 +266,8 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   const budgets = createHeapBudgets(heapBytes(), { log, meter: metrics });
   const hasHistory = (channel: string): boolean => mesh.rules.hasHistory(channel);
   const admission = new Admission({ clock, log, meter: metrics, heapBytes: heapBytes(), hasHistory });
-  const observer = new NodeObserver(metrics);
+  const channelsOf = (subscriber: Subscriber): string[] => mesh.subscriptions.channelsOf(subscriber);
+  const observer = new NodeObserver(metrics, new Records(timelineBytes(memory)), channelsOf);
   const listeners = new Listeners({
     observer,
     clock,
@@ -281,22 +285,12 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
     unfinished,
     requests: budgets.requests,
     latestOnly: () => config.clients.latestOnly,
-    channelsOf: (subscriber) => mesh.subscriptions.channelsOf(subscriber),
+    channelsOf,
     admission,
   });
   // The listeners open only after the node has joined, so fail now if their engine cannot serve them.
   checkEngine(config.servers, log);
-  const linksOptions = {
-    ...cluster,
-    clusterName: cluster.name,
-    nodeId,
-    limits: { maxFrameBytes: cluster.maxFrameBytes, maxOpening: maxPeerHandshakes() },
-    outflow: listeners.outflow,
-    readClientsFirst: config.api.redisPublishToAllNodes,
-  };
-  const links = await createLinks(linksOptions, log, metrics);
-  cleanup.add(() => links.closeAll());
-  await links.certificates?.checkCurrent();
+  const links = await openLinks(config, nodeId, { listeners, log, metrics }, cleanup);
   const zone = config.node.zone || defaultZone();
   const names = options.names ?? createResolver();
   const address = await advertiseAddress(config, links.address(), { ...options, names, log }, cleanup);
@@ -308,12 +302,33 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
     { clock, random, links, names, sockets: listeners.sockets, log, meter: metrics, store },
     admission,
   );
+  mesh.publishObserver = new PublishRecorder(observer);
   links.attach(mesh);
   cleanup.add(() => mesh.stop());
   const traces = new LocalTraces(mesh, listeners, observer);
   cleanup.add(() => traces.close());
   const resources = { clock, unfinished, budgets, admission, limits, store };
   return { config, log, events, metrics, ...resources, links, listeners, observer, traces, mesh };
+}
+
+async function openLinks(
+  { cluster, api }: Config,
+  nodeId: string,
+  { listeners, log, metrics }: Pick<MeshComponents, 'listeners' | 'log' | 'metrics'>,
+  cleanup: CleanupStack,
+): Promise<GrpcTransport> {
+  const options = {
+    ...cluster,
+    clusterName: cluster.name,
+    nodeId,
+    limits: { maxFrameBytes: cluster.maxFrameBytes, maxOpening: maxPeerHandshakes() },
+    outflow: listeners.outflow,
+    readClientsFirst: api.redisPublishToAllNodes,
+  };
+  const links = await createLinks(options, log, metrics);
+  cleanup.add(() => links.closeAll());
+  await links.certificates?.checkCurrent();
+  return links;
 }
 
 /** Connections to the peer port that have not authenticated may use only half of the reserved file descriptors. */
@@ -402,6 +417,7 @@ function buildBackplane(
   return {
     nodeId: mesh.nodeId,
     publish: mesh.publish,
+    publishObserver: mesh.publishObserver,
     subscriptions: mesh.subscriptions,
     rules: mesh.rules,
     history: mesh.history,

@@ -4,6 +4,7 @@
  */
 import { Counter, collectDefaultMetrics, Gauge, type Metric, Registry } from 'prom-client';
 import { REFUSAL_REASONS } from '../core/clients/client-refusal.js';
+import { DISCONNECT_CAUSES } from '../core/clients/disconnect-cause.js';
 import type { RecoveryFailure } from '../core/message/message.js';
 import { DROPS } from '../core/monitoring/drop-reasons.js';
 import {
@@ -45,6 +46,7 @@ const INITIAL_LABELS: Partial<Readonly<Record<string, readonly string[]>>> = {
   drops_total: Object.keys(DROPS),
   api_errors_total: Object.keys(ERRORS),
   refutations_total: ['suspicion', 'death'],
+  disconnects_total: DISCONNECT_CAUSES,
   refusals_total: REFUSAL_REASONS,
   tokens_rejected_total: ['missing', 'invalid', 'expired', 'mismatch', 'revoked', 'keys_unavailable'],
   idempotency_keys_total: ['new', 'duplicate', 'failed', 'evicted'],

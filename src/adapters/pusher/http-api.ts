@@ -31,6 +31,18 @@ const ENDPOINTS: readonly (readonly [RegExp, (call: Call) => Promise<object>])[]
   [/^POST \/users\/(.+)\/terminate_connections$/, ({ service, subject }) => terminateUser(service, subject)],
 ];
 
+/** The message of an error can quote the request, so traces get these texts instead. triggers.ts reports status 503. */
+const REFUSALS: Readonly<Record<number, { readonly reason: string; readonly text: string } | undefined>> = {
+  400: { reason: 'invalid_argument', text: 'the Pusher request is malformed or has an invalid field' },
+  401: { reason: 'not_authorised', text: 'the key, timestamp or signature of the Pusher request is wrong' },
+  413: { reason: 'too_large', text: 'the data of the Pusher event exceeds maxDataBytes' },
+};
+
+function reportRefusal({ node }: AppService, address: string, error: unknown): void {
+  const refusal = error instanceof HttpError ? REFUSALS[error.status] : undefined;
+  if (refusal !== undefined) node.mesh.publishObserver?.refused({ channels: [], address, ...refusal });
+}
+
 /** Splits a request URI into its path and query. */
 export function splitUri(uri: string): [path: string, query: URLSearchParams] {
   const [path] = uri.split('?', 1);
@@ -53,9 +65,14 @@ export function apiRoute(
       if (match === null) continue;
       const problem = authenticate(service.app, method, path, query, body);
       if (problem !== null) service.refused(problem, { address: remoteAddress });
-      check(problem, 401);
-      service.count('pusher_requests_total');
-      return await serve({ service, subject: percentDecode(match[1] ?? ''), query, body });
+      try {
+        check(problem, 401);
+        service.count('pusher_requests_total');
+        return await serve({ service, subject: percentDecode(match[1] ?? ''), query, body });
+      } catch (error) {
+        if (method === 'POST' && rest.endsWith('events')) reportRefusal(service, remoteAddress, error);
+        throw error;
+      }
     }
     throw new HttpError(404, `the Pusher API has no endpoint ${method} ${path.slice(0, 200)}`);
   }

@@ -121,13 +121,17 @@ function validate(app: App, { name, data, channel, channels, socket_id, info }: 
 /** An overloaded node refuses all events of a request or none. */
 function publishAll(service: AppService, triggers: readonly Trigger[]): Promise<unknown> {
   const send = (trigger: Trigger): Promise<void>[] => trigger.channels.map((name) => publish(service, trigger, name));
+  const channels = (): string[] => triggers.flatMap((one) => one.channels.map((name) => service.app.toMesh(name)));
   return new Promise((resolve, reject) =>
     admitRequest(service.node.backplane.admission, {
       params: triggers,
       user: `Pusher app ${service.app.config.id}`,
-      channels: () => triggers.flatMap(({ channels }) => channels.map((name) => service.app.toMesh(name))),
+      channels,
       start: () => resolve(Promise.all(triggers.flatMap(send))),
-      refuse: ({ message }) => reject(new HttpError(503, message)),
+      refuse({ kind, message }) {
+        service.node.mesh.publishObserver?.refused({ channels: channels(), reason: kind, text: message });
+        reject(new HttpError(503, message));
+      },
     }),
   );
 }

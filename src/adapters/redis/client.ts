@@ -3,7 +3,14 @@
  * preserves their order. Any other command waits for all earlier commands and blocks later ones.
  */
 import type { Socket } from 'node:net';
-import { ANONYMOUS, type Principal, quoteRoles, READERS, type Roles } from '../../api/auth/authenticator.js';
+import {
+  ANONYMOUS,
+  type Principal,
+  PUBLISHERS,
+  quoteRoles,
+  READERS,
+  type Roles,
+} from '../../api/auth/authenticator.js';
 import { recordDrop } from '../../core/monitoring/drop-reasons.js';
 import { MeshError } from '../../errors.js';
 import type { SendLimit } from '../../flow-control/client-output.js';
@@ -432,6 +439,7 @@ export class Client implements CommandClient, Schedulable, InboundSource {
       return failure(`ERR wrong number of arguments for '${command.name}' command`);
     if (this.caller === null || !this.context.host.isValid(this.caller)) {
       this.caller = null;
+      this.reportRefusal(command, null, { kind: 'not_authorised', message: 'the Redis client has not logged in' });
       if (!command.allowedUnauthenticated) return failure('NOAUTH Authentication required.');
     } else if (command.role !== null) {
       const refused = this.context.host.refusal(
@@ -441,7 +449,10 @@ export class Client implements CommandClient, Schedulable, InboundSource {
         () => command.channels?.(request) ?? null,
       );
       if (refused?.kind === 'overloaded' && command.subscribes && this.transaction === null) return refused;
-      if (refused !== null) return this.failure(refused, command.name, command.role);
+      if (refused !== null) {
+        this.reportRefusal(command, request, refused);
+        return this.failure(refused, command.name, command.role);
+      }
     }
     if (this.protocol === 2 && this.isSubscribed && !command.allowedWhileSubscribed) {
       return failure(
@@ -449,6 +460,17 @@ export class Client implements CommandClient, Schedulable, InboundSource {
       );
     }
     return null;
+  }
+
+  /** Reports a refused publish to traces. `request` is null for an unknown caller, whose channels are not recorded. */
+  private reportRefusal(
+    command: Command,
+    request: readonly Buffer[] | null,
+    { kind, message }: Pick<MeshError, 'kind' | 'message'>,
+  ): void {
+    if (command.role !== PUBLISHERS) return;
+    const channels = (request && command.channels?.(request)) ?? [];
+    this.context.mesh.publishObserver?.refused({ channels, address: this.ip, reason: kind, text: message });
   }
 
   private failure(error: MeshError, command: string, roles: Roles): Line {

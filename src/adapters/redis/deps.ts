@@ -8,6 +8,7 @@ import type { HeapBudgets } from '../../flow-control/heap-budget.js';
 
 export interface Mesh extends Pick<FullMesh, 'nodeId' | 'publish' | 'subscriptions' | 'cluster'> {
   readonly version: string;
+  readonly publishObserver?: FullMesh['publishObserver'];
   /** The options of every publish from a Redis client. */
   readonly publishOptions: PublishOptions;
   /** Returns true while the node is joining the cluster and cannot subscribe or publish. */

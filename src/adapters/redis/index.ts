@@ -35,6 +35,7 @@ function createListener(
             : api.redisDisconnectOnGap === 'always',
         channelCount: () => mesh.counts().channels,
         publish: mesh.publish,
+        publishObserver: mesh.publishObserver,
         publishOptions: { allNodes: api.redisPublishToAllNodes },
         subscriptions: mesh.subscriptions,
         cluster: mesh.cluster,

@@ -14,6 +14,7 @@ import { matchesOrigin } from '../../net/origins.js';
 import { NO_WITNESS } from '../../net/witness-header.js';
 import type { Backplane } from '../backplane.js';
 import type { Declaration, Fields } from '../methods/declaration.js';
+import { type AttemptedCall, reportRefusedCall } from '../refused-publishes.js';
 import { Authenticator, type ChannelScope, type Principal, type Roles } from './authenticator.js';
 import type { ClientAddressResolver } from './client-address.js';
 import { oneSecond, RateLimit, rateLimitKey } from './rate-limit.js';
@@ -196,6 +197,11 @@ export class RequestGuard {
   /** Counts an error that was returned to a client. */
   failed(error: MeshError): void {
     this.backplane.meter.count('api_errors_total', 1, error.kind);
+  }
+
+  /** Reports a call that was refused before its handler ran, if its method publishes. */
+  refusedCall(call: AttemptedCall, error: MeshError): void {
+    reportRefusedCall(this.backplane, call, error);
   }
 
   /** Returns the reasons why this node, or a worker that shares its port, is not ready. */

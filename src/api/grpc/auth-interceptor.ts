@@ -69,6 +69,7 @@ export function loginInterceptor(guard: RequestGuard, callers: Callers, events: 
               const refused = error ?? (isHealth ? guard.access.refusal(caller, 'read', NO_CHANNELS) : null);
               if (refused !== null) {
                 guard.failed(refused);
+                guard.refusedCall({ method: method.path, address }, refused);
                 return intercepted.sendStatus(statusOf(refused));
               }
               callers.set(metadata, { caller, address });

@@ -13,6 +13,7 @@ import { type ChannelScope, NO_CHANNELS } from '../auth/authenticator.js';
 import type { Backplane } from '../backplane.js';
 import { invalid } from '../json.js';
 import { type Published, tracedBackplane, validateAndPublish } from '../publisher.js';
+import { reportRefusedCall } from '../refused-publishes.js';
 import { statusOf } from './auth-interceptor.js';
 import { decodePublish, encodeReply, type PublishRequest, type RequestId, validatePayload } from './codec.js';
 import type { GrpcFrameDecoder } from './frame-decoder.js';
@@ -135,12 +136,13 @@ export class PublishStream implements Schedulable, InboundSource {
     const slot: Slot = { id: request?.id ?? 0, reply: null };
     this.slots.push(slot);
     const done: Published = (error, result) => this.settle(slot, error, result);
-    const refused =
+    const denied =
       request === null
         ? (this.deps.refusal(NO_CHANNELS) ?? invalid('the message is not a valid PublishRequest'))
-        : (this.deps.refusal([request.channel], request) ??
-          validatePayload(request) ??
-          validateAndPublish(this.backplaneOf(request), request, request, done));
+        : (this.deps.refusal([request.channel], request) ?? validatePayload(request));
+    if (denied !== null)
+      reportRefusedCall(this.deps.backplane, { method: 'publish', params: { channel: request?.channel } }, denied);
+    const refused = denied ?? validateAndPublish(this.backplaneOf(request!), request!, request!, done);
     if (refused !== null) done(refused, NO_COUNTS);
   }
 

@@ -3,6 +3,7 @@
 import type { Outgoing } from '../../core/mesh/publish.js';
 import type { TraceStep } from '../../core/message/message.js';
 import { NO_COUNTS } from '../../core/message/outcome.js';
+import { MAX_RECORDED_CHANNELS } from '../../core/monitoring/publish-observer.js';
 import { MeshError } from '../../errors.js';
 import type { Backplane } from '../backplane.js';
 import { withCurrentNames } from '../former-names.js';
@@ -37,7 +38,9 @@ export function publishHandlers(backplane: Backplane): Handlers<keyof typeof PUB
     },
     broadcast(params: BroadcastParams, done, fail, context) {
       const { data, binary } = decodePayload(params);
-      const all = [...new Set(params.channels)].map((channel) => [{ channel, data, binary }, params] as const);
+      const channels = [...new Set(params.channels)];
+      const options = channels.length > MAX_RECORDED_CHANNELS ? { ...params, isBulk: true } : params;
+      const all = channels.map((channel) => [{ channel, data, binary }, options] as const);
       publishAll(tracedBackplane(backplane, context), all, done, params.stopsAtRefusal && fail);
     },
     batch({ publishes, ordered }, done, _fail, context) {

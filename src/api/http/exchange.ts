@@ -15,6 +15,8 @@ import type { Reply, Request } from './request.js';
 export class Exchange {
   /** The client address, used for rate limits and host patterns. */
   readonly address: string;
+  /** Set when the dispatcher takes over the request, and with it the reporting of a refusal. */
+  isDispatched = false;
   private readonly authorization: string;
   /** The value for Access-Control-Allow-Origin, or empty if the request is not from an allowed origin. */
   private readonly origin: string;
@@ -57,6 +59,7 @@ export class Exchange {
   refuse(error: MeshError, status: number = error.status, headers: Record<string, string> = {}): void {
     if (this.isFinished) return;
     this.guard.failed(error);
+    if (!this.isDispatched) this.guard.refusedCall({ method: this.request.path, address: this.address }, error);
     this.respond(errorReply(this.request.path, error, status, headers));
   }
 

@@ -86,6 +86,7 @@ export function serveGet(
 
 function runner({ dispatcher, guard }: HttpDeps, endpoint: Endpoint, { wrap }: RouteOptions) {
   return (exchange: Exchange, caller: Principal, request: JsonRequest): void => {
+    exchange.isDispatched = true;
     try {
       endpoint.run(dispatcher, request, new HttpCall(caller, exchange), (error, json) => {
         if (error !== null) exchange.refuse(error);

@@ -6,6 +6,7 @@ import { channelFilter, clientIdFilter, cursorOf, expected, integer, textFilter 
 
 const DEFAULT_SECONDS = 300;
 const MAX_SECONDS = 3600;
+const MAX_SINCE_SECONDS = 86_400;
 
 const target = z.strictObject({
   user: textFilter('Traces all connections of this user.'),
@@ -32,11 +33,21 @@ const event = z
     client: text('The client ID, or empty.'),
     user: text('The user ID, or empty.'),
     channel: text('The channel or pattern, or empty.'),
-    reason: text('A code for the cause of a refusal, missed delivery, drop or disconnect. Empty for other events.'),
+    reason: text(
+      'A code for the cause of a refusal, undelivered publish, missed delivery, drop or disconnect. Empty for other events.',
+    ),
     text: text('An explanation. It never contains message data.'),
   })
   .meta({ title: 'TraceEvent' });
 export type TraceEvent = Infer<typeof event>;
+
+const timeline = z
+  .object({
+    events: z.array(event).describe('Oldest first.'),
+    notes: z.array(z.string()).describe('Sentences that say how far back the records go, and what they lack.'),
+  })
+  .meta({ title: 'Timeline' });
+export type Timeline = Infer<typeof timeline>;
 
 const remainingSeconds = count('Time until the trace ends.');
 
@@ -51,13 +62,21 @@ export const TRACE_METHODS = {
     params: target
       .extend({
         durationSeconds: integer(1, MAX_SECONDS).default(DEFAULT_SECONDS).describe('Time until the trace ends.'),
+        sinceSeconds: integer(1, MAX_SINCE_SECONDS)
+          .optional()
+          .describe('Also returns the [past events](../monitoring.md#past-events) of this many seconds.'),
       })
       .refine(
         ({ user, client, channel }) => [user, client, channel].filter((value) => value !== '').length === 1,
         'exactly one of user, client and channel is required',
       )
       .meta(refusing(notExactlyOne(...['user', 'client', 'channel'].map(filled)))),
-    result: z.object({ id: text('Identifies the trace.'), remainingSeconds, unconfirmed }),
+    result: z.object({
+      id: text('Identifies the trace.'),
+      remainingSeconds,
+      unconfirmed,
+      past: timeline.optional().describe('The events before the start. Present only with `sinceSeconds`.'),
+    }),
     errors: { overloaded: 'Eight traces are already running.' },
     example: {
       params: { user: '1001', durationSeconds: 60 },

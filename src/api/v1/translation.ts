@@ -39,8 +39,10 @@ export function translate<Name extends MethodName>(to: Name, translation: Transl
     roles: method.roles,
     run(dispatcher, request, call, respond) {
       const fields = params(request);
-      if (typeof fields === 'string') respond(new MeshError('invalid_argument', fields), '');
-      else dispatcher.run(method, fields, call, presenter, respond);
+      if (typeof fields !== 'string') return dispatcher.run(method, fields, call, presenter, respond);
+      const invalid = new MeshError('invalid_argument', fields);
+      dispatcher.refused(method, request.params, call, invalid);
+      respond(invalid, '');
     },
   };
 }

@@ -13,6 +13,8 @@ export interface WatchOptions extends ApiCommandOptions {
   readonly id?: string;
   readonly channel?: string;
   readonly seconds?: number;
+  /** The period of past events in seconds. */
+  readonly since?: number;
 }
 
 type Print = (text: string) => void;
@@ -25,7 +27,13 @@ export async function watch(options: WatchOptions, print: Print, note: Print): P
   const given = Object.entries(target).filter(([, value]) => value !== undefined);
   if (given.length !== 1 || given[0][1] === '')
     throw new CommandError(EXIT.usage, 'exactly one of --user-id, --id and --channel is required');
-  const { id, seconds } = await call<StartedTrace>(options, '/v1/trace/start', { ...target, seconds: options.seconds });
+  const { id, seconds, past } = await start(options, target);
+  const show = (event: TraceEvent): void => print(options.json ? JSON.stringify(event) : formatEvent(event));
+  if (past !== undefined) {
+    for (const event of past.events) show(event);
+    if (past.events.length === 0) note('No past events were found.');
+    note(past.notes.map((line) => escapeControlChars(line)).join('\n  '));
+  }
   const interrupted = new AbortController();
   listenForSignals(() => EXIT.done);
   onSignals({ leave: () => interrupted.abort(), forceExit: () => process.exit(EXIT.done) });
@@ -34,7 +42,7 @@ export async function watch(options: WatchOptions, print: Print, note: Print): P
   for (let after: string | null = ''; after !== null; ) {
     if (interrupted.signal.aborted) await call(options, '/v1/trace/stop', { id });
     const result: TraceResult = await call(options, '/v1/trace/read', { id, after });
-    for (const event of result.events) print(options.json ? JSON.stringify(event) : formatEvent(event));
+    for (const event of result.events) show(event);
     if (result.omitted > 0)
       note(`Omitted ${result.omitted} events, because they occurred faster than a trace can record them.`);
     const unconfirmed = result.unconfirmed.join(', ');
@@ -44,6 +52,15 @@ export async function watch(options: WatchOptions, print: Print, note: Print): P
     if (result.seconds > 0) await delay(READ_INTERVAL_MS);
   }
   note('The trace has ended.');
+}
+
+async function start(options: WatchOptions, target: object): Promise<StartedTrace> {
+  try {
+    return await call(options, '/v1/trace/start', { ...target, seconds: options.seconds, sinceSeconds: options.since });
+  } catch (error) {
+    if (!(error instanceof CommandError && /unknown parameter "sinceSeconds"/.test(error.message))) throw error;
+    throw new CommandError(EXIT.refused, 'this node is too old for --since; point --api at an upgraded node');
+  }
 }
 
 function formatEvent({ at, node, event, client, user, channel, text }: TraceEvent): string {

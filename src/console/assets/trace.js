@@ -11,9 +11,15 @@ import { channelLink } from './links.js';
 const MAX_EVENTS = 250;
 const READ_INTERVAL_MS = 500;
 const KINDS = { user: 'User', client: 'Client ID', channel: 'Channel' };
+const PERIODS = [
+  [1800, 'Last 30 minutes'],
+  [10_800, 'Last 3 hours'],
+  [86_400, 'Last 24 hours'],
+  [0, 'Live only'],
+];
 const COLUMNS = ['Time', 'Event', 'Client', 'Channel', 'Details'];
 
-/** The latest trace as { id, name, after, events, omitted }. `after` is null once it has ended. */
+/** The latest trace as { id, name, after, events, past, omitted }. `after` is null once it has ended. */
 let current = null;
 const isRunning = () => current !== null && current.after !== null;
 
@@ -39,6 +45,11 @@ function build(root) {
       spellcheck: 'false',
       required: true,
     }),
+    element(
+      'select',
+      { id: 'trace-since', 'aria-label': 'Past events' },
+      PERIODS.map(([value, text]) => element('option', { value: String(value) }, text)),
+    ),
     element('button', { class: 'main' }, 'Start'),
     element('button', { id: 'trace-stop', type: 'button', disabled: true }, 'Stop'),
   );
@@ -55,6 +66,7 @@ function build(root) {
       'Tokens and message data are never shown',
       form,
       element('p', { id: 'trace-state', role: 'status' }),
+      element('div', { id: 'trace-notes', class: 'quiet' }),
     ),
     card('Events', showMessages, element('div', { id: 'trace-events' })),
   );
@@ -73,8 +85,10 @@ async function start(event) {
   button.disabled = true;
   try {
     await stop();
-    const { id } = await call('traces.start', { [kind]: value });
-    current = { id, name: `${kind} ${value}`, after: '', events: [], omitted: 0 };
+    const sinceSeconds = Number(byId('trace-since').value) || undefined;
+    const { id, past } = await startTrace({ [kind]: value }, sinceSeconds);
+    current = { id, name: `${kind} ${value}`, after: '', events: [], past: past?.events.reverse() ?? [], omitted: 0 };
+    drawNotes(past?.notes ?? []);
     drawEvents();
     read(current);
   } catch (error) {
@@ -82,6 +96,26 @@ async function start(event) {
   } finally {
     button.disabled = false;
   }
+}
+
+/** During an upgrade, a load balancer can pass the call to a node that knows no past events. */
+async function startTrace(target, sinceSeconds) {
+  try {
+    return await call('traces.start', { ...target, sinceSeconds });
+  } catch (error) {
+    if (!error.message.includes('unknown field "sinceSeconds"')) throw error;
+    const notes = ['Past events are missing, because the node that answered is too old to search for them.'];
+    return { ...(await call('traces.start', target)), past: { events: [], notes } };
+  }
+}
+
+function drawNotes([reach, ...gaps]) {
+  const list = element(
+    'ul',
+    {},
+    gaps.map((gap) => element('li', {}, gap)),
+  );
+  draw(byId('trace-notes'), reach === undefined ? [] : [element('p', {}, reach), list]);
 }
 
 /** A failure needs no handling, because the trace also ends automatically. */
@@ -108,7 +142,7 @@ function accept({ events, omitted, nextCursor: next, remainingSeconds: seconds, 
   current.omitted += omitted;
   const counts = { messages: 0, others: 0 };
   current.events = [...events.reverse(), ...current.events].filter(
-    (event) => ++counts[isMessage(event) ? 'messages' : 'others'] <= MAX_EVENTS,
+    (event) => ++counts[event.event === 'publish' || isMessage(event) ? 'messages' : 'others'] <= MAX_EVENTS,
   );
   const notes = [
     next === null ? `The trace of ${current.name} has ended.` : `Tracing ${current.name} for another ${age(seconds)}.`,
@@ -132,8 +166,9 @@ function setStatus(text, tone = 'quiet') {
 function drawEvents() {
   const empty =
     current === null ? 'Start a trace to see its events.' : 'No events yet, and no matching connection is open.';
-  const shown = (current?.events ?? []).filter((event) => byId('trace-messages').checked || !isMessage(event));
-  draw(byId('trace-events'), table(COLUMNS, shown.map(rowOf), current?.events.length > 0 ? 'No other events.' : empty));
+  const all = current === null ? [] : [...current.events, ...current.past];
+  const shown = all.filter((event) => byId('trace-messages').checked || !isMessage(event));
+  draw(byId('trace-events'), table(COLUMNS, shown.map(rowOf), all.length > 0 ? 'No other events.' : empty));
 }
 
 function rowOf({ at, node, event, client, user, channel, reason, text }) {

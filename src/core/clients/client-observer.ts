@@ -1,11 +1,12 @@
 /**
  * The interfaces through which listeners report what happens to their clients. node/activity implements them, for the
- * console's list of refusals and for live traces.
+ * console's list of refusals and for traces.
  */
 
 import type { Message, SubscribeOutcome } from '../message/message.js';
 import type { Delivered, Subscriber } from '../ports.js';
 import type { Refusal } from './client-refusal.js';
+import type { DisconnectCause } from './disconnect-cause.js';
 import { SUBSCRIBE_ERRORS } from './subscription-kind.js';
 
 export interface ClientIdentity {
@@ -20,11 +21,13 @@ export type Transport = 'websocket' | 'tcp' | 'sse' | 'http_stream';
 export interface ObservedClient extends ClientIdentity, Subscriber {
   readonly isOpen: boolean;
   readonly transport: Transport;
-  readonly adapter: { readonly protocol: string } | null;
+  readonly adapter: { readonly protocol: string; readonly clientName?: string } | null;
+  /** The Unix time in milliseconds at which the connection opened or its user last changed. */
+  readonly loginAt: number;
 }
 
-/** Why a subscriber did not receive a message: its filter, the publisher's `exclude`, or a failed send. */
-export type Miss = 'filtered' | 'excluded' | 'failed';
+/** Why a subscriber did not receive a message: its filter, `on_publish`, the publisher's `exclude`, or a failed send. */
+export type Miss = 'filtered' | 'skipped' | 'excluded' | 'failed';
 
 /** One message's delivery to the local subscribers of one channel or pattern. */
 export interface ObservedDelivery extends Delivered {
@@ -35,11 +38,14 @@ export interface ObservedDelivery extends Delivered {
   readonly misses: ReadonlyMap<Subscriber, Miss>;
 }
 
-/** How a connection closed. `server` is the close code and reason if this node closed it. */
+/** How a connection closed. `server` is the close code and reason that the client gets if this node closed it. */
 export interface Disconnect {
   readonly server: { readonly code: number; readonly reason: string } | null;
   /** Null for a clean close. */
   readonly error: string | null;
+  readonly cause: DisconnectCause;
+  /** The names of the subscriptions that ended with the connection, each followed by a newline. A long list is cut off. */
+  readonly channels: string;
 }
 
 export interface ClientTracer {
@@ -55,11 +61,14 @@ export interface ClientTracer {
 
 export interface ClientObserver {
   refused(client: ClientIdentity, refusal: Refusal): void;
+  disconnected(client: ObservedClient, disconnect: Disconnect): void;
+  /** Called before an open connection loses its user or gets another one. */
+  loggedOut(client: ObservedClient): void;
   /** Null unless a trace is running, so that tracing costs nothing at other times. */
   readonly tracer: ClientTracer | null;
 }
 
-export const NO_OBSERVER: ClientObserver = { refused() {}, tracer: null };
+export const NO_OBSERVER: ClientObserver = { refused() {}, disconnected() {}, loggedOut() {}, tracer: null };
 
 const SUBSCRIBE_REFUSALS: Partial<Record<keyof typeof SUBSCRIBE_ERRORS, Refusal['reason']>> = {
   timeout: 'unavailable',

@@ -31,6 +31,8 @@ export interface Connection extends Subscriber {
   info: string;
   /** The time since the client connected. */
   readonly ageSeconds: number;
+  /** See `ObservedClient.loginAt`. */
+  readonly loginAt: number;
   /** The number of bytes in the send buffer. */
   readonly bufferedBytes: number;
   /** False once the socket is closing or closed. */

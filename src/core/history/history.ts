@@ -13,7 +13,7 @@ import type { Append, HistoryDataFrame, Read, StreamPosition } from '../frames/h
 import type { HistoryRule } from '../mesh-options.js';
 import { isAMap } from '../message/map.js';
 import type { HistoryOutcome, Message, PublishOptions } from '../message/message.js';
-import { isSuccess, type PublishResult } from '../message/outcome.js';
+import { isSuccess, type PublishResult, refusedResult } from '../message/outcome.js';
 import { notReady, type PublishRefusal } from '../message/publish-refusal.js';
 import type { Peer } from '../peers/peer.js';
 import type { ClientParts } from './client/parts.js';
@@ -152,10 +152,15 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     if (!rule?.durable) return done({ problem: `${channel} is not durable; set durable: true in its history rule` });
     if (rule.map)
       return done({ problem: isAMap(channel, 'dead letters and forwarded messages need an ordinary durable channel') });
-    const refusal = this.publish({ channel, data, binary, headers }, rule, key, (result) =>
-      done(isSuccess(result) ? {} : { problem: result.problem, isFull: result.reason === 'channel_full' }),
-    );
-    if (refusal !== null) done({ problem: refusal.text });
+    const message = { channel, data, binary, headers };
+    const report = this.host.mesh.publishObserver?.begin(message, 'copy');
+    const refusal = this.publish(message, rule, key, (result) => {
+      report?.end(result);
+      done(isSuccess(result) ? {} : { problem: result.problem, isFull: result.reason === 'channel_full' });
+    });
+    if (refusal === null) return;
+    report?.end(refusedResult(refusal));
+    done({ problem: refusal.text });
   };
 
   /** Reads the messages after a position, or the newest ones. `done` is called once. */

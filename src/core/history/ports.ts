@@ -7,6 +7,7 @@ import type { HistoryRule, MeshOptions } from '../mesh-options.js';
 import type { SuppressedWrite } from '../message/map.js';
 import type { Message, Position, SubscribeOutcome } from '../message/message.js';
 import type { Phase } from '../monitoring/mesh-status.js';
+import type { PublishObserver } from '../monitoring/publish-observer.js';
 import type { PeerTable } from '../peers/peer-table.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { Ports, Subscriber } from '../ports.js';
@@ -22,6 +23,7 @@ export interface HistoryHost {
   readonly options: MeshOptions;
   readonly ports: Pick<Ports, 'random' | 'store'>;
   readonly phase: Phase;
+  readonly mesh: { readonly publishObserver: PublishObserver | null };
   readonly membership: Pick<Membership, 'self' | 'member' | 'stateOf' | 'probeNow' | 'ping' | 'suspectEarly'>;
   readonly gate: Pick<JoinGate, 'knowsMesh' | 'hasSilentSeeds'>;
   readonly peers: PeerTable;

@@ -24,6 +24,7 @@ import { PROFILES, timingsOf } from '../membership/timing-profiles.js';
 import { DEFAULTS, type HistoryRule, type MeshOptions, type Tuning } from '../mesh-options.js';
 import type { Message } from '../message/message.js';
 import type { Phase } from '../monitoring/mesh-status.js';
+import type { PublishObserver } from '../monitoring/publish-observer.js';
 import { Canaries } from '../peers/canary.js';
 import { Dialer } from '../peers/dialer.js';
 import { LostInstances } from '../peers/lost-instances.js';
@@ -62,7 +63,7 @@ import { PeerLifecycle } from './peer-lifecycle.js';
 /** The members of `Mesh` that its components call. */
 interface MeshCallbacks extends LinkEvents {
   readonly boot: number;
-  readonly onPublish: ((channel: string, bytes: number) => void) | null;
+  readonly publishObserver: PublishObserver | null;
   readonly gaps: Gaps;
   readonly maps: { left(channel: string, subscriber: Subscriber): void };
   readonly rules: { readonly onChanged: (() => void) | null };

@@ -21,8 +21,8 @@ export class MeshCluster {
   }
 
   /** Returns the members that recently died or left, most recent first. */
-  departedMembers(): DepartedMember[] {
-    return departedMembers(this.parts);
+  departedMembers(withinMs?: number): DepartedMember[] {
+    return departedMembers(this.parts, withinMs);
   }
 
   /** Returns true if the member owns no part of the ring because of its `node.role`. */

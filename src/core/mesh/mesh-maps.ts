@@ -90,15 +90,19 @@ export class MeshMaps {
 
   /** `writer` identifies a client, whose share of the memory then applies. */
   private writeAs(writer: string | undefined, channel: string, write: MapWrite, done: Written): void {
+    const refuse = (cause: MapFailure): void => {
+      this.parts.mesh.publishObserver?.refused({ channels: [channel], reason: cause.reason, text: cause.problem });
+      done(refused(cause));
+    };
     const problem = validateWrite(write);
     const refusal =
       problem === null ? (this.refusal(channel) ?? this.conditionRefusal(write)) : failure('invalid', problem);
-    if (refusal !== null) return done(refused(refusal));
+    if (refusal !== null) return refuse(refusal);
     // A value that can never fit might not fit in a frame to the leader either.
     if (write.op !== 'set' || write.data.length <= this.ruleOf(channel)!.maxBytes)
       return this.send(channel, write, done, writer);
     this.parts.ports.meter.count('map_writes_total', 1, 'limit');
-    done(refused(this.limitFailure(channel, 'map_too_large')));
+    refuse(this.limitFailure(channel, 'map_too_large'));
   }
 
   /** Writes for a client if it is subscribed and the rule's `clients` allows it. `user` is empty for an anonymous client. */
@@ -160,7 +164,9 @@ export class MeshMaps {
     const { deduplicator, traffic, mesh, ports } = this.parts;
     const message = messageOf(channel, write, writer);
     const { idempotencyKey: key } = write;
+    const report = mesh.publishObserver?.begin(message, 'map');
     const finished = (result: PublishResult): void => {
+      report?.end(result);
       const outcome = this.outcomeOf(channel, result);
       const label = outcome.ok ? (outcome.suppressed === null ? 'applied' : 'suppressed') : outcome.reason;
       ports.meter.count('map_writes_total', 1, label === 'limit' || outcome.ok ? label : 'failed');
@@ -176,7 +182,6 @@ export class MeshMaps {
       return null;
     };
     traffic.published(channel);
-    mesh.onPublish?.(channel, message.data.length);
     const refusal =
       key === undefined && !deduplicator.isBlocked(channel)
         ? send(finished)

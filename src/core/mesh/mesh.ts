@@ -8,6 +8,7 @@ import type { Streams } from '../history/streams/streams.js';
 import type { StreamTotals } from '../history/streams/sweeper.js';
 import type { MeshOptions } from '../mesh-options.js';
 import type { ChannelExplanation, MeshCounts, Phase } from '../monitoring/mesh-status.js';
+import type { PublishObserver } from '../monitoring/publish-observer.js';
 import type { Lane, LinkEnd, LinkEvents, LinkId, Ports } from '../ports.js';
 import type { ChannelTraffic } from '../routing/channel-stats.js';
 import { explain } from '../routing/explain.js';
@@ -25,8 +26,8 @@ import { type Publish, publish } from './publish.js';
 import { countsOf } from './status.js';
 
 export class Mesh implements LinkEvents {
-  /** Observes the publishes that enter the cluster at this node. It is set only while a trace is running. */
-  onPublish: ((channel: string, bytes: number) => void) | null = null;
+  /** Observes the publishes that enter the cluster at this node. */
+  publishObserver: PublishObserver | null = null;
   readonly nodeId: string;
   /** The instance ID: a random number from 1 to 2^31-1. */
   readonly boot: number;

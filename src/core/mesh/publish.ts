@@ -10,8 +10,9 @@ import { encodeErasure } from '../message/erasure.js';
 import { isAMap } from '../message/map.js';
 import type { Message, PublishOptions } from '../message/message.js';
 import type { Metadata } from '../message/metadata.js';
-import type { PublishResult } from '../message/outcome.js';
+import { type PublishResult, refusedResult } from '../message/outcome.js';
 import { notReady, type PublishRefusal } from '../message/publish-refusal.js';
+import type { PublishReport } from '../monitoring/publish-observer.js';
 import type { FoundRoute } from '../routing/channel-state.js';
 import type { RouteOptions } from '../routing/router.js';
 import type { MeshComponents } from './components.js';
@@ -39,13 +40,42 @@ const NO_OPTIONS: PublishOptions = {};
 /** Implements `Mesh.publish`. */
 export function publish(
   parts: MeshComponents,
-  { channel, data, binary }: Outgoing,
+  message: Outgoing,
   options: PublishOptions = NO_OPTIONS,
   done: Done = null,
 ): PublishRefusal | null {
+  const rule = parts.ruleFor(message.channel);
+  const kind = rule === null ? 'plain' : options.skipHistory ? 'unstored' : 'stored';
+  const report = parts.mesh.publishObserver?.begin(message, kind, options.isBulk) ?? null;
+  if (report === null) return accept(parts, message, rule, options, done, null);
+  // A publisher that does not wait gets no callback here either, because that would make the router count deliveries.
+  const isAwaited = done !== null || kind === 'stored';
+  const refusal = isAwaited
+    ? accept(parts, message, rule, options, reporting(report, done), null)
+    : accept(parts, message, rule, options, null, report);
+  if (refusal !== null) report.end(refusedResult(refusal));
+  else if (!isAwaited && !parts.deduplicator.isBlocked(message.channel)) report.end(null);
+  return refusal;
+}
+
+function reporting(report: PublishReport, done: Done): Done {
+  return (result) => {
+    report.end(result);
+    done?.(result);
+  };
+}
+
+/** `unawaited` is the report of a publish without `done`. It is ended here if the publish passes through the deduplicator. */
+function accept(
+  parts: MeshComponents,
+  { channel, data, binary }: Outgoing,
+  rule: HistoryRule | null,
+  options: PublishOptions,
+  done: Done,
+  unawaited: PublishReport | null,
+): PublishRefusal | null {
   const { lifecycle, peers, deduplicator } = parts;
   if (!lifecycle.isServing()) return notReady(lifecycle.notReadyReasons().join('; '));
-  const rule = parts.ruleFor(channel);
   const stored = !options.skipHistory && rule !== null;
   let metadata: Metadata | undefined = options.metadata;
   if (options.exclude !== undefined) {
@@ -63,7 +93,6 @@ export function publish(
     if (refusal !== null) return refusal;
   }
   parts.traffic.published(channel);
-  parts.mesh.onPublish?.(channel, data.length);
   const message = { channel, data, binary, headers: metadata && encodeMetadata(metadata) };
   const needsDeduplicator = options.key !== undefined || deduplicator.isBlocked(channel);
   if (!needsDeduplicator || !parts.supports(IDEMPOTENCY) || rule?.map) return send(parts, message, rule, options, done);
@@ -82,12 +111,16 @@ export function publish(
     hasRetryKey,
     stored,
     // The rule can change while the publish waits for its idempotency key.
-    send: (finished, routing) => send(parts, message, parts.ruleFor(channel), options, finished, routing),
+    send(finished, routing) {
+      const refusal = send(parts, message, parts.ruleFor(channel), options, unawaited ? null : finished, routing);
+      if (refusal === null) unawaited?.end(null);
+      return refusal;
+    },
     needsNoReservation: maySkipKey
       ? (route) => parts.ruleFor(channel) === null && needsNoReservation(parts, channel, key, route)
       : undefined,
     cancellation: options.cancellation,
-    done,
+    done: unawaited ? reporting(unawaited, null) : done,
   });
 }
 

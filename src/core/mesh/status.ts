@@ -49,10 +49,10 @@ const GONE_MS = 3_600_000;
 const GONE = 64;
 
 /** Returns the members that recently died or left, most recent first. */
-export function departedMembers({ membership, ports }: MeshComponents): DepartedMember[] {
+export function departedMembers({ membership, ports }: MeshComponents, withinMs = GONE_MS): DepartedMember[] {
   const now = ports.clock.now();
   return membership
-    .endedWithin(GONE_MS, GONE)
+    .endedWithin(withinMs, GONE)
     .map(({ record, since, why }) => ({ member: record, endedMs: now - since, why }));
 }
 

@@ -201,6 +201,8 @@ export interface PublishOptions {
    * otherwise deliver it after a later message.
    */
   readonly isOrdered?: boolean;
+  /** Marks a part of a broadcast to more than MAX_RECORDED_CHANNELS channels. */
+  readonly isBulk?: boolean;
   /** Called before a publish that has waited is sent or resent. If it returns a refusal, the publish fails with it. */
   readonly cancellation?: () => PublishRefusal | null;
 }

@@ -156,7 +156,7 @@ export const DROPS: Readonly<Record<string, Drop>> = {
   },
   encode_failed: {
     what: 'A message was dropped because `protocol_encode` returned no data.',
-    cure: 'Fix the script error shown in the log.',
+    cure: 'If the log shows a script error, fix it. No action is needed if the script skips such messages on purpose.',
   },
   on_publish_failed: {
     what: '`on_publish` failed, so subscribers that requested positions missed a message.',

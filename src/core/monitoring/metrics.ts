@@ -57,6 +57,7 @@ export const METRICS = {
   restart_needed: { type: 'gauge', help: 'Whether the node keeps running after an uncaught exception (1) or not (0).' },
   time_seconds: { type: 'gauge', help: 'System time of the node, in seconds since the Unix epoch.' },
   tokens_rejected_total: { type: 'counter', help: 'Client tokens that were rejected, by reason.', label: 'reason' },
+  disconnects_total: { type: 'counter', help: 'Client connections that ended, by cause.', label: 'cause' },
   refusals_total: {
     type: 'counter',
     help: 'Refused tokens, connections, subscribes and publishes of clients, by reason.',

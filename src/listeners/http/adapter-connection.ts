@@ -56,8 +56,12 @@ export class HttpStreamConnection extends StreamConnection {
   /** Does nothing, because the adapter sends its own pings. */
   ping(): void {}
 
+  protected override translateClose(closeReason: CloseReason): CloseReason {
+    return this.codec.closeReason(closeReason);
+  }
+
   protected closeFrame(closeReason: CloseReason): Buffer {
-    return bufferOf(this.codec.encodeClose(this.codec.closeReason(closeReason)));
+    return bufferOf(this.codec.encodeClose(this.translateClose(closeReason)));
   }
 }
 

@@ -14,10 +14,15 @@ export class HeldRequest extends StreamConnection implements HeldExchange {
   private head: HeaderList = [];
   private events!: HeldExchangeEvents;
   private isLastWritten = false;
+  private hasEvents = false;
   protected readonly filler = COMMENT;
 
   get transport(): 'sse' | 'http_stream' {
-    return this.phase === 'open' ? 'sse' : 'http_stream';
+    return this.hasEvents ? 'sse' : 'http_stream';
+  }
+
+  protected override get isLongPoll(): boolean {
+    return !this.hasEvents;
   }
 
   accept(head: HeaderList, events: HeldExchangeEvents): void {
@@ -31,6 +36,7 @@ export class HeldRequest extends StreamConnection implements HeldExchange {
     this.writeEvents(first);
     if (!this.isOpen) return;
     this.phase = 'open';
+    this.hasEvents = true;
     this.response.begin([['content-type', 'text/event-stream'], ...this.head, ...headers]);
   }
 

@@ -16,6 +16,9 @@ import type { ListenerContext } from '../listener-context.js';
 import type { RetryLater } from './retry-later.js';
 import { StreamingResponse } from './streaming-response.js';
 
+/** Describes a stream that this node has ended without a close frame. */
+const ABORTED: CloseReason = { code: 1006, reason: 'the stream was aborted', error: null };
+
 export abstract class StreamConnection extends ClientConnection<WebSocketHandler> implements FramedConnection {
   readonly bytesSinceActivity = 0;
   protected readonly response: StreamingResponse;
@@ -24,6 +27,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   private retryLater: RetryLater | null = null;
   /** True during `onCoalescedMessage`. */
   private isCoalescing = false;
+  private isCut = false;
 
   constructor(
     id: string,
@@ -174,6 +178,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
   /** Ends the stream so that the client retries. A response that has started is aborted. */
   cut(reason = 'The stream was closed before it started.'): void {
     if (this.phase === 'over') return;
+    this.isCut = true;
     if (this.phase === 'open' || this.retryLater === null) this.response.abort();
     else this.retryLater(reason);
     this.cleanUp();
@@ -189,7 +194,7 @@ export abstract class StreamConnection extends ClientConnection<WebSocketHandler
     this.onClosed();
     // If the handler has not decided yet, it releases its own state when it decides.
     if (phase === 'asked') return;
-    this.reportDisconnect(null);
+    this.reportDisconnect(null, this.closeReason ?? (this.isCut ? ABORTED : null));
     this.shared.callHandler(() => this.shared.script.closed(this, this.closeReason?.error ?? null));
   }
 }

@@ -15,6 +15,7 @@ import { ClientConnection } from '../client-connection.js';
 import {
   BUDGET_EXCEEDED,
   type CloseReason,
+  causeOfSocketClose,
   classifyClose,
   IDLE,
   INBOUND_OVERFLOW,
@@ -387,8 +388,12 @@ export class WebSocketConnection
     this.shared.batcher.atEnd(() => this.finish(closeReason));
   }
 
+  protected override translateClose(closeReason: CloseReason): CloseReason {
+    return this.codec?.closeReason(closeReason) ?? closeReason;
+  }
+
   private finish(closeReason: CloseReason): void {
-    const { code, reason } = this.codec === null ? closeReason : this.codec.closeReason(closeReason);
+    const { code, reason } = this.translateClose(closeReason);
     this.flush();
     this.writeCoalesced();
     // Resume reading in order to receive the client's close frame and FIN.
@@ -620,7 +625,7 @@ export class WebSocketConnection
     }
     if (this.queuedBytes > 0) shared.drop('unsent');
     shared.unsubscribe(this);
-    this.reportDisconnect(error);
+    this.reportDisconnect(error, this.closeReason, causeOfSocketClose(code, reason));
     // The script receives the buffered messages before `closed`, unless this node initiated the close. They count
     // toward the inbound budget until then.
     if (this.inbound !== null && this.closeReason === null) this.pendingClose = { error };

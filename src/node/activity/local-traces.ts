@@ -5,14 +5,17 @@ import type { Mesh } from '../../core/mesh/mesh.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
 import type { Clients } from '../admin/connection-list.js';
 import type { NodeObserver } from './observer.js';
+import { LocalTimeline } from './timeline/local-timeline.js';
 import { Trace } from './trace.js';
-import { counted, Tracer } from './tracer.js';
+import { Tracer } from './tracer.js';
+import { counted } from './wording.js';
 
 export const MAX_RUNNING_TRACES = 8;
 /** Ended traces stay readable until this many traces exist. */
 const MAX_TRACES = 2 * MAX_RUNNING_TRACES;
 
 export class LocalTraces {
+  readonly timeline: LocalTimeline;
   private readonly tracer = new Tracer();
   /** Oldest first. */
   private readonly traces = new Map<string, Trace>();
@@ -22,7 +25,9 @@ export class LocalTraces {
     private readonly mesh: Mesh,
     private readonly clients: Clients,
     private readonly observer: NodeObserver,
-  ) {}
+  ) {
+    this.timeline = new LocalTimeline(mesh, clients, observer.records);
+  }
 
   get isFull(): boolean {
     return this.tracer.running.size >= MAX_RUNNING_TRACES;
@@ -63,28 +68,26 @@ export class LocalTraces {
   }
 
   close(): void {
+    this.timeline.close();
     for (const id of this.traces.keys()) this.stop(id);
   }
 
   private connectTracer(): void {
-    const { tracer } = this;
-    const isUsed = tracer.running.size > 0;
-    this.observer.tracer = isUsed ? tracer : null;
-    this.mesh.onPublish = isUsed ? (channel, bytes) => tracer.published(channel, bytes) : null;
+    this.observer.tracer = this.tracer.running.size > 0 ? this.tracer : null;
   }
 
   /** Records the target's state at the start, which tells an idle connection from a missing one. */
   private recordExisting(trace: Trace): void {
-    const { mesh, clients, tracer } = this;
+    const { clients, tracer } = this;
     const { user, client, channel } = trace.target;
     const visit = (connection: Connection | undefined): void => {
       if (connection?.isOpen && trace.matchesClient(connection))
-        tracer.found(trace, connection, mesh.subscriptions.channelsOf(connection));
+        tracer.found(trace, connection, this.mesh.subscriptions.channelsOf(connection));
     };
     if (user !== '') forEachBatched(clients.connectionsOf(user), visit, () => {});
     else if (client !== '') visit(clients.connection(client));
     else {
-      const { subscribers } = mesh.explain(channel);
+      const { subscribers } = this.mesh.explain(channel);
       if (subscribers > 0) trace.record('existing', null, { channel, text: counted(subscribers, 'subscriber') });
     }
   }

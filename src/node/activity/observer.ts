@@ -1,11 +1,15 @@
-/** Receives the listeners' reports about clients, and passes them to the refusal log and to running traces. */
+/** Receives the listeners' reports about clients, and passes them to the refusal log, the records and running traces. */
 
-import type { ClientIdentity, ClientObserver } from '../../core/clients/client-observer.js';
+import { isInternalChannel } from '../../core/channels/internal-names.js';
+import type { ClientIdentity, ClientObserver, Disconnect, ObservedClient } from '../../core/clients/client-observer.js';
 import type { Refusal } from '../../core/clients/client-refusal.js';
 import type { Meter } from '../../core/ports.js';
+import { hostOf } from '../settings/advertise.js';
 import { safeText } from './client-text.js';
 import { RefusalLog } from './refusal-log.js';
+import type { Records } from './timeline/records.js';
 import type { Tracer } from './tracer.js';
+import { describeDisconnect, detailsOf, type Explanation } from './wording.js';
 
 export class NodeObserver implements ClientObserver {
   readonly refusals = new RefusalLog();
@@ -13,7 +17,11 @@ export class NodeObserver implements ClientObserver {
   /** The clients that have had a refusal. */
   private readonly explained = new WeakSet<ClientIdentity>();
 
-  constructor(private readonly meter: Meter) {}
+  constructor(
+    private readonly meter: Meter,
+    readonly records: Records,
+    private readonly channelsOf: (client: ObservedClient) => readonly string[],
+  ) {}
 
   refused(client: ClientIdentity, { action, reason, text, channel = '', user = client.user }: Refusal): void {
     // A script turns a client away after its token or one of its channels was refused. Only that cause is recorded.
@@ -29,6 +37,39 @@ export class NodeObserver implements ClientObserver {
       user: safeText(user),
     };
     this.refusals.add(client, refusal);
-    this.tracer?.refused({ id: client.id, remoteAddress: client.remoteAddress, user }, channel, refusal);
+    // Centrifugo's server API reports its failures here. They belong to no connection.
+    const isBackend = client.id === '' && user === '' && action === 'publish';
+    const explanation = { reason, text: `${action} refused: ${refusal.text}` };
+    this.records.addFailure(Date.now(), {
+      source: isBackend ? 'backend' : 'client',
+      client: client.id,
+      user,
+      host: hostOf(client.remoteAddress),
+      channel: refusal.channel,
+      ...explanation,
+    });
+    if (isBackend) this.tracer?.refusedCall(channel, explanation);
+    else this.tracer?.refused({ id: client.id, remoteAddress: client.remoteAddress, user }, channel, explanation);
+  }
+
+  disconnected(client: ObservedClient, disconnect: Disconnect): void {
+    const { cause, channels } = disconnect;
+    this.meter.count('disconnects_total', 1, cause);
+    // Health checks and port scans must not overwrite the records of users.
+    if (client.user !== '' || channels !== '') this.record(client, describeDisconnect(client, disconnect), channels);
+  }
+
+  loggedOut(client: ObservedClient): void {
+    const channels = this.channelsOf(client)
+      .map((name) => (isInternalChannel(name) ? '' : `${name}\n`))
+      .join('');
+    this.record(client, { reason: 'server', text: 'logged out or changed to another user' }, channels);
+  }
+
+  private record(client: ObservedClient, { reason, text }: Explanation, channels: string): void {
+    const { id, user, loginAt } = client;
+    const { protocol, address, clientName } = detailsOf(client);
+    const closed = { client: id, user, loginAt, protocol, address, clientName, reason, text, channels };
+    this.records.addConnection(Date.now(), closed);
   }
 }

@@ -5,6 +5,7 @@ import { patternOf } from '../../core/channels/pattern.js';
 import type { ClientIdentity, ObservedClient } from '../../core/clients/client-observer.js';
 import { TokenBucket } from '../../core/util/token-bucket.js';
 import { safeText } from './client-text.js';
+import { namedAfter } from './user-channels.js';
 
 const MAX_EVENTS = 1000;
 /** Maximum number of events in one response, which keeps the response far below the frame size limit. */
@@ -17,6 +18,8 @@ const MAX_CLIENTS = 100;
 
 /** `at` is Unix time in milliseconds. */
 export type RecordedEvent = Omit<TraceEvent, 'node' | 'at'> & { readonly at: number };
+
+type Details = Pick<RecordedEvent, 'channel' | 'reason' | 'text'>;
 
 export interface TracePage {
   readonly events: readonly RecordedEvent[];
@@ -35,15 +38,21 @@ export class Trace {
    * still to be recorded.
    */
   readonly clients = new Set<ObservedClient>();
-  private readonly events: { readonly number: number; readonly event: RecordedEvent }[] = [];
+  private readonly events: { readonly number: number; event: RecordedEvent }[] = [];
   private lastNumber = 0;
+  private lastReadNumber = 0;
+  /** Unix time in milliseconds. */
+  readonly startedAt = Date.now();
+  readonly isNamedAfterUser: (channel: string) => boolean;
   private readonly messageRate = new TokenBucket(MESSAGE_EVENTS_PER_SECOND, MESSAGE_EVENT_BURST, performance.now());
 
   constructor(
     readonly target: TraceTarget,
     /** The time at which the trace ends, on the clock of `performance.now`. */
     readonly endsAt: number,
-  ) {}
+  ) {
+    this.isNamedAfterUser = namedAfter(target.user);
+  }
 
   matchesClient({ id, user }: ClientIdentity): boolean {
     const { target } = this;
@@ -70,16 +79,25 @@ export class Trace {
     return false;
   }
 
+  /** Returns the number of the event. */
   record(
     event: RecordedEvent['event'],
     client: ClientIdentity | null,
-    { channel = '', reason = '', text = '' }: Partial<Pick<RecordedEvent, 'channel' | 'reason' | 'text'>>,
-  ): void {
+    { channel = '', reason = '', text = '' }: Partial<Details>,
+  ): number {
     const who = { client: client?.id ?? '', user: safeText(client?.user ?? '') };
     // The internal name of a pattern starts with a space (core/channels/pattern.ts).
     const what = { channel: safeText(channel.trimStart()), reason, text: safeText(text) };
     this.events.push({ number: ++this.lastNumber, event: { at: Date.now(), event, ...who, ...what } });
     if (this.events.length > MAX_EVENTS) this.events.shift();
+    return this.lastNumber;
+  }
+
+  /** Replaces an event with its outcome. If the event has been read, the outcome becomes a second event. */
+  complete(number: number, event: RecordedEvent['event'], details: Details): void {
+    const entry = this.events.findLast((one) => one.number === number);
+    if (entry === undefined || number <= this.lastReadNumber) this.record(event, null, details);
+    else entry.event = { ...entry.event, event, reason: details.reason, text: safeText(details.text) };
   }
 
   /** Returns the events whose numbers are above `after`. */
@@ -88,6 +106,7 @@ export class Trace {
     const page = unread.slice(0, PAGE_EVENTS);
     const hasMore = unread.length > page.length;
     const last = hasMore ? page[page.length - 1].number : this.lastNumber;
+    this.lastReadNumber = Math.max(this.lastReadNumber, last);
     return { events: page.map(({ event }) => event), last, omitted: Math.max(0, last - after - page.length), hasMore };
   }
 }

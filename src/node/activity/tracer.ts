@@ -9,18 +9,27 @@ import type {
   ObservedClient,
   ObservedDelivery,
 } from '../../core/clients/client-observer.js';
-import type { Refusal } from '../../core/clients/client-refusal.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import type { Message } from '../../core/message/message.js';
 import { DROPS } from '../../core/monitoring/drop-reasons.js';
-import { addressText } from './client-text.js';
 import type { Trace } from './trace.js';
+import {
+  counted,
+  describeClient,
+  describeDisconnect,
+  describeSubscriptions,
+  detailsOf,
+  type Explanation,
+} from './wording.js';
 
 const MISSES: Readonly<Record<Miss, string>> = {
   filtered: 'not sent, because the subscription’s filter does not match',
+  skipped: 'not sent, because on_publish returned nothing',
   excluded: 'not sent, because the publisher excluded this client',
   failed: 'could not be sent',
 };
+
+export type RecordOutcome = (event: 'publish' | 'refusal', outcome: Explanation) => void;
 
 export class Tracer implements ClientTracer {
   readonly running = new Set<Trace>();
@@ -28,16 +37,15 @@ export class Tracer implements ClientTracer {
   connected(client: ObservedClient): void {
     for (const trace of this.running) {
       if (!trace.matchesClient(client)) trace.clients.delete(client);
-      else if (!trace.clients.has(client)) introduce(trace, 'connect', client, describeClient(client));
+      else if (!trace.clients.has(client)) introduce(trace, 'connect', client, describeClient(detailsOf(client)));
     }
   }
 
   /** Records a connection that was already open when the trace started. */
   found(trace: Trace, client: ObservedClient, names: readonly string[]): void {
     if (!this.running.has(trace) || trace.clients.has(client)) return;
-    const channels = names.filter((name) => !isInternalChannel(name)).map((name) => name.trimStart());
-    const subscriptions = channels.length === 0 ? 'no subscriptions' : `subscribed to ${channels.join(', ')}`;
-    introduce(trace, 'existing', client, `${describeClient(client)}; ${subscriptions}`);
+    const subscriptions = describeSubscriptions(names.filter((name) => !isInternalChannel(name)));
+    introduce(trace, 'existing', client, `${describeClient(detailsOf(client))}; ${subscriptions}`);
   }
 
   subscribed(client: ObservedClient, channel: string): void {
@@ -57,16 +65,38 @@ export class Tracer implements ClientTracer {
     }
   }
 
-  refused(client: ClientIdentity, channel: string, { action, reason, text }: Refusal): void {
+  refused(client: ClientIdentity, channel: string, explanation: Explanation): void {
     for (const trace of this.running)
       if (trace.matchesClient(client) || trace.matchesChannel(channel))
-        trace.record('refusal', client, { channel, reason, text: `${action} refused: ${text}` });
+        trace.record('refusal', client, { channel, ...explanation });
   }
 
-  published(channel: string, bytes: number): void {
+  /** `channel` is empty if it is unknown. The call may then concern the target of any trace. */
+  refusedCall(channel: string, explanation: Explanation): void {
     for (const trace of this.running)
-      if (trace.target.channel === channel && trace.sample())
-        trace.record('publish', null, { channel, text: counted(bytes, 'byte') });
+      if ((channel === '' || trace.target.channel === channel || trace.isNamedAfterUser(channel)) && trace.sample())
+        trace.record('refusal', null, { channel, ...explanation });
+  }
+
+  /** Returns the function that records the outcome of the publish, or null if no trace needs it. */
+  published(channel: string, bytes: number): RecordOutcome | null {
+    const recorders: RecordOutcome[] = [];
+    for (const trace of this.running) {
+      if (trace.target.channel === channel && trace.sample()) {
+        // The event is recorded now, so that it precedes its deliveries.
+        const number = trace.record('publish', null, { channel, text: `${counted(bytes, 'byte')}; in progress` });
+        recorders.push((event, outcome) => trace.complete(number, event, { channel, ...outcome }));
+      } else if (trace.isNamedAfterUser(channel))
+        recorders.push((event, outcome) => {
+          // The trace of a user shows any other publish as a delivery.
+          const isUndelivered = outcome.reason !== '' && outcome.reason !== 'failed';
+          if (isUndelivered && trace.sample()) trace.record(event, null, { channel, ...outcome });
+        });
+    }
+    if (recorders.length === 0) return null;
+    return (event, outcome) => {
+      for (const record of recorders) record(event, outcome);
+    };
   }
 
   delivered({ message, name, subscribers, misses, success, fail }: ObservedDelivery): void {
@@ -74,9 +104,12 @@ export class Tracer implements ClientTracer {
     if (isInternalChannel(channel)) return;
     for (const trace of this.running) {
       if (trace.target.channel === channel && trace.sample()) {
-        const counts = `sent to ${counted(success, 'subscriber')}${fail > 0 ? `, failed for ${fail}` : ''}`;
-        const text = `${describeMessage(message, name)}; ${counts}`;
-        trace.record('delivery', null, { channel, reason: fail > 0 ? 'failed' : '', text });
+        const skipped = [...misses.values()].filter((miss) => miss === 'skipped').length;
+        const counts = [`sent to ${counted(success, 'subscriber')}`];
+        if (skipped > 0) counts.push(`skipped by on_publish for ${skipped}`);
+        if (fail > skipped) counts.push(`failed for ${fail - skipped}`);
+        const text = `${describeMessage(message, name)}; ${counts.join(', ')}`;
+        trace.record('delivery', null, { channel, reason: fail > skipped ? 'failed' : '', text });
       }
       if (trace.target.channel !== '') continue;
       for (const client of trace.clients) {
@@ -97,7 +130,7 @@ export class Tracer implements ClientTracer {
   disconnected(client: ObservedClient, disconnect: Disconnect): void {
     for (const trace of this.running)
       if (trace.clients.delete(client) || trace.matchesClient(client))
-        trace.record('disconnect', client, describeDisconnect(disconnect));
+        trace.record('disconnect', client, describeDisconnect(client, disconnect));
   }
 }
 
@@ -106,20 +139,7 @@ function introduce(trace: Trace, event: 'connect' | 'existing', client: Observed
   trace.record(event, client, { text: note + text });
 }
 
-export const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
-
-function describeClient({ adapter, transport, remoteAddress }: ObservedClient): string {
-  return `${adapter === null ? '' : `${adapter.protocol} over `}${transport} from ${addressText(remoteAddress)}`;
-}
-
 function describeMessage({ channel, data, position }: Message, name: string): string {
   const at = position === undefined ? '' : ` at position ${formatPosition(position)}`;
   return `${counted(data.length, 'byte')}${at}${name === channel ? '' : `, through the pattern ${name.trimStart()}`}`;
-}
-
-function describeDisconnect({ server, error }: Disconnect): { reason: string; text: string } {
-  if (server !== null)
-    return { reason: 'server', text: `closed by the server: ${server.code} ${server.reason}`.trim() };
-  if (error === null) return { reason: 'client', text: 'closed by the client' };
-  return { reason: 'error', text: `closed with an error: ${error}` };
 }

@@ -11,6 +11,7 @@ import { silentNodes } from '../../core/peers/request.js';
 import { MeshError } from '../../errors.js';
 import { type LocalTraces, MAX_RUNNING_TRACES } from '../activity/local-traces.js';
 import type { TracePage } from '../activity/trace.js';
+import { searchTimeline } from './cluster-timeline.js';
 
 /** The number of the last event that has been read, by buffer ID. */
 type Cursor = Readonly<Record<string, number>>;
@@ -45,8 +46,9 @@ export function traceMethods(
     { op: 'trace.read', feature },
     ([id, cursor], respond) => respond({ page: localPage(local, id, cursor) }),
   );
+  const search = searchTimeline(mesh, local);
   return {
-    'traces.start'({ durationSeconds: seconds, ...target }, done, fail) {
+    'traces.start'({ durationSeconds: seconds, sinceSeconds, ...target }, done, fail) {
       const id = randomUUID();
       if (!local.start(id, target, seconds * 1000)) {
         const text = `${MAX_RUNNING_TRACES} traces are already running; stop one, or wait until one ends`;
@@ -54,7 +56,9 @@ export function traceMethods(
       }
       start.sendToAll({ id, target, ms: seconds * 1000 }, (responses) => {
         const full = [...responses].filter(([, response]) => response?.started === false).map(([node]) => node);
-        done({ id, remainingSeconds: seconds, unconfirmed: [...silentNodes(responses), ...full] });
+        const started = { id, remainingSeconds: seconds, unconfirmed: [...silentNodes(responses), ...full] };
+        if (sinceSeconds === undefined) done(started);
+        else search({ id, target, periodMs: sinceSeconds * 1000 }, responses, (past) => done({ ...started, past }));
       });
     },
     'traces.read'({ id, cursor: text }, done, fail) {

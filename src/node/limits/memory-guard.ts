@@ -4,6 +4,7 @@ import { stalledSendQueues } from '../../net/send-queues.js';
 import { openContainerMemory } from '../../runtime/container-memory.js';
 import { memoryFor } from '../../runtime/memory.js';
 import { setSharedInterval } from '../../runtime/timers.js';
+import { timelineBytes } from '../activity/timeline/records.js';
 import type { NodeComponents } from '../build.js';
 import type { NodeOptions } from '../running-node.js';
 
@@ -43,7 +44,8 @@ export function guardMemory(components: NodeComponents, options: NodeOptions): (
 }
 
 function warnOfLargeHistory({ config: { historyBytes }, log }: NodeComponents, memoryBytes: number): void {
-  const maxBytes = Math.floor(Math.max(memoryBytes / 4, SHRINK_HISTORY * memoryBytes - NODE_BYTES));
+  const otherBytes = NODE_BYTES + timelineBytes(memoryBytes);
+  const maxBytes = Math.floor(Math.max(memoryBytes / 4, SHRINK_HISTORY * memoryBytes - otherBytes));
   if (historyBytes > maxBytes)
     log.warn(`historyBytes does not fit into this node's memory; lower it to ${maxBytes} or less, or add memory`, {
       historyBytes,

@@ -329,11 +329,19 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     t.notMatch(await page.locator('#trace-events').innerText(), /delivery/);
     await page.getByRole('button', { name: 'Stop' }).click();
     await page.getByText('The trace of user max has ended.').waitFor();
+    const started = page.waitForResponse(/traces\.start/);
     await page.getByRole('button', { name: 'Start' }).click();
+    const { id } = await (await started).json();
     await page.getByText(/^Tracing user max for another/).waitFor();
+    const past = /4001 <i>bye<\/i> after .*subscribed to user:max.*7 bytes, not JSON; sent to 1 subscriber.*connect/s;
+    t.match(await page.locator('#trace-events').innerText(), /disconnect.*<b>staff<\/b>/s);
+    await page.getByLabel('Show messages').check();
+    t.match(await page.locator('#trace-events').innerText(), past, 'a new trace starts with the past events');
+    t.match(await page.locator('#trace-notes').innerText(), /cover the last 30.0 min.*started or restarted/s);
     t.strictSame(browserErrors, []);
     await page.reload();
-    await until(() => node.mesh.onPublish === null, 'leaving the page stops the trace');
+    const hasEnded = async () => JSON.parse(await post(node, '/v2/traces.read', { id })).nextCursor === null;
+    await until(hasEnded, 'leaving the page stops the trace');
   });
 
   t.test("Console: reports a dead node, warns on that node's own page, and recovers after a restart", async (t) => {

@@ -280,7 +280,7 @@ t.test('Trace of a channel: shows publishes without subscribers, refusals and di
   await post(second, '/v1/publish', { channel: 'user:gil', data: 'x' });
   gil.close();
   t.strictSame(await trace.lines(6), [
-    'publish user:gil',
+    'publish user:gil no_subscribers',
     'refusal user:gil rule',
     'subscribe user:gil',
     'publish user:gil',
@@ -288,6 +288,30 @@ t.test('Trace of a channel: shows publishes without subscribers, refusals and di
     'disconnect client',
   ]);
   t.equal(trace.events[4].text, '1 byte; sent to 1 subscriber');
+});
+
+t.test('Trace: shows duplicates and refused calls, live and afterwards, and the past only on request', async (t) => {
+  const traces = [await startTrace(t, { channel: 'user.lea' }), await startTrace(t, { user: 'lea' })];
+  await publish('user.lea', { idempotencyKey: 'k' });
+  await publish('user.lea', { idempotencyKey: 'k' });
+  await publish('user.lea', { unknown: 'private' });
+  const expected = [
+    'publish user.lea no_subscribers',
+    'publish user.lea duplicate',
+    'refusal user.lea invalid_argument',
+  ];
+  for (const trace of traces) t.strictSame(await trace.lines(3), expected);
+  const result = JSON.parse(await post(second, '/v2/traces.start', { user: 'lea', sinceSeconds: 600 }));
+  await api('/v1/trace/stop', { id: result.id });
+  t.strictSame(METHODS['traces.start'].result.parse(result), result);
+  t.strictSame(
+    result.past.events,
+    traces[0].events.map((event, i) => ({ ...event, at: result.past.events[i].at })),
+  );
+  const plain = await api<StartedTrace>('/v1/trace/start', { user: 'lea' });
+  await api('/v1/trace/stop', { id: plain.id });
+  t.equal(plain.past, undefined);
+  t.match(await api('/v1/trace/read', { id: plain.id }), { events: [] });
 });
 
 t.test('Trace: samples a busy channel, and accounts for every omitted event', async (t) => {
@@ -310,13 +334,9 @@ t.test('Trace: retains a limited number of events and returns them in pages', as
   t.strictSame([trace.events.length, trace.events.at(-1)?.channel, trace.state.omitted], [1000, 'denied.1100', 101]);
 });
 
-t.test('Trace: ends automatically, and then disconnects from the publish path', async (t) => {
+t.test('Trace: ends automatically, and then records no publish', async (t) => {
   const trace = await startTrace(t, { channel: 'short', seconds: 1 });
   await until(async () => (await trace.read()).next === null);
-  t.strictSame(
-    nodes.map(({ mesh }) => mesh.onPublish),
-    [null, null],
-  );
   await publish('short');
   t.match(await api('/v1/trace/read', { id: trace.id }), { events: { length: 0 }, next: null });
 });
@@ -367,7 +387,7 @@ t.test('lumesh watch: prints events with control characters escaped, and stops t
     /^[\d:.]+Z +node-2 +connect +user=kim client=\d+ +websocket from .*\n.* refusal .*subscribe refused: /,
   );
   t.notOk(output.stdout.includes('\u001b'));
-  t.equal(second.mesh.onPublish, null);
+  t.match(output.stderr, /The trace has ended/);
 });
 
 t.test('Channel report: has the rule, and history has the times of messages on request', async (t) => {

@@ -51,7 +51,13 @@ for (const [failure, code] of Object.entries({
   t.test(`Deadlines: retries after the idempotency window repeat no write (${failure} error)`, async (t) => {
     const { lua, set, advance, mesh, script } = await start(t, { lua: { cpuLimitMs: 200 } });
     const written: string[] = [];
-    mesh.onPublish = (channel) => void (channel === 'deadlines' || written.push(channel));
+    mesh.publishObserver = {
+      begin({ channel }) {
+        if (channel !== 'deadlines') written.push(channel);
+        return null;
+      },
+      refused() {},
+    };
     await set(
       'order',
       `mix.mesh.publish("hall", "sold", "text", { idempotency_key = key })

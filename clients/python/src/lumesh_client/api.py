@@ -1494,6 +1494,34 @@ class RefusalsListParams(Params[RefusalsListResult]):
 
 
 @dataclass(frozen=True, kw_only=True)
+class TraceEvent:
+    at: str
+    """Time of the event, on the clock of its node."""
+    node: str
+    """The node on which the event occurred."""
+    event: Literal["existing", "connect", "subscribe", "unsubscribe", "refusal", "publish", "delivery", "drop", "disconnect"]
+    """The kind of event."""
+    client: str
+    """The client ID, or empty."""
+    user: str
+    """The user ID, or empty."""
+    channel: str
+    """The channel or pattern, or empty."""
+    reason: str
+    """A code for the cause of a refusal, undelivered publish, missed delivery, drop or disconnect. Empty for other events."""
+    text: str
+    """An explanation. It never contains message data."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Timeline:
+    events: list[TraceEvent]
+    """Oldest first."""
+    notes: list[str]
+    """Sentences that say how far back the records go, and what they lack."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class TracesStartResult:
     id: str
     """Identifies the trace."""
@@ -1501,6 +1529,8 @@ class TracesStartResult:
     """Time until the trace ends."""
     unconfirmed: list[str]
     """Nodes that did not respond in time, or whose release lacks this method."""
+    past: Timeline | None = None
+    """The events before the start. Present only with `sinceSeconds`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1517,26 +1547,8 @@ class TracesStartParams(Params[TracesStartResult]):
     """Traces this channel."""
     duration_seconds: int | None = None
     """Time until the trace ends."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class TraceEvent:
-    at: str
-    """Time of the event, on the clock of its node."""
-    node: str
-    """The node on which the event occurred."""
-    event: Literal["existing", "connect", "subscribe", "unsubscribe", "refusal", "publish", "delivery", "drop", "disconnect"]
-    """The kind of event."""
-    client: str
-    """The client ID, or empty."""
-    user: str
-    """The user ID, or empty."""
-    channel: str
-    """The channel or pattern, or empty."""
-    reason: str
-    """A code for the cause of a refusal, missed delivery, drop or disconnect. Empty for other events."""
-    text: str
-    """An explanation. It never contains message data."""
+    since_seconds: int | None = None
+    """Also returns the past events of this many seconds."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1170,26 +1170,6 @@ export interface RefusalsListParams {
   cursor?: string | undefined;
 }
 
-export interface TracesStartResult {
-  /** Identifies the trace. */
-  id: string;
-  /** Time until the trace ends. */
-  remainingSeconds: number;
-  /** Nodes that did not respond in time, or whose release lacks this method. */
-  unconfirmed: Array<string>;
-}
-
-export interface TracesStartParams {
-  /** Traces all connections of this user. */
-  user?: string | undefined;
-  /** Traces the connection with this client ID. */
-  client?: string | undefined;
-  /** Traces this channel. */
-  channel?: string | undefined;
-  /** Time until the trace ends. */
-  durationSeconds?: number | undefined;
-}
-
 export interface TraceEvent {
   /** Time of the event, on the clock of its node. */
   at: string;
@@ -1203,10 +1183,41 @@ export interface TraceEvent {
   user: string;
   /** The channel or pattern, or empty. */
   channel: string;
-  /** A code for the cause of a refusal, missed delivery, drop or disconnect. Empty for other events. */
+  /** A code for the cause of a refusal, undelivered publish, missed delivery, drop or disconnect. Empty for other events. */
   reason: string;
   /** An explanation. It never contains message data. */
   text: string;
+}
+
+export interface Timeline {
+  /** Oldest first. */
+  events: Array<TraceEvent>;
+  /** Sentences that say how far back the records go, and what they lack. */
+  notes: Array<string>;
+}
+
+export interface TracesStartResult {
+  /** Identifies the trace. */
+  id: string;
+  /** Time until the trace ends. */
+  remainingSeconds: number;
+  /** Nodes that did not respond in time, or whose release lacks this method. */
+  unconfirmed: Array<string>;
+  /** The events before the start. Present only with `sinceSeconds`. */
+  past?: Timeline | undefined;
+}
+
+export interface TracesStartParams {
+  /** Traces all connections of this user. */
+  user?: string | undefined;
+  /** Traces the connection with this client ID. */
+  client?: string | undefined;
+  /** Traces this channel. */
+  channel?: string | undefined;
+  /** Time until the trace ends. */
+  durationSeconds?: number | undefined;
+  /** Also returns the past events of this many seconds. */
+  sinceSeconds?: number | undefined;
 }
 
 export interface TracesReadResult {

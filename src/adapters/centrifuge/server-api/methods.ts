@@ -6,6 +6,7 @@ import { validateChannelName } from '../../../core/channels/channel-name.js';
 import { validatePattern } from '../../../core/channels/pattern.js';
 import { isAMap } from '../../../core/message/map.js';
 import { type PublishResult, refusedResult } from '../../../core/message/outcome.js';
+import { MAX_RECORDED_CHANNELS } from '../../../core/monitoring/publish-observer.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import { parseJsonInput } from '../../../wire/json-input.js';
 import { isBase64 } from '../../../wire/text-encoding.js';
@@ -139,6 +140,7 @@ function publishTo(mesh: ServerDeps, channel: string, payload: Payload, request:
     key: request.idempotency_key || undefined,
     metadata: { tags: request.tags },
     skipHistory: request.skip_history,
+    isBulk: (request.channels?.length ?? 0) > MAX_RECORDED_CHANNELS,
   };
   const refused = mesh.publish({ channel, data: payload.data, binary: payload.binary }, options, counted);
   if (refused !== null) counted(refusedResult(refused));

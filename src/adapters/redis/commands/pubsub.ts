@@ -48,7 +48,9 @@ function publishOne(
   };
   const { mesh } = client.context;
   const message = { channel: name, data: Buffer.from(data), binary: !isUtf8(data) };
-  const refused = validateChannelName(name) ?? mesh.publish(message, mesh.publishOptions, counted)?.text;
+  const invalid = validateChannelName(name);
+  if (invalid !== null) mesh.publishObserver?.refused({ channels: [name], reason: 'invalid_argument', text: invalid });
+  const refused = invalid ?? mesh.publish(message, mesh.publishOptions, counted)?.text;
   if (refused !== undefined) done(`ERR ${refused}`, 0);
 }
 

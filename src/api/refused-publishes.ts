@@ -1,0 +1,40 @@
+/** Reports the publish calls that the API refuses before they reach the mesh, so that traces show them. */
+import type { MeshError } from '../errors.js';
+import type { Backplane } from './backplane.js';
+import type { Fields } from './methods/declaration.js';
+import { ParameterError } from './methods/parse.js';
+
+/** Matches the name of a method that publishes, and its path in each HTTP and gRPC API. */
+const PUBLISHING = /(^|\/)(publish(WithKey|Stream)?|broadcast|batch|map[._]?(set|publish|remove|clear))$/i;
+
+export interface AttemptedCall {
+  /** The name of the method, or the path of the request. */
+  readonly method: string;
+  readonly address?: string;
+  /** The unvalidated parameters in either version of the API, if they have been read. */
+  readonly params?: Fields;
+}
+
+/** Does nothing for methods that do not publish. */
+export function reportRefusedCall(
+  { publishObserver }: Pick<Backplane, 'publishObserver'>,
+  { method, address, params = {} }: AttemptedCall,
+  error: MeshError,
+): void {
+  if (!PUBLISHING.test(method)) return;
+  publishObserver?.refused({ channels: channelsIn(params), address, reason: error.kind, text: withoutData(error) });
+}
+
+function channelsIn({ channel, channels, c, publishes }: Fields): readonly unknown[] {
+  if (Array.isArray(publishes)) return publishes.map((one) => one?.channel);
+  const named = channel ?? channels ?? c;
+  return Array.isArray(named) ? named : [named];
+}
+
+/** The message of a validation error can quote the request, so only the name of the field is kept. */
+function withoutData(error: MeshError): string {
+  if (error.kind !== 'invalid_argument') return error.message;
+  return error instanceof ParameterError && error.field !== ''
+    ? `the field ${error.field} is missing, unknown or invalid`
+    : 'the request is malformed or has an invalid field';
+}

@@ -1,0 +1,70 @@
+/** Explains what a timeline may lack, so that a missing event is not taken as proof. */
+import { MAX_RECORDED_CHANNELS } from '../../../core/monitoring/publish-observer.js';
+import { counted, duration } from '../wording.js';
+import type { FoundConnections, FoundMessages } from './search.js';
+
+/** The results of a search on all nodes. The maps are keyed by node ID. */
+export interface Findings {
+  readonly periodMs: number;
+  readonly connections: ReadonlyMap<string, FoundConnections>;
+  readonly messages: ReadonlyMap<string, FoundMessages>;
+  readonly silent: readonly string[];
+  readonly outdated: readonly string[];
+  readonly departed: readonly { readonly nodeId: string; readonly ageMs: number }[];
+  readonly omitted: number;
+  readonly lacksChannels: boolean;
+}
+
+const MAX_LISTED = 10;
+const NEVER_RECORDED =
+  'Not recorded: deliveries to each connection, earlier subscriptions of a connection, replays from history, direct sends and resumable streams.';
+
+export function notesOn(findings: Findings): string[] {
+  const gaps = [...nodeGaps(findings), ...recordGaps(findings)].filter((gap) => gap !== false);
+  const reach = `The records of ${counted(findings.messages.size, 'node')} cover the last ${duration(findings.periodMs)}`;
+  return [gaps.length === 0 ? `${reach}.` : `${reach}, with these exceptions.`, ...gaps, NEVER_RECORDED];
+}
+
+function nodeGaps({ periodMs, connections, silent, outdated, departed }: Findings): (string | false)[] {
+  const started = [...connections].flatMap(([node, { uptimeMs }]) => (uptimeMs < periodMs ? aged(node, uptimeMs) : []));
+  return [
+    listing('Nodes that started or restarted, and have no earlier records', started),
+    listing(
+      'Nodes that stopped or failed, and whose records are missing',
+      departed.map(({ nodeId, ageMs }) => aged(nodeId, ageMs)),
+    ),
+    listing('Nodes that did not answer', silent),
+    listing('Nodes whose release is too old to keep records', outdated),
+  ];
+}
+
+function recordGaps({ messages, omitted, lacksChannels }: Findings): (string | false)[] {
+  const all = [...messages.values()];
+  const losses = new Map<string, number>();
+  for (const { subject, ageMs } of all.flatMap((found) => found.losses))
+    losses.set(subject, Math.min(ageMs, losses.get(subject) ?? ageMs));
+  const share = Math.max(0, ...all.map(({ overwrittenShare }) => overwrittenShare));
+  const bulkAges = all.flatMap(({ bulkAgeMs }) => bulkAgeMs ?? []);
+  const anonymous = all.reduce((sum, { anonymousRefusals }) => sum + anonymousRefusals, 0);
+  return [
+    listing(
+      'Records that may have been overwritten',
+      [...losses].map(([subject, ageMs]) => `${subject} older than ${duration(ageMs)}`),
+    ),
+    share > 0 &&
+      `For any other channel or client, the chance of overwritten records is up to ${Math.ceil(share * 100)}%.`,
+    lacksChannels && 'Some subscribed channels were not searched, because there are too many. Trace them by name.',
+    omitted > 0 && `The list omits ${counted(omitted, 'older event')}.`,
+    bulkAges.length > 0 &&
+      `Broadcasts to over ${MAX_RECORDED_CHANNELS} channels are not listed. The latest was ${duration(Math.min(...bulkAges))} ago.`,
+    anonymous > 0 &&
+      `The list omits ${counted(anonymous, 'refusal')} without a known user, such as for a wrong token signature. Run "lumesh refusals".`,
+  ];
+}
+
+const aged = (node: string, ms: number): string => `${node} (${duration(ms)} ago)`;
+
+function listing(heading: string, items: readonly string[]): string | false {
+  const more = items.length > MAX_LISTED ? ` and ${items.length - MAX_LISTED} more` : '';
+  return items.length > 0 && `${heading}: ${items.slice(0, MAX_LISTED).join(', ')}${more}.`;
+}

@@ -1,0 +1,115 @@
+/** Collects the past events of a trace from all nodes, and merges them into one timeline. */
+import type { Timeline, TraceTarget } from '../../api/methods/traces.js';
+import { TIMELINE } from '../../core/features.js';
+import type { Mesh } from '../../core/mesh/mesh.js';
+import { ofFeature, type Responses } from '../../core/peers/request.js';
+import type { LocalTraces } from '../activity/local-traces.js';
+import { type Findings, notesOn } from '../activity/timeline/notes.js';
+import type { Period } from '../activity/timeline/record-table.js';
+import {
+  type FoundConnections,
+  type FoundMessages,
+  type Leads,
+  MAX_EVENTS,
+  MAX_LEADS,
+} from '../activity/timeline/search.js';
+import type { RecordedEvent } from '../activity/trace.js';
+
+interface Query {
+  /** The ID of the trace. The period ends where its live events begin. */
+  readonly id: string;
+  readonly target: TraceTarget;
+  readonly periodMs: number;
+}
+
+/** `started` has the responses to the start of the trace. A node that was silent is not awaited again. */
+type Search = (query: Query, started: Responses<object>, done: (timeline: Timeline) => void) => void;
+type NodeEvent = RecordedEvent & { readonly node: string };
+
+/** Refusals that may concern someone else must not bury the other events. */
+const MAX_UNCERTAIN_EVENTS = 10;
+/** The order of events within one millisecond. */
+const ORDER: readonly RecordedEvent['event'][] = ['connect', 'publish', 'refusal', 'disconnect'];
+
+/** Registers this node's request handlers and returns a function that searches all nodes. */
+export function searchTimeline({ cluster }: Mesh, local: LocalTraces): Search {
+  const periodOf = ({ id, periodMs }: Query): Period => {
+    const to = local.find(id)?.startedAt ?? Date.now();
+    return { from: to - periodMs, to };
+  };
+  const findConnections = cluster.defineRequest<Query, FoundConnections | null>(
+    ofFeature(TIMELINE, 'connections'),
+    (query, respond) => local.timeline.connections(query.target, periodOf(query), respond),
+  );
+  const findMessages = cluster.defineRequest<Query & Leads, FoundMessages | null>(
+    ofFeature(TIMELINE, 'messages'),
+    (query, respond) => local.timeline.messages(query.target, periodOf(query), query, respond),
+  );
+  const absentNodes = (periodMs: number, nodes: readonly string[]) => {
+    const outdated = cluster.membersLacking(TIMELINE);
+    return {
+      outdated,
+      silent: nodes.filter((node) => !outdated.includes(node)),
+      departed: cluster
+        .departedMembers(periodMs)
+        .map(({ member, endedMs }) => ({ nodeId: member.nodeId, ageMs: endedMs })),
+    };
+  };
+  // The list includes this node, because a request to no node would never complete.
+  const responding = (responses: Responses<unknown>): string[] => [
+    ...new Set([cluster.self().nodeId, ...answered(responses).keys()]),
+  ];
+  return (query, started, done) => {
+    const { periodMs } = query;
+    const secondRound = (first: Responses<FoundConnections | null>): void => {
+      const connections = answered(first);
+      const { lacksChannels, ...leads } = mergeLeads([...connections.values()]);
+      const finish = (second: Responses<FoundMessages | null>): void => {
+        const messages = answered(second);
+        const absent = [...started.keys()].filter((node) => !connections.has(node) || !messages.has(node));
+        done(merge({ periodMs, connections, messages, lacksChannels, ...absentNodes(periodMs, absent) }));
+      };
+      findMessages.sendToAll({ ...query, ...leads }, finish, responding(first));
+    };
+    findConnections.sendToAll(query, secondRound, responding(started));
+  };
+}
+
+function answered<Response>(responses: Responses<Response | null>): Map<string, Response> {
+  return new Map([...responses].flatMap(([node, response]) => (response === null ? [] : [[node, response] as const])));
+}
+
+function mergeLeads(all: readonly FoundConnections[]): Leads & Pick<Findings, 'lacksChannels'> {
+  const channels = [...new Set(all.flatMap((found) => found.channels))];
+  return {
+    channels: channels.slice(0, MAX_LEADS),
+    hosts: [...new Set(all.flatMap((found) => found.hosts))].slice(0, MAX_LEADS),
+    lacksChannels: channels.length > MAX_LEADS || all.some((found) => found.lacksChannels),
+  };
+}
+
+function merge(findings: Omit<Findings, 'omitted'>): Timeline {
+  const { connections, messages } = findings;
+  let omitted = [...connections.values(), ...messages.values()].reduce((sum, found) => sum + found.omitted, 0);
+  function newest<List extends string>(
+    results: ReadonlyMap<string, Record<NoInfer<List>, readonly RecordedEvent[]>>,
+    list: List,
+    limit = MAX_EVENTS,
+  ): NodeEvent[] {
+    const all = [...results].flatMap(([node, found]) => found[list].map((event) => ({ ...event, node })));
+    omitted += Math.max(0, all.length - limit);
+    return all.sort(byTime).slice(-limit);
+  }
+  const events = [
+    ...newest(connections, 'events'),
+    ...newest(messages, 'own'),
+    ...newest(messages, 'subscribed'),
+    ...newest(messages, 'uncertain', MAX_UNCERTAIN_EVENTS),
+  ];
+  return {
+    events: events.sort(byTime).map((event) => ({ ...event, at: new Date(event.at).toISOString() })),
+    notes: notesOn({ ...findings, omitted }),
+  };
+}
+
+const byTime = (a: NodeEvent, b: NodeEvent): number => a.at - b.at || ORDER.indexOf(a.event) - ORDER.indexOf(b.event);

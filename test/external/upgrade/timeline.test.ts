@@ -1,0 +1,43 @@
+/** The past events of a trace in a cluster with a node of release 0.14.0, which keeps no records. */
+import t from 'tap';
+import { watch } from '../../../src/cli/remote/watch.js';
+import { Cluster } from '../../processes/cluster.js';
+import { MAIN } from '../../support/program.js';
+import { baselineMissing, buildBaseline } from './baseline.js';
+
+t.test(
+  'Upgrade: a timeline names an old node, whose live events still arrive',
+  { skip: baselineMissing },
+  async (t) => {
+    const cluster = await Cluster.start(1, [], { direct: true, program: buildBaseline('0.14.0') });
+    t.teardown(() => cluster.stop());
+    const [old] = cluster.nodes;
+    const upgraded = await cluster.add('node-2');
+    upgraded.program = MAIN;
+    await upgraded.start();
+    await cluster.agrees();
+    const call = async (node: typeof old, method: string, params: object) => {
+      const response = await fetch(`http://${node.addresses.api}/v2/${method}`, {
+        method: 'POST',
+        body: JSON.stringify(params),
+      });
+      return JSON.parse(await response.text());
+    };
+    const publishOnBoth = () =>
+      Promise.all(cluster.nodes.map((node) => call(node, 'publish', { channel: 'a', data: '1' })));
+
+    await publishOnBoth();
+    const { id, past, unconfirmed } = await call(upgraded, 'traces.start', { channel: 'a', sinceSeconds: 600 });
+    t.strictSame(unconfirmed, []);
+    t.match(past.events, [{ node: 'node-2', event: 'publish' }]);
+    t.match(past.notes.join(), /too old to keep records: node-1\./);
+    t.notMatch(past.notes.join(), /did not answer/);
+    await publishOnBoth();
+    for (const reader of cluster.nodes)
+      t.strictSame((await call(reader, 'traces.read', { id })).events.map(({ node }) => node).sort(), [
+        'node-1',
+        'node-2',
+      ]);
+    await t.rejects(watch({ api: old.addresses.api, channel: 'a', since: 60 }, t.fail, t.fail), /too old for --since/);
+  },
+);
