@@ -320,7 +320,7 @@ export class GrpcApi {
       const { request, metadata } = call;
       const refused = this.refusal(call, method.roles, NO_CHANNELS);
       const fields = refused ?? (request instanceof MeshError ? request : params(request as Fields));
-      if (fields instanceof MeshError) return this.refuse(callback, fields);
+      if (fields instanceof MeshError) return this.refuseCall(call, callback, fields);
       const context = {
         ...callerOf(this.callers, metadata),
         isCancelled: () => call.cancelled,
@@ -337,7 +337,8 @@ export class GrpcApi {
   private publish(call: ServerUnaryCall<Decoded<UnaryPublish>, unknown>, callback: sendUnaryData<unknown>): void {
     const { request } = call;
     const { roles } = METHODS.publish;
-    if (request instanceof MeshError) return this.refuse(callback, this.refusal(call, roles, NO_CHANNELS) ?? request);
+    if (request instanceof MeshError)
+      return this.refuseCall(call, callback, this.refusal(call, roles, NO_CHANNELS) ?? request);
     const { key, exclude, if_position, erases, wait } = request;
     const options = {
       idempotencyKey: key || undefined,
@@ -360,13 +361,13 @@ export class GrpcApi {
     };
     const traceparent = (): unknown => request.traceparent || call.metadata.get('traceparent')[0];
     const { backplane, guard } = this.deps;
-    const refuse = (error: MeshError): void => this.refuse(callback, error);
+    const refuse = (error: MeshError): void => this.refuseCall(call, callback, error);
     const denied = this.refusal(call, rolesToPublish(options), [request.channel]) ?? validatePayload(request);
     if (denied !== null) return refuse(denied);
     const start = (): void => {
       try {
         const refused = validateAndPublish(tracedBackplane(backplane, { traceparent }), request, options, published);
-        if (refused !== null) refuse(refused);
+        if (refused !== null) this.refuse(callback, refused);
       } catch (error) {
         refuse(guard.bug(error));
       }
@@ -392,7 +393,7 @@ export class GrpcApi {
     const error = invalid(
       'key is required, because a retry of PublishWithKey would otherwise publish the message again',
     );
-    this.refuse(callback, this.refusal(call, METHODS.publish.roles, NO_CHANNELS) ?? notExecuted(error));
+    this.refuseCall(call, callback, this.refusal(call, METHODS.publish.roles, NO_CHANNELS) ?? notExecuted(error));
   }
 
   private publishStream(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void {
@@ -408,6 +409,7 @@ export class GrpcApi {
         (guard.refusesConnections ? guard.connectionError() : null);
       if (denied === null) return this.readPublishes(call, headers, caller, address);
       guard.failed(denied);
+      guard.refusedCall({ method: 'publish', address }, denied);
       call.end(statusOf(denied));
     });
   }
@@ -482,6 +484,17 @@ export class GrpcApi {
   ): MeshError | null {
     const { caller, address } = callerOf(this.callers, metadata);
     return this.deps.guard.refusal('grpc', caller, address, roles, scope);
+  }
+
+  /** Refuses a call before its handler has run. */
+  private refuseCall(
+    call: ServerUnaryCall<unknown, unknown>,
+    callback: sendUnaryData<unknown>,
+    error: MeshError,
+  ): void {
+    const { address } = callerOf(this.callers, call.metadata);
+    this.deps.guard.refusedCall({ method: call.getPath(), address, params: call.request as Fields }, error);
+    this.refuse(callback, error);
   }
 
   private refuse(callback: sendUnaryData<unknown>, error: MeshError): void {

@@ -161,7 +161,7 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
     const request = this.protocol.fastPath.parse(bytes);
     if (request === null) return this.handleText(bytes.toString());
     const refused = this.refusal(METHODS.publish.roles, [request.channel]);
-    if (refused !== null) return this.refuse(refused, jsonOf(request.id));
+    if (refused !== null) return this.refuseCall('publish', { channel: request.channel }, refused, jsonOf(request.id));
     this.inFlight++;
     if (this.order.begin('publish')) this.publish(request);
     else this.enqueue('publish', heapBytesOf(request), jsonOf(request.id), () => this.publish(request));
@@ -220,7 +220,7 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
     const { endpoint, id } = request;
     const { effect } = endpoint.method;
     const refused = this.refusal(endpoint.roles, NO_CHANNELS);
-    if (refused !== null) return this.refuse(refused, id);
+    if (refused !== null) return this.refuseCall(endpoint.method.name, request.params, refused, id);
     this.inFlight++;
     if (effect === undefined || this.order.begin(effect)) this.run(request);
     else this.enqueue(effect, heapBytesOf([text, request.envelope]), id, () => this.run(request));
@@ -270,6 +270,11 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
   private refuse(error: MeshError, id: RequestId): void {
     this.deps.guard.failed(error);
     this.write(this.protocol.error(error, id));
+  }
+
+  private refuseCall(method: string, params: ParsedRequest['params'], error: MeshError, id: RequestId): void {
+    this.deps.guard.refusedCall({ method, params, address: this.address }, error);
+    this.refuse(error, id);
   }
 
   /** Refuses a message without parsing it as a request. */
