@@ -1,6 +1,6 @@
-/** A paused node reads many expired calls at once. Only Node.js 24 rejects some of them, so `test:smoke` includes this file. */
+/** A paused node reads many expired calls at once. Only Node.js 24 then rejects new ones, so `test:smoke` includes this file. */
 import { once } from 'node:events';
-import { connect as connectHttp2, constants } from 'node:http2';
+import { connect as connectHttp2 } from 'node:http2';
 import { connect } from 'node:net';
 import { Duplex } from 'node:stream';
 import t from 'tap';
@@ -9,7 +9,8 @@ import { closed, PUBLISH, startCall } from '../../../api/grpc/raw-calls.js';
 import { live } from '../../../api/live.js';
 import { turn } from '../../../listeners/harness.js';
 
-const CALLS_PER_WAVE = RESET_LIMIT.burst * 0.09;
+const EXPIRING_CALLS = Math.min(900, RESET_LIMIT.burst / 2);
+const HEADERS = { ':method': 'POST', ':path': PUBLISH, 'content-type': 'application/grpc' };
 
 t.test('gRPC resets: calls that expire during a pause do not close their connection', async (t) => {
   const { api, mesh } = await live(t);
@@ -28,15 +29,18 @@ t.test('gRPC resets: calls that expire during a pause do not close their connect
   await closed(startCall(session, PUBLISH));
 
   for (const pause of [1, 2]) {
+    // These calls stay open, because their requests are incomplete.
+    const expiring = Array.from({ length: EXPIRING_CALLS }, () => session.request(HEADERS).on('error', () => {}));
+    await closed(startCall(session, PUBLISH));
     socket.cork();
-    for (let wave = 0; wave < 2; wave++) {
-      const calls = Array.from({ length: CALLS_PER_WAVE }, () => startCall(session, PUBLISH));
-      await turn();
-      for (const call of calls) call.close(constants.NGHTTP2_CANCEL);
-      await Promise.all(calls.map(closed));
-    }
+    for (const call of expiring) call.destroy(new Error('Deadline exceeded'));
+    await Promise.all(expiring.map(closed));
+    await turn();
+    const later = Array.from({ length: 300 }, () => closed(startCall(session, PUBLISH)));
+    await turn();
     socket.uncork();
-    t.error(await new Promise((resolve) => session.ping(resolve)), `the connection survives pause ${pause}`);
+    await Promise.all(later);
+    t.notOk(session.closed || session.destroyed, `the connection survives pause ${pause}`);
     t.match(await once(startCall(session, PUBLISH).resume(), 'trailers'), { 0: { 'grpc-status': '0' } });
   }
   t.strictSame(mesh.warnings, []);
