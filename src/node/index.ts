@@ -7,6 +7,7 @@ import { logVerbosity, setLogVerbosity } from '@grpc/grpc-js';
 import type { Loaded } from '../config/load.js';
 import { isError, MeshError } from '../errors.js';
 import { build } from './build.js';
+import { openHealthPort } from './health-port.js';
 import { CleanupStack } from './lifecycle/cleanup-stack.js';
 import { run } from './lifecycle/run.js';
 import { type NodeOptions, type RunningNode, StartError } from './running-node.js';
@@ -20,7 +21,12 @@ export async function createNodeFrom(loaded: Loaded, options: NodeOptions = {}):
   if (cluster.isWorker) await prepareClusterWorker(loaded.config, options);
   const cleanup = new CleanupStack();
   try {
-    return run(await build(loaded, options, cleanup), cleanup, options);
+    const components = await build(loaded, options, cleanup);
+    const { config, api, log, metrics } = components;
+    // With workers, the supervisor serves the health port.
+    if (options.api !== false && options.siblings === undefined)
+      cleanup.add(await openHealthPort(config.api, { isReady: api.isReady, log, meter: metrics }));
+    return run(components, cleanup, options);
   } catch (error) {
     await cleanup.run();
     if (error instanceof MeshError || isSystemError(error))

@@ -199,6 +199,7 @@ function flagsOf(index: number, seeds: readonly number[], { config, sources }: L
     `cluster.port=${shifted(cluster.port, index)}`,
     `cluster.seeds=${seeds.map((seed) => `127.0.0.1:${cluster.port + seed * PORT_STEP}`).join(',')}`,
     `api.port=${shifted(api.port, index)}`,
+    `api.healthPort=${shifted(api.healthPort, index)}`,
     `api.grpcPort=${shifted(api.grpcPort, index)}`,
     `api.redisPort=${shifted(api.redisPort, index)}`,
     ...servers.flatMap(({ port }, k) => [

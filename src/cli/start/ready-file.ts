@@ -1,6 +1,6 @@
 /**
- * Reports readiness and liveness through files, for the image's health check and Kubernetes probes. Unlike a request to the
- * API port, this does not wait behind the backends' connections, and does not depend on its address, TLS or authentication.
+ * Reports readiness and liveness through files, for the image's health check and the Kubernetes liveness probe. Unlike a request
+ * to the API port, this does not wait behind the backends' connections, and does not depend on its address, TLS or authentication.
  */
 import { rmSync, writeFileSync } from 'node:fs';
 import { messageOf } from '../../errors.js';

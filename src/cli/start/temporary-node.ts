@@ -16,6 +16,7 @@ const ISOLATION = [
   'cluster.seeds=',
   'api.bind=127.0.0.1',
   'api.port=0',
+  'api.healthPort=0',
   'api.grpcPort=0',
   'api.redisPort=0',
   'storage.bootstrap=1',

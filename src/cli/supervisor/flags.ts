@@ -62,6 +62,7 @@ export function checkWorkerPorts({ cluster, api, servers }: Config, workers: num
   if (first === undefined) return;
   const last = first + workers - 2;
   const used = [cluster, api, ...servers].map(({ port }) => port);
+  used.push(api.healthPort);
   if (api.grpcEnabled) used.push(api.grpcPort);
   if (api.redisEnabled) used.push(api.redisPort);
   const taken = used.find((port) => first <= port && port <= last);

@@ -9,6 +9,7 @@
 import type { ChildProcess } from 'node:child_process';
 import type { Config } from '../../config/schema.js';
 import { MeshError } from '../../errors.js';
+import { openHealthPort } from '../../node/health-port.js';
 import { openSharedPort, type SharedPort } from '../../node/workers/shared-port.js';
 import { createLog, type NodeLog } from '../../observability/log.js';
 import { packagePath } from '../../runtime/package-path.js';
@@ -77,12 +78,12 @@ class Supervisor {
     const ended = new Promise<void>((resolve) => {
       this.end = resolve;
     });
-    this.api = await this.openApi();
+    const closePorts = await this.openPorts();
     const timer = setInterval(() => this.checkWorkers(), CHECK_INTERVAL_MS);
     this.startWaiting();
     await ended;
     clearInterval(timer);
-    this.api.close();
+    closePorts();
     if (this.failure !== null) throw this.failure;
   }
 
@@ -122,11 +123,19 @@ class Supervisor {
     this.broadcastState();
   }
 
-  private async openApi(): Promise<SharedPort> {
-    const { bind, port } = this.config.api;
+  /** Opens the API port and the health port, and returns a function that closes them. */
+  private async openPorts(): Promise<() => void> {
+    const { api } = this.config;
+    const isReady = (): boolean => !this.leaving && this.slots.every((slot) => slot.problems().length === 0);
     try {
-      return await openSharedPort(bind, port, () => this.nextForApi());
+      this.api = await openSharedPort(api.bind, api.port, () => this.nextForApi());
+      const closeHealthPort = await openHealthPort(api, { isReady, log: this.log });
+      return () => {
+        this.api?.close();
+        closeHealthPort();
+      };
     } catch (error) {
+      this.api?.close();
       if (error instanceof MeshError) throw startFailure(error);
       throw error;
     }

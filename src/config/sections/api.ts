@@ -38,6 +38,10 @@ const apiHttp = z.strictObject({
 export const api = z.strictObject({
   bind: text('Address on which the HTTP, WebSocket, gRPC and Redis APIs listen.', { default: '127.0.0.1' }),
   port: port('Port for the HTTP and WebSocket APIs, the console, metrics and health checks.', { default: 6789 }),
+  healthPort: integer(
+    'Port on `api.bind` that serves only `/healthz` and `/readyz`, without TLS, credentials or details. It responds even if the other ports are full or overloaded. 0 disables it.',
+    { default: 0, min: 0, max: 65535 },
+  ),
   grpcPort: port('Port for the gRPC API. It also serves node discovery for CONNMIX clients over HTTP/1.1.', {
     default: 6787,
   }),
@@ -175,7 +179,7 @@ export const access = z.strictObject({
     live: true,
   }),
   health: z.enum(['open', 'users']).optional().meta({
-    doc: 'The same choice for `/healthz`, `/readyz` and the gRPC health service. Unset: the value of `metrics`.',
+    doc: 'The same choice for `/healthz`, `/readyz` and the gRPC health service on `api.port` and `api.grpcPort`. Unset: the value of `metrics`.',
     live: true,
   }),
 });

@@ -266,6 +266,7 @@ function ports({ cluster, api, servers }: Config, report: Reporter): void {
   if (api.grpcEnabled) claim('api.grpcPort', api.grpcPort);
   if (api.redisEnabled) claim('api.redisPort', api.redisPort);
   for (const [i, server] of servers.entries()) claim(`servers.${i}.port`, server.port);
+  claim('api.healthPort', api.healthPort);
 }
 
 function proxies({ trustedProxies }: Config, report: Reporter): void {

@@ -1,0 +1,87 @@
+/**
+ * Serves `/healthz` and `/readyz` on `api.healthPort`. The port has its own accept queue and connection limit, so a health
+ * check does not compete with clients or backends.
+ */
+import { createServer as createHttpServer, type RequestListener } from 'node:http';
+import { createServer, type Socket } from 'node:net';
+import type { ApiConfig } from '../config/schema.js';
+import { recordDrop } from '../core/monitoring/drop-reasons.js';
+import type { Log, Meter } from '../core/ports.js';
+import { healthResponse } from '../listeners/http/health.js';
+import { openServer, settingError } from '../net/listen.js';
+import { awaitProxyHeader } from '../net/proxy-protocol.js';
+
+/** A further connection replaces the oldest one, so that idle connections cannot keep a health check out. */
+export const MAX_HEALTH_CONNECTIONS = 64;
+const NOT_FOUND = [404, 'This port serves only GET /healthz and GET /readyz.\n'] as const;
+const WORDING = {
+  connection_limit: {
+    what: `The oldest connection to \`api.healthPort\` was closed because ${MAX_HEALTH_CONNECTIONS} were open.`,
+    cure: 'Allow only health checks to reach that port.',
+  },
+  proxy_header: {
+    what: 'A health check began with an invalid PROXY header.',
+    cure: 'Check the PROXY protocol settings of the load balancer.',
+  },
+} as const;
+
+export interface HealthPortDeps {
+  readonly isReady: () => boolean;
+  readonly log: Log;
+  /** The supervisor has no metrics and does not limit its log rate, so it reports closed connections only at debug level. */
+  readonly meter?: Meter;
+}
+
+/** Opens the port if it is configured, and returns a function that closes it. Throws a MeshError on failure. */
+export async function openHealthPort(
+  { bind, healthPort }: ApiConfig,
+  { isReady, log, meter }: HealthPortDeps,
+): Promise<() => void> {
+  if (healthPort === 0) return () => {};
+  // Some load balancers send no Host header.
+  const http = createHttpServer({ requireHostHeader: false }, serveHealth(isReady));
+  const sockets = new Set<Socket>();
+  const drop = (socket: Socket, reason: keyof typeof WORDING): void => {
+    const fields = { address: socket.remoteAddress ?? '', port: healthPort };
+    if (meter === undefined) log.debug(WORDING[reason].what, fields);
+    else recordDrop({ log, meter }, reason, fields, 1, WORDING[reason]);
+    sockets.delete(socket);
+    socket.destroy();
+  };
+  const server = createServer((socket) => {
+    const [oldest] = sockets;
+    if (sockets.size >= MAX_HEALTH_CONNECTIONS) drop(oldest, 'connection_limit');
+    sockets.add(socket);
+    // Health checks often end with a reset.
+    socket.on('error', () => {}).on('close', () => sockets.delete(socket));
+    const serve = (): void => {
+      http.emit('connection', socket);
+      socket.resume();
+    };
+    // A load balancer may send a PROXY header with its checks too. The address in it is unused, so anyone may send one.
+    awaitProxyHeader(socket, serve, () => drop(socket, 'proxy_header'));
+  });
+  try {
+    await openServer(server, bind, healthPort);
+  } catch (error) {
+    throw settingError('api.healthPort', error as Error);
+  }
+  server.on('error', ({ message }) => log.warn('cannot accept a connection on api.healthPort', { error: message }));
+  return () => {
+    server.close();
+    for (const socket of sockets) socket.destroy();
+  };
+}
+
+function serveHealth(isReady: () => boolean): RequestListener {
+  return ({ method = '', url = '' }, response) => {
+    const [status, body] = healthResponse(method.toLowerCase(), url.split('?')[0], isReady) ?? NOT_FOUND;
+    response.writeHead(status, {
+      'content-type': 'text/plain; charset=utf-8',
+      'content-length': body.length,
+      'cache-control': 'no-store',
+      connection: 'close',
+    });
+    response.end(body);
+  };
+}
