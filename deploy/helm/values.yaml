@@ -56,9 +56,11 @@ secrets:
 allowAnonymousClients: false
 
 # Node settings (docs/reference/configuration.md). The chart adds the seeds, the secrets and the user `back-end`. Only
-# the ports in `servers` can be changed. To protect /metrics, use `secrets.metrics` and not `access.metrics`. Changing a
-# setting restarts the nodes one at a time, and their clients reconnect.
+# the ports in `servers` and `api.healthPort` can be changed. To protect /metrics, use `secrets.metrics` and not
+# `access.metrics`. Changing a setting restarts the nodes one at a time, and their clients reconnect.
 config:
+  # The port of the readiness probe. Set it to 0 for an image older than 0.15.0 whose tag does not start with its version.
+  # api: { healthPort: 6785 }
   # Rules for every listener, for example { subscribe: ["news.*", "user:{user}"], publish: ["room.*"] }.
   # clients: {}
   servers:
@@ -127,7 +129,7 @@ resources:
 
 # An Ingress for one client listener. `hosts` is required if it is enabled. `port` defaults to the first listener, and
 # `tls` has the format of the Ingress field. Most controllers need an annotation that raises their read timeout
-# (docs/proxies.md).
+# (docs/proxies.md). Those of AWS and GKE also need a health check (docs/deployment.md).
 ingress:
   enabled: false
   className: ""

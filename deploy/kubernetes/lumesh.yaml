@@ -162,6 +162,8 @@ spec:
               # The brackets are required for IPv6 and allowed for IPv4.
               value: "[$(POD_IP)]:6788"
             - { name: LUMESH_READY_FILE, value: /dev/shm/lumesh-ready }
+            # Images older than 0.15.0 reject this variable. For them, remove it and send the readiness probe to clients-6790.
+            - { name: LUMESH_API_HEALTH_PORT, value: "6785" }
           ports:
             - { name: clients-6790, containerPort: 6790 }
             - { name: clients-6791, containerPort: 6791 }
@@ -169,19 +171,16 @@ spec:
             - { name: peers, containerPort: 6788 }
             - { name: grpc, containerPort: 6787 }
             - { name: redis, containerPort: 6786 }
+            - { name: health, containerPort: 6785 }
           # A node is ready when it has joined, has loaded its scripts, has verified each peer link and is not draining.
-          # The node rewrites its ready file every second while it is ready, and its .alive file while it runs. These two
-          # probes test the files' age, because HTTP requests to an overloaded node would wait behind those of backends.
+          # The probe also tests the pod's network. It has its own port, so it does not wait behind clients or backends.
           # A deleted pod is removed from its Services immediately, regardless of probes.
           readinessProbe:
-            exec:
-              command:
-                - sh
-                - -c
-                - f=$LUMESH_READY_FILE; stale=$(find "$f" "$f"* ! -newermt '5 seconds ago') && test -z "$stale"
+            httpGet: { path: /readyz, port: health }
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 2
+          # The node rewrites its .alive file every second, so only a frozen process is restarted.
           # Images up to 0.13.0 have no .alive file, so the probe then tests the ready file if that exists.
           livenessProbe:
             exec:

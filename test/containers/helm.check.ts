@@ -27,12 +27,14 @@ different tags: REPOSITORY:TAG from this checkout, and REPOSITORY:${PREVIOUS} fr
 }
 
 const [IMAGE, PREVIOUS_IMAGE] = [tag, PREVIOUS].map((one) => `${repository}:${one}`);
+/** Between releases, the chart would take the version in a tag for the last release. Its default tag counts as current. */
+const CURRENT = tag === version ? '' : tag;
 const WAIT = '--wait --timeout 10m';
 const TIMEOUT = { timeout: 1_800_000 };
 const [OLD, NEW] = ['a', 'b'].map((letter) => letter.repeat(64));
 const SECRETS = { cluster: 'c'.repeat(64), api: 'api-password', admin: 'admin-password', clientToken: OLD };
 const SMALL = {
-  image: { repository, tag },
+  image: { repository, tag: CURRENT },
   resources: { requests: { cpu: '100m', memory: '256Mi' } },
   config: { acceptWhileDrainingSeconds: 2, drainSeconds: 2 },
 };
@@ -68,6 +70,7 @@ async function prepare(t: Test, values: object) {
     documented,
     ofPods,
     images: () => ofPods('.spec.containers[0].image'),
+    probedPorts: () => ofPods('.spec.containers[0].readinessProbe.httpGet.port'),
     upgrade: (flags: string) => sh(`helm upgrade lumesh deploy/helm --reuse-values ${WAIT} ${flags}`),
     settled: () => until(isSettled, 'the storage of every node is settled'),
   };
@@ -131,8 +134,9 @@ scenario('an upgrade, two mistakes and a rotation lose no message', DURABLE, asy
     helm install lumesh ./previous --values values.json --set image.tag=${PREVIOUS} ${WAIT}`);
   await settled();
   const load = await startLoad(t, project, LOAD);
-  await upgrade(`--set-string image.tag=${tag}`);
+  await upgrade(`--set-string image.tag=${CURRENT}`);
   t.strictSame(await images(), thrice(IMAGE), 'the upgrade replaces every pod');
+  t.strictSame(await release.probedPorts(), thrice('health'), 'the reused values need no health port');
   t.notMatch(await sh('kubectl get jobs,configmaps,secrets -o name'), /config-check/, 'the check leaves nothing');
   t.match(await sh('helm test lumesh --logs'), 'The subscriber received the message.', 'helm test passes');
   await makeMistakes(t, release);
@@ -156,6 +160,7 @@ scenario('a downgrade replaces one pod per step, and a rollback undoes it', DURA
     t.strictSame(await images(), expected, `partition ${partition}`);
   }
   t.strictSame(await ofPods('.status.initContainerStatuses[0].state.terminated.exitCode'), thrice('0'));
+  t.strictSame(await release.probedPorts(), thrice('clients-6790'), 'the older image has no health port');
   await sh(documented('Roll back a release')[0].replace('REVISION', '1'));
   t.strictSame(await images(), thrice(IMAGE), 'the rollback replaces every pod');
   await checkLoad(t, load);
@@ -220,7 +225,7 @@ scenario('a dependency can use a Secret that its parent is about to create', PAR
 });
 
 scenario('kubectl can apply the output of helm template repeatedly', SINGLE, async (t, { sh, images }) => {
-  for (const one of [PREVIOUS, tag])
+  for (const one of [PREVIOUS, CURRENT])
     await sh(`
       helm template lumesh deploy/helm --values values.json --set-string image.tag=${one} | kubectl apply -f -
       kubectl rollout status statefulset/lumesh

@@ -59,6 +59,9 @@ containers:
       {{- if not (contains "LUMESH_READY_FILE" (toJson .Values.env)) }}
       - { name: LUMESH_READY_FILE, value: /dev/shm/lumesh-ready }
       {{- end }}
+      {{- with include "lumesh.healthPort" . }}
+      - { name: LUMESH_API_HEALTH_PORT, value: {{ quote . }} }
+      {{- end }}
       {{- with .Values.env }}
       {{- toYaml . | nindent 6 }}
       {{- end }}
@@ -74,12 +77,11 @@ containers:
       - { name: peers, containerPort: 6788 }
       - { name: grpc, containerPort: 6787 }
       - { name: redis, containerPort: 6786 }
+      {{- with include "lumesh.healthPort" . }}
+      - { name: health, containerPort: {{ . }} }
+      {{- end }}
     readinessProbe:
-      exec:
-        command:
-          - sh
-          - -c
-          - f=$LUMESH_READY_FILE; stale=$(find "$f" "$f"* ! -newermt '5 seconds ago') && test -z "$stale"
+      httpGet: {{ include "lumesh.readinessRequest" . }}
       periodSeconds: 2
       timeoutSeconds: 5
       failureThreshold: 2

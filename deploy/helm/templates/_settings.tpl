@@ -48,6 +48,8 @@
 {{- $settings := mustMergeOverwrite $defaults (deepCopy .Values.config) (dict "access" (dict "users" $users)) }}
 {{- range $settings.servers }}{{ if and (eq $bind "::") (not .bind) }}{{ $_ := set . "bind" $bind }}{{ end }}{{ end }}
 {{- if include "lumesh.imageIsBefore" (list . "0.7") }}{{ $_ := unset $settings "drainExtensionSeconds" }}{{ end }}
+{{- /* See lumesh.healthPort. */}}
+{{- $_ := unset $settings.api "healthPort" }}
 {{- if not .Values.allowAnonymousClients }}{{ include "lumesh.requireAuthentication" (dict "settings" $settings "env" .Values.env) }}{{ end }}
 {{- toYaml $settings }}
 {{- end }}

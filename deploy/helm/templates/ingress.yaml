@@ -14,7 +14,7 @@ kind: Ingress
 metadata:
   name: {{ $fullname }}
   labels: { app: {{ $fullname }} }
-  {{- with .Values.ingress.annotations }}
+  {{- with include "lumesh.ingressAnnotations" (list . $port) | fromYaml }}
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}

@@ -5,7 +5,7 @@
  * Based on the behavior of Kubernetes' pkg/kubelet/kubelet_pods.go (makeEnvironmentVariables),
  * pkg/volume/util/atomic_writer.go and pkg/volume/volume_linux.go.
  */
-import { spawn, spawnSync } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { chmodSync, chownSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -35,7 +35,7 @@ interface Container {
   readonly ports: readonly { name: string; containerPort: number }[];
   readonly volumeMounts: readonly { name: string; mountPath: string }[];
   readonly [probe: `${string}Probe`]:
-    | { readonly httpGet: { readonly path: string; readonly port: string } }
+    | { readonly httpGet: { readonly path: string; readonly port: string }; readonly timeoutSeconds?: number }
     | { readonly exec: { readonly command: readonly string[] } };
 }
 interface VolumeSpec {
@@ -147,8 +147,9 @@ export class Pod {
     const { path, port } = probe.httpGet;
     const number = this.container.ports.find((one) => one.name === port)?.containerPort;
     const headers = { 'user-agent': 'kube-probe/1.31', accept: '*/*', connection: 'close' };
+    const signal = AbortSignal.timeout((probe.timeoutSeconds ?? 1) * 1000);
     try {
-      const { status } = await fetch(`http://${this.ip}:${number}${path}`, { headers });
+      const { status } = await fetch(`http://${this.ip}:${number}${path}`, { headers, signal });
       return status >= 200 && status < 400;
     } catch {
       return false;
@@ -170,6 +171,12 @@ export class Pod {
       if (running.isOver) throw new Error(`${this.name} ended:\n${running.output}`);
       return this.probe(name);
     }, `the ${name} probe of ${this.name}`);
+  }
+
+  /** Connects or disconnects the pod's network interface. */
+  setNetwork(state: 'up' | 'down'): void {
+    const [command, ...args] = this.hosts.on(10 + this.ordinal);
+    execFileSync(command, [...args, 'ip', 'link', 'set', 'eth0', state]);
   }
 
   /** Sends SIGTERM, as deleting the pod does. */

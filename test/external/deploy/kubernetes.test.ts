@@ -1,6 +1,7 @@
 /** Starts the pods of the Kubernetes manifest under an emulated kubelet. */
 import t from 'tap';
 import { Client } from '../../node/cluster.js';
+import { fillPort } from '../../node/full-port.js';
 import { Hosts, noHosts } from '../../processes/hosts.js';
 import { until } from '../../support/until.js';
 import { manifest, Pod, type PodSpec } from './kubelet.js';
@@ -87,9 +88,26 @@ if (why !== null) {
       await fails(draining, 'readiness');
       for (const pod of pods) t.ok(await pod.probe('liveness'));
       for (const pod of pods) pod.signal('SIGSTOP');
-      for (const pod of pods) for (const probe of ['liveness', 'readiness'] as const) await fails(pod, probe);
+      await Promise.all(pods.flatMap((pod) => [fails(pod, 'liveness'), fails(pod, 'readiness')]));
       pods[0].signal('SIGCONT');
       await pods[0].passes('liveness');
     },
   );
+
+  t.test('Kubernetes manifest: a pod is ready while its ports are full, but not without its network', async (t) => {
+    const pod = new Pod(t, hosts, 0, manifest(), ({ containers: [container] }) => {
+      const settings = ['servers.0.maxConnections=1', 'api.http.maxConnections=1', 'cluster.seeds='];
+      container.args = [...container.args, ...settings.flatMap((setting) => ['--set', setting])];
+    });
+    pod.start();
+    await pod.passes('readiness');
+    for (const port of [6789, 6790]) await fillPort(t, `${pod.ip}:${port}`);
+    t.ok(await pod.probe('readiness'), 'a full pod is ready');
+
+    pod.setNetwork('down');
+    t.notOk(await pod.probe('readiness'), 'a pod without a network is not ready');
+    t.ok(await pod.probe('liveness'), 'it is not restarted');
+    pod.setNetwork('up');
+    await pod.passes('readiness');
+  });
 }

@@ -25,11 +25,12 @@ const INSTALLED = Object.entries(PROXIES).flatMap(([name, [command, flag]]) => {
   return skip ? [] : [name as ProxyName];
 });
 
-/** Starts a proxy on the port `front`, for nodes that listen on `port`. */
-async function startProxy(t: Test, name: ProxyName, front: number, port: number): Promise<void> {
+/** Starts a proxy on the port `front`, for nodes that listen on `port` and `healthPort`. */
+async function startProxy(t: Test, name: ProxyName, front: number, port: number, healthPort: number): Promise<void> {
   const address = `127.0.0.1:${front}`;
   const rewrite = (text: string) =>
     text
+      .replaceAll('6785', String(healthPort))
       .replaceAll(/10\.0\.0\.(\d):6790/g, `127.0.0.$1:${port}`)
       .replace(/(listen |bind |=|^):?80\b/m, name === 'Caddy' ? `http://${address}` : `$1${address}`);
   const command = configureProxy(name, temporaryDirectory(t), { rewrite });
@@ -42,16 +43,17 @@ async function startBehindProxies(t: Test) {
     t.testdir({ 'entry.lua': 'function on_message() end\nfunction on_sse() return true end' }),
     'entry.lua',
   );
-  const [port, ...ports] = await claimPorts(1 + INSTALLED.length);
+  const [port, healthPort, ...ports] = await claimPorts(2 + INSTALLED.length);
   const nodes = [];
   for (const [i, bind] of NODES.entries()) {
     const cluster = { seeds: nodes.map(({ addresses }) => addresses.peers) };
     const servers = [{ port, bind, entry, centrifuge: true, maxConnections: MAX_CONNECTIONS }];
-    nodes.push(await startNode(`node-${i + 1}`, { cluster, servers, history: [{ channels: ['a'], size: 10 }] }));
+    const api = { bind, healthPort };
+    nodes.push(await startNode(`node-${i + 1}`, { api, cluster, servers, history: [{ channels: ['a'], size: 10 }] }));
   }
   t.teardown(() => Promise.all(nodes.map((node) => node.close())));
   const proxies = INSTALLED.map((name, i) => ({ name, front: ports[i] }));
-  await Promise.all(proxies.map(({ name, front }) => startProxy(t, name, front, port)));
+  await Promise.all(proxies.map(({ name, front }) => startProxy(t, name, front, port, healthPort)));
   /** Fills all nodes, and resolves with a function that makes room again. */
   const fill = async () => {
     const clients = [];
@@ -110,7 +112,7 @@ t.test('Documented proxies: pass on the refusals of full nodes, and the clients 
 });
 
 t.test('Documented proxies: clients log in although one node cannot reach the key set', async (t) => {
-  const [port, closedPort, ...fronts] = await claimPorts(2 + INSTALLED.length);
+  const [port, healthPort, closedPort, ...fronts] = await claimPorts(3 + INSTALLED.length);
   const { publicKey, privateKey } = await generateKeyPair('ES256');
   const keySet = JSON.stringify({ keys: [await exportJWK(publicKey)] });
   const provider = createServer((_, response) => response.end(keySet));
@@ -118,7 +120,8 @@ t.test('Documented proxies: clients log in although one node cannot reach the ke
   t.teardown(() => void provider.close());
   for (const [i, bind] of NODES.entries()) {
     const jwksUrl = `http://127.0.0.1:${i === 0 ? closedPort : provider.address().port}/`;
-    const node = await startNode(`node-${i + 1}`, { servers: [{ port, bind }], clients: { token: { jwksUrl } } });
+    const settings = { api: { bind, healthPort }, servers: [{ port, bind }], clients: { token: { jwksUrl } } };
+    const node = await startNode(`node-${i + 1}`, settings);
     t.teardown(() => node.close());
   }
   const token = await new SignJWT({ sub: 'ann' })
@@ -126,7 +129,7 @@ t.test('Documented proxies: clients log in although one node cannot reach the ke
     .setExpirationTime('1h')
     .sign(privateKey);
   for (const [i, name] of INSTALLED.entries()) {
-    await startProxy(t, name, fronts[i], port);
+    await startProxy(t, name, fronts[i], port, healthPort);
     // The clients stay connected, so the failing node has the fewest connections.
     const clients = [];
     for (let attempt = 0; attempt < 18; attempt++) {
