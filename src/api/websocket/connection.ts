@@ -28,6 +28,7 @@ import { type ConnectionHandlers, METHODS } from '../methods/table.js';
 import { type Published, receiptOf, validateAndPublish } from '../publisher.js';
 import type { Consumer } from '../queue/consumer.js';
 import type { Queue } from '../queue/queue.js';
+import { type CallMode, needsOrderedCalls } from './call-mode.js';
 import { CallOrder } from './call-order.js';
 import { connectionHandlers } from './connection-handlers.js';
 import { PresenceWatches } from './presence-watches.js';
@@ -61,6 +62,12 @@ const MAX_QUEUED_CALLS = 1024;
 const MAX_QUEUED_BYTES = 4 * 1024 * 1024;
 /** A result that takes the deferred output above this size is written at once. */
 const MAX_DEFERRED_BYTES = 256 * 1024;
+/** The approximate memory of the callbacks of one call in flight. */
+const CALL_BYTES = 1024;
+/** lumesh-client recognizes the words "on this connection", and then uses HTTP. */
+const NO_MEMORY =
+  'this node has no memory for another call on this connection (1/16 of the V8 heap); wait for responses, or use HTTP';
+/** After this code with the reason "draining", lumesh-client assumes that no unanswered call was executed. */
 const DRAINING = 1012;
 const SLOW = 1013;
 const NOT_ALLOWED = 1008;
@@ -117,6 +124,7 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
   constructor(
     private readonly deps: WebSocketDeps,
     private readonly protocol: Protocol,
+    private readonly mode: CallMode,
     private readonly caller: Principal,
     private readonly address: string,
     private readonly flushLater: (connection: ApiConnection) => void,
@@ -158,7 +166,8 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
   }
 
   private handle(bytes: Buffer): void {
-    const request = this.protocol.fastPath.parse(bytes);
+    // The fast path bypasses the dispatcher, and with it the admission queue.
+    const request = this.mode === 'ordered' ? this.protocol.fastPath.parse(bytes) : null;
     if (request === null) return this.handleText(bytes.toString());
     const refused = this.refusal(METHODS.publish.roles, [request.channel]);
     if (refused !== null) return this.refuseCall('publish', { channel: request.channel }, refused, jsonOf(request.id));
@@ -221,19 +230,36 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
     const { effect } = endpoint.method;
     const refused = this.refusal(endpoint.roles, NO_CHANNELS);
     if (refused !== null) return this.refuseCall(endpoint.method.name, request.params, refused, id);
+    if (this.mode === 'independent') return this.runIndependently(request, text);
     this.inFlight++;
-    if (effect === undefined || this.order.begin(effect)) this.run(request);
-    else this.enqueue(effect, heapBytesOf([text, request.envelope]), id, () => this.run(request));
+    if (effect === undefined) return this.run(request);
+    const run = (): void => this.run(request, () => this.order.done(effect));
+    if (this.order.begin(effect)) run();
+    else this.enqueue(effect, heapBytesOf([text, request.envelope]), id, run);
   }
 
-  private run(request: ParsedRequest): void {
+  /** The node keeps reading while such calls wait, so they count toward a node-wide memory limit. */
+  private runIndependently(request: ParsedRequest, text: string): void {
     const { endpoint, id, envelope } = request;
-    const { effect, needsConnection } = endpoint.method;
+    if (endpoint.method.needsConnection) return this.refuse(needsOrderedCalls(endpoint.method.name), id);
+    const reservation = this.deps.requestBudget.reserveSpare(CALL_BYTES + heapBytesOf([text, envelope]));
+    if (reservation === null) {
+      this.recordDrop('request_memory');
+      const error = notExecuted(new MeshError('overloaded', NO_MEMORY, 1));
+      return this.refuseCall(endpoint.method.name, request.params, error, id);
+    }
+    this.inFlight++;
+    this.run(request, () => reservation.release());
+  }
+
+  private run(request: ParsedRequest, onResponse?: () => void): void {
+    const { endpoint, id, envelope } = request;
+    const { needsConnection } = endpoint.method;
     const respond: Respond = (error, json) => {
       this.inFlight--;
       if (error !== null) this.refuse(error, id);
       else this.writeResult(json, id);
-      if (effect !== undefined) this.order.done(effect);
+      onResponse?.();
       this.afterCall();
     };
     // Changes that were queued before a disconnect still run, but a closed connection is never subscribed.
@@ -241,7 +267,8 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
     const call = {
       caller: this.caller,
       address: this.address,
-      connectionHandlers: this.connectionHandlers,
+      // The dispatcher passes a call without these handlers through the admission queue.
+      connectionHandlers: this.mode === 'ordered' ? this.connectionHandlers : undefined,
       isCancelled: () => this.isClosing || this.isSlow,
       traceparent: () => envelope.traceparent,
     };
@@ -310,7 +337,9 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
       .find((error) => error !== null);
     if (refused === undefined) return;
     this.deps.guard.failed(refused);
-    this.end(NOT_ALLOWED, refused.message);
+    // Independent calls that have started get their responses, as HTTP requests do. All later calls are refused.
+    if (this.mode === 'independent') this.drain(true);
+    else this.end(NOT_ALLOWED, refused.message);
   }
 
   /**

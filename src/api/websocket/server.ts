@@ -16,6 +16,7 @@ import type { Routes } from '../http/routes.js';
 import { objectProblem, parseObject } from '../json.js';
 import { VERSION_1 } from '../v1/websocket.js';
 import { JSON_RPC } from '../v2/json-rpc.js';
+import { type CallMode, parseCallMode } from './call-mode.js';
 import { ApiConnection, type ApiSocket, type WebSocketDeps } from './connection.js';
 import { EventStream } from './event-stream.js';
 import type { Protocol } from './protocol.js';
@@ -24,6 +25,8 @@ import { createWebSocketServer, ServerWebSocket, type WebSocketEvents, type WebS
 const UPGRADE_REQUIRED = 426;
 /** A valid key is 16 bytes in base64 (RFC 6455, 4.1). */
 const KEY = /^[+/0-9A-Za-z]{22}==$/;
+/** lumesh-client sends no longer message, so one that exceeds `api.maxBodyBytes` cannot make its other calls fail. */
+const MIN_INDEPENDENT_PAYLOAD = 64 * 1024;
 
 export class WebSocketApi {
   private readonly open = new Map<ApiConnection, ApiSocket>();
@@ -34,12 +37,15 @@ export class WebSocketApi {
   private onEmpty = (): void => {};
 
   private readonly socketLimits: WebSocketLimits;
-  private readonly server: WebSocketServer;
+  private readonly servers: Readonly<Record<CallMode, WebSocketServer>>;
 
   constructor(private readonly deps: WebSocketDeps) {
     const { limits } = deps;
     // A message of up to twice the limit gets an error response. A larger one closes the connection.
-    this.server = createWebSocketServer(limits.maxBodyBytes * 2);
+    this.servers = {
+      ordered: createWebSocketServer(limits.maxBodyBytes * 2),
+      independent: createWebSocketServer(Math.max(limits.maxBodyBytes * 2, MIN_INDEPENDENT_PAYLOAD)),
+    };
     this.socketLimits = {
       // A slow subscriber gets a close frame (see connection.ts) before it reaches this size, at which it is aborted.
       maxBackpressureBytes: limits.maxBackpressureBytes * 2 + BURST_BYTES,
@@ -108,14 +114,18 @@ export class WebSocketApi {
         new MeshError('invalid_argument', 'sec-websocket-key must be 16 bytes in base64 (RFC 6455, 4.1)'),
       );
     }
+    const mode = protocol === JSON_RPC ? parseCallMode(request.query) : 'ordered';
+    if (mode instanceof MeshError) return exchange.refuse(mode);
     const upgrade = (caller: Principal): void => {
       const accepted = this.accept(
         exchange,
         caller,
         protocol,
-        (socket, events) => new ServerWebSocket(socket, this.socketLimits, this.deps.scheduler, this.deps.now, events),
+        mode,
+        (socket, events) =>
+          new ServerWebSocket(socket, this.socketLimits, this.deps.scheduler, this.deps.now, events, mode),
       );
-      accepted?.socket.start(this.server, request.message, accepted.unread);
+      accepted?.socket.start(this.servers[mode], request.message, accepted.unread);
     };
     exchange.login((caller) => request.afterEarlierResponses(() => upgrade(caller)));
   }
@@ -131,6 +141,7 @@ export class WebSocketApi {
         exchange,
         caller,
         JSON_RPC,
+        'ordered',
         (socket, events) => new EventStream(socket, this.socketLimits, this.deps.now, events),
       );
       accepted?.socket.start(`{"jsonrpc":"2.0","method":"${method}","params":${params},"id":1}`);
@@ -147,6 +158,7 @@ export class WebSocketApi {
     exchange: Exchange,
     caller: Principal,
     protocol: Protocol,
+    mode: CallMode,
     wrap: (socket: Socket, events: WebSocketEvents) => T,
   ): { socket: T; unread: Buffer } | undefined {
     const { guard, limits, backplane } = this.deps;
@@ -158,7 +170,7 @@ export class WebSocketApi {
     }
     const taken = exchange.request.detachSocket();
     if (taken === null) return undefined;
-    const connection = new ApiConnection(this.deps, protocol, caller, exchange.address, (pending) =>
+    const connection = new ApiConnection(this.deps, protocol, mode, caller, exchange.address, (pending) =>
       this.flushLater(pending),
     );
     const socket = wrap(taken.socket, {

@@ -14,6 +14,7 @@ import type { InboundSource } from '../../flow-control/inbound-budget.js';
 import { abortSocket } from '../../net/abort-socket.js';
 import { retainedBytes } from '../../runtime/retained.js';
 import { closeReason } from '../../wire/text-encoding.js';
+import type { CallMode } from './call-mode.js';
 
 export interface WebSocketLimits {
   /** The connection is aborted if its send buffer exceeds this size. */
@@ -123,7 +124,7 @@ export function createWebSocketServer(maxPayload: number): WebSocketServer {
 }
 
 export class ServerWebSocket implements Schedulable, InboundSource {
-  readonly isStream = true;
+  readonly isStream?: true;
   /** Null before the handshake, and once input is no longer parsed. */
   private webSocket: WebSocket | null = null;
   private stream: FrameStream | null = null;
@@ -150,7 +151,9 @@ export class ServerWebSocket implements Schedulable, InboundSource {
     private readonly scheduler: FairScheduler,
     private readonly now: () => number,
     private readonly events: WebSocketEvents,
+    mode: CallMode = 'ordered',
   ) {
+    if (mode === 'ordered') this.isStream = true;
     this.lastActivity = now();
   }
 

@@ -1,0 +1,35 @@
+/** Tests `/ws/v2?calls=independent`. test/slow/clients/socket.test.ts covers its admission and its end. */
+import t from 'tap';
+import { createHeapBudgets } from '../../../src/flow-control/heap-budget.js';
+import { live } from '../live.js';
+
+const PATH = '/ws/v2?calls=independent';
+const call = async (client, method, params) =>
+  JSON.parse(await client.request({ jsonrpc: '2.0', method, params, id: 1 }));
+
+t.test('WebSocket API: refuses an unknown or repeated value of "calls"', async (t) => {
+  const { socket } = await live(t);
+  for (const query of ['calls=', 'calls=parallel', 'calls=ordered&calls=independent'])
+    await t.rejects(socket({}, `/ws/v2?${query}`), /400/);
+});
+
+t.test('WebSocket API: only a connection with ordered calls can subscribe', async (t) => {
+  const { socket } = await live(t);
+  const subscribe = async (path) => call(await socket({}, path), 'subscribe', { channels: ['a'] });
+  t.match(await subscribe(PATH), { error: { data: { code: 'no_such_method', message: /calls=independent/ } } });
+  t.ok((await subscribe('/ws/v2?calls=ordered')).result);
+});
+
+t.test('WebSocket API: independent calls use at most half of the memory for waiting requests', async (t) => {
+  const budgets = createHeapBudgets(8_000_000);
+  const { socket, mesh } = await live(t, { budgets });
+  const client = await socket({}, PATH);
+  const publish = () => call(client, 'publish', { channel: 'a', data: 'x' });
+  for (const round of [1, 2]) {
+    const others = budgets.requests.reserve(budgets.requests.maxBytes / 2);
+    t.match((await publish()).error.data, { code: 'overloaded', executed: false, message: /on this connection/ });
+    others.release();
+    await publish();
+    t.strictSame([mesh.published.length, budgets.requests.usedBytes], [round, 0]);
+  }
+});
