@@ -34,10 +34,34 @@ async function collect(iterator) {
   return items;
 }
 
+/** With the argument `socket`, the driver changes each address to ws://, and counts the publishes that use a socket. */
+const usesSocket = process.argv.includes('socket');
+let socketPublishes = 0;
+if (usesSocket) {
+  const original = WebSocket.prototype.send;
+  WebSocket.prototype.send = function (text) {
+    if (text !== 'ping') socketPublishes++;
+    original.call(this, text);
+  };
+}
+
+/** Publishes until the socket is open. It stops at an error, because some scenarios have no node or no password. */
+async function openSocket() {
+  try {
+    for (const before = socketPublishes; socketPublishes === before; )
+      await lumesh.publish('campaign.warm-up', '', { idempotencyKey: 'warm-up' });
+  } catch (error) {
+    if (!(error instanceof library.LumeshError)) throw error;
+  }
+}
+
 const OPERATIONS = {
-  connect(options) {
+  async connect(options) {
+    if (usesSocket) options.url &&= [options.url].flat().map((url) => url.replace(/^http/, 'ws'));
     lumesh = new library.Lumesh(options);
+    if (usesSocket) await openSocket();
   },
+  socketPublishes: () => socketPublishes,
   publish: ({ channel, data, ...options }) => lumesh.publish(channel, payloadOf(data), options),
   broadcast: ({ channels, data, ...options }) => lumesh.broadcast(channels, data, options),
   batch: ({ messages, ...options }) => lumesh.batch(messages, options),

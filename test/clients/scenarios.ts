@@ -22,6 +22,18 @@ export interface Runtime {
 /** The scenarios that wait for a lease, a retry delay or a restart. */
 export const LONG_SCENARIOS = /its lease|dead letters|is killed/;
 
+/** Returns a TypeScript runtime with ws:// addresses. It omits the scenarios that concern only HTTP requests. */
+export const overSocket = ({ name, command, skip, except }: Runtime): Runtime => ({
+  name: `${name} with ws://`,
+  command: [...command, 'socket'],
+  skip,
+  except: new RegExp(
+    [except?.source ?? [], 'any failure of a proxy|broadcast|batch|webhook|script', Object.keys(WORKER_SCENARIOS)]
+      .flat()
+      .join('|'),
+  ),
+});
+
 async function startWebhookReceiver(t: Test) {
   const requests: Context['webhooks'] = [];
   const server = createServer(async (request, response) => {
@@ -90,6 +102,7 @@ export async function runScenarios(t: Test, runtimes: readonly Runtime[]): Promi
           });
         });
       }
+      if (command.includes('socket')) t.ok(await client.run('socketPublishes', {}), 'the publishes have used a socket');
     });
   }
 }

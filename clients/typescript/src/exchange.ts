@@ -1,9 +1,11 @@
-/** The interface that `fetch` and `node:http` have in common. */
+/** The interface that `fetch`, `node:http` and the WebSocket have in common. */
 
 export interface HttpResponse {
   readonly status: number;
   readonly retryAfter: string | null | undefined;
   readonly text: string;
+  /** Replaces `text` if the body has already been parsed. */
+  readonly json?: object;
 }
 
 /** While the stage is `connecting`, no part of the request has been sent. */

@@ -1,11 +1,11 @@
 /** Chooses between `node:http` and `fetch`. */
+import { isLoopback } from './address.js';
 import type { HeaderValues, Post } from './exchange.js';
 import { type Fetch, postWithFetch } from './fetch-http.js';
 import { postWithNode } from './node-http.js';
 
 export type { Fetch };
 
-const LOOPBACK = /^(127(\.\d+){3}|0\.0\.0\.0|\[::1?\]|(.+\.)?localhost\.?)$/;
 /**
  * An application that replaces the global `fetch`, for example with a mock, expects it to be used. The source of Node.js's
  * own function names undici; if that changes, the client only becomes slower.
@@ -18,7 +18,7 @@ const FETCH_HEADERS = { 'user-agent': 'node', accept: '*/*' };
 export function createPost(url: string, headers: HeaderValues, customFetch: Fetch | undefined): Post {
   if (customFetch) return postWithFetch(url, headers, customFetch, () => false);
   // Every runtime can use the environment's proxy, which must not get the credentials for a loopback address.
-  const isDirect = LOOPBACK.test(new URL(url).hostname);
+  const isDirect = isLoopback(new URL(url));
   if ('Bun' in globalThis) {
     const fetchInBun: Fetch = (address, init) => fetch(address, { ...init, ...(isDirect && { proxy: false }) });
     return postWithFetch(url, headers, fetchInBun, isPlatformFetch);

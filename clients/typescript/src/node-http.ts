@@ -15,13 +15,26 @@ function closeIdleSockets({ freeSockets = {} }: Agent, now: number): void {
     if (socket && now - (usedAt.get(socket) ?? now) > MAX_IDLE_MS) socket.destroy();
 }
 
-export function postWithNode(url: URL, headers: HeaderValues, isDirect: boolean): Post {
+interface Route {
+  readonly http: Pick<typeof import('node:http'), 'request' | 'globalAgent'>;
+  readonly hostname: string;
+  readonly port: string;
+  /** Undefined stands for the global agent. */
+  readonly agent: Agent | undefined;
+}
+
+/** Returns the module and the options that reach an address. */
+export function routeTo(url: URL, isDirect: boolean): Route {
   const { protocol, port } = url;
   const http = protocol === 'https:' ? process.getBuiltinModule('node:https') : process.getBuiltinModule('node:http');
   const hostname = url.hostname.replace(/^\[|\]$/g, '');
-  const prefix = url.pathname.replace(/\/$/, '');
   directAgents[protocol] ??= new http.Agent(DIRECT_AGENT_OPTIONS);
-  const agent = isDirect ? directAgents[protocol] : undefined;
+  return { http, hostname, port, agent: isDirect ? directAgents[protocol] : undefined };
+}
+
+export function postWithNode(url: URL, headers: HeaderValues, isDirect: boolean): Post {
+  const { http, hostname, port, agent } = routeTo(url, isDirect);
+  const prefix = url.pathname.replace(/\/$/, '');
   let checkedAt = 0;
   return (path, body) => {
     const now = Date.now();

@@ -7,7 +7,7 @@ const URL_HINT = 'check that url is the API port of lumesh 0.6 or later';
 export function parseResponse(url: string, response: HttpResponse): unknown {
   let body: { error?: ErrorDetails } | null = null;
   try {
-    body = JSON.parse(response.text);
+    body = response.json ?? JSON.parse(response.text);
   } catch {
     // The response is reported below.
   }

@@ -1,4 +1,5 @@
-/** Sends calls over HTTP, and retries them on the next node. */
+/** Sends calls to a node, and retries them on the next one. */
+import { parseAddress } from './address.js';
 import { Congestion } from './congestion.js';
 import { toBase64, utf8 } from './encoding.js';
 import { LumeshError } from './error.js';
@@ -10,10 +11,14 @@ import { createPost, type Fetch } from './http.js';
 import { checkCount, checkDuration, checkNoOthers } from './options.js';
 import { parseResponse } from './response.js';
 import { type Release, type SlotPool, Slots } from './slots.js';
+import { createSocketPost } from './socket/publisher.js';
 import { backoffSeconds, sleep } from './time.js';
 
 export interface LumeshOptions {
-  /** The API address of a node, or of several. The client uses one until it fails. Default: `http://127.0.0.1:6789`. */
+  /**
+   * The API address of a node, or of several. The client uses one until it fails. With `ws://` or `wss://`, publishes share
+   * one WebSocket. Default: `http://127.0.0.1:6789`.
+   */
   readonly url?: string | readonly string[] | undefined;
   /** The name of an API user in `access.users`. */
   readonly user?: string | undefined;
@@ -91,13 +96,16 @@ export class Transport {
   constructor(options: LumeshOptions) {
     const { url, user, password, timeoutSeconds, attemptTimeoutSeconds, maxInFlight, fetch, ...others } = options;
     checkNoOthers('Lumesh', others);
-    const urls = [url ?? 'http://127.0.0.1:6789'].flat().map(parseUrl);
-    if (urls.length === 0) throw new TypeError('url is an empty list; give the address of at least one node');
+    const addresses = [url ?? 'http://127.0.0.1:6789'].flat().map(parseAddress);
+    if (addresses.length === 0) throw new TypeError('url is an empty list; give the address of at least one node');
     if ((user === undefined) !== (password === undefined))
       throw new TypeError('give both user and password, or neither');
     const headers: Record<string, string> = { 'content-type': 'application/json' };
     if (user !== undefined) headers.authorization = `Basic ${toBase64(utf8(`${user}:${password}`))}`;
-    this.endpoints = urls.map((address) => ({ url: address, post: createPost(address, headers, fetch) }));
+    this.endpoints = addresses.map((address) => ({
+      url: address.url,
+      post: (address.usesSocket ? createSocketPost : createPost)(address.url, headers, fetch),
+    }));
     this.timeoutSeconds = checkDuration('timeoutSeconds', timeoutSeconds ?? 30);
     this.attemptTimeoutSeconds = checkDuration('attemptTimeoutSeconds', attemptTimeoutSeconds ?? 10);
     // Cloudflare limits connections itself, and abandoned calls would fill a low limit until their slots expire.
@@ -222,14 +230,6 @@ async function send(
     signal?.removeEventListener('abort', exchange.abort);
   }
   return parseResponse(url, response);
-}
-
-function parseUrl(text: string): string {
-  const url = URL.canParse(text) ? new URL(text) : null;
-  if (url?.username || url?.password) throw new TypeError('url must not contain credentials; use user and password');
-  if (url === null || !/^https?:$/.test(url.protocol) || url.search !== '' || url.hash !== '')
-    throw new TypeError(`url must be an address such as http://127.0.0.1:6789, but is "${text}"`);
-  return url.href.replace(/\/+$/, '');
 }
 
 /** Describes a network error. `fetch` puts the reason in its `cause`. */

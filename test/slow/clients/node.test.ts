@@ -1,7 +1,14 @@
 /** Runs the scenarios of the backend clients with the TypeScript client on Node.js. */
 import t from 'tap';
 import { JAVASCRIPT_DRIVER } from '../../clients/driver.js';
-import { runScenarios } from '../../clients/scenarios.js';
+import { overSocket, runScenarios } from '../../clients/scenarios.js';
+import { checkScriptExits, NO_WEBSOCKET } from '../../clients/sockets.js';
 import { NODE } from '../../support/program.js';
 
-t.test('lumesh-client', (t) => runScenarios(t, [{ name: 'Node.js', command: [NODE, JAVASCRIPT_DRIVER] }]));
+const runtime = { name: 'Node.js', command: [NODE, JAVASCRIPT_DRIVER] };
+
+t.test('lumesh-client', (t) => runScenarios(t, [runtime, overSocket({ ...runtime, skip: NO_WEBSOCKET })]));
+
+t.test('lumesh-client with ws://: a script ends although its node is frozen', { skip: NO_WEBSOCKET }, (t) =>
+  checkScriptExits(t, [NODE], { freezesNode: true }),
+);

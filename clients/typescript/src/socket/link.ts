@@ -1,0 +1,14 @@
+/** A runtime's WebSocket, with the operations that the standard interface lacks. */
+
+export interface Link {
+  readonly webSocket: WebSocket;
+  /** True if the process cannot exit while the socket is open. */
+  readonly blocksExit: boolean;
+  send(text: string): void;
+  /** Releases the socket without waiting for the node, if the runtime can. */
+  destroy(): void;
+}
+
+/** Server runtimes accept options in place of the list of subprotocols. `url` is an HTTP address. */
+export const createWebSocket = (url: URL, options: object): WebSocket =>
+  new WebSocket(url.href.replace(/^http/, 'ws'), options as never);
