@@ -1,13 +1,15 @@
 /**
- * Publishes to Centrifugo in gRPC batches. Channels are partitioned into lanes with one batch in flight each, which
- * preserves order within a channel and still allows concurrency.
+ * Publishes to Centrifugo over gRPC, in single calls or in batches. For batches, channels are partitioned into lanes with one
+ * batch in flight each, which preserves order within a channel and still allows concurrency.
  */
 import { connect } from 'node:http2';
 
 const LANES = 16;
-const BATCH = '/centrifugal.centrifugo.api.CentrifugoApi/Batch';
+const SERVICE = '/centrifugal.centrifugo.api.CentrifugoApi';
 /** The expected reply to each publish: Reply { publish: {} }. */
 const DONE = Buffer.from([0x0a, 0x02, 0x22, 0x00]);
+/** The first byte of a PublishResponse that has a result and no error. */
+const RESULT_TAG = 0x12;
 const HEAD = 5;
 
 /** Encodes a length-delimited protobuf field. */
@@ -21,6 +23,43 @@ function field(number, bytes) {
 /** Encodes one command of BatchRequest { commands: [{ publish: { channel, data } }] }. */
 const commandOf = (channel, data) =>
   field(1, field(4, Buffer.concat([field(1, Buffer.from(channel)), field(2, data)])));
+
+/** Sends a unary call whose request consists of these fields, and returns its stream. */
+function startCall(session, method, fields, metadata) {
+  const body = Buffer.concat([Buffer.alloc(HEAD), ...fields]);
+  body.writeUInt32BE(body.length - HEAD, 1);
+  const headers = {
+    ':method': 'POST',
+    ':path': `${SERVICE}/${method}`,
+    'content-type': 'application/grpc',
+    te: 'trailers',
+  };
+  return session.request({ ...headers, ...metadata }).end(body);
+}
+
+/** Returns a function that publishes one message per call. All calls share a connection, which ends with the server. */
+export function unaryPublisher(port, apiKey) {
+  let session;
+  return ({ channel, data, idempotency_key: key }) => {
+    // The open calls report an error of the connection.
+    session ??= connect(`http://127.0.0.1:${port}`).on('error', () => {});
+    const fields = [
+      field(1, Buffer.from(channel)),
+      field(2, Buffer.from(JSON.stringify(data))),
+      field(6, Buffer.from(key)),
+    ];
+    const call = startCall(session, 'Publish', fields, { authorization: `apikey ${apiKey}` });
+    return new Promise((resolve, reject) => {
+      const chunks = [];
+      call.on('data', (chunk) => chunks.push(chunk)).on('error', reject);
+      call.on('end', () => {
+        const bytes = Buffer.concat(chunks);
+        if (bytes[HEAD] === RESULT_TAG) resolve();
+        else reject(new Error(`publish refused: ${bytes.latin1Slice()}`));
+      });
+    });
+  };
+}
 
 class Lane {
   #session;
@@ -39,15 +78,8 @@ class Lane {
     if (this.#busy || this.#commands.length === 0) return;
     this.#busy = true;
     const count = this.#commands.length;
-    const body = Buffer.concat([Buffer.alloc(HEAD), ...this.#commands]);
-    body.writeUInt32BE(body.length - HEAD, 1);
+    const call = startCall(this.#session, 'Batch', this.#commands);
     this.#commands = [];
-    const call = this.#session.request({
-      ':method': 'POST',
-      ':path': BATCH,
-      'content-type': 'application/grpc',
-      te: 'trailers',
-    });
     const answer = [];
     call.on('data', (chunk) => answer.push(chunk));
     call.once('end', () => {
@@ -59,7 +91,6 @@ class Lane {
       this.#busy = false;
       this.flush();
     });
-    call.end(body);
   }
 }
 

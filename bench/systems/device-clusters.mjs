@@ -1,7 +1,8 @@
 /**
  * Starts three nodes of lumesh or Centrifugo with the configuration of the offline inbox guide, behind one interface.
  * The variant `isLiveOnly` removes the history, and `hasPassword` makes the backend authenticate. `roundTripMs` delays
- * the traffic between lumesh's nodes, or between Centrifugo and Redis.
+ * the traffic between lumesh's nodes, or between Centrifugo and Redis. `hasSocket` adds `publishOverSocket`, which
+ * uses one connection: a WebSocket to lumesh, or gRPC to Centrifugo.
  */
 import { randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
@@ -9,6 +10,7 @@ import { Agent, request } from 'node:http';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { unaryPublisher } from '../clients/centrifugo-api.mjs';
 import { PUSHER_KEY, SECRET } from '../clients/device.mjs';
 import { atDistance } from '../lib/distance.mjs';
 import { accepts, freePorts, startProgram, temporaryFolder } from '../lib/process.mjs';
@@ -45,7 +47,8 @@ function checkResults(results) {
   if (failed) throw new Error(`a publish failed: ${failed.error.message}`);
 }
 
-const publishersOf = (client) => ({
+const publishersOf = (client, socketClient) => ({
+  publishOverSocket: ({ channel, data }) => socketClient.publish(channel, data),
   publish: ({ channel, data }) => client.publish(channel, data),
   publishWithoutKey: ({ channel, data }) => client.publish(channel, data, { idempotencyKey: null }),
   broadcast: async ({ channels, data }) => checkResults((await client.broadcast(channels, data)).results),
@@ -105,8 +108,9 @@ export async function startLumeshCluster(variant) {
     await ready(apis[node], NODES.length * workers, headers);
   };
   await Promise.all(NODES.map(startNode));
-  const clientOf = (apiPorts) =>
-    new Lumesh({ url: apiPorts.map((port) => `http://127.0.0.1:${port}`), ...(hasPassword && BACKEND) });
+  const clientOf = (apiPorts, scheme = 'http') =>
+    new Lumesh({ url: apiPorts.map((port) => `${scheme}://127.0.0.1:${port}`), ...(hasPassword && BACKEND) });
+  const socketClientOf = (apiPorts) => variant.hasSocket && clientOf(apiPorts, 'ws');
   const client = clientOf(apis);
   /** Resolves with the storage status of each node. */
   const settled = () =>
@@ -138,11 +142,11 @@ export async function startLumeshCluster(variant) {
       writeFileSync(file, JSON.stringify(config));
       const server = await launch({ main }, ['--config', file]);
       await ready(port, NODES.length + 1, headers);
-      return { server, publishers: publishersOf(clientOf([port])) };
+      return { server, publishers: publishersOf(clientOf([port]), socketClientOf([port])) };
     },
     hasConsumers: hasDisks,
     addresses: NODES.map((node) => ({ port: ports[node], pusherPort: pusherPorts[node] })),
-    ...publishersOf(client),
+    ...publishersOf(client, socketClientOf(apis)),
     /** Resolves with a list that is true for each confirmed message. */
     async batch(node, messages) {
       const publishes = messages.map((message) => ({ ...message, idempotencyKey: `key-${message.data.id}` }));
@@ -156,11 +160,16 @@ export async function startLumeshCluster(variant) {
   };
 }
 
-export async function startCentrifugoCluster({ isLiveOnly = false, hasPassword = false, roundTripMs } = {}) {
+export async function startCentrifugoCluster({
+  isLiveOnly = false,
+  hasPassword = false,
+  hasSocket = false,
+  roundTripMs,
+} = {}) {
   const headers = hasPassword ? { 'x-api-key': BACKEND.password } : {};
   const redis = await startRedis();
   const proxies = await atDistance([redis.address().port], roundTripMs);
-  const [ports] = await freePorts(1, NODES.length);
+  const [ports, grpcPorts] = await freePorts(2, NODES.length);
   const folder = temporaryFolder();
   const history = { history_size: INBOX.size, history_ttl: `${INBOX.ttlSeconds}s`, force_recovery: true };
   const namespaces = [
@@ -172,6 +181,7 @@ export async function startCentrifugoCluster({ isLiveOnly = false, hasPassword =
     http_server: { address: '127.0.0.1', port: ports[node] },
     websocket: { use_write_buffer_pool: true },
     http_api: hasPassword ? { key: BACKEND.password } : { insecure: true },
+    grpc_api: { enabled: hasSocket, address: '127.0.0.1', port: grpcPorts[node], key: BACKEND.password },
     engine: { type: 'redis', redis: { address: `redis://127.0.0.1:${proxies.ports[0]}` } },
     client: { token: { hmac_secret_key: SECRET } },
     channel: {
@@ -193,6 +203,7 @@ export async function startCentrifugoCluster({ isLiveOnly = false, hasPassword =
   };
   await Promise.all(NODES.map(startNode));
   const withKey = (message) => ({ ...message, idempotency_key: `key-${message.data.id}` });
+  const publishOverGrpc = unaryPublisher(grpcPorts[0], BACKEND.password);
   let current = 0;
   return {
     servers,
@@ -210,6 +221,7 @@ export async function startCentrifugoCluster({ isLiveOnly = false, hasPassword =
         if (current === node) current = (node + 1) % NODES.length;
       }
     },
+    publishOverSocket: (message) => publishOverGrpc(withKey(message)),
     publishWithoutKey: async (message) => checkResults([await post(ports[0], '/api/publish', message, headers)]),
     async broadcast(message) {
       const response = await post(ports[0], '/api/broadcast', withKey(message), headers);
