@@ -1,4 +1,4 @@
-/** Helpers for the tests of lumesh-client with ws:// addresses. */
+/** Helpers for testing lumesh-client with ws:// addresses. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { Lumesh } from 'lumesh-client';

@@ -4,7 +4,7 @@ import { ParameterError } from '../methods/parse.js';
 
 /**
  * `ordered` calls take effect in order, so an overloaded node stops reading the whole connection. `independent` calls wait in
- * the admission queue of their own channel, as HTTP requests do.
+ * the admission queue, by channel, as HTTP requests do.
  */
 export type CallMode = 'ordered' | 'independent';
 
