@@ -14,7 +14,7 @@ const POLL_MS = 100;
  * previous one. Also warns if the workers have no way to find each other.
  */
 export async function prepareClusterWorker(
-  { cluster: { bind, port, seeds }, drainSeconds, logging }: Config,
+  { cluster: { bind, port, seeds }, logging, acceptWhileDrainingSeconds, drainSeconds, drainExtensionSeconds }: Config,
   { log = createLog(logging, {}), clock = createClock(), signal }: NodeOptions,
 ): Promise<void> {
   if (seeds.length === 0)
@@ -22,9 +22,9 @@ export async function prepareClusterWorker(
       "this node runs in PM2's cluster mode or in node:cluster without cluster.seeds, so the nodes of other workers would form separate clusters; set cluster.seeds, or run lumesh start --workers in fork mode",
     );
   if (port === 0 || !(await isPortInUse(bind, port))) return;
-  const seconds = HANDOVER_SECONDS + drainSeconds;
+  const seconds = HANDOVER_SECONDS + acceptWhileDrainingSeconds + drainSeconds + drainExtensionSeconds;
   const deadline = clock.now() + seconds * 1000;
-  log.warn('cluster.port is in use; waiting for the previous process to release it', { port, seconds });
+  log.warn('cluster.port is in use; waiting for the previous process to release it; to run several nodes, use --workers or set cluster.port to 0', { port, seconds });
   do {
     await new Promise<void>((resolve) => clock.after(POLL_MS, resolve));
     signal?.throwIfAborted();

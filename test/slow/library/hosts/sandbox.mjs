@@ -1,4 +1,4 @@
-/** Runs a durable node as Jest does: in a context with its own built-in classes and a copy of `process.env`. */
+/** Runs nodes as Jest does: in a context with its own built-in classes and a copy of `process.env`. */
 import { readFileSync } from 'node:fs';
 import { createContext, runInNewContext, SourceTextModule, SyntheticModule } from 'node:vm';
 import { LIBRARY, SETTINGS, statusWithLargeCookie } from './scenario.mjs';
@@ -38,6 +38,8 @@ async function load(specifier, parent) {
 }
 
 const { createNode } = (await load('./index.js', { identifier: LIBRARY })).namespace;
+// A node without a data directory looks for optional files, and must recognize the errors of Node.js.
+await (await createNode(SETTINGS, { log: false })).close();
 const storage = { directory: process.argv[2], bootstrap: 1 };
 const node = await createNode(
   { ...SETTINGS, storage, history: [{ channels: ['news'], durable: true }] },
