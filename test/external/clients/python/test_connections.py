@@ -65,6 +65,9 @@ def proxy(monkeypatch):
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self):
             self.rfile.read(int(self.headers["content-length"]))
+            self.do_CONNECT()
+
+        def do_CONNECT(self):
             requests.append((self.path, self.headers["proxy-authorization"]))
             self.send_error(403)
 
@@ -83,6 +86,14 @@ def test_loopback_calls_use_only_an_explicit_proxy(lumesh_node, proxy, kind):
     with pytest.raises(LumeshError, match="403"):
         result_of(kind(lumesh_node.url, proxy=os.environ["HTTP_PROXY"]).publish("news", "proxied"))
     assert proxy == [(f"{lumesh_node.url}/v2/publish", "Basic bWU6cEBzcw==")]
+
+
+@both_classes
+def test_a_tunnel_is_opened_with_the_credentials_of_the_proxy(proxy, kind):
+    lumesh = kind("https://node.invalid", proxy=os.environ["HTTP_PROXY"])
+    with pytest.raises(LumeshError, match="403"):
+        result_of(lumesh.publish("news", "proxied", idempotency_key=None))
+    assert proxy[0] == ("node.invalid:443", "Basic bWU6cEBzcw==")
 
 
 def test_other_addresses_follow_the_environment(proxy, monkeypatch):
