@@ -8,6 +8,7 @@ import {
   type PublishReport,
   type RefusedCall,
 } from '../../core/monitoring/publish-observer.js';
+import { addressText } from './client-text.js';
 import type { NodeObserver } from './observer.js';
 import { describePublish, messageFlags, summarize } from './publish-summary.js';
 import type { RecordOutcome } from './tracer.js';
@@ -35,7 +36,7 @@ export class PublishRecorder implements PublishObserver {
     const isLarge = channels.length > MAX_RECORDED_CHANNELS;
     const names = isLarge ? [] : channels.filter((name): name is string => typeof name === 'string' && name !== '');
     const subject = isLarge ? ` for ${channels.length} channels` : names.length === 0 ? ' for an unknown channel' : '';
-    const text = `publish call${address ? ` from ${address}` : ''}${subject} refused: ${cause}`;
+    const text = `publish call${address ? ` from ${addressText(address)}` : ''}${subject} refused: ${cause}`;
     for (const name of names.length === 0 ? [''] : new Set(names)) {
       const channel = name.slice(0, MAX_REFUSED_NAME_LENGTH);
       records.addFailure(Date.now(), { ...BACKEND, channel, reason, text });

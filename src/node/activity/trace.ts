@@ -13,6 +13,9 @@ const PAGE_EVENTS = 250;
 /** Events that occur once per message are sampled at this rate, so that they do not displace the other events. */
 const MESSAGE_EVENTS_PER_SECOND = 20;
 const MESSAGE_EVENT_BURST = 100;
+/** Refused calls for an unknown channel may not concern the target, so they have their own, lower rate. */
+const UNCERTAIN_EVENTS_PER_SECOND = 0.1;
+const UNCERTAIN_EVENT_BURST = 5;
 /** Maximum number of connections that a trace follows, because each of them is checked on every delivery. */
 const MAX_CLIENTS = 100;
 
@@ -45,6 +48,11 @@ export class Trace {
   readonly startedAt = Date.now();
   readonly isNamedAfterUser: (channel: string) => boolean;
   private readonly messageRate = new TokenBucket(MESSAGE_EVENTS_PER_SECOND, MESSAGE_EVENT_BURST, performance.now());
+  private readonly uncertainRate = new TokenBucket(
+    UNCERTAIN_EVENTS_PER_SECOND,
+    UNCERTAIN_EVENT_BURST,
+    performance.now(),
+  );
 
   constructor(
     readonly target: TraceTarget,
@@ -73,8 +81,9 @@ export class Trace {
   }
 
   /** Returns true if a per-message event may be recorded now, and otherwise counts it as omitted. */
-  sample(): boolean {
-    if (this.messageRate.take(performance.now()) === 0) return true;
+  sample(kind: 'message' | 'uncertain' = 'message'): boolean {
+    const rate = kind === 'message' ? this.messageRate : this.uncertainRate;
+    if (rate.take(performance.now()) === 0) return true;
     this.lastNumber++;
     return false;
   }

@@ -73,9 +73,11 @@ export class Tracer implements ClientTracer {
 
   /** `channel` is empty if it is unknown. The call may then concern the target of any trace. */
   refusedCall(channel: string, explanation: Explanation): void {
-    for (const trace of this.running)
-      if ((channel === '' || trace.target.channel === channel || trace.isNamedAfterUser(channel)) && trace.sample())
+    for (const trace of this.running) {
+      if (channel !== '' && trace.target.channel !== channel && !trace.isNamedAfterUser(channel)) continue;
+      if (trace.sample(channel === '' ? 'uncertain' : 'message'))
         trace.record('refusal', null, { channel, ...explanation });
+    }
   }
 
   /** Returns the function that records the outcome of the publish, or null if no trace needs it. */

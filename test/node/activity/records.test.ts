@@ -2,9 +2,11 @@
 import t from 'tap';
 import { NO_COUNTS } from '../../../src/core/message/outcome.js';
 import { describePublish, messageFlags, summarize } from '../../../src/node/activity/publish-summary.js';
+import { notesOn } from '../../../src/node/activity/timeline/notes.js';
 import { RETENTION_MS, Records, timelineBytes } from '../../../src/node/activity/timeline/records.js';
 import { findConnections, findMessages } from '../../../src/node/activity/timeline/search.js';
 import { Trace } from '../../../src/node/activity/trace.js';
+import { Tracer } from '../../../src/node/activity/tracer.js';
 
 const MIB = 2 ** 20;
 const SENT = summarize(0, 1, NO_COUNTS);
@@ -52,7 +54,13 @@ t.test('Records: a user without events learns that the table was overwritten', a
   const records = new Records(0);
   records.addPublish(2, 'user.ann', SENT);
   for (let i = 0; i < 1000; i++) records.addPublish(3, `other:${i}`, SENT);
-  t.match(messages(records, { user: 'ann' }), { own: [], overwrittenShare: 1 });
+  const found = messages(records, { user: 'ann' });
+  t.strictSame(found.own, []);
+  const complete = { connections: new Map(), silent: [], outdated: [], departed: [], omitted: 0, lacksChannels: false };
+  t.strictSame(notesOn({ ...complete, periodMs: 60_000, messages: new Map([['node-1', found]]) }).slice(0, -1), [
+    'The records of 1 node cover the last 60.0 s, with these exceptions.',
+    'Other publishes may be missing: on node-1, 100% of their table goes back only about 1.0 s.',
+  ]);
 });
 
 t.test('Records: channels that are named after a user are found by whole words, and are not displaced', async (t) => {
@@ -113,4 +121,13 @@ t.test('Trace: the outcome of a publish that was read in progress becomes a seco
   const { last } = trace.read(0);
   trace.complete(number, 'publish', { channel: 'a', reason: 'duplicate', text: '' });
   t.match(trace.read(last).events, [{ reason: 'duplicate' }]);
+});
+
+t.test('Trace: a flood of refused calls for unknown channels does not displace the events of the target', async (t) => {
+  const tracer = new Tracer();
+  const trace = new Trace({ ...NOBODY, channel: 'a' }, 0);
+  tracer.running.add(trace);
+  for (let i = 0; i < 200; i++) tracer.refusedCall('', { reason: 'not_authorised', text: '' });
+  for (let i = 0; i < 100; i++) tracer.published('a', 1);
+  t.equal(trace.read(0).events.filter(({ event }) => event === 'publish').length, 100);
 });

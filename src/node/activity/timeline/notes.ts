@@ -43,7 +43,6 @@ function recordGaps({ messages, omitted, lacksChannels }: Findings): (string | f
   const losses = new Map<string, number>();
   for (const { subject, ageMs } of all.flatMap((found) => found.losses))
     losses.set(subject, Math.min(ageMs, losses.get(subject) ?? ageMs));
-  const share = Math.max(0, ...all.map(({ overwrittenShare }) => overwrittenShare));
   const bulkAges = all.flatMap(({ bulkAgeMs }) => bulkAgeMs ?? []);
   const anonymous = all.reduce((sum, { anonymousRefusals }) => sum + anonymousRefusals, 0);
   return [
@@ -51,8 +50,7 @@ function recordGaps({ messages, omitted, lacksChannels }: Findings): (string | f
       'Records that may have been overwritten',
       [...losses].map(([subject, ageMs]) => `${subject} older than ${duration(ageMs)}`),
     ),
-    share > 0 &&
-      `For any other channel or client, the chance of overwritten records is up to ${Math.ceil(share * 100)}%.`,
+    ...['publishes', 'connections', 'refusals'].map((table) => tableGap(table, messages)),
     lacksChannels && 'Some subscribed channels were not searched, because there are too many. Trace them by name.',
     omitted > 0 && `The list omits ${counted(omitted, 'older event')}.`,
     bulkAges.length > 0 &&
@@ -60,6 +58,17 @@ function recordGaps({ messages, omitted, lacksChannels }: Findings): (string | f
     anonymous > 0 &&
       `The list omits ${counted(anonymous, 'refusal')} without a known user, such as for a wrong token signature. Run "lumesh refusals".`,
   ];
+}
+
+/** Describes the node on which the table has lost the most. */
+function tableGap(table: string, messages: Findings['messages']): string | false {
+  const [worst] = [...messages]
+    .map(([node, { overwritten }]) => ({ node, ...overwritten[table] }))
+    .filter(({ share }) => share > 0)
+    .sort((a, b) => b.share - a.share || a.reachMs - b.reachMs);
+  if (worst === undefined) return false;
+  const { node, share, reachMs } = worst;
+  return `Other ${table} may be missing: on ${node}, ${Math.ceil(share * 100)}% of their table goes back only about ${duration(reachMs)}.`;
 }
 
 const aged = (node: string, ms: number): string => `${node} (${duration(ms)} ago)`;

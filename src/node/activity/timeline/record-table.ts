@@ -114,6 +114,13 @@ export interface Period {
   readonly to: number;
 }
 
+/** Describes the rings that may have lost a record of a period. */
+export interface Overwritten {
+  readonly share: number;
+  /** The average age of their oldest records. */
+  readonly reachMs: number;
+}
+
 export class RecordTable {
   private readonly blocks: (RecordBlock | null)[];
   /** For each ring, the slot of its next record modulo RING_SLOTS. It exceeds RING_SLOTS once a record is overwritten. */
@@ -172,14 +179,19 @@ export class RecordTable {
     return this.ringCompleteSince(this.ringOf(key));
   }
 
-  /** Returns the share of the rings that may have lost a record from after the given time. Yields after each block. */
-  *overwrittenShare(since: number): Generator<void, number> {
+  /** Yields after each block. */
+  *overwrittenIn({ from, to }: Period): Generator<void, Overwritten> {
     let count = 0;
+    let totalMs = 0;
     for (let ring = 0; ring < this.positions.length; ring++) {
-      if (this.ringCompleteSince(ring) > since) count++;
+      const since = this.ringCompleteSince(ring);
+      if (since > from) {
+        count++;
+        totalMs += to - since;
+      }
       if (ring % BLOCK_RINGS === 0) yield;
     }
-    return count / this.positions.length;
+    return { share: count / this.positions.length, reachMs: totalMs / Math.max(1, count) };
   }
 
   private ringCompleteSince(ring: number): number {

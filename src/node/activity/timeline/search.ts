@@ -11,7 +11,7 @@ import { describePublish } from '../publish-summary.js';
 import type { RecordedEvent } from '../trace.js';
 import { namedAfter } from '../user-channels.js';
 import { describeClient, describeSubscriptions, detailsOf, duration } from '../wording.js';
-import { fingerprint, type Period } from './record-table.js';
+import { fingerprint, type Overwritten, type Period } from './record-table.js';
 import { type ClosedConnection, type Records, readConnection, readFailure, readPublish } from './records.js';
 
 /** Maximum number of events in each list of a result. */
@@ -48,8 +48,8 @@ export interface FoundMessages {
   readonly uncertain: readonly RecordedEvent[];
   readonly omitted: number;
   readonly losses: readonly Loss[];
-  /** The highest share of overwritten rings among the tables in which the search does not know all of its keys. */
-  readonly overwrittenShare: number;
+  /** The state of each table in which the search does not know all keys that may concern the target. */
+  readonly overwritten: Readonly<Record<string, Overwritten>>;
   readonly anonymousRefusals: number;
   /** The time since the latest broadcast of the period that was not recorded for each channel, or null. */
   readonly bulkAgeMs: number | null;
@@ -142,16 +142,16 @@ export function* findMessages(
       else lists.uncertain.add({ ...event, text: `unidentified client at this user's address ${host}: ${text}` });
     }
   });
-  const shares = [yield* records.failures.overwrittenShare(period.from)];
-  if (target.channel === '') shares.push(yield* records.publishes.overwrittenShare(period.from));
-  if (target.user === '') shares.push(yield* records.connections.overwrittenShare(period.from));
+  const overwritten: Record<string, Overwritten> = { refusals: yield* records.failures.overwrittenIn(period) };
+  if (target.channel === '') overwritten.publishes = yield* records.publishes.overwrittenIn(period);
+  if (target.user === '') overwritten.connections = yield* records.connections.overwrittenIn(period);
   return {
     own: lists.own.list(),
     subscribed: lists.subscribed.list(),
     uncertain: lists.uncertain.list(),
     omitted: lists.own.omitted + lists.subscribed.omitted + lists.uncertain.omitted,
     losses: lossesOf(records, target.user, filter.known, period),
-    overwrittenShare: Math.max(...shares),
+    overwritten,
     anonymousRefusals,
     bulkAgeMs: records.lastBulkAt >= period.from ? period.to - records.lastBulkAt : null,
   };
@@ -159,7 +159,7 @@ export function* findMessages(
 
 function lossesOf(records: Records, user: string, channels: ReadonlyMap<number, string>, period: Period): Loss[] {
   const { connections, publishes, failures } = records;
-  const times = new Map<string, number>();
+  const times = new Map([['refused calls for unknown channels', failures.completeSince(fingerprint(''))]]);
   if (user !== '') {
     times.set('connections', connections.completeSince(fingerprint(user)));
     times.set('refusals', failures.completeSince(fingerprint(user)));
