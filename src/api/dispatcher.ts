@@ -102,7 +102,7 @@ export class Dispatcher {
           fail(this.guard.bug(error));
         }
       };
-      // A WebSocket connection gets backpressure from the scheduler instead, which keeps its calls in order.
+      // A WebSocket connection with ordered calls gets backpressure from the scheduler instead.
       if (call.connectionHandlers !== undefined || !this.admitted.has(method.name)) return start();
       admitRequest(this.backplane.admission, {
         params,

@@ -13,6 +13,16 @@ t.test('WebSocket API: refuses an unknown or repeated value of "calls"', async (
     await t.rejects(socket({}, `/ws/v2?${query}`), /400/);
 });
 
+t.test('WebSocket API: calls above the limit of the connection do not use up that of the user', async (t) => {
+  const api = { requestsPerSecond: 2, connectionRequestsPerSecond: 1 };
+  const { socket, post } = await live(t, { api, now: () => 0 });
+  const client = await socket({}, PATH);
+  const params = { channel: 'a', data: 'x' };
+  await call(client, 'publish', params);
+  t.match((await call(client, 'publish', params)).error.message, 'api.connectionRequestsPerSecond');
+  for (const status of [200, 429]) t.equal((await post('/v2/publish', params)).status, status);
+});
+
 t.test('WebSocket API: only a connection with ordered calls can subscribe', async (t) => {
   const { socket } = await live(t);
   const subscribe = async (path) => call(await socket({}, path), 'subscribe', { channels: ['a'] });
