@@ -1,7 +1,9 @@
 /** Checks the TypeScript client with wrappers of `fetch`, which modify requests and throw their own errors. */
+import http from 'node:http';
 import { inspect } from 'node:util';
 import { Lumesh } from 'lumesh-client';
 import t from 'tap';
+import { embeddedNode } from '../library/embedded.js';
 
 const LOGIN = { user: 'shop', password: 'correct-horse' };
 const SECRETS = new RegExp(`correct-horse|${btoa('shop:correct-horse')}`);
@@ -40,4 +42,12 @@ t.test('lumesh-client: a header that a wrapper of fetch adds does not reach the 
   const lumesh = new Lumesh({ fetch });
   for (const data of ['first', 'second']) await lumesh.publish('news', data);
   t.strictSame(inherited, [undefined, undefined]);
+});
+
+t.test('lumesh-client: each node:http request has its own headers, which a tracer may modify', async (t) => {
+  const lumesh = new Lumesh({ url: `http://${(await embeddedNode(t)).addresses.api}` });
+  const calls = t.capture(http, 'request', http.request);
+  for (const data of ['first', 'second']) await lumesh.publish('news', data);
+  const [first, second] = calls().map(({ args }) => args[0].headers);
+  t.not(first, second);
 });

@@ -42,7 +42,15 @@ export function postWithNode(url: URL, headers: HeaderValues, isDirect: boolean)
       checkedAt = now;
       closeIdleSockets(agent ?? http.globalAgent, now);
     }
-    const request = http.request({ method: 'POST', hostname, port, path: prefix + path, headers, agent });
+    // The headers are copied, because a tracer may add its own.
+    const request = http.request({
+      method: 'POST',
+      hostname,
+      port,
+      path: prefix + path,
+      headers: { ...headers },
+      agent,
+    });
     let stage: Stage = 'connecting';
     request.on('socket', (socket) => {
       // Deno resends a request whose reused connection has closed, which would hide an attempt that may have been executed.
