@@ -384,3 +384,14 @@ t.test('Supervisor: routes around a frozen worker, and exits with 4 if another p
   t.match(running.output, /lumesh: node ID w\.2 is in use by another process/);
   t.notOk(other.isOver);
 });
+
+t.test('--workers: a timeline has the publishes of every worker', async (t) => {
+  const { api, clients } = await machine(t, []);
+  for (const client of await spread(api, clients[0])) {
+    await client.request({ op: 'publish', channel: 'news', data: '1' });
+    client.close();
+  }
+  const body = JSON.stringify({ channel: 'news', sinceSeconds: 600 });
+  const { past } = JSON.parse(await (await fetch(`http://${api}/v2/traces.start`, { method: 'POST', body })).text());
+  t.equal(new Set(past.events.map(({ node }) => node)).size, 2);
+});
