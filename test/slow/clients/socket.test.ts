@@ -20,19 +20,12 @@ const settingsWith = (password: string, api = {}) => ({
 
 /** A TCP proxy that passes HTTP requests. `onUpgrade` may handle a handshake instead of the node. */
 async function startRelay(t, address: string) {
-  const clients = [];
-  /** Sends the later requests to another node, as a load balancer does. */
-  const switchTo = (other: string) => {
-    address = other;
-    const idle = clients.filter((client) => !client.closed && !relay.upgrades.includes(client));
-    return Promise.all(idle.map((client) => once(client.ref().end(), 'close')));
-  };
-  const relay = { url: '', upgrades: [], onUpgrade: undefined, switchTo };
+  const relay = { url: '', upgrades: [], onUpgrade: undefined };
   const server = createServer((client) => {
     const node = connect(Number(address.split(':')[1]), '127.0.0.1');
     for (const socket of [client, node]) socket.on('error', () => {}).unref();
-    clients.push(client);
     node.pipe(client);
+    node.on('error', () => client.destroy());
     client.on('close', () => node.destroy());
     client.on('data', (bytes) => {
       const isUpgrade = bytes.includes('GET /ws/v2');
@@ -238,15 +231,14 @@ test('after a password change, waiting and new calls are refused as over HTTP', 
   await until(() => socket.readyState === socket.CLOSED);
 });
 
-test('a call without a key is sent again if a draining node has not read it', async (t, context) => {
+test('a call without a key moves to the next address if a draining node has not read it', async (t, context) => {
   const { node, clock, relay, open, carried } = context;
   const { node: other } = await startNodeWithClock(t, settingsWith(LOGIN.password));
-  const client = new Lumesh({ url: relay.url, ...LOGIN });
+  const client = new Lumesh({ url: [relay.url, `ws://${other.addresses.api}`], ...LOGIN });
   await open(client);
   relay.upgrades[0].pause();
   const call = client.publish('inbox.a', 'in transit', NO_KEY);
   t.ok(carried('in transit'));
-  await relay.switchTo(other.addresses.api);
   await advanceUntil(clock, node.close());
   t.match(await call, { position: /:1$/ });
 });

@@ -30,6 +30,19 @@ interface RpcResponse {
   readonly error?: { readonly data?: ErrorDetails };
 }
 
+const errorResponse = (error?: ErrorDetails): HttpResponse => ({ status: 400, retryAfter: null, text: '', json: { error } });
+
+/**
+ * Makes the client retry on its next address, without the delay that the node suggests. An HTTP request to the same node could
+ * be reset when the node exits, and the outcome of the call would then be unknown.
+ */
+const DRAINING = errorResponse({
+  code: 'not_ready',
+  message: 'the node is closing the WebSocket, and has not executed the call; retry on another node',
+  retry: true,
+  executed: false,
+});
+
 /** Uses the wall clock, which also advances while a serverless function is frozen. A step backward counts as elapsed time. */
 export const elapsedSince = (time: number): number => Math.abs(Date.now() - time);
 
@@ -123,7 +136,11 @@ export class Connection {
     this.unanswered.delete(id);
     this.calls.delete(id);
     if (result) return call?.resolve({ status: 200, retryAfter: null, text, json: result });
-    if (!error || !isSocketRefusal(error)) return call?.resolve({ status: 400, retryAfter: null, text, json: { error } });
+    if (error?.code === 'not_ready' && error.executed === false && /shutting down/.test(error.message)) {
+      this.refusedAt = Date.now();
+      return call?.resolve(DRAINING);
+    }
+    if (!error || !isSocketRefusal(error)) return call?.resolve(errorResponse(error));
     if (error.code !== 'too_large') this.refusedAt = Date.now();
     call?.resend();
   }
@@ -144,7 +161,7 @@ export class Connection {
     this.onEnd(state === 'opening' ? 'failed' : ending);
     for (const call of this.calls.values()) {
       // A draining node closes the socket only after it has answered every call that it has started.
-      if (ending === 'drained') call.resend();
+      if (ending === 'drained') call.resolve(DRAINING);
       else call.reject(new Error(`the WebSocket ${description}`));
     }
     this.calls.clear();
@@ -160,14 +177,12 @@ function parseRpcResponse(text: string): RpcResponse | null {
 }
 
 /** Returns true if the node has not executed a call, for a reason that may not apply to an HTTP request. */
-function isSocketRefusal({ code, message, executed }: ErrorDetails): boolean {
+function isSocketRefusal({ code, message }: ErrorDetails): boolean {
   switch (code) {
     // The JSON-RPC fields count toward the size, and a login ends even if only the hash of the password has changed.
     case 'too_large':
     case 'not_authorised':
       return true;
-    case 'not_ready':
-      return executed === false && /shutting down/.test(message);
     case 'overloaded':
       return /api\.connectionRequestsPerSecond|on this connection/.test(message);
     default:
