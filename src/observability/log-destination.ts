@@ -2,6 +2,7 @@
  * Writes log lines to a file descriptor synchronously, so that none are lost on exit. If the disk is full or the reader
  * is slow or gone, lines are buffered up to a limit or dropped and counted. Logging never stops the node.
  */
+import cluster from 'node:cluster';
 import { constants, fstatSync, openSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 
@@ -34,7 +35,14 @@ function openOutput(): number {
 
 let standardOutput: number | undefined;
 
+/** In cluster mode, PM2 collects an application's log by replacing `process.stdout.write`. It does not read the descriptor. */
+const IS_PM2_WORKER = cluster.isWorker && process.env.pm_id !== undefined;
+
 function writeOut(bytes: Uint8Array): number {
+  if (IS_PM2_WORKER) {
+    process.stdout.write(Buffer.from(bytes).toString());
+    return bytes.length;
+  }
   standardOutput ??= openOutput();
   return writeSync(standardOutput, bytes);
 }

@@ -8,7 +8,7 @@ import { until } from '../../support/until.js';
 cluster.setupPrimary({ exec: 'test/slow/library/hosts/cluster-worker.mjs', execArgv: [] });
 
 function fork(t, settings) {
-  const worker = cluster.fork({ SETTINGS: JSON.stringify(settings), NODE_OPTIONS: '' });
+  const worker = cluster.fork({ SETTINGS: JSON.stringify(settings), NODE_OPTIONS: '', pm_id: '0' });
   const kill = () => void worker.process.kill('SIGKILL');
   t.teardown(kill);
   const warnings: string[] = [];

@@ -10,8 +10,10 @@ process.on('message', (command) => {
     performance.now = () => now() + 3_600_000;
   }
 });
-const log = { debug() {}, info() {}, error: console.error, warn: (warning) => process.send({ warning }) };
-await createNode({ ...SETTINGS, ...JSON.parse(process.env.SETTINGS) }, { log, signal: startup.signal }).then(
+// PM2 collects the log in this way.
+process.stdout.write = (line) => process.send({ warning: JSON.parse(line).msg });
+const settings = { ...SETTINGS, logging: { level: 'warn', format: 'json' }, ...JSON.parse(process.env.SETTINGS) };
+await createNode(settings, { signal: startup.signal }).then(
   ({ addresses }) => process.send({ addresses }),
   ({ message }) => process.send({ error: message }),
 );
