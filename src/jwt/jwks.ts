@@ -4,7 +4,6 @@ import { errors, type FlattenedJWSInput, flattenedVerify, type JWTVerifyGetKey }
 import type * as Undici from 'undici';
 import type { Log, Meter } from '../core/ports.js';
 import { LogLimiter } from '../core/util/log-limiter.js';
-import { isError } from '../errors.js';
 import { hostResolver } from '../net/host-resolver.js';
 import { lazy, lazyPackage } from '../runtime/lazy.js';
 import { setIoTimeout } from '../runtime/timers.js';
@@ -96,7 +95,7 @@ export class RemoteKeySet implements FoundKeys {
       if (this.logLimiter.allows(this.now())) {
         const { message, cause } = error as Error;
         const effect = this.cachedKeys() === null ? 'its tokens cannot be verified' : 'using cached keys';
-        this.log.warn(`cannot fetch JWKS; ${effect}`, { url, error: isError(cause) ? cause.message : message });
+        this.log.warn(`cannot fetch JWKS; ${effect}`, { url, error: (cause as Error | undefined)?.message ?? message });
       }
     }
     return !this.failing;

@@ -1,17 +1,13 @@
 /** Starts an embedded node. */
 
-import { isMainThread } from 'node:worker_threads';
 import { loadConfig } from '../config/load.js';
 import { watchConfig } from '../config/reload/watch.js';
-import type { ServerConfig } from '../config/schema.js';
 import type { Settings } from '../config/sources/renamed.js';
 import { largestPayload } from '../config/validation/cross-validation.js';
 import { MeshError } from '../errors.js';
-import { requestWsEngine } from '../listeners/engine/select.js';
-import { HEADER_SLACK_BYTES } from '../listeners/listeners.js';
-import { raiseHeaderLimitFromThread } from '../listeners/uws.js';
 import { createNodeFrom } from '../node/index.js';
 import type { NodeEvent, NodeOptions, RunningNode } from '../node/running-node.js';
+import { prepareEngine } from '../node/settings/engine.js';
 import { createHandle } from './node-handle.js';
 import type { CreateOptions, Logger, LumeshNode } from './types.js';
 import { invokeUserCallback } from './values.js';
@@ -56,14 +52,6 @@ export async function createNode(
   );
   void running.closed.then(() => watcher.stop());
   return createHandle(running, largestPayload(loaded.config));
-}
-
-async function prepareEngine(engine: CreateOptions['engine'], servers: readonly ServerConfig[]): Promise<void> {
-  if (engine === 'ws') return requestWsEngine();
-  if (engine !== undefined) throw new MeshError('invalid_argument', `engine must be 'ws' or absent, not '${engine}'`);
-  if (isMainThread || servers.every(({ protocol }) => protocol === 'socket')) return;
-  const maxHeaderBytes = Math.max(...servers.map((server) => server.maxHeaderBytes));
-  await raiseHeaderLimitFromThread(maxHeaderBytes + HEADER_SLACK_BYTES);
 }
 
 const noop = (): void => undefined;

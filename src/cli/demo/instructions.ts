@@ -1,8 +1,8 @@
 /** The addresses and the commands to try that `lumesh demo` prints when its nodes are ready. */
 import { relative } from 'node:path';
-import { KEY_OPTIONS, mergeOptions } from '../../access/listener-options.js';
 import type { Loaded } from '../../config/load.js';
 import type { ServerConfig } from '../../config/schema.js';
+import { tokenKeyOf } from '../../node/clients/client-token.js';
 import type { Addresses } from '../../node/running-node.js';
 
 /** The settings that can change the protocol of the first listener, or make it refuse an anonymous subscriber. */
@@ -79,9 +79,9 @@ If you kill a node by its PID, the page reconnects to another one.${tokenStep}
 
 /** Explains how to get a token, if the listener needs one. The demo signs none itself, because its output may be logged. */
 function tokenInstructions(listener: number, { config, file }: Loaded): string {
-  const options = mergeOptions(config.servers[listener], config.clients);
-  if (!KEY_OPTIONS.some((name) => options.has(name))) return '';
-  if (!options.has('token_hmac_secret')) return "\nThe page asks for a token of user 1001 from your tokens' issuer.";
+  const key = tokenKeyOf(config, listener);
+  if (key === 'none') return '';
+  if (key === 'public') return "\nThe page asks for a token of user 1001 from your tokens' issuer.";
   const path = file === undefined ? '' : ` '${relative('.', file).replaceAll("'", "'\\''")}'`;
   return `\nThe page asks for a token, which this command prints:\n  npx lumesh token${path} --sub 1001 --listener ${listener}`;
 }

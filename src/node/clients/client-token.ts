@@ -17,6 +17,13 @@ export interface TokenRequest {
   readonly claims?: Readonly<Record<string, unknown>>;
 }
 
+/** Returns the kind of key with which a listener verifies tokens. Only a secret can also sign them. */
+export function tokenKeyOf({ servers, clients }: Config, listener: number): 'secret' | 'public' | 'none' {
+  const options = mergeOptions(servers[listener], clients);
+  if (options.has('token_hmac_secret')) return 'secret';
+  return KEY_OPTIONS.some((name) => options.has(name)) ? 'public' : 'none';
+}
+
 /** Returns a JWT with the claims that the listener requires. Throws a MeshError if it has no HMAC secret. */
 export async function signClientToken({ servers, clients }: Config, request: TokenRequest): Promise<string> {
   const fail = (text: string) => new MeshError('invalid_argument', `cannot sign a token: ${text}`);
