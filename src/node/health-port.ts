@@ -3,16 +3,22 @@
  * check does not compete with clients or backends.
  */
 import { createServer as createHttpServer, type RequestListener } from 'node:http';
-import { createServer, type Socket } from 'node:net';
+import { createServer, type Server, type Socket } from 'node:net';
 import type { ApiConfig } from '../config/schema.js';
 import { recordDrop } from '../core/monitoring/drop-reasons.js';
 import type { Log, Meter } from '../core/ports.js';
+import { MeshError } from '../errors.js';
 import { healthResponse } from '../listeners/http/health.js';
-import { openServer, settingError } from '../net/listen.js';
+import { openServer, settingError, sharedPortOptions } from '../net/listen.js';
 import { awaitProxyHeader } from '../net/proxy-protocol.js';
 
 /** A further connection replaces the oldest one, so that idle connections cannot keep a health check out. */
 export const MAX_HEALTH_CONNECTIONS = 64;
+/**
+ * Node.js accepts one connection per listening socket in each event-loop iteration. A busy node has only a few iterations per
+ * second, so with one socket, the checks of several load balancers would queue up.
+ */
+const LISTENING_SOCKETS = 16;
 const NOT_FOUND = [404, 'This port serves only GET /healthz and GET /readyz.\n'] as const;
 const WORDING = {
   connection_limit: {
@@ -48,7 +54,7 @@ export async function openHealthPort(
     sockets.delete(socket);
     socket.destroy();
   };
-  const server = createServer((socket) => {
+  const accept = (socket: Socket): void => {
     const [oldest] = sockets;
     if (sockets.size >= MAX_HEALTH_CONNECTIONS) drop(oldest, 'connection_limit');
     sockets.add(socket);
@@ -60,17 +66,36 @@ export async function openHealthPort(
     };
     // A load balancer may send a PROXY header with its checks too. The address in it is unused, so anyone may send one.
     awaitProxyHeader(socket, serve, () => drop(socket, 'proxy_header'));
+  };
+  const servers = await listen(bind, healthPort, accept).catch((error: Error) => {
+    throw settingError('api.healthPort', error);
   });
-  try {
-    await openServer(server, bind, healthPort);
-  } catch (error) {
-    throw settingError('api.healthPort', error as Error);
-  }
-  server.on('error', ({ message }) => log.warn('cannot accept a connection on api.healthPort', { error: message }));
+  for (const server of servers)
+    server.on('error', ({ message }) => log.warn('cannot accept a connection on api.healthPort', { error: message }));
   return () => {
-    server.close();
+    for (const server of servers) server.close();
     for (const socket of sockets) socket.destroy();
   };
+}
+
+/** Listens with several sockets, or with one if Node.js or the operating system cannot share a port between them. */
+async function listen(bind: string, port: number, accept: (socket: Socket) => void): Promise<Server[]> {
+  const listenExclusively = async (): Promise<Server> => {
+    const server = createServer(accept);
+    await openServer(server, bind, port);
+    return server;
+  };
+  // A shared socket would not notice that another node uses the port.
+  (await listenExclusively()).close();
+  const servers = Array.from({ length: LISTENING_SOCKETS }, () => createServer(accept));
+  try {
+    for (const server of servers) await openServer(server, bind, port, sharedPortOptions(bind, port, 'health checks'));
+    return servers;
+  } catch (error) {
+    for (const server of servers) server.close();
+    if (!(error instanceof MeshError)) throw error;
+    return [await listenExclusively()];
+  }
 }
 
 function serveHealth(isReady: () => boolean): RequestListener {

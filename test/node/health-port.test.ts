@@ -1,6 +1,7 @@
 /** The health checks on `api.healthPort`. */
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
+import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { MAX_HEALTH_CONNECTIONS } from '../../src/node/health-port.js';
 import { status } from '../cli/running.js';
@@ -9,6 +10,8 @@ import { joiningNode, loadSettings, startNode } from './cluster.js';
 import { fillPort } from './full-port.js';
 
 const REQUEST = 'GET /readyz HTTP/1.1\r\nHost: node\r\n\r\n';
+const canSharePorts =
+  process.platform === 'linux' && process.versions.node.localeCompare('22.12', 'en', { numeric: true }) > 0;
 
 /** Returns the status and body of the response. The node must close the connection. */
 async function send(port: number, request: string): Promise<string> {
@@ -45,6 +48,17 @@ t.test('Health port: reports a node that is ready and then drains', async (t) =>
       ['\x16\x03\x01', /^400$/],
     ])
       t.match(await send(healthPort, request), expected, JSON.stringify(request.slice(0, 30)));
+  });
+
+  const skip = !canSharePorts && 'sharing a port needs Linux and Node.js 22.12';
+  await t.test('accepts several checks in one event-loop iteration', { skip }, async (t) => {
+    const checks = 60;
+    const responses = [];
+    for (let i = 0; i < checks; i++) void send(healthPort, REQUEST).then((response) => responses.push(response));
+    let iterations = 0;
+    for (; responses.length < checks; iterations++) await setImmediate();
+    t.strictSame(responses, Array(checks).fill('200 ready'));
+    t.ok(iterations < checks, `${iterations} iterations`);
   });
 
   for (const round of [1, 2])
