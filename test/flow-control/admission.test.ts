@@ -251,3 +251,27 @@ t.test('Admission: under a lasting overload, requests with short deadlines compl
   }
   t.ok(inTime > 350, `${inTime} of the last 500 completions were in time`);
 });
+
+t.test('Admission: limits each of two login storms', async (t) => {
+  const { counts, pass, connect } = setup(1);
+  for (const storm of [0, 1]) {
+    connect(200, ignore);
+    t.equal(counts.started, 200 * storm + 128);
+    pass(500);
+    t.equal(counts.started, 200 * (storm + 1), 'unused reservations expire');
+    pass(10_000);
+  }
+});
+
+t.test('Admission: late operations and written bytes stop counting when they end or expire', async (t) => {
+  const { admission, pass } = setup(1);
+  const { requests } = admission;
+  for (const ms of [1000, 10_000, 1000]) {
+    const operation = requests.begin('large', 2 ** 24);
+    pass(600);
+    t.strictSame([requests.isOpen, requests.hasLateWork], [false, true]);
+    pass(ms);
+    requests.end(operation);
+    t.strictSame([requests.isOpen, requests.hasLateWork], [true, false]);
+  }
+});

@@ -175,3 +175,14 @@ t.test('FairScheduler: closes a deferred connection that ended with a partial re
   await nextTurn();
   t.ok(socket.writableEnded);
 });
+
+t.test('FairScheduler: new input gets its full budget in each tick', async (t) => {
+  const clock = { now: 0 };
+  const scheduler = new FairScheduler(() => clock.now);
+  for (const tick of [1, 2]) {
+    const tasks = Array.from({ length: 8 }, () => new Work(clock, 1, 1));
+    for (const task of tasks) scheduler.wake(task);
+    t.equal(tasks.filter(({ done }) => done > 0).length, 5, `tick ${tick}`);
+    await nextTurn();
+  }
+});

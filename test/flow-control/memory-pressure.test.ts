@@ -79,6 +79,11 @@ t.test('MemoryPressure: divides the excess and the free memory among the workers
   t.strictSame(setup({ processes: 2 }).at(920, 9000), { step: 3, history: 190, admits: false, buffers: 10 });
 });
 
+t.test('MemoryPressure: reads the memory use at most every 20 ms', async (t) => {
+  const { at } = setup();
+  t.strictSame([at(500, 0).step, at(830, 0, 19).step, at(830, 0, 1).step, at(920, 0, 19).step], [0, 0, 1, 1]);
+});
+
 t.test('MemoryPressure: does nothing without a reading', async (t) => {
   t.strictSame(setup({ memory: { read: () => null } }).at(990, 30_000), HEALTHY);
 });

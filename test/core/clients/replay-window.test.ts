@@ -88,3 +88,18 @@ t.test('ReplayWindow: a cancelled replay sends nothing more', async (t) => {
   pass(60_000);
   t.equal(link.sent, sent);
 });
+
+t.test('ReplayWindow: limits a client again after each late pong', async (t) => {
+  const { clock, pass } = testClock();
+  let lastId = 0;
+  const window = new ReplayWindow(clock, { requestReceipt: (id) => (lastId = id) });
+  for (const silence of [1, 2]) {
+    for (let i = 0; i < 100; i++) window.whenOpen(() => window.charge(1000));
+    pass(100);
+    t.ok(window.isWaiting, `silence ${silence}`);
+    pass(120_000);
+    t.notOk(window.isWaiting);
+    window.confirm(lastId);
+    pass(120_000);
+  }
+});

@@ -73,6 +73,22 @@ t.test('CallbackThrottle: flooding clients get nearly all the time on an otherwi
   t.ok(part > 0.95, `callbacks got ${part} of the time`);
 });
 
+t.test('CallbackThrottle: a new connection gets its full share after the run queue was served', async (t) => {
+  const throttle = new CallbackThrottle(
+    () => {},
+    DEFAULT_THROTTLE,
+    () => 0,
+  );
+  for (const handle of [1, 2]) {
+    const state = new ConnectionState({} as ScriptConnection, handle);
+    let started = 0;
+    while (throttle.tryStart(state)) started++;
+    t.equal(started, DEFAULT_THROTTLE.share);
+    throttle.queue(state);
+    await new Promise(setImmediate);
+  }
+});
+
 t.test('CallbackThrottle: each tick gets the full time after one that overran', async (t) => {
   let now = 0;
   const throttle = new CallbackThrottle(

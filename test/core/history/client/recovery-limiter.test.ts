@@ -35,7 +35,7 @@ t.test('RecoveryLimiter: runs eight recoveries at a time and starts the rest in 
 
 t.test('RecoveryLimiter: starts nothing while the send buffer is full and polls it with one timer', async (t) => {
   let room = false;
-  const { started, timers, later } = setup(() => room);
+  const { queue, subscriber, started, timers, later } = setup(() => room);
   t.strictSame(started, []);
   t.equal(timers.length, 1);
   later();
@@ -44,6 +44,12 @@ t.test('RecoveryLimiter: starts nothing while the send buffer is full and polls 
   room = true;
   later();
   t.equal(started.length, 8);
+  room = false;
+  queue.release(subscriber);
+  t.strictSame([started.length, timers.length], [8, 1], 'it polls again when the buffer is full again');
+  room = true;
+  later();
+  t.equal(started.length, 9);
 });
 
 t.test('RecoveryLimiter: cancels a queued recovery', async (t) => {
