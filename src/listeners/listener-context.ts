@@ -238,6 +238,8 @@ export class ListenerContext<Script extends ServerScript> {
       const lastTransformed = this.script.publication(message);
       this.lastMessage = message;
       this.lastTransformed = lastTransformed;
+      if (lastTransformed === null || lastTransformed === 'skipped')
+        this.observer.notFormatted(message, lastTransformed ?? 'failed');
     }
     if (this.lastTransformed === null) this.drop('on_publish_failed');
     return this.lastTransformed === 'skipped' ? null : this.lastTransformed;

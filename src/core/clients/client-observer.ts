@@ -64,11 +64,19 @@ export interface ClientObserver {
   disconnected(client: ObservedClient, disconnect: Disconnect): void;
   /** Called before an open connection loses its user or gets another one. */
   loggedOut(client: ObservedClient): void;
+  /** Called once for a message for which `on_publish` has returned nothing or has failed. */
+  notFormatted(message: Message, miss: 'skipped' | 'failed'): void;
   /** Null unless a trace is running, so that tracing costs nothing at other times. */
   readonly tracer: ClientTracer | null;
 }
 
-export const NO_OBSERVER: ClientObserver = { refused() {}, disconnected() {}, loggedOut() {}, tracer: null };
+export const NO_OBSERVER: ClientObserver = {
+  refused() {},
+  disconnected() {},
+  loggedOut() {},
+  notFormatted() {},
+  tracer: null,
+};
 
 const SUBSCRIBE_REFUSALS: Partial<Record<keyof typeof SUBSCRIBE_ERRORS, Refusal['reason']>> = {
   timeout: 'unavailable',

@@ -3,9 +3,11 @@
 import { isInternalChannel } from '../../core/channels/internal-names.js';
 import type { ClientIdentity, ClientObserver, Disconnect, ObservedClient } from '../../core/clients/client-observer.js';
 import type { Refusal } from '../../core/clients/client-refusal.js';
+import type { Message } from '../../core/message/message.js';
 import type { Meter } from '../../core/ports.js';
 import { hostOf } from '../settings/advertise.js';
 import { safeText } from './client-text.js';
+import { summarizeMiss } from './publish-summary.js';
 import { RefusalLog } from './refusal-log.js';
 import type { Records } from './timeline/records.js';
 import type { Tracer } from './tracer.js';
@@ -64,6 +66,10 @@ export class NodeObserver implements ClientObserver {
       .map((name) => (isInternalChannel(name) ? '' : `${name}\n`))
       .join('');
     this.record(client, { reason: 'server', text: 'logged out or changed to another user' }, channels);
+  }
+
+  notFormatted(message: Message, miss: 'skipped' | 'failed'): void {
+    this.records.addPublish(Date.now(), message.channel, summarizeMiss(message, miss));
   }
 
   private record(client: ObservedClient, { reason, text }: Explanation, channels: string): void {

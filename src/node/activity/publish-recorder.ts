@@ -35,8 +35,8 @@ export class PublishRecorder implements PublishObserver {
     const { records, tracer } = this.targets;
     const isLarge = channels.length > MAX_RECORDED_CHANNELS;
     const names = isLarge ? [] : channels.filter((name): name is string => typeof name === 'string' && name !== '');
-    const subject = isLarge ? ` for ${channels.length} channels` : names.length === 0 ? ' for an unknown channel' : '';
-    const text = `publish call${address ? ` from ${addressText(address)}` : ''}${subject} refused: ${cause}`;
+    const call = `publish call${address ? ` from ${addressText(address)}` : ''} refused: ${cause}`;
+    const text = names.length > 0 ? call : `possibly unrelated (channel not recorded): ${call}`;
     for (const name of names.length === 0 ? [''] : new Set(names)) {
       const channel = name.slice(0, MAX_REFUSED_NAME_LENGTH);
       records.addFailure(Date.now(), { ...BACKEND, channel, reason, text });

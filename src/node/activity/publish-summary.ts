@@ -1,5 +1,6 @@
 /** Reduces a publish to a few numbers, and describes them to operators. They contain no message data. */
 import type { Outgoing } from '../../core/mesh/publish.js';
+import type { Message } from '../../core/message/message.js';
 import type { WriteSuccess } from '../../core/message/outcome.js';
 import type { PublishKind } from '../../core/monitoring/publish-observer.js';
 import { counted, type Explanation } from './wording.js';
@@ -23,6 +24,8 @@ const COPY = 64;
 const UNCOUNTED = 128;
 const DUPLICATE = 256;
 const UNCONFIRMED = 512;
+const HOOK_SKIPPED = 1024;
+const HOOK_FAILED = 2048;
 
 const KIND_FLAGS = { plain: NO_HISTORY, stored: 0, unstored: SKIPS_HISTORY, map: MAP_WRITE, copy: COPY };
 const [SPACE, QUOTE, OPEN_BRACE, CLOSE_BRACE, OPEN_BRACKET, CLOSE_BRACKET] = Buffer.from(' "{}[]');
@@ -57,6 +60,14 @@ export function summarize(flags: number, bytes: number, result: WriteSuccess | n
   return { flags: flags | outcome, bytes, sent: result.success, unsent: result.fail, offset };
 }
 
+/** Summarizes a message that `on_publish` has not formatted on this node. */
+export function summarizeMiss({ data }: Message, miss: 'skipped' | 'failed'): PublishSummary {
+  return { flags: miss === 'skipped' ? HOOK_SKIPPED : HOOK_FAILED, bytes: data.length, sent: 0, unsent: 0, offset: 0 };
+}
+
+export const eventOf = ({ flags }: PublishSummary): 'publish' | 'delivery' =>
+  flags & (HOOK_SKIPPED | HOOK_FAILED) ? 'delivery' : 'publish';
+
 export function describePublish(summary: PublishSummary): Explanation {
   const { flags, bytes } = summary;
   const kind = flags & MAP_WRITE ? 'map write, ' : flags & COPY ? 'forwarded message or dead letter, ' : '';
@@ -67,6 +78,8 @@ export function describePublish(summary: PublishSummary): Explanation {
 }
 
 function describeOutcome({ flags, sent, unsent, offset }: PublishSummary): Explanation {
+  if (flags & HOOK_SKIPPED) return { reason: 'skipped', text: 'not sent, because on_publish returned nothing' };
+  if (flags & HOOK_FAILED) return { reason: 'failed', text: 'not sent, because on_publish failed' };
   if (flags & DUPLICATE)
     return { reason: 'duplicate', text: 'not sent, because an earlier publish had the same idempotency key' };
   if (flags & UNCOUNTED) return { reason: '', text: 'subscribers not counted, because the publisher did not wait' };

@@ -333,11 +333,11 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     await page.getByRole('button', { name: 'Start' }).click();
     const { id } = await (await started).json();
     await page.getByText(/^Tracing user max for another/).waitFor();
-    const past = /4001 <i>bye<\/i> after .*subscribed to user:max.*7 bytes, not JSON; sent to 1 subscriber.*connect/s;
+    const past = /4001 <i>bye<\/i>; .*subscribed to user:max.*7 bytes, not JSON; sent to 1 subscriber.*connect/s;
     t.match(await page.locator('#trace-events').innerText(), /disconnect.*<b>staff<\/b>/s);
     await page.getByLabel('Show messages').check();
     t.match(await page.locator('#trace-events').innerText(), past, 'a new trace starts with the past events');
-    t.match(await page.locator('#trace-notes').innerText(), /cover the last 30.0 min.*started or restarted/s);
+    t.match(await page.locator('#trace-notes').innerText(), /cover only the last.*started or restarted/s);
     t.strictSame(browserErrors, []);
     await page.reload();
     const hasEnded = async () => JSON.parse(await post(node, '/v2/traces.read', { id })).nextCursor === null;

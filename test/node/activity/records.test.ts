@@ -56,7 +56,14 @@ t.test('Records: a user without events learns that the table was overwritten', a
   for (let i = 0; i < 1000; i++) records.addPublish(3, `other:${i}`, SENT);
   const found = messages(records, { user: 'ann' });
   t.strictSame(found.own, []);
-  const complete = { connections: new Map(), silent: [], outdated: [], departed: [], omitted: 0, lacksChannels: false };
+  const complete = {
+    connections: new Map([['node-1', { ...connections(records, { user: 'ann' }), uptimeMs: 90_000 }]]),
+    silent: [],
+    outdated: [],
+    departed: [],
+    omitted: 0,
+    lacksChannels: false,
+  };
   t.strictSame(notesOn({ ...complete, periodMs: 60_000, messages: new Map([['node-1', found]]) }).slice(0, -1), [
     'The records of 1 node cover the last 60.0 s, with these exceptions.',
     'Other publishes may be missing: on node-1, 100% of their table goes back only about 1.0 s.',

@@ -21,7 +21,12 @@ const NEVER_RECORDED =
 
 export function notesOn(findings: Findings): string[] {
   const gaps = [...nodeGaps(findings), ...recordGaps(findings)].filter((gap) => gap !== false);
-  const reach = `The records of ${counted(findings.messages.size, 'node')} cover the last ${duration(findings.periodMs)}`;
+  const longestUptimeMs = Math.max(0, ...[...findings.connections.values()].map(({ uptimeMs }) => uptimeMs));
+  const period =
+    longestUptimeMs < findings.periodMs
+      ? `only the last ${duration(longestUptimeMs)}`
+      : `the last ${duration(findings.periodMs)}`;
+  const reach = `The records of ${counted(findings.messages.size, 'node')} cover ${period}`;
   return [gaps.length === 0 ? `${reach}.` : `${reach}, with these exceptions.`, ...gaps, NEVER_RECORDED];
 }
 

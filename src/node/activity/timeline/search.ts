@@ -7,7 +7,7 @@ import { type Pattern, patternOf } from '../../../core/channels/pattern.js';
 import type { ObservedClient } from '../../../core/clients/client-observer.js';
 import { hostOf } from '../../settings/advertise.js';
 import { ELLIPSIS, safeText } from '../client-text.js';
-import { describePublish } from '../publish-summary.js';
+import { describePublish, eventOf } from '../publish-summary.js';
 import type { RecordedEvent } from '../trace.js';
 import { namedAfter } from '../user-channels.js';
 import { describeClient, describeSubscriptions, detailsOf, duration } from '../wording.js';
@@ -99,7 +99,7 @@ export function* findConnections(
     const { client, user, loginAt, reason } = closed;
     if (at < period.from || loginAt > period.to || (at > period.to && listed.has(client))) return;
     events.add({ ...BLANK, at: loginAt, event: 'connect', client, user, text: describeClient(closed) });
-    const text = `${closed.text} after ${duration(at - loginAt)}; ${describeSubscriptions(names)}`;
+    const text = `${closed.text}; connected for ${duration(at - loginAt)}; ${describeSubscriptions(names)}`;
     if (at <= period.to) events.add({ ...BLANK, at, event: 'disconnect', client, user, reason, text });
   });
   const leads = { channels: [...channels], hosts: [...hosts], lacksChannels };
@@ -125,7 +125,7 @@ export function* findMessages(
     const publish = readPublish(record);
     const { channel } = publish;
     const list = filter.listOf(channel, key);
-    if (list !== null) lists[list].add({ ...BLANK, at, event: 'publish', channel, ...describePublish(publish) });
+    if (list !== null) lists[list].add({ ...BLANK, at, event: eventOf(publish), channel, ...describePublish(publish) });
   });
   const userKey = fingerprint(target.user);
   let anonymousRefusals = 0;
@@ -159,7 +159,7 @@ export function* findMessages(
 
 function lossesOf(records: Records, user: string, channels: ReadonlyMap<number, string>, period: Period): Loss[] {
   const { connections, publishes, failures } = records;
-  const times = new Map([['refused calls for unknown channels', failures.completeSince(fingerprint(''))]]);
+  const times = new Map([['possibly unrelated publish calls', failures.completeSince(fingerprint(''))]]);
   if (user !== '') {
     times.set('connections', connections.completeSince(fingerprint(user)));
     times.set('refusals', failures.completeSince(fingerprint(user)));

@@ -80,7 +80,7 @@ t.test('Timeline: lists publish calls whose channel is unknown, and quotes neith
     events.map(({ reason }) => reason),
     ['not_authorised', 'invalid_argument', 'not_authorised', 'not_authorised'],
   );
-  t.match(events[0].text, /^publish call from 127.0.0.1 for an unknown channel refused: /);
+  t.match(events[0].text, /^possibly unrelated .* publish call from 127.0.0.1 refused: /);
   t.notMatch(JSON.stringify(events), /private/);
 });
 

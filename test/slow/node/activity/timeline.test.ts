@@ -73,7 +73,10 @@ t.test('Timeline: merges a closed connection with the publishes that entered at 
     'publish room.stored: 7 bytes, not JSON; stored at offset 1; sent to 1 subscriber',
     'publish user.1001: 13 bytes; sent to 0 subscribers, and the channel has no history',
   ]);
-  t.match(found[3], /^disconnect : closed by the client after [\d.]+ s; subscribed to user:1001, room.stored$/);
+  t.match(
+    found[3],
+    /^disconnect : closed by the client; connected for [\d.]+ s; subscribed to user:1001, room.stored$/,
+  );
   const [{ client }] = (await past({ user: '1001' })).events;
   for (const target of [{ client }, { channel: 'room.stored' }])
     t.match(await lines(target, 3), [/^connect/, /^publish room.stored/, /^disconnect/]);
@@ -89,13 +92,13 @@ t.test('Timeline: records the subscriptions and the end of a connection in every
   const stream = await fetch(`http://${ports[WEBSOCKET]}/sse?channel=room.a&token=${await sign({ sub: 'bob' })}`);
   await call('tokens.revoke', { user: 'bob' });
   await stream.text();
-  t.match(await lines({ user: 'bob' }, 2), [/sse/, /4401 the token was revoked .* subscribed to room.a$/]);
+  t.match(await lines({ user: 'bob' }, 2), [/sse/, /4401 the token was revoked; .* subscribed to room.a$/]);
 
   const socket = connectTcp(Number(ports[TCP].split(':')[1]), '127.0.0.1');
   socket.write(`login ${await sign({ sub: 'cat' })}\n`);
   await once(socket, 'data');
   socket.end();
-  t.match(await lines({ user: 'cat' }, 2), [/tcp/, /closed by the client or a proxy .* no subscriptions$/]);
+  t.match(await lines({ user: 'cat' }, 2), [/tcp/, /closed by the client or a proxy; .* no subscriptions$/]);
 
   const pusher = await Client.open(ports[PUSHER], '/app/key?protocol=7');
   await pusher.text();
@@ -132,6 +135,7 @@ t.test('Trace: a message that on_publish skips is not reported as a script error
     reason: 'skipped',
     text: /on_publish returned nothing/,
   });
+  t.match((await past({ user: 'eve' })).events.at(-1), { node: 'gateway', event: 'delivery', reason: 'skipped' });
   t.match(await metrics(), 'lumesh_drops_total{reason="on_publish_failed"} 0\n');
 });
 
@@ -205,6 +209,6 @@ t.test('lumesh watch --since: prints past events as text, and refuses an invalid
   const { stdout, stderr } = await promisify(execFile)(NODE, [...args, '30m']);
   t.match(stdout, /gateway +disconnect .* closed by the client: 4000 \S+\[2J/);
   t.notOk(stdout.includes('\u001b'));
-  t.match(stderr, /cover the last 30.0 min/);
+  t.match(stderr, /cover only the last/);
   await t.rejects(promisify(execFile)(NODE, [...args, '25h']), /expected a duration from 1s to 24h/);
 });
