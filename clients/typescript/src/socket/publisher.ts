@@ -104,7 +104,7 @@ class SocketPublisher {
     if (this.hasWarned) return;
     this.hasWarned = true;
     console.warn(
-      `lumesh-client: publishes use HTTP until a WebSocket to ${this.url.replace(/^http/, 'ws')}/ws/v2 can be opened; check that each proxy forwards the Upgrade header, and that the node has not reached api.maxConnections`,
+      `lumesh-client: publishes use HTTP until a WebSocket to ${this.url.replace(/^http/, 'ws')}/ws/v2 can be opened; check that each proxy forwards the Upgrade header, and that the node is neither overloaded nor at api.maxConnections`,
     );
   }
 }
