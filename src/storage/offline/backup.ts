@@ -104,7 +104,10 @@ async function copy(
     for (let page = await source.next(); page.length > 0; page = await source.next()) {
       const reader = new ByteReader(page);
       const records = reader.list(() => [toBuffer(reader.bytes()), toBuffer(reader.bytes())]);
-      await database.batch(records.map(([key, value]) => ({ type: 'put', key, value })));
+      // A chained batch costs less CPU time than an array of operations.
+      const batch = database.batch();
+      for (const [key, value] of records) batch.put(key, value);
+      await batch.write();
       if (records.length === 0 && !reader.isAtEnd) await files.add(readPart(reader));
       progress.advance(page.length);
     }
