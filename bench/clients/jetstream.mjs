@@ -4,17 +4,21 @@ import { connect } from 'node:net';
 const INBOX = 'inbox.';
 
 /**
- * Opens a connection. `send(subject, payload, id)` buffers a request until `flush`, and `onResponse(id, response)`
- * receives the parsed response.
+ * Opens a connection. `send(subject, payload, id, messageId)` buffers a request until `flush`, and
+ * `onResponse(id, response)` receives the parsed response. A message ID requires `headers`.
  */
-export function openRequester(port) {
+export function openRequester(port, { headers = false } = {}) {
   const socket = connect({ port, host: '127.0.0.1', noDelay: true }).setEncoding('latin1');
   let batch = '';
   let input = '';
   const requester = {
     onResponse: () => {},
-    send(subject, payload, id) {
-      batch += `PUB ${subject} ${INBOX}${id} ${payload.length}\r\n${payload}\r\n`;
+    send(subject, payload, id, messageId) {
+      if (messageId === undefined) batch += `PUB ${subject} ${INBOX}${id} ${payload.length}\r\n${payload}\r\n`;
+      else {
+        const header = `NATS/1.0\r\nNats-Msg-Id: ${messageId}\r\n\r\n`;
+        batch += `HPUB ${subject} ${INBOX}${id} ${header.length} ${header.length + payload.length}\r\n${header}${payload}\r\n`;
+      }
     },
     flush() {
       socket.write(batch, 'latin1');
@@ -38,6 +42,6 @@ export function openRequester(port) {
         else if (line.startsWith('-ERR')) throw new Error(`NATS refused a command: ${line}`);
       }
     });
-    socket.write(`CONNECT {"verbose":false,"pedantic":false,"headers":false}\r\nSUB ${INBOX}* 1\r\nPING\r\n`);
+    socket.write(`CONNECT {"verbose":false,"pedantic":false,"headers":${headers}}\r\nSUB ${INBOX}* 1\r\nPING\r\n`);
   });
 }

@@ -1,5 +1,5 @@
 /** Publishers for the scenarios with durable history. A `writer` comes from systems/durable.mjs. */
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomUUID } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { sleep } from './fanout.mjs';
@@ -20,6 +20,9 @@ export function randomPayloads(bytes) {
   };
 }
 export const smallPayload = randomPayloads(128);
+
+/** Returns a random idempotency key with the prefix and length of those that lumesh-client sends. */
+export const newRetryKey = () => `lumesh-retry:${randomUUID().slice(-20)}`;
 
 /**
  * Publishes to the channels in turn, with `window` messages in flight, while `hasMore(sent)` is true. Resolves with the
@@ -122,15 +125,15 @@ export function retrying(writer) {
   const pending = new Map();
   const outer = {
     ...writer,
-    send(channel, payload, id) {
-      pending.set(id, [channel, payload]);
-      writer.send(channel, payload, id);
+    send(channel, payload, id, key) {
+      pending.set(id, [channel, payload, id, key]);
+      writer.send(channel, payload, id, key);
     },
   };
   writer.onResult = async (id, error, offset) => {
     if (error === null) return pending.delete(id) && outer.onResult(id, null, offset);
     await sleep(RETRY_MS);
-    writer.send(...pending.get(id), id);
+    writer.send(...pending.get(id));
     writer.flush();
   };
   return outer;

@@ -7,20 +7,20 @@ import { copyFileSync, linkSync, mkdirSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path';
 
 const REPLICAS = 3;
-const MESSAGE_BYTES = 128;
 /** By default, this many messages of a channel share a record. Under real traffic, these are the ones that share a sync. */
 const MESSAGES_PER_RECORD = 100;
 const MESSAGES_PER_BATCH = 10_000;
+const PAYLOADS = 10_000;
 const EPOCH = 'filled-10000001';
 
 const ignore = () => {};
 const log = { debug: ignore, info: ignore, warn: console.error, error: console.error };
 
-export async function withStore(directory, use) {
+export async function withStore(directory, use, options = {}) {
   // dist/src exists only after a build, and `--list` must work without one.
   const { openStore } = await import('../../dist/src/storage/open-store.js');
   const meter = { count: ignore, observe: ignore };
-  const store = await openStore({ directory, minFreeBytes: 0, eraseSeconds: 86_400, log, meter });
+  const store = await openStore({ directory, minFreeBytes: 0, eraseSeconds: 86_400, log, meter, ...options });
   try {
     return await Promise.race([use(store), store.failed.then(() => Promise.reject(store.failure))]);
   } finally {
@@ -34,6 +34,7 @@ const write = (store, node, changes) => new Promise((resolve) => store.write({ n
  * `channels` yields `[name, number of messages]`. `rule` has the `size` and `ttlSeconds` of their history rule, and can
  * set `separateMessages`, the number of each channel's oldest messages that have a record each. With `compacts`, the
  * database ends up as it is after an erasure. `attachmentOf(name)` returns the `name` and `value` of an attachment.
+ * `messageBytes` is the size of a payload, and `newKey()` returns the idempotency key of a message.
  */
 export async function fillStores(directories, channels, rule) {
   if (directories.length > REPLICAS) return fillShares(directories, [...channels], rule);
@@ -79,13 +80,19 @@ async function fillShares(directories, channels, rule) {
     });
 }
 
-async function fill(store, channels, { size, ttlSeconds, separateMessages = 0, attachmentOf }) {
+/** Returns a function that creates the entry with a given sequence number. */
+function entryFactory({ messageBytes = 128, newKey = () => '' }, time) {
+  const text = Buffer.from(randomBytes(PAYLOADS * messageBytes).toString('base64'));
+  const payloads = Array.from({ length: PAYLOADS }, (_, i) => text.subarray(i * messageBytes, (i + 1) * messageBytes));
+  return (seq) => ({ key: newKey(), by: 1, seq, binary: false, data: payloads[seq % PAYLOADS], headers: '', time });
+}
+
+async function fill(store, channels, rule) {
+  const { size, ttlSeconds, separateMessages = 0, attachmentOf } = rule;
   const { rosters, clock } = store.node;
   if (rosters.unsettled.length > 0) throw new Error('cannot fill the stores, because their roster has not settled');
   const { time } = clock;
-  const text = Buffer.from(randomBytes(1 << 20).toString('base64'));
-  const payloads = Array.from({ length: 10_000 }, (_, i) => text.subarray(i * MESSAGE_BYTES, (i + 1) * MESSAGE_BYTES));
-  const entryAt = (seq) => ({ key: '', by: 1, seq, binary: false, data: payloads[seq % 10_000], headers: '', time });
+  const entryAt = entryFactory(rule, time);
   const headAt = (lastOffset) => ({
     term: rosters.settled.number,
     epochHistory: [{ epoch: EPOCH, from: 1, unverified: false }],

@@ -26,6 +26,7 @@ import { httpPublish } from './http-publish.mjs';
 import { inboxMessages } from './inbox-messages.mjs';
 import { INBOXES } from './inboxes.mjs';
 import { isolation } from './isolation.mjs';
+import { largeInboxes } from './large-inboxes.mjs';
 import { latestOnly } from './latest-only.mjs';
 import { LIVE_ROOM } from './live-room.mjs';
 import { maps } from './maps.mjs';
@@ -57,6 +58,7 @@ export const SCENARIOS = {
   maps,
   ...DURABLE_PUBLISHES,
   ...INBOXES,
+  'inboxes-large': largeInboxes,
   erasure,
   ...DEVICE_SCENARIOS,
   'publish-pauses': publishPauses,

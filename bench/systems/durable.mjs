@@ -1,6 +1,7 @@
 /**
  * Starts three nodes that sync every message to three disks, on lumesh or NATS JetStream. `writer()` opens a connection
- * with `send(channel, payload, id)`, `flush()` and `onResult(id, error, offset)`, where `channel` is a number.
+ * with `send(channel, payload, id, key)`, `flush()` and `onResult(id, error, offset)`, where `channel` is a number and
+ * `key` is an optional idempotency key.
  */
 import { openRequester } from '../clients/jetstream.mjs';
 import { RawClient, textFrame } from '../clients/websocket.mjs';
@@ -31,8 +32,9 @@ export async function openLumeshWriter(port) {
   const client = await RawClient.open({ port, path: '/ws/v1' });
   let batch = [];
   const writer = {
-    send(channel, payload, id) {
-      batch.push(textFrame(`{"m":"mesh.publish","p":{"c":"orders.${channel}","d":"${payload}"},"i":${id}}`));
+    send(channel, payload, id, key) {
+      const keyField = key === undefined ? '' : `,"idempotencyKey":"${key}"`;
+      batch.push(textFrame(`{"m":"mesh.publish","p":{"c":"orders.${channel}","d":"${payload}"${keyField}},"i":${id}}`));
     },
     flush() {
       client.write(Buffer.concat(batch));
@@ -94,9 +96,9 @@ async function createStream(admin, name, size) {
 }
 
 async function openJetStreamWriter(port, streams) {
-  const requester = await openRequester(port);
+  const requester = await openRequester(port, { headers: true });
   const writer = {
-    send: (channel, payload, id) => requester.send(`orders${channel % streams}.${channel}`, payload, id),
+    send: (channel, payload, id, key) => requester.send(`orders${channel % streams}.${channel}`, payload, id, key),
     flush: requester.flush,
     close: requester.close,
   };
