@@ -1,17 +1,30 @@
 # The base image must use glibc, because uWebSockets.js has no binaries for musl (Alpine).
-FROM node:24-trixie-slim AS build
+FROM node:24-trixie-slim AS packages
 WORKDIR /app
 COPY package.json package-lock.json ./
 # The binary of uWebSockets.js is an optional dependency, which npm skips without an error if its download fails. The
 # check is part of this step, so that Docker does not cache an incomplete installation.
 RUN npm ci --ignore-scripts && { node -e "require('uWebSockets.js')" \
   || { echo 'npm did not install the uWebSockets.js binary. Check the connection to the registry, and build again.' >&2; exit 1; }; }
+
+# Compiles LevelDB with a patch that reduces the writes of a large store (docs/internals/dependencies.md). Docker repeats this
+# only if the base image or one of the copied files has changed.
+FROM node:24-trixie-slim AS leveldb
+RUN apt-get update && apt-get install --yes --no-install-recommends g++ make python3
+WORKDIR /app
+COPY --from=packages /app/node_modules/classic-level node_modules/classic-level
+COPY --from=packages /app/node_modules/napi-macros node_modules/napi-macros
+COPY bin/patch-leveldb.js patch-leveldb.mjs
+RUN node patch-leveldb.mjs
+
+FROM packages AS build
 COPY tsconfig.json ./
 COPY scripts ./scripts
 COPY src ./src
 # Source maps, type declarations and the tests of dependencies are not needed at run time.
 RUN npm run bundle && npm prune --omit=dev --ignore-scripts \
   && find dist node_modules -type f \( -name '*.map' -o -name '*.ts' -o -name '*.[cm]ts' -o -path '*/hashring/tests/*' \) -delete
+COPY --from=leveldb /app/node_modules/classic-level/build node_modules/classic-level/build
 
 FROM node:24-trixie-slim
 WORKDIR /app

@@ -358,6 +358,13 @@ test('Image: lumesh outbox becomes healthy, delivers a row and stops with code 0
   t.equal(await sh(`docker stop ${relay} >/dev/null && docker inspect --format '{{.State.ExitCode}}' ${relay}`), '0');
 });
 
+test('Image: has the patched LevelDB and no compiler', async (t) => {
+  const script = `const database = new (require("classic-level").ClassicLevel)("/tmp/db");
+    database.open().then(() => console.log(database.getProperty("leveldb.lookup-compaction")))`;
+  t.equal(await sh(`docker run --rm --entrypoint node lumesh --eval '${script}'`), 'off');
+  t.equal(await sh(`docker run --rm --entrypoint sh lumesh -c 'command -v g++ || echo none'`), 'none');
+});
+
 test("Image: the smoke tests pass on the base image's Node.js", async (t) => {
   const [, base] = /^FROM (\S+)/m.exec(project.read('Dockerfile'))!;
   const script = 'cp -r /source /app && cd /app && npm ci --ignore-scripts && npm run test:smoke';

@@ -83,7 +83,13 @@ export class NodeProcess {
     if (this.preload !== '') execArgv.push('--import', `data:text/javascript,${this.preload}`);
     const isEarlierRelease = this.program !== MAIN && this.program !== RELEASED_MAIN;
     const hasRealTimeouts = isEarlierRelease || flags.some((flag) => flag.startsWith('cluster.profile='));
-    const env = { PATH: process.env.PATH, LUMESH_CONFIG: this.configFile, ...(!hasRealTimeouts && this.timeouts) };
+    const { PATH, CLASSIC_LEVEL_PREBUILD } = process.env;
+    const env = {
+      PATH,
+      CLASSIC_LEVEL_PREBUILD,
+      LUMESH_CONFIG: this.configFile,
+      ...(!hasRealTimeouts && this.timeouts),
+    };
     const options = { silent: true, execPath: NODE, execArgv, env };
     // A node prefers the scripts in its working directory, so each build runs in its own root.
     const cwd = resolvePath(this.program, '../..');

@@ -2,7 +2,7 @@
 import { stringify } from 'yaml';
 
 /** These variables change what the tests do, so the command that repeats a test must set them too. */
-const VARIABLES = ['SEED', 'TEST_ENGINE', 'GLIBC_TUNABLES'];
+const VARIABLES = ['SEED', 'TEST_ENGINE', 'GLIBC_TUNABLES', 'CLASSIC_LEVEL_PREBUILD'];
 const MAX_ASSERTIONS_PER_FAILURE = 3;
 const MAX_LINES_PER_ASSERTION = 50;
 const MAX_LINE_LENGTH = 400;

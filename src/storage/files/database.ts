@@ -57,6 +57,9 @@ export async function readDiagnostics(path: string): Promise<string> {
   return isSafeForFopen(path) ? readFile(join(path, 'LOG'), 'utf8') : '';
 }
 
+/** Returns true if LevelDB was built by bin/patch-leveldb.js, so that lookups start no compactions. */
+export const isPatched = (database: Database): boolean => database.getProperty('leveldb.lookup-compaction') === 'off';
+
 /** Returns the levels that have tables, with their sizes rounded to a MiB. */
 export function levelsOf(database: Database): { readonly level: number; readonly bytes: number }[] {
   const rows = database.getProperty('leveldb.stats').matchAll(/^ *(\d) +[1-9]\d* +(\d+) /gm);

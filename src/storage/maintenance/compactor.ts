@@ -6,7 +6,7 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Log } from '../../core/ports.js';
-import { type Database, levelsOf, tablesOf } from '../files/database.js';
+import { type Database, isPatched, levelsOf, tablesOf } from '../files/database.js';
 import { namesIn, unlessMissing } from '../files/files.js';
 import { FIRST_KEY, type KeySpan } from '../records/keys.js';
 import type { FreeSpace } from './free-space.js';
@@ -29,6 +29,8 @@ const POLL_MS = 100;
 /** A table that has not been written for this long is complete. */
 const COMPLETE_MS = 5000;
 const MAX_MEASURE_ATTEMPTS = 3;
+/** From this size, the compactions that lookups start in an unpatched LevelDB can cause most of the writes. */
+const LARGE_STORE_BYTES = 256 * MIB;
 
 export class Compactor {
   /** The size of the database's files at the last measurement, and the part of it that is in LevelDB's logs. */
@@ -41,6 +43,7 @@ export class Compactor {
   /** Resolves when the slices that have been requested have ended. Two passes can run at once, and they take turns. */
   private turn: Promise<unknown> = Promise.resolve();
   private hasWarned = false;
+  private hasCheckedBuild = false;
   private isChanged = true;
   /** The sizes of the tables that were complete at the last measurement. A table never changes afterwards. */
   private tableSizes = new Map<string, number>();
@@ -107,7 +110,17 @@ export class Compactor {
     this.isChanged ||= bytes !== this.bytes;
     this.bytes = bytes;
     this.logBytes = logBytes;
+    if (bytes >= LARGE_STORE_BYTES && !this.hasCheckedBuild) this.checkBuild();
     return true;
+  }
+
+  private checkBuild(): void {
+    this.hasCheckedBuild = true;
+    if (isPatched(this.database)) return;
+    this.log.warn(
+      'with a store of this size, the LevelDB that npm installs can write ten times more than necessary; run `lumesh storage patch-leveldb` and restart the node, or use the Docker image',
+      { storeBytes: this.bytes },
+    );
   }
 
   /**
