@@ -10,12 +10,16 @@ RUN npm ci --ignore-scripts && { node -e "require('uWebSockets.js')" \
 # Compiles LevelDB with a patch that reduces the writes of a large store (docs/internals/dependencies.md). Docker repeats this
 # only if the base image or one of the copied files has changed.
 FROM node:24-trixie-slim AS leveldb
-RUN apt-get update && apt-get install --yes --no-install-recommends g++ make python3
+# Some builders can reach only an npm registry. They get the prebuilt LevelDB, unless this argument has a value.
+ARG REQUIRE_LEVELDB_PATCH=
+RUN if apt-get update --error-on=any; then apt-get install --yes --no-install-recommends g++ make python3; \
+  else test -z "$REQUIRE_LEVELDB_PATCH"; fi
 WORKDIR /app
 COPY --from=packages /app/node_modules/classic-level node_modules/classic-level
 COPY --from=packages /app/node_modules/napi-macros node_modules/napi-macros
 COPY bin/patch-leveldb.js patch-leveldb.mjs
-RUN node patch-leveldb.mjs
+RUN if command -v g++; then node patch-leveldb.mjs; else mkdir node_modules/classic-level/build \
+  && echo 'WARNING: LevelDB is not patched, because the Debian mirror with the compiler is unreachable.' >&2; fi
 
 FROM packages AS build
 COPY tsconfig.json ./

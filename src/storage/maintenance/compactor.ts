@@ -118,7 +118,7 @@ export class Compactor {
     this.hasCheckedBuild = true;
     if (isPatched(this.database)) return;
     this.log.warn(
-      'with a store of this size, the LevelDB that npm installs can write ten times more than necessary; run `lumesh storage patch-leveldb` and restart the node, or use the Docker image',
+      'with a store of this size, the LevelDB that npm installs can write ten times more than necessary; run `lumesh storage patch-leveldb` and restart the node, or build the image with REQUIRE_LEVELDB_PATCH=1',
       { storeBytes: this.bytes },
     );
   }
