@@ -437,6 +437,10 @@ function storage(root: Command): void {
     .action(async (given, { format }) =>
       (await import('./storage/downgrade.js')).downgradeStorage(given, print, printError, format),
     );
+  group
+    .command('patch-leveldb')
+    .description('compile LevelDB with a patch that reduces the disk writes of a large store')
+    .action(async () => (await import('./storage/patch-leveldb.js')).patchLevelDb());
 }
 
 function outbox(root: Command): void {
