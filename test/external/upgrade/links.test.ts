@@ -34,7 +34,7 @@ const TOPICS: Record<string, readonly string[]> = {
   'reference/configuration.md': ['cluster.seeds'],
   'reference/limits.md': ['historyBytes'],
   'reference/lua.md': ['# The deadlines module'],
-  'rotation.md': ['token secret'],
+  'rotation.md': ['# Rotating the cluster secret'],
   'scripting.md': ['timers = "client"', '(testing-scripts.md)'],
   'security.md': ['# Secrets', '(rotation.md)', '(authentication.md)', 'NODE_EXTRA_CA_CERTS'],
   'sizing.md': ['MALLOC_MMAP_THRESHOLD_', '# Durable history'],
