@@ -4,6 +4,7 @@
  */
 import { createHistogram, type Histogram } from 'node:perf_hooks';
 import { Gauge, type Registry } from 'prom-client';
+import { diskWaits } from '../runtime/disk-waits.js';
 import { setSharedInterval } from '../runtime/timers.js';
 
 /**
@@ -27,13 +28,14 @@ const GAUGES: Readonly<Record<string, (delays: Histogram) => number>> = {
   p99: (delays) => delays.percentile(99),
 };
 
-/** An event loop delay and the CPU time used during it. Low CPU time means that the process was not being scheduled. */
+/** An event loop delay, with the CPU time and the waits for the disk during it. If both are low, the process was not scheduled. */
 export interface Delay {
   readonly lateMs: number;
   readonly cpuMs: number;
+  readonly diskMs: number;
 }
 
-const NONE: Delay = { lateMs: 0, cpuMs: 0 };
+const NONE: Delay = { lateMs: 0, cpuMs: 0, diskMs: 0 };
 
 export class EventLoopMonitor {
   /** Delays in nanoseconds since the last scrape. */
@@ -46,13 +48,16 @@ export class EventLoopMonitor {
   constructor(registry: Registry) {
     let due = performance.now() + SAMPLE_INTERVAL_MS;
     let cpu = process.cpuUsage();
+    let diskTotalMs = diskWaits.totalMs;
     this.stop = setSharedInterval(SAMPLE_INTERVAL_MS, () => {
       const now = performance.now();
       const late = Math.max(0, now - due);
       due = now + SAMPLE_INTERVAL_MS;
       const { user, system } = process.cpuUsage(cpu);
       cpu = process.cpuUsage();
-      if (late > this.worst.lateMs) this.worst = { lateMs: late, cpuMs: (user + system) / 1000 };
+      const diskMs = diskWaits.totalMs - diskTotalMs;
+      diskTotalMs = diskWaits.totalMs;
+      if (late > this.worst.lateMs) this.worst = { lateMs: late, cpuMs: (user + system) / 1000, diskMs };
       this.delays.record(Math.max(1, Math.round(late * 1e6)));
     });
     for (const name of Object.keys(GAUGES)) this.registerGauge(registry, name);

@@ -13,6 +13,7 @@ import type {
 import { recordInternalError } from '../core/monitoring/internal-error.js';
 import type { Meter } from '../core/ports.js';
 import { invariant } from '../errors.js';
+import { diskWaits } from '../runtime/disk-waits.js';
 import { setSharedInterval } from '../runtime/timers.js';
 import type { Database } from './files/database.js';
 import { damageOf, isClosed, isExpected, isOutOfDescriptors, type StorageError, storageError } from './files/errors.js';
@@ -140,6 +141,10 @@ export class LevelStore implements Store {
     return this.heads.cache.usedBytes;
   }
 
+  get blockedMs(): number {
+    return diskWaits.totalMs;
+  }
+
   get trimDelayMs(): number {
     return this.maintenance.trimDelayMs;
   }
@@ -182,7 +187,7 @@ export class LevelStore implements Store {
   }
 
   read(stored: StoredChannel, range: OffsetRange, maxBytes: number, done: (entries: EntryRecord[]) => void): void {
-    if (!this.committer.isStopped) this.deliver(this.reader.read(stored.channel, range, maxBytes), done);
+    if (!this.committer.isStopped) this.deliver(this.reader.read(stored as ChannelHandle, range, maxBytes), done);
   }
 
   list(after: string, limit: number, done: (page: ChannelSummary[]) => void, options?: ListOptions): void {

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ClassicLevel } from 'classic-level';
 import t from 'tap';
+import { diskWaits } from '../../src/runtime/disk-waits.js';
 import { readMarker } from '../../src/storage/files/layout.js';
 import { FreeSpace } from '../../src/storage/maintenance/free-space.js';
 import { temporaryDirectory } from '../support/directories.js';
@@ -30,6 +31,7 @@ t.test('LevelStore: the marker follows the synced batches, and a close waits for
 });
 
 t.test('LevelStore: a read of the last few entries does not wait for the event loop', async (t) => {
+  t.capture(diskWaits, 'isSlow', () => false);
   const model = new Model();
   const store = await open(temporaryDirectory(t));
   for (const numbers of [[1, 2], [3], [4, 5]])

@@ -51,18 +51,22 @@ export function collectStats(
   };
 }
 
+function causeOf({ lateMs, cpuMs, diskMs }: Delay): string {
+  if (diskMs > lateMs / 2)
+    return 'the process waited for reads from storage.directory: a slow disk, or too little memory for the page cache';
+  if (cpuMs > lateMs / 2) return 'the process was busy: a slow script, or more load than one core can handle';
+  return 'the process was not scheduled: CPU contention, swapping, a CPU limit or suspension';
+}
+
 /** Logs a stall with its likely cause. Peers only see a timeout, so only this node can report the cause. */
-export function logStall({ lateMs, cpuMs }: Delay, log: Pick<Log, 'warn'>): void {
+export function logStall(delay: Delay, log: Pick<Log, 'warn'>): void {
+  const { lateMs, cpuMs } = delay;
   if (lateMs < STALLED_MS) return;
-  const why =
-    cpuMs > lateMs / 2
-      ? 'the process was busy: a slow script, or more load than one core can handle'
-      : 'the process was not scheduled: CPU contention, swapping, a CPU limit or suspension';
   const seconds = (ms: number): number => Math.round(ms / 100) / 10;
   log.warn('event loop stalled', {
     event: 'stalled',
     seconds: seconds(lateMs),
     cpuSeconds: seconds(cpuMs),
-    why,
+    why: causeOf(delay),
   });
 }

@@ -206,6 +206,7 @@ export class SimStore implements Store {
   readonly wasDamaged: boolean;
   readonly wasBypassed: boolean;
   readonly cacheBytes = 0;
+  readonly blockedMs = 0;
   readonly trimDelayMs = 6000;
   private isWriting = false;
 

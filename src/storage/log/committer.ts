@@ -1,6 +1,7 @@
 /** Writes batches one at a time, advances the marker behind them, and detects writes that stall. */
 import type { Log } from '../../core/ports.js';
 import { Fifo } from '../../core/util/fifo.js';
+import { majorPageFaults } from '../../runtime/disk-waits.js';
 import type { Database } from '../files/database.js';
 import { isOutOfDescriptors, StorageError } from '../files/errors.js';
 import { readFormat, writeFormat, writeMarker } from '../files/layout.js';
@@ -39,6 +40,8 @@ export class Committer {
   private ticks = 0;
   /** The tick at which the write in progress began or last made progress, or null if there is none. */
   private batchTick: number | null = null;
+  private batch: RecordBatch | null = null;
+  private pageFaults = 0;
   private markerTick: number | null = null;
   private markerWrite: Promise<void> | undefined;
   private markedBatch: number;
@@ -91,6 +94,7 @@ export class Committer {
   /** Counts a second. */
   tick(): void {
     this.ticks++;
+    if (this.batch?.isFetching) this.noteReadProgress();
     if (![this.batchTick, this.markerTick].some((tick) => tick !== null && this.ticks - tick > STALL_SECONDS)) return;
     this.options.fail(new StorageError(`the disk has not completed a write in ${STALL_SECONDS} seconds`));
     this.resolveStalled();
@@ -128,6 +132,13 @@ export class Committer {
     return this.markerWrite;
   }
 
+  /** A batch with thousands of lookups can take long on a slow disk. It has not stalled while the disk delivers pages. */
+  private noteReadProgress(): void {
+    const pageFaults = majorPageFaults();
+    if (pageFaults > this.pageFaults) this.noteProgress();
+    this.pageFaults = pageFaults;
+  }
+
   /** The format file changes first, so that an earlier release never opens records that it does not know. */
   private async raiseFormat(format: number): Promise<void> {
     const { directory, log } = this.options;
@@ -147,8 +158,11 @@ export class Committer {
     this.batchTick = this.ticks;
     try {
       const batch = new RecordBatch(this.database, this.totals, this.observer);
+      this.batch = batch;
       const reading = fill(batch);
       if (reading !== undefined) await reading;
+      const rewriting = batch.finishRewrites();
+      if (rewriting !== undefined) await rewriting;
       const reclaiming = this.options.reserve(batch.bytes);
       if (reclaiming !== undefined) await reclaiming;
       if (batch.format > this.format) await this.raiseFormat(batch.format);
@@ -159,6 +173,7 @@ export class Committer {
     } catch (error) {
       this.options.fail(error);
     }
+    this.batch = null;
     this.batchTick = null;
     while (this.isIdle && this.waiting.length > 0) this.waiting.shift()!();
   }

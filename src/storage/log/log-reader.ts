@@ -6,27 +6,31 @@ import type {
   ListOptions,
   OffsetRange,
 } from '../../core/history/durable/model/store.js';
+import { diskWaits } from '../../runtime/disk-waits.js';
 import type { Database } from '../files/database.js';
 import { StoreDamage } from '../files/errors.js';
 import { readSharedAttachments } from '../records/attachments.js';
 import { Chunk } from '../records/chunk.js';
 import { completeHead } from '../records/epochs.js';
 import { decodeHead, type HeadRecord, retainedBytes } from '../records/head-record.js';
-import { channelOf, chunkKey, chunksFrom, headKey, lastOffsetOf, rangeOf } from '../records/keys.js';
-import { getRecord, PAGE, readPage, Scan, type Snapshot } from '../records/records.js';
+import { channelOf, chunkKey, chunksFrom, epochsKey, headKey, lastOffsetOf, rangeOf } from '../records/keys.js';
+import { fetchRecords, getRecord, PAGE, readPage, Scan, type Snapshot } from '../records/records.js';
+import type { ChannelHandle } from './channel-handle.js';
 import { ReadQueue } from './read-queue.js';
+import { SharedLookups } from './shared-lookups.js';
 
 /** An unfinished read. A truncation lowers `to`, so that a read that is still queued does not return the entries of a later batch. */
 interface WaitingRead {
   readonly channel: string;
+  readonly from: number;
   to: number;
+  readonly maxBytes: number;
 }
 
-/** Consecutive retained offsets of a channel. The snapshot ensures that its head and its chunks are those of the same batch. */
+/** Consecutive retained offsets of a channel. Their chunks must be read from the same snapshot as the head. */
 interface Run {
   readonly record: HeadRecord;
   readonly range: OffsetRange;
-  readonly snapshot: Snapshot;
 }
 
 const TYPICAL_RECORD_BYTES = 256;
@@ -37,64 +41,71 @@ const MAX_LOOKUP_BYTES = 16_384;
 export class LogReader {
   readonly queue = new ReadQueue();
   private readonly waiting = new Set<WaitingRead>();
+  private readonly lookups: SharedLookups;
 
-  constructor(private readonly database: Database) {}
+  constructor(private readonly database: Database) {
+    this.lookups = new SharedLookups(database, this.queue);
+  }
 
   /** Implements `Store.read`. */
-  async read(channel: string, { from, to }: OffsetRange, maxBytes: number): Promise<EntryRecord[]> {
-    const request = { channel, to };
+  async read({ channel, record }: ChannelHandle, { from, to }: OffsetRange, maxBytes: number): Promise<EntryRecord[]> {
+    const request = { channel, from, to, maxBytes };
     this.waiting.add(request);
     try {
       if (to - from < MAX_LOOKUP_ENTRIES) {
-        const found = await this.withRun(channel, { from, to }, (run) => this.lookUp(run, maxBytes));
+        const found = await (diskWaits.isSlow() ? this.lookUpInPool(request, record) : this.lookUpNow(request));
         if (found !== null) return found;
       }
-      return await this.queue.run(() =>
-        this.withRun(channel, { from, to: request.to }, ({ record, range, snapshot }) =>
-          this.readRun(channel, record.logId, range, maxBytes, snapshot),
-        ),
-      );
+      return await this.queue.run(() => this.scan(request));
     } finally {
       this.waiting.delete(request);
     }
   }
 
-  /** Calls `read` with the consecutive retained offsets at the start of a range, unless there are none. */
-  private async withRun<Result>(
-    channel: string,
-    { from, to }: OffsetRange,
-    read: (run: Run) => Result | Promise<Result>,
-  ): Promise<Result | []> {
+  /**
+   * Reads a few small entries synchronously. A scan takes several iterations of the event loop, so a busy node could serve
+   * only a few returning clients per second. Returns null if the read needs a scan.
+   */
+  private lookUpNow(request: WaitingRead): Promise<EntryRecord[] | null> {
+    return this.withSnapshot((snapshot) => {
+      const get = (key: Buffer): Buffer | undefined => getRecord(this.database, key, snapshot);
+      const run = runOf(get(headKey(request.channel)), request);
+      return run === null ? [] : lookUp(run, request.maxBytes, get);
+    });
+  }
+
+  /** Like `lookUpNow`, but fetches the head together with every chunk that the range can have in the `expected` log. */
+  private async lookUpInPool(request: WaitingRead, expected: HeadRecord | null): Promise<EntryRecord[] | null> {
+    const { channel, from, to, maxBytes } = request;
+    if (!expected?.storedEntries || !isShort({ record: expected, range: request }, maxBytes)) return null;
+    const keys = Array.from({ length: to - from + 1 }, (_, i) => chunkKey(expected.logId, from + i));
+    const [head, ...chunks] = await this.lookups.fetch([headKey(channel), ...keys]);
+    const run = runOf(head, request);
+    if (run === null) return [];
+    return run.record.logId === expected.logId
+      ? lookUp(run, maxBytes, (key) => chunks[lastOffsetOf(key) - from])
+      : null;
+  }
+
+  private scan({ channel, from, to, maxBytes }: WaitingRead): Promise<EntryRecord[]> {
+    const { database } = this;
+    const key = headKey(channel);
+    return this.withSnapshot(async (snapshot) => {
+      const [head] = diskWaits.isSlow()
+        ? await fetchRecords(database, [key], snapshot)
+        : [getRecord(database, key, snapshot)];
+      const run = runOf(head, { from, to });
+      return run === null ? [] : this.readRun(channel, run.record.logId, run.range, maxBytes, snapshot);
+    });
+  }
+
+  private async withSnapshot<Result>(read: (snapshot: Snapshot) => Result | Promise<Result>): Promise<Result> {
     const snapshot = this.database.snapshot();
     try {
-      const value = getRecord(this.database, headKey(channel), snapshot);
-      if (value === undefined) return [];
-      const record = decodeHead(value);
-      const range = { from, to: Math.min(to, endOfRun(record.head, from)) };
-      return range.to < from ? [] : await read({ record, range, snapshot });
+      return await read(snapshot);
     } finally {
       await snapshot.close();
     }
-  }
-
-  /**
-   * Reads a few small entries synchronously. A scan takes several iterations of the event loop, so a busy node could serve
-   * only a few returning clients per second. A chunk's key has its last offset, so the lookups run backward. Returns null if
-   * the run needs a scan.
-   */
-  private lookUp({ record, range: { from, to }, snapshot }: Run, maxBytes: number): EntryRecord[] | null {
-    let room = Math.min(maxBytes, MAX_LOOKUP_BYTES);
-    if (((to - from + 1) * record.chunkBytes) / record.storedEntries > room) return null;
-    const found: EntryRecord[] = [];
-    while (found.length <= to - from) {
-      const key = chunkKey(record.logId, to - found.length);
-      const value = getRecord(this.database, key, snapshot);
-      if (value === undefined || value.length > room) return null;
-      room -= value.length;
-      const chunk = new Chunk([key, value]);
-      found.unshift(...chunk.decode().slice(Math.max(0, from - chunk.from)));
-    }
-    return found;
   }
 
   noteTruncation(channel: string, after: number): void {
@@ -104,8 +115,7 @@ export class LogReader {
   /** Implements `Store.list`. */
   list(after: string, limit: number, options?: ListOptions): Promise<ChannelSummary[]> {
     return this.queue.run(async () => {
-      const snapshot = this.database.snapshot();
-      const summaries = await this.listHeads(after, limit, snapshot).finally(() => snapshot.close());
+      const summaries = await this.withSnapshot((snapshot) => this.listHeads(after, limit, snapshot));
       if (!options?.attachments || summaries.length === 0) return summaries;
       const shared = await readSharedAttachments(this.database, after, summaries.at(-1)!.channel);
       return summaries.map(({ channel, head, bytes }) => ({ channel, head, bytes, attachments: shared.get(channel) }));
@@ -117,9 +127,15 @@ export class LogReader {
     const summaries: ChannelSummary[] = [];
     const limits = { ...PAGE, records: Math.min(limit, PAGE.records) };
     for await (const page of new Scan(database, { ...rangeOf('head', headKey(after)), snapshot }, limits)) {
-      for (const [key, value] of page.slice(0, limit - summaries.length)) {
-        const channel = channelOf(key);
-        const record = decodeHead(value);
+      const heads = page
+        .slice(0, limit - summaries.length)
+        .map(([key, value]) => ({ channel: channelOf(key), record: decodeHead(value) }));
+      // This loads the split epochs into the page cache, because `completeHead` reads them synchronously.
+      const keys = heads
+        .filter(({ record }) => record.epochLayout === 'split')
+        .map(({ channel }) => epochsKey(channel));
+      if (keys.length > 0) await fetchRecords(database, keys, snapshot);
+      for (const { channel, record } of heads) {
         const head = completeHead(database, channel, record, snapshot);
         summaries.push({ channel, head, bytes: retainedBytes(record) });
       }
@@ -198,6 +214,35 @@ export class LogReader {
     }
     throw missingEntry(channel, from + found.length);
   }
+}
+
+/** Returns the consecutive retained offsets at the start of a range, or null if there are none. */
+function runOf(head: Buffer | undefined, { from, to }: OffsetRange): Run | null {
+  if (head === undefined) return null;
+  const record = decodeHead(head);
+  const range = { from, to: Math.min(to, endOfRun(record.head, from)) };
+  return range.to < from ? null : { record, range };
+}
+
+/** Returns true if lookups can read the run, provided that its entries have the average size of the log's entries. */
+const isShort = ({ record, range: { from, to } }: Run, maxBytes: number): boolean =>
+  ((to - from + 1) * record.chunkBytes) / record.storedEntries <= Math.min(maxBytes, MAX_LOOKUP_BYTES);
+
+/** A chunk's key has its last offset, so the lookups run backward. Returns null if the run needs a scan. */
+function lookUp(run: Run, maxBytes: number, get: (key: Buffer) => Buffer | undefined): EntryRecord[] | null {
+  if (!isShort(run, maxBytes)) return null;
+  const { from, to } = run.range;
+  let room = Math.min(maxBytes, MAX_LOOKUP_BYTES);
+  const found: EntryRecord[] = [];
+  while (found.length <= to - from) {
+    const key = chunkKey(run.record.logId, to - found.length);
+    const value = get(key);
+    if (value === undefined || value.length > room) return null;
+    room -= value.length;
+    const chunk = new Chunk([key, value]);
+    found.unshift(...chunk.decode().slice(Math.max(0, from - chunk.from)));
+  }
+  return found;
 }
 
 const missingEntry = (channel: string, offset: number): StoreDamage =>

@@ -2,8 +2,11 @@
 
 import type { ChannelChange, LogOperation, OffsetRange } from '../../core/history/durable/model/store.js';
 import { withTombstones } from '../../core/message/erasure.js';
+import { diskWaits } from '../../runtime/disk-waits.js';
+import { keysOfAttachments } from '../records/attachments.js';
 import type { Chunk } from '../records/chunk.js';
 import { type HeadRecord, retainedEntries } from '../records/head-record.js';
+import { chunkKey } from '../records/keys.js';
 import type { RecordBatch } from '../records/record-batch.js';
 import type { ChannelHandle, LogVersions } from './channel-handle.js';
 import { ChannelUpdate } from './channel-update.js';
@@ -43,23 +46,26 @@ export class LogWriter {
 
   constructor(private readonly deps: LogWriterDeps) {}
 
-  /** Returns a promise if a change has to read entries first. The caller may reuse its payloads either way. */
+  /** Returns a promise if a change has to read records first. The caller may reuse its payloads either way. */
   apply(batch: RecordBatch, changes: readonly ChannelChange[]): Promise<void> | undefined {
     let slow: ChannelChange[] | undefined;
+    const prefetched: Buffer[] = [];
     for (const change of changes) {
       const handle = change.stored as ChannelHandle;
       handle.refresh();
       const plan = planOf(change.operations);
       if (plan.keepUpTo !== Number.POSITIVE_INFINITY || change.head === null)
         this.deps.reader.noteTruncation(handle.channel, change.head === null ? 0 : plan.keepUpTo);
-      if (plan.setAside === null && !plan.erased?.size && keptRange(change, plan) === null)
+      const keys = keysToPrefetch(change, plan);
+      for (const key of keys) prefetched.push(key);
+      if (keys.length === 0 && plan.setAside === null && !plan.erased?.size && keptRange(change, plan) === null)
         this.update(batch, change, plan, []);
       else {
         slow ??= [];
         slow.push(copyOf(change));
       }
     }
-    return slow && this.applyAfterReading(batch, slow);
+    return slow && this.applyAfterReading(batch, slow, prefetched);
   }
 
   /** Must be called when the batch has been written. */
@@ -70,7 +76,12 @@ export class LogWriter {
     this.cutLogs = [];
   }
 
-  private async applyAfterReading(batch: RecordBatch, changes: readonly ChannelChange[]): Promise<void> {
+  private async applyAfterReading(
+    batch: RecordBatch,
+    changes: readonly ChannelChange[],
+    prefetched: Buffer[],
+  ): Promise<void> {
+    if (prefetched.length > 0) await batch.fetch(prefetched);
     for (const change of changes) {
       const { channel, record } = change.stored as ChannelHandle;
       const plan = planOf(change.operations);
@@ -165,6 +176,15 @@ function planOf(operations: readonly LogOperation[]): Plan {
     else plan.attachments = (plan.attachments ?? new Map()).set(operation.name, operation.value);
   }
   return plan;
+}
+
+/** A change reads attachments and erased entries synchronously, so a slow disk must first load them into the page cache. */
+function keysToPrefetch({ stored, head }: ChannelChange, { attachments, erased }: Plan): Buffer[] {
+  const { channel, record } = stored as ChannelHandle;
+  const changed = head === null ? stored.attachments : attachments;
+  if (record === null || (changed === null && erased === undefined) || !diskWaits.isSlow()) return [];
+  const chunks = Array.from(erased ?? [], (offset) => chunkKey(record.logId, offset));
+  return changed === null ? chunks : chunks.concat(keysOfAttachments(channel, record.attachments, changed.keys()));
 }
 
 /** Returns true if the change uses offsets again whose trimmed entries have not been swept yet. */

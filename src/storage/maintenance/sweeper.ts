@@ -3,6 +3,7 @@
  * continues after a restart. The sweeper reads while the core writes, and then deletes in short, separate batches.
  */
 
+import { diskWaits } from '../../runtime/disk-waits.js';
 import type { Database } from '../files/database.js';
 import { ChannelHandle, type HeadSource } from '../log/channel-handle.js';
 import { ChannelUpdate } from '../log/channel-update.js';
@@ -14,6 +15,8 @@ import {
   channelOf,
   chunkKey,
   droppedKey,
+  headKey,
+  indexKey,
   isChunkKey,
   type KeyRange,
   logIdOf,
@@ -21,7 +24,15 @@ import {
   rangeOf,
 } from '../records/keys.js';
 import type { RecordBatch } from '../records/record-batch.js';
-import { footprintOf, getRecord, PAGE, readPage, type StoredRecord, verifyRecord } from '../records/records.js';
+import {
+  type FoundRecords,
+  fetchRecords,
+  footprintOf,
+  getRecord,
+  PAGE,
+  readPage,
+  type StoredRecord,
+} from '../records/records.js';
 
 /** The limits of one batch, for which the core's next write may have to wait. */
 const BATCH_RECORDS = 2048;
@@ -30,6 +41,8 @@ const BATCH_BYTES = 4_194_304;
 const CHANNEL_RECORDS = 3;
 /** The chunks of up to this many trimmed entries of a log are looked up by key. */
 const MAX_LOOKUPS = 256;
+/** The number of records that one read loads into the page cache. */
+const PREFETCH_RECORDS = 1024;
 
 /** The deletions of one batch. */
 class Deletions {
@@ -97,11 +110,20 @@ export class Sweeper {
     for (const channel of new Set(logs.values())) await this.sweepByScan(channel);
     await this.flush();
     // These come last, because a trimmed log can be dropped at any time.
-    for (const key of [...logs.keys()].map(droppedKey)) {
-      const note = this.committer.isStopped ? undefined : getRecord(this.database, key);
-      if (note !== undefined) await this.sweepDropped([key, note]);
-    }
+    const keys = [...logs.keys()].map(droppedKey);
+    const notes = this.committer.isStopped ? [] : await this.fetch(keys);
+    for (const [i, note] of notes.entries()) if (note !== undefined) await this.sweepDropped([keys[i], note]);
     await this.flush();
+  }
+
+  private fetch(keys: Buffer[]): Promise<FoundRecords> {
+    return this.reader.queue.run(() => fetchRecords(this.database, keys));
+  }
+
+  /** Loads records into the page cache, so that neither the event loop nor the core's next write waits for them. */
+  private async prefetch(keys: readonly Buffer[]): Promise<void> {
+    for (let at = 0; at < keys.length && !this.committer.isStopped; at += PREFETCH_RECORDS)
+      await this.fetch(keys.slice(at, at + PREFETCH_RECORDS));
   }
 
   /** Reads each page with a new iterator, because an open iterator prevents compactions from freeing space. */
@@ -130,9 +152,14 @@ export class Sweeper {
    */
   private async sweepByLookup(channels: readonly string[]): Promise<string[]> {
     const remaining: string[] = [];
+    let prefetched = 0;
     for (let next = 0; next < channels.length && !this.committer.isStopped; ) {
       const group: { before: ChannelHandle; keys: Buffer[] }[] = [];
       for (let records = 0, bytes = 0; next < channels.length && records < PAGE.records && bytes < PAGE.bytes; next++) {
+        if (next >= prefetched && diskWaits.isSlow()) {
+          prefetched = next + PREFETCH_RECORDS;
+          await this.prefetch(channels.slice(next, prefetched).map(headKey));
+        }
         const before = this.open(channels[next]);
         const { keys, estimatedBytes } = trimmedKeysOf(before);
         if (keys.length === 0) remaining.push(before.channel);
@@ -140,8 +167,7 @@ export class Sweeper {
         records += keys.length + CHANNEL_RECORDS;
         bytes += estimatedBytes;
       }
-      const allKeys = group.flatMap(({ keys }) => keys);
-      const values = await this.reader.queue.run(() => this.database.getMany(allKeys, { fillCache: false }));
+      const values = await this.fetch(group.flatMap(({ keys }) => keys));
       let at = 0;
       for (const { before, keys } of group) {
         const chunks = keys.flatMap((key) => chunkOrNone(key, values[at++]));
@@ -154,6 +180,7 @@ export class Sweeper {
   }
 
   private async sweepByScan(channel: string): Promise<void> {
+    if (diskWaits.isSlow()) await this.prefetch([headKey(channel)]);
     if (this.committer.isStopped) return;
     let before = this.open(channel);
     if (!before.record?.isTrimmed) return;
@@ -172,6 +199,8 @@ export class Sweeper {
     const { trims, dropped, finishedLogs } = this.deletions;
     this.deletions = new Deletions();
     if (trims.size + dropped.length === 0) return;
+    await this.prefetch([...trims.values()].flatMap(({ before, chunks }) => trimmedIndexKeysOf(before, chunks)));
+    if (diskWaits.isSlow()) await this.prefetch([...trims.keys()].map(headKey));
     const fill = (batch: RecordBatch): undefined => {
       for (const [key, value] of dropped) {
         batch.remove(key, footprintOf(value));
@@ -192,7 +221,7 @@ export class Sweeper {
     const current =
       handle.version === before.version
         ? chunks
-        : chunks.flatMap(({ record: [key] }) => chunkOrNone(key, this.database.getSync(key)));
+        : chunks.flatMap(({ record: [key] }) => chunkOrNone(key, getRecord(this.database, key)));
     const update = new ChannelUpdate(batch, handle);
     const kept = { from: handle.head.firstOffset, to: Number.MAX_SAFE_INTEGER };
     for (const chunk of current) update.cut(chunk, kept);
@@ -215,8 +244,11 @@ function trimmedKeysOf({ record, bytes }: ChannelHandle): { keys: Buffer[]; esti
   return { keys: Array.from({ length: count }, (_, i) => chunkKey(logId, head.firstOffset - 1 - i)), estimatedBytes };
 }
 
-function chunkOrNone(key: Buffer, value: Buffer | undefined): Chunk[] {
-  if (value === undefined) return [];
-  verifyRecord(key, value);
-  return [new Chunk([key, value])];
+function trimmedIndexKeysOf({ logId, head }: ChannelHandle, chunks: readonly Chunk[]): Buffer[] {
+  return chunks
+    .flatMap((chunk) => (chunk.hasKeys() ? chunk.decode().slice(0, Math.max(0, head!.firstOffset - chunk.from)) : []))
+    .flatMap(({ key }) => (key === '' ? [] : [indexKey(logId, key)]));
 }
+
+const chunkOrNone = (key: Buffer, value: Buffer | undefined): Chunk[] =>
+  value === undefined ? [] : [new Chunk([key, value])];

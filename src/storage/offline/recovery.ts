@@ -115,7 +115,7 @@ export async function deleteUnfinishedTables(
 
 /**
  * Checks the tables that follow the one with the number `after`, and yields the number of each. The newest comes first, so
- * that a pass over several starts ends although the node adds tables between them.
+ * that a check that spans several starts ends although the node adds tables between them.
  */
 export async function* checkedTables(
   database: string,

@@ -49,6 +49,13 @@ function required(database: Database, key: Buffer, channel: string): Buffer {
   throw new StoreDamage(`the state that is stored with ${JSON.stringify(channel)}, such as its consumers, is missing`);
 }
 
+/** Returns the keys of the records that a change of the named attachments reads. */
+export function keysOfAttachments(channel: string, layout: AttachmentLayout, names: Iterable<string>): Buffer[] {
+  if (layout === 'none') return [];
+  if (layout === 'shared') return [attachmentsKey(channel)];
+  return [attachmentNamesKey(channel), ...Array.from(names, (name) => attachmentKey(channel, name))];
+}
+
 /** Changes the attachments of one channel. It reads the stored records, so a batch can call only one of its methods. */
 export class AttachmentUpdate {
   constructor(

@@ -9,7 +9,7 @@ import { ByteReader } from './bytes.js';
 import { type EpochLayout, type HeadRecord, readEpochs, writeEpochs } from './head-record.js';
 import { epochsKey } from './keys.js';
 import { newValue, type RecordBatch } from './record-batch.js';
-import { footprintOf, getRecord, type Snapshot } from './records.js';
+import { getRecord, type Snapshot } from './records.js';
 
 type Epochs = Head['epochHistory'];
 
@@ -33,11 +33,6 @@ export function completeHead(database: Database, channel: string, record: HeadRe
 
 /** Replaces the channel's split epochs, or removes them if `epochs` is null. */
 export function putSplitEpochs(batch: RecordBatch, channel: string, epochs: Epochs | null): void {
-  const key = epochsKey(channel);
-  const stored = getRecord(batch.database, key);
-  const footprint = stored === undefined ? null : footprintOf(stored);
-  if (epochs !== null) {
-    batch.put(key, writeEpochs(newValue(), epochs), footprint);
-    batch.requireFormat(4);
-  } else if (footprint !== null) batch.remove(key, footprint);
+  batch.rewrite(epochsKey(channel), () => epochs && writeEpochs(newValue(), epochs));
+  if (epochs !== null) batch.requireFormat(4);
 }

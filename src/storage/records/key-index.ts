@@ -1,10 +1,10 @@
 /** The index of a log's idempotency keys. A record lists the offsets of the entries with one key, highest first. */
 
 import type { Database } from '../files/database.js';
-import { ByteReader } from './bytes.js';
+import { ByteReader, type ByteWriter } from './bytes.js';
 import { indexKey } from './keys.js';
 import { newValue, type RecordBatch } from './record-batch.js';
-import { type Footprint, footprintOf, getRecord } from './records.js';
+import { getRecord } from './records.js';
 
 /** A key is used again only after its entry has expired. The earlier offsets matter only if the log is truncated. */
 const MAX_OFFSETS = 8;
@@ -16,15 +16,27 @@ export function findOffset(database: Database, logId: number, key: string): numb
   return decodeOffsets(getRecord(database, indexKey(logId, key)))[0] ?? null;
 }
 
-interface Listing {
-  readonly recordKey: Buffer;
-  readonly stored: Footprint | null;
-  offsets: number[];
+interface Edit {
+  readonly kind: 'add' | 'remove';
+  readonly offset: number;
+}
+
+/** Returns null if no offset remains. */
+function applyEdits(stored: Buffer | undefined, edits: readonly Edit[]): ByteWriter | null {
+  let offsets = decodeOffsets(stored);
+  for (const { kind, offset } of edits) {
+    if (kind === 'add') offsets = [offset, ...offsets].sort((a, b) => b - a).slice(0, MAX_OFFSETS);
+    else offsets = offsets.filter((one) => one !== offset);
+  }
+  if (offsets.length === 0) return null;
+  const value = newValue().number(offsets.length);
+  for (const offset of offsets) value.number(offset);
+  return value;
 }
 
 /** Collects one batch's changes to the index of one log, so that each record is read and written once. */
 export class IndexUpdate {
-  private readonly listings = new Map<string, Listing>();
+  private readonly edits = new Map<string, Edit[]>();
 
   constructor(
     private readonly batch: RecordBatch,
@@ -32,33 +44,21 @@ export class IndexUpdate {
   ) {}
 
   add(key: string, offset: number): void {
-    const listing = this.listingOf(key);
-    listing.offsets = [offset, ...listing.offsets].sort((a, b) => b - a).slice(0, MAX_OFFSETS);
+    this.edit(key, { kind: 'add', offset });
   }
 
   remove(key: string, offset: number): void {
-    const listing = this.listingOf(key);
-    listing.offsets = listing.offsets.filter((one) => one !== offset);
+    this.edit(key, { kind: 'remove', offset });
   }
 
   finish(): void {
-    for (const { recordKey, stored, offsets } of this.listings.values()) {
-      if (offsets.length > 0) {
-        const value = newValue().number(offsets.length);
-        for (const offset of offsets) value.number(offset);
-        this.batch.put(recordKey, value, stored);
-      } else if (stored !== null) this.batch.remove(recordKey, stored);
-    }
+    for (const [key, edits] of this.edits)
+      this.batch.rewrite(indexKey(this.logId, key), (stored) => applyEdits(stored, edits));
   }
 
-  private listingOf(key: string): Listing {
-    let listing = this.listings.get(key);
-    if (listing === undefined) {
-      const recordKey = indexKey(this.logId, key);
-      const value = getRecord(this.batch.database, recordKey);
-      listing = { recordKey, stored: value === undefined ? null : footprintOf(value), offsets: decodeOffsets(value) };
-      this.listings.set(key, listing);
-    }
-    return listing;
+  private edit(key: string, edit: Edit): void {
+    const edits = this.edits.get(key);
+    if (edits === undefined) this.edits.set(key, [edit]);
+    else edits.push(edit);
   }
 }

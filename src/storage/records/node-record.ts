@@ -6,7 +6,7 @@ import type { Database } from '../files/database.js';
 import { ByteReader } from './bytes.js';
 import { NODE_KEY } from './keys.js';
 import { newValue, type RecordBatch } from './record-batch.js';
-import { footprintOf, getRecord } from './records.js';
+import { getRecord } from './records.js';
 
 export const STORAGE_PROTO = protobuf.loadSync(packagePath('proto/storage.proto'));
 export const PLAIN: protobuf.IConversionOptions = { longs: Number, defaults: true, arrays: true };
@@ -28,6 +28,6 @@ export function readNode(database: Database): NodeRecord | null {
 }
 
 export function putNode(batch: RecordBatch, node: NodeRecord): void {
-  const stored = getRecord(batch.database, NODE_KEY);
-  batch.put(NODE_KEY, newValue().bytes(NODE.encode(node).finish()), stored === undefined ? null : footprintOf(stored));
+  const encoded = NODE.encode(node).finish();
+  batch.rewrite(NODE_KEY, () => newValue().bytes(encoded));
 }

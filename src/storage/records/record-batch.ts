@@ -1,14 +1,18 @@
 /** Collects the records of one atomic write, adds their checksums, and keeps the totals in step. */
 import { crc32 } from 'node:zlib';
 import type { ChainedBatch } from 'classic-level';
+import { diskWaits } from '../../runtime/disk-waits.js';
 import type { Database } from '../files/database.js';
 import { ByteWriter } from './bytes.js';
 import { totalsKey } from './keys.js';
-import type { Footprint } from './records.js';
+import { type Footprint, type FoundRecords, fetchRecords, footprintOf, getRecord } from './records.js';
 import { type Totals, writeTotals } from './totals.js';
 
 /** Learns of each record that a batch adds, or removes if `sign` is -1. */
 export type RecordObserver = (key: Buffer, checksum: number, sign: 1 | -1) => void;
+
+/** Returns the new value of a record, or null to remove it. `stored` is undefined if the record does not exist. */
+type Rewrite = (stored: Buffer | undefined) => ByteWriter | null;
 
 /** The approximate size of LevelDB's framing of a record. */
 const FRAMING_BYTES = 12;
@@ -25,6 +29,9 @@ export class RecordBatch {
   bytes = 0;
   /** The lowest storage format that has all kinds of records in the batch. */
   format = 2;
+  /** True while the batch waits for a read. */
+  isFetching = false;
+  private readonly postponed: { readonly key: Buffer; readonly rewrite: Rewrite }[] = [];
   /** A chained batch costs a fraction of the CPU time of a batch that is passed as an array. */
   private readonly operations: ChainedBatch<Database, Buffer, Buffer>;
 
@@ -43,6 +50,29 @@ export class RecordBatch {
     const footprint = this.store(key, value);
     this.count(key, footprint, 1);
     return footprint;
+  }
+
+  /** Changes a record that has to be read first. While the disk is slow, `finishRewrites` does that. */
+  rewrite(key: Buffer, rewrite: Rewrite): void {
+    if (diskWaits.isSlow()) this.postponed.push({ key, rewrite });
+    else this.applyRewrite(key, rewrite, getRecord(this.database, key));
+  }
+
+  /** Returns a promise if any rewrites were postponed. Until it resolves, `bytes` and `totals` do not include them. */
+  finishRewrites(): Promise<void> | undefined {
+    if (this.postponed.length === 0) return undefined;
+    const postponed = this.postponed.splice(0);
+    return this.fetch(postponed.map(({ key }) => key)).then((values) => {
+      for (const [i, { key, rewrite }] of postponed.entries()) this.applyRewrite(key, rewrite, values[i]);
+    });
+  }
+
+  /** Reads records without waiting for other reads, because it can use the thread that is kept free for the write. */
+  fetch(keys: Buffer[]): Promise<FoundRecords> {
+    this.isFetching = true;
+    return fetchRecords(this.database, keys).finally(() => {
+      this.isFetching = false;
+    });
   }
 
   requireFormat(format: number): void {
@@ -67,9 +97,18 @@ export class RecordBatch {
 
   /** Writes the first batch of a new database, which keeps the number that it was given. */
   writeFirst(): Promise<void> {
+    const rewriting = this.finishRewrites();
+    if (rewriting !== undefined) return rewriting.then(() => this.writeFirst());
     const { totals } = this;
     this.store(totalsKey(totals.batch), writeTotals(newValue(), totals));
     return this.operations.write({ sync: true });
+  }
+
+  private applyRewrite(key: Buffer, rewrite: Rewrite, stored: Buffer | undefined): void {
+    const footprint = stored === undefined ? null : footprintOf(stored);
+    const value = rewrite(stored);
+    if (value !== null) this.put(key, value, footprint);
+    else if (footprint !== null) this.remove(key, footprint);
   }
 
   private store(key: Buffer, value: ByteWriter): Footprint {

@@ -1,10 +1,14 @@
 /** Reads records and verifies their checksums. A value ends with the CRC-32 of the key and of the rest of the value. */
 import { crc32 } from 'node:zlib';
+import { diskWaits } from '../../runtime/disk-waits.js';
 import type { Database } from '../files/database.js';
 import { isClosed, isSystemError, StoreDamage } from '../files/errors.js';
 import { type KeyRange, LAST_KEY } from './keys.js';
 
 export type StoredRecord = readonly [key: Buffer, value: Buffer];
+
+/** The value of each requested key, or undefined if it has no record. */
+export type FoundRecords = (Buffer | undefined)[];
 
 /** The share of a stored record in the totals, which a batch needs to replace or remove the record. */
 export interface Footprint {
@@ -39,15 +43,26 @@ export const footprintOf = (value: Buffer): Footprint => ({
 export const emptyFootprintOf = (key: Buffer): Footprint => ({ checksum: crc32(key), length: CHECKSUM_BYTES });
 
 /** Throws StoreDamage if the key or the value was altered. */
-export function verifyRecord(key: Buffer, value: Buffer): void {
+function verifyRecord(key: Buffer, value: Buffer): void {
   if (value.length < CHECKSUM_BYTES || crc32(value, crc32(key)) !== RESIDUE)
     throw new StoreDamage(`record ${key.toString('hex', 0, 64)} has a bad checksum`);
 }
 
+/** Blocks the event loop if the record is not in the page cache. */
 export function getRecord(database: Database, key: Buffer, snapshot?: Snapshot): Buffer | undefined {
+  const startedAt = performance.now();
   const value = snapshot ? database.getSync<Buffer, Buffer>(key, { snapshot }) : database.getSync(key);
+  diskWaits.noteBlockingRead(performance.now() - startedAt);
   if (value !== undefined) verifyRecord(key, value);
   return value;
+}
+
+/** Reads records of one snapshot in the thread pool. */
+export async function fetchRecords(database: Database, keys: Buffer[], snapshot?: Snapshot): Promise<FoundRecords> {
+  const values = await database.getMany<Buffer, Buffer>(keys, { snapshot, fillCache: false });
+  diskWaits.noteBackgroundRead();
+  for (const [i, value] of values.entries()) if (value !== undefined) verifyRecord(keys[i], value);
+  return values;
 }
 
 /** Reads the verified records of a range in pages. It sees the database as it was when the scan was created. */
@@ -87,7 +102,10 @@ export class Scan {
   private async releasePage(): Promise<void> {
     this.pageBytes = 0;
     try {
+      // A seek is synchronous. This one always reads the same few blocks, so they are usually cached.
+      const startedAt = performance.now();
       this.iterator.seek(LAST_KEY);
+      diskWaits.noteBlockingRead(performance.now() - startedAt);
       await this.iterator.nextv(1);
     } catch (error) {
       if (!isSystemError(error) && !isClosed(error)) throw error;

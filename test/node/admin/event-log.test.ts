@@ -20,6 +20,7 @@ t.test('EventLog: groups recurring events by cause and omits joins seen before t
   logStall({ lateMs: 900, cpuMs: 900 }, log);
   logStall({ lateMs: 15_000, cpuMs: 100 }, log);
   logStall({ lateMs: 2000, cpuMs: 1990 }, log);
+  logStall({ lateMs: 3000, cpuMs: 100, diskMs: 2800 }, log);
   t.match(events.newest(10), [
     { event: 'ready' },
     { event: 'script_failed', times: 2, fields: { error: 'entry.lua:8: out of tea' } },
@@ -27,8 +28,9 @@ t.test('EventLog: groups recurring events by cause and omits joins seen before t
     { event: 'limit', fields: { user: 'zoe' } },
     { event: 'stalled', fields: { seconds: 15, cpuSeconds: 0.1, why: /^the process was not scheduled/ } },
     { event: 'stalled', fields: { seconds: 2, why: /^the process was busy/ } },
+    { event: 'stalled', fields: { seconds: 3, why: /^the process waited for reads.*slow disk/ } },
   ]);
-  t.equal(events.newest(10).length, 6);
+  t.equal(events.newest(10).length, 7);
 });
 
 t.test('EventLog: logs the first clients that exceed a limit individually and summarizes the rest', async (t) => {

@@ -52,6 +52,8 @@ export class LatencyMonitor {
   private readonly reports = new Map<string, LatencyReport & { readonly expiresAt: number }>();
   private readonly roundTrips = new Map<string, readonly number[]>();
   private syncs: readonly number[] = [];
+  /** The store's `blockedMs` at each of the last ticks. */
+  private blockedTotals: readonly number[] = [];
   /** Counts the calls of `tick`. Durations use this count, so that a pause of the process does not add to them. */
   private seconds = 0;
   private concernedUntil = 0;
@@ -65,7 +67,7 @@ export class LatencyMonitor {
     private readonly context: CoreContext,
     rpc: PeerRpc,
     private readonly cluster: Pick<ClusterState, 'lastPlacement' | 'view' | 'transfer' | 'exclusions'>,
-    private readonly disk: Pick<LocalDisk, 'health' | 'identity'>,
+    private readonly disk: Pick<LocalDisk, 'health' | 'identity' | 'store'>,
   ) {
     this.request = new PeerRequest(rpc, ofFeature(DURABLE_LATENCY, 'report'), (report, respond) => {
       this.reports.set(report.from, { ...report, expiresAt: this.seconds + WINDOW });
@@ -95,6 +97,7 @@ export class LatencyMonitor {
     const others = this.cluster.view.nodeIds.filter((nodeId) => nodeId !== this.context.selfId);
     const syncMs = health.takeSlowestSync();
     this.seconds++;
+    this.blockedTotals = withSample(this.blockedTotals, this.disk.store.blockedMs);
     for (const { from, expiresAt } of this.reports.values())
       if (expiresAt < this.seconds || !others.includes(from)) this.reports.delete(from);
     if (this.hasSlowWrites() || this.warningScore > 0 || this.lag !== null) this.concernedUntil = this.seconds + WINDOW;
@@ -156,7 +159,7 @@ export class LatencyMonitor {
     const { health } = this.disk;
     const { slowReplicaMs, slowReplicaSeconds } = this.context.tuning;
     const { replicas } = this.cluster.lastPlacement?.roster ?? this.cluster.view;
-    const lag = { ...own, usualMs: median(others) };
+    const lag = { ...own, usualMs: median(others), ...(this.waitsForReads(own) && { waitsForReads: true }) };
     this.updateWarning(lag, others.length > 0 && isMuchSlower(totalOf(own), lag.usualMs, this.warningMs));
     const ownMs = totalOf(own) * (health.isSlow ? HYSTERESIS : 1);
     const equallySlow = others.filter((ms) => !isMuchSlower(ownMs, ms, slowReplicaMs)).length;
@@ -165,6 +168,12 @@ export class LatencyMonitor {
     this.slowScore = Math.max(0, Math.min(slowReplicaSeconds, this.slowScore + step));
     if (isOutlier && this.lag !== null && (health.isSlow || this.slowScore === slowReplicaSeconds))
       health.markSlow('this node is too slow for durable publishes');
+  }
+
+  /** Returns true if reads have recently blocked the node for at least half of its delay in an average second. */
+  private waitsForReads(own: Omit<Lag, 'usualMs'>): boolean {
+    const blockedMs = (this.blockedTotals.at(-1)! - this.blockedTotals[0]) / (WINDOW - 1);
+    return own.linkTo === null && blockedMs > Math.max(own.syncMs, own.responseMs) / 2;
   }
 
   private updateWarning(lag: Lag, isLagging: boolean): void {

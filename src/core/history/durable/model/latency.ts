@@ -12,6 +12,8 @@ export interface Lag extends Latency {
   readonly usualMs: number;
   /** The node at the other end, if only one link is slow. */
   readonly linkTo: string | null;
+  /** True if reads from the disk have blocked the node for much of the delay. Releases before 0.15.0 omit it. */
+  readonly waitsForReads?: boolean;
 }
 
 /** A difference is large only if it also has this ratio. */
@@ -46,6 +48,8 @@ export function maxSlowNodes(nodes: number, replicas: number): number {
 export function describeLag(nodeId: string, lag: Lag): string {
   const [syncMs, responseMs, usualMs] = [lag.syncMs, lag.responseMs, lag.usualMs].map(Math.ceil);
   const usual = `while other nodes need ${usualMs} ms for a write`;
+  if (lag.waitsForReads)
+    return `${nodeId} takes ${syncMs + responseMs} ms to sync and respond, ${usual}; it waits for reads from its disk, so give it more memory for the page cache or a faster disk`;
   if (isDiskLag(lag)) return `${nodeId} takes ${syncMs} ms to sync, ${usual}; check its disk and CPU`;
   if (lag.linkTo === null) return `${nodeId} takes ${responseMs} ms to respond, ${usual}; check its CPU and network`;
   return `${nodeId} takes ${responseMs} ms to respond to ${lag.linkTo}, ${usual}; check the link between the two`;

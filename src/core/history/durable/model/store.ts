@@ -185,6 +185,8 @@ export interface Store {
   readonly isNearlyFull: boolean;
   /** The memory that the store's cache of heads uses now. */
   readonly cacheBytes: number;
+  /** The total time for which synchronous reads have blocked the node while they waited for the disk. */
+  readonly blockedMs: number;
   /** The part of the time limit for erasing that the core may use before it removes an entry that exceeds `size`. */
   readonly trimDelayMs: number;
 

@@ -39,6 +39,16 @@ t.test('Slow replica: one end of a single slow link is left out', async (t) => {
   t.strictSame(membersOn(other), [lower, other.nodeId].sort());
 });
 
+t.test('Slow replica: the warning names the disk if reads block the node', async (t) => {
+  const stage = start();
+  const [other, slow] = stage.replicas;
+  let blockedMs = 0;
+  Object.defineProperty(slow.disk.store, 'blockedMs', { get: () => (blockedMs += 1000) });
+  stage.cluster.busy(slow, 700);
+  load(stage, other, 12);
+  t.match(slowWarningsOn(other), [{ nodes: [slow.nodeId], text: /waits for reads from its disk/ }]);
+});
+
 t.test('Slow replica: two slow disks of seven are both left out', async (t) => {
   const stage = start(7);
   const [other, ...slow] = stage.replicas;

@@ -1,0 +1,56 @@
+/**
+ * Looks up records in the thread pool. Each call to the pool takes an iteration of the event loop, so the waiting lookups
+ * share one. Otherwise, a busy node could serve only a few returning clients per second.
+ */
+import { Fifo } from '../../core/util/fifo.js';
+import type { Database } from '../files/database.js';
+import { type FoundRecords, fetchRecords } from '../records/records.js';
+import type { ReadQueue } from './read-queue.js';
+
+/** A call takes no further lookups once it has this many keys. They all wait for its last key. */
+const KEYS_PER_CALL = 256;
+
+interface Lookup {
+  readonly keys: Buffer[];
+  resolve(values: Promise<FoundRecords>): void;
+}
+
+export class SharedLookups {
+  /** The core limits its outstanding reads. One call is queued or running at a time, so scans keep a thread. */
+  private readonly waiting = new Fifo<Lookup>();
+  private isRunning = false;
+
+  constructor(
+    private readonly database: Database,
+    private readonly queue: ReadQueue,
+  ) {}
+
+  /** Resolves with the values of the keys, all from one snapshot. */
+  fetch(keys: Buffer[]): Promise<FoundRecords> {
+    return new Promise((resolve) => {
+      this.waiting.push({ keys, resolve });
+      if (!this.isRunning) void this.run();
+    });
+  }
+
+  private async run(): Promise<void> {
+    this.isRunning = true;
+    while (this.waiting.length > 0) await this.queue.run(() => this.fetchWaiting());
+    this.isRunning = false;
+  }
+
+  /** An error rejects the lookups of this call only. */
+  private async fetchWaiting(): Promise<void> {
+    const keys: Buffer[] = [];
+    const starts = new Map<Lookup, number>();
+    while (this.waiting.length > 0 && keys.length < KEYS_PER_CALL) {
+      const lookup = this.waiting.shift()!;
+      starts.set(lookup, keys.length);
+      keys.push(...lookup.keys);
+    }
+    const fetching = fetchRecords(this.database, keys);
+    for (const [lookup, start] of starts)
+      lookup.resolve(fetching.then((values) => values.slice(start, start + lookup.keys.length)));
+    await Promise.allSettled([fetching]);
+  }
+}
