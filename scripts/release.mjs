@@ -63,7 +63,9 @@ function build(version) {
   // Helm and npm would give their files the same name.
   renameSync(`release/lumesh-${version}.tgz`, `release/lumesh-chart-${version}.tgz`);
   run(['python3', '-m', 'pip', 'wheel', '--quiet', '--no-deps', '--wheel-dir', 'release', './clients/python']);
-  run(['docker', 'build', '--tag', image, '.']);
+  // An image that will be published must not fall back to the unpatched LevelDB.
+  const requirePatch = process.env.IMAGE_REPOSITORY ? ['--build-arg', 'REQUIRE_LEVELDB_PATCH=1'] : [];
+  run(['docker', 'build', ...requirePatch, '--tag', image, '.']);
   run(['docker', 'save', '--output', `release/lumesh-image-${version}.tar`, image]);
   run(['npm', 'ci', '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund']);
   run(['npm', 'pack', '--loglevel=error', '--pack-destination', 'release', '.', './clients/typescript']);
