@@ -1,8 +1,8 @@
 /** Draws the SVG chart of the performance page. */
 import { format, median } from './measure.mjs';
-import { mergeHeadlines } from './results.mjs';
+import { readmeRows } from './readme.mjs';
 
-const WIDTH = 900;
+const WIDTH = 1100;
 const ROW = 20;
 const BAR = 14;
 const STYLE = `text{font:12px system-ui,sans-serif;fill:#1f2328}.title{font-weight:600}.page{fill:#fff}
@@ -27,8 +27,8 @@ ${parts.join('\n')}
 </svg>
 `;
 
-function panel({ metric, samples, comparison, setup }, left, top) {
-  const [start, length] = [left + 130, 240];
+function panel({ label, samples, comparison, setup }, left, top) {
+  const [start, length] = [left + 80, 360];
   const largest = Math.max(...Object.values(samples).flat()) || 1;
   const x = (value) => start + Math.round((Math.max(0, value) / largest) * length);
   const own = comparison?.outcome === 'loss' ? 'loss' : 'own';
@@ -42,13 +42,13 @@ function panel({ metric, samples, comparison, setup }, left, top) {
       text(end + 6, y, format(median(values))),
     ];
   });
-  const title = `${metric.headline} ${metric.lowerIsBetter ? '↓' : '↑'} (${setup.label})`;
+  const title = `${setup.label}: ${label}`;
   return [text(left, top, title, ' class="title"'), ...bars];
 }
 
-/** Draws one panel of absolute values for each headline metric, in two columns. */
+/** Draws one panel of absolute values for each row of the README, in two columns. */
 export function headlineChart(rows) {
-  const headlines = mergeHeadlines(rows).filter(({ metric }) => metric.headline);
+  const headlines = readmeRows(rows);
   const parts = [];
   let top = 10;
   for (let i = 0; i < headlines.length; i += 2) {

@@ -30,10 +30,8 @@ export function format(value) {
 }
 
 /**
- * Declares a metric for which a higher value is better. The options are:
- * - `aim`, which is `{ limit }` for an absolute value, or `{ limit, of: SYSTEM }` for a multiple of that system's value;
- * - `headline`, the metric's label in the chart of main results. If several metrics have the same one,
- *   only lumesh's worst result among them is shown.
+ * Declares a metric for which a higher value is better. The option `aim` is `{ limit }` for an absolute value,
+ * or `{ limit, of: SYSTEM }` for a multiple of that system's value.
  */
 export const higher = (label, options) => ({ label, lowerIsBetter: false, ...options });
 export const lower = (label, options) => ({ label, lowerIsBetter: true, ...options });

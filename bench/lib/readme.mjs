@@ -1,4 +1,5 @@
 /** Generates the README's figures: one table for each kind of guarantee, beside the system whose guarantee is nearest. */
+import { format } from './measure.mjs';
 import { compare, describeComparison, largestLosses } from './results.mjs';
 import { anchorOf, medianCell, table } from './tables.mjs';
 
@@ -10,7 +11,7 @@ export const README_TABLES = [
     rows: [
       ['user-messages', 'offline', 'A message to a user, when 90% of users are offline (CPU µs)'],
       ['user-messages', 'online', 'A message to a user who is online (CPU µs)'],
-      ['user-messages', 'busySocket', 'The same from a busy backend, with 256 calls in flight over `ws://` (CPU µs)'],
+      ['user-messages', 'busySocket', 'A message to an online user, with 256 calls in flight over `ws://` (CPU µs)'],
       ['user-messages', 'broadcast', 'A broadcast to 1,000 users, of whom 100 are online (CPU µs)'],
       ['live-room', 'tls cpu', 'A comment to one of 2,000 viewers of a live room, with TLS (CPU µs)'],
       ['connections', 'MB after', 'Memory of all servers with 10,000 connections (MB)'],
@@ -35,16 +36,27 @@ export const README_TABLES = [
 function recordedRows({ peer, rows }, recorded) {
   return rows.flatMap(([name, key, label]) => {
     const row = recorded.find((one) => one.name === name && one.key === key && one.samples[peer]);
-    return row ? { ...row, label, samples: { lumesh: row.samples.lumesh, [peer]: row.samples[peer] } } : [];
+    if (!row) return [];
+    const samples = { lumesh: row.samples.lumesh, [peer]: row.samples[peer] };
+    return { ...row, label, samples, comparison: compare(row.metric, samples) };
   });
+}
+
+export const readmeRows = (recorded) => README_TABLES.flatMap((one) => recordedRows(one, recorded));
+
+/** A tie also shows the range of the rounds, because the medians alone can look far apart. */
+function figureCell(row, system) {
+  const values = row.samples[system];
+  const range = ` (${format(Math.min(...values))}–${format(Math.max(...values))})`;
+  return medianCell(row, system) + (row.comparison.outcome === 'tie' ? range : '');
 }
 
 function renderTable({ title, peer, peerTitle = peer }, rows) {
   const cells = rows.map((row) => [
     row.label,
-    medianCell(row, 'lumesh'),
-    medianCell(row, peer),
-    describeComparison(compare(row.metric, row.samples)),
+    figureCell(row, 'lumesh'),
+    figureCell(row, peer),
+    describeComparison(row.comparison),
   ]);
   return table([title, 'lumesh', peerTitle, 'Result'], cells);
 }
@@ -54,16 +66,18 @@ function describeLosses(recorded) {
   const compared = new Set(recorded.filter(({ comparison }) => comparison).map(({ name }) => name)).size;
   if (losses.length === 0) return `lumesh is behind in none of the ${compared} scenarios that include other systems.`;
   const [{ name, key, title, metric, comparison }] = losses;
-  const shown = README_TABLES.flatMap(({ rows }) => rows).find((row) => row[0] === name && row[1] === key);
-  const label = shown?.[2] ?? metric.label;
-  return `Of the ${compared} scenarios that include other systems, lumesh is [behind in ${losses.length}](docs/performance.md#where-lumesh-is-behind) in at least one measurement. Its worst result is "${label}" in [${title}](bench/results.md#${anchorOf(title)}), which is ${describeComparison(comparison)} than ${comparison.system}.`;
+  const count = `Of the ${compared} scenarios that include other systems, lumesh is [behind in ${losses.length}](docs/performance.md#where-lumesh-is-behind) in at least one measurement.`;
+  const shown = readmeRows(recorded).find((row) => row.name === name && row.key === key);
+  if (shown?.comparison.system === comparison.system) return count;
+  const label = shown?.label ?? metric.label;
+  return `${count} Its worst result is "${label}" in [${title}](bench/results.md#${anchorOf(title)}), which is ${describeComparison(comparison)} than ${comparison.system}.`;
 }
 
 export function renderReadme(recorded) {
   const rowsByTable = README_TABLES.map((one) => recordedRows(one, recorded));
   const all = (field) => [...new Set(rowsByTable.flat().map(({ setup }) => setup[field]))].sort().join(' or ');
   return [
-    `These are medians for lumesh ${all('release')} on ${all('machine')}. Each row is from one run, and lower is better. A result is a tie if the ranges of the rounds overlap.`,
+    `These are medians for lumesh ${all('release')} on ${all('machine')}. Each row is from one run, and lower is better. A result is a tie if the ranges of the rounds overlap, and its row then shows those ranges.`,
     ...README_TABLES.map((one, i) => renderTable(one, rowsByTable[i])),
     describeLosses(recorded),
   ].join('\n\n');

@@ -112,7 +112,7 @@ export function recordedMetrics(scenarios, results) {
 }
 
 /** Returns the metrics that have a comparison, from the largest loss to the largest win. */
-export const worstFirst = (rows) =>
+const worstFirst = (rows) =>
   rows.filter(({ comparison }) => comparison).sort((a, b) => byOutcome(a.comparison, b.comparison));
 
 /** A loss against a count of 0 has no ratio and would always rank first, so it is omitted if it meets its aim. */
@@ -121,10 +121,3 @@ const isFirstOfScenario = (row, _, rows) => rows.find(({ name }) => name === row
 
 /** Returns the largest loss of each scenario that has one, the worst first. */
 export const largestLosses = (rows) => worstFirst(rows.filter(isLoss)).filter(isFirstOfScenario);
-
-/** Of the metrics that share a headline, keeps only the one in which lumesh does worst. */
-export const mergeHeadlines = (rows) =>
-  rows.filter((row) => {
-    const alike = rows.filter(({ metric }) => metric.headline && metric.headline === row.metric.headline);
-    return row === (worstFirst(alike)[0] ?? alike[0] ?? row);
-  });

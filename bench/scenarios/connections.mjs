@@ -32,16 +32,10 @@ export const CONNECTIONS = {
     caveat: 'NATS confirms a subscription before the other node has registered it.',
     systems: [LUMESH, NATS, CENTRIFUGO, BARE_CLUSTER],
     metrics: {
-      'us CPU/connection': lower('CPU µs per connection', {
-        headline: '10,000 connections arriving: CPU µs each',
-      }),
+      'us CPU/connection': lower('CPU µs per connection'),
       'arrival p99 ms': lower('Connect and subscribe, p99 ms'),
-      'MB before': lower('Memory without connections, MB', {
-        headline: 'No connections: memory of all servers, MB',
-      }),
-      'MB after': lower('Memory with connections, MB', {
-        headline: '10,000 connections: memory of all servers, MB',
-      }),
+      'MB before': lower('Memory without connections, MB'),
+      'MB after': lower('Memory with connections, MB'),
     },
     rounds: CPU_AIM_ROUNDS,
     run: onNodes(NODES, connections),
@@ -54,12 +48,9 @@ export const CONNECTIONS = {
       'lumesh and Centrifugo acknowledge every subscribe. NATS does not, so its clients send one ping after their last subscribe. NATS does not respond to publishes.',
     systems: [LUMESH, NATS, CENTRIFUGO, BARE_CLUSTER],
     metrics: {
-      'us CPU/subscribe': lower('CPU µs per subscribe', {
-        headline: '100,000 subscribes: CPU µs each',
-      }),
+      'us CPU/subscribe': lower('CPU µs per subscribe'),
       'us CPU/delivery': lower('CPU µs per message', {
         aim: { limit: 1, of: NATS.name },
-        headline: '100,000 channels: CPU µs per message',
       }),
     },
     rounds: CPU_AIM_ROUNDS,

@@ -48,11 +48,9 @@ export const DELIVERY = {
     metrics: {
       batched: lower('CPU µs per delivery, batched', {
         aim: { limit: 0.4, of: NATS.name },
-        headline: 'Fan-out to 500: CPU µs per delivery, 512 in flight',
       }),
       single: lower('CPU µs per delivery, one at a time', {
         aim: { limit: 0.75, of: NATS.name },
-        headline: 'Fan-out to 500: CPU µs per delivery, 1 in flight',
       }),
     },
     rounds: CPU_AIM_ROUNDS,
@@ -68,7 +66,6 @@ export const DELIVERY = {
     metrics: {
       'ms CPU/MB': lower('CPU ms per MB', {
         aim: { limit: 1.1, of: BARE.name },
-        headline: 'Fan-out of 16 KB messages: CPU ms per MB',
       }),
     },
     rounds: CPU_AIM_ROUNDS,
@@ -82,7 +79,6 @@ export const DELIVERY = {
     metrics: {
       [COST]: lower('CPU µs per message', {
         aim: { limit: 0.7, of: NATS.name },
-        headline: 'WebSocket API, no password or keys: CPU µs each',
       }),
     },
     rounds: CPU_AIM_ROUNDS,
@@ -98,9 +94,8 @@ export const DELIVERY = {
       'p50 ms': lower('p50 ms'),
       'p99 ms': lower('p99 ms', {
         aim: { limit: 1, of: NATS.name },
-        headline: 'Latency across nodes: p99 ms',
       }),
-      'p99.9 ms': lower('p99.9 ms', { aim: { limit: 1, of: NATS.name }, headline: 'Latency across nodes: p99.9 ms' }),
+      'p99.9 ms': lower('p99.9 ms', { aim: { limit: 1, of: NATS.name } }),
       'fresh p99 ms': lower('p99 ms, fresh servers'),
     },
     run: latency,

@@ -166,7 +166,6 @@ const aim = (limit, of) => ({ aim: { limit, of } });
 const RECOVERY = {
   seconds: lower('Seconds until all devices are back', {
     ...aim(30),
-    headline: 'Killed node, 3 disks against Redis: seconds to recover',
   }),
   out: lower('Devices that did not return within 120 seconds', aim(0)),
   timeouts: lower('Timeouts per device', aim(0.5)),
@@ -174,7 +173,7 @@ const RECOVERY = {
   undelivered: lower('Confirmed messages that were not delivered', aim(0)),
 };
 const LIVE_RECOVERY = {
-  seconds: { ...RECOVERY.seconds, headline: 'Killed node, no history: seconds to recover' },
+  seconds: RECOVERY.seconds,
   out: RECOVERY.out,
   timeouts: RECOVERY.timeouts,
   failed: RECOVERY.failed,

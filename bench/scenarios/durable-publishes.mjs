@@ -80,13 +80,11 @@ export const DURABLE_PUBLISHES = {
     metrics: {
       manyRate: higher('Publishes per second, 256 in flight', {
         aim: aim(1, MANY_STREAMS),
-        headline: 'Durable, 12 channels: publishes/s, 256 in flight',
       }),
       manyCpu: lower('CPU µs per publish, 256 in flight', { aim: aim(0.6, PREVIOUS) }),
       manyP99: lower('p99 ms, 256 in flight'),
       oneRate: higher('Publishes per second, 1 in flight', {
         aim: aim(0.9, ONE_STREAM),
-        headline: 'Durable, 12 channels: publishes/s, 1 in flight',
       }),
       oneCpu: lower('CPU µs per publish, 1 in flight', { aim: aim(0.85, PREVIOUS) }),
       oneP99: lower('p99 ms, 1 in flight'),

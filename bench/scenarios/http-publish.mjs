@@ -37,7 +37,6 @@ export const httpPublish = {
   metrics: {
     'us CPU/request': lower('CPU µs per request', {
       aim: { limit: 0.7, of: CENTRIFUGO.name },
-      headline: 'HTTP publish: CPU µs per request',
     }),
     'requests/s': higher('Requests per second'),
   },

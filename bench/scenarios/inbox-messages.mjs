@@ -89,15 +89,11 @@ export const inboxMessages = {
     { ...CENTRIFUGO, start: () => startCentrifugoCluster().then(withCentrifugeDevices) },
   ],
   metrics: {
-    cpu: lower('CPU ms per message', { headline: 'Inbox message: CPU ms' }),
-    p99: lower('Delivery p99, ms', { headline: 'Inbox message: delivery p99 ms' }),
-    memoryCpu: lower('CPU ms per message, without disks and acknowledgements', {
-      headline: 'Inbox message in memory, unacknowledged: CPU ms',
-    }),
+    cpu: lower('CPU ms per message'),
+    p99: lower('Delivery p99, ms'),
+    memoryCpu: lower('CPU ms per message, without disks and acknowledgements'),
     memoryP99: lower('Delivery p99 in ms, without disks and acknowledgements'),
-    oneCopyCpu: lower('CPU ms per message, with one copy in memory', {
-      headline: 'Inbox message, one copy in memory: CPU ms',
-    }),
+    oneCopyCpu: lower('CPU ms per message, with one copy in memory'),
     oneCopyP99: lower('Delivery p99 in ms, with one copy in memory'),
   },
   run,

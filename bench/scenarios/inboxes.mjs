@@ -197,7 +197,6 @@ export const INBOXES = {
     metrics: {
       cpu: lower('CPU µs per publish, existing channels', {
         aim: { limit: 0.8, of: PREVIOUS.name },
-        headline: 'Durable, 100,000 channels: CPU µs each, 256 in flight',
       }),
       bytes: lower('Bytes written per publish, existing channels', { aim: { limit: 0.5, of: PREVIOUS.name } }),
       newCpu: lower('CPU µs per publish, new channels', { aim: { limit: 1, of: PREVIOUS.name } }),

@@ -146,7 +146,6 @@ export const LIVE_ROOM = {
     metrics: {
       'tls cpu': lower('CPU µs per delivery', {
         aim: { limit: 0.4, of: CENTRIFUGO.name },
-        headline: 'Live room of 2,000 with TLS: CPU µs per delivery',
       }),
       'tls comment': lower('p99 ms of a comment', { aim: { limit: 250 } }),
       'tls outsider': lower('p99 ms outside the room', { aim: { limit: 20 } }),

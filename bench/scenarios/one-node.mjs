@@ -29,10 +29,8 @@ export const oneNode = {
   caveat: 'NATS does not respond to publishes. Centrifugo needs a connect command before the subscribe.',
   systems: [LUMESH, NATS, CENTRIFUGO],
   metrics: {
-    connect: lower('CPU µs per connection', { headline: 'One node: CPU µs per connection' }),
-    publish: lower('CPU µs per message to one subscriber', {
-      headline: 'One node: CPU µs per message, 512 in flight',
-    }),
+    connect: lower('CPU µs per connection'),
+    publish: lower('CPU µs per message to one subscriber'),
     fanOut: lower('CPU µs per delivery to 500 subscribers'),
   },
   run: onNodes(1, measure),

@@ -19,7 +19,6 @@ const WARM_UP_MS = 1000;
 const MIN_OBSERVATION_MS = quick ? 1000 : 6000;
 const TIMEOUT_MS = 60_000;
 const PAUSE_MS = 1000;
-const FROZEN_FOLLOWER = { headline: 'Frozen follower: publish pause in ms' };
 const aimAt = (limit) => ({ aim: { limit, of: 'lumesh 0.8.0' } });
 
 const FAULTS = {
@@ -110,14 +109,12 @@ export const publishPauses = {
     { ...NATS, start: startNatsCluster },
   ],
   metrics: {
-    killLeader: lower('Pause in ms, killed leader', {
-      headline: 'Killed leader: publish pause in ms',
-    }),
+    killLeader: lower('Pause in ms, killed leader'),
     killFollower: lower('Pause in ms, killed follower'),
     freezeLeader: lower('Pause in ms, frozen leader', aimAt(0.2)),
-    freezeFollower: lower('Pause in ms, frozen follower', { ...aimAt(0.2), ...FROZEN_FOLLOWER }),
+    freezeFollower: lower('Pause in ms, frozen follower', aimAt(0.2)),
     pauseLeader: lower('Pause in ms, leader frozen for 1 s', aimAt(0.5)),
-    pauseFollower: lower('Pause in ms, follower frozen for 1 s', { ...aimAt(0.5), ...FROZEN_FOLLOWER }),
+    pauseFollower: lower('Pause in ms, follower frozen for 1 s', aimAt(0.5)),
     stopLeader: lower('Pause in ms, stopped leader'),
     stopFollower: lower('Pause in ms, stopped follower'),
   },

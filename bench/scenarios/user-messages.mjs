@@ -176,15 +176,12 @@ export const userMessages = {
   metrics: {
     offline: lower('CPU µs per publish, 90% of the users offline', {
       aim: aim(0.5),
-      headline: 'lumesh-client, 90% of users offline: CPU µs per publish',
     }),
     broadcast: lower('CPU µs per broadcast to 1,000 users, 90% offline', {
       aim: aim(0.5),
-      headline: 'Broadcast to 1,000 users, 90% offline: CPU µs',
     }),
     online: lower('CPU µs per publish to an online user', {
       aim: aim(0.6),
-      headline: 'lumesh-client, all users online: CPU µs per publish',
     }),
     keyless: lower('CPU µs per publish to an online user, without a key'),
     saturated: lower('CPU µs per publish to an online user, without a key, 64 in flight'),

@@ -59,7 +59,7 @@ t.test(
   'bench report: shows medians, ranges and aims, calls overlapping ranges a tie, and has the largest loss in the README',
   async (t) => {
     const metrics = {
-      cost: lower('Cost', { aim: { limit: 0.5, of: 'NATS' }, headline: 'Headline cost' }),
+      cost: lower('Cost', { aim: { limit: 0.5, of: 'NATS' } }),
       rate: higher('Rate', { aim: { limit: 2, of: 'NATS' } }),
       delay: lower('Delay'),
       size: lower('Size'),
@@ -103,8 +103,8 @@ t.test(
   },
 );
 
-t.test('bench report: names the setup of each figure, and merges the rows that share a headline', async (t) => {
-  const pause = lower('Pause', { headline: 'Pause' });
+t.test('bench report: names the setup of each figure', async (t) => {
+  const pause = lower('Pause');
   const files = renderReport(
     {
       old: { title: 'Old', description: '', metrics: { short: pause, long: pause } },
@@ -133,8 +133,24 @@ t.test('bench report: names the setup of each figure, and merges the rows that s
     'on two cores, with Node.js 24 and the default options of Node.js. **It had no warm-up.**',
   );
   t.match(files['bench/results.md'], 'on four cores, with Node.js 24 and `--flag`.');
-  t.strictSame(files['docs/figures/performance-headlines.svg'].match(/>Pause.*</g), ['>Pause ↓ (B)<']);
 });
+
+t.test(
+  'bench report: the README shows the ranges of a tie and no result twice, and the chart has its rows',
+  async (t) => {
+    const { PUBLISHED } = await load('bench/scenarios/index.mjs');
+    const values = {
+      online: { lumesh: [6], Centrifugo: [4] },
+      broadcast: { lumesh: [1, 2, 8], Centrifugo: [5, 7, 9] },
+      keyless: { lumesh: [1], Centrifugo: [2] },
+    };
+    const files = renderReport(PUBLISHED, { scenarios: { 'user-messages': { ...SETUP, values } } });
+    t.match(files['README.md'], '| 2 (1–8) | 7 (5–9) | tie |');
+    t.match(files['README.md'], 'in at least one measurement.\n');
+    const titles = files['docs/figures/performance-headlines.svg'].match(/(?<="title">)[^<]+/g);
+    t.match(titles, [/^A: A message to a user who is online/, /^A: A broadcast/]);
+  },
+);
 
 t.test('bench report: the README compares with one peer, and still names a loss to another system', async (t) => {
   const values = { cpu: { lumesh: [2], NATS: [5], Centrifugo: [1] } };
