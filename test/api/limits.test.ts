@@ -18,11 +18,13 @@ t.test('Rate limit: a bucket allows a one-second burst and reports the time to w
 t.test('RateLimit: bounds the number of tracked keys', async (t) => {
   let now = 0;
   const rate = new RateLimit(1, () => now);
-  for (let i = 0; i < 25_000; i++) rate.take(`10.0.${i >> 8}.${i & 255}`);
-  t.ok(rate.size <= 10_000);
-  now = 5000;
-  rate.take('fresh');
-  t.equal(rate.size, 1, 'evicts idle keys when the table is full');
+  for (let cycle = 0; cycle < 2; cycle++) {
+    for (let i = 0; i < 25_000; i++) rate.take(`10.0.${i >> 8}.${i & 255}`);
+    t.ok(rate.size <= 10_000);
+    now += 5000;
+    rate.take(`fresh ${cycle}`);
+    t.equal(rate.size, 1, 'evicts idle keys when the table is full');
+  }
 });
 
 t.test('Rate limit: applies across transports and returns 429 with Retry-After', async (t) => {
@@ -41,7 +43,7 @@ t.test('Rate limit: applies across transports and returns 429 with Retry-After',
   t.equal(mesh.counted.get('api_errors_total/overloaded'), 2);
   t.equal(mesh.counted.get('drops_total/too_many_calls'), 2);
   now = 1000;
-  t.equal((await publish()).status, 200);
+  for (const status of [200, 200, 429]) t.equal((await publish()).status, status);
 });
 
 t.test('Rate limit: without users, applies per IPv4 address and per IPv6 /64', async (t) => {

@@ -40,3 +40,17 @@ t.test('DrainPacer: never exceeds the extension', async (t) => {
   t.equal(drain({ capacity: 0, maxSeconds: 0 }).seconds, 10);
   t.equal(drain({ capacity: 0, seconds: 0 }).seconds, 0);
 });
+
+t.test('DrainPacer: pauses and resumes each time that logins wait', async (t) => {
+  let [now, waiting] = [0, 0];
+  const pacer = new DrainPacer({ now: () => now }, 10_000, 10, {
+    maxSeconds: 30,
+    countWaiting: (done) => done(waiting),
+  });
+  for (waiting of [1000, 0, 1000, 0]) {
+    now += 250;
+    const before = pacer.due();
+    now += 250;
+    t.equal(pacer.due() > before, waiting === 0);
+  }
+});

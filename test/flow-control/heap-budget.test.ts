@@ -9,12 +9,14 @@ import { until } from '../support/until.js';
 
 t.test('HeapBudget: refuses what does not fit, and frees a reservation after its last holder', async (t) => {
   const { requests } = createHeapBudgets(800);
-  const first = requests.reserve(60)!;
-  t.strictSame([requests.reserve(41), first.grow(41), first.grow(40)], [null, false, true]);
-  first.retain().release();
-  t.equal(requests.usedBytes, 100);
-  first.release();
-  t.equal(requests.usedBytes, 0);
+  for (let cycle = 0; cycle < 2; cycle++) {
+    const first = requests.reserve(60)!;
+    t.strictSame([requests.reserve(41), first.grow(41), first.grow(40)], [null, false, true]);
+    first.retain().release();
+    t.equal(requests.usedBytes, 100);
+    first.release();
+    t.equal(requests.usedBytes, 0);
+  }
 });
 
 t.test('Presence watches: a member list counts toward the budget until its watch ends', async (t) => {
@@ -39,18 +41,20 @@ t.test('Presence watches: a member list counts toward the budget until its watch
     },
     filters,
   );
-  const outcomes: FollowOutcome[] = [];
-  const [stop] = ['a', 'b'].map((channel) =>
-    follow(
-      channel,
-      () => {},
-      (outcome) => outcomes.push(outcome),
-    ),
-  );
-  t.strictSame(outcomes, [list, { ok: false, reason: 'memory_limit' }]);
-  stop();
-  await until(() => watches === 0);
-  t.equal(filters.usedBytes, 0);
+  for (let cycle = 0; cycle < 2; cycle++) {
+    const outcomes: FollowOutcome[] = [];
+    const [stop] = ['a', 'b'].map((channel) =>
+      follow(
+        channel,
+        () => {},
+        (outcome) => outcomes.push(outcome),
+      ),
+    );
+    t.strictSame(outcomes, [list, { ok: false, reason: 'memory_limit' }]);
+    stop();
+    await until(() => watches === 0);
+    t.equal(filters.usedBytes, 0);
+  }
 });
 
 t.test('WebSocket API: calls that wait for an earlier publish count toward the budget', async (t) => {

@@ -48,4 +48,8 @@ t.test('gRPC windows: above the budget they shrink without failing a stream, and
 
   await closed(startCall(session, PUBLISH));
   t.equal(session.remoteSettings.initialWindowSize, STREAM_WINDOW_BYTES);
+
+  const later = Array.from({ length: 6 }, () => openStream(session));
+  t.match(await once(session, 'remoteSettings'), [{ initialWindowSize: DEFAULT_WINDOW_BYTES }]);
+  await Promise.all(later.map((stream) => closed(stream.end())));
 });

@@ -50,3 +50,16 @@ t.test('ScanPacer: extends a pause only on a busy node in the first minute of a 
   t.equal(durationOf(5, 500), 5 + 500 + 2000 + 500);
   t.equal(durationOf(60_000, 20), 60_020);
 });
+
+t.test('ScanPacer: extends only the pauses during which clients subscribe', async (t) => {
+  const clock = slowClock(0);
+  const pacer = new ScanPacer(clock);
+  const durations: number[] = [];
+  for (const logins of [3, 0, 3]) {
+    const startedAt = clock.now();
+    pacer.pause(5, () => durations.push(clock.now() - startedAt));
+    pacer.logins += logins;
+    clock.run();
+  }
+  t.strictSame(durations, [65, 5, 65]);
+});
