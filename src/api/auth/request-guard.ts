@@ -129,11 +129,13 @@ export class RequestGuard {
     if (!this.flushScheduled) this.countLater();
     const forbidden = this.accessRefusal(caller, address, roles, scope);
     if (forbidden !== null) return notExecuted(forbidden);
-    // A call that its connection's limit refuses does not count toward the user's limit.
+    // A call that one limit refuses does not count toward the other.
     const ownSeconds = connectionBucket?.take(this.now()) ?? 0;
     if (ownSeconds > 0) return this.rateLimitError(caller, address, 'connectionRequestsPerSecond', ownSeconds);
     const seconds = this.rate.take(caller.name === '' ? rateLimitKey(address) : caller.name);
-    return seconds === 0 ? null : this.rateLimitError(caller, address, 'requestsPerSecond', seconds);
+    if (seconds === 0) return null;
+    connectionBucket?.refund();
+    return this.rateLimitError(caller, address, 'requestsPerSecond', seconds);
   }
 
   /** Checks the roles and channels of a validated call. Unlike `refusal`, it does not count a request. */

@@ -22,6 +22,11 @@ export class TokenBucket {
     return 0;
   }
 
+  /** Returns a token that was taken but not used. */
+  refund(): void {
+    this.tokens++;
+  }
+
   isFull(now: number): boolean {
     return this.tokensAt(now) >= this.burst;
   }

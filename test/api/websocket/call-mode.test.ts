@@ -23,6 +23,17 @@ t.test('WebSocket API: calls above the limit of the connection do not use up tha
   for (const status of [200, 429]) t.equal((await post('/v2/publish', params)).status, status);
 });
 
+t.test('WebSocket API: calls above the limit of the user do not use up that of the connection', async (t) => {
+  let time = 0;
+  const api = { requestsPerSecond: 2, connectionRequestsPerSecond: 1 };
+  const { socket, post } = await live(t, { api, now: () => time });
+  const client = await socket({}, '/ws/v2');
+  const params = { channel: 'a', data: 'x' };
+  await Promise.all([post('/v2/publish', params), post('/v2/publish', params)]);
+  time += (await call(client, 'publish', params)).error.data.retryAfterSeconds * 1000;
+  t.ok((await call(client, 'publish', params)).result);
+});
+
 t.test('WebSocket API: only a connection with ordered calls can subscribe', async (t) => {
   const { socket } = await live(t);
   const subscribe = async (path) => call(await socket({}, path), 'subscribe', { channels: ['a'] });
