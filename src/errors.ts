@@ -163,6 +163,11 @@ export class ScriptRefusal extends MeshError {
   }
 }
 
+/** A call was refused because of the connection that carried it, so it may succeed on another one. */
+export class ConnectionRefusal extends MeshError {
+  override readonly executed = false;
+}
+
 /** Marks and returns the error of a request that has had no effect and will have none. */
 export const notExecuted = (error: MeshError): MeshError => Object.assign(error, { executed: false });
 

@@ -9,7 +9,7 @@ import { recordDrop } from '../../core/monitoring/drop-reasons.js';
 import { recordInternalError } from '../../core/monitoring/internal-error.js';
 import { LogLimiter } from '../../core/util/log-limiter.js';
 import type { TokenBucket } from '../../core/util/token-bucket.js';
-import { MeshError, notExecuted } from '../../errors.js';
+import { ConnectionRefusal, MeshError, notExecuted } from '../../errors.js';
 import { matchesOrigin } from '../../net/origins.js';
 import { NO_WITNESS } from '../../net/witness-header.js';
 import type { Backplane } from '../backplane.js';
@@ -167,9 +167,9 @@ export class RequestGuard {
     waitSeconds: number,
   ): MeshError {
     recordDrop(this.backplane, 'too_many_calls', { user: name, address, limit: `api.${setting}` });
-    return notExecuted(
-      new MeshError('overloaded', `more than ${this.limits[setting]} calls per second (api.${setting})`, waitSeconds),
-    );
+    const text = `more than ${this.limits[setting]} calls per second (api.${setting})`;
+    if (setting === 'connectionRequestsPerSecond') return new ConnectionRefusal('overloaded', text, waitSeconds);
+    return notExecuted(new MeshError('overloaded', text, waitSeconds));
   }
 
   private countLater(): void {

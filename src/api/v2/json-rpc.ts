@@ -1,6 +1,6 @@
 /** Version 2 over WebSocket: JSON-RPC 2.0 with named parameters, in which events are notifications. */
 import { memberText, memberTexts } from '../../core/util/raw-json.js';
-import { type ErrorName, MeshError } from '../../errors.js';
+import { ConnectionRefusal, type ErrorName, MeshError } from '../../errors.js';
 import { isObject, mayBeRounded, objectProblem, parseObject, stringifyWithRaw } from '../json.js';
 import type { Fields } from '../methods/declaration.js';
 import { describeError } from '../methods/error.js';
@@ -12,6 +12,8 @@ const PARSE_ERROR = -32700;
 const INVALID_REQUEST = -32600;
 /** The code of every error that JSON-RPC does not define. Its `data.code` tells them apart. */
 const SERVER_ERROR = -32000;
+/** Replaces SERVER_ERROR for a `ConnectionRefusal`, except on ordered connections, whose clients may expect that code. */
+const CONNECTION_REFUSAL = -32001;
 const CODES: Partial<Record<ErrorName, number>> = {
   no_such_method: -32601,
   invalid_argument: -32602,
@@ -96,7 +98,10 @@ export const JSON_RPC: Protocol = {
   },
   receipt: (receipt) => JSON.stringify(receipt),
   result: (json, id) => (id === null ? null : `{"jsonrpc":"2.0","result":${json},"id":${id}}`),
-  error: (error, id) => errorResponse(error, id),
+  error: (error, id, mode) =>
+    mode === 'independent' && error instanceof ConnectionRefusal
+      ? errorResponse(error, id, CONNECTION_REFUSAL)
+      : errorResponse(error, id),
   event: (name, params) =>
     notification(name, name === 'presence.change' ? stringifyWithRaw(params) : JSON.stringify(params)),
   queueEvent(stored) {

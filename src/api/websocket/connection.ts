@@ -11,7 +11,7 @@ import { NO_COUNTS, type WriteSuccess } from '../../core/message/outcome.js';
 import { backendView } from '../../core/message/views.js';
 import { recordDrop } from '../../core/monitoring/drop-reasons.js';
 import type { TokenBucket } from '../../core/util/token-bucket.js';
-import { MeshError, notExecuted } from '../../errors.js';
+import { ConnectionRefusal, MeshError, notExecuted } from '../../errors.js';
 import { apiSendLimit, ClientOutput } from '../../flow-control/client-output.js';
 import type { FairScheduler } from '../../flow-control/fair-scheduler.js';
 import { type HeapBudget, heapBytesOf, REQUESTS_FULL, SMALL_REQUEST_BYTES } from '../../flow-control/heap-budget.js';
@@ -64,7 +64,6 @@ const MAX_QUEUED_BYTES = 4 * 1024 * 1024;
 const MAX_DEFERRED_BYTES = 256 * 1024;
 /** The approximate memory of the callbacks of one call in flight. */
 const CALL_BYTES = 1024;
-/** lumesh-client recognizes the words "on this connection", and then uses HTTP. */
 const NO_MEMORY =
   'this node has no memory for another call on this connection (1/16 of the V8 heap); wait for responses, or use HTTP';
 /** After this code with the reason "draining", lumesh-client assumes that no unanswered call was executed. */
@@ -245,7 +244,7 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
     const reservation = this.deps.requestBudget.reserveSpare(CALL_BYTES + heapBytesOf([text, envelope]));
     if (reservation === null) {
       this.recordDrop('request_memory');
-      const error = notExecuted(new MeshError('overloaded', NO_MEMORY, 1));
+      const error = new ConnectionRefusal('overloaded', NO_MEMORY, 1);
       return this.refuseCall(endpoint.method.name, request.params, error, id);
     }
     this.inFlight++;
@@ -282,21 +281,18 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
   private refusal(roles: readonly Role[], scope: ChannelScope): MeshError | null {
     const refused = this.deps.guard.refusal('websocket', this.caller, this.address, roles, scope, this.bucket);
     if (refused !== null) return refused;
-    if (this.leaving) return notExecuted(this.deps.guard.connectionError());
-    if (this.inFlight >= MAX_IN_FLIGHT)
-      return notExecuted(
-        new MeshError(
-          'overloaded',
-          `too many calls in flight on this connection (limit ${MAX_IN_FLIGHT}); wait for responses before you send more`,
-          1,
-        ),
-      );
-    return null;
+    if (this.leaving) {
+      const { kind, message, retryAfter } = this.deps.guard.connectionError();
+      return new ConnectionRefusal(kind, message, retryAfter);
+    }
+    if (this.inFlight < MAX_IN_FLIGHT) return null;
+    const text = `too many calls in flight on this connection (limit ${MAX_IN_FLIGHT}); wait for responses before you send more`;
+    return new ConnectionRefusal('overloaded', text, 1);
   }
 
   private refuse(error: MeshError, id: RequestId): void {
     this.deps.guard.failed(error);
-    this.write(this.protocol.error(error, id));
+    this.write(this.protocol.error(error, id, this.mode));
   }
 
   private refuseCall(method: string, params: ParsedRequest['params'], error: MeshError, id: RequestId): void {

@@ -3,6 +3,7 @@ import type { MeshError } from '../../errors.js';
 import type { Endpoint, JsonRequest } from '../dispatcher.js';
 import type { Receipt } from '../methods/publishing.js';
 import type { EventName, EventOf } from '../methods/table.js';
+import type { CallMode } from './call-mode.js';
 import type { PublishFastPath } from './publish-fast-path.js';
 
 /** The ID of a request as JSON text, or null if the request has none. */
@@ -31,7 +32,7 @@ export interface Protocol {
   receipt(receipt: Receipt): string;
   /** These return null if the request gets no response. */
   result(json: string, id: RequestId): string | null;
-  error(error: MeshError, id: RequestId): string | null;
+  error(error: MeshError, id: RequestId, mode: CallMode): string | null;
   event<Name extends Exclude<EventName, 'queues.value'>>(name: Name, params: EventOf<Name>): string;
   /** Converts a value from the form in which the queue stores it. */
   queueEvent(stored: string): string;

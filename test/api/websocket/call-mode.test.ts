@@ -1,6 +1,7 @@
 /** Tests `/ws/v2?calls=independent`. test/slow/clients/socket.test.ts covers its admission and its end. */
 import t from 'tap';
 import { createHeapBudgets } from '../../../src/flow-control/heap-budget.js';
+import { until } from '../../support/until.js';
 import { live } from '../live.js';
 
 const PATH = '/ws/v2?calls=independent';
@@ -19,7 +20,7 @@ t.test('WebSocket API: calls above the limit of the connection do not use up tha
   const client = await socket({}, PATH);
   const params = { channel: 'a', data: 'x' };
   await call(client, 'publish', params);
-  t.match((await call(client, 'publish', params)).error.message, 'api.connectionRequestsPerSecond');
+  t.match((await call(client, 'publish', params)).error, { code: -32001, message: 'api.connectionRequestsPerSecond' });
   for (const status of [200, 429]) t.equal((await post('/v2/publish', params)).status, status);
 });
 
@@ -32,6 +33,31 @@ t.test('WebSocket API: calls above the limit of the user do not use up that of t
   await Promise.all([post('/v2/publish', params), post('/v2/publish', params)]);
   time += (await call(client, 'publish', params)).error.data.retryAfterSeconds * 1000;
   t.ok((await call(client, 'publish', params)).result);
+});
+
+t.test('WebSocket API: the limits of a user and of an ordered connection have the code -32000', async (t) => {
+  for (const [setting, path] of Object.entries({ requestsPerSecond: PATH, connectionRequestsPerSecond: '/ws/v2' })) {
+    const { socket } = await live(t, { api: { [setting]: 1 }, now: () => 0 });
+    const client = await socket({}, path);
+    const publish = () => call(client, 'publish', { channel: 'a', data: 'x' });
+    await publish();
+    t.match((await publish()).error, { code: -32000, message: `api.${setting}` });
+  }
+});
+
+t.test('WebSocket API: a draining node refuses new independent calls, and answers the others', async (t) => {
+  const { api, mesh, socket } = await live(t);
+  const client = await socket({}, PATH);
+  mesh.heldChanges = [];
+  const params = { client: '6442450944000000001', data: 'x' };
+  client.send({ jsonrpc: '2.0', method: 'connections.send', params, id: 2 });
+  await until(() => mesh.heldChanges.length > 0);
+  api.drain();
+  const { error } = await call(client, 'publish', { channel: 'a', data: 'x' });
+  t.match(error, { code: -32001, data: { code: 'not_ready', executed: false } });
+  mesh.heldChanges[0]();
+  t.equal(JSON.parse(await client.next()).id, 2);
+  t.equal(await client.closed, 1012);
 });
 
 t.test('WebSocket API: only a connection with ordered calls can subscribe', async (t) => {
@@ -48,7 +74,7 @@ t.test('WebSocket API: independent calls use at most half of the memory for wait
   const publish = () => call(client, 'publish', { channel: 'a', data: 'x' });
   for (const round of [1, 2]) {
     const others = budgets.requests.reserve(budgets.requests.maxBytes / 2);
-    t.match((await publish()).error.data, { code: 'overloaded', executed: false, message: /on this connection/ });
+    t.match((await publish()).error, { code: -32001, data: { code: 'overloaded', executed: false } });
     others.release();
     await publish();
     t.strictSame([mesh.published.length, budgets.requests.usedBytes], [round, 0]);

@@ -43,6 +43,14 @@ async function startRelay(t, address: string) {
   return relay;
 }
 
+/** Changes the text of each response before the client reads it. */
+function rewriteResponses(socket: WebSocket, rewrite: (text: string) => string): void {
+  const { onmessage } = socket;
+  socket.onmessage = ({ data }) => onmessage({ data: rewrite(data) });
+}
+
+const rewordErrors = (text: string) => text.replace(/"message":"[^"]*"/g, '"message":"other words"');
+
 function test(title: string, run, api = {}) {
   t.test(`lumesh-client with ws://: ${title}`, { skip: NO_WEBSOCKET }, async (t) => {
     const { node, clock } = await startNodeWithClock(t, settingsWith(LOGIN.password, api));
@@ -206,7 +214,7 @@ test(
   'calls above api.connectionRequestsPerSecond use HTTP',
   async (t, { client, open, pass, stored, carried }) => {
     for (const channel of ['inbox.a', 'inbox.b']) {
-      await open(client);
+      rewriteResponses(await open(client), rewordErrors);
       const texts = Array.from({ length: 100 }, (_, i) => `text ${i}`);
       await Promise.all(texts.map((text) => client.publish(channel, text, NO_KEY)));
       t.strictSame((await stored(channel)).sort(), texts.sort());
@@ -217,6 +225,16 @@ test(
   },
   { connectionRequestsPerSecond: 2 },
 );
+
+test('a call without a key is not repeated after an error that quotes its channel', async (t, context) => {
+  const { client, open, stored } = context;
+  const channel = 'inbox.api.connectionRequestsPerSecond';
+  const data = { code: 'overloaded', message: `publish to ${channel} timed out waiting for all replicas`, retry: true };
+  const timeOut = (text) => JSON.stringify({ id: JSON.parse(text).id, error: { code: -32000, data } });
+  rewriteResponses(await open(client), timeOut);
+  await t.rejects(client.publish(channel, 'once', NO_KEY), { code: 'overloaded' });
+  t.strictSame(await stored(channel), ['once']);
+});
 
 test('after a password change, waiting and new calls are refused as over HTTP', async (t, context) => {
   const { node, client, open, occupy, queue } = context;

@@ -13,6 +13,11 @@ const REFUSAL_PAUSE_MS = 1000;
 const SHORT_IDLE_MS = 1000;
 /** The interval of the timeout checks, and the time that the node has to confirm a close. */
 const CHECK_MS = 250;
+/** The JSON-RPC code of a call that the node has not executed because of its connection. */
+const CONNECTION_REFUSAL = -32001;
+/** Nodes before 0.15.0 lack that code. The whole message must match, because other errors can quote a channel's name. */
+const OLD_CONNECTION_REFUSAL =
+  /^(more than [\d.]+ calls per second \(api\.connectionRequestsPerSecond\)|this node is shutting down; retry on another node)$/;
 
 /** `failed` means that the socket never opened, and `drained` that the node asked its backends to leave. */
 export type Ending = 'failed' | 'lost' | 'drained' | 'idle';
@@ -27,7 +32,7 @@ interface Call {
 interface RpcResponse {
   readonly id: number;
   readonly result?: object;
-  readonly error?: { readonly data?: ErrorDetails };
+  readonly error?: { readonly code: number; readonly data?: ErrorDetails };
 }
 
 const errorResponse = (error?: ErrorDetails): HttpResponse => ({ status: 400, retryAfter: null, text: '', json: { error } });
@@ -136,13 +141,12 @@ export class Connection {
     this.unanswered.delete(id);
     this.calls.delete(id);
     if (result) return call?.resolve({ status: 200, retryAfter: null, text, json: result });
-    if (error?.code === 'not_ready' && error.executed === false && /shutting down/.test(error.message)) {
-      this.refusedAt = Date.now();
-      return call?.resolve(DRAINING);
-    }
-    if (!error || !isSocketRefusal(error)) return call?.resolve(errorResponse(error));
-    if (error.code !== 'too_large') this.refusedAt = Date.now();
-    call?.resend();
+    // The JSON-RPC fields count toward the size, so the same call may fit into an HTTP request.
+    if (error?.code === 'too_large') return call?.resend();
+    if (!isConnectionRefusal(response)) return call?.resolve(errorResponse(error));
+    this.refusedAt = Date.now();
+    if (error?.code === 'not_ready') call?.resolve(DRAINING);
+    else call?.resend();
   }
 
   private checkTimeouts(): void {
@@ -177,15 +181,8 @@ function parseRpcResponse(text: string): RpcResponse | null {
 }
 
 /** Returns true if the node has not executed a call, for a reason that may not apply to an HTTP request. */
-function isSocketRefusal({ code, message }: ErrorDetails): boolean {
-  switch (code) {
-    // The JSON-RPC fields count toward the size, and a login ends even if only the hash of the password has changed.
-    case 'too_large':
-    case 'not_authorised':
-      return true;
-    case 'overloaded':
-      return /api\.connectionRequestsPerSecond|on this connection/.test(message);
-    default:
-      return false;
-  }
+function isConnectionRefusal({ error }: RpcResponse): boolean {
+  // A socket's login ends even if only the hash of the password has changed.
+  if (error?.data?.code === 'not_authorised') return true;
+  return error?.code === CONNECTION_REFUSAL || OLD_CONNECTION_REFUSAL.test(error?.data?.message ?? '');
 }
