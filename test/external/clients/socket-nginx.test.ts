@@ -83,5 +83,6 @@ t.test('lumesh-client with ws:// behind nginx', { skip: NO_WEBSOCKET || missing(
       });
       await untilUsed(node);
       await cluster.settled();
+      t.strictSame(warnings.slice(1), []);
     });
 });

@@ -137,6 +137,17 @@ test('a refused upgrade causes one warning, and is retried with backoff', async 
   await open(client);
 });
 
+test('status 503, as from a draining node, causes a warning only if it persists', async (t, context) => {
+  const { client, relay, pass, warnings } = context;
+  relay.onUpgrade = (socket) => socket.end('HTTP/1.1 503 Service Unavailable\r\n\r\n');
+  for (let attempts = 1; attempts <= 12; attempts++) {
+    t.strictSame(warnings, []);
+    pass(10_000);
+    await until(() => client.publish('news', 1).then(() => relay.upgrades[attempts - 1]?.closed));
+  }
+  await until(() => warnings.length === 1);
+});
+
 test('a wrong password causes an error, but no warning', async (t, { relay, warnings }) => {
   const client = new Lumesh({ url: relay.url, ...LOGIN, password: 'wrong' });
   await t.rejects(client.publish('news', 1), { code: 'not_authorised' });

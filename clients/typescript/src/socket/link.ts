@@ -4,6 +4,8 @@ export interface Link {
   readonly webSocket: WebSocket;
   /** True if the process cannot exit while the socket is open. */
   readonly blocksExit: boolean;
+  /** The HTTP status with which the upgrade was refused, if the runtime reports it. */
+  refusalStatus?(): number | undefined;
   send(text: string): void;
   /** Releases the socket without waiting for the node, if the runtime can. */
   destroy(): void;

@@ -23,12 +23,16 @@ export function openInNode(url: URL, headers: HeaderValues): Link {
   const { http, ...route } = routeTo(url, isLoopback(url));
   let request: ClientRequest | undefined;
   let socket: Socket | undefined;
+  let refusalStatus: number | undefined;
 
   function dispatch(options: { path: string; headers: HeaderValues }, handler: DispatchHandler): boolean {
     request = http.request({ ...route, path: options.path, headers: { ...options.headers, ...UPGRADE } });
     request.on('socket', (assigned) => assigned.unref());
     request.on('error', (error) => (handler.onError ? handler.onError(error) : handler.onResponseError?.({}, error)));
-    request.on('response', () => request?.destroy(new Error('the upgrade was refused')));
+    request.on('response', ({ statusCode }) => {
+      refusalStatus = statusCode;
+      request?.destroy(new Error('the upgrade was refused'));
+    });
     request.on('upgrade', (response, upgraded, unread) => {
       // An error also closes the socket, which the WebSocket reports.
       socket = upgraded.setTimeout(0).setNoDelay().on('error', () => {});
@@ -46,6 +50,7 @@ export function openInNode(url: URL, headers: HeaderValues): Link {
   return {
     webSocket,
     blocksExit: false,
+    refusalStatus: () => refusalStatus,
     send(text) {
       // The calls of one tick share a system call.
       if (socket?.writableCorked === 0) {

@@ -13,6 +13,8 @@ const MAX_DEPTH = 900;
 const MAX_AGE_MS = 30_000;
 const FIRST_BACKOFF_MS = 500;
 const MAX_BACKOFF_MS = 10_000;
+/** With the backoff, this many handshakes take about a minute, which is longer than a node usually drains. */
+const FAILURES_BEFORE_WARNING = 12;
 
 const withJitter = (ms: number): number => ms * (0.5 + Math.random() / 2);
 
@@ -52,8 +54,8 @@ class SocketPublisher {
   private backoffMs = 0;
   private failures = 0;
   private maxAgeMs = 0;
-  /** A draining node refuses upgrades but serves requests, which is no reason for a warning. */
-  private isDraining = false;
+  /** The consecutive handshakes that have failed although HTTP worked. */
+  private upgradeFailures = 0;
   private hasWarned = false;
 
   constructor(
@@ -66,7 +68,6 @@ class SocketPublisher {
       this.current = this.next;
       this.next = undefined;
       this.failures = 0;
-      this.isDraining = false;
     }
     if (this.current?.isDead) this.current = undefined;
     const exchange = this.current?.publish(params, overHttp) ?? overHttp();
@@ -79,10 +80,10 @@ class SocketPublisher {
   private connect(trigger: Exchange): void {
     this.attemptedAt = Date.now();
     this.maxAgeMs = withJitter(MAX_AGE_MS);
-    const onFailure = (): void => {
+    const onFailure = (refusalStatus?: number): void => {
       this.backoffMs = withJitter(Math.min(FIRST_BACKOFF_MS * 2 ** ++this.failures, MAX_BACKOFF_MS));
-      if (this.current || this.isDraining) return;
-      trigger.response.then(({ status }) => status === 200 && this.warn(), () => {});
+      if (this.current) return;
+      trigger.response.then(({ status }) => status === 200 && this.reportFailure(refusalStatus), () => {});
     };
     this.backoffMs = FIRST_BACKOFF_MS;
     let link: Link;
@@ -94,14 +95,17 @@ class SocketPublisher {
     }
     const connection = new Connection(link, (ending: Ending) => {
       if (this.next === connection) this.next = undefined;
-      if (ending === 'drained') this.isDraining = true;
-      if (ending === 'failed') onFailure();
+      if (ending === 'failed') onFailure(link.refusalStatus?.());
+      else this.upgradeFailures = 0;
     });
     this.next = connection;
   }
 
-  private warn(): void {
-    if (this.hasWarned) return;
+  /** Warns once, unless a restart can explain the failure: a draining node serves requests, but refuses upgrades with 503. */
+  private reportFailure(refusalStatus: number | undefined): void {
+    this.upgradeFailures++;
+    const mayBeRestart = refusalStatus === undefined || refusalStatus >= 500;
+    if (this.hasWarned || (mayBeRestart && this.upgradeFailures < FAILURES_BEFORE_WARNING)) return;
     this.hasWarned = true;
     console.warn(
       `lumesh-client: publishes use HTTP until a WebSocket to ${this.url.replace(/^http/, 'ws')}/ws/v2 can be opened; check that each proxy forwards the Upgrade header, and that the node is neither overloaded nor at api.maxConnections`,
