@@ -61,6 +61,7 @@ export class Fanout implements LocalDelivery {
       topics === null
         ? deliverEach(without(local.subscribers, except), message, local.channel, misses)
         : topics.deliver(message, excluded, misses, except);
+    this.observer.deliveredLive(message);
     if (misses !== undefined) {
       for (const [one, miss] of misses)
         if (miss === 'failed' && one instanceof ClientConnection && one.hasSkipped(message, local.channel))

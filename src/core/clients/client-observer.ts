@@ -66,6 +66,8 @@ export interface ClientObserver {
   loggedOut(client: ObservedClient): void;
   /** Called once for a message for which `on_publish` has returned nothing or has failed. */
   notFormatted(message: Message, miss: 'skipped' | 'failed'): void;
+  /** Called after the delivery of a live message, but not after a replay from history. */
+  deliveredLive(message: Message): void;
   /** Null unless a trace is running, so that tracing costs nothing at other times. */
   readonly tracer: ClientTracer | null;
 }
@@ -75,6 +77,7 @@ export const NO_OBSERVER: ClientObserver = {
   disconnected() {},
   loggedOut() {},
   notFormatted() {},
+  deliveredLive() {},
   tracer: null,
 };
 

@@ -18,6 +18,8 @@ export class NodeObserver implements ClientObserver {
   tracer: Tracer | null = null;
   /** The clients that have had a refusal. */
   private readonly explained = new WeakSet<ClientIdentity>();
+  /** The latest message that `on_publish` has not formatted. */
+  private lastMiss: { readonly message: Message; readonly miss: 'skipped' | 'failed' } | null = null;
 
   constructor(
     private readonly meter: Meter,
@@ -69,7 +71,14 @@ export class NodeObserver implements ClientObserver {
   }
 
   notFormatted(message: Message, miss: 'skipped' | 'failed'): void {
-    this.records.addPublish(Date.now(), message.channel, summarizeMiss(message, miss));
+    this.lastMiss = { message, miss };
+  }
+
+  /** Records only the misses of live messages, because one client's replay would overwrite the channel's publishes. */
+  deliveredLive(message: Message): void {
+    if (this.lastMiss?.message === message)
+      this.records.addPublish(Date.now(), message.channel, summarizeMiss(message, this.lastMiss.miss));
+    this.lastMiss = null;
   }
 
   private record(client: ObservedClient, { reason, text }: Explanation, channels: string): void {

@@ -27,6 +27,7 @@ const UNCONFIRMED = 512;
 const HOOK_SKIPPED = 1024;
 const HOOK_FAILED = 2048;
 
+const HOOK_EFFECT = "so that listener's subscribers with positions did not receive it";
 const KIND_FLAGS = { plain: NO_HISTORY, stored: 0, unstored: SKIPS_HISTORY, map: MAP_WRITE, copy: COPY };
 const [SPACE, QUOTE, OPEN_BRACE, CLOSE_BRACE, OPEN_BRACKET, CLOSE_BRACKET] = Buffer.from(' "{}[]');
 /** Marks the characters with which a JSON number, `true`, `false` or `null` can begin and end. */
@@ -78,8 +79,8 @@ export function describePublish(summary: PublishSummary): Explanation {
 }
 
 function describeOutcome({ flags, sent, unsent, offset }: PublishSummary): Explanation {
-  if (flags & HOOK_SKIPPED) return { reason: 'skipped', text: 'not sent, because on_publish returned nothing' };
-  if (flags & HOOK_FAILED) return { reason: 'failed', text: 'not sent, because on_publish failed' };
+  if (flags & HOOK_SKIPPED) return { reason: 'skipped', text: `on_publish returned nothing, ${HOOK_EFFECT}` };
+  if (flags & HOOK_FAILED) return { reason: 'failed', text: `on_publish failed, ${HOOK_EFFECT}` };
   if (flags & DUPLICATE)
     return { reason: 'duplicate', text: 'not sent, because an earlier publish had the same idempotency key' };
   if (flags & UNCOUNTED) return { reason: '', text: 'subscribers not counted, because the publisher did not wait' };

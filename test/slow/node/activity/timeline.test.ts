@@ -24,7 +24,7 @@ const filtering = `${readFileSync(`${luaFolder}entry.websocket.lua`, 'utf8')}\nf
 const settings = {
   clients: { token: { hmacSecret: SECRET }, subscribe: ['user:{user}', 'room.*'], publish: ['room.*'] },
   history: [
-    { channels: ['room.stored'], size: 5 },
+    { channels: ['room.stored', 'room.replayed'], size: 5 },
     { channels: ['map:*'], map: {} },
   ],
   servers: [
@@ -137,6 +137,19 @@ t.test('Trace: a message that on_publish skips is not reported as a script error
   });
   t.match((await past({ user: 'eve' })).events.at(-1), { node: 'gateway', event: 'delivery', reason: 'skipped' });
   t.match(await metrics(), 'lumesh_drops_total{reason="on_publish_failed"} 0\n');
+});
+
+t.test('Timeline: a replay that on_publish skips adds no events', async (t) => {
+  const { position } = await publish('room.replayed');
+  await publish('room.replayed');
+  const client = await logIn('joe', FILTERING);
+  await client.request({ op: 'subscribe', channel: 'room.replayed', positions: true, since: position });
+  await client.request({ op: 'unsubscribe', channel: 'room.replayed' });
+  const { events } = await past({ channel: 'room.replayed' });
+  t.strictSame(
+    events.map(({ event }) => event),
+    ['publish', 'publish'],
+  );
 });
 
 t.test('Timeline: has the outcome of publishes that do not wait, of scripts, maps and broadcasts', async (t) => {
