@@ -6,6 +6,8 @@ import { ParameterError } from './methods/parse.js';
 
 /** Matches the name of a method that publishes, and its path in each HTTP and gRPC API. */
 const PUBLISHING = /(^|\/)(publish(WithKey|Stream)?|broadcast|batch|map[._]?(set|publish|remove|clear))$/i;
+/** Matches the paths that serve every method: Centrifugo's legacy endpoint and the WebSocket API. */
+const ANY_METHOD = /^\/(api|ws\/v\d)$/;
 
 export interface AttemptedCall {
   /** The name of the method, or the path of the request. */
@@ -21,8 +23,10 @@ export function reportRefusedCall(
   { method, address, params = {} }: AttemptedCall,
   error: MeshError,
 ): void {
-  if (!PUBLISHING.test(method)) return;
-  publishObserver?.refused({ channels: channelsIn(params), address, reason: error.kind, text: withoutData(error) });
+  const isPublish = PUBLISHING.test(method);
+  if (!isPublish && !ANY_METHOD.test(method)) return;
+  const text = withoutData(error) + (isPublish ? '' : ` (at ${method}, which also serves other methods)`);
+  publishObserver?.refused({ channels: channelsIn(params), address, reason: error.kind, text });
 }
 
 function channelsIn({ channel, channels, c, publishes }: Fields): readonly unknown[] {

@@ -158,7 +158,10 @@ export class GrpcApi {
       services().notePath(path);
       if (!UNCOUNTED_PATHS.includes(path)) this.buffers.opened(stream, headers);
       stream.on('close', () => {
-        if (isRejectedAsTooLarge(stream)) guard.failed(tooLarge(limits.maxBodyBytes));
+        if (!isRejectedAsTooLarge(stream)) return;
+        const error = tooLarge(limits.maxBodyBytes);
+        guard.failed(error);
+        guard.refusedCall({ method: path }, error);
       });
     };
     // The listener terminates TLS, so grpc-js needs no credentials.

@@ -1,10 +1,12 @@
 /** A compatibility HTTP API on the API port. It shares the API's authentication, roles and limits. */
-import type { MeshError } from '../../errors.js';
+import { MeshError } from '../../errors.js';
 import type { Authorize, ChannelScope, Principal, Roles } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
 import type { GrpcAdapter } from '../grpc/adapter.js';
 import type { Exchange } from './exchange.js';
 import type { Routes } from './routes.js';
+
+const MALFORMED = new MeshError('invalid_argument', 'the request is malformed');
 
 export interface HttpAdapter {
   /** The POST paths to serve. */
@@ -35,9 +37,11 @@ function post(guard: RequestGuard, maxBodyBytes: number, adapter: HttpAdapter, e
     authorize.user = caller.name;
     authorize.address = exchange.address;
     try {
-      adapter.serve(exchange.request.path, body, authorize, (json, status = 200) =>
-        exchange.respond({ status, type: 'application/json', body: json }),
-      );
+      const { path } = exchange.request;
+      adapter.serve(path, body, authorize, (json, status = 200) => {
+        if (status === MALFORMED.status) guard.refusedCall({ method: path, address: exchange.address }, MALFORMED);
+        exchange.respond({ status, type: 'application/json', body: json });
+      });
     } catch (error) {
       exchange.refuse(guard.bug(error));
     }

@@ -11,7 +11,7 @@ import { summarizeMiss } from './publish-summary.js';
 import { RefusalLog } from './refusal-log.js';
 import type { Records } from './timeline/records.js';
 import type { Tracer } from './tracer.js';
-import { describeDisconnect, detailsOf, type Explanation } from './wording.js';
+import { describeDisconnect, detailsOf, type Explanation, POSSIBLY_UNRELATED } from './wording.js';
 
 export class NodeObserver implements ClientObserver {
   readonly refusals = new RefusalLog();
@@ -43,7 +43,8 @@ export class NodeObserver implements ClientObserver {
     this.refusals.add(client, refusal);
     // Centrifugo's server API reports its failures here. They belong to no connection.
     const isBackend = client.id === '' && user === '' && action === 'publish';
-    const explanation = { reason, text: `${action} refused: ${refusal.text}` };
+    const prefix = isBackend && channel === '' ? POSSIBLY_UNRELATED : '';
+    const explanation = { reason, text: `${prefix}${action} refused: ${refusal.text}` };
     this.records.addFailure(Date.now(), {
       source: isBackend ? 'backend' : 'client',
       client: client.id,

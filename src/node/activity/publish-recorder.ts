@@ -12,6 +12,7 @@ import { addressText } from './client-text.js';
 import type { NodeObserver } from './observer.js';
 import { describePublish, messageFlags, summarize } from './publish-summary.js';
 import type { RecordOutcome } from './tracer.js';
+import { POSSIBLY_UNRELATED } from './wording.js';
 
 type Targets = Pick<NodeObserver, 'records' | 'tracer'>;
 
@@ -36,7 +37,7 @@ export class PublishRecorder implements PublishObserver {
     const isLarge = channels.length > MAX_RECORDED_CHANNELS;
     const names = isLarge ? [] : channels.filter((name): name is string => typeof name === 'string' && name !== '');
     const call = `publish call${address ? ` from ${addressText(address)}` : ''} refused: ${cause}`;
-    const text = names.length > 0 ? call : `possibly unrelated (channel not recorded): ${call}`;
+    const text = names.length > 0 ? call : POSSIBLY_UNRELATED + call;
     for (const name of names.length === 0 ? [''] : new Set(names)) {
       const channel = name.slice(0, MAX_REFUSED_NAME_LENGTH);
       records.addFailure(Date.now(), { ...BACKEND, channel, reason, text });

@@ -14,6 +14,9 @@ interface ClientDetails {
   readonly clientName: string;
 }
 
+/** Begins the text of a refused call that appears in every trace, because its channel is unknown. */
+export const POSSIBLY_UNRELATED = 'possibly unrelated (channel not recorded): ';
+
 export const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
 export function duration(ms: number): string {

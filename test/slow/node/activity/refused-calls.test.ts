@@ -6,6 +6,7 @@ import { Metadata } from '@grpc/grpc-js';
 import t from 'tap';
 import { lumeshClient } from '../../../api/grpc/lumesh-client.js';
 import { Client, startNode } from '../../../node/cluster.js';
+import { until } from '../../../support/until.js';
 
 const users = [
   { username: 'admin', password: 'secret', roles: ['write'] },
@@ -83,6 +84,28 @@ t.test('Timeline: lists publish calls whose channel is unknown, and quotes neith
   t.match(events[0].text, /^possibly unrelated .* publish call from 127.0.0.1 refused: /);
   t.notMatch(JSON.stringify(events), /private/);
 });
+
+const unattributed: Record<string, () => Promise<unknown>> = {
+  'Centrifugo data that is not JSON': () => http('/api/publish', `{"channel":"a","data":${data}}`),
+  'Centrifugo broadcast without data': () => http('/api/broadcast', { channels: ['shop:1'] }),
+  'wrong key for /api': () => http('/api', { method: 'publish', params: { channel: 'a', data } }, 'apikey private'),
+  'WebSocket login': () => Client.open(node.addresses.api, '/ws/v2').catch(String),
+  'oversized gRPC call': () =>
+    promisify(grpc.Publish)
+      .call(grpc, { channel: 'shop:1', data: Buffer.alloc(2 ** 21) }, metadata)
+      .catch(String),
+};
+
+for (const [name, publish] of Object.entries(unattributed))
+  t.test(`Timeline: lists a refused call as possibly unrelated (${name})`, async (t) => {
+    const before = (await pastEvents('any')).length;
+    await publish();
+    await until(async () => (await pastEvents('any')).length > before);
+    const added = (await pastEvents('any')).slice(before);
+    t.equal(added.length, 1);
+    t.match(added[0].text, /^possibly unrelated/);
+    t.notMatch(added[0].text, data);
+  });
 
 t.test('Timeline: is refused to an API user with limited channels', async (t) => {
   t.match(await http('/v2/traces.start', { channel: 'shop:1', sinceSeconds: 60 }), { error: { code: 'forbidden' } });
