@@ -80,11 +80,11 @@ export class Trace {
     return true;
   }
 
-  /** Returns true if a per-message event may be recorded now, and otherwise counts it as omitted. */
+  /** Returns true if an event may be recorded now. Otherwise it counts as omitted, if it is known to concern the target. */
   sample(kind: 'message' | 'uncertain' = 'message'): boolean {
     const rate = kind === 'message' ? this.messageRate : this.uncertainRate;
     if (rate.take(performance.now()) === 0) return true;
-    this.lastNumber++;
+    if (kind === 'message') this.lastNumber++;
     return false;
   }
 

@@ -137,4 +137,5 @@ t.test('Trace: a flood of refused calls for unknown channels does not displace t
   for (let i = 0; i < 200; i++) tracer.refusedCall('', { reason: 'not_authorised', text: '' });
   for (let i = 0; i < 100; i++) tracer.published('a', 1);
   t.equal(trace.read(0).events.filter(({ event }) => event === 'publish').length, 100);
+  t.equal(trace.read(0).omitted, 0);
 });
