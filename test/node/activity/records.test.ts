@@ -96,6 +96,16 @@ t.test('Records: long fields are marked as shortened, and never belong to anothe
   for (const user of [`${long}b`, found.events[0].user, '8']) t.strictSame(connections(records, { user }).events, []);
 });
 
+t.test("Records: a user's timeline has the publishes to the user that were refused to other clients", async (t) => {
+  const records = new Records(MIB);
+  const refusal = { source: 'client', client: '8', user: 'bob', host: '', reason: 'rule' } as const;
+  records.addFailure(2, { ...refusal, channel: 'user:ann', text: 'publish refused: no' });
+  records.addFailure(3, { ...refusal, channel: 'user:ann', text: 'subscribe refused: no' });
+  records.addFailure(4, { ...refusal, channel: 'user:cat', text: 'publish refused: no' });
+  const { own, subscribed } = messages(records, { user: 'ann' });
+  t.strictSame([own, subscribed.map(({ at, user }) => [at, user])], [[], [[2, 'bob']]]);
+});
+
 t.test('Records: keep no token, and are erased after a day', async (t) => {
   const records = new Records(MIB);
   records.addPublish(5, 'ann:eyJhbGciOiJIUzI1NiJ9.e30.c2ln', SENT);

@@ -137,6 +137,8 @@ export function* findMessages(
       const list = filter.listOf(channel, channelKey);
       if (list !== null) lists[list].add(event);
     } else if (target.user === '' ? client === target.client : user !== '' && key === userKey) lists.own.add(event);
+    else if (text.startsWith('publish refused') && filter.listOf(channel, channelKey) !== null)
+      lists.subscribed.add(event);
     else if (user === '' && target.user !== '') {
       if (!leads.hosts.includes(host)) anonymousRefusals++;
       else lists.uncertain.add({ ...event, text: `unidentified client at this user's address ${host}: ${text}` });
