@@ -106,6 +106,25 @@ t.test("Records: a user's timeline has the publishes to the user that were refus
   t.strictSame([own, subscribed.map(({ at, user }) => [at, user])], [[], [[2, 'bob']]]);
 });
 
+t.test("Records: a channel's note counts the connections whose subscriptions were cut off", async (t) => {
+  const records = new Records(MIB);
+  records.addConnection(2, { ...CLOSED, channels: `first\n${'x'.repeat(250)}\nlast\n` });
+  const notes = (channel: string) =>
+    notesOn({
+      periodMs: 1000,
+      connections: new Map([['node-1', connections(records, { channel })]]),
+      messages: new Map([['node-1', messages(records, { channel })]]),
+      silent: [],
+      outdated: [],
+      departed: [],
+      omitted: 0,
+      lacksChannels: false,
+    }).join(' ');
+  t.match(notes('last'), /may lack 1 closed connection/);
+  t.notMatch(notes('first'), /may lack/);
+  t.match(notes('first'), /Not recorded: .*long polls/);
+});
+
 t.test('Records: keep no token, and are erased after a day', async (t) => {
   const records = new Records(MIB);
   records.addPublish(5, 'ann:eyJhbGciOiJIUzI1NiJ9.e30.c2ln', SENT);

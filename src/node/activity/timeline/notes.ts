@@ -17,7 +17,7 @@ export interface Findings {
 
 const MAX_LISTED = 10;
 const NEVER_RECORDED =
-  'Not recorded: deliveries to each connection, earlier subscriptions of a connection, replays from history, direct sends and resumable streams.';
+  'Not recorded: deliveries to each connection, earlier subscriptions of a connection, replays from history, direct sends, resumable streams, long polls, connections of backends, and calls whose method was not recognized.';
 
 export function notesOn(findings: Findings): string[] {
   const gaps = [...nodeGaps(findings), ...recordGaps(findings)].filter((gap) => gap !== false);
@@ -43,12 +43,13 @@ function nodeGaps({ periodMs, connections, silent, outdated, departed }: Finding
   ];
 }
 
-function recordGaps({ messages, omitted, lacksChannels }: Findings): (string | false)[] {
+function recordGaps({ connections, messages, omitted, lacksChannels }: Findings): (string | false)[] {
   const all = [...messages.values()];
   const losses = new Map<string, number>();
   for (const { subject, ageMs } of all.flatMap((found) => found.losses))
     losses.set(subject, Math.min(ageMs, losses.get(subject) ?? ageMs));
   const bulkAges = all.flatMap(({ bulkAgeMs }) => bulkAgeMs ?? []);
+  const possible = [...connections.values()].reduce((sum, found) => sum + found.possibleSubscribers, 0);
   const anonymous = all.reduce((sum, { anonymousRefusals }) => sum + anonymousRefusals, 0);
   return [
     listing(
@@ -57,6 +58,8 @@ function recordGaps({ messages, omitted, lacksChannels }: Findings): (string | f
     ),
     ...['publishes', 'connections', 'refusals'].map((table) => tableGap(table, messages)),
     lacksChannels && 'Some subscribed channels were not searched, because there are too many. Trace them by name.',
+    possible > 0 &&
+      `The list may lack ${counted(possible, 'closed connection')} with more subscriptions than a record holds.`,
     omitted > 0 && `The list omits ${counted(omitted, 'older event')}.`,
     bulkAges.length > 0 &&
       `Broadcasts to over ${MAX_RECORDED_CHANNELS} channels are not listed. The latest was ${duration(Math.min(...bulkAges))} ago.`,

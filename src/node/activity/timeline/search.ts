@@ -30,6 +30,8 @@ export interface FoundConnections extends Leads {
   readonly omitted: number;
   /** True if `channels` lacks some subscriptions. */
   readonly lacksChannels: boolean;
+  /** The number of closed connections that may have had the traced channel among their unrecorded subscriptions. */
+  readonly possibleSubscribers: number;
   readonly uptimeMs: number;
 }
 
@@ -72,6 +74,7 @@ export function* findConnections(
   const channels = new Set<string>();
   const hosts = new Set<string>();
   let lacksChannels = false;
+  let possibleSubscribers = 0;
   const follow = (address: string, names: readonly string[]): void => {
     if (target.channel !== '') return;
     if (hosts.size < MAX_LEADS) hosts.add(hostOf(address));
@@ -94,7 +97,10 @@ export function* findConnections(
     if (target.user !== '' && key !== userKey) return;
     const closed = readConnection(record);
     const names = closed.channels.split('\n').filter((name) => name !== '');
-    if (!isTarget(target, closed, names)) return;
+    if (!isTarget(target, closed, names)) {
+      if (target.channel !== '' && at >= period.from && closed.channels.endsWith(ELLIPSIS)) possibleSubscribers++;
+      return;
+    }
     follow(closed.address, names);
     const { client, user, loginAt, reason } = closed;
     if (at < period.from || loginAt > period.to || (at > period.to && listed.has(client))) return;
@@ -103,7 +109,8 @@ export function* findConnections(
     if (at <= period.to) events.add({ ...BLANK, at, event: 'disconnect', client, user, reason, text });
   });
   const leads = { channels: [...channels], hosts: [...hosts], lacksChannels };
-  return { ...leads, events: events.list(), omitted: events.omitted, uptimeMs: period.to - records.startedAt };
+  const uptimeMs = period.to - records.startedAt;
+  return { ...leads, events: events.list(), omitted: events.omitted, possibleSubscribers, uptimeMs };
 }
 
 /** The caller has already compared the user. */
