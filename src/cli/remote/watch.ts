@@ -28,9 +28,11 @@ export async function watch(options: WatchOptions, print: Print, note: Print): P
   if (given.length !== 1 || given[0][1] === '')
     throw new CommandError(EXIT.usage, 'exactly one of --user-id, --id and --channel is required');
   const { id, seconds, past } = await start(options, target);
-  const show = (event: TraceEvent): void => print(options.json ? JSON.stringify(event) : formatEvent(event));
+  const show = (event: TraceEvent, withDate = false): void =>
+    print(options.json ? JSON.stringify(event) : formatEvent(event, withDate));
   if (past !== undefined) {
-    for (const event of past.events) show(event);
+    const [today] = new Date().toISOString().split('T');
+    for (const event of past.events) show(event, !event.at.startsWith(today));
     if (past.events.length === 0) note('No past events were found.');
     note(past.notes.map((line) => escapeControlChars(line)).join('\n  '));
   }
@@ -63,11 +65,11 @@ async function start(options: WatchOptions, target: object): Promise<StartedTrac
   }
 }
 
-function formatEvent({ at, node, event, client, user, channel, text }: TraceEvent): string {
+function formatEvent({ at, node, event, client, user, channel, text }: TraceEvent, withDate: boolean): string {
   const subjects = Object.entries({ user, client, channel })
     .filter(([, value]) => value !== '')
     .map(([name, value]) => `${name}=${value}`);
-  const time = at.slice('2026-01-01T'.length);
+  const time = withDate ? at : at.slice('2026-01-01T'.length);
   return escapeControlChars(
     [time, node, event.padEnd('unsubscribe'.length), subjects.join(' '), text].join('  ').trimEnd(),
   );

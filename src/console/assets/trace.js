@@ -4,7 +4,7 @@
  */
 import { call } from './api.js';
 import { byId, card, dot, draw, element, table } from './dom.js';
-import { age, plural, preciseTime } from './format.js';
+import { age, day, plural, preciseTime } from './format.js';
 import { channelLink } from './links.js';
 
 /** Maximum number of messages, and of other events, on the page. The oldest are removed first. */
@@ -172,8 +172,9 @@ function drawEvents() {
 }
 
 function rowOf({ at, node, event, client, user, channel, reason, text }) {
+  const origin = day(at) === day(Date.now()) ? node : `${day(at)}, ${node}`;
   return [
-    [element('time', { datetime: at, title: at }, preciseTime(at)), element('small', {}, node)],
+    [element('time', { datetime: at, title: at }, preciseTime(at)), element('small', {}, origin)],
     element('span', { class: 'state' }, dot(toneOf(event, reason)), event),
     client === '' && user === '' ? '–' : [element('b', {}, user), element('small', { class: 'mono' }, client)],
     channel === '' ? '–' : channelLink(channel),

@@ -214,6 +214,14 @@ t.test('Timeline: the note names a node that fails during the search', async (t)
   t.match((await past({ user: 'nobody' })).notes.join(), /did not answer: failing\./);
 });
 
+t.test('lumesh watch --since: prints the date of an event from another day', async (t) => {
+  await (await logIn('kim')).request({ op: 'subscribe', channel: 'room.a' });
+  const tomorrow = 'Date = class extends Date { constructor(time = Date.now() + 86400000) { super(time); } }';
+  const args = [MAIN, 'watch', '--api', core.addresses.api, '--user-id', 'kim', '--seconds', '1', '--since', '1m'];
+  const { stdout } = await promisify(execFile)(NODE, ['--import', `data:text/javascript,${tomorrow}`, ...args]);
+  t.match(stdout, /^\d{4}-\d\d-\d\dT\S+ +gateway +connect /m);
+});
+
 t.test('lumesh watch --since: prints past events as text, and refuses an invalid duration', async (t) => {
   const client = await logIn('ivy');
   client.socket.close(4000, '\u001b[2J');
