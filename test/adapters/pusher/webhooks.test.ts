@@ -73,15 +73,24 @@ t.test(
     const own = await startNode('own', { webhookBytes: 100_000, servers });
     t.teardown(() => own.close());
     const client = await RawClient.connect(t, own);
-    for (let round = 1; round <= 10; round++) {
+    const subscribeRound = async (round) => {
       for (let i = 0; i < 20; i++) client.send('pusher:subscribe', { channel: `${round}-${i}` });
       await until(() => healthy.events.length === 20 * round);
-    }
+    };
+    for (let round = 1; round <= 10; round++) await subscribeRound(round);
     const metrics = await metricsOf(own);
     t.ok(metrics.webhook_bytes > 0 && metrics.webhook_bytes <= 100_000);
     t.ok(metrics['drops_total{reason="webhook_memory_full"}'] > 100);
     t.ok(own.mesh.presence.counts()!.notifying < 100, 'the mesh has released the channels of dropped events');
     down.failures.length = 0;
     await until(() => down.of('10-19').length === 1, 'the newest events are delivered');
+
+    const countDrops = async () => (await metricsOf(own))['drops_total{reason="webhook_memory_full"}'];
+    const earlierDrops = await countDrops();
+    await until(async () => (await metricsOf(own)).webhook_bytes === 0);
+    down.failures.push(...Array(100).fill(503));
+    for (let round = 11; round <= 20; round++) await subscribeRound(round);
+    t.ok((await countDrops()) > earlierDrops, 'a second outage reaches the limit again');
+    down.failures.length = 0;
   },
 );
