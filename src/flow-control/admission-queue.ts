@@ -22,6 +22,9 @@ const WAITERS_PER_ITERATION = 256;
 const CHANNEL_MEMORY_FACTOR = 8;
 const USER_MEMORY_FACTOR = 32;
 const MAX_REFUSED_SOURCES = 1024;
+/** Expired waiters show an overload only if they are this share of the latest `EXPIRY_SAMPLES` waiters. */
+const OVERLOAD_EXPIRED_SHARE = 0.05;
+const EXPIRY_SAMPLES = 1024;
 /** The connections that have stopped reading share one user's turns. */
 const STREAMS = Symbol('streams');
 
@@ -73,6 +76,8 @@ export class AdmissionQueue {
   private refusedAt = Number.NEGATIVE_INFINITY;
   /** The time at which the queue was last empty. */
   private emptyAt = 0;
+  /** The share of waiters that expired instead of starting, as a moving average. */
+  private expiredShare = 0;
   private tickedAt: number;
   private isTicking = false;
   private isStartScheduled = false;
@@ -184,18 +189,21 @@ export class AdmissionQueue {
   }
 
   private refuse(waiter: Waiter): void {
+    if (waiter.isExpired?.()) this.expiredShare += (1 - this.expiredShare) / EXPIRY_SAMPLES;
     if (this.showsOverload(waiter)) this.recordRefusal(waiter);
     this.remove(waiter);
     waiter.refuse();
   }
 
   /**
-   * Returns true if the refusal of this waiter counts as overload. A short deadline can expire in a mere burst or failover. In a
-   * lasting queue it must count, because the queue would otherwise start every request just before its deadline.
+   * Returns true if the refusal of this waiter counts as overload. A short deadline can expire in a mere burst or failover, and
+   * a client can cancel a call at any time. Frequent expiries in a lasting queue must count, because the queue would otherwise
+   * start every request just before its deadline.
    */
   private showsOverload(waiter: Waiter): boolean {
     if (!waiter.isExpired?.()) return !waiter.isCancelled?.();
-    return this.isOverloadedBy(waiter) || this.window.all.time - this.emptyAt >= WAIT_MS;
+    const isLasting = this.window.all.time - this.emptyAt >= WAIT_MS;
+    return this.isOverloadedBy(waiter) || (isLasting && this.expiredShare >= OVERLOAD_EXPIRED_SHARE);
   }
 
   private recordRefusal(source: Source): void {
@@ -228,7 +236,10 @@ export class AdmissionQueue {
     const { begun } = this;
     this.arrivals.delete(waiter);
     if (isAbandoned(waiter)) this.refuse(waiter);
-    else waiter.start();
+    else {
+      this.expiredShare -= this.expiredShare / EXPIRY_SAMPLES;
+      waiter.start();
+    }
     return this.begun - begun;
   };
 

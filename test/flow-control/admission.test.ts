@@ -275,3 +275,15 @@ t.test('Admission: late operations and written bytes stop counting when they end
     t.strictSame([requests.isOpen, requests.hasLateWork], [true, false]);
   }
 });
+
+t.test('Admission: a few expired requests do not turn a steady queue into an overload', async (t) => {
+  const { counts, pass, request } = setup(1000);
+  request(2000);
+  for (let step = 0; step < 100; step++) {
+    if (step % 10 === 0) request(1, { isExpired: () => true, isCancelled: () => true, refuse: ignore });
+    request(100);
+    pass(100);
+  }
+  pass(4000);
+  t.match(counts, { completed: 12_000, refused: 0, drops: 0 });
+});
