@@ -2,6 +2,7 @@
  * Serves `/healthz` and `/readyz` on `api.healthPort`. The port has its own accept queue and connection limit, so a health
  * check does not compete with clients or backends.
  */
+import cluster from 'node:cluster';
 import { createServer as createHttpServer, type RequestListener } from 'node:http';
 import { createServer, type Server, type Socket } from 'node:net';
 import type { ApiConfig } from '../config/schema.js';
@@ -85,6 +86,8 @@ async function listen(bind: string, port: number, accept: (socket: Socket) => vo
     await openServer(server, bind, port);
     return server;
   };
+  // In node:cluster, the primary process owns the socket and passes its connections to the workers.
+  if (cluster.isWorker) return [await listenExclusively()];
   // A shared socket would not notice that another node uses the port.
   (await listenExclusively()).close();
   const servers = Array.from({ length: LISTENING_SOCKETS }, () => createServer(accept));

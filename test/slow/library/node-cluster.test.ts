@@ -2,7 +2,7 @@
 import cluster from 'node:cluster';
 import t from 'tap';
 import { embeddedNode } from '../../library/embedded.js';
-import { claimPort } from '../../support/ports.js';
+import { claimPort, claimPorts } from '../../support/ports.js';
 import { until } from '../../support/until.js';
 
 cluster.setupPrimary({ exec: 'test/slow/library/hosts/cluster-worker.mjs', execArgv: [] });
@@ -44,4 +44,14 @@ t.test('node:cluster: a fixed cluster port belongs to one worker at a time', asy
   t.strictSame(await aborted.result, { error: 'aborted' });
   first.kill();
   t.equal((await successor.result).addresses.peers, addresses.peers);
+});
+
+t.test('node:cluster: the workers share the health port, as they share the API port', async (t) => {
+  const [port, healthPort] = await claimPorts(2);
+  const settings = { api: { port, healthPort, grpcPort: 0, redisPort: 0 } };
+  for (const worker of [1, 2]) {
+    const { error } = await fork(t, settings).result;
+    t.equal(error, undefined, `worker ${worker} starts`);
+    t.equal((await fetch(`http://127.0.0.1:${healthPort}/readyz`)).status, 200);
+  }
 });
