@@ -4,7 +4,7 @@
  */
 import cluster from 'node:cluster';
 import { createServer as createHttpServer, type RequestListener } from 'node:http';
-import { createServer, type Server, type Socket } from 'node:net';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import type { ApiConfig } from '../config/schema.js';
 import { recordDrop } from '../core/monitoring/drop-reasons.js';
 import type { Log, Meter } from '../core/ports.js';
@@ -89,10 +89,14 @@ async function listen(bind: string, port: number, accept: (socket: Socket) => vo
   // In node:cluster, the primary process owns the socket and passes its connections to the workers.
   if (cluster.isWorker) return [await listenExclusively()];
   // A shared socket would not notice that another node uses the port.
-  (await listenExclusively()).close();
+  const exclusive = await listenExclusively();
+  // Another lookup of a host name would leave the port free for long enough that a second node passes this check too.
+  const { address } = exclusive.address() as AddressInfo;
+  exclusive.close();
   const servers = Array.from({ length: LISTENING_SOCKETS }, () => createServer(accept));
   try {
-    for (const server of servers) await openServer(server, bind, port, sharedPortOptions(bind, port, 'health checks'));
+    const options = sharedPortOptions(bind, port, 'health checks');
+    for (const server of servers) await openServer(server, address, port, options);
     return servers;
   } catch (error) {
     for (const server of servers) server.close();

@@ -3,7 +3,7 @@ import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
-import { MAX_HEALTH_CONNECTIONS } from '../../src/node/health-port.js';
+import { MAX_HEALTH_CONNECTIONS, openHealthPort } from '../../src/node/health-port.js';
 import { status } from '../cli/running.js';
 import { claimPorts } from '../support/ports.js';
 import { joiningNode, loadSettings, startNode } from './cluster.js';
@@ -98,4 +98,11 @@ t.test('Health port: is open while the node joins, and cannot be shared', async 
     () => loadSettings('node-2', { api, servers: [{ port: healthPort }] }),
     /api\.healthPort: port \d+ is already used by servers\.0\.port/,
   );
+});
+
+t.test('Health port: only one of two simultaneous starts gets the port of a host name', async (t) => {
+  const [healthPort] = await claimPorts(1);
+  const open = async () => t.teardown(await openHealthPort({ bind: 'localhost', healthPort }, {}));
+  const results = await Promise.allSettled([open(), open()]);
+  t.match(results.map(({ reason }) => reason?.message ?? 'opened').sort(), [/already in use/, /^opened$/]);
 });
