@@ -6,6 +6,7 @@ import { OutboundBudget } from '../../../src/flow-control/outbound-budget.js';
 import { createNodeFrom } from '../../../src/node/index.js';
 import { guardMemory } from '../../../src/node/limits/memory-guard.js';
 import { testClock } from '../../core/test-clock.js';
+import { claimPort } from '../../support/ports.js';
 import { until } from '../../support/until.js';
 import { Client, loadSettings, luaFolder, post, quietLog } from '../cluster.js';
 
@@ -23,7 +24,9 @@ async function start(t: Test, settings: Parameters<typeof loadSettings>[1]) {
 
 t.test('A node in a full container shrinks its history, refuses new clients and serves the others', async (t) => {
   const listener = { port: 0, bind: '127.0.0.1' };
+  const healthPort = await claimPort();
   const { node, reading, logged } = await start(t, {
+    api: { healthPort },
     historyBytes: 300_000,
     history: [{ channels: ['kept'], size: 100 }],
     servers: [
@@ -47,6 +50,7 @@ t.test('A node in a full container shrinks its history, refuses new clients and 
   await post(node, '/v2/publish', { channel: 'live', data: 'hello' });
   t.match(await client.text(), /hello/);
   t.strictSame(node.notReadyReasons(), []);
+  t.equal(await get(`127.0.0.1:${healthPort}/readyz`), 'ready\n');
 
   const metrics = await get(`${node.addresses.api}/metrics`);
   t.match(metrics, /^lumesh_memory_pressure\S* 3$/m);
