@@ -6,11 +6,12 @@ aiohttp is imported on first use, because the import is slow and most synchronou
 import asyncio
 import atexit
 import math
+import re
 from collections.abc import AsyncGenerator
 from typing import TYPE_CHECKING
-from urllib.parse import urlsplit
+from urllib.parse import quote, unquote, urlsplit
 
-from ._http import MAX_IDLE_SECONDS, Request, Response, network_error
+from ._http import MAX_IDLE_SECONDS, Request, Response, basic_auth, network_error
 from ._process import ProcessId, current_process
 from ._slots import AsyncSlots
 from ._tracebacks import hides_async_frames
@@ -52,14 +53,15 @@ class AsyncPool:
         )
         # aiohttp sends `proxy_headers` only when it opens a tunnel. Tracers modify the headers, so they are copied.
         is_https = urlsplit(endpoint.url).scheme == "https"
-        headers = endpoint.headers | ({} if is_https else endpoint.proxy_headers)
+        proxy_headers = _proxy_headers(endpoint.proxy_credentials)
+        headers = endpoint.headers | ({} if is_https else proxy_headers)
         try:
             async with self._session.post(
                 request.url,
                 data=request.body,
                 headers=headers,
                 proxy=endpoint.proxy,
-                proxy_headers=endpoint.proxy_headers if is_https else None,
+                proxy_headers=proxy_headers if is_https else None,
                 ssl=endpoint.ssl_context() or True,
                 allow_redirects=False,
                 timeout=timeout,
@@ -77,6 +79,17 @@ class AsyncPool:
     async def close(self) -> None:
         _open_pools.discard(self)
         await self._session.close()
+
+
+def _proxy_headers(credentials: str) -> dict[str, str]:
+    """Encodes a proxy's credentials in Latin-1, as aiohttp does for a URL, or in UTF-8 if they do not fit."""
+    if not credentials:
+        return {}
+    user, _, password = credentials.partition(":")
+    text = unquote(f"{user}:{password}", errors="surrogateescape")
+    # An escape sequence that is not valid UTF-8 is a literal part of the credentials.
+    text = re.sub(r"[\udc80-\udcff]", lambda byte: quote(byte[0], errors="surrogateescape"), text)
+    return {"proxy-authorization": basic_auth(text, "latin-1" if max(text) <= "\xff" else "utf-8")}
 
 
 def _remove_request_headers(error: "ClientResponseError") -> None:

@@ -10,7 +10,7 @@ import urllib.request
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
-from urllib.parse import SplitResult, unquote, urlsplit
+from urllib.parse import SplitResult, urlsplit
 
 import certifi
 
@@ -29,7 +29,8 @@ class Endpoint:
     headers: dict[str, str] = field(repr=False)
     proxy: str | None
     """The proxy's address has no credentials, because the HTTP libraries quote it in their errors."""
-    proxy_headers: dict[str, str] = field(repr=False)
+    proxy_credentials: str = field(repr=False)
+    """The percent-encoded `user:password` from the proxy's address, or an empty string."""
     ssl_context: Callable[[], ssl.SSLContext | None]
 
 
@@ -80,7 +81,7 @@ def create_endpoints(
         raise ValueError("give both user and password, or neither")
     headers = {"content-type": "application/json"}
     if user is not None:
-        headers["authorization"] = _basic(f"{user}:{password}")
+        headers["authorization"] = basic_auth(f"{user}:{password}")
     needs_default = ssl_context is None and any(urlsplit(text).scheme == "https" for text in urls)
     context = _default_context() if needs_default else lambda: ssl_context
     return [Endpoint(text, headers, *_split_proxy(_proxy_for(text, proxy)), context) for text in urls]
@@ -102,18 +103,15 @@ def _default_context() -> Callable[[], ssl.SSLContext]:
     return lambda: context_for(ssl.SSLContext)
 
 
-def _split_proxy(proxy: str | None) -> tuple[str | None, dict[str, str]]:
-    """Returns the address of a proxy without its credentials, and the headers that carry them instead."""
+def _split_proxy(proxy: str | None) -> tuple[str | None, str]:
+    """Returns the address of a proxy without its credentials, and the credentials."""
     url = urlsplit(proxy or "")
     credentials, _, host = url.netloc.rpartition("@")
-    if not credentials:
-        return proxy, {}
-    user, _, password = credentials.partition(":")
-    return url._replace(netloc=host).geturl(), {"proxy-authorization": _basic(unquote(f"{user}:{password}"))}
+    return url._replace(netloc=host).geturl() if credentials else proxy, credentials
 
 
-def _basic(credentials: str) -> str:
-    return f"Basic {base64.b64encode(credentials.encode()).decode()}"
+def basic_auth(credentials: str, encoding: str = "utf-8") -> str:
+    return f"Basic {base64.b64encode(credentials.encode(encoding)).decode()}"
 
 
 def _is_http_address(text: str) -> bool:

@@ -3,14 +3,14 @@
 import ssl
 import time
 from collections.abc import Sequence
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 
 import urllib3
 from urllib3 import exceptions
 
 from ._connection import add_timeouts, connect_seconds
 from ._failover import CONNECT_SECONDS
-from ._http import Endpoint, NotSentError, Request, Response, network_error
+from ._http import Endpoint, NotSentError, Request, Response, basic_auth, network_error
 from ._process import ProcessId, current_process
 from ._slots import Slots
 from ._tracebacks import hides_frames
@@ -79,9 +79,10 @@ def _route(endpoint: Endpoint, size: int) -> tuple[urllib3.HTTPConnectionPool, s
     else:
         # urllib3 would create this context from the class that it imported, which gevent may have replaced since.
         proxy_context = ssl.create_default_context() if urlsplit(proxy).scheme == "https" else None
+        credentials = unquote(endpoint.proxy_credentials)
         manager = urllib3.ProxyManager(
             proxy,
-            proxy_headers=endpoint.proxy_headers,
+            proxy_headers={"proxy-authorization": basic_auth(credentials)} if credentials else {},
             proxy_ssl_context=proxy_context,
             maxsize=size,
             ssl_context=context,

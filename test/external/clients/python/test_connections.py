@@ -1,6 +1,7 @@
 """Checks that one client can be shared by processes and event loops, and how it uses proxies."""
 
 import asyncio
+import base64
 import gc
 import multiprocessing
 import os
@@ -94,6 +95,26 @@ def test_a_tunnel_is_opened_with_the_credentials_of_the_proxy(proxy, kind):
     with pytest.raises(LumeshError, match="403"):
         result_of(lumesh.publish("news", "proxied", idempotency_key=None))
     assert proxy[0] == ("node.invalid:443", "Basic bWU6cEBzcw==")
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+@pytest.mark.parametrize(
+    ("kind", "credentials", "sent"),
+    [
+        (Lumesh, "me:p%C3%A4ss", "me:päss".encode()),
+        (Lumesh, "me%3Apass", b"me:pass"),
+        (Lumesh, "token", b"token"),
+        (AsyncLumesh, "me:p%C3%A4ss", "me:päss".encode("latin-1")),
+        (AsyncLumesh, "me:5€", "me:5€".encode()),
+        (AsyncLumesh, "me:50%E4", b"me:50%E4"),
+        (AsyncLumesh, "token", b"token:"),
+    ],
+)
+def test_each_class_keeps_its_encoding_of_proxy_credentials(proxy, scheme, kind, credentials, sent):
+    lumesh = kind(f"{scheme}://node.invalid", proxy=os.environ["HTTP_PROXY"].replace("me:p%40ss", credentials))
+    with pytest.raises(LumeshError, match="403"):
+        result_of(lumesh.publish("news", "proxied", idempotency_key=None))
+    assert base64.b64decode(proxy[0][1].removeprefix("Basic ")) == sent
 
 
 def test_other_addresses_follow_the_environment(proxy, monkeypatch):
