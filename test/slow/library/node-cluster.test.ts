@@ -7,8 +7,8 @@ import { until } from '../../support/until.js';
 
 cluster.setupPrimary({ exec: 'test/slow/library/hosts/cluster-worker.mjs', execArgv: [] });
 
-function fork(t, settings) {
-  const worker = cluster.fork({ SETTINGS: JSON.stringify(settings), NODE_OPTIONS: '', pm_id: '0' });
+function fork(t, settings, env = {}) {
+  const worker = cluster.fork({ SETTINGS: JSON.stringify(settings), NODE_OPTIONS: '', pm_id: '0', ...env });
   const kill = () => void worker.process.kill('SIGKILL');
   t.teardown(kill);
   const warnings: string[] = [];
@@ -18,6 +18,19 @@ function fork(t, settings) {
   const isWaiting = () => warnings.some((warning) => warning.startsWith('cluster.port is in use'));
   return { worker, kill, warnings, result, isWaiting };
 }
+
+// This test comes first, because it needs the worker with ID 1.
+t.test('node:cluster: without seeds, all workers except the first log a warning', async (t) => {
+  const workers = [
+    {},
+    { exec_mode: 'fork_mode', NODE_APP_INSTANCE: '0' },
+    { exec_mode: 'cluster_mode', instance_var: 'INSTANCE', INSTANCE: '0' },
+    { exec_mode: 'cluster_mode', NODE_APP_INSTANCE: '1' },
+  ].map((env) => fork(t, {}, env));
+  await Promise.all(workers.map(({ result }) => result));
+  const warned = workers.map(({ warnings }) => /without cluster.seeds, so .* separate clusters/.test(warnings.join()));
+  t.strictSame(warned, [false, true, false, true]);
+});
 
 t.test('node:cluster: each worker gets its own ports for port 0', async (t) => {
   const seed = await embeddedNode(t);
@@ -33,7 +46,6 @@ t.test('node:cluster: a fixed cluster port belongs to one worker at a time', asy
   const settings = { cluster: { port: await claimPort() }, drainSeconds: 600 };
   const first = fork(t, settings);
   const { addresses } = await first.result;
-  t.match(first.warnings.join(), /without cluster.seeds, so .* separate clusters/);
   const others = [fork(t, settings), fork(t, settings), fork(t, settings)];
   await until(() => others.every(({ isWaiting }) => isWaiting()), 'the other workers wait for the port');
 
