@@ -16,6 +16,7 @@ import { exitSoon } from './force-exit.js';
 import { allowYoungGenerationGrowth, disablePretenuring, limitHeapGrowth } from './gc-tuning.js';
 import { restartWithFittingHeap, SMALL_YOUNG_GENERATION } from './heap-limit.js';
 import { limitRecompilation, optimizeEarlier } from './jit-tuning.js';
+import { releaseParentChannel } from './parent-channel.js';
 import { maintainAliveFile, maintainReadyFile } from './ready-file.js';
 import { onHangup, onSignals, requestShutdown } from './signals.js';
 import { prepareTemporaryNode } from './temporary-node.js';
@@ -93,10 +94,7 @@ export async function start(options: StartOptions): Promise<void> {
     if (error instanceof StartError) throw startFailure(error);
     throw error;
   } finally {
-    // An open IPC channel would keep the process alive. Remove the listener first, so that closing it does not request
-    // a shutdown.
-    process.off('disconnect', requestShutdown);
-    if (process.connected) process.disconnect();
+    releaseParentChannel();
   }
 }
 

@@ -15,6 +15,7 @@ import { createLog, type NodeLog } from '../../observability/log.js';
 import { packagePath } from '../../runtime/package-path.js';
 import { CommandError, EXIT, startFailure } from '../exit.js';
 import { nodeOptionsFor } from '../start/heap-limit.js';
+import { releaseParentChannel } from '../start/parent-channel.js';
 import { onHangup, onSignals, requestShutdown } from '../start/signals.js';
 import { MAX_CRASHES } from './backoff.js';
 import { flagsOf } from './flags.js';
@@ -50,8 +51,7 @@ export async function supervise(options: SupervisorOptions, config: Config): Pro
   try {
     await supervisor.run();
   } finally {
-    process.off('disconnect', requestShutdown);
-    if (process.connected) process.disconnect();
+    releaseParentChannel();
   }
 }
 

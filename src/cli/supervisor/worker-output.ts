@@ -5,9 +5,11 @@
  */
 import { type ChildProcess, type ForkOptions, fork } from 'node:child_process';
 import { fstatSync } from 'node:fs';
-import { LOG_DESCRIPTOR } from '../../observability/log-destination.js';
+import { createInterface } from 'node:readline';
+import { IS_PM2_WORKER, LOG_DESCRIPTOR } from '../../observability/log-destination.js';
 
 export function forkWithSharedLog(main: string, args: readonly string[], options: ForkOptions): ChildProcess {
+  if (IS_PM2_WORKER) return forkWithRelayedLog(main, args, options);
   const output = fstatSync(1);
   if (!output.isFIFO() && !output.isSocket()) return fork(main, args, options);
   const errors = fstatSync(2);
@@ -19,6 +21,16 @@ export function forkWithSharedLog(main: string, args: readonly string[], options
   });
   child.stdout?.on('data', (bytes) => relay(bytes, process.stdout));
   child.stderr?.on('data', (bytes) => relay(bytes, process.stderr));
+  return child;
+}
+
+/** In PM2's cluster mode, the inherited descriptors lead to the log of PM2's daemon, so the supervisor writes each line. */
+function forkWithRelayedLog(main: string, args: readonly string[], options: ForkOptions): ChildProcess {
+  const child = fork(main, args, { ...options, stdio: ['inherit', 'pipe', 'pipe', 'ipc'] });
+  for (const name of ['stdout', 'stderr'] as const) {
+    const input = child[name];
+    if (input) createInterface({ input }).on('line', (line) => process[name].write(`${line}\n`));
+  }
   return child;
 }
 
