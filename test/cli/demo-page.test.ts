@@ -12,7 +12,7 @@ import { until } from '../support/until.js';
 const TOKENS = { token: { hmacSecret: 'a-secret-that-only-this-test-uses' }, subscribe: ['user:{user}'] };
 const PATH = [{ name: 'path', value: '/live' }];
 
-async function openPage(t, { clients = {}, server = {}, user = '1001', ttlSeconds = 600 }) {
+async function openPage(t, { clients = {}, server = {}, user = '1001', ttlSeconds = 600, cancel = false }) {
   const settings = { clients, servers: [{ port: 0, bind: '127.0.0.1', protocol: 'centrifuge', ...server }] };
   const [loaded, node] = [loadSettings('node-1', settings), await startNode('node-1', settings)];
   t.teardown(() => node.close());
@@ -24,7 +24,7 @@ async function openPage(t, { clients = {}, server = {}, user = '1001', ttlSecond
     for (const client of opened) client.disconnect();
   });
   runInNewContext(/<script>(.*)<\/script>/s.exec(text)![1], {
-    prompt: () => token,
+    prompt: () => (cancel ? null : token),
     document: { createElement: () => null, body: { append: (value) => shown.push(value) } },
     Centrifuge: class extends Centrifuge {
       constructor(url, options) {
@@ -54,6 +54,7 @@ for (const [condition, options] of Object.entries({
 for (const [options, reason] of [
   [{ user: '1002' }, 'permission denied'],
   [{ ttlSeconds: -3600 }, 'token expired'],
+  [{ cancel: true }, 'a token is required'],
 ] as const)
   t.test(`Demo: the sample page shows the refusal "${reason}"`, async (t) => {
     const { shown, opened } = await openPage(t, { clients: TOKENS, ...options });

@@ -63,7 +63,7 @@ function browserInstructions(nodes: readonly Addresses[], listener: number, apiU
 To try a browser client, save this as messages.html, ${open}, and publish to the channel user:1001.
 If you kill a node by its PID, the page reconnects to another one.${tokenStep}
 <script src="${apiUrl}/centrifuge.js"></script>
-<script>${tokenStep && "\n  const token = prompt('Token of user 1001').trim();"}
+<script>${tokenStep && "\n  const token = prompt('Token of user 1001')?.trim() ?? '';"}
   const show = (value) => document.body.append(typeof value === 'string' ? value : JSON.stringify(value), document.createElement('hr'));
   const showRefusal = ({ code, reason }) => code && show(reason);
   (function follow([port, ...others]) {
