@@ -32,7 +32,10 @@ export async function prepareClusterWorker(
   if (port === 0 || !(await isPortInUse(bind, port))) return;
   const seconds = HANDOVER_SECONDS + acceptWhileDrainingSeconds + drainSeconds + drainExtensionSeconds;
   const deadline = clock.now() + seconds * 1000;
-  log.warn('cluster.port is in use; waiting for the previous process to release it; to run several nodes, use --workers or set cluster.port to 0', { port, seconds });
+  log.warn(
+    'cluster.port is in use; waiting for the previous process to release it; to run several nodes, use --workers or set cluster.port to 0',
+    { port, seconds },
+  );
   do {
     await new Promise<void>((resolve) => clock.after(POLL_MS, resolve));
     signal?.throwIfAborted();
