@@ -39,18 +39,29 @@ export class SharedLookups {
     this.isRunning = false;
   }
 
-  /** An error rejects the lookups of this call only. */
+  /**
+   * Fetches each key once, because many clients can read the same large entries. An error rejects the lookups of this
+   * call only.
+   */
   private async fetchWaiting(): Promise<void> {
     const keys: Buffer[] = [];
-    const starts = new Map<Lookup, number>();
-    while (this.waiting.length > 0 && keys.length < KEYS_PER_CALL) {
+    const positions = new Map<string, number>();
+    const include = (key: Buffer): number => {
+      const name = key.toString('latin1');
+      if (!positions.has(name)) {
+        positions.set(name, keys.length);
+        keys.push(key);
+      }
+      return positions.get(name)!;
+    };
+    const lookups = new Map<Lookup, number[]>();
+    for (let requested = 0; this.waiting.length > 0 && requested < KEYS_PER_CALL; ) {
       const lookup = this.waiting.shift()!;
-      starts.set(lookup, keys.length);
-      keys.push(...lookup.keys);
+      lookups.set(lookup, lookup.keys.map(include));
+      requested += lookup.keys.length;
     }
     const fetching = fetchRecords(this.database, keys);
-    for (const [lookup, start] of starts)
-      lookup.resolve(fetching.then((values) => values.slice(start, start + lookup.keys.length)));
+    for (const [lookup, indexes] of lookups) lookup.resolve(fetching.then((values) => indexes.map((i) => values[i])));
     await Promise.allSettled([fetching]);
   }
 }

@@ -51,6 +51,17 @@ t.test('Slow disk: short reads share a few calls to the thread pool', async (t) 
   t.strictSame([[...blocking], calls], [[], [4, 256, 256, 256, 256, 172]]);
 });
 
+t.test('Slow disk: the readers of one channel share one copy of each record', async (t) => {
+  const { store, handles, calls } = await inboxes(t);
+  const offsets = Array.from({ length: 30 }, (_, i) => 1 + (i % 3));
+  const results = await Promise.all(offsets.map((from) => read(store, handles[0], { from, to: 3 }, 1000)));
+  deepStrictEqual(
+    results,
+    offsets.map((from) => [keyed(1), keyed(2, CHANNELS[0]), keyed(3)].slice(from - 1)),
+  );
+  t.strictSame(calls, [4, 4]);
+});
+
 t.test('Slow disk: a scan does not block for its head', async (t) => {
   const { store, handles, blocking } = await inboxes(t);
   t.strictSame([await read(store, handles[0], { from: 1, to: 3 }, 1), [...blocking]], [[keyed(1)], []]);
