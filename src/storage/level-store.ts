@@ -48,7 +48,7 @@ export interface OpenedDatabase extends Pick<Store, 'node' | 'wasDamaged' | 'was
   readonly database: Database;
   readonly totals: Totals;
   readonly removals: Removals;
-  /** False if the store was too large to verify before the start. */
+  /** False unless this start has verified the whole store. */
   readonly isVerified: boolean;
   readonly hasHardLinks: boolean;
 }

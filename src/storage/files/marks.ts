@@ -100,6 +100,9 @@ export async function writeCheckpoint(database: string, checkpoint: object): Pro
   );
 }
 
+export const removeCheckpoint = (database: string): Promise<void> =>
+  orIfFailed(removeTree(join(database, CHECKPOINT)), undefined);
+
 /** Returns the value that was given to `writeCheckpoint`, or null. */
 export async function readCheckpoint<Checkpoint>(database: string): Promise<Checkpoint | null> {
   const text = await orIfFailed(readFile(join(database, CHECKPOINT), 'utf8'), '');

@@ -4,14 +4,17 @@
  */
 import { join } from 'node:path';
 import type { Log } from '../../core/ports.js';
+import { isExpected, StoreDamage } from '../files/errors.js';
 import { sizeOfFiles } from '../files/files.js';
 import { NAMES } from '../files/layout.js';
 import { linkOrCopy } from '../files/links.js';
 import {
+  markVerified,
   readCheckedTable,
   readCheckpoint,
   readSuspicion,
   readUncheckedStarts,
+  removeCheckpoint,
   writeCheckedTable,
   writeCheckpoint,
   writeUncheckedStarts,
@@ -35,6 +38,14 @@ interface Checkpoint {
   /** The number of the last table that has passed. */
   readonly table?: number;
   readonly records?: RecordPosition;
+  /** The damage that the previous pass has reported, and that this one has to confirm. */
+  readonly finding?: string;
+}
+
+interface Recovered {
+  readonly totals: Totals;
+  /** True if this start has read the whole store. Otherwise, the scrub has to follow. */
+  readonly isVerified: boolean;
 }
 
 const MAX_VERIFIED_BYTES = 16_777_216;
@@ -45,7 +56,7 @@ const MAX_UNCHECKED_STARTS = 2;
 const MAX_TABLE_CHECK_MS = 60_000;
 
 /** Recovers the store into its working copy. Throws StoreDamage if a check fails. */
-export async function recoverForStart(options: StartCheckOptions): Promise<{ totals: Totals; isVerified: boolean }> {
+export async function recoverForStart(options: StartCheckOptions): Promise<Recovered> {
   const { directory, log, maxVerifiedBytes = MAX_VERIFIED_BYTES } = options;
   const reason = await readSuspicion(directory);
   const isLarge = (await sizeOfFiles(join(directory, NAMES.database), maxVerifiedBytes)) > maxVerifiedBytes;
@@ -55,10 +66,12 @@ export async function recoverForStart(options: StartCheckOptions): Promise<{ tot
     return { totals, isVerified: false };
   }
   if (isLarge) log.warn('verifying the whole store before starting, which reads it twice', { directory, reason });
-  const totals = await verifyAll(options);
+  const saved = isLarge ? await readCheckpoint<Checkpoint>(join(directory, NAMES.database)) : null;
+  const recovered = await verifyAll(options, saved ?? {});
+  await markVerified(directory);
   if (reason !== null)
     log.warn('the store is intact despite an earlier error; check the disk and the memory', { reason });
-  return { totals, isVerified: true };
+  return recovered;
 }
 
 export function progressLogger({ log, checkStepMs = CHECK_STEP_MS }: StartCheckOptions): VerificationListener {
@@ -113,18 +126,40 @@ async function continueTableCheck(
   return true;
 }
 
-async function verifyAll(options: StartCheckOptions): Promise<Totals> {
+/**
+ * LevelDB skips a table that it cannot read, and reports the error only at the end of the scan. A saved position can
+ * therefore omit intact records, so a second pass must confirm any damage that is found after continuing from one.
+ */
+async function verifyAll(options: StartCheckOptions, saved: Checkpoint): Promise<Recovered> {
+  const { directory, log } = options;
+  try {
+    const totals = await continueVerification(options, saved);
+    return { totals, isVerified: !isStarted(saved) };
+  } catch (error) {
+    if (isExpected(error)) await removeCheckpoint(join(directory, NAMES.database));
+    if (!(error instanceof StoreDamage) || saved.records === undefined || error.message === saved.finding) throw error;
+    log.warn('the interrupted verification has failed, so the node repeats it to confirm the damage', {
+      directory,
+      reason: error.message,
+    });
+    return verifyAll(options, { finding: error.message });
+  }
+}
+
+function continueVerification(options: StartCheckOptions, saved: Checkpoint): Promise<Totals> {
   const { directory, checkStepMs = CHECK_STEP_MS } = options;
   const database = join(directory, NAMES.database);
-  const saved = await readCheckpoint<Checkpoint>(database);
   const report = progressLogger(options);
-  const save = throttled(checkStepMs, (checkpoint: Checkpoint) => writeCheckpoint(database, checkpoint));
+  const saveNow = (position: Checkpoint) => writeCheckpoint(database, { ...position, finding: saved.finding });
+  const save = throttled(checkStepMs, saveNow);
   const checkTables = async (names: readonly string[]): Promise<void> => {
-    if (saved?.records !== undefined) return;
-    for await (const { table, percent } of checkedTables(database, names, saved?.table)) {
-      await save({ table });
-      report({ part: 'tables', percent });
-    }
+    if (saved.records === undefined)
+      for await (const { table, percent } of checkedTables(database, names, saved.table)) {
+        await save({ table });
+        report({ part: 'tables', percent });
+      }
+    // A table that was damaged after an earlier start had checked it can crash LevelDB. The next start must then check it again.
+    if (isStarted(saved)) await saveNow({});
   };
   return recover(directory, { ...workingCopyIn(directory), checkTables }, (copy, marker) =>
     checkRecords(
@@ -134,7 +169,9 @@ async function verifyAll(options: StartCheckOptions): Promise<Totals> {
         await save({ records });
         report({ part: 'records', percent });
       },
-      saved?.records,
+      saved.records,
     ),
   );
 }
+
+const isStarted = ({ table, records }: Checkpoint): boolean => table !== undefined || records !== undefined;

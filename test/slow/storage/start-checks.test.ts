@@ -1,11 +1,12 @@
 /** The checks with which a large store starts after kills, crashes and read errors. */
-import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { openDatabase } from '../../../src/storage/files/database.js';
 import { writeUncheckedStarts } from '../../../src/storage/files/marks.js';
 import { verifyStore } from '../../../src/storage/offline/verify.js';
 import { chunkKey, FIRST_KEY, LAST_KEY } from '../../../src/storage/records/keys.js';
+import { Scan } from '../../../src/storage/records/records.js';
 import { Model } from '../../storage/model.js';
 import { entry, type LogLine, open } from '../../storage/stores.js';
 import { temporaryDirectory } from '../../support/directories.js';
@@ -129,7 +130,7 @@ t.test('Start: a kill during the check of the tables lets the next start skip it
 async function verifyInSteps(directory: string) {
   writeFileSync(join(directory, 'lumesh.suspect'), 'Input/output error');
   const steps: string[] = [];
-  while (steps.length < 20) {
+  while (steps.length < 30) {
     const result = await interrupt(directory, /verifying the (tables|records)/);
     if (typeof result === 'boolean') return { steps, wasDamaged: result };
     steps.push(`${result.message.split(' ')[2]} ${result.percent}`);
@@ -150,6 +151,49 @@ t.test('Start: an interrupted verification still finds a missing record', async 
   await database.del(chunkKey(1, 1));
   await database.close();
   t.equal((await verifyInSteps(directory)).wasDamaged, true);
+});
+
+/** Returns a suspect store whose verification has checked the tables and the first page of records. */
+async function partlyVerified(t: Test): Promise<string> {
+  const directory = copy(t);
+  writeFileSync(join(directory, 'lumesh.suspect'), 'Input/output error');
+  await interrupt(directory, /verifying the records/);
+  return directory;
+}
+
+for (const isKilled of [false, true])
+  t.test(
+    `Start: a store is kept after a temporary read error${isKilled ? ' that a kill has hidden' : ''}`,
+    async (t) => {
+      const directory = await partlyVerified(t);
+      const path = join(directory, 'db', tablesIn(directory)[1]);
+      const intact = readFileSync(path);
+      // LevelDB reports an I/O error for this table, but only after it has scanned the remaining ones.
+      writeFileSync(path, intact.subarray(0, 4096));
+      if (isKilled) for (let i = 0; i < 2; i++) await interrupt(directory, /verifying the records/);
+      else await t.rejects(open(directory, [], LARGE), /IO error/);
+      writeFileSync(path, intact);
+      t.equal((await verifyInSteps(directory)).wasDamaged, false);
+    },
+  );
+
+t.test('Start: a verification checks the tables again if it crashes without progress', async (t) => {
+  const directory = await partlyVerified(t);
+  damage(directory, 1);
+  const { restore } = t.capture(Scan.prototype, 'next', () => Promise.reject(new Error('crashed')));
+  await t.rejects(open(directory, [], LARGE), /crashed/);
+  restore();
+  t.match((await startAndKill(directory)).lines.at(-1), { reason: /the table \d+\.ldb has a bad checksum/ });
+});
+
+t.test('Start: the scrub follows a continued verification, because its earlier part can be out of date', async (t) => {
+  const directory = await partlyVerified(t);
+  damage(directory, 0);
+  const store = await open(directory, [], LARGE);
+  t.equal(existsSync(join(directory, 'lumesh.suspect')), false);
+  await Promise.all([store.tick(), store.maintenance.scrubbing]);
+  t.match(store.failure?.message, /has a bad checksum/);
+  await store.close();
 });
 
 t.test('Start: a verification starts over if its position was altered or copied', async (t) => {
