@@ -18,12 +18,11 @@ import t, { type Test } from 'tap';
 import { type Database, openDatabase } from '../../../src/storage/files/database.js';
 import type { LevelStore } from '../../../src/storage/level-store.js';
 import { verifyStore } from '../../../src/storage/offline/verify.js';
-import { chunkKey, headKey, indexKey, totalsKey } from '../../../src/storage/records/keys.js';
+import { chunkKey, FIRST_KEY, headKey, indexKey, LAST_KEY, totalsKey } from '../../../src/storage/records/keys.js';
 import { contentsOf, Model, read } from '../../storage/model.js';
 import { entry, filesIn, fingerprint, type LogLine, open, reopen } from '../../storage/stores.js';
 import { temporaryDirectory } from '../../support/directories.js';
 import fc from '../../support/property.js';
-import { until } from '../../support/until.js';
 
 /** The number of random cases. For a thorough run, use `DAMAGE_CASES=5000` and several values of `SEED`. */
 const CASES = Number(process.env.DAMAGE_CASES ?? 60);
@@ -35,6 +34,8 @@ for (let run = 0; run < 3; run++) {
   const store = await open(original);
   // The store would sweep the trimmed entries, and write additional batches.
   t.capture(store, 'tick');
+  // With several tables, the lookups of each copy could start a compaction that rewrites the damaged one.
+  if (run === 2) await store.database.compactRange(FIRST_KEY, LAST_KEY);
   for (let batch = 0; batch < 5; batch++) {
     const offsets = Array.from({ length: 20 }, (_, i) => run * 100 + batch * 20 + i + 1);
     await model.append(
@@ -43,9 +44,6 @@ for (let run = 0; run < 3; run++) {
       5,
     );
   }
-  // The 100 key lookups of the last run start a compaction. If the close aborted it, each copy would rewrite its damaged table.
-  if (run === 2)
-    await until(() => readdirSync(join(original, 'db')).filter((name) => name.endsWith('.ldb')).length === 1);
   await store.close();
 }
 const INTACT = { wasDamaged: false, channels: model.contents };
