@@ -45,7 +45,7 @@ function patchedSource(installed) {
 /** Runs the package's own build with the node-gyp that npm includes, and checks that the result loads. */
 function compile(folder) {
   const prefix = resolve(process.execPath, '../..');
-  // node-gyp downloads the headers of Node.js unless it is told where they are.
+  // node-gyp downloads the headers of Node.js unless `nodedir` names their location.
   const headers = existsSync(join(prefix, 'include/node/node_api.h')) ? { npm_config_nodedir: prefix } : {};
   // `-w` hides the warnings about the package's own source.
   const env = { JOBS: String(Math.min(availableParallelism(), MAX_JOBS)), CXXFLAGS: '-w', ...headers, ...process.env };
