@@ -16,7 +16,7 @@ t.test('EventLoopMonitor: reports a stall to both takeWorst and Prometheus, whic
   const { lateMs, cpuMs } = watch.takeWorst();
   t.ok(lateMs > 100);
   t.ok(cpuMs > 0, 'the process used CPU during the stall');
-  t.strictSame(watch.takeWorst(), { lateMs: 0, cpuMs: 0 });
+  t.strictSame(watch.takeWorst(), { lateMs: 0, cpuMs: 0, diskMs: 0 });
   const max = async (): Promise<number> =>
     Number(/^nodejs_eventloop_lag_max_seconds (\S+)$/m.exec(await registry.metrics())?.[1]);
   t.ok((await max()) > 0.1);
