@@ -21,11 +21,13 @@ interface PendingRequest {
   readonly peer: Peer;
   readonly bytes: number;
   readonly deadline: number;
-  readonly done: (outcome: RpcOutcome) => void;
+  done: (outcome: RpcOutcome) => void;
 }
 
 const decoder = new TextDecoder();
 const encoder = new TextEncoder();
+
+const ignore = (): void => {};
 
 export class PeerRpc {
   private readonly handlers = new Map<string, RpcHandler>();
@@ -144,7 +146,11 @@ export class PeerRpc {
     const usage = this.usageByPeer.get(request.peer)!;
     usage.bytes -= request.bytes;
     if (--usage.count === 0) this.usageByPeer.delete(request.peer);
-    request.done(outcome);
+    // The former hash tables of a Map can keep a deleted entry alive until the next full collection. V8 would then copy
+    // everything that the callback refers to into the old generation.
+    const { done } = request;
+    request.done = ignore;
+    done(outcome);
   }
 
   /** Starts the single timeout timer. One is enough because requests are stored in deadline order. */

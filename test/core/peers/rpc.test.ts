@@ -109,3 +109,13 @@ t.test('PeerRpc: a lost session fails only the requests to that peer', async (t)
   t.strictSame(run(0), ['a: unreachable']);
   t.strictSame(run(2000), ['b: timeout']);
 });
+
+t.test('PeerRpc: the entry of a finished request no longer refers to its callback', async (t) => {
+  const { rpc, peer, sent } = createRpc();
+  const done = () => {};
+  rpc.request(peer('one'), 'op', empty, done);
+  const entry = rpc.pending.get(sent[0].id);
+  t.equal(entry.done, done);
+  rpc.onResponse({ kind: 'rpcResponse', id: sent[0].id, ok: true, body: empty });
+  t.not(entry.done, done);
+});
