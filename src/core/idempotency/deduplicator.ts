@@ -208,7 +208,7 @@ export class Deduplicator<Route extends Round = Round> {
         return;
       }
       const duplicates = keys.filter((_, i) => verdicts[i] !== 'granted');
-      this.replicas.release(replicas, { ...claim, keys: duplicates });
+      if (duplicates.length > 0) this.replicas.release(replicas, { ...claim, keys: duplicates });
       let at = 0;
       // The batch stays in the queue while it is sent, so a publish made by a callback is ordered behind it.
       for (const item of queue.slice(0, count)) {
@@ -240,10 +240,12 @@ export class Deduplicator<Route extends Round = Round> {
       return;
     }
     const settle = (result: PublishResult, local: DeliveredLocally = 'none'): void => {
-      const recorded = isSuccess(result) ? { position: result.position ?? null } : suppressedResult(key, result.map);
+      const recorded: KeyResult | null = isSuccess(result)
+        ? { position: result.position ?? null }
+        : suppressedResult(key, result.map);
       if (recorded === null) return this.replicas.release(replicas, { ...claim, keys: [key] });
       meter.count('idempotency_keys_total', 1, 'new');
-      const used = { channel: claim.channel, key, ...recorded };
+      const used = { channel: claim.channel, key, position: recorded.position, suppressed: recorded.suppressed };
       if (item.hasRetryKey) this.replicas.commitRetryKey(replicas, used, local);
       else this.replicas.commit(replicas, used);
     };

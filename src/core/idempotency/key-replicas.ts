@@ -23,6 +23,7 @@ import {
   type StoredKey,
   type UsedKey,
 } from './key-store.js';
+import { CLAIM_RESULTS, pooledJsonCodec } from './reservation-codecs.js';
 
 /** One attempt to reserve keys of one channel. */
 export interface Claim extends Claimant {
@@ -74,6 +75,14 @@ const NO_REPLICAS: readonly number[] = [];
 
 const ignore = (): void => {};
 
+/** Returns the distinct IDs in the order of their first occurrence. For so few IDs, this is faster than a Set. */
+function union(first: readonly string[], second: readonly string[]): string[] {
+  const all: string[] = [];
+  for (const nodeId of first) if (!all.includes(nodeId)) all.push(nodeId);
+  for (const nodeId of second) if (!all.includes(nodeId)) all.push(nodeId);
+  return all;
+}
+
 export class KeyReplicas {
   readonly store: KeyStore;
   /** Increases whenever the replicas may have changed, or a commit may have been lost. */
@@ -104,10 +113,15 @@ export class KeyReplicas {
     const isAlive = (process: number): boolean => peers.view.members.some((member) => member.boot === process);
     const store = new KeyStore(ports.clock, tuning, isAlive, (count) => this.evicted(count), host.validity);
     this.store = store;
-    this.reserveRequest = new PeerRequest(rpc, ofFeature(IDEMPOTENCY, 'reserve'), (claim, respond) => {
-      const { channel, keys, isLookup, ...claimant } = claim;
+    const reserve = {
+      ...ofFeature(IDEMPOTENCY, 'reserve'),
+      request: pooledJsonCodec<Claim>(),
+      response: CLAIM_RESULTS,
+    };
+    this.reserveRequest = new PeerRequest(rpc, reserve, (claim, respond) => {
+      const { channel, keys, isLookup } = claim;
       const own = keys.map((key) =>
-        isLookup ? (store.resultOf(channel, key) ?? 'granted') : store.reserve(channel, key, claimant),
+        isLookup ? (store.resultOf(channel, key) ?? 'granted') : store.reserve(channel, key, claim),
       );
       host.completeResults(claim, own, respond);
     });
@@ -224,11 +238,13 @@ export class KeyReplicas {
 
   /** Records a key on the replicas that reserved it and on the channel's current replicas. */
   commit(reservedOn: readonly string[], used: UsedKey, delayMs: number = COMMIT_DELAY_MS.none): void {
-    const entry = { ...used, ttlMs: this.tuning.idempotencyWindowMs };
-    const current = this.of(used.channel);
+    // The fields are listed because an object spread with added fields is slow.
+    const { channel, key, position, suppressed } = used;
+    const entry = { channel, key, position, suppressed, ttlMs: this.tuning.idempotencyWindowMs };
+    const current = this.of(channel);
     // A leaving node waits until it is idle, which a steady stream of delayed commits would prevent.
     const allowedMs = this.host.isLeaving() ? COMMIT_DELAY_MS.none : delayMs;
-    for (const nodeId of reservedOn.length === 0 ? current : new Set([...reservedOn, ...current])) {
+    for (const nodeId of reservedOn.length === 0 ? current : union(reservedOn, current)) {
       if (nodeId === this.peers.selfId) this.commitRequest.send(nodeId, [entry], ignore);
       else this.commits.add(nodeId, entry, allowedMs);
     }

@@ -100,7 +100,11 @@ export class KeyStore {
   }
 
   find(channel: string, key: string): StoredKey | undefined {
-    const used = this.groupOf(key).keys.get(idOf(channel, key));
+    return this.findById(this.groupOf(key), idOf(channel, key));
+  }
+
+  private findById({ keys }: KeyGroup, id: string): StoredKey | undefined {
+    const used = keys.get(id);
     return used !== undefined && this.isInEffect(used) ? used : undefined;
   }
 
@@ -114,16 +118,17 @@ export class KeyStore {
     return expiresAt > this.clock.now() && this.validity(channel, position) !== 'outdated';
   }
 
-  reserve(channel: string, key: string, claimant: Claimant): ClaimResult {
+  reserve(channel: string, key: string, { boot, attempt }: Claimant): ClaimResult {
     const id = idOf(channel, key);
     const now = this.clock.now();
-    const result = this.resultOf(channel, key);
+    // Most keys are new. Checking with `id` first avoids building and hashing that string twice.
+    const result = this.findById(this.groupOf(key), id) && this.resultOf(channel, key);
     if (result !== undefined) return result;
     const held = this.reserved.get(id);
     if (held !== undefined && held.expiresAt > now && this.isAlive(held.boot)) return 'busy';
-    this.reserved.delete(id);
+    if (held !== undefined) this.reserved.delete(id);
     if (this.reserved.size >= MAX_RESERVATIONS) return 'busy';
-    this.reserved.set(id, { ...claimant, expiresAt: now + KEY_RESERVATION_MS });
+    this.reserved.set(id, { boot, attempt, expiresAt: now + KEY_RESERVATION_MS });
     this.sweepLater();
     return 'granted';
   }

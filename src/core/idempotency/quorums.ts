@@ -11,6 +11,9 @@ const isMajority = (nodes: readonly string[], isCounted: (nodeId: string) => boo
   2 * nodes.filter(isCounted).length > nodes.length;
 
 export class Quorums {
+  /** The results of `majorityOf` by replica array, which the ring shares among channels. */
+  private readonly majorities = new WeakMap<readonly string[], Quorum>();
+
   constructor(
     private readonly replicas: KeyReplicas,
     private readonly barrier: CopyBarrier,
@@ -26,7 +29,11 @@ export class Quorums {
     const isOutdated = (): boolean => digest !== this.peers.digest && this.hasNewReplica(channel, instanceIds);
     if (this.peers.lacking(RETRY_KEYS).length === 0) {
       this.barrier.poll();
-      if (this.barrier.isComplete && retryKeyCount === keyCount) return { ...this.majorityOf(current), isOutdated };
+      if (this.barrier.isComplete && retryKeyCount === keyCount) {
+        // The fields are listed because an object spread with added fields is slow.
+        const { nodes, askedFirst, isReached } = this.majorityOf(current);
+        return { nodes, askedFirst, isReached, isOutdated };
+      }
     }
     return { ...this.jointQuorum(current, this.formerReplicas(channel)), isOutdated };
   }
@@ -36,10 +43,14 @@ export class Quorums {
    * channels, so that concurrent reservations share their writes.
    */
   majorityOf(replicas: readonly string[]): Quorum {
+    const cached = this.majorities.get(replicas);
+    if (cached !== undefined) return cached;
     const { selfId } = this.peers;
     const sorted = replicas.toSorted();
     const nodes = [...sorted.filter((nodeId) => nodeId >= selfId), ...sorted.filter((nodeId) => nodeId < selfId)];
-    return { ...allOf(nodes), askedFirst: Math.floor(nodes.length / 2) + 1 };
+    const majority = { ...allOf(nodes), askedFirst: Math.floor(nodes.length / 2) + 1 };
+    this.majorities.set(replicas, majority);
+    return majority;
   }
 
   /** Returns the channel's replicas in each earlier view that another member may still use. */
