@@ -3,6 +3,8 @@ import { format } from './measure.mjs';
 import { compare, describeComparison, largestLosses } from './results.mjs';
 import { anchorOf, medianCell, table } from './tables.mjs';
 
+const ALTERNATIVES = new Intl.ListFormat('en-GB', { type: 'disjunction' });
+
 /** Each row names a scenario, one of its metrics, and a label that needs no knowledge of the scenario. */
 export const README_TABLES = [
   {
@@ -79,7 +81,7 @@ function describeLosses(recorded) {
 
 export function renderReadme(recorded) {
   const rowsByTable = README_TABLES.map((one) => recordedRows(one, recorded));
-  const all = (field) => [...new Set(rowsByTable.flat().map(({ setup }) => setup[field]))].sort().join(' or ');
+  const all = (field) => ALTERNATIVES.format([...new Set(rowsByTable.flat().map(({ setup }) => setup[field]))].sort());
   return [
     `These are medians for lumesh ${all('release')} on ${all('machine')}. Each row is from one run, and lower is better. A result is a tie if the ranges of the rounds overlap, and its row then shows those ranges.`,
     ...README_TABLES.map((one, i) => renderTable(one, rowsByTable[i])),
