@@ -13,9 +13,8 @@ import { LevelStore, type OpenedDatabase, type StoreOptions } from './level-stor
 import { Removals } from './log/removals.js';
 import { moveDamagedStore } from './offline/damaged.js';
 import { convertFormat1 } from './offline/format-1/convert.js';
-import { adoptWorkingCopy, deleteUnfinishedTables, sizeOfFullCopy } from './offline/recovery.js';
-import { progressLogger, recoverForStart, type StartCheckOptions } from './offline/start-checks.js';
-import { summarize } from './offline/verify.js';
+import { adoptWorkingCopy, sizeOfFullCopy } from './offline/recovery.js';
+import { freeSpaceForStart, recoverForStart, type StartCheckOptions } from './offline/start-checks.js';
 import { readNode } from './records/node-record.js';
 import { RecordBatch } from './records/record-batch.js';
 import { emptyTotals } from './records/totals.js';
@@ -64,7 +63,7 @@ async function prepareWithRoom(options: OpenOptions): Promise<OpenedDatabase> {
   } catch (error) {
     if (!isOutOfSpace(error)) throw error;
     await removeTree(join(options.directory, NAMES.pendingDatabase));
-    if (!(await deleteUnfinishedTables(options.directory, summarize, progressLogger(options)))) throw error;
+    if (!(await freeSpaceForStart(options))) throw error;
     return prepare(options);
   }
 }

@@ -86,12 +86,12 @@ export async function adoptWorkingCopy(directory: string): Promise<void> {
 
 /**
  * Deletes the tables that the database does not use, and returns true if there were any. It needs no space in the data
- * directory. It deletes nothing unless the store passes all checks without those tables.
+ * directory. It deletes nothing unless the store passes the checks without those tables.
  */
 export async function deleteUnfinishedTables(
   directory: string,
+  options: Pick<RecoveryOptions, 'checkTables'>,
   check: RecordCheck<unknown>,
-  onProgress: VerificationListener,
 ): Promise<boolean> {
   const used = new Set<string>();
   const link = (from: string, to: string): Promise<void> => {
@@ -101,7 +101,7 @@ export async function deleteUnfinishedTables(
   try {
     const scratch = await createScratchDirectory();
     const workingCopy = join(scratch, NAMES.database);
-    await recover(directory, { workingCopy, link, onProgress }, check).finally(() => removeTree(scratch));
+    await recover(directory, { ...options, workingCopy, link }, check).finally(() => removeTree(scratch));
   } catch (error) {
     // The caller reports the lack of space.
     if (isExpected(error)) return false;

@@ -22,7 +22,8 @@ import {
 import { checkBatches, checkRecords, type RecordPosition } from '../records/checks.js';
 import type { Totals } from '../records/totals.js';
 import { throttled, type VerificationListener } from './progress.js';
-import { checkedTables, recover } from './recovery.js';
+import { checkedTables, deleteUnfinishedTables, recover } from './recovery.js';
+import { summarize } from './verify.js';
 
 export interface StartCheckOptions {
   readonly directory: string;
@@ -57,9 +58,9 @@ const MAX_TABLE_CHECK_MS = 60_000;
 
 /** Recovers the store into its working copy. Throws StoreDamage if a check fails. */
 export async function recoverForStart(options: StartCheckOptions): Promise<Recovered> {
-  const { directory, log, maxVerifiedBytes = MAX_VERIFIED_BYTES } = options;
+  const { directory, log } = options;
   const reason = await readSuspicion(directory);
-  const isLarge = (await sizeOfFiles(join(directory, NAMES.database), maxVerifiedBytes)) > maxVerifiedBytes;
+  const isLarge = await isLargeStore(options);
   if (isLarge && reason === null) {
     const checkTables = (names: readonly string[]): Promise<void> => countStart(options, names);
     const totals = await recover(directory, { ...workingCopyIn(directory), checkTables }, checkBatches);
@@ -74,7 +75,23 @@ export async function recoverForStart(options: StartCheckOptions): Promise<Recov
   return recovered;
 }
 
-export function progressLogger({ log, checkStepMs = CHECK_STEP_MS }: StartCheckOptions): VerificationListener {
+/**
+ * Deletes the output of a compaction that has filled the disk, and returns true if there was any. A large store gets only
+ * the checks after which any start deletes such tables, because a full disk cannot save the position of a longer one.
+ */
+export async function freeSpaceForStart(options: StartCheckOptions): Promise<boolean> {
+  const { directory } = options;
+  if (!(await isLargeStore(options))) return deleteUnfinishedTables(directory, {}, summarize);
+  return deleteUnfinishedTables(directory, { checkTables: () => Promise.resolve() }, (database, marker, format) =>
+    format === 1 ? summarize(database, marker, format) : checkBatches(database, marker),
+  );
+}
+
+async function isLargeStore({ directory, maxVerifiedBytes = MAX_VERIFIED_BYTES }: StartCheckOptions): Promise<boolean> {
+  return (await sizeOfFiles(join(directory, NAMES.database), maxVerifiedBytes)) > maxVerifiedBytes;
+}
+
+function progressLogger({ log, checkStepMs = CHECK_STEP_MS }: StartCheckOptions): VerificationListener {
   return throttled(STEPS_PER_LOG_LINE * checkStepMs, ({ part, percent }) =>
     log.info(`verifying the ${part} of the store`, { percent }),
   );

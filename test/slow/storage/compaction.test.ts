@@ -76,14 +76,22 @@ t.test('LevelStore: on a 48 MiB disk', { skip: missing('unshare', ...UNSHARE, 't
   const child = join(NODE, '../test/slow/storage/small-disk.js');
   const script = 'mount -t tmpfs -o size=48m none "$2" && exec "$0" "$1" "$2"';
   const output = execFileSync('unshare', [...UNSHARE, 'sh', '-c', script, NODE, child, temporaryDirectory(t)]);
-  const { expiry, largeWrite, failedCompaction, noRoom, setAside, noLinks, noCopy } = JSON.parse(output.toString());
+  const { expiry, largeWrite, failedCompaction, failedLargeCompaction, noRoom, setAside, noLinks, noCopy } = JSON.parse(
+    output.toString(),
+  );
   t.strictSame(expiry, { resumed: 6, isEmptied: true, failure: null, isComplete: true }, 'expiry frees the disk');
   t.match(
     largeWrite,
     { failure: /No space left for a write.*enlarge the disk/, isComplete: true },
     'a write that does not fit leaves room for the next start',
   );
-  t.strictSame(failedCompaction, { isComplete: true, isDeleted: true }, 'a start deletes unfinished tables');
+  const cleanedUp = { isComplete: true, isDeleted: true, checks: 0 };
+  t.strictSame(failedCompaction, cleanedUp, 'a start deletes unfinished tables');
+  t.strictSame(
+    failedLargeCompaction,
+    cleanedUp,
+    'it does not read a large store first, because it could not resume that',
+  );
   t.strictSame(noRoom, { warnings: 1, isErased: true, failure: null }, 'a compaction waits for room');
   t.match(
     noLinks,

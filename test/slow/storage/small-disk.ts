@@ -58,12 +58,19 @@ function fill(path: string, freeBytes: number): void {
   appendFileSync(path, new Uint8Array(bavail * bsize - freeBytes));
 }
 
-async function startAfterFailedCompaction(): Promise<object> {
+/** `settings` can make the store count as large. A verification then logs each of its steps. */
+async function startAfterFailedCompaction(settings = {}): Promise<object> {
   // Otherwise, opening the lock could reuse the space of its earlier files.
   for (const name of readdirSync(join(disk, 'lumesh.lock')))
     if (name !== 'LOCK') rmSync(join(disk, 'lumesh.lock', name));
   fill(join(disk, 'db', '999999.ldb'), 0);
-  return { isComplete: await isComplete(), isDeleted: !readdirSync(join(disk, 'db')).includes('999999.ldb') };
+  const log: LogLine[] = [];
+  await (await open(disk, log, settings)).close();
+  return {
+    isComplete: await isComplete(),
+    isDeleted: !readdirSync(join(disk, 'db')).includes('999999.ldb'),
+    checks: log.filter(({ message }) => message.startsWith('verifying')).length,
+  };
 }
 
 /** Another program leaves less space than the live records take. */
@@ -149,6 +156,7 @@ const results = {
   expiry: await fillAndExpire(),
   largeWrite: await writeTooMuch(),
   failedCompaction: await startAfterFailedCompaction(),
+  failedLargeCompaction: await startAfterFailedCompaction({ maxVerifiedBytes: 0, checkStepMs: 0 }),
   noRoom: await postponeCompaction(),
   setAside: await setAsideTooMuch(),
   noLinks: await fillWithoutHardLinks(),

@@ -1,14 +1,15 @@
 /** The checks with which a large store starts after kills, crashes and read errors. */
-import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { openDatabase } from '../../../src/storage/files/database.js';
 import { writeUncheckedStarts } from '../../../src/storage/files/marks.js';
+import { freeSpaceForStart } from '../../../src/storage/offline/start-checks.js';
 import { verifyStore } from '../../../src/storage/offline/verify.js';
 import { chunkKey, FIRST_KEY, LAST_KEY } from '../../../src/storage/records/keys.js';
 import { Scan } from '../../../src/storage/records/records.js';
 import { Model } from '../../storage/model.js';
-import { entry, type LogLine, open } from '../../storage/stores.js';
+import { entry, type LogLine, logTo, open } from '../../storage/stores.js';
 import { temporaryDirectory } from '../../support/directories.js';
 
 /** Without time for its checks, a start checks one table after crashes. It also saves and logs every step. */
@@ -210,4 +211,23 @@ t.test('Verification: reports the progress of the tables and of the records', as
   const percents = { tables: [], records: [] };
   await verifyStore(original, ({ part, percent }) => percents[part].push(percent));
   t.strictSame(percents, PERCENTS);
+});
+
+t.test('Start: the unfinished tables of a full disk are deleted without reading the others', async (t) => {
+  const directory = copy(t);
+  const tables = tablesIn(directory);
+  damage(directory, 0);
+  writeFileSync(join(directory, 'db', '999999.ldb'), 'unfinished');
+  t.equal(await freeSpaceForStart({ directory, log: logTo([]) }), false, 'a small store is verified first');
+  t.equal(await freeSpaceForStart({ directory, log: logTo([]), ...LARGE }), true);
+  t.strictSame(tablesIn(directory), tables);
+});
+
+t.test('Start: a full disk keeps its unused tables if the manifest has lost writes', async (t) => {
+  const directory = copy(t);
+  const tables = tablesIn(directory);
+  const manifest = readdirSync(join(directory, 'db')).find((name) => name.startsWith('MANIFEST-'));
+  truncateSync(join(directory, 'db', manifest), statSync(join(directory, 'db', manifest)).size - 1);
+  t.equal(await freeSpaceForStart({ directory, log: logTo([]), ...LARGE }), false);
+  t.strictSame(tablesIn(directory), tables);
 });
