@@ -124,7 +124,8 @@ export class LevelStore implements Store {
       },
       options,
     );
-    this.files = new FileMonitor(database, directory);
+    // LevelDB holds writes until its compactions have caught up. Such a write has not stalled while tables are being written.
+    this.files = new FileMonitor(database, directory, () => committer.noteProgress());
     this.stopTimer = setSharedInterval(1000, () => void this.tick());
   }
 

@@ -33,6 +33,8 @@ export class FileMonitor {
   constructor(
     private readonly database: Database,
     private readonly directory: string,
+    /** Called if a check finds that LevelDB has created a table. */
+    private readonly onNewTable: () => void,
   ) {
     this.tables = new Set(tablesOf(database).map(({ name }) => name));
   }
@@ -65,7 +67,9 @@ export class FileMonitor {
     if (file !== undefined) return file;
     if (!names.includes('CURRENT')) return `${NAMES.database}/CURRENT`;
     if (!names.some((name) => name.startsWith('MANIFEST-'))) return `the manifest in ${NAMES.database}/`;
+    const knownTables = this.tables.size;
     for (const name of names) if (name.endsWith('.ldb')) this.tables.add(name);
+    if (this.tables.size > knownTables) this.onNewTable();
     const table = this.checksToSkip-- > 0 ? null : this.findMissingTable(names);
     return table ?? ((await this.hasLog(names)) ? null : 'log');
   }

@@ -1,5 +1,7 @@
 /** Checks that a store reads in the thread pool while its disk is slow, with the same results. */
 import { deepStrictEqual } from 'node:assert';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { diskWaits } from '../../../src/runtime/disk-waits.js';
 import { SeededRandom } from '../../../src/sim/world/random.js';
@@ -12,6 +14,14 @@ const CHANNELS = Array.from({ length: 300 }, (_, i) => `inbox.${i}`);
 const keyed = (offset: number, text?: string) => ({ ...entry(offset, text), key: `key-${offset}` });
 const add = (from: number, text?: string) => ({ kind: 'add', from, entries: [keyed(from, text)] }) as const;
 const attach = (byte: number) => ({ kind: 'attach', name: 'phone', value: new Uint8Array([byte]) }) as const;
+
+function deferred() {
+  let resolve = () => {};
+  const promise = new Promise((done) => {
+    resolve = done;
+  });
+  return { promise, resolve };
+}
 
 /** Opens a store with three entries in each channel. `blocking` lists the kinds of records that were read without a prefetch. */
 async function inboxes(t: Test, isSlow = true) {
@@ -89,10 +99,7 @@ for (const isSlow of [true, false])
 
 t.test('Slow disk: a waiting read does not return an entry that has replaced the requested one', async (t) => {
   const { model, store, handles } = await inboxes(t);
-  let release = () => {};
-  const held = new Promise((resolve) => {
-    release = resolve;
-  });
+  const { promise: held, resolve: release } = deferred();
   for (let i = 0; i < 2; i++) void store.reader.queue.run(() => held);
   const reading = read(store, handles[0], { from: 3, to: 3 }, 1000);
   // The truncation needs a scan, which must not wait in the queue too.
@@ -125,6 +132,28 @@ t.test('Slow disk: a write that waits for reads stalls only if the disk delivers
   for (; majorPageFault < 100; majorPageFault++) store.committer.tick();
   t.equal(store.failure, null);
   for (let i = 0; i < 32; i++) store.committer.tick();
+  t.match(store.failure.message, /has not completed a write in 30 seconds/);
+  release();
+  await store.committer.between(() => undefined);
+});
+
+t.test('Slow disk: a write that waits for a compaction stalls only if no new tables appear', async (t) => {
+  const { store, change } = await inboxes(t, false);
+  const { promise: compaction, resolve: release } = deferred();
+  store.maintenance.reserve = () => compaction;
+  void change(() => [add(4)]);
+  const passSeconds = async (seconds: number) => {
+    for (let i = 0; i < 2; i++) await store.files.check();
+    for (let i = 0; i < seconds; i++) store.committer.tick();
+  };
+  // A write of the marker must not be in progress while the time passes.
+  await store.committer.advanceMarker();
+  for (const table of ['900001.ldb', '900002.ldb', '900003.ldb']) {
+    writeFileSync(join(store.database.location, table), '');
+    await passSeconds(20);
+  }
+  t.equal(store.failure, null);
+  await passSeconds(20);
   t.match(store.failure.message, /has not completed a write in 30 seconds/);
   release();
   await store.committer.between(() => undefined);
