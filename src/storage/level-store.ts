@@ -146,6 +146,10 @@ export class LevelStore implements Store {
     return diskWaits.totalMs;
   }
 
+  get isSlow(): boolean {
+    return diskWaits.isSlow();
+  }
+
   get trimDelayMs(): number {
     return this.maintenance.trimDelayMs;
   }
@@ -185,6 +189,10 @@ export class LevelStore implements Store {
     } catch (error) {
       throw this.failRead(error);
     }
+  }
+
+  prefetchKeys(stored: StoredChannel, keys: readonly string[], done: () => void): void {
+    if (!this.committer.isStopped) this.deliver(this.reader.prefetchKeys(stored as ChannelHandle, keys), done);
   }
 
   read(stored: StoredChannel, range: OffsetRange, maxBytes: number, done: (entries: EntryRecord[]) => void): void {

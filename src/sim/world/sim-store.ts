@@ -49,7 +49,7 @@ export class SimDisk {
   wasDamaged = false;
   /** If true, the next sync fails. The flag is then cleared. */
   failsNextSync = false;
-  /** The time that each sync takes in addition to `syncMs`. */
+  /** The time that each sync takes in addition to `syncMs`. While it is above 0, the store reports slow reads too. */
   extraSyncMs = 0;
   /** The error of the host's wall clock, in milliseconds. */
   wallClockOffset = 0;
@@ -234,6 +234,10 @@ export class SimStore implements Store {
     return this.disk.isNearlyFull;
   }
 
+  get isSlow(): boolean {
+    return this.disk.extraSyncMs > 0;
+  }
+
   open(channel: string): StoredChannel {
     const { disk } = this;
     const log = disk.logs.get(channel);
@@ -250,6 +254,10 @@ export class SimStore implements Store {
   findKey({ channel }: StoredChannel, key: string): number | null {
     const matches = [...(this.disk.logs.get(channel)?.entries ?? [])].filter(([, entry]) => entry.key === key);
     return matches.length === 0 ? null : Math.max(...matches.map(([offset]) => offset));
+  }
+
+  prefetchKeys(_stored: StoredChannel, _keys: readonly string[], done: () => void): void {
+    this.disk.deliver(this, undefined, done);
   }
 
   read({ channel }: StoredChannel, range: OffsetRange, maxBytes: number, done: (page: EntryRecord[]) => void): void {

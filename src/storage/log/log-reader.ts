@@ -13,7 +13,16 @@ import { readSharedAttachments } from '../records/attachments.js';
 import { Chunk } from '../records/chunk.js';
 import { completeHead } from '../records/epochs.js';
 import { decodeHead, type HeadRecord, retainedBytes } from '../records/head-record.js';
-import { channelOf, chunkKey, chunksFrom, epochsKey, headKey, lastOffsetOf, rangeOf } from '../records/keys.js';
+import {
+  channelOf,
+  chunkKey,
+  chunksFrom,
+  epochsKey,
+  headKey,
+  indexKey,
+  lastOffsetOf,
+  rangeOf,
+} from '../records/keys.js';
 import { fetchRecords, getRecord, PAGE, readPage, Scan, type Snapshot } from '../records/records.js';
 import type { ChannelHandle } from './channel-handle.js';
 import { ReadQueue } from './read-queue.js';
@@ -37,14 +46,25 @@ const TYPICAL_RECORD_BYTES = 256;
 /** A synchronous read blocks the node if its data is not cached, so it is limited to a few blocks of the database. */
 const MAX_LOOKUP_ENTRIES = 16;
 const MAX_LOOKUP_BYTES = 16_384;
+/** The size that a lookup assumes for a chunk in the worst case, which is the default limit of a message. */
+const LARGE_CHUNK_BYTES = 1_048_576;
 
 export class LogReader {
   readonly queue = new ReadQueue();
   private readonly waiting = new Set<WaitingRead>();
   private readonly lookups: SharedLookups;
+  private readonly keyLookups: SharedLookups;
 
   constructor(private readonly database: Database) {
-    this.lookups = new SharedLookups(database, this.queue);
+    this.lookups = new SharedLookups(database, (call) => this.queue.run(call));
+    // Publishes wait for these lookups, so they must not queue behind replays and sweeps.
+    this.keyLookups = new SharedLookups(database, (call) => this.queue.runNow(call));
+  }
+
+  /** Implements `Store.prefetchKeys`. An index record has only a few bytes. */
+  async prefetchKeys({ logId }: ChannelHandle, keys: readonly string[]): Promise<void> {
+    const indexKeys = keys.map((key) => indexKey(logId, key));
+    await this.keyLookups.fetch(indexKeys, 0);
   }
 
   /** Implements `Store.read`. */
@@ -79,7 +99,8 @@ export class LogReader {
     const { channel, from, to, maxBytes } = request;
     if (!expected?.storedEntries || !isShort({ record: expected, range: request }, maxBytes)) return null;
     const keys = Array.from({ length: to - from + 1 }, (_, i) => chunkKey(expected.logId, from + i));
-    const [head, ...chunks] = await this.lookups.fetch([headKey(channel), ...keys]);
+    const mostBytes = Math.min(expected.chunkBytes, keys.length * LARGE_CHUNK_BYTES);
+    const [head, ...chunks] = await this.lookups.fetch([headKey(channel), ...keys], mostBytes);
     const run = runOf(head, request);
     if (run === null) return [];
     return run.record.logId === expected.logId

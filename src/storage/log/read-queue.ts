@@ -10,8 +10,8 @@ export class ReadQueue {
 
   /** Runs an asynchronous read when it is its turn. */
   run<T>(read: () => Promise<T>): Promise<T> {
-    if (this.active.size < MAX_READS) return this.start(read);
-    return new Promise((resolve) => this.waiting.push(() => resolve(this.start(read))));
+    if (this.active.size < MAX_READS) return this.runNow(read);
+    return new Promise((resolve) => this.waiting.push(() => resolve(this.runNow(read))));
   }
 
   /** Resolves when the reads that have begun are finished. Until then, a compaction keeps the records that they can see. */
@@ -19,11 +19,12 @@ export class ReadQueue {
     await Promise.allSettled(this.active);
   }
 
-  private start<T>(read: () => Promise<T>): Promise<T> {
+  /** Runs a read without waiting for its turn, so it can exceed the limit. */
+  runNow<T>(read: () => Promise<T>): Promise<T> {
     const running = (async () => read())();
     const next = (): void => {
       this.active.delete(running);
-      this.waiting.shift()?.();
+      if (this.active.size < MAX_READS) this.waiting.shift()?.();
     };
     this.active.add(running);
     running.then(next, next);

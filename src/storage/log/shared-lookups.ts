@@ -5,13 +5,15 @@
 import { Fifo } from '../../core/util/fifo.js';
 import type { Database } from '../files/database.js';
 import { type FoundRecords, fetchRecords } from '../records/records.js';
-import type { ReadQueue } from './read-queue.js';
 
 /** A call takes no further lookups once it has this many keys. They all wait for its last key. */
 const KEYS_PER_CALL = 256;
+/** It also takes no further lookups once its values can have this size. */
+const BYTES_PER_CALL = 16_777_216;
 
 interface Lookup {
   readonly keys: Buffer[];
+  readonly maxBytes: number;
   resolve(values: Promise<FoundRecords>): void;
 }
 
@@ -22,20 +24,20 @@ export class SharedLookups {
 
   constructor(
     private readonly database: Database,
-    private readonly queue: ReadQueue,
+    private readonly schedule: (call: () => Promise<void>) => Promise<void>,
   ) {}
 
-  /** Resolves with the values of the keys, all from one snapshot. */
-  fetch(keys: Buffer[]): Promise<FoundRecords> {
+  /** Resolves with the values of the keys, all from one snapshot. `maxBytes` is the largest total size that they can have. */
+  fetch(keys: Buffer[], maxBytes: number): Promise<FoundRecords> {
     return new Promise((resolve) => {
-      this.waiting.push({ keys, resolve });
+      this.waiting.push({ keys, maxBytes, resolve });
       if (!this.isRunning) void this.run();
     });
   }
 
   private async run(): Promise<void> {
     this.isRunning = true;
-    while (this.waiting.length > 0) await this.queue.run(() => this.fetchWaiting());
+    while (this.waiting.length > 0) await this.schedule(() => this.fetchWaiting());
     this.isRunning = false;
   }
 
@@ -55,10 +57,12 @@ export class SharedLookups {
       return positions.get(name)!;
     };
     const lookups = new Map<Lookup, number[]>();
-    for (let requested = 0; this.waiting.length > 0 && requested < KEYS_PER_CALL; ) {
-      const lookup = this.waiting.shift()!;
+    let [requested, bytes] = [0, 0];
+    while (this.waiting.length > 0 && requested < KEYS_PER_CALL && bytes < BYTES_PER_CALL) {
+      const [lookup, earlierKeys] = [this.waiting.shift()!, keys.length];
       lookups.set(lookup, lookup.keys.map(include));
       requested += lookup.keys.length;
+      if (keys.length > earlierKeys) bytes += lookup.maxBytes;
     }
     const fetching = fetchRecords(this.database, keys);
     for (const [lookup, indexes] of lookups) lookup.resolve(fetching.then((values) => indexes.map((i) => values[i])));

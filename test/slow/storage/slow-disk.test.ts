@@ -72,6 +72,39 @@ t.test('Slow disk: the readers of one channel share one copy of each record', as
   t.strictSame(calls, [4, 4]);
 });
 
+t.test('Slow disk: a call to the thread pool is limited by the size that its entries can have', async (t) => {
+  const { model, store, calls } = await inboxes(t);
+  const names = CHANNELS.slice(0, 40);
+  const entries = [entry(4, new Uint8Array(1_048_576)), ...Array.from({ length: 99 }, (_, i) => entry(5 + i))];
+  const operations = [entries.slice(0, 1), entries.slice(1)].map((part, i) => ({
+    kind: 'add',
+    from: 4 + i,
+    entries: part,
+  }));
+  await write(store, { changes: names.map((name) => model.change(store, name, operations)) });
+  calls.length = 0;
+  // The average entry is small, so the reads begin as lookups.
+  const results = await Promise.all(names.map((name) => read(store, store.open(name), { from: 4, to: 4 }, 1e6)));
+  t.strictSame(new Set(results.map(([{ data }]) => data.length)), new Set([1_048_576]));
+  t.equal(Math.max(...calls), 2 * 16);
+});
+
+t.test('Slow disk: prefetched keys do not block, and do not wait for other reads', async (t) => {
+  const { store, handles, blocking, calls } = await inboxes(t);
+  const { promise: held, resolve: release } = deferred();
+  for (let i = 0; i < 2; i++) void store.reader.queue.run(() => held);
+  let hasStarted = false;
+  const third = store.reader.queue.run(async () => {
+    hasStarted = true;
+  });
+  await Promise.all(handles.map((stored) => new Promise((done) => store.prefetchKeys(stored, ['key-2', 'new'], done))));
+  const offsets = handles.map((stored) => `${store.findKey(stored, 'key-2')} ${store.findKey(stored, 'new')}`);
+  t.strictSame([[...new Set(offsets)], [...blocking], calls], [['2 null'], [], [2, 256, 256, 86]]);
+  t.equal(hasStarted, false, 'the other reads keep their limit');
+  release();
+  await third;
+});
+
 t.test('Slow disk: a scan does not block for its head', async (t) => {
   const { store, handles, blocking } = await inboxes(t);
   t.strictSame([await read(store, handles[0], { from: 1, to: 3 }, 1), [...blocking]], [[keyed(1)], []]);

@@ -21,6 +21,7 @@ import { DelayedWrites } from './replication/delayed-writes.js';
 import { DuplicateFinder } from './replication/duplicate-finder.js';
 import { stateOf } from './replication/durable-leader-state.js';
 import { DurableReplicator } from './replication/durable-replicator.js';
+import { KeyPrefetcher } from './replication/key-prefetcher.js';
 import { LeaderCheck } from './replication/leader-check.js';
 import { ReplicaReader } from './replication/replica-reader.js';
 import { SegmentHandler } from './replication/segment-handler.js';
@@ -64,13 +65,15 @@ export class Term extends TermScope {
     this.expiry = new Expiry(this, this.leadership, this.replicator, this.reader);
     this.pages = new PageLoader(context, this.logReader());
     const duplicates = new DuplicateFinder(this, this.reader);
+    const keys = new KeyPrefetcher(this);
     const protocol: Omit<ReplicationProtocol, 'leader'> = {
       isDurable: true,
       logs: this.channelLogs(),
       pages: this.pages,
       leadership: this.leadership,
       replicator: this.replicator,
-      mustLookUp: (replica: ChannelReplica, publish) => duplicates.mustLookUp(replica, publish),
+      mustLookUp: (replica: ChannelReplica, publish) =>
+        duplicates.mustLookUp(replica, publish) || keys.mustWait(replica, publish.key),
       admits: ({ name, lastOffset, maxEntries }, headers) => lastOffset < maxEntries || owner.admits(name, headers),
       admitsErasure: (replica: ChannelReplica) => {
         const { sources, erasedDuringCopy } = stateOf(replica)!;

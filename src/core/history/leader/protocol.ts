@@ -50,8 +50,8 @@ export interface ReplicationProtocol {
   readonly replicator: ChannelReplicator;
   readonly leader: Leader;
   /**
-   * Returns true if the channel's publishes must wait, because `log.find` cannot answer for one of them yet. The protocol
-   * unparks the log when it can.
+   * Returns true if the channel's publishes must wait, because `log.find` cannot answer for one of them yet, or would
+   * block for the disk. The protocol unparks the log when they can continue.
    */
   mustLookUp?(channelLog: AnyChannelLog, publish: DedupKey): boolean;
   /** Returns false if the channel is full and must not lose its oldest message. */

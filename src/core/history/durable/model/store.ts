@@ -187,12 +187,19 @@ export interface Store {
   readonly cacheBytes: number;
   /** The total time for which synchronous reads have blocked the node while they waited for the disk. */
   readonly blockedMs: number;
+  /** True while reads often wait for the disk, so that `findKey` is likely to block the node. */
+  readonly isSlow: boolean;
   /** The part of the time limit for erasing that the core may use before it removes an entry that exceeds `size`. */
   readonly trimDelayMs: number;
 
   open(channel: string): StoredChannel;
   /** Returns the highest stored offset with this idempotency key, or null. The offset may precede `firstOffset`. */
   findKey(stored: StoredChannel, key: string): number | null;
+  /**
+   * Loads the records that `findKey` reads for these keys into memory, and then calls `done` asynchronously. It is not
+   * called if the store is damaged or closed.
+   */
+  prefetchKeys(stored: StoredChannel, keys: readonly string[], done: () => void): void;
   /**
    * Reads consecutive entries from `range.from`, until `range.to` or until their payloads exceed `maxBytes`. The caller
    * asks only for offsets that were synced and retained. `done` receives at least one entry, or none if a later batch

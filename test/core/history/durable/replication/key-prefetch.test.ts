@@ -1,0 +1,100 @@
+/** A leader whose disk is slow loads idempotency keys in the background before it looks them up. */
+import t from 'tap';
+import { KeyPrefetcher } from '../../../../../src/core/history/durable/replication/key-prefetcher.js';
+import { DurableStage } from '../../../../sim/stages/durable-stage.js';
+
+/** Starts a cluster whose channel has one message with the key `old`. `blocking` lists the lookups without a prefetch. */
+function slowLeader() {
+  const stage = new DurableStage();
+  const [leader, follower] = stage.replicas;
+  const results = [];
+  const publish = (keys: string[], site = leader) =>
+    stage.turn(site, () => {
+      for (const key of keys) {
+        const message = { channel: 'orders', data: new Uint8Array([0, 0, 0, 1]), binary: true };
+        site.node.mesh.publish(message, key === '' ? {} : { key }, (result) =>
+          results.push(`${key} ${result.kind} ${result.position?.offset}`),
+        );
+      }
+    });
+  publish(['old']);
+  stage.run(1000);
+  results.length = 0;
+  Object.assign(leader.disk, { extraSyncMs: 1, readMs: () => 50 });
+  const { store } = leader.disk;
+  const [findKey, prefetchKeys] = [store.findKey.bind(store), store.prefetchKeys.bind(store)];
+  const [loaded, blocking, prefetches] = [new Set(), [], []];
+  store.findKey = (stored, key) => {
+    if (!loaded.has(key)) blocking.push(key);
+    return findKey(stored, key);
+  };
+  store.prefetchKeys = (stored, keys, done) => {
+    prefetches.push(keys);
+    prefetchKeys(stored, keys, () => {
+      for (const key of keys) loaded.add(key);
+      done();
+    });
+  };
+  return { stage, leader, follower, publish, results, blocking, prefetches };
+}
+
+t.test('Key prefetch: publishes keep their order, and no lookup blocks', async (t) => {
+  const { stage, publish, results, blocking, prefetches } = slowLeader();
+  publish(['a', '', 'b']);
+  stage.run(20);
+  publish(['', 'c', 'old', '']);
+  stage.run(1000);
+  t.strictSame(prefetches, [
+    ['a', 'b'],
+    ['c', 'old'],
+  ]);
+  t.strictSame(blocking, []);
+  t.strictSame(
+    results.filter((result) => !result.startsWith('old')),
+    ['a', '', 'b', '', 'c', ''].map((key, i) => `${key} accepted ${i + 2}`),
+  );
+  t.ok(results.includes('old duplicate 1'));
+});
+
+t.test('Key prefetch: a publish does not wait without a key, or on a fast disk', async (t) => {
+  const { stage, leader, publish, results, prefetches } = slowLeader();
+  publish(['']);
+  stage.run(20);
+  leader.disk.extraSyncMs = 0;
+  publish(['a']);
+  stage.run(20);
+  t.strictSame([results, prefetches], [[' accepted 2', 'a accepted 3'], []]);
+});
+
+t.test('Key prefetch: a steady stream of keys does not delay the earlier ones', async (t) => {
+  const { stage, publish, results } = slowLeader();
+  for (let i = 0; i < 30; i++) {
+    publish([`key-${i}`]);
+    stage.run(10);
+  }
+  t.ok(results.length >= 15, `${results.length} publishes have completed`);
+});
+
+t.test('Key prefetch: lookups do not wait while 4,096 keys are being loaded', async (t) => {
+  const waiting: (() => void)[] = [];
+  const store = { isSlow: true, prefetchKeys: (_stored, _keys, done) => waiting.push(done) };
+  const deferred: (() => void)[] = [];
+  const clock = { defer: (action) => deferred.push(action) };
+  const prefetcher = new KeyPrefetcher({ deps: { store }, context: { clock }, leader: { unpark: () => {} } });
+  for (let round = 0; round < 2; round++) {
+    const waits = Array.from({ length: 5000 }, () => prefetcher.mustWait({ log: { first: 1 } }, 'key'));
+    t.strictSame([waits.lastIndexOf(true), waits.indexOf(false)], [4095, 4096]);
+    for (const actions of [deferred, waiting]) for (const action of actions.splice(0)) action();
+  }
+});
+
+t.test('Key prefetch: the waiting publishes are stored once if the term ends', async (t) => {
+  const { stage, leader, follower, publish, results } = slowLeader();
+  leader.disk.readMs = () => 1000;
+  publish(['a', 'b'], follower);
+  stage.run(20).crash(stage.replicas[2]);
+  leader.disk.readMs = () => 1;
+  stage.run();
+  t.strictSame(results, ['a accepted 2', 'b accepted 3']);
+  t.equal(leader.disk.logs.get('orders').head.lastOffset, 3);
+});
