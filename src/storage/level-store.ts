@@ -124,7 +124,7 @@ export class LevelStore implements Store {
       },
       options,
     );
-    // LevelDB holds writes until its compactions have caught up. Such a write has not stalled while tables are being written.
+    // LevelDB holds writes until its compactions have caught up. Such a write has not stalled while they make progress.
     this.files = new FileMonitor(database, directory, () => committer.noteProgress());
     this.stopTimer = setSharedInterval(1000, () => void this.tick());
   }

@@ -2,7 +2,7 @@
  * Notices that another program has deleted or replaced files of a running store. LevelDB would keep using the files that
  * it has open, so the node would acknowledge writes that its next start cannot find.
  */
-import { open } from 'node:fs/promises';
+import { open, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Database, tablesOf } from '../files/database.js';
 import { isSystemError, StorageError, StoreDamage } from '../files/errors.js';
@@ -27,14 +27,15 @@ export class FileMonitor {
   /** The tables that were seen and may still be in use, and the newest of LevelDB's write-ahead logs. */
   private readonly tables: Set<string>;
   private log: LogIdentity | null = null;
+  private manifestBytes = 0;
   private checksToSkip = 0;
   private checking: Promise<void> | null = null;
 
   constructor(
     private readonly database: Database,
     private readonly directory: string,
-    /** Called if a check finds that LevelDB has created a table. */
-    private readonly onNewTable: () => void,
+    /** Called if a check finds that LevelDB has created a table, or has moved one to another level. */
+    private readonly onCompacting: () => void,
   ) {
     this.tables = new Set(tablesOf(database).map(({ name }) => name));
   }
@@ -66,12 +67,19 @@ export class FileMonitor {
     const file = [NAMES.format, NAMES.marker].find((name) => !outer.includes(name));
     if (file !== undefined) return file;
     if (!names.includes('CURRENT')) return `${NAMES.database}/CURRENT`;
-    if (!names.some((name) => name.startsWith('MANIFEST-'))) return `the manifest in ${NAMES.database}/`;
-    const knownTables = this.tables.size;
-    for (const name of names) if (name.endsWith('.ldb')) this.tables.add(name);
-    if (this.tables.size > knownTables) this.onNewTable();
+    const manifest = names.find((name) => name.startsWith('MANIFEST-'));
+    if (manifest === undefined) return `the manifest in ${NAMES.database}/`;
+    await this.noteChanges(names, manifest);
     const table = this.checksToSkip-- > 0 ? null : this.findMissingTable(names);
     return table ?? ((await this.hasLog(names)) ? null : 'log');
+  }
+
+  /** Remembers the new tables. A move creates no file, but it adds a record to the manifest. */
+  private async noteChanges(names: readonly string[], manifest: string): Promise<void> {
+    const [knownTables, knownBytes] = [this.tables.size, this.manifestBytes];
+    for (const name of names) if (name.endsWith('.ldb')) this.tables.add(name);
+    this.manifestBytes = (await unlessMissing(stat(join(this.database.location, manifest))))?.size ?? 0;
+    if (this.tables.size > knownTables || this.manifestBytes > knownBytes) this.onCompacting();
   }
 
   private findMissingTable(names: readonly string[]): string | null {

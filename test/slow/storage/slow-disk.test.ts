@@ -1,6 +1,6 @@
 /** Checks that a store reads in the thread pool while its disk is slow, with the same results. */
 import { deepStrictEqual } from 'node:assert';
-import { writeFileSync } from 'node:fs';
+import { appendFileSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { diskWaits } from '../../../src/runtime/disk-waits.js';
@@ -170,7 +170,7 @@ t.test('Slow disk: a write that waits for reads stalls only if the disk delivers
   await store.committer.between(() => undefined);
 });
 
-t.test('Slow disk: a write that waits for a compaction stalls only if no new tables appear', async (t) => {
+t.test('Slow disk: a write that waits for a compaction stalls only if that makes no progress', async (t) => {
   const { store, change } = await inboxes(t, false);
   const { promise: compaction, resolve: release } = deferred();
   store.maintenance.reserve = () => compaction;
@@ -181,8 +181,10 @@ t.test('Slow disk: a write that waits for a compaction stalls only if no new tab
   };
   // A write of the marker must not be in progress while the time passes.
   await store.committer.advanceMarker();
-  for (const table of ['900001.ldb', '900002.ldb', '900003.ldb']) {
-    writeFileSync(join(store.database.location, table), '');
+  const { location } = store.database;
+  const manifest = readdirSync(location).find((name) => name.startsWith('MANIFEST-'));
+  for (const file of ['900001.ldb', '900002.ldb', manifest, manifest]) {
+    appendFileSync(join(location, file), '.');
     await passSeconds(20);
   }
   t.equal(store.failure, null);
