@@ -6,8 +6,11 @@ import { isSafeForFopen } from '../../runtime/platform.js';
 
 export type Database = ClassicLevel<Buffer, Buffer>;
 
-/** The limit of LevelDB's table cache. It maps tables into memory, so they use neither descriptors nor anonymous memory. */
-const MAX_OPEN_FILES = 266;
+/**
+ * The limit of LevelDB's table cache, plus 10. A lookup in any other table has to open it first. LevelDB maps up to 1,000
+ * tables per process into memory, where they use neither descriptors nor anonymous memory.
+ */
+const MAX_OPEN_FILES = 970;
 /** The size of the block cache, and the default size of each of the two tables that LevelDB builds in memory. */
 const BUFFER_BYTES = 4_194_304;
 /** LevelDB makes one system call to write each block of a table. It reads a mapped block without copying it. */
