@@ -18,8 +18,15 @@ export interface Exchange {
   abort(): void;
 }
 
-/** Sends one POST request. Unless `hasConnectLimit` is true, the exchange may skip the stage `connecting`. */
-export type Post = (path: string, body: string, hasConnectLimit: boolean) => Exchange;
+export interface Attempt {
+  /** If false, the exchange may skip the stage `connecting`. */
+  readonly hasConnectLimit: boolean;
+  /** True if an earlier attempt of the same call has failed. */
+  readonly isRetry: boolean;
+}
+
+/** Sends one POST request. */
+export type Post = (path: string, body: string, attempt: Attempt) => Exchange;
 export type HeaderValues = Readonly<Record<string, string>>;
 
 /**

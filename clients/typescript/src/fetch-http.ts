@@ -20,7 +20,7 @@ export const isNextSignal = (error: unknown): boolean => {
  */
 export function postWithFetch(url: string, headers: HeaderValues, fetch: Fetch, mayProbe: () => boolean): Post {
   let respondedAt = -Infinity;
-  return (path, body, hasConnectLimit) => {
+  return (path, body, { hasConnectLimit }) => {
     const controller = new AbortController();
     const init: RequestInit = { redirect: 'manual', signal: controller.signal, ...uncached() };
     let stage: Stage = 'connecting';

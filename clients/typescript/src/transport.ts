@@ -63,6 +63,7 @@ interface AttemptLimits {
   readonly seconds: number;
   readonly connectSeconds: number | undefined;
   readonly signal: AbortSignal | undefined;
+  readonly isRetry: boolean;
 }
 
 interface Endpoint {
@@ -134,7 +135,7 @@ export class Transport {
         : null;
       const node = this.current;
       const seconds = Math.max(Math.min(attemptSeconds + waitSeconds, secondsLeft()), 0);
-      const limits = { seconds, signal, connectSeconds: failover.connectSeconds(secondsLeft()) };
+      const limits = { seconds, signal, connectSeconds: failover.connectSeconds(secondsLeft()), isRetry: failures > 1 };
       const sentAt = performance.now() / 1000;
       try {
         const result = await attempt((method, body) => send(this.endpoints[node]!, `/v2/${method}`, body, limits));
@@ -193,11 +194,11 @@ async function send(
   endpoint: Endpoint,
   path: string,
   body: string,
-  { seconds, signal, connectSeconds }: AttemptLimits,
+  { seconds, signal, connectSeconds, isRetry }: AttemptLimits,
 ): Promise<unknown> {
   signal?.throwIfAborted();
   const url = endpoint.url + path;
-  const exchange = endpoint.post(path, body, connectSeconds !== undefined);
+  const exchange = endpoint.post(path, body, { hasConnectLimit: connectSeconds !== undefined, isRetry });
   const limits: Record<Stage, number> = { connecting: Math.min(connectSeconds ?? seconds, seconds), waiting: seconds };
   let timedOutIn: Stage | undefined;
   let timer: ReturnType<typeof setTimeout> | undefined;

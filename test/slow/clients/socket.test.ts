@@ -247,6 +247,18 @@ test('a call without a key is not repeated after an error that quotes its channe
   t.strictSame(await stored(channel), ['once']);
 });
 
+test('a retry uses HTTP, so that a load balancer can choose another node', async (t, context) => {
+  const { client, open, sent, stored } = context;
+  const data = { code: 'not_ready', message: 'this node cannot reach a majority', retry: true };
+  const fail = (text) => JSON.stringify({ id: JSON.parse(text).id, error: { code: -32000, data } });
+  const socket = await open(client);
+  const attemptsOnSocket = () => sent.filter((one) => one.data === 'retried').length;
+  rewriteResponses(socket, (text) => (attemptsOnSocket() === 1 ? fail(text) : text));
+  t.match(await client.publish('inbox.a', 'retried'), { duplicate: true });
+  t.equal(attemptsOnSocket(), 1);
+  t.strictSame(await stored('inbox.a'), ['retried']);
+});
+
 test('after a password change, waiting and new calls are refused as over HTTP', async (t, context) => {
   const { node, client, open, occupy, queue } = context;
   const socket = await open(client);

@@ -28,9 +28,11 @@ export function createSocketPost(url: string, headers: HeaderValues, customFetch
   const { 'content-type': _, ...login } = headers;
   const publisher = new SocketPublisher(url, () => open(new URL(`${url}/ws/v2?calls=independent`), login));
   const post = createPost(url, headers, undefined);
-  return (path, body, hasConnectLimit) => {
-    const overHttp = (): Exchange => post(path, body, hasConnectLimit);
-    return path === '/v2/publish' && fitsSocket(body) ? publisher.publish(body, overHttp) : overHttp();
+  return (path, body, attempt) => {
+    const overHttp = (): Exchange => post(path, body, attempt);
+    // The socket always reaches the same node, while a load balancer can send a retry over HTTP to another one.
+    const usesSocket = path === '/v2/publish' && !attempt.isRetry && fitsSocket(body);
+    return usesSocket ? publisher.publish(body, overHttp) : overHttp();
   };
 }
 
