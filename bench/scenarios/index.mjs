@@ -26,7 +26,7 @@ import { httpPublish } from './http-publish.mjs';
 import { inboxMessages } from './inbox-messages.mjs';
 import { INBOXES } from './inboxes.mjs';
 import { isolation } from './isolation.mjs';
-import { largeInboxes } from './large-inboxes.mjs';
+import { LARGE_INBOXES } from './large-inboxes.mjs';
 import { latestOnly } from './latest-only.mjs';
 import { LIVE_ROOM } from './live-room.mjs';
 import { maps } from './maps.mjs';
@@ -58,7 +58,7 @@ export const SCENARIOS = {
   maps,
   ...DURABLE_PUBLISHES,
   ...INBOXES,
-  'inboxes-large': largeInboxes,
+  ...LARGE_INBOXES,
   erasure,
   ...DEVICE_SCENARIOS,
   'publish-pauses': publishPauses,
@@ -105,6 +105,7 @@ export const PUBLISHED = Object.fromEntries(
     'durable',
     'inboxes',
     'inboxes-full-100',
+    'inboxes-large',
     'consumers',
     'outbox',
   ].map((name) => [name, SCENARIOS[name]]),
