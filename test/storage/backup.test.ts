@@ -28,11 +28,14 @@ t.test('Backup: holds the store as of one batch, while writes and sweeps continu
     return source.next();
   };
   const percents: number[] = [];
+  const verified: object[] = [];
   const summary = await writeBackup(
     target,
     () => ({ ...source, next }),
     ({ percent }) => percents.push(percent),
+    (step) => verified.push(step),
   );
+  t.strictSame(verified.at(-1), { part: 'records', percent: 100 });
   t.match(summary, { channels: totals.channels, messages: totals.entries });
   t.ok(percents.length > 2 && percents[0] < 50 && percents.at(-1)! > 90, percents.join());
   t.match(await verifyStore(target), { damage: null, summary: { format: 3, diskId: NODE_RECORD.diskId } });

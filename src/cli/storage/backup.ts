@@ -10,7 +10,7 @@ import { call } from '../remote/api-client.js';
 import type { ApiCommandOptions } from '../remote/api-commands.js';
 import { type BackupScope, nodesToCopy, nodesWithDisks, workersOf } from './backup-scope.js';
 import { fetchReports } from './commands.js';
-import { progressPrinter } from './progress.js';
+import { progressPrinter, verificationPrinter } from './progress.js';
 
 type Print = (text: string) => void;
 type BackupOptions = ApiCommandOptions & BackupScope;
@@ -110,7 +110,7 @@ async function copySnapshot(
   const { node, bytes: totalBytes } = snapshot;
   // The node releases the snapshot after its last part, or when it is no longer read.
   const source = { totalBytes, next: () => readPage(options, snapshot), close: () => Promise.resolve() };
-  const summary = await writeBackup(directory, () => source, progressPrinter(warn));
+  const summary = await writeBackup(directory, () => source, progressPrinter(warn), verificationPrinter(warn));
   if (!summary.hasOtherFiles)
     warn(
       `warning: ${escapeControlChars(node)} runs a release before 0.6.0, which sends only its store; copy revocations.json and set-aside/ from its data directory into the backup`,

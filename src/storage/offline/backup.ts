@@ -1,5 +1,6 @@
 /** Copies the records of a running store, as of one batch, and its other files into a new data directory. */
 import { join } from 'node:path';
+import type { Database } from '../files/database.js';
 import { orIfFailed, StorageError, throwStorageError } from '../files/errors.js';
 import { createDirectory, namesIn, removeTree, renameSynced, writeSynced } from '../files/files.js';
 import { formatFileText, NAMES, visibleNamesIn, writeMarker } from '../files/layout.js';
@@ -7,7 +8,7 @@ import { ByteReader, ByteWriter } from '../records/bytes.js';
 import type { StoredRecord } from '../records/records.js';
 import { BackupFileWriter, type FilePart, readPart, writePart } from './backup-files.js';
 import { buildDatabase, checkRoomForCopy } from './new-database.js';
-import { Progress, type ProgressReport } from './progress.js';
+import { Progress, type ProgressReport, type VerificationListener } from './progress.js';
 import { checkAndCount } from './verify.js';
 
 /** A snapshot of a store, in this process or on another machine. */
@@ -79,11 +80,12 @@ export async function writeBackup(
   directory: string,
   openSource: () => BackupSource | Promise<BackupSource>,
   onProgress: (progress: ProgressReport) => void,
+  onVerified?: VerificationListener,
 ): Promise<BackupSummary> {
   await prepareBackup(directory);
   try {
     const source = await openSource();
-    return await copy(source, directory, onProgress)
+    return await copy(source, directory, onProgress, onVerified)
       .finally(() => source.close())
       .finally(() => removeTree(join(directory, UNFINISHED_FILES)));
   } catch (error) {
@@ -95,12 +97,13 @@ async function copy(
   source: BackupSource,
   directory: string,
   onProgress: (progress: ProgressReport) => void,
+  onVerified?: VerificationListener,
 ): Promise<BackupSummary> {
   await checkRoomForCopy(directory, source.totalBytes, 'the backup');
   const progress = new Progress(source.totalBytes, onProgress);
   const unfinished = join(directory, UNFINISHED);
   const files = new BackupFileWriter(join(directory, UNFINISHED_FILES));
-  const { totals, messages, mapEntries } = await buildDatabase(unfinished, async (database) => {
+  const fill = async (database: Database) => {
     for (let page = await source.next(); page.length > 0; page = await source.next()) {
       const reader = new ByteReader(page);
       const records = reader.list(() => [toBuffer(reader.bytes()), toBuffer(reader.bytes())]);
@@ -111,8 +114,9 @@ async function copy(
       if (records.length === 0 && !reader.isAtEnd) await files.add(readPart(reader));
       progress.advance(page.length);
     }
-    return () => checkAndCount(database, 0);
-  });
+    return () => checkAndCount(database, 0, onVerified);
+  };
+  const { totals, messages, mapEntries } = await buildDatabase(unfinished, fill, onVerified);
   for (const name of await namesIn(join(directory, UNFINISHED_FILES)))
     await renameSynced(join(directory, UNFINISHED_FILES, name), join(directory, name));
   await renameSynced(unfinished, join(directory, NAMES.database));

@@ -4,6 +4,7 @@ import { type Database, openDatabase } from '../files/database.js';
 import { damageOf, orIfFailed, StorageError } from '../files/errors.js';
 import { checkRoom, removeTree, sync, syncFiles } from '../files/files.js';
 import { checkTables } from '../records/checks.js';
+import type { VerificationListener } from './progress.js';
 
 const MIB = 1_048_576;
 
@@ -18,12 +19,14 @@ export const checkRoomForCopy = (directory: string, bytes: number, purpose: stri
 export async function buildDatabase<T>(
   path: string,
   fill: (database: Database) => Promise<() => Promise<T>>,
+  onVerified?: VerificationListener,
 ): Promise<T> {
+  const onTable = (percent: number): void => onVerified?.({ part: 'tables', percent });
   await removeTree(path);
   try {
     const database = await openDatabase(path, { createIfMissing: true });
     const result = await fill(database)
-      .then((check) => checkTables(database).then(check).catch(blameCopy))
+      .then((check) => checkTables(database, onTable).then(check).catch(blameCopy))
       .finally(() => database.close());
     await syncFiles(path);
     await sync(dirname(path));

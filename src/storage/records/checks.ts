@@ -49,9 +49,11 @@ export async function checkRecords(
 }
 
 /** Checks the tables of a database that this process has just written. A compaction may replace some meanwhile. */
-export async function checkTables(database: Database): Promise<void> {
-  for (const { name } of tablesOf(database)) {
+export async function checkTables(database: Database, onTable?: (percent: number) => void): Promise<void> {
+  const tables = tablesOf(database);
+  for (const [i, { name }] of tables.entries()) {
     const bytes = await unlessMissing(readFile(join(database.location, name)));
     if (bytes !== null) checkTable(name, bytes);
+    onTable?.(Math.floor((100 * (i + 1)) / tables.length));
   }
 }
