@@ -49,6 +49,7 @@ export class Term extends TermScope {
   readonly pages: PageLoader;
   readonly reader: ReplicaReader;
   readonly delayed: DelayedWrites;
+  private readonly keys = new KeyPrefetcher(this);
 
   constructor(definition: TermDefinition, context: CoreContext, owner: GroupOwner, deps: TermDeps) {
     super(definition, context, owner, deps);
@@ -65,7 +66,6 @@ export class Term extends TermScope {
     this.expiry = new Expiry(this, this.leadership, this.replicator, this.reader);
     this.pages = new PageLoader(context, this.logReader());
     const duplicates = new DuplicateFinder(this, this.reader);
-    const keys = new KeyPrefetcher(this);
     const protocol: Omit<ReplicationProtocol, 'leader'> = {
       isDurable: true,
       logs: this.channelLogs(),
@@ -73,7 +73,7 @@ export class Term extends TermScope {
       leadership: this.leadership,
       replicator: this.replicator,
       mustLookUp: (replica: ChannelReplica, publish) =>
-        duplicates.mustLookUp(replica, publish) || keys.mustWait(replica, publish.key),
+        duplicates.mustLookUp(replica, publish) || this.keys.mustWait(replica, publish.key),
       admits: ({ name, lastOffset, maxEntries }, headers) => lastOffset < maxEntries || owner.admits(name, headers),
       admitsErasure: (replica: ChannelReplica) => {
         const { sources, erasedDuringCopy } = stateOf(replica)!;
@@ -124,6 +124,7 @@ export class Term extends TermScope {
 
   append(peer: Peer | null, request: AppendRequest, respond: AppendCallback): void {
     this.delayed.release();
+    this.keys.makeRoom(request.channel);
     // A condition travels in the headers.
     if (request.headers === '') return this.leader.append(peer, request, respond);
     this.leader.append(peer, request, (result) => {

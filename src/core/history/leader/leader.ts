@@ -63,7 +63,7 @@ const ENTRY_OVERHEAD_BYTES = 200;
 const uncommittedBytesOf = (entry: StoredEntry): number => ENTRY_OVERHEAD_BYTES + bytesOf(entry);
 
 /** Per-log limits on requests that wait for the leader to be ready, and on uncommitted entries. */
-const MAX_PARKED = 4096;
+export const MAX_PARKED = 4096;
 const MAX_UNCOMMITTED = 65_536;
 
 export class Leader {
@@ -71,6 +71,8 @@ export class Leader {
   private readonly router: CommittedRouter;
   /** The size of the uncommitted entries of all logs. */
   private uncommittedBytes = 0;
+  /** The size of the parked publishes of all logs. */
+  private parkedBytes = 0;
 
   constructor(
     private readonly context: CoreContext,
@@ -83,6 +85,11 @@ export class Leader {
 
   get pages(): PageLoader {
     return this.protocol.pages;
+  }
+
+  /** True if the parked publishes exceed `historyQueueBytes`. They stay parked after their senders have timed out. */
+  get hasParkedTooMuch(): boolean {
+    return this.parkedBytes > this.context.tuning.historyQueueBytes;
   }
 
   /** Returns the channel's log if this node is its leader and is ready. */
@@ -117,10 +124,18 @@ export class Leader {
   }
 
   private appendLater({ channelLog, peer, request, respond }: Omit<Publish, 'state'>): void {
+    const bytes = ENTRY_OVERHEAD_BYTES + bytesOf(request);
+    this.parkedBytes += bytes;
     this.park(
       channelLog,
-      () => this.append(peer, request, respond),
-      () => respond(APPEND_REFUSED),
+      () => {
+        this.parkedBytes -= bytes;
+        this.append(peer, request, respond);
+      },
+      () => {
+        this.parkedBytes -= bytes;
+        respond(APPEND_REFUSED);
+      },
     );
   }
 

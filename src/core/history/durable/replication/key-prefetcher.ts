@@ -3,6 +3,7 @@
  * synchronous, so it would otherwise block every channel of the node. The prefetch never decides whether a key is new.
  */
 
+import { MAX_PARKED } from '../../leader/leader.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
 import type { TermScope } from './term-scope.js';
 
@@ -11,7 +12,8 @@ const MAX_KEYS = 4096;
 
 /** The keys of one channel that are loaded together. Only a prefetch that is `collecting` accepts further keys. */
 interface Prefetch {
-  state: 'collecting' | 'loading' | 'loaded';
+  /** A prefetch is `abandoned` while its publishes continue without their keys. */
+  state: 'collecting' | 'loading' | 'loaded' | 'abandoned';
   readonly keys: Set<string>;
 }
 
@@ -24,6 +26,7 @@ export class KeyPrefetcher {
   /** Returns true if the publish must wait for its own key, or for that of an earlier publish to keep the order. */
   mustWait(replica: ChannelReplica, key: string): boolean {
     let prefetch = this.prefetches.get(replica);
+    if (prefetch?.state === 'abandoned') return false;
     const isNeeded = this.isNeeded(replica, key) && !prefetch?.keys.has(key);
     if (prefetch === undefined || prefetch.state === 'loaded') {
       if (!isNeeded) return false;
@@ -36,8 +39,23 @@ export class KeyPrefetcher {
     return true;
   }
 
+  /**
+   * Runs before each new publish. If there is no room for it to wait, the channel's earlier publishes continue with
+   * blocking lookups. A refusal would instead make the sender resend all of them until the prefetch ends.
+   */
+  makeRoom(channel: string): void {
+    const { cache, leader } = this.term;
+    const replica = this.prefetches.size === 0 ? undefined : cache.find(channel);
+    const prefetch = replica && this.prefetches.get(replica);
+    if (replica === undefined || prefetch === undefined) return;
+    const isFull = (replica.waitingForLeader?.length ?? 0) >= MAX_PARKED || leader.hasParkedTooMuch;
+    if (isFull) this.release(replica, prefetch, 'abandoned');
+  }
+
   private isNeeded({ log }: ChannelReplica, key: string): boolean {
-    return key !== '' && log.first !== undefined && this.waitingKeys < MAX_KEYS && this.term.deps.store.isSlow;
+    const { deps, leader } = this.term;
+    if (key === '' || log.first === undefined) return false;
+    return this.waitingKeys < MAX_KEYS && !leader.hasParkedTooMuch && deps.store.isSlow;
   }
 
   private start(replica: ChannelReplica): Prefetch {
@@ -51,11 +69,15 @@ export class KeyPrefetcher {
     return prefetch;
   }
 
-  /** Retries the waiting publishes. The first one with a key that arrived too late starts the next prefetch. */
   private finish(replica: ChannelReplica, prefetch: Prefetch): void {
     if (this.term.hasEnded) return;
-    prefetch.state = 'loaded';
     this.waitingKeys -= prefetch.keys.size;
+    if (this.prefetches.get(replica) === prefetch) this.release(replica, prefetch, 'loaded');
+  }
+
+  /** Retries the waiting publishes. After a load, the first one with a key that arrived too late starts the next prefetch. */
+  private release(replica: ChannelReplica, prefetch: Prefetch, state: 'loaded' | 'abandoned'): void {
+    prefetch.state = state;
     this.term.leader.unpark(replica);
     if (this.prefetches.get(replica) === prefetch) this.prefetches.delete(replica);
   }

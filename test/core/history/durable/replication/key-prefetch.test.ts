@@ -1,17 +1,18 @@
 /** A leader whose disk is slow loads idempotency keys in the background before it looks them up. */
 import t from 'tap';
 import { KeyPrefetcher } from '../../../../../src/core/history/durable/replication/key-prefetcher.js';
+import { quietScenario } from '../../../../../src/sim/durable/scenario.js';
 import { DurableStage } from '../../../../sim/stages/durable-stage.js';
 
 /** Starts a cluster whose channel has one message with the key `old`. `blocking` lists the lookups without a prefetch. */
-function slowLeader() {
-  const stage = new DurableStage();
+function slowLeader(tuning = {}) {
+  const stage = new DurableStage({ tuning: { ...quietScenario().tuning, ...tuning } });
   const [leader, follower] = stage.replicas;
   const results = [];
-  const publish = (keys: string[], site = leader) =>
+  const publish = (keys: string[], site = leader, data = new Uint8Array([0, 0, 0, 1])) =>
     stage.turn(site, () => {
       for (const key of keys) {
-        const message = { channel: 'orders', data: new Uint8Array([0, 0, 0, 1]), binary: true };
+        const message = { channel: 'orders', data, binary: true };
         site.node.mesh.publish(message, key === '' ? {} : { key }, (result) =>
           results.push(`${key} ${result.kind} ${result.position?.offset}`),
         );
@@ -80,7 +81,8 @@ t.test('Key prefetch: lookups do not wait while 4,096 keys are being loaded', as
   const store = { isSlow: true, prefetchKeys: (_stored, _keys, done) => waiting.push(done) };
   const deferred: (() => void)[] = [];
   const clock = { defer: (action) => deferred.push(action) };
-  const prefetcher = new KeyPrefetcher({ deps: { store }, context: { clock }, leader: { unpark: () => {} } });
+  const leader = { unpark: () => {}, hasParkedTooMuch: false };
+  const prefetcher = new KeyPrefetcher({ deps: { store }, context: { clock }, leader });
   for (let round = 0; round < 2; round++) {
     const waits = Array.from({ length: 5000 }, () => prefetcher.mustWait({ log: { first: 1 } }, 'key'));
     t.strictSame([waits.lastIndexOf(true), waits.indexOf(false)], [4095, 4096]);
@@ -97,4 +99,27 @@ t.test('Key prefetch: the waiting publishes are stored once if the term ends', a
   stage.run();
   t.strictSame(results, ['a accepted 2', 'b accepted 3']);
   t.equal(leader.disk.logs.get('orders').head.lastOffset, 3);
+});
+
+t.test('Key prefetch: a burst that exceeds the queue of its channel is not refused', async (t) => {
+  const { stage, leader, follower, publish, results } = slowLeader();
+  leader.disk.readMs = () => 500;
+  const keys = Array.from({ length: 4200 }, (_, i) => `key-${i}`);
+  publish(['old', ...keys], follower);
+  stage.run(1500);
+  t.equal(results[0], 'old duplicate 1', 'a publish that was resent would be reported as accepted');
+  t.ok(keys.every((key, i) => results[i + 1] === `${key} accepted ${i + 2}`));
+});
+
+t.test('Key prefetch: the waiting publishes are limited by historyQueueBytes', async (t) => {
+  const { stage, leader, publish } = slowLeader({ historyQueueBytes: 50_000 });
+  leader.disk.readMs = () => 60_000;
+  // A publish that times out leaves the queue of its sender, but not that of the leader.
+  const rounds = 10;
+  for (let i = 0; i < rounds; i++) {
+    publish([`key-${i}`], leader, new Uint8Array(30_000));
+    stage.run(4000);
+  }
+  const waiting = rounds + 1 - leader.disk.logs.get('orders').head.lastOffset;
+  t.ok(waiting <= 2, `${waiting} publishes are still waiting`);
 });
