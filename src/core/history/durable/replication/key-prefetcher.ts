@@ -54,7 +54,8 @@ export class KeyPrefetcher {
 
   private isNeeded({ log }: ChannelReplica, key: string): boolean {
     const { deps, leader } = this.term;
-    if (key === '' || log.first === undefined) return false;
+    // With holes, a publish also waits for duplicate-finder.ts, and the two waits could restart each other indefinitely.
+    if (key === '' || log.first === undefined || log.holes.length > 0) return false;
     return this.waitingKeys < MAX_KEYS && !leader.hasParkedTooMuch && deps.store.isSlow;
   }
 

@@ -84,7 +84,7 @@ t.test('Key prefetch: lookups do not wait while 4,096 keys are being loaded', as
   const leader = { unpark: () => {}, hasParkedTooMuch: false };
   const prefetcher = new KeyPrefetcher({ deps: { store }, context: { clock }, leader });
   for (let round = 0; round < 2; round++) {
-    const waits = Array.from({ length: 5000 }, () => prefetcher.mustWait({ log: { first: 1 } }, 'key'));
+    const waits = Array.from({ length: 5000 }, () => prefetcher.mustWait({ log: { first: 1, holes: [] } }, 'key'));
     t.strictSame([waits.lastIndexOf(true), waits.indexOf(false)], [4095, 4096]);
     for (const actions of [deferred, waiting]) for (const action of actions.splice(0)) action();
   }
@@ -122,4 +122,26 @@ t.test('Key prefetch: the waiting publishes are limited by historyQueueBytes', a
   }
   const waiting = rounds + 1 - leader.disk.logs.get('orders').head.lastOffset;
   t.ok(waiting <= 2, `${waiting} publishes are still waiting`);
+});
+
+t.test('Key prefetch: a steady stream of keys does not starve a leader that is copying the channel', async (t) => {
+  const { stage, leader, follower, publish, results } = slowLeader();
+  leader.disk.readMs = () => 1;
+  for (let i = 0; i < 12; i++) {
+    publish([''], leader, new Uint8Array(40_000));
+    stage.run(100);
+  }
+  const hasHoles = () => leader.disk.logs.get('orders')?.head.holes.length > 0;
+  stage.cluster.loseDisk(leader, 'wipe');
+  leader.disk.extraSyncMs = 300;
+  stage.boot(leader).sim.waitFor(() => (hasHoles() ? null : 'the copy has not begun'));
+  // Each prefetch would end while the other replicas are being asked for the next key.
+  leader.disk.readMs = () => 19;
+  results.length = 0;
+  for (let i = 0; i < 75; i++) {
+    publish([`key-${i}`], follower);
+    stage.run(20);
+  }
+  t.ok(hasHoles(), 'the copy is still running');
+  t.equal(results[0], 'key-0 accepted 14');
 });
