@@ -46,7 +46,7 @@ const TYPICAL_RECORD_BYTES = 256;
 /** A synchronous read blocks the node if its data is not cached, so it is limited to a few blocks of the database. */
 const MAX_LOOKUP_ENTRIES = 16;
 const MAX_LOOKUP_BYTES = 16_384;
-/** The size that a lookup assumes for a chunk in the worst case, which is the default limit of a message. */
+/** The worst-case size that a shared lookup assumes for one chunk. It equals the default of `api.maxBodyBytes`. */
 const LARGE_CHUNK_BYTES = 1_048_576;
 
 export class LogReader {

@@ -8,7 +8,7 @@ import { type FoundRecords, fetchRecords } from '../records/records.js';
 
 /** A call takes no further lookups once it has this many keys. They all wait for its last key. */
 const KEYS_PER_CALL = 256;
-/** It also takes no further lookups once its values can have this size. */
+/** A call takes no further lookups once the values of its keys could add up to this many bytes. */
 const BYTES_PER_CALL = 16_777_216;
 
 interface Lookup {

@@ -77,7 +77,7 @@ export async function recoverForStart(options: StartCheckOptions): Promise<Recov
 
 /**
  * Deletes the output of a compaction that has filled the disk, and returns true if there was any. A large store gets only
- * the checks after which any start deletes such tables, because a full disk cannot save the position of a longer one.
+ * the short checks of a normal start, because a full disk cannot save the position of a complete verification.
  */
 export async function freeSpaceForStart(options: StartCheckOptions): Promise<boolean> {
   const { directory } = options;

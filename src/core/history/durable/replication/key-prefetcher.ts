@@ -12,7 +12,7 @@ const MAX_KEYS = 4096;
 
 /** The keys of one channel that are loaded together. Only a prefetch that is `collecting` accepts further keys. */
 interface Prefetch {
-  /** A prefetch is `abandoned` while its publishes continue without their keys. */
+  /** `abandoned` means that the publishes have stopped waiting, and use blocking lookups instead. */
   state: 'collecting' | 'loading' | 'loaded' | 'abandoned';
   readonly keys: Set<string>;
 }
