@@ -1,4 +1,5 @@
 /** The comparison of the revocation lists transfers only what a node has missed, however long the lists are. */
+import { setImmediate } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { type Revocation, RevocationList } from '../../../../src/access/revocation-list.js';
 import { RevocationReplication } from '../../../../src/node/revocations/replication.js';
@@ -70,15 +71,19 @@ t.test('Revocations: a node fetches 2,000 missing records in 17 round trips', as
   t.capture(mine, 'repair');
   await mine.catchUp();
   for (const record of recordsOf('missed', 2000, START + 1e6)) lists[0].merge(record);
+  // Requests are sent in rounds, so the count depends neither on the order of responses nor on a fetch in the background.
   const { send } = mine;
+  const queued = [];
+  t.capture(mine, 'send', (...request) => new Promise((resolve) => queued.push({ request, resolve })));
+  let isComplete: boolean | undefined;
+  void mine.fetch('source').then((result) => (isComplete = result));
   let roundTrips = 0;
-  t.capture(mine, 'send', async (...request) => {
-    const before = roundTrips;
-    const response = await send.apply(mine, request);
-    roundTrips = Math.max(roundTrips, before + 1);
-    return response;
-  });
-  t.ok(await mine.fetch('source'));
+  for (; isComplete === undefined; roundTrips++) {
+    const round = queued.splice(0);
+    await Promise.all(round.map(async ({ request, resolve }) => resolve(await send.apply(mine, request))));
+    await setImmediate();
+  }
+  t.equal(isComplete, true);
   t.equal(lists[1].digest(), lists[0].digest());
   t.ok(roundTrips <= 17, `${roundTrips} round trips`);
 });
