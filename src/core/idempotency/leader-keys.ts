@@ -73,7 +73,7 @@ export class LeaderKeys {
   committed(channel: string, key: string, position: Position, isMap: boolean): void {
     if (!this.isSupported || (isMap && !isAutomaticKey(key))) return;
     this.replicas.keep({ channel, key, position });
-    if (!isMap && this.peers.inView.length > 0) this.recent.add(channel, key, position);
+    if (this.peers.inView.length > 0) this.recent.add(channel, key, position);
   }
 
   suppressed(channel: string, key: string, write: SuppressedWrite): void {

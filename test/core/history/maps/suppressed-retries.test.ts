@@ -1,6 +1,6 @@
 /** A write with an automatic key keeps the result that its caller received. */
 import t from 'tap';
-import { MapStage, mapRule, setOf } from '../../../sim/stages/map-stage.js';
+import { contentOf, MapStage, mapRule, setOf } from '../../../sim/stages/map-stage.js';
 
 const KEY = 'lumesh-retry:1';
 const UNLOCK = { op: 'remove', key: 'lock' } as const;
@@ -96,3 +96,25 @@ t.test('Suppressed writes: an applied attempt takes precedence over a verdict th
   t.equal(stage.run(100).verdict(leader, lock(KEY)), 'duplicate');
   t.equal(componentsOf(second).keyReplicas.store.find('m', KEY).suppressed, undefined);
 });
+
+for (const [name, write, change, content] of [
+  ['a set', setOf('lock', 'old'), setOf('lock', 'new'), { lock: 'new' }],
+  ['a removal', UNLOCK, setOf('other', 'new'), { other: 'new' }],
+])
+  t.test(`Purged writes: ${name} keeps its result if the leader crashes before it responds`, async (t) => {
+    const { stage, leader, second, third, start, componentsOf } = setUp();
+    const { sendQueue } = componentsOf(leader).peers.find(stage.node(second).nodeId);
+    const send = sendQueue.sendUnsequenced.bind(sendQueue);
+    sendQueue.sendUnsequenced = (frame) => frame.kind === 'appended' || send(frame);
+    const results = start(second, { ...write, idempotencyKey: KEY });
+    const { position } = stage.run(20).read(third).state;
+    stage.write(third, change);
+    const failure = stage.call(third, (mesh, done) => mesh.maps.compact('m', done));
+    t.strictSame([failure, results], [null, []], 'the write has left the log, and its publisher still waits');
+    stage.sim.cluster.crash(stage.site(leader), false);
+    stage.sim.cluster.start(stage.site(leader), stage.sim.cluster.sites);
+    stage.ready().setRules([mapRule()]);
+    stage.until('the write has a result', () => results.length > 0);
+    t.match(results, [{ ok: true, position }]);
+    t.strictSame(contentOf(stage.read(third)), content);
+  });
