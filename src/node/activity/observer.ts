@@ -9,7 +9,7 @@ import { hostOf } from '../settings/advertise.js';
 import { safeText } from './client-text.js';
 import { summarizeMiss } from './publish-summary.js';
 import { RefusalLog } from './refusal-log.js';
-import type { Records } from './timeline/records.js';
+import { MAX_REFUSED_NAME_LENGTH, type Records } from './timeline/records.js';
 import type { Tracer } from './tracer.js';
 import { describeDisconnect, detailsOf, type Explanation, POSSIBLY_UNRELATED } from './wording.js';
 
@@ -51,6 +51,7 @@ export class NodeObserver implements ClientObserver {
       user,
       host: hostOf(client.remoteAddress),
       channel: refusal.channel,
+      fullName: channel.trimStart().slice(0, MAX_REFUSED_NAME_LENGTH),
       ...explanation,
     });
     if (isBackend) this.tracer?.refusedCall(channel, explanation);

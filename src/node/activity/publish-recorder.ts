@@ -11,14 +11,13 @@ import {
 import { addressText } from './client-text.js';
 import type { NodeObserver } from './observer.js';
 import { describePublish, messageFlags, summarize } from './publish-summary.js';
+import { MAX_REFUSED_NAME_LENGTH } from './timeline/records.js';
 import type { RecordOutcome } from './tracer.js';
 import { POSSIBLY_UNRELATED } from './wording.js';
 
 type Targets = Pick<NodeObserver, 'records' | 'tracer'>;
 
 const BACKEND = { source: 'backend', client: '', user: '', host: '' } as const;
-/** A refused channel has not been validated, so it can be as long as a request. No valid name is this long. */
-const MAX_REFUSED_NAME_LENGTH = 2048;
 
 export class PublishRecorder implements PublishObserver {
   private isInBulk = false;

@@ -1,6 +1,7 @@
 /** The records behind the past events of a trace, and their search, without a cluster. */
 import t from 'tap';
 import { NO_COUNTS } from '../../../src/core/message/outcome.js';
+import { NodeObserver } from '../../../src/node/activity/observer.js';
 import { describePublish, messageFlags, summarize } from '../../../src/node/activity/publish-summary.js';
 import { notesOn } from '../../../src/node/activity/timeline/notes.js';
 import { RETENTION_MS, Records, timelineBytes } from '../../../src/node/activity/timeline/records.js';
@@ -94,6 +95,17 @@ t.test('Records: long fields are marked as shortened, and never belong to anothe
   const found = connections(records, { user: `${long}a` });
   t.match(found, { channels: ['a'], lacksChannels: true, events: [{ user: /^(😀)+…$/ }, { text: /to a, (😀)+…$/ }] });
   for (const user of [`${long}b`, found.events[0].user, '8']) t.strictSame(connections(records, { user }).events, []);
+});
+
+t.test("Records: a client's refusal is found by the full name of a long channel", async (t) => {
+  const records = new Records(MIB);
+  t.intercept(Date, 'now', { value: () => 2 });
+  const channel = `eyJ${'a'.repeat(20)}:${'x'.repeat(400)}`;
+  const client = { id: '7', user: 'ann', remoteAddress: '10.0.0.1:1' };
+  const observer = new NodeObserver({ count() {} }, records, () => []);
+  observer.refused(client, { action: 'subscribe', reason: 'rule', text: 'no', channel });
+  t.match(messages(records, { channel }).subscribed, [{ channel: /^\[token\]:x+…$/ }]);
+  t.strictSame(messages(records, { channel: `${channel}y` }).subscribed, []);
 });
 
 t.test("Records: a user's timeline has the publishes to the user that were refused to other clients", async (t) => {

@@ -6,6 +6,8 @@ export const RETENTION_MS = 86_400_000;
 const MEMORY_SHARE = 0.01;
 const MAX_BYTES = 32 * 1024 * 1024;
 const MAX_USER_BYTES = 64;
+/** A refused channel has not been validated, so it can be as long as a request. No valid name is this long. */
+export const MAX_REFUSED_NAME_LENGTH = 2048;
 
 /** Returns the total size of the tables for a node with this much memory. */
 export const timelineBytes = (memoryBytes: number): number => Math.min(MAX_BYTES, memoryBytes * MEMORY_SHARE);
@@ -31,6 +33,8 @@ export interface Failure {
   readonly user: string;
   readonly host: string;
   readonly channel: string;
+  /** The name by which a search finds the failure, if `channel` has been changed for display. It is not stored. */
+  readonly fullName?: string;
   readonly reason: string;
   readonly text: string;
 }
@@ -65,10 +69,10 @@ export class Records {
     record.writeText(closed.reason, 8).writeText(closed.text, 120).writeText(closed.channels).clearRest();
   }
 
-  addFailure(at: number, { source, client, user, host, channel, reason, text }: Failure): void {
-    const record = this.failures.add(source === 'client' ? user || host : channel, at);
+  addFailure(at: number, { source, client, user, host, channel, fullName = channel, reason, text }: Failure): void {
+    const record = this.failures.add(source === 'client' ? user || host : fullName, at);
     record.writeText(source, 8).writeText(client, 20).writeText(user, MAX_USER_BYTES).writeText(host, 48);
-    record.writeNumber(fingerprint(channel)).writeText(channel, 88).writeText(reason, 20).writeText(text).clearRest();
+    record.writeNumber(fingerprint(fullName)).writeText(channel, 88).writeText(reason, 20).writeText(text).clearRest();
   }
 
   *eraseExpired(now: number): Generator<void> {
