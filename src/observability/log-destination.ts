@@ -36,7 +36,7 @@ function openOutput(): number {
 let standardOutput: number | undefined;
 
 /** In cluster mode, PM2 collects an application's log by replacing `process.stdout.write`. It does not read the descriptor. */
-export const IS_PM2_WORKER = cluster.isWorker && process.env.pm_id !== undefined;
+export const IS_PM2_WORKER = cluster.isWorker && process.env.exec_mode === 'cluster_mode';
 
 function writeOut(bytes: Uint8Array): number {
   if (IS_PM2_WORKER) {

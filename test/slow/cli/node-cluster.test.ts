@@ -2,6 +2,7 @@
 import cluster from 'node:cluster';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
+import { text as readText } from 'node:stream/consumers';
 import t from 'tap';
 import { EXIT } from '../../../src/cli/exit.js';
 import { balancesSharedPorts } from '../../../src/runtime/platform.js';
@@ -11,9 +12,14 @@ import { LONG_TIMEOUTS, RELEASED_MAIN } from '../../support/program.js';
 const COLLECT_LOG = `data:text/javascript,import cluster from 'node:cluster';
   if (cluster.isWorker) process.stdout.write = (text) => process.send({ text: String(text) });`;
 
-for (const workers of ['1', '2']) {
+// In fork mode, an application's own workers inherit PM2's variables, and PM2 reads their descriptors.
+for (const [mode, workers] of [
+  ['cluster_mode', '1'],
+  ['cluster_mode', '2'],
+  ['fork_mode', '1'],
+]) {
   const skip = workers !== '1' && !balancesSharedPorts && 'workers require Linux';
-  t.test(`node:cluster: a failed start with --workers ${workers} keeps its output and code`, { skip }, async (t) => {
+  t.test(`PM2 ${mode}: a failed start with --workers ${workers} keeps its output and code`, { skip }, async (t) => {
     const occupant = createServer().listen(0, '127.0.0.1');
     t.teardown(() => occupant.close());
     await once(occupant, 'listening');
@@ -26,14 +32,18 @@ for (const workers of ['1', '2']) {
     ];
     const args = ['start', '--workers', workers, ...settings.flatMap((setting) => ['--set', setting])];
     cluster.setupPrimary({ exec: RELEASED_MAIN, execArgv: ['--import', COLLECT_LOG], args, silent: true });
-    const worker = cluster.fork({ ...LONG_TIMEOUTS, NODE_OPTIONS: '', pm_id: '0' });
+    const worker = cluster.fork({ ...LONG_TIMEOUTS, NODE_OPTIONS: '', pm_id: '0', exec_mode: mode });
     t.teardown(() => worker.process.kill());
     let log = '';
     worker.on('message', ({ text }) => {
       log += text;
     });
-    const [[code]] = await Promise.all([once(worker, 'exit'), once(worker, 'disconnect')]);
+    const [[code], output] = await Promise.all([
+      once(worker, 'exit'),
+      readText(worker.process.stdout),
+      once(worker, 'disconnect'),
+    ]);
     t.equal(code, EXIT.busy);
-    t.match(log, /this node has joined the cluster/);
+    t.match(mode === 'cluster_mode' ? log : output, /this node has joined the cluster/);
   });
 }

@@ -8,7 +8,7 @@ import { until } from '../../support/until.js';
 cluster.setupPrimary({ exec: 'test/slow/library/hosts/cluster-worker.mjs', execArgv: [] });
 
 function fork(t, settings, env = {}) {
-  const worker = cluster.fork({ SETTINGS: JSON.stringify(settings), NODE_OPTIONS: '', pm_id: '0', ...env });
+  const worker = cluster.fork({ SETTINGS: JSON.stringify(settings), NODE_OPTIONS: '', ...env });
   const kill = () => void worker.process.kill('SIGKILL');
   t.teardown(kill);
   const warnings: string[] = [];

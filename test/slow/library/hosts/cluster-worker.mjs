@@ -10,10 +10,12 @@ process.on('message', (command) => {
     performance.now = () => now() + 3_600_000;
   }
 });
-// PM2 collects the log in this way.
-process.stdout.write = (line) => process.send({ warning: JSON.parse(line).msg });
+const warn = (warning) => process.send({ warning });
+// PM2's cluster mode collects the log in this way.
+process.stdout.write = (line) => warn(JSON.parse(line).msg);
+const log = process.env.exec_mode === 'cluster_mode' ? undefined : { debug() {}, info() {}, warn, error: warn };
 const settings = { ...SETTINGS, logging: { level: 'warn', format: 'json' }, ...JSON.parse(process.env.SETTINGS) };
-await createNode(settings, { signal: startup.signal }).then(
+await createNode(settings, { signal: startup.signal, log }).then(
   ({ addresses }) => process.send({ addresses }),
   ({ message }) => process.send({ error: message }),
 );
