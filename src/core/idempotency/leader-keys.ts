@@ -45,7 +45,8 @@ const MAX_RETRIES = 25;
 export class LeaderKeys {
   private readonly lookups = new Map<string, Lookup>();
   private readonly results = new WeakMap<KeyedPublish, ClaimResult>();
-  private readonly recent: RecentKeys;
+  /** Maps have their own capacity, so that a busy map does not displace the keys of other channels. */
+  private readonly recent: { readonly inHistories: RecentKeys; readonly inMaps: RecentKeys };
 
   constructor(
     private readonly replicas: KeyReplicas,
@@ -54,7 +55,7 @@ export class LeaderKeys {
     private readonly ports: Pick<Ports, 'clock' | 'meter'>,
     private readonly isSupported: boolean,
   ) {
-    this.recent = new RecentKeys(ports.clock);
+    this.recent = { inHistories: new RecentKeys(ports.clock), inMaps: new RecentKeys(ports.clock) };
   }
 
   /** False while a member runs a release before 0.7.0. All publishers then reserve their keys. */
@@ -73,7 +74,8 @@ export class LeaderKeys {
   committed(channel: string, key: string, position: Position, isMap: boolean): void {
     if (!this.isSupported || (isMap && !isAutomaticKey(key))) return;
     this.replicas.keep({ channel, key, position });
-    if (this.peers.inView.length > 0) this.recent.add(channel, key, position);
+    const recent = isMap ? this.recent.inMaps : this.recent.inHistories;
+    if (this.peers.inView.length > 0) recent.add(channel, key, position);
   }
 
   suppressed(channel: string, key: string, write: SuppressedWrite): void {
@@ -82,8 +84,12 @@ export class LeaderKeys {
   }
 
   removing(channel: string, upTo: number): void {
-    for (const { key, position } of this.recent.take(channel, upTo))
-      this.replicas.commit([], { channel, key, position });
+    this.commitRecent(this.recent.inHistories, channel, upTo);
+    this.commitRecent(this.recent.inMaps, channel, upTo);
+  }
+
+  private commitRecent(recent: RecentKeys, channel: string, upTo: number): void {
+    for (const { key, position } of recent.take(channel, upTo)) this.replicas.commit([], { channel, key, position });
   }
 
   flush(): void {

@@ -118,3 +118,16 @@ for (const [name, write, change, content] of [
     t.match(results, [{ ok: true, position }]);
     t.strictSame(contentOf(stage.read(third)), content);
   });
+
+t.test('Purged writes: a busy map does not displace the recent keys of other channels', async (t) => {
+  const { stage, leader, second, componentsOf } = setUp();
+  const { leaderKeys } = componentsOf(leader);
+  const at = (offset) => ({ epoch: 'e', offset });
+  stage.sim.time.turn(stage.node(leader), () => {
+    leaderKeys.committed('news', 'own', at(1), false);
+    for (let i = 1; i <= 8300; i++) leaderKeys.committed('m', KEY + i, at(i), true);
+    leaderKeys.removing('news', 1);
+  });
+  stage.run(20);
+  t.strictSame(componentsOf(second).keyReplicas.store.find('news', 'own')?.position, at(1));
+});
