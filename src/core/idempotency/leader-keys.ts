@@ -45,7 +45,7 @@ const MAX_RETRIES = 25;
 export class LeaderKeys {
   private readonly lookups = new Map<string, Lookup>();
   private readonly results = new WeakMap<KeyedPublish, ClaimResult>();
-  /** Maps have their own capacity, so that a busy map does not displace the keys of other channels. */
+  /** Each list has a size limit. Maps use a separate list, so that a busy map cannot evict the keys of other channels. */
   private readonly recent: { readonly inHistories: RecentKeys; readonly inMaps: RecentKeys };
 
   constructor(

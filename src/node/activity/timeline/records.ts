@@ -6,7 +6,10 @@ export const RETENTION_MS = 86_400_000;
 const MEMORY_SHARE = 0.01;
 const MAX_BYTES = 32 * 1024 * 1024;
 const MAX_USER_BYTES = 64;
-/** A refused channel has not been validated, so it can be as long as a request. No valid name is this long. */
+/**
+ * The channel name of a refused request is truncated to this length, because it has not been validated and can be very long.
+ * All valid names are shorter.
+ */
 export const MAX_REFUSED_NAME_LENGTH = 2048;
 
 /** Returns the total size of the tables for a node with this much memory. */
@@ -33,7 +36,7 @@ export interface Failure {
   readonly user: string;
   readonly host: string;
   readonly channel: string;
-  /** The name by which a search finds the failure, if `channel` has been changed for display. It is not stored. */
+  /** The original channel name, if `channel` was truncated or had a token removed. Only its hash is stored, for searches. */
   readonly fullName?: string;
   readonly reason: string;
   readonly text: string;

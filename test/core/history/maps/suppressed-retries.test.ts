@@ -86,7 +86,7 @@ t.test('Suppressed writes: a verdict is not reported if another attempt is appli
   t.match(results, [{ ok: true, suppressed: null }]);
 });
 
-t.test('Suppressed writes: an applied attempt takes precedence over a verdict that nobody received', async (t) => {
+t.test('Suppressed writes: an applied attempt takes precedence over a verdict that no caller received', async (t) => {
   const { stage, leader, second, componentsOf } = setUp();
   const { position } = stage.write(leader, UNLOCK);
   stage.write(leader, lock(KEY));
