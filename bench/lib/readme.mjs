@@ -13,7 +13,7 @@ export const README_TABLES = [
     rows: [
       ['user-messages', 'offline', 'A message to a user, when 90% of users are offline (CPU µs)'],
       ['user-messages', 'online', 'A message to a user who is online (CPU µs)'],
-      ['user-messages', 'busySocket', 'A message to an online user, 256 in flight on one socket (CPU µs)'],
+      ['user-messages', 'busySocket', 'A message to an online user, 256 calls in flight on one socket (CPU µs)'],
       ['user-messages', 'broadcast', 'A broadcast to 1,000 users, of whom 100 are online (CPU µs)'],
       ['live-room', 'tls cpu', 'A comment to one of 2,000 viewers of a live room, with TLS (CPU µs)'],
       ['connections', 'MB after', 'Memory of all servers with 10,000 connections (MB)'],

@@ -112,7 +112,7 @@ export const OVERLOAD = {
     title: 'Overload',
     description: `One node has a quota of 0.1 CPU and a channel with 10 subscribers. Each publish opens a new connection, as PHP does, and times out after 5 seconds. The capacity is the highest rate so far, starting with that of 64 publishes in flight. The backend offers 1, 2 and 5 times that rate for 8, 12 and 20 seconds, without waiting for responses. ${RECOVERY}`,
     caveat:
-      'The systems run at the same time, and each is offered multiples of its own capacity. lumesh treats the first seconds of an overload as a burst, and some of the connections that it queues then outlast the timeout. These failures often fall into the step at twice the capacity, so that result varies widely.',
+      'The systems run at the same time, and each is offered multiples of the capacity measured for it. lumesh treats the first seconds of an overload as a burst, and some of the connections that it queues then outlast the timeout. These failures often fall into the step at twice the capacity, so that result varies widely.',
     systems: [LUMESH, CENTRIFUGO],
     metrics: { ...CAPACITY, '1x': confirmedAt('the capacity'), '2x': confirmedAt('twice the capacity'), ...PEAK },
     async runTogether(starts) {

@@ -167,9 +167,9 @@ t.test('bench report: the README adds the row of a busy backend once it is recor
   const { PUBLISHED } = await load('bench/scenarios/index.mjs');
   const render = (values) => renderReport(PUBLISHED, { scenarios: { 'user-messages': { ...SETUP, values } } });
   const online = { lumesh: [6], Centrifugo: [4] };
-  t.notMatch(render({ online })['README.md'], '256 in flight on');
+  t.notMatch(render({ online })['README.md'], '256 calls in flight on');
   const files = render({ online, busySocket: { lumesh: [2], Centrifugo: [4] }, socketShare: { lumesh: [0.7] } });
-  t.match(files['README.md'], /who is online.*1.50× worse \|\n.*256 in flight on.*2.00× better/);
+  t.match(files['README.md'], /who is online.*1.50× worse \|\n.*256 calls in flight on.*2.00× better/);
   t.match(files['bench/aims.md'], /at most 0.8× Centrifugo.*\| Met.*\n.*at most 0.6 .*Not met/);
 });
 
