@@ -1,10 +1,10 @@
-/** Opens LevelDB databases. This is the only file that imports the native module. */
+/** Opens LevelDB databases and reads their properties. */
 import { mkdir, readFile, rename } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ClassicLevel } from 'classic-level';
 import { isSafeForFopen } from '../../runtime/platform.js';
+import { Database } from './level.js';
 
-export type Database = ClassicLevel<Buffer, Buffer>;
+export type { Database };
 
 /**
  * The limit of LevelDB's table cache, plus 10. A lookup in any other table has to open it first. LevelDB maps up to 1,000
@@ -28,7 +28,7 @@ export async function openDatabase(
   path: string,
   { createIfMissing = false, writeBufferBytes = BUFFER_BYTES } = {},
 ): Promise<Database> {
-  const database: Database = new ClassicLevel(path, {
+  const database = new Database(path, {
     createIfMissing,
     keyEncoding: 'buffer',
     valueEncoding: 'buffer',
@@ -40,6 +40,7 @@ export async function openDatabase(
     blockSize: BLOCK_BYTES,
   });
   await database.open();
+  database.guardFlushes(writeBufferBytes);
   return database;
 }
 
@@ -59,9 +60,6 @@ export async function openWithoutDiagnostics(path: string, writeBufferBytes?: nu
 export async function readDiagnostics(path: string): Promise<string> {
   return isSafeForFopen(path) ? readFile(join(path, 'LOG'), 'utf8') : '';
 }
-
-/** Returns true if LevelDB was built by bin/patch-leveldb.js, so that lookups start no compactions. */
-export const isPatched = (database: Database): boolean => database.getProperty('leveldb.lookup-compaction') === 'off';
 
 /** Returns the levels that have tables, with their sizes rounded to a MiB. */
 export function levelsOf(database: Database): { readonly level: number; readonly bytes: number }[] {

@@ -94,7 +94,7 @@ export class Committer {
   /** Counts a second. */
   tick(): void {
     this.ticks++;
-    if (this.batch?.isFetching) this.noteReadProgress();
+    if (this.batch?.isFetching || this.database.guard?.isWaiting) this.noteReadProgress();
     if (![this.batchTick, this.markerTick].some((tick) => tick !== null && this.ticks - tick > STALL_SECONDS)) return;
     this.options.fail(new StorageError(`the disk has not completed a write in ${STALL_SECONDS} seconds`));
     this.resolveStalled();
@@ -132,7 +132,7 @@ export class Committer {
     return this.markerWrite;
   }
 
-  /** A batch with thousands of lookups can take long on a slow disk. It has not stalled while the disk delivers pages. */
+  /** A batch that waits for many lookups can take long on a slow disk. It has not stalled while the disk delivers pages. */
   private noteReadProgress(): void {
     const pageFaults = majorPageFaults();
     if (pageFaults > this.pageFaults) this.noteProgress();

@@ -9,9 +9,10 @@ import type {
 import { diskWaits } from '../../runtime/disk-waits.js';
 import type { Database } from '../files/database.js';
 import { StoreDamage } from '../files/errors.js';
+import type { Snapshot } from '../files/level.js';
 import { readSharedAttachments } from '../records/attachments.js';
 import { Chunk } from '../records/chunk.js';
-import { completeHead } from '../records/epochs.js';
+import { EpochScan } from '../records/epochs.js';
 import { decodeHead, type HeadRecord, retainedBytes } from '../records/head-record.js';
 import {
   channelOf,
@@ -23,7 +24,7 @@ import {
   lastOffsetOf,
   rangeOf,
 } from '../records/keys.js';
-import { fetchRecords, getRecord, PAGE, readPage, Scan, type Snapshot } from '../records/records.js';
+import { fetchRecords, getRecord, PAGE, readPage, Scan } from '../records/records.js';
 import type { ChannelHandle } from './channel-handle.js';
 import { ReadQueue } from './read-queue.js';
 import { SharedLookups } from './shared-lookups.js';
@@ -86,8 +87,8 @@ export class LogReader {
    * Reads a few small entries synchronously. A scan takes several iterations of the event loop, so a busy node could serve
    * only a few returning clients per second. Returns null if the read needs a scan.
    */
-  private lookUpNow(request: WaitingRead): Promise<EntryRecord[] | null> {
-    return this.withSnapshot((snapshot) => {
+  private lookUpNow(request: WaitingRead): EntryRecord[] | null {
+    return this.database.withSnapshot((snapshot) => {
       const get = (key: Buffer): Buffer | undefined => getRecord(this.database, key, snapshot);
       const run = runOf(get(headKey(request.channel)), request);
       return run === null ? [] : lookUp(run, request.maxBytes, get);
@@ -108,25 +109,16 @@ export class LogReader {
       : null;
   }
 
-  private scan({ channel, from, to, maxBytes }: WaitingRead): Promise<EntryRecord[]> {
+  private async scan(request: WaitingRead): Promise<EntryRecord[]> {
     const { database } = this;
+    const { channel, maxBytes } = request;
     const key = headKey(channel);
-    return this.withSnapshot(async (snapshot) => {
-      const [head] = diskWaits.isSlow()
-        ? await fetchRecords(database, [key], snapshot)
-        : [getRecord(database, key, snapshot)];
-      const run = runOf(head, { from, to });
+    // This loads the head into the page cache, because a snapshot can only be read synchronously.
+    if (diskWaits.isSlow()) await fetchRecords(database, [key]);
+    return database.withSnapshot((snapshot) => {
+      const run = runOf(getRecord(database, key, snapshot), request);
       return run === null ? [] : this.readRun(channel, run.record.logId, run.range, maxBytes, snapshot);
     });
-  }
-
-  private async withSnapshot<Result>(read: (snapshot: Snapshot) => Result | Promise<Result>): Promise<Result> {
-    const snapshot = this.database.snapshot();
-    try {
-      return await read(snapshot);
-    } finally {
-      await snapshot.close();
-    }
   }
 
   noteTruncation(channel: string, after: number): void {
@@ -136,31 +128,32 @@ export class LogReader {
   /** Implements `Store.list`. */
   list(after: string, limit: number, options?: ListOptions): Promise<ChannelSummary[]> {
     return this.queue.run(async () => {
-      const summaries = await this.withSnapshot((snapshot) => this.listHeads(after, limit, snapshot));
+      const summaries = await this.listHeads(after, limit);
       if (!options?.attachments || summaries.length === 0) return summaries;
       const shared = await readSharedAttachments(this.database, after, summaries.at(-1)!.channel);
       return summaries.map(({ channel, head, bytes }) => ({ channel, head, bytes, attachments: shared.get(channel) }));
     });
   }
 
-  private async listHeads(after: string, limit: number, snapshot: Snapshot): Promise<ChannelSummary[]> {
+  private async listHeads(after: string, limit: number): Promise<ChannelSummary[]> {
     const { database } = this;
     const summaries: ChannelSummary[] = [];
     const limits = { ...PAGE, records: Math.min(limit, PAGE.records) };
-    for await (const page of new Scan(database, { ...rangeOf('head', headKey(after)), snapshot }, limits)) {
-      const heads = page
-        .slice(0, limit - summaries.length)
-        .map(([key, value]) => ({ channel: channelOf(key), record: decodeHead(value) }));
-      // This loads the split epochs into the page cache, because `completeHead` reads them synchronously.
-      const keys = heads
-        .filter(({ record }) => record.epochLayout === 'split')
-        .map(({ channel }) => epochsKey(channel));
-      if (keys.length > 0) await fetchRecords(database, keys, snapshot);
-      for (const { channel, record } of heads) {
-        const head = completeHead(database, channel, record, snapshot);
-        summaries.push({ channel, head, bytes: retainedBytes(record) });
+    const { heads, epochs } = database.withSnapshot((snapshot) => ({
+      heads: new Scan(database, rangeOf('head', headKey(after)), limits, snapshot),
+      epochs: new EpochScan(new Scan(database, rangeOf('epochs', epochsKey(after)), limits, snapshot)),
+    }));
+    try {
+      for await (const page of heads) {
+        for (const [key, value] of page.slice(0, limit - summaries.length)) {
+          const [channel, record] = [channelOf(key), decodeHead(value)];
+          const head = record.epochLayout === 'split' ? await epochs.complete(channel, record) : record.head;
+          summaries.push({ channel, head, bytes: retainedBytes(record) });
+        }
+        if (summaries.length >= limit) break;
       }
-      if (summaries.length >= limit) break;
+    } finally {
+      await epochs.close();
     }
     return summaries;
   }
@@ -208,7 +201,7 @@ export class LogReader {
     }
   }
 
-  /** Reads entries that must all exist, until their payloads exceed `maxBytes`. */
+  /** Reads entries that must all exist, until their payloads exceed `maxBytes`. It needs the snapshot only until it returns. */
   private async readRun(
     channel: string,
     logId: number,
@@ -221,7 +214,7 @@ export class LogReader {
     // classic-level reserves memory for every record that a page may have, so a small page must not allow thousands.
     const records = Math.min(to - from + 1, Math.ceil(maxBytes / TYPICAL_RECORD_BYTES) + 1, PAGE.records);
     const limits = { records, bytes: Math.min(maxBytes, PAGE.bytes) };
-    for await (const page of new Scan(this.database, { ...chunksFrom(logId, from), snapshot }, limits)) {
+    for await (const page of new Scan(this.database, chunksFrom(logId, from), limits, snapshot)) {
       for (const record of page) {
         const chunk = new Chunk(record);
         if (chunk.from > from + found.length) throw missingEntry(channel, from + found.length);

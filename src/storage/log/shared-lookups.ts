@@ -27,7 +27,7 @@ export class SharedLookups {
     private readonly schedule: (call: () => Promise<void>) => Promise<void>,
   ) {}
 
-  /** Resolves with the values of the keys, all from one snapshot. `maxBytes` is the largest total size that they can have. */
+  /** Resolves with the values of the keys, all from one state. `maxBytes` is the largest total size that they can have. */
   fetch(keys: Buffer[], maxBytes: number): Promise<FoundRecords> {
     return new Promise((resolve) => {
       this.waiting.push({ keys, maxBytes, resolve });

@@ -6,7 +6,7 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Log } from '../../core/ports.js';
-import { type Database, isPatched, levelsOf, tablesOf } from '../files/database.js';
+import { type Database, levelsOf, tablesOf } from '../files/database.js';
 import { namesIn, unlessMissing } from '../files/files.js';
 import { FIRST_KEY, type KeySpan } from '../records/keys.js';
 import type { FreeSpace } from './free-space.js';
@@ -116,7 +116,7 @@ export class Compactor {
 
   private checkBuild(): void {
     this.hasCheckedBuild = true;
-    if (isPatched(this.database)) return;
+    if (this.database.patch !== 'none') return;
     this.log.warn(
       'with a store of this size, the LevelDB that npm installs can write ten times more than necessary; run `lumesh storage patch-leveldb` and restart the node, or build the image with REQUIRE_LEVELDB_PATCH=1',
       { storeBytes: this.bytes },
@@ -150,7 +150,7 @@ export class Compactor {
   /** Erases the records in the sorted spans that were removed before the call, by rewriting their tables. */
   async compact(isStopped: () => boolean, spans: readonly KeySpan[] = WHOLE_STORE): Promise<void> {
     // This range is empty, so the call only converts the log to a table.
-    await this.inTurn(() => this.database.compactRange(FIRST_KEY, FIRST_KEY));
+    await this.inTurn(() => this.database.compact(FIRST_KEY, FIRST_KEY));
     // A table that LevelDB writes after this listing holds no record together with its removal.
     for (const slice of slicesOf(tablesOf(this.database), spans)) {
       for (let ms = 0; ms < CATCH_UP_MS && this.isBehind() && !isStopped(); ms += POLL_MS) await sleep(POLL_MS);
@@ -178,11 +178,13 @@ export class Compactor {
    */
   private async compactSlice({ from, to, unusedKeys }: Slice, minRounds: number): Promise<void> {
     const { database } = this;
-    await database.batch(unusedKeys.map((key) => ({ type: 'del', key })));
+    const deletions = database.batch();
+    for (const key of unusedKeys) deletions.del(key);
+    await database.writeBatch(deletions, false);
     const deepestLevel = (): number => levelsOf(database).at(-1)?.level ?? 0;
     for (let round = 0, depth = -1; round < minRounds || depth < deepestLevel(); round++) {
       depth = deepestLevel();
-      const done = database.compactRange(from, to).finally(() => {
+      const done = database.compact(from, to).finally(() => {
         this.slice = null;
       });
       this.slice = { done, writtenBytes: 0 };

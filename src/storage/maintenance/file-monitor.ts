@@ -56,7 +56,7 @@ export class FileMonitor {
     if (missing !== 'log') throw new StoreDamage(`${missing} is missing`);
     const problem = `the write-ahead log (${NAMES.database}/*.log) was deleted or replaced`;
     // The log's records are still in memory, and this call writes them to a table.
-    await this.database.compactRange(FIRST_KEY, FIRST_KEY).catch((error) => {
+    await this.database.compact(FIRST_KEY, FIRST_KEY).catch((error) => {
       throw isSystemError(error) ? new StorageError(`${problem}; ${ADVICE}`) : error;
     });
     throw new StorageError(`${problem}; the node has written its contents to another file; ${ADVICE}`);

@@ -49,7 +49,7 @@ export class Scrubber {
   }
 
   /**
-   * Rejects with StoreDamage if a record is altered, lost or resurrected. One snapshot for the whole scan would keep removed
+   * Rejects with StoreDamage if a record is altered, lost or resurrected. One iterator for the whole scan would keep removed
    * records on disk. Each page therefore has its own, and the tally follows the changes to the keys that it has passed.
    */
   async checkRecords(): Promise<void> {

@@ -9,7 +9,7 @@ import { ByteReader } from './bytes.js';
 import { type EpochLayout, type HeadRecord, readEpochs, writeEpochs } from './head-record.js';
 import { epochsKey } from './keys.js';
 import { newValue, type RecordBatch } from './record-batch.js';
-import { getRecord, type Snapshot } from './records.js';
+import { getRecord, type Scan, type StoredRecord } from './records.js';
 
 type Epochs = Head['epochHistory'];
 
@@ -23,10 +23,35 @@ export function nextLayout(layout: EpochLayout, epochs: Epochs): EpochLayout {
   return layout === 'split' || layout >= CHANGES_BEFORE_SPLIT ? 'split' : layout + 1;
 }
 
-/** Returns the record's head with its epochs. Without a snapshot, no batch in flight may change them. */
-export function completeHead(database: Database, channel: string, record: HeadRecord, snapshot?: Snapshot): Head {
-  if (record.epochLayout !== 'split') return record.head;
-  const value = getRecord(database, epochsKey(channel), snapshot);
+/** Returns the record's head with its epochs. No batch in flight may change them. */
+export function completeHead(database: Database, channel: string, record: HeadRecord): Head {
+  return record.epochLayout === 'split'
+    ? withEpochs(channel, record, getRecord(database, epochsKey(channel)))
+    : record.head;
+}
+
+/** Adds the split epochs to the heads of a scan. It reads them from a second scan of the same snapshot. */
+export class EpochScan {
+  /** The unread rest of the last page, in reverse order. */
+  private records: StoredRecord[] = [];
+
+  constructor(private readonly scan: Scan) {}
+
+  /** Call it for each head with split epochs, in the order of their keys. */
+  async complete(channel: string, record: HeadRecord): Promise<Head> {
+    if (this.records.length === 0) this.records = (await this.scan.next()).reverse();
+    const [key, value] = this.records.pop() ?? [];
+    // A record without a head is damage too, but the scrub reports that.
+    if (key !== undefined && key.compare(epochsKey(channel)) < 0) return this.complete(channel, record);
+    return withEpochs(channel, record, key?.equals(epochsKey(channel)) ? value : undefined);
+  }
+
+  close(): Promise<void> {
+    return this.scan.close();
+  }
+}
+
+function withEpochs(channel: string, record: HeadRecord, value: Buffer | undefined): Head {
   if (value === undefined) throw new StoreDamage(`the epochs of ${JSON.stringify(channel)} are missing`);
   return { ...record.head, epochHistory: readEpochs(new ByteReader(value)) };
 }

@@ -101,7 +101,7 @@ export class RecordBatch {
     if (rewriting !== undefined) return rewriting.then(() => this.writeFirst());
     const { totals } = this;
     this.store(totalsKey(totals.batch), writeTotals(newValue(), totals));
-    return this.operations.write({ sync: true });
+    return this.database.writeBatch(this.operations, true);
   }
 
   private applyRewrite(key: Buffer, rewrite: Rewrite, stored: Buffer | undefined): void {

@@ -3,6 +3,7 @@ import { crc32 } from 'node:zlib';
 import { diskWaits } from '../../runtime/disk-waits.js';
 import type { Database } from '../files/database.js';
 import { isClosed, isSystemError, StoreDamage } from '../files/errors.js';
+import type { RecordIterator, Snapshot } from '../files/level.js';
 import { type KeyRange, LAST_KEY } from './keys.js';
 
 export type StoredRecord = readonly [key: Buffer, value: Buffer];
@@ -22,9 +23,6 @@ export interface PageLimits {
   /** A page ends with the record that exceeds this size. */
   readonly bytes: number;
 }
-
-export type Snapshot = ReturnType<Database['snapshot']>;
-type ScanRange = KeyRange & { readonly snapshot?: Snapshot };
 
 export const CHECKSUM_BYTES = 4;
 /** The CRC-32 of any bytes that are followed by their own CRC-32. */
@@ -57,26 +55,30 @@ export function getRecord(database: Database, key: Buffer, snapshot?: Snapshot):
   return value;
 }
 
-/** Reads records of one snapshot in the thread pool. */
-export async function fetchRecords(database: Database, keys: Buffer[], snapshot?: Snapshot): Promise<FoundRecords> {
-  const values = await database.getMany<Buffer, Buffer>(keys, { snapshot, fillCache: false });
+/** Reads records of one state of the database in the thread pool. */
+export async function fetchRecords(database: Database, keys: Buffer[]): Promise<FoundRecords> {
+  const values = await database.lookUp(keys);
   diskWaits.noteBackgroundRead();
   for (const [i, value] of values.entries()) if (value !== undefined) verifyRecord(keys[i], value);
   return values;
 }
 
-/** Reads the verified records of a range in pages. It sees the database as it was when the scan was created. */
+/**
+ * Reads the verified records of a range in pages. It sees the database as it was when the scan was created, or when the
+ * snapshot was taken.
+ */
 export class Scan {
-  private readonly iterator: ReturnType<typeof iterate>;
+  private readonly iterator: RecordIterator;
   /** The size of the last page, or 0 while a page is being read. */
   private pageBytes = 0;
 
   constructor(
     database: Database,
-    range: ScanRange,
+    range: KeyRange,
     private readonly limits = PAGE,
+    snapshot?: Snapshot,
   ) {
-    this.iterator = iterate(database, range, limits.bytes);
+    this.iterator = database.openIterator({ ...range, highWaterMarkBytes: limits.bytes, fillCache: false }, snapshot);
   }
 
   /** Resolves with an empty page at the end of the range. */
@@ -120,9 +122,6 @@ export class Scan {
     }
   }
 }
-
-const iterate = (database: Database, range: ScanRange, highWaterMarkBytes: number) =>
-  database.iterator<Buffer, Buffer>({ ...range, highWaterMarkBytes, fillCache: false });
 
 /** Reads the first page of a range. */
 export function readPage(database: Database, range: KeyRange, limits = PAGE): Promise<StoredRecord[]> {

@@ -5,23 +5,18 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { diskWaits } from '../../../src/runtime/disk-waits.js';
 import { SeededRandom } from '../../../src/sim/world/random.js';
+import { FlushGuard } from '../../../src/storage/files/flush-guard.js';
 import { chunkKey } from '../../../src/storage/records/keys.js';
 import { contentsOf, Model, read } from '../../storage/model.js';
 import { entry, maintain, NODE_RECORD, open, reopen, write } from '../../storage/stores.js';
+import { deferred } from '../../support/deferred.js';
 import { temporaryDirectory } from '../../support/directories.js';
+import { until } from '../../support/until.js';
 
 const CHANNELS = Array.from({ length: 300 }, (_, i) => `inbox.${i}`);
 const keyed = (offset: number, text?: string) => ({ ...entry(offset, text), key: `key-${offset}` });
 const add = (from: number, text?: string) => ({ kind: 'add', from, entries: [keyed(from, text)] }) as const;
 const attach = (byte: number) => ({ kind: 'attach', name: 'phone', value: new Uint8Array([byte]) }) as const;
-
-function deferred() {
-  let resolve = () => {};
-  const promise = new Promise((done) => {
-    resolve = done;
-  });
-  return { promise, resolve };
-}
 
 /** Opens a store with three entries in each channel. `blocking` lists the kinds of records that were read without a prefetch. */
 async function inboxes(t: Test, isSlow = true) {
@@ -130,6 +125,21 @@ for (const isSlow of [true, false])
     },
   );
 
+t.test('Slow disk: the lookups of a sweep are short while they wait for the disk, and grow otherwise', async (t) => {
+  const { store, change, calls } = await inboxes(t, false);
+  let [majorPageFault, isCached] = [0, true];
+  t.capture(process, 'resourceUsage', () => ({ majorPageFault: isCached ? majorPageFault : ++majorPageFault }));
+  const sweep = async (firstOffset: number) => {
+    await change(() => [], { firstOffset });
+    calls.length = 0;
+    await store.maintenance.sweep();
+    return calls.splice(0);
+  };
+  for (const firstOffset of [2, 3]) t.strictSame(await sweep(firstOffset), [32, 64, 128, 76, 256, 44]);
+  isCached = false;
+  t.equal(Math.max(...(await sweep(4))), 32);
+});
+
 t.test('Slow disk: a waiting read does not return an entry that has replaced the requested one', async (t) => {
   const { model, store, handles } = await inboxes(t);
   const { promise: held, resolve: release } = deferred();
@@ -167,6 +177,27 @@ t.test('Slow disk: a write that waits for reads stalls only if the disk delivers
   for (let i = 0; i < 32; i++) store.committer.tick();
   t.match(store.failure.message, /has not completed a write in 30 seconds/);
   release();
+  await store.committer.between(() => undefined);
+});
+
+t.test('Slow disk: a write that waits for an earlier lookup stalls only if the disk delivers no pages', async (t) => {
+  const { store, change } = await inboxes(t, false);
+  let majorPageFault = 0;
+  t.capture(process, 'resourceUsage', () => ({ majorPageFault }));
+  // A write of the marker must not be in progress while the time passes.
+  store.committer.advanceMarker = () => undefined;
+  await store.committer.markerWrite;
+  const lookup = deferred();
+  store.database.guard = new FlushGuard(() => true);
+  store.database.guard.noteLookup(lookup.promise);
+  await change(() => [add(4)]);
+  void change(() => [add(5)]);
+  await until(() => store.database.guard.isWaiting);
+  for (; majorPageFault < 100; majorPageFault++) store.committer.tick();
+  t.equal(store.failure, null);
+  for (let i = 0; i < 32; i++) store.committer.tick();
+  t.match(store.failure.message, /has not completed a write in 30 seconds/);
+  lookup.resolve();
   await store.committer.between(() => undefined);
 });
 

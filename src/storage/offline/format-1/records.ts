@@ -54,7 +54,7 @@ export async function readFormat1(
 ): Promise<number> {
   const found = { batch: 0, count: 0, checksum: 0 };
   let stored: Format1Totals | null = null;
-  const iterator = database.iterator({ highWaterMarkBytes: PAGE_BYTES, fillCache: false });
+  const iterator = database.openIterator({ highWaterMarkBytes: PAGE_BYTES, fillCache: false });
   for (let page = await iterator.nextv(PAGE_RECORDS); page.length > 0; page = await iterator.nextv(PAGE_RECORDS)) {
     const records: Format1Record[] = [];
     let bytes = 0;

@@ -1,0 +1,83 @@
+/**
+ * Extends classic-level so that no compaction sees a snapshot. A snapshot makes a compaction keep several versions of a record,
+ * and LevelDB 1.20 can then bring an old version back. See docs/internals/storage-format.md "Snapshots".
+ */
+import { type ChainedBatch, ClassicLevel, type Iterator, type IteratorOptions } from 'classic-level';
+import { FlushGuard } from './flush-guard.js';
+
+export type Snapshot = ReturnType<Database['snapshot']>;
+export type RecordIterator = Iterator<Database, Buffer, Buffer>;
+
+/** The version of bin/patch-leveldb.js from which a snapshot is harmless. */
+const PATCH_VERSION = 2;
+/** A released snapshot refuses to be used, so an iterator gets these in place of the methods that count its uses. */
+const UNCOUNTED: PropertyDescriptorMap = { ref: { value: () => undefined }, unref: { value: () => undefined } };
+/** No table holds this key, so measuring its size reads no file. */
+const NO_KEY = Buffer.of(0);
+
+export class Database extends ClassicLevel<Buffer, Buffer> {
+  /** Null if the build of LevelDB does not need it. */
+  guard: FlushGuard | null = null;
+
+  /** Whether LevelDB was built by bin/patch-leveldb.js, and by which release of it. */
+  get patch(): 'current' | 'outdated' | 'none' {
+    if (Number(this.getProperty('leveldb.lumesh-patch')) >= PATCH_VERSION) return 'current';
+    return this.getProperty('leveldb.lookup-compaction') === 'off' ? 'outdated' : 'none';
+  }
+
+  /** Call this once the database is open, with the size at which LevelDB flushes its write buffer. */
+  guardFlushes(writeBufferBytes: number): void {
+    if (this.patch === 'current') return;
+    // The property also counts the block cache and a buffer that is being flushed, so it never misses a full buffer.
+    this.guard = new FlushGuard(() => Number(this.getProperty('leveldb.approximate-memory-usage')) > writeBufferBytes);
+  }
+
+  /** Lets a synchronous function read records and open iterators on one state of the database. */
+  withSnapshot<Result>(read: (snapshot: Snapshot) => Result): Result {
+    const snapshot = this.snapshot();
+    try {
+      return read(snapshot);
+    } finally {
+      // The snapshot is released before this call returns.
+      void snapshot.close();
+    }
+  }
+
+  /**
+   * Opens an iterator that holds no snapshot. LevelDB reads only the snapshot's sequence number, at this moment, and the
+   * iterator keeps the files that it needs. classic-level would hold a snapshot until the iterator is closed.
+   */
+  openIterator(options: Omit<IteratorOptions<Buffer, Buffer>, 'snapshot'>, snapshot?: Snapshot): RecordIterator {
+    if (snapshot === undefined) return this.withSnapshot((own) => this.openIterator(options, own));
+    snapshot.ref();
+    try {
+      return this.iterator<Buffer, Buffer>({ ...options, snapshot: Object.create(snapshot, UNCOUNTED) });
+    } finally {
+      snapshot.unref();
+    }
+  }
+
+  /** Reads records of one state in the thread pool. */
+  lookUp(keys: Buffer[]): Promise<(Buffer | undefined)[]> {
+    const values = this.getMany<Buffer, Buffer>(keys, { fillCache: false });
+    this.guard?.noteLookup(values);
+    return values;
+  }
+
+  writeBatch(batch: ChainedBatch<Database, Buffer, Buffer>, sync: boolean): Promise<void> {
+    const write = (): Promise<void> => batch.write({ sync });
+    return this.guard === null ? write() : this.guard.write(write);
+  }
+
+  /** Flushes the write buffer, and then merges the tables with keys in this range down to their deepest level. */
+  async compact(from: Buffer, to: Buffer): Promise<void> {
+    if (this.guard === null) return this.compactRange(from, to);
+    let compacting: Promise<void> | undefined;
+    await this.guard.flush(() => {
+      compacting = this.compactRange(from, to);
+      // The thread pool runs its tasks in order. Waiting for a trivial one keeps the next write behind the flush.
+      return Promise.race([compacting, this.approximateSize(NO_KEY, NO_KEY)]);
+    });
+    return compacting;
+  }
+}
