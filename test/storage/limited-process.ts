@@ -1,19 +1,23 @@
 /** A child process for open.test.ts, which sets its resource limits. It prints its results as JSON. */
 import { closeSync, openSync } from 'node:fs';
-import { Model } from './model.js';
+import { list, Model } from './model.js';
 import { entry, open } from './stores.js';
 
 const [action, directory] = process.argv.slice(2);
 
-/** Opens the store with more and more free descriptors, and returns the error of each attempt until one succeeds. */
-async function openWithFewDescriptors(): Promise<string[]> {
+function takeAllDescriptors(): number[] {
   const taken: number[] = [];
-  const errors: string[] = [];
   try {
     for (;;) taken.push(openSync('/dev/null', 'r'));
   } catch {
-    // All descriptors are now in use.
+    return taken;
   }
+}
+
+/** Opens the store with more and more free descriptors, and returns the error of each attempt until one succeeds. */
+async function openWithFewDescriptors(): Promise<string[]> {
+  const taken = takeAllDescriptors();
+  const errors: string[] = [];
   for (const descriptor of taken) {
     const store = await open(directory).catch((error: Error) => void errors.push(error.message));
     if (store) {
@@ -39,8 +43,26 @@ async function writeUntilFailure(): Promise<object> {
   return { acknowledged, error: store.failure.message };
 }
 
+/**
+ * Lists the channels from the middle while only the last tables are open and no descriptor is free. The descriptors return
+ * after the first attempt. Returns the first character of each name.
+ */
+async function listWithoutDescriptors(): Promise<object> {
+  const store = await open(directory, [], { maxVerifiedBytes: 0 });
+  store.tick = async () => undefined;
+  await list(store, 'x', 1);
+  const taken = takeAllDescriptors();
+  const listing = list(store, 'b', 3);
+  await store.reader.queue.settled();
+  for (const descriptor of taken) closeSync(descriptor);
+  const page = await Promise.race([listing, store.failed]);
+  await store.close();
+  return { listed: page?.map(({ channel }) => channel[0]), error: store.failure?.message };
+}
+
 const actions: Record<string, () => Promise<unknown>> = {
   descriptors: openWithFewDescriptors,
+  list: listWithoutDescriptors,
   write: writeUntilFailure,
   open: () => open(directory).catch((error: Error) => error.message),
 };

@@ -1,4 +1,5 @@
 /** Reads entries and heads. An entry that a head lists and no chunk holds is damage, never a shorter result. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type {
   ChannelSummary,
   EntryRecord,
@@ -8,7 +9,7 @@ import type {
 } from '../../core/history/durable/model/store.js';
 import { diskWaits } from '../../runtime/disk-waits.js';
 import type { Database } from '../files/database.js';
-import { StoreDamage } from '../files/errors.js';
+import { isOutOfDescriptors, StoreDamage } from '../files/errors.js';
 import type { Snapshot } from '../files/level.js';
 import { readSharedAttachments } from '../records/attachments.js';
 import { Chunk } from '../records/chunk.js';
@@ -49,6 +50,9 @@ const MAX_LOOKUP_ENTRIES = 16;
 const MAX_LOOKUP_BYTES = 16_384;
 /** The worst-case size that a shared lookup assumes for one chunk. It equals the default of `api.maxBodyBytes`. */
 const LARGE_CHUNK_BYTES = 1_048_576;
+/** How often and how far apart a read is tried while the process has no file descriptor with which to open a table. */
+const MAX_ATTEMPTS = 100;
+const RETRY_MS = 100;
 
 export class LogReader {
   readonly queue = new ReadQueue();
@@ -65,7 +69,7 @@ export class LogReader {
   /** Implements `Store.prefetchKeys`. An index record has only a few bytes. */
   async prefetchKeys({ logId }: ChannelHandle, keys: readonly string[]): Promise<void> {
     const indexKeys = keys.map((key) => indexKey(logId, key));
-    await this.keyLookups.fetch(indexKeys, 0);
+    await retried(() => this.keyLookups.fetch(indexKeys, 0));
   }
 
   /** Implements `Store.read`. */
@@ -73,14 +77,22 @@ export class LogReader {
     const request = { channel, from, to, maxBytes };
     this.waiting.add(request);
     try {
-      if (to - from < MAX_LOOKUP_ENTRIES) {
-        const found = await (diskWaits.isSlow() ? this.lookUpInPool(request, record) : this.lookUpNow(request));
-        if (found !== null) return found;
-      }
-      return await this.queue.run(() => this.scan(request));
+      return await retried(() => this.lookUpOrScan(request, record));
     } finally {
       this.waiting.delete(request);
     }
+  }
+
+  private async lookUpOrScan(request: WaitingRead, expected: HeadRecord | null): Promise<EntryRecord[]> {
+    if (request.to - request.from < MAX_LOOKUP_ENTRIES) {
+      const found = await (diskWaits.isSlow() ? this.lookUpInPool(request, expected) : this.lookUpNow(request));
+      if (found !== null) return found;
+    }
+    return this.queue.run(() => this.scan(request));
+  }
+
+  private run<Result>(read: () => Promise<Result>): Promise<Result> {
+    return retried(() => this.queue.run(read));
   }
 
   /**
@@ -127,7 +139,7 @@ export class LogReader {
 
   /** Implements `Store.list`. */
   list(after: string, limit: number, options?: ListOptions): Promise<ChannelSummary[]> {
-    return this.queue.run(async () => {
+    return this.run(async () => {
       const summaries = await this.listHeads(after, limit);
       if (!options?.attachments || summaries.length === 0) return summaries;
       const shared = await readSharedAttachments(this.database, after, summaries.at(-1)!.channel);
@@ -170,7 +182,7 @@ export class LogReader {
       if (hole !== undefined) from = hole.to + 1;
       else {
         const run = { from, to: Math.min(last, endOfRun(head, from)) };
-        const entries = await this.queue.run(() => this.readRun(channel, logId, run, PAGE.bytes));
+        const entries = await this.run(() => this.readRun(channel, logId, run, PAGE.bytes));
         yield { from, entries };
         from += entries.length;
       }
@@ -182,9 +194,7 @@ export class LogReader {
     const key = chunkKey(logId, offset);
     const value = getRecord(this.database, key);
     if (value !== undefined) return new Chunk([key, value]);
-    const [record] = await this.queue.run(() =>
-      readPage(this.database, chunksFrom(logId, offset), { ...PAGE, records: 1 }),
-    );
+    const [record] = await this.run(() => readPage(this.database, chunksFrom(logId, offset), { ...PAGE, records: 1 }));
     const chunk = record && new Chunk(record);
     return chunk?.from <= offset ? chunk : undefined;
   }
@@ -193,7 +203,7 @@ export class LogReader {
   async *chunks(logId: number, { from, to }: OffsetRange): AsyncIterable<Chunk[]> {
     // A sweep often needs only one or two chunks, so the pages start small.
     for (let next = from, records = 4; next <= to; records = Math.min(8 * records, PAGE.records)) {
-      const page = await this.queue.run(() => readPage(this.database, chunksFrom(logId, next), { ...PAGE, records }));
+      const page = await this.run(() => readPage(this.database, chunksFrom(logId, next), { ...PAGE, records }));
       if (page.length === 0) return;
       const last = page.findIndex(([key]) => lastOffsetOf(key) >= to);
       yield (last < 0 ? page : page.slice(0, last + 1)).map((record) => new Chunk(record));
@@ -212,7 +222,8 @@ export class LogReader {
     const found: EntryRecord[] = [];
     let bytes = 0;
     // classic-level reserves memory for every record that a page may have, so a small page must not allow thousands.
-    const records = Math.min(to - from + 1, Math.ceil(maxBytes / TYPICAL_RECORD_BYTES) + 1, PAGE.records);
+    // One spare record lets a read of the newest entries reach the end of the log, which saves the scan a further step.
+    const records = Math.min(to - from + 2, Math.ceil(maxBytes / TYPICAL_RECORD_BYTES) + 1, PAGE.records);
     const limits = { records, bytes: Math.min(maxBytes, PAGE.bytes) };
     for await (const page of new Scan(this.database, chunksFrom(logId, from), limits, snapshot)) {
       for (const record of page) {
@@ -227,6 +238,18 @@ export class LogReader {
       }
     }
     throw missingEntry(channel, from + found.length);
+  }
+}
+
+/** A failed read stops the node, but a lack of file descriptors is not a failure of the disk and often ends soon. */
+async function retried<Result>(read: () => Promise<Result>): Promise<Result> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await read();
+    } catch (error) {
+      if (attempt === MAX_ATTEMPTS || !isOutOfDescriptors(error)) throw error;
+    }
+    await sleep(RETRY_MS);
   }
 }
 

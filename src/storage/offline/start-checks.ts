@@ -144,8 +144,8 @@ async function continueTableCheck(
 }
 
 /**
- * LevelDB skips a table that it cannot read, and reports the error only at the end of the scan. A saved position can
- * therefore omit intact records, so a second pass must confirm any damage that is found after continuing from one.
+ * A position that release 0.15.0 has saved can omit intact records, because its scans skipped a table that they could not
+ * read. A second pass must therefore confirm any damage that is found after continuing from a saved position.
  */
 async function verifyAll(options: StartCheckOptions, saved: Checkpoint): Promise<Recovered> {
   const { directory, log } = options;

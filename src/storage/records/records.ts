@@ -66,11 +66,16 @@ export async function fetchRecords(database: Database, keys: Buffer[]): Promise<
 /**
  * Reads the verified records of a range in pages. It sees the database as it was when the scan was created, or when the
  * snapshot was taken.
+ *
+ * LevelDB skips a table that it cannot read, which omits records and uncovers older versions. classic-level reports that error
+ * only at the end of the range, so the scan visits the end before it returns any other page.
  */
 export class Scan {
   private readonly iterator: RecordIterator;
-  /** The size of the last page, or 0 while a page is being read. */
-  private pageBytes = 0;
+  /** The last key that was returned, if the iterator has to go back there. */
+  private position: Buffer | null = null;
+  /** The size of the page of which classic-level still has a copy, or 0 while a page is being read. */
+  private copiedBytes = 0;
 
   constructor(
     database: Database,
@@ -78,40 +83,58 @@ export class Scan {
     private readonly limits = PAGE,
     snapshot?: Snapshot,
   ) {
-    this.iterator = database.openIterator({ ...range, highWaterMarkBytes: limits.bytes, fillCache: false }, snapshot);
+    const options = { lt: LAST_KEY, ...range, highWaterMarkBytes: limits.bytes, fillCache: false };
+    this.iterator = database.openIterator(options, snapshot);
   }
 
   /** Resolves with an empty page at the end of the range. */
   async next(): Promise<StoredRecord[]> {
-    this.pageBytes = 0;
-    const page = await this.iterator.nextv(this.limits.records);
-    for (const [key, value] of page) {
-      verifyRecord(key, value);
-      this.pageBytes += value.length;
-    }
+    this.copiedBytes = 0;
+    const { page, bytes, isLast } = await this.readFrom(this.position);
+    this.position = isLast ? null : page[page.length - 1][0];
+    if (isLast) this.copiedBytes = bytes;
+    else await this.visitEnd();
+    for (const [key, value] of page) verifyRecord(key, value);
     return page;
-  }
-
-  async close(): Promise<void> {
-    if (this.pageBytes > MAX_LEFT_BYTES) await this.releasePage();
-    await this.iterator.close();
   }
 
   /**
    * classic-level keeps a native copy of the last page until a full garbage collection, and V8 does not know its size.
-   * Reading an empty page frees the copy. A read error does not matter, because the caller already has its records.
+   * Reading an empty page frees the copy. A read error does not matter here, because the caller already has its records.
    */
-  private async releasePage(): Promise<void> {
-    this.pageBytes = 0;
+  async close(): Promise<void> {
     try {
-      // A seek is synchronous. This one always reads the same few blocks, so they are usually cached.
-      const startedAt = performance.now();
-      this.iterator.seek(LAST_KEY);
-      diskWaits.noteBlockingRead(performance.now() - startedAt);
-      await this.iterator.nextv(1);
+      if (this.copiedBytes > MAX_LEFT_BYTES) await this.visitEnd();
     } catch (error) {
       if (!isSystemError(error) && !isClosed(error)) throw error;
     }
+    await this.iterator.close();
+  }
+
+  /** Reads the records after `position`, or those at which the iterator stands. Only the last page can be empty. */
+  private async readFrom(position: Buffer | null): Promise<{ page: StoredRecord[]; bytes: number; isLast: boolean }> {
+    // A seek to the following key would block the event loop while LevelDB skips deleted records.
+    if (position !== null) this.seek(position);
+    const repeated = position === null ? 0 : 1;
+    const records = this.limits.records + repeated;
+    const found = await this.iterator.nextv(records);
+    const bytes = found.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
+    const isLast = found.length < records && bytes <= this.limits.bytes;
+    return isLast || found.length > repeated ? { page: found.slice(repeated), bytes, isLast } : this.readFrom(null);
+  }
+
+  /** Rejects if the iterator has ever failed to read a table. */
+  private async visitEnd(): Promise<void> {
+    this.copiedBytes = 0;
+    this.seek(LAST_KEY);
+    await this.iterator.nextv(1);
+  }
+
+  /** A seek is synchronous. It reads the last blocks of the database or those of the last page, which are usually cached. */
+  private seek(key: Buffer): void {
+    const startedAt = performance.now();
+    this.iterator.seek(key);
+    diskWaits.noteBlockingRead(performance.now() - startedAt);
   }
 
   async *[Symbol.asyncIterator](): AsyncIterator<StoredRecord[]> {

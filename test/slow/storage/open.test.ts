@@ -1,6 +1,8 @@
 import t from 'tap';
+import { FIRST_KEY, LAST_KEY } from '../../../src/storage/records/keys.js';
+import { Model } from '../../storage/model.js';
 import { outsideLock, populate, runLimited } from '../../storage/open-helpers.js';
-import { fingerprint, reopen } from '../../storage/stores.js';
+import { entry, fingerprint, open, reopen } from '../../storage/stores.js';
 import { temporaryDirectory } from '../../support/directories.js';
 
 t.test('Data directory: a lack of file descriptors at any step is an error, not damage', async (t) => {
@@ -12,6 +14,16 @@ t.test('Data directory: a lack of file descriptors at any step is an error, not 
     [],
   );
   await checkIntact();
+});
+
+t.test('Store: a list that lacks a file descriptor for a table is retried, and omits no channel', async (t) => {
+  const [directory, model] = [temporaryDirectory(t), new Model()];
+  const store = await open(directory);
+  // These names spread the heads over several tables.
+  for (const letter of 'abcdefghijklmnopqrstuvwxyz') await model.append(store, [entry(1)], 0, letter.repeat(300_000));
+  await store.database.compact(FIRST_KEY, LAST_KEY);
+  await store.close();
+  t.strictSame(await runLimited('-n 64', 'list', directory), { listed: ['b', 'c', 'd'] });
 });
 
 t.test('Data directory: a write error during recovery is an error, not damage', async (t) => {

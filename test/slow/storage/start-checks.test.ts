@@ -3,7 +3,7 @@ import { cpSync, existsSync, readdirSync, readFileSync, statSync, truncateSync, 
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { openDatabase } from '../../../src/storage/files/database.js';
-import { writeUncheckedStarts } from '../../../src/storage/files/marks.js';
+import { readCheckpoint, writeCheckpoint, writeUncheckedStarts } from '../../../src/storage/files/marks.js';
 import { freeSpaceForStart } from '../../../src/storage/offline/start-checks.js';
 import { verifyStore } from '../../../src/storage/offline/verify.js';
 import { chunkKey, FIRST_KEY, LAST_KEY } from '../../../src/storage/records/keys.js';
@@ -162,21 +162,25 @@ async function partlyVerified(t: Test): Promise<string> {
   return directory;
 }
 
-for (const isKilled of [false, true])
-  t.test(
-    `Start: a store is kept after a temporary read error${isKilled ? ' that a kill has hidden' : ''}`,
-    async (t) => {
-      const directory = await partlyVerified(t);
-      const path = join(directory, 'db', tablesIn(directory)[1]);
-      const intact = readFileSync(path);
-      // LevelDB reports an I/O error for this table, but only after it has scanned the remaining ones.
-      writeFileSync(path, intact.subarray(0, 4096));
-      if (isKilled) for (let i = 0; i < 2; i++) await interrupt(directory, /verifying the records/);
-      else await t.rejects(open(directory, [], LARGE), /IO error/);
-      writeFileSync(path, intact);
-      t.equal((await verifyInSteps(directory)).wasDamaged, false);
-    },
-  );
+t.test('Start: a store is kept after a temporary read error', async (t) => {
+  const directory = await partlyVerified(t);
+  const path = join(directory, 'db', tablesIn(directory)[1]);
+  const intact = readFileSync(path);
+  writeFileSync(path, intact.subarray(0, 4096));
+  await t.rejects(open(directory, [], LARGE), /IO error/);
+  writeFileSync(path, intact);
+  t.equal((await verifyInSteps(directory)).wasDamaged, false);
+});
+
+t.test('Start: a store is kept if an earlier release has saved a position that omits records', async (t) => {
+  const directory = await partlyVerified(t);
+  const database = join(directory, 'db');
+  const { records } = await readCheckpoint(database);
+  await writeCheckpoint(database, { records: { ...records, lastKey: chunkKey(4, 1).toString('hex') } });
+  const { lines, wasDamaged } = await startAndKill(directory);
+  t.equal(wasDamaged, false);
+  t.ok(lines.some(({ message }) => message.endsWith('repeats it to confirm the damage')));
+});
 
 t.test('Start: a verification checks the tables again if it crashes without progress', async (t) => {
   const directory = await partlyVerified(t);
