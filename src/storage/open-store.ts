@@ -85,6 +85,10 @@ async function prepare(options: OpenOptions): Promise<OpenedDatabase> {
   try {
     // LevelDB does not sync the directory after it switches to a new manifest.
     await sync(database.location);
+    if (database.patch === 'outdated')
+      log.warn(
+        'LevelDB was patched by an earlier release, and lacks the fixes of this one; run `lumesh storage patch-leveldb` again and restart the node',
+      );
     await markSynced(database.location);
     await writeMarker(directory, contents.totals.batch);
     const wasBypassed = names.includes(NAMES.bypassed);

@@ -96,6 +96,28 @@ t.test('LevelStore: a bug during a write is logged with its stack, and nothing i
   t.strictSame(await reopen(directory), { wasDamaged: false, channels: [] });
 });
 
+t.test('LevelStore: warns about a LevelDB that an earlier release has patched, and about no other', async (t) => {
+  const { getProperty } = ClassicLevel.prototype;
+  let properties = {};
+  t.capture(ClassicLevel.prototype, 'getProperty', function (name) {
+    return /lookup-compaction|lumesh-patch/.test(name) ? (properties[name] ?? '') : getProperty.call(this, name);
+  });
+  const outdated = { 'leveldb.lookup-compaction': 'off' };
+  const results = [];
+  for (properties of [{}, outdated, { ...outdated, 'leveldb.lumesh-patch': '2' }]) {
+    const lines: LogLine[] = [];
+    const store = await open(temporaryDirectory(t), lines);
+    await store.close();
+    const isWarned = lines.some(({ level, message }) => level === 'warn' && message.includes('patch-leveldb` again'));
+    results.push({ isWarned, isGuarded: store.database.guard !== null });
+  }
+  t.strictSame(results, [
+    { isWarned: false, isGuarded: true },
+    { isWarned: true, isGuarded: true },
+    { isWarned: false, isGuarded: false },
+  ]);
+});
+
 t.test('LevelStore: an append that trims reads nothing', async (t) => {
   const model = new Model();
   const store = await open(temporaryDirectory(t));
