@@ -1,8 +1,49 @@
 /** Helpers for tests of LevelDB's table files. */
-import { readFileSync } from 'node:fs';
+import { appendFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Database, tablesOf } from '../../src/storage/files/database.js';
+import protobuf from 'protobufjs';
+import { maskedCrc32c } from '../../src/storage/files/crc32c.js';
+import { type Database, openDatabase, tablesOf } from '../../src/storage/files/database.js';
+import { initialTablesOf } from '../../src/storage/files/log-format.js';
+import { FIRST_KEY, LAST_KEY } from '../../src/storage/records/keys.js';
 
 /** Returns true if a table that the database uses has this text. An iterator can keep other tables on the disk. */
 export const tablesHoldText = (database: Database, text: string): boolean =>
   tablesOf(database).some(({ name }) => readFileSync(join(database.location, name)).includes(text));
+
+/** Converts an object of records to a batch. A null value deletes its record. */
+export const operationsOf = (records: Record<string, string | Buffer | null>) =>
+  Object.entries(records).map(([name, value]) => {
+    const key = Buffer.from(name, 'latin1');
+    return value === null ? { type: 'del', key } : { type: 'put', key, value: Buffer.from(value) };
+  });
+
+/**
+ * Adds tables to a closed database, from the oldest to the newest, and puts each at its level by editing the manifest. That
+ * gives any layout on any build of LevelDB. Existing tables move to the deepest level. LevelDB would compact more than three
+ * tables at level 0, so only a few tables may overlap.
+ */
+export async function addTables(path: string, tables: readonly (readonly [level: number, records: object])[]) {
+  const database = await openDatabase(path, { createIfMissing: true });
+  await database.compact(FIRST_KEY, LAST_KEY);
+  const placements = new Map(tablesOf(database).map(({ name, bytes }) => [name, { level: 6, bytes }]));
+  for (const [level, records] of tables) {
+    await database.batch(operationsOf(records));
+    await database.compact(FIRST_KEY, FIRST_KEY);
+    const { name, bytes } = tablesOf(database).find((one) => !placements.has(one.name));
+    placements.set(name, { level, bytes });
+  }
+  await database.close();
+  await (await openDatabase(path)).close();
+  const manifest = join(path, readFileSync(join(path, 'CURRENT'), 'latin1').trim());
+  const edit = protobuf.Writer.create();
+  for (const { name, level, first, last } of initialTablesOf(readFileSync(manifest))) {
+    const [number, placement] = [Number.parseInt(name, 10), placements.get(name)];
+    edit.uint32(6).uint32(level).uint32(number);
+    edit.uint32(7).uint32(placement.level).uint32(number).uint32(placement.bytes).bytes(first).bytes(last);
+  }
+  const record = Buffer.concat([Buffer.of(0, 0, 0, 0, 0, 0, 1), edit.finish()]);
+  record.writeUInt16LE(record.length - 7, 4);
+  record.writeUInt32LE(maskedCrc32c(record, 6, record.length));
+  appendFileSync(manifest, record);
+}

@@ -17,9 +17,12 @@ import {
 } from '../files/files.js';
 import { currentDatabase, NAMES, readFormat, readMarker } from '../files/layout.js';
 import { linkIntoScratch, linkOrCopy, supportsHardLinks } from '../files/links.js';
+import { initialTablesOf, type ManifestTable } from '../files/log-format.js';
 import { isMarkedSynced } from '../files/marks.js';
 import { checkTable } from '../files/table-checksums.js';
+import type { Version } from '../files/table-format.js';
 import type { VerificationListener } from './progress.js';
+import { findSplitVersions, rewriteVersions } from './split-versions.js';
 
 export interface RecoveryOptions {
   /** The path at which the working copy is created. It holds the recovered database afterwards. */
@@ -29,6 +32,8 @@ export interface RecoveryOptions {
   /** Replaces the check of all tables. It runs before LevelDB reads any of them. */
   checkTables?(names: readonly string[]): Promise<void>;
   readonly onProgress?: VerificationListener;
+  /** Called with the number of records that the working copy has written again, if there are any (split-versions.ts). */
+  onHealed?(records: number): void;
 }
 
 /** Checks the records of a recovered database. `marker` is the number of a batch that it must contain. */
@@ -49,10 +54,14 @@ export async function recover<T>(directory: string, options: RecoveryOptions, ch
   const original = await currentDatabase(directory);
   if (original === null) throw new StoreDamage(`the directory ${NAMES.database} is missing`);
   try {
-    await createWorkingCopy(original, options);
+    const splitVersions = await createWorkingCopy(original, options);
     const database = await openDatabase(options.workingCopy);
     try {
       await checkLogsWereRead(options.workingCopy);
+      if (splitVersions.length > 0) {
+        await rewriteVersions(database, splitVersions);
+        options.onHealed?.(splitVersions.length);
+      }
       return await check(database, marker, format, options.onProgress);
     } finally {
       await database.close();
@@ -130,34 +139,36 @@ export async function* checkedTables(
   }
 }
 
-async function createWorkingCopy(original: string, options: RecoveryOptions): Promise<void> {
+/** Returns the versions that must be written again before the copy is used. */
+async function createWorkingCopy(original: string, options: RecoveryOptions): Promise<Version[]> {
   const { workingCopy, link, checkTables, onProgress } = options;
   const names = await namesIn(original);
-  const tables = await liveTables(original, names, workingCopy);
+  const live = await liveTables(original, names, workingCopy);
+  const [tables, logs] = [live.map(({ name }) => name), names.filter((name) => LOG_NAME.test(name))];
   if (checkTables !== undefined) await checkTables(tables);
   else for await (const { percent } of checkedTables(original, tables)) onProgress?.({ part: 'tables', percent });
   await copyManifest(original, names, workingCopy);
-  for (const name of [...tables, ...names.filter((one) => LOG_NAME.test(one))]) {
+  for (const name of [...tables, ...logs]) {
     // LevelDB would skip a log that it cannot read.
     if (LOG_NAME.test(name)) await readFile(join(original, name));
     await link(join(original, name), join(workingCopy, name));
   }
+  return findSplitVersions(original, live, logs);
 }
 
 /**
  * Returns the tables that the manifest lists. Others are normally the unfinished output of a compaction. They must not
  * be verified, and must not be linked because LevelDB can reuse their names. To find them, LevelDB opens the manifest
- * with empty files in place of the tables, and deletes those that it does not need.
+ * with empty files in place of the tables. It then writes a new manifest, which begins with their list.
  */
-async function liveTables(original: string, names: readonly string[], scratch: string): Promise<string[]> {
-  const tables = names.filter((name) => TABLE_NAME.test(name));
+async function liveTables(original: string, names: readonly string[], scratch: string): Promise<ManifestTable[]> {
   await copyManifest(original, names, scratch);
   const empty = join(scratch, 'empty');
   await writeFile(empty, '');
-  for (const name of tables) await linkOrCopy(empty, join(scratch, name));
+  for (const name of names) if (TABLE_NAME.test(name)) await linkOrCopy(empty, join(scratch, name));
   await (await openDatabase(scratch)).close();
-  const remaining = new Set(await namesIn(scratch));
-  return tables.filter((name) => remaining.has(name));
+  const current = await readFile(join(scratch, 'CURRENT'), 'latin1');
+  return initialTablesOf(await readFile(join(scratch, current.trimEnd())));
 }
 
 /** Creates the directory `to` with nothing but a copy of the current manifest. */

@@ -22,7 +22,7 @@ import {
 import { checkBatches, checkRecords, type RecordPosition } from '../records/checks.js';
 import type { Totals } from '../records/totals.js';
 import { throttled, type VerificationListener } from './progress.js';
-import { checkedTables, deleteUnfinishedTables, recover } from './recovery.js';
+import { checkedTables, deleteUnfinishedTables, type RecoveryOptions, recover } from './recovery.js';
 import { summarize } from './verify.js';
 
 export interface StartCheckOptions {
@@ -63,7 +63,7 @@ export async function recoverForStart(options: StartCheckOptions): Promise<Recov
   const isLarge = await isLargeStore(options);
   if (isLarge && reason === null) {
     const checkTables = (names: readonly string[]): Promise<void> => countStart(options, names);
-    const totals = await recover(directory, { ...workingCopyIn(directory), checkTables }, checkBatches);
+    const totals = await recover(directory, { ...recoveryOptions(options), checkTables }, checkBatches);
     return { totals, isVerified: false };
   }
   if (isLarge) log.warn('verifying the whole store before starting, which reads it twice', { directory, reason });
@@ -97,9 +97,14 @@ function progressLogger({ log, checkStepMs = CHECK_STEP_MS }: StartCheckOptions)
   );
 }
 
-const workingCopyIn = (directory: string) => ({
+const recoveryOptions = ({ directory, log }: StartCheckOptions): RecoveryOptions => ({
   workingCopy: join(directory, NAMES.pendingDatabase),
   link: linkOrCopy,
+  onHealed: (records) =>
+    log.info('the node has rewritten records that an earlier release left exposed to a bug in LevelDB', {
+      directory,
+      records,
+    }),
 });
 
 /**
@@ -178,7 +183,7 @@ function continueVerification(options: StartCheckOptions, saved: Checkpoint): Pr
     // A table that was damaged after an earlier start had checked it can crash LevelDB. The next start must then check it again.
     if (isStarted(saved)) await saveNow({});
   };
-  return recover(directory, { ...workingCopyIn(directory), checkTables }, (copy, marker) =>
+  return recover(directory, { ...recoveryOptions(options), checkTables }, (copy, marker) =>
     checkRecords(
       copy,
       marker,
