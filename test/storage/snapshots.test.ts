@@ -134,6 +134,32 @@ t.test('Database: a compaction waits for a lookup that began before the last wri
   t.strictSame([tablesHoldText(database, 'an old version'), tablesHoldText(database, 'a new version')], [false, true]);
 });
 
+t.test('Database: a write waits for the flush of a compaction, but not for the rest of it', async (t) => {
+  const database = await newDatabase(t);
+  if (database.patch === 'current') return t.equal(database.guard, null, 'the patched build does not wait');
+  const [called, mayStart, mayEnd] = [deferred(), deferred(), deferred()];
+  const compactRange = database.compactRange.bind(database);
+  database.compactRange = async (from, to) => {
+    called.resolve();
+    await mayStart.promise;
+    await compactRange(from, to);
+    await mayEnd.promise;
+  };
+  await put(database, 'an earlier write');
+  const compacting = database.compact(FIRST_KEY, FIRST_KEY);
+  const writing = put(database, 'a later write');
+  await called.promise;
+  for (let i = 0; i < 20; i++) await database.approximateSize(FIRST_KEY, LAST_KEY);
+  mayStart.resolve();
+  await writing;
+  mayEnd.resolve();
+  await compacting;
+  t.strictSame(
+    [tablesHoldText(database, 'an earlier write'), tablesHoldText(database, 'a later write')],
+    [true, false],
+  );
+});
+
 t.test('Database: a write waits for an earlier lookup only if the write buffer is full', async (t) => {
   const database = await newDatabase(t, { writeBufferBytes: 65_536 });
   if (database.patch === 'current') return t.equal(database.guard, null, 'the patched build does not wait');

@@ -2,7 +2,10 @@
  * Extends classic-level so that no compaction sees a snapshot. A snapshot makes a compaction keep several versions of a record,
  * and LevelDB 1.20 can then bring an old version back. See docs/internals/storage-format.md "Snapshots".
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { type ChainedBatch, ClassicLevel, type Iterator, type IteratorOptions } from 'classic-level';
+import { orIfFailed } from './errors.js';
+import { namesIn } from './files.js';
 import { FlushGuard } from './flush-guard.js';
 
 export type Snapshot = ReturnType<Database['snapshot']>;
@@ -12,8 +15,14 @@ export type RecordIterator = Iterator<Database, Buffer, Buffer>;
 const PATCH_VERSION = 2;
 /** A released snapshot refuses to be used, so an iterator gets these in place of the methods that count its uses. */
 const UNCOUNTED: PropertyDescriptorMap = { ref: { value: () => undefined }, unref: { value: () => undefined } };
-/** No table holds this key, so measuring its size reads no file. */
-const NO_KEY = Buffer.of(0);
+const POLL_MS = 2;
+
+/** Returns the name of the write-ahead log that LevelDB writes to. */
+export const newestLogOf = (names: readonly string[]): string | undefined =>
+  names
+    .filter((name) => /^\d+\.log$/.test(name))
+    .sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10))
+    .at(-1);
 
 export class Database extends ClassicLevel<Buffer, Buffer> {
   /** Null if the build of LevelDB does not need it. */
@@ -73,10 +82,14 @@ export class Database extends ClassicLevel<Buffer, Buffer> {
   async compact(from: Buffer, to: Buffer): Promise<void> {
     if (this.guard === null) return this.compactRange(from, to);
     let compacting: Promise<void> | undefined;
-    await this.guard.flush(() => {
+    await this.guard.flush(async () => {
+      const newestLog = (): Promise<string | undefined> => namesIn(this.location).then(newestLogOf);
+      const log = await newestLog();
       compacting = this.compactRange(from, to);
-      // The thread pool runs its tasks in order. Waiting for a trivial one keeps the next write behind the flush.
-      return Promise.race([compacting, this.approximateSize(NO_KEY, NO_KEY)]);
+      const ended = Promise.allSettled([compacting]).then(() => true);
+      // A write could overtake the flush in the thread pool. LevelDB begins a new log as soon as it has taken the buffer.
+      while (!(await Promise.race([ended, sleep(POLL_MS, false)])))
+        if ((await orIfFailed(newestLog(), log)) !== log) return;
     });
     return compacting;
   }

@@ -8,6 +8,7 @@ import { type Database, tablesOf } from '../files/database.js';
 import { isSystemError, StorageError, StoreDamage } from '../files/errors.js';
 import { namesIn, unlessMissing } from '../files/files.js';
 import { NAMES } from '../files/layout.js';
+import { newestLogOf } from '../files/level.js';
 import { FIRST_KEY } from '../records/keys.js';
 
 /** The header of the first record in a log. It has a checksum, so a log that was emptied does not get it again. */
@@ -93,8 +94,7 @@ export class FileMonitor {
   }
 
   private async hasLog(names: readonly string[]): Promise<boolean> {
-    const logs = names.filter((one) => /^\d+\.log$/.test(one));
-    const name = logs.sort((a, b) => Number.parseInt(a, 10) - Number.parseInt(b, 10)).at(-1);
+    const name = newestLogOf(names);
     if (name === undefined) return false;
     const [known, found] = [this.log, await unlessMissing(this.identify(name))];
     // LevelDB has moved on to its next log.
