@@ -23,6 +23,7 @@ export const COMMITS = {
   '0.12.0': '8e82c10648f6d0aff610568b85fd245880b56e6e',
   '0.13.0': '4a66c3cb9b9c74f65aca0d1f8b2dcc1bb1da0100',
   '0.14.0': '1c4447ed376527fea24f28f23177c8140e40d76d',
+  '0.15.0': '2c3c7a9e926b5884e11e74573aad6137cb2c74cb',
 };
 
 export type Release = keyof typeof COMMITS;
