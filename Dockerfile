@@ -7,8 +7,8 @@ COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts && { node -e "require('uWebSockets.js')" \
   || { echo 'npm did not install the uWebSockets.js binary. Check the connection to the registry, and build again.' >&2; exit 1; }; }
 
-# Compiles LevelDB with a patch that reduces the writes of a large store (docs/internals/dependencies.md). Docker repeats this
-# only if the base image or one of the copied files has changed.
+# Compiles LevelDB with a patch that reduces the writes of a large store and fixes several bugs
+# (docs/internals/dependencies.md). Docker repeats this only if the base image or one of the copied files has changed.
 FROM node:24-trixie-slim AS leveldb
 # Some builders can reach only an npm registry. They get the prebuilt LevelDB, unless this argument has a value.
 ARG REQUIRE_LEVELDB_PATCH=
@@ -17,8 +17,9 @@ RUN if apt-get update --error-on=any; then apt-get install --yes --no-install-re
 WORKDIR /app
 COPY --from=packages /app/node_modules/classic-level node_modules/classic-level
 COPY --from=packages /app/node_modules/napi-macros node_modules/napi-macros
-COPY bin/patch-leveldb.js patch-leveldb.mjs
-RUN if command -v g++; then node patch-leveldb.mjs; else mkdir node_modules/classic-level/build \
+# This stage has no package.json, so Node.js detects the ES modules by their syntax.
+COPY bin/patch-leveldb.js bin/leveldb-changes.js ./
+RUN if command -v g++; then node patch-leveldb.js; else mkdir node_modules/classic-level/build \
   && echo 'WARNING: LevelDB is not patched, because the Debian mirror with the compiler is unreachable.' >&2; fi
 
 FROM packages AS build

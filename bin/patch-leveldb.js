@@ -1,5 +1,5 @@
 /**
- * Compiles classic-level with a LevelDB whose lookups start no compactions. docs/internals/dependencies.md gives the reason.
+ * Compiles classic-level with the changes in leveldb-changes.js, which reduce LevelDB's disk writes and fix several bugs.
  * `lumesh storage patch-leveldb` runs this script. It needs no build of lumesh, so that Docker can cache its result.
  *
  * The binary goes to build/Release in the installed package, which prefers it to its prebuilt ones. An argument names another
@@ -10,18 +10,10 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, r
 import { createRequire } from 'node:module';
 import { availableParallelism, tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
+import { EDITS } from './leveldb-changes.js';
 
 const BINARY = 'build/Release/classic_level.node';
-const PATCHED_FILE = 'deps/leveldb/leveldb-1.20/db/db_impl.cc';
-const REPLACEMENTS = [
-  // DBImpl::Get no longer counts a lookup against the first table that it has searched in vain.
-  ['have_stat_update = true;', ''],
-  // A new property identifies this build (src/storage/files/database.ts).
-  [
-    'in.remove_prefix(prefix.size());',
-    'in.remove_prefix(prefix.size()); if (in == "lookup-compaction") { value->assign("off"); return true; }',
-  ],
-];
+const LEVELDB = 'deps/leveldb/leveldb-1.20';
 /** Each compiler process needs up to 200 MB. */
 const MAX_JOBS = 4;
 
@@ -30,16 +22,20 @@ class PatchError extends Error {}
 /** Returns the folder of the package that the file `importer` loads under this name. */
 const packageFolder = (name, importer) => dirname(createRequire(importer).resolve(`${name}/package.json`));
 
-function patchedSource(installed) {
-  const path = join(installed, PATCHED_FILE);
-  let source = existsSync(path) ? readFileSync(path, 'utf8') : '';
-  for (const [before, after] of REPLACEMENTS) {
+/** Returns the new text of each changed file, by its path in LevelDB's folder. */
+function patchedSources(installed) {
+  const sources = new Map();
+  for (const { file, before, after, count } of EDITS) {
+    const path = join(installed, LEVELDB, file);
+    const source = sources.get(file) ?? (existsSync(path) ? readFileSync(path, 'utf8') : '');
     const parts = source.split(before);
-    if (parts.length !== 2)
-      throw new PatchError(`the patch is for classic-level 3.0.0, and expects "${before}" exactly once in ${path}`);
-    source = parts.join(after);
+    if (parts.length !== count + 1) {
+      const expected = `${JSON.stringify(before)} exactly ${count === 1 ? 'once' : `${count} times`}`;
+      throw new PatchError(`the patch is for classic-level 3.0.0, and expects ${expected} in ${path}`);
+    }
+    sources.set(file, parts.join(after));
   }
-  return source;
+  return sources;
 }
 
 /** Runs the package's own build with the node-gyp that npm includes, and checks that the result loads. */
@@ -58,7 +54,7 @@ function compile(folder) {
 
 /** Builds in a copy, because package managers can share the installed files between projects. */
 function build(installed, target) {
-  const source = patchedSource(installed);
+  const sources = patchedSources(installed);
   mkdirSync(dirname(target), { recursive: true });
   const copy = mkdtempSync(join(tmpdir(), 'lumesh-leveldb-'));
   try {
@@ -66,7 +62,7 @@ function build(installed, target) {
     for (const name of ['package.json', 'binding.gyp', 'binding.cc', 'deps'])
       cpSync(join(installed, name), join(copy, name), options);
     cpSync(packageFolder('napi-macros', join(installed, 'index.js')), join(copy, 'node_modules/napi-macros'), options);
-    writeFileSync(join(copy, PATCHED_FILE), source);
+    for (const [file, source] of sources) writeFileSync(join(copy, LEVELDB, file), source);
     console.log('Compiling LevelDB, which takes a minute or two.');
     compile(copy);
     // Overwriting the file would crash a node that has loaded it.
