@@ -1,24 +1,52 @@
 /** Compares the patched LevelDB with the one that npm installs. */
-import { execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { spawnSync } from 'node:child_process';
+import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { temporaryDirectory } from '../../support/directories.js';
 import { NODE } from '../../support/program.js';
+import { childPath, childRunner, PATCHED, PREBUILT, skip } from './builds.js';
 
-const FOLDER = 'node_modules/.cache/leveldb';
-const PATCHED = { CLASSIC_LEVEL_PREBUILD: resolve(FOLDER) };
-const PREBUILT = { PREBUILDS_ONLY: '1' };
-const CHILD = 'build/test/external/storage/store-process.js';
-const skip = !existsSync(`${FOLDER}/build/Release/classic_level.node`) && `run \`node bin/patch-leveldb.js ${FOLDER}\``;
+const runWith = childRunner('store-process');
+const linuxOnly = { skip: skip || (process.platform !== 'linux' && 'needs Linux') };
 
-const runWith = (env: NodeJS.ProcessEnv, ...args: string[]) =>
-  JSON.parse(execFileSync(NODE, [CHILD, ...args], { env, encoding: 'utf8' }));
+t.test('Patched LevelDB: two properties identify the build', { skip }, async (t) => {
+  t.strictSame(runWith(PATCHED, 'identify', temporaryDirectory(t)), ['off', '2']);
+  t.strictSame(runWith(PREBUILT, 'identify', temporaryDirectory(t)), ['', '']);
+});
 
 t.test('Patched LevelDB: lookups do not rewrite tables', { skip }, async (t) => {
   t.equal(runWith(PATCHED, 'lookUp', temporaryDirectory(t)), 2);
   t.equal(runWith(PREBUILT, 'lookUp', temporaryDirectory(t)), 1, 'the prebuilt binary still needs the patch');
 });
+
+t.test('Patched LevelDB: a child process inherits no files', linuxOnly, async (t) => {
+  t.strictSame(runWith(PATCHED, 'spawnChild', temporaryDirectory(t)), []);
+  t.strictSame(runWith(PREBUILT, 'spawnChild', temporaryDirectory(t)), [
+    'LOCK',
+    'LOG',
+    'MANIFEST-N',
+    'N.log (deleted)',
+  ]);
+});
+
+t.test(
+  'Patched LevelDB: a failed write during a manual compaction does not crash the process',
+  linuxOnly,
+  async (t) => {
+    const failWith = (env: NodeJS.ProcessEnv) => {
+      // A core dump would go to the working directory.
+      const cwd = temporaryDirectory(t);
+      const { status, signal } = spawnSync(NODE, [childPath('store-process'), 'failDuringCompaction', cwd], {
+        env,
+        cwd,
+      });
+      return signal ?? status;
+    };
+    t.equal(failWith(PATCHED), 0);
+    t.equal(failWith(PREBUILT), 'SIGSEGV');
+  },
+);
 
 t.test('Patched LevelDB: each build opens the store that the other has written', { skip }, async (t) => {
   const directory = temporaryDirectory(t);

@@ -1,12 +1,23 @@
 /** A child process for patch-leveldb.test.ts, whose environment selects a build of LevelDB. It prints its result as JSON. */
-import { truncateSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { rejects } from 'node:assert/strict';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readdirSync, readlinkSync, realpathSync, rmSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { basename, join } from 'node:path';
 import { openDatabase, tablesOf } from '../../../src/storage/files/database.js';
 import { FIRST_KEY } from '../../../src/storage/records/keys.js';
 import { Model } from '../../storage/model.js';
 import { entry, type LogLine, open } from '../../storage/stores.js';
 
 const [action, directory, channel] = process.argv.slice(2);
+
+async function identify(): Promise<string[]> {
+  const database = await openDatabase(directory, { createIfMissing: true });
+  const values = ['lookup-compaction', 'lumesh-patch'].map((name) => database.getProperty(`leveldb.${name}`));
+  await database.close();
+  return values;
+}
 
 /** Looks up a missing key in two overlapping tables, and returns the number of tables that remain. */
 async function lookUp(): Promise<number> {
@@ -56,5 +67,58 @@ async function grow(): Promise<number[]> {
   return counts;
 }
 
-const actions: Record<string, () => Promise<unknown>> = { lookUp, append, grow };
+/** Starts a child process, lets LevelDB replace its log, and returns the database's files that the child has open. */
+async function spawnChild(): Promise<string[]> {
+  const database = await openDatabase(directory, { createIfMissing: true });
+  const child = spawn('cat');
+  // After it has echoed its input, the child opens and closes no more files.
+  child.stdin.write('ready');
+  await once(child.stdout, 'data');
+  await database.compactRange(FIRST_KEY, FIRST_KEY);
+  await database.close();
+  const descriptors = `/proc/${child.pid}/fd`;
+  const paths = readdirSync(descriptors).map((name) => readlinkSync(join(descriptors, name)));
+  child.stdin.end();
+  return paths
+    .filter((path) => path.startsWith(realpathSync(directory)))
+    .map((path) => basename(path).replace(/\d+/, 'N'))
+    .sort();
+}
+
+/** Fails a write while a manual compaction is in progress, and then lets the compaction end. */
+async function failDuringCompaction(): Promise<null> {
+  const key = Buffer.from('key');
+  const writer = await openDatabase(directory, { createIfMissing: true });
+  for (let table = 0; table < 2; table++) {
+    await writer.put(key, key);
+    await writer.compactRange(FIRST_KEY, FIRST_KEY);
+  }
+  await writer.close();
+
+  const database = await openDatabase(directory);
+  // The compaction blocks when it opens each of these pipes, until this process opens the other end.
+  const [upper, lower] = tablesOf(database).map(({ name }) => join(directory, name));
+  for (const path of [upper, lower]) rmSync(path);
+  execFileSync('mkfifo', [upper, lower]);
+  // The compaction begins with a new log, and /dev/null cannot be synced.
+  const log = readdirSync(directory).find((name) => name.endsWith('.log'))!;
+  symlinkSync('/dev/null', join(directory, `${String(Number.parseInt(log, 10) + 1).padStart(6, '0')}.log`));
+
+  const compaction = database.compactRange(key, key);
+  await writeFile(upper, '');
+  await rejects(database.put(key, key, { sync: true }), { code: 'LEVEL_IO_ERROR' });
+  await compaction;
+  await writeFile(lower, '');
+  await database.close();
+  return null;
+}
+
+const actions: Record<string, () => Promise<unknown>> = {
+  identify,
+  lookUp,
+  append,
+  grow,
+  spawnChild,
+  failDuringCompaction,
+};
 process.stdout.write(JSON.stringify(await actions[action]()));
