@@ -16,7 +16,7 @@ const CHANGES = [
   { record: 'a changed record', change: 'changeRecord', value: 'new' },
 ] as const;
 
-/** Prepares a database with npm's binary, and then runs the last step with each build on a copy of its own. */
+/** Prepares a database with npm's binary, and then runs the last step with each build on a separate copy. */
 function compare(t: Test, preparation: Step[], step: Step) {
   const [original, copy] = [temporaryDirectory(t), temporaryDirectory(t)];
   const before = run(PREBUILT, original, ...preparation);

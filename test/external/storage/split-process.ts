@@ -73,7 +73,7 @@ const STEPS = {
   tableBeforeSplit: () => writeTable(['a']),
   deleteRecord: () => changeUnderSnapshot(() => database.del(KEY)),
   changeRecord: () => changeUnderSnapshot(() => database.put(KEY, 'new')),
-  /** The version in the middle fills a table of its own. */
+  /** The version in the middle fills a whole table. */
   changeAndDeleteRecord: () =>
     changeUnderSnapshot(async () => {
       await database.put(KEY, 'x'.repeat(2 * MIB));
