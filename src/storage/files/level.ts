@@ -16,6 +16,8 @@ const PATCH_VERSION = 2;
 /** A released snapshot refuses to be used, so an iterator gets these in place of the methods that count its uses. */
 const UNCOUNTED: PropertyDescriptorMap = { ref: { value: () => undefined }, unref: { value: () => undefined } };
 const POLL_MS = 2;
+/** No record has this key. */
+const UNUSED_KEY = Buffer.of(0);
 
 /** Returns the name of the write-ahead log that LevelDB writes to. */
 export const newestLogOf = (names: readonly string[]): string | undefined =>
@@ -78,7 +80,10 @@ export class Database extends ClassicLevel<Buffer, Buffer> {
     return this.guard === null ? write() : this.guard.write(write);
   }
 
-  /** Flushes the write buffer, and then merges the tables with keys in this range down to their deepest level. */
+  /**
+   * Flushes the write buffer, and then merges the tables with keys in this range down to their deepest level. It resolves
+   * even if that fails, so `checkCompactions` must follow.
+   */
   async compact(from: Buffer, to: Buffer): Promise<void> {
     if (this.guard === null) return this.compactRange(from, to);
     let compacting: Promise<void> | undefined;
@@ -92,5 +97,16 @@ export class Database extends ClassicLevel<Buffer, Buffer> {
         if ((await orIfFailed(newestLog(), log)) !== log) return;
     });
     return compacting;
+  }
+
+  /** Rejects if a flush or a compaction has failed. LevelDB reports that only to later writes. */
+  checkCompactions(): Promise<void> {
+    return this.writeBatch(this.batch().del(UNUSED_KEY), false);
+  }
+
+  /** Writes the contents of the write-ahead log to a synced table. */
+  async flush(): Promise<void> {
+    await this.compact(UNUSED_KEY, UNUSED_KEY);
+    await this.checkCompactions();
   }
 }

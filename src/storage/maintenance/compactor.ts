@@ -157,6 +157,7 @@ export class Compactor {
       if (isStopped()) break;
       await this.inTurn(() => this.compactSlice(slice, spans === WHOLE_STORE ? 1 : 2));
     }
+    await this.database.checkCompactions();
     await this.measure();
   }
 

@@ -9,7 +9,6 @@ import { isSystemError, StorageError, StoreDamage } from '../files/errors.js';
 import { namesIn, unlessMissing } from '../files/files.js';
 import { NAMES } from '../files/layout.js';
 import { newestLogOf } from '../files/level.js';
-import { FIRST_KEY } from '../records/keys.js';
 
 /** The header of the first record in a log. It has a checksum, so a log that was emptied does not get it again. */
 const HEADER_BYTES = 7;
@@ -57,7 +56,7 @@ export class FileMonitor {
     if (missing !== 'log') throw new StoreDamage(`${missing} is missing`);
     const problem = `the write-ahead log (${NAMES.database}/*.log) was deleted or replaced`;
     // The log's records are still in memory, and this call writes them to a table.
-    await this.database.compact(FIRST_KEY, FIRST_KEY).catch((error) => {
+    await this.database.flush().catch((error) => {
       throw isSystemError(error) ? new StorageError(`${problem}; ${ADVICE}`) : error;
     });
     throw new StorageError(`${problem}; the node has written its contents to another file; ${ADVICE}`);

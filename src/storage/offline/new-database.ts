@@ -26,7 +26,11 @@ export async function buildDatabase<T>(
   try {
     const database = await openDatabase(path, { createIfMissing: true });
     const result = await fill(database)
-      .then((check) => checkTables(database, onTable).then(check).catch(blameCopy))
+      .then(async (check) => {
+        // LevelDB ignores a failure to close its log, so records that are only there could pass the check and then be lost.
+        await database.flush();
+        return checkTables(database, onTable).then(check).catch(blameCopy);
+      })
       .finally(() => database.close());
     await syncFiles(path);
     await sync(dirname(path));
