@@ -3,8 +3,9 @@
  * away, so the replay starts at the subscriber's own position if that is before the stored one.
  */
 
+import { invariant } from '../../../../errors.js';
 import type { Position, RecoveryFailure, Since } from '../../../message/message.js';
-import { containsPosition, type LogRange, positionAt, positionIn } from '../../log/position.js';
+import { containsPosition, epochIndex, type LogRange, positionAt, positionIn } from '../../log/position.js';
 
 export interface ReplayStart {
   readonly since: Since;
@@ -20,22 +21,28 @@ export interface ReplayStart {
 /** How often a replay may start again because retention has overtaken it. */
 const MAX_RESTARTS = 3;
 
-/** Returns true if only the channel's log can show that a subscriber at `own` has the messages up to `stored`. */
-export function needsLog(stored: Position, own: Since | undefined): boolean {
-  return !!own?.epoch && own.offset > stored.offset && own.epoch !== stored.epoch;
+/**
+ * Returns true if the channel's epochs must be read to verify `own`. A replay from `stored` does not verify a later
+ * position, even one of the same epoch, because a restore shortens an epoch. The `end` in the leader's response to `open`
+ * is usually enough, but it lists only the newest epochs.
+ */
+export function needsLog(stored: Position, own: Since | undefined, end: LogRange | undefined): boolean {
+  if (!own?.epoch || own.offset <= stored.offset) return false;
+  return end === undefined || own.offset < end.epochHistory[0].from || epochIndex(end.epochHistory, own.epoch) < 0;
 }
 
-/** Takes the leader's response to `open`. Pass `log` if `needsLog` returns true. */
+/** Takes the leader's response to `open`. `log` is its `end`, or the result of a read if `needsLog` returns true. */
 export function firstStart(
   { since: stored, gap }: Pick<ReplayStart, 'since' | 'gap'>,
   own: Since | undefined,
-  log?: LogRange,
+  log: LogRange | undefined,
 ): ReplayStart {
   if (!own?.epoch) return { since: stored, gap, restarts: 0 };
   if (own.anyEpoch && own.offset === stored.offset && own.epoch !== stored.epoch)
     return { since: { ...own, likelyEpoch: stored.epoch }, gap, stored, restarts: 0 };
   if (own.offset <= stored.offset) return { since: own, gap, stored, restarts: 0 };
-  const isKnown = log === undefined || (own.anyEpoch ? positionIn(log, own) !== null : containsPosition(log, own));
+  invariant(log !== undefined, 'a position after the stored one is verified against the log');
+  const isKnown = own.anyEpoch ? positionIn(log, own) !== null : containsPosition(log, own);
   return { since: stored, gap: gap || !isKnown, restarts: 0 };
 }
 

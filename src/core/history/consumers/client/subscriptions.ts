@@ -180,7 +180,8 @@ export class ConsumerSubscriptions {
     const { since: own, consumer } = target.options;
     const { end } = opened;
     const skipsBacklog = consumer!.replay === false;
-    if (!skipsBacklog && !needsLog(opened.since, own)) return this.replay(target, firstStart(opened, own), done, end);
+    if (!skipsBacklog && !needsLog(opened.since, own, end))
+      return this.replay(target, firstStart(opened, own, end), done, end);
     if (skipsBacklog && end !== undefined) return this.skipBacklog(target, opened, end, done);
     const { reader } = this.history;
     const cancel = reader.read(reader.requestFor(target.name, null), (log) => {
