@@ -7,7 +7,7 @@ import { validateChannelName } from '../../core/channels/channel-name.js';
 import { isPatternName } from '../../core/channels/pattern.js';
 import { presenceLogOf } from '../../core/channels/presence-log-name.js';
 import { SUBSCRIBE_ERRORS as REASONS } from '../../core/clients/subscription-kind.js';
-import type { HoldOptions, Message, Since, SubscribeOptions, SubscribeOutcome } from '../../core/message/message.js';
+import type { HoldOptions, Message, Position, Since, SubscribeOptions, SubscribeOutcome, SubscribeSuccess } from '../../core/message/message.js';
 import type { PresenceIdentity } from '../../core/ports.js';
 import { FILTERS_FULL } from '../../flow-control/heap-budget.js';
 import { holdFor } from '../connection-hold.js';
@@ -176,7 +176,8 @@ export class Subscriptions {
         if (subscription.expireAt > 0) this.context.schedule(client);
         this.replayRest(client, subscription, { since }, startJoinLeave);
       };
-      return { joined: this.joined(client, subscription, grant, delivery, confirmed), after };
+      const outcome = withLatestEpoch(confirmed, mesh.history.positionOf(channel));
+      return { joined: this.joined(client, subscription, grant, delivery, outcome), after };
     }
     const held = confirmed.ok ? mesh.subscriptions.release(client.socket, channel) : [];
     const outcome = held === null ? CLOSED : rewindPosition(confirmed, held);
@@ -363,6 +364,17 @@ function resumeAcks(client: Client, subscription: Subscription, unrecovered: Sin
 /** Returns how the client is shown on a channel whose subscription has its own info. */
 function identityOf(client: Client, { info }: Grant): PresenceIdentity | undefined {
   return info === null ? undefined : { user: client.user, info: infoText(client.info, info) };
+}
+
+/**
+ * Makes the reply to a partial replay name the channel's latest epoch, like any other reply. A client that keeps an earlier
+ * epoch could not recover from the rest of the replay if another run (core/history/log/runs.ts) wrote it.
+ */
+function withLatestEpoch(outcome: SubscribeSuccess, latest: Position | null): SubscribeOutcome {
+  const history = outcome.history!;
+  const { offset } = history.position!;
+  if (latest === null || latest.offset < offset) return outcome;
+  return { ...outcome, history: { ...history, position: { epoch: latest.epoch, offset } } };
 }
 
 /** Rewinds the reported position to just before the first held message that has an offset. */
