@@ -16,7 +16,15 @@ import {
   type Reservation,
   SMALL_REQUEST_BYTES,
 } from '../../flow-control/heap-budget.js';
-import { DISCONNECTS, type DisconnectCode, disconnectOf, disconnectOfError, type ErrorCode, errorOf } from './codes.js';
+import {
+  DISCONNECTS,
+  type DisconnectCode,
+  disconnectOf,
+  disconnectOfError,
+  ERRORS,
+  type ErrorCode,
+  errorOf,
+} from './codes.js';
 import type { Headers, Mesh, Script, Socket } from './deps.js';
 import { EarlyAcks } from './early-acks.js';
 import { type Grant, PLAIN } from './grant.js';
@@ -40,6 +48,9 @@ const MAX_ACKS = 1024;
  */
 const RECOVERY_BYTES = 16_384;
 const RECOVERY_BYTES_PER_SECOND = 1024;
+
+/** Client libraries give up on a reply after five seconds, so a client that needs longer for a pong is assumed to send none. */
+const PONG_TIMEOUT_MS = 10_000;
 
 /** Commands with effects outside the connection. They still run if the client disconnects after sending them. */
 const RUN_AFTER_CLOSE: ReadonlySet<Method | null> = new Set<Method>(['publish', 'rpc', 'send']);
@@ -102,6 +113,9 @@ export class Client implements Expirable, TimerEntry {
   session = '';
   /** True if the client has sent anything since the last ping. */
   hasResponded = true;
+  /** The numbers of pings that were sent and answered. A pong has no ID, so it is matched by its order. */
+  private pings = 0;
+  private pongs = 0;
   private receipts: PingReceipts | null = null;
   /** Bytes of queued emulation frames, to which the listener cannot apply backpressure. */
   private queuedBytes = 0;
@@ -165,7 +179,7 @@ export class Client implements Expirable, TimerEntry {
   /** Lets a client on an HTTP transport send commands in emulation requests. */
   startEmulation(session: string): void {
     this.session = session;
-    this.receipts = new PingReceipts(this.deps.clock, () => this.write({}, true));
+    this.receipts = new PingReceipts(this.deps.clock, () => this.sendPing(true));
   }
 
   get replayWindow(): ReplayPacing | undefined {
@@ -174,8 +188,31 @@ export class Client implements Expirable, TimerEntry {
 
   ping(): void {
     this.hasResponded = false;
-    if (this.receipts === null) this.write({});
-    else this.receipts.ping();
+    this.sendPing(this.receipts !== null);
+  }
+
+  /**
+   * Sends a ping ahead of the next reply. The returned function is false until the pong arrives, which marks the commands
+   * that the client has sent before it could read that reply.
+   */
+  pingAhead(): () => boolean {
+    const { clock } = this.deps;
+    const ping = this.sendPing(true);
+    const deadline = clock.now() + PONG_TIMEOUT_MS;
+    return () => this.pongs >= ping || clock.now() >= deadline;
+  }
+
+  /** Returns the number of the ping. */
+  private sendPing(missed: boolean): number {
+    this.pings++;
+    this.write({}, missed);
+    return this.pings;
+  }
+
+  private ponged(): void {
+    if (this.pongs === this.pings) return;
+    this.pongs++;
+    this.receipts?.ponged(this.pongs);
   }
 
   /** Client libraries ask to recover every subscription, so a phone that wakes up would download all of its rooms. */
@@ -269,7 +306,7 @@ export class Client implements Expirable, TimerEntry {
     const { id, method } = command;
     if (method === null && this.phase === 'new')
       return this.refuse('the client sent an empty command before its connect command');
-    if (method === null) return this.receipts?.ponged();
+    if (method === null) return this.ponged();
     // Commands that were sent together with a failed connect are ignored.
     if (this.phase === 'refused') return;
     if (method !== 'connect' && this.phase !== 'in' && this.phase !== 'gone')
@@ -312,7 +349,9 @@ export class Client implements Expirable, TimerEntry {
 
   /** Runs an acknowledgement when its channel is subscribed, or fails the command. Later commands do not wait for that. */
   whenSubscribed(id: number, channel: string, acknowledge: () => void): void {
-    const isSubscribed = this.subscriptions.get(channel)?.waiting === null;
+    const subscription = this.subscriptions.get(channel);
+    if (subscription?.hasReachedReply?.() === false) return this.fail(id, ERRORS.unrecoverablePosition);
+    const isSubscribed = subscription?.waiting === null;
     if (isSubscribed || this.phase === 'gone' || validateChannelName(channel) !== null) return acknowledge();
     this.earlyAcks ??= new EarlyAcks(this.deps);
     this.earlyAcks.add(channel, (error) => (error === null ? acknowledge() : this.fail(id, error)));

@@ -87,7 +87,10 @@ export function consumerOf(
   };
 }
 
-/** Handles the RPC with the data `{ channel, offset }`. The subscription ends if the history is reset, so no epoch is needed. */
+/**
+ * Handles the RPC with the data `{ channel, offset }`. It needs no epoch, because the subscription ends if the history is
+ * reset, and `whenSubscribed` refuses the offsets that a client sends before it learns of an earlier reset.
+ */
 export function acknowledge(mesh: Mesh, client: Client, id: number, data: Payload | null): void {
   const { channel, offset } = fieldsOf(data);
   if (typeof channel !== 'string' || typeof offset !== 'number' || !Number.isSafeInteger(offset) || offset < 0)

@@ -2,7 +2,6 @@
  * Acknowledgements that arrive before their subscription. After a reconnect, client libraries send their queued RPCs
  * without waiting for the subscribe replies, and even before a subscribe that needs a new token.
  */
-import type { Since } from '../../core/message/message.js';
 import type { Cancel } from '../../core/ports.js';
 import { badRequest, ERRORS, type ErrorCode } from './codes.js';
 import type { AdapterDeps } from './deps.js';
@@ -30,7 +29,7 @@ const notSubscribed = (channel: string): ErrorCode => ({
 export class EarlyAcks {
   private readonly waiting = new Set<EarlyAck>();
 
-  constructor(private readonly deps: Pick<AdapterDeps, 'clock' | 'budgets' | 'mesh'>) {}
+  constructor(private readonly deps: Pick<AdapterDeps, 'clock' | 'budgets'>) {}
 
   /** Calls `resume` once, unless the client disconnects first. */
   add(channel: string, resume: Resume): void {
@@ -49,23 +48,13 @@ export class EarlyAcks {
     this.waiting.add(ack);
   }
 
-  /**
-   * Resumes the acknowledgements of a channel. `unrecovered` is the client's position if the subscription did not continue
-   * from it. The history may then have been reset, and an offset from before a reset would cover unread messages.
-   */
-  subscribed(channel: string, unrecovered: Since | undefined): void {
-    const acks = [...this.waiting].filter((ack) => ack.channel === channel);
-    const resume: Resume = (error) => {
-      for (const ack of acks.filter((one) => this.waiting.has(one))) {
-        ack.cancel();
-        ack.resume(error);
-      }
-    };
-    if (acks.length === 0 || unrecovered === undefined) return resume(null);
-    this.deps.mesh.history.read(channel, { since: unrecovered, limit: 1 }, (outcome) => {
-      if (!outcome.ok) resume(ERRORS.internal);
-      else resume(outcome.recovered || outcome.reason === 'too_old' ? null : ERRORS.unrecoverablePosition);
-    });
+  /** Resumes the acknowledgements of a channel. If the client's position was unknown, their offsets would cover unread messages. */
+  subscribed(channel: string, isPositionUnknown: boolean): void {
+    for (const ack of [...this.waiting]) {
+      if (ack.channel !== channel || !this.waiting.has(ack)) continue;
+      ack.cancel();
+      ack.resume(isPositionUnknown ? ERRORS.unrecoverablePosition : null);
+    }
   }
 
   clear(): void {

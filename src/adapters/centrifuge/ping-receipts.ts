@@ -8,31 +8,24 @@ import type { Clock } from '../../core/ports.js';
 
 export class PingReceipts implements ReceiptLink {
   readonly window: ReplayWindow;
-  private pings = 0;
-  private pongs = 0;
   /** The ID of each requested receipt, by the number of its ping. */
   private readonly ids = new Map<number, number>();
 
   constructor(
     clock: Clock,
-    private readonly sendPing: () => void,
+    /** Returns the number of the ping. */
+    private readonly sendPing: () => number,
   ) {
     this.window = new ReplayWindow(clock, this);
   }
 
-  ping(): void {
-    this.pings++;
-    this.sendPing();
-  }
-
   requestReceipt(id: number): void {
-    this.ping();
-    this.ids.set(this.pings, id);
+    this.ids.set(this.sendPing(), id);
   }
 
-  ponged(): void {
-    if (this.pongs === this.pings) return;
-    const id = this.ids.get(++this.pongs);
-    if (this.ids.delete(this.pongs)) this.window.confirm(id!);
+  /** `ping` is the number of the ping that the client has answered. */
+  ponged(ping: number): void {
+    const id = this.ids.get(ping);
+    if (this.ids.delete(ping)) this.window.confirm(id!);
   }
 }

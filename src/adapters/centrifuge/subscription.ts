@@ -50,6 +50,11 @@ export class Subscription implements Expirable {
   isPositioned = true;
   /** The server-side subscribes that wait for this one. Undefined while none waits, and null once the mesh has answered. */
   waiting: ((isCancelled: boolean) => void)[] | null | undefined;
+  /**
+   * Set if the client's position was unknown, as after a restore. Until this returns true, the client has not learned
+   * that, so the offsets in its acknowledgements belong to other messages.
+   */
+  hasReachedReply: (() => boolean) | null = null;
   /** Set while the client reads a map in pages. */
   pages: MapPages | null = null;
   filter: TagsFilter | null = null;

@@ -7,7 +7,15 @@ import { validateChannelName } from '../../core/channels/channel-name.js';
 import { isPatternName } from '../../core/channels/pattern.js';
 import { presenceLogOf } from '../../core/channels/presence-log-name.js';
 import { SUBSCRIBE_ERRORS as REASONS } from '../../core/clients/subscription-kind.js';
-import type { HoldOptions, Message, Position, Since, SubscribeOptions, SubscribeOutcome, SubscribeSuccess } from '../../core/message/message.js';
+import type {
+  HoldOptions,
+  Message,
+  Position,
+  Since,
+  SubscribeOptions,
+  SubscribeOutcome,
+  SubscribeSuccess,
+} from '../../core/message/message.js';
 import type { PresenceIdentity } from '../../core/ports.js';
 import { FILTERS_FULL } from '../../flow-control/heap-budget.js';
 import { holdFor } from '../connection-hold.js';
@@ -123,7 +131,7 @@ export class Subscriptions {
             outcome,
           );
           resumeWaiting(subscription);
-          if (outcome.ok) resumeAcks(client, subscription, outcome.history?.recovered ? undefined : params.since);
+          if (outcome.ok) resumeAcks(client, subscription, outcome.history?.isPositionUnknown === true);
         };
         // The listener ends a socket's subscriptions before it reports the close, which discards the queued commands.
         if (outcome.ok || client.socket.isOpen) report();
@@ -231,6 +239,9 @@ export class Subscriptions {
   ): Joined {
     const { channel } = subscription;
     if (outcome.ok) {
+      // A client answers pings only after the connect reply, and it cannot send an acknowledgement before that reply.
+      if (outcome.history?.isPositionUnknown && client.phase === 'in')
+        subscription.hasReachedReply = client.pingAhead();
       const position = withCurrentRun(delivery.result(outcome), this.context.mesh.history.currentRun(channel));
       return {
         result: { ...this.expiryFields(subscription), ...position, data: resultData(grant.data, outcome.history) },
@@ -356,9 +367,9 @@ function resumeWaiting(subscription: Subscription, isCancelled = false): void {
   for (const resume of waiting ?? []) resume(isCancelled);
 }
 
-function resumeAcks(client: Client, subscription: Subscription, unrecovered: Since | undefined): void {
+function resumeAcks(client: Client, subscription: Subscription, isPositionUnknown: boolean): void {
   const { channel } = subscription;
-  if (client.subscriptions.get(channel) === subscription) client.earlyAcks?.subscribed(channel, unrecovered);
+  if (client.subscriptions.get(channel) === subscription) client.earlyAcks?.subscribed(channel, isPositionUnknown);
 }
 
 /** Returns how the client is shown on a channel whose subscription has its own info. */

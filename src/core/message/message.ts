@@ -271,6 +271,8 @@ export interface RecoveryResult {
   readonly partial?: boolean;
   /** The messages that a consumer with `replay: false` has not acknowledged. */
   readonly backlog?: { readonly acknowledged: Position; readonly lastOffset: number };
+  /** Set for a consumer if the subscriber's own position is not in the history, so its offsets may name other messages. */
+  readonly isPositionUnknown?: true;
   /** Set if this subscribe has created its consumer. */
   readonly created?: true;
   /**

@@ -28,7 +28,9 @@ export interface Subscriber {
 }
 
 /** Reads frames up to the first one with a `recovered` field. */
-async function replayOf(next: () => Promise<{ recovered?: boolean; data?: unknown; error?: unknown }>): Promise<Replay> {
+async function replayOf(
+  next: () => Promise<{ recovered?: boolean; data?: unknown; error?: unknown }>,
+): Promise<Replay> {
   const texts: string[] = [];
   for (;;) {
     const { recovered, data, error } = await next();
@@ -169,7 +171,11 @@ export const SUBSCRIBERS: Readonly<Record<string, Subscriber>> = {
     async subscribe(node, channel, options) {
       const texts: string[] = [];
       const library = createHandle(node, 1_000_000);
-      const subscription = await library.subscribe(channel, (message) => texts.push(JSON.parse(message.text())), options);
+      const subscription = await library.subscribe(
+        channel,
+        (message) => texts.push(JSON.parse(message.text())),
+        options,
+      );
       subscription.close();
       return { recovered: subscription.recovered!, texts };
     },

@@ -11,6 +11,8 @@ export interface ReplayStart {
   readonly since: Since;
   /** True if the subscriber has missed messages before `since`. */
   readonly gap: boolean;
+  /** Set if the subscriber's own position is not in the history, as after a restore. */
+  readonly isPositionUnknown?: true;
   /** The consumer's stored position, if `since` is the subscriber's own. */
   readonly stored?: Position;
   /** With `replay: false`, the end of the log, at which the subscription starts if it cannot recover from `since`. */
@@ -43,7 +45,9 @@ export function firstStart(
   if (own.offset <= stored.offset) return { since: own, gap, stored, restarts: 0 };
   invariant(log !== undefined, 'a position after the stored one is verified against the log');
   const isKnown = own.anyEpoch ? positionIn(log, own) !== null : containsPosition(log, own);
-  return { since: stored, gap: gap || !isKnown, restarts: 0 };
+  return isKnown
+    ? { since: stored, gap, restarts: 0 }
+    : { since: stored, gap: true, isPositionUnknown: true, restarts: 0 };
 }
 
 /** Returns the start of a subscription with `replay: false`, which ignores the stored position. */
@@ -54,13 +58,16 @@ export function liveStart(gap: boolean, own: Since | undefined, { epochHistory, 
 
 /** Returns where a failed replay continues, or null if the subscribe must fail. The channel retains `size` messages. */
 export function nextStart(
-  { stored, live, restarts }: ReplayStart,
+  { stored, live, isPositionUnknown, restarts }: ReplayStart,
   why: RecoveryFailure,
   size: number,
 ): ReplayStart | null {
-  if (live !== undefined) return restarts === 0 ? { since: live, gap: true, live, restarts: 1 } : null;
-  if (stored !== undefined && (why === 'unknown_epoch' || why === 'future' || why === 'rules_differ'))
-    return { since: stored, gap: true, restarts };
+  const isUnknown = why === 'unknown_epoch' || why === 'future' || why === 'rules_differ';
+  if (live !== undefined)
+    return restarts === 0
+      ? { since: live, gap: true, isPositionUnknown: isUnknown || undefined, live, restarts: 1 }
+      : null;
+  if (stored !== undefined && isUnknown) return { since: stored, gap: true, isPositionUnknown: true, restarts };
   if ((why !== 'too_old' && why !== 'unknown_epoch') || restarts >= MAX_RESTARTS || size === 0) return null;
-  return { since: { epoch: '', offset: -size }, gap: true, restarts: restarts + 1 };
+  return { since: { epoch: '', offset: -size }, gap: true, isPositionUnknown, restarts: restarts + 1 };
 }

@@ -218,14 +218,14 @@ export class ConsumerSubscriptions {
   /** A gap is reported before the messages that follow it, because their acknowledgement also covers the gap. */
   private replay(target: ReplayTarget, start: ReplayStart, done: Done, end?: LogRange): void {
     const { name, options } = target;
-    const { since, gap } = start;
+    const { since, gap, isPositionUnknown } = start;
     if (gap) options.consumer!.notify('gap');
     if (target.isOver) return;
     const replayed: Done = (outcome) => {
       if (!outcome.ok) return done(outcome);
       const history = outcome.history!;
       if (history.recovered)
-        return done(gap ? { ...outcome, history: { ...history, recovered: false, reason: 'too_old' } } : outcome);
+        return done(gap ? withFields(outcome, { recovered: false, reason: 'too_old', isPositionUnknown }) : outcome);
       // Continuing with live messages would skip those that are still retained.
       const next = nextStart(start, history.reason!, this.history.ruleFor(name)?.size ?? 0);
       if (next !== null) return this.replay(target, next, done);
