@@ -76,6 +76,7 @@ export class ConsumerWorkload {
     return () => {
       this.clients.restores++;
       this.deadLetters.rollBack();
+      for (const device of this.devices) device.restored();
       for (const [i, { log }] of this.models.entries()) {
         const { sites } = this.stage.cluster;
         rollbacks[i](Math.max(...sites.map(({ disk }) => disk.logs.get(log.channel.name)?.head.lastOffset ?? 0)));

@@ -32,6 +32,10 @@ export class Device {
   private tabs: Tab[] = [];
   /** The position of the tab that was closed last. Every second subscribe continues from it. */
   private closedAt: Position | undefined;
+  /** The position of the last message that any tab has received. */
+  private received: Position | undefined;
+  /** The value of `received` at the last restore. Each subscribe passes it until one succeeds. */
+  private beforeRestore: Position | undefined;
   private subscriptions = 0;
   /** The offset in the last acknowledgement notice that each subscriber has received. */
   private readonly notices = new WeakMap<ReplaySubscriber, number>();
@@ -50,7 +54,8 @@ export class Device {
     const { mesh } = node;
     const channel = model.log.channel.name;
     const requestedAt = clients.now;
-    const since = this.subscriptions % 2 === 0 ? this.closedAt : undefined;
+    const beforeRestore = this.beforeRestore;
+    const since = beforeRestore ?? (this.subscriptions % 2 === 0 ? this.closedAt : undefined);
     let previous: number | null = null;
     let isAfterGap = false;
     let tab: Tab | null = null;
@@ -73,6 +78,7 @@ export class Device {
       model.delivered(message, isMissed ? Number.NEGATIVE_INFINITY : requestedAt);
       if (isAfterGap) model.sawGap();
       previous = position.offset;
+      this.received = position;
       if (tab !== null) tab.position = position;
       isAfterGap = false;
       if (clients.isDraining || clients.random.chance(0.4)) acknowledge(position);
@@ -95,6 +101,7 @@ export class Device {
     };
     const done = (outcome: SubscribeOutcome): void => {
       if (!outcome.ok) return;
+      if (beforeRestore !== undefined) this.returnedAfterRestore(beforeRestore, outcome.history!.recovered!);
       replay(outcome.history!.replay);
       if (!isAfterGap && previous === null) this.checkResumes(since, outcome.history!.position!.offset);
       if (this.isShared) tab = this.opened({ node, subscriber, position: outcome.history!.position! });
@@ -109,6 +116,17 @@ export class Device {
         onAdvance: this.noticeHandler(subscriber),
       },
     });
+  }
+
+  restored(): void {
+    this.beforeRestore = this.received;
+  }
+
+  /** A recovery claims that the position is still in the history, so the model checks it like the position of a message. */
+  private returnedAfterRestore(since: Position, recovered: boolean): void {
+    this.beforeRestore = undefined;
+    this.clients.count(`consumers ${recovered ? 'recovered' : 'notified of a gap'} after a restore`);
+    if (recovered) this.model.log.seePosition(since);
   }
 
   private noticeHandler(subscriber: ReplaySubscriber): ((position: Position) => void) | undefined {
