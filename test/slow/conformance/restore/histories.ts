@@ -12,6 +12,8 @@ const ADDED = [0, 1, 3, 4];
 interface Marks {
   readonly log: string;
   readonly short: string;
+  readonly latest: string;
+  readonly cache: string;
   readonly map: string;
   readonly stream: string;
 }
@@ -49,14 +51,23 @@ async function write(cluster: RestorableCluster, name: string, texts: string[], 
   const marks: Marks[] = [];
   for (const [i, text] of texts.entries()) {
     const data = `"${text}"`;
-    const [log, short, map, stream] = await Promise.all([
+    const [log, short, latest, cache, map, stream] = await Promise.all([
       cluster.call('publish', { channel: `log.${name}`, data, idempotencyKey: text }),
       cluster.call('publish', { channel: `short.${name}`, data }),
+      cluster.call('publish', { channel: `latest.${name}`, data }),
+      cluster.call('publish', { channel: `cache.${name}`, data }),
       cluster.call('map.set', { channel: `map.${name}`, key: text, data }),
       streamRequest(cluster, name, { method: 'POST', body: text, headers: producer(id, firstSeq + i) }),
     ]);
     const offset = stream.headers.get('stream-next-offset')!;
-    marks.push({ log: log.position, short: short.position, map: map.position, stream: offset });
+    marks.push({
+      log: log.position,
+      short: short.position,
+      latest: latest.position,
+      cache: cache.position,
+      map: map.position,
+      stream: offset,
+    });
   }
   return marks;
 }

@@ -117,6 +117,15 @@ const READS: Record<string, Check> = {
       t.strictSame(replay, { recovered: false, texts: texts.slice(-2) }, name);
     }
   },
+  async 'latest-only channels and cache recovery'(t, { entry }, { name, texts, lost }) {
+    for (const { subscribe } of [CENTRIFUGE, SUBSCRIBERS.WebSocket, SUBSCRIBERS['SSE with Last-Event-ID']])
+      t.match(await subscribe(entry, `latest.${name}`, { since: lost.latest }), { texts: texts.slice(-1) }, name);
+    t.match(
+      await CENTRIFUGE.subscribe(entry, `cache.${name}`, { since: lost.cache }),
+      { texts: texts.slice(-1) },
+      name,
+    );
+  },
   async 'map subscriptions'(t, cluster, { name, texts, kept, lost, subscribedEpochs }) {
     const channel = `map.${name}`;
     const frames = async (since: string) =>

@@ -52,12 +52,17 @@ export class RestorableCluster {
     const listener = { port: 0, bind: '127.0.0.1' };
     const ownAccess = [{ name: 'inherit_clients', value: false }];
     return startNode(id, {
-      clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['*'], publish: ['*'] },
+      clients: {
+        token: { hmacSecret: TOKEN_SECRET },
+        subscribe: ['*'],
+        publish: ['*'],
+        latestOnly: [{ channels: ['latest.*'] }],
+      },
       consumers: { maxPerChannel: 64, maxPerUserAndChannel: 200, maxPerUser: 10_000 },
       cluster: { seeds: [this.gateway ?? this.nodes[0]].flatMap((node) => node?.addresses.peers ?? []) },
       servers: [
         { ...listener, entry: `${luaFolder}entry.websocket.lua` },
-        shipped({ allow_history_for_client: '*' }),
+        shipped({ allow_history_for_client: '*', cache_recovery: 'cache.*' }),
         { ...listener, protocol: 'durable-streams', read: ['*'], write: ['*'] },
         { ...listener, protocol: 'socket', entry: join(this.root, 'tcp.lua'), options: ownAccess },
       ],
@@ -69,7 +74,7 @@ export class RestorableCluster {
     const history = [
       { channels: ['map.*'], durable: true, map: {} },
       { channels: ['short.*'], durable: true, size: 2, ttlSeconds: 3600 },
-      { channels: ['log.*'], durable: true, size: 1000, ttlSeconds: 3600 },
+      { channels: ['log.*', 'latest.*', 'cache.*'], durable: true, size: 1000, ttlSeconds: 3600 },
     ];
     for (const id of this.ids) {
       const storage = { directory: join(this.root, id), bootstrap: this.ids.length };
@@ -121,7 +126,7 @@ export class RestorableCluster {
     return JSON.parse(await post(this.entry, `/v2/${method}`, params));
   }
 
-  /** Publishes the texts as JSON strings in order, and returns their positions. */
+  /** Publishes the strings as JSON in order, and returns their positions. */
   async publish(channel: string, texts: readonly string[]): Promise<string[]> {
     const positions: string[] = [];
     for (const text of texts) positions.push((await this.call('publish', { channel, data: `"${text}"` })).position);

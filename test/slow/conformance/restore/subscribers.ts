@@ -52,7 +52,7 @@ export function streamPosition(position: string): { epoch: string; offset: numbe
   return { epoch, offset: Number(offset) };
 }
 
-/** A client of Centrifugo's JSON protocol that sends only what the test tells it to. */
+/** A Centrifugo client that sends only the JSON commands that the test gives it. */
 export class CentrifugeSocket {
   private readonly frames: string[] = [];
 
