@@ -1,6 +1,6 @@
 /** A child process for open.test.ts, which sets its resource limits. It prints its results as JSON. */
 import { closeSync, openSync } from 'node:fs';
-import { list, Model } from './model.js';
+import { Model } from './model.js';
 import { entry, open } from './stores.js';
 
 const [action, directory] = process.argv.slice(2);
@@ -50,9 +50,10 @@ async function writeUntilFailure(): Promise<object> {
 async function listWithoutDescriptors(): Promise<object> {
   const store = await open(directory, [], { maxVerifiedBytes: 0 });
   store.tick = async () => undefined;
-  await list(store, 'x', 1);
+  const list = (after, limit) => new Promise((resolve) => store.list(after, limit, resolve));
+  await list('x', 1);
   const taken = takeAllDescriptors();
-  const listing = list(store, 'b', 3);
+  const listing = list('b', 3);
   await store.reader.queue.settled();
   for (const descriptor of taken) closeSync(descriptor);
   const page = await Promise.race([listing, store.failed]);

@@ -6,6 +6,7 @@ import { FlushGuard } from '../../src/storage/files/flush-guard.js';
 import { FIRST_KEY, LAST_KEY } from '../../src/storage/records/keys.js';
 import { deferred } from '../support/deferred.js';
 import { temporaryDirectory } from '../support/directories.js';
+import { until } from '../support/until.js';
 import { list, Model, read } from './model.js';
 import { entry, holdsText, maintain, open } from './stores.js';
 import { tablesHoldText } from './tables.js';
@@ -137,19 +138,20 @@ t.test('Database: a compaction waits for a lookup that began before the last wri
 t.test('Database: a write waits for the flush of a compaction, but not for the rest of it', async (t) => {
   const database = await newDatabase(t);
   if (database.patch === 'current') return t.equal(database.guard, null, 'the patched build does not wait');
-  const [called, mayStart, mayEnd] = [deferred(), deferred(), deferred()];
+  const [mayStart, mayEnd] = [deferred(), deferred()];
   const compactRange = database.compactRange.bind(database);
   database.compactRange = async (from, to) => {
-    called.resolve();
     await mayStart.promise;
     await compactRange(from, to);
     await mayEnd.promise;
   };
+  const { location } = database;
+  let listings = 0;
+  Object.defineProperty(database, 'location', { get: () => ++listings && location });
   await put(database, 'an earlier write');
   const compacting = database.compact(FIRST_KEY, FIRST_KEY);
   const writing = put(database, 'a later write');
-  await called.promise;
-  for (let i = 0; i < 20; i++) await database.approximateSize(FIRST_KEY, LAST_KEY);
+  await until(() => listings > 3 || database.guard.turn === null);
   mayStart.resolve();
   await writing;
   mayEnd.resolve();
