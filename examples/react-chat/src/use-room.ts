@@ -1,5 +1,11 @@
 /** Subscribes to a room without its backlog, and receives the unread count that all of the user's devices share. */
-import { type Centrifuge, type MessageContext, type Subscription, SubscriptionState } from 'centrifuge';
+import {
+  type Centrifuge,
+  type MessageContext,
+  type SubscribedContext,
+  type Subscription,
+  SubscriptionState,
+} from 'centrifuge';
 import { useEffect, useState, useSyncExternalStore } from 'react';
 
 const CONSUMER = { 'lumesh.consumer': 'read', 'lumesh.shared': true, 'lumesh.replay': false, 'lumesh.badge': true };
@@ -58,11 +64,13 @@ export function useMarkAsRead(client: Centrifuge, subscription: Subscription, of
       cancel = request(subscription, () => client.rpc('lumesh.ack', { channel: subscription.channel, offset }));
     };
     acknowledge();
-    // The read position may have been reset while the subscription was inactive.
-    subscription.on('subscribed', acknowledge);
+    // The read position may have been reset while the subscription was inactive. Without a recovery, as after a restore,
+    // the offset can belong to another message, and the room is loaded again.
+    const onSubscribed = ({ recovered }: SubscribedContext) => (recovered ? acknowledge() : cancel());
+    subscription.on('subscribed', onSubscribed);
     return () => {
       cancel();
-      subscription.off('subscribed', acknowledge);
+      subscription.off('subscribed', onSubscribed);
     };
   }, [client, subscription, offset, isHidden]);
 }

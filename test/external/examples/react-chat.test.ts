@@ -315,6 +315,29 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
     t.ok((await list.evaluate(({ scrollWidth }) => scrollWidth)) <= 360, 'a long word wraps');
   });
 
+  await t.test('acknowledges nothing until it has reloaded a room whose position was lost', async (t) => {
+    const sent: string[] = [];
+    let connection = null;
+    const page = await signIn('zoe');
+    await send(page, 'Hello again');
+    // The node does not know this epoch, as after a restore.
+    await page.routeWebSocket(/connection/, (socket) => {
+      const server = socket.connectToServer();
+      connection = socket;
+      socket.onMessage((frame) => {
+        sent.push(...(String(frame).match(/"history"|"lumesh.ack"/g) ?? []));
+        server.send(String(frame).replace(/"epoch":"[^"]+"/g, '"epoch":"lost"'));
+      });
+    });
+    await page.reload();
+    await until(() => sent.includes('"lumesh.ack"'));
+    sent.length = 0;
+    await connection.close({ code: 3000 });
+    await until(() => sent.includes('"lumesh.ack"'));
+    t.equal(sent[0], '"history"');
+    await page.close();
+  });
+
   await t.test('lets no client publish, and signs a user out', async (t) => {
     const { token } = await (await bob.request.get(`${url}/token`)).json();
     const own = await Client.open(`127.0.0.1:${clients + 10}`, `/?token=${token}`);
