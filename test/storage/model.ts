@@ -53,7 +53,7 @@ export const read = (
   maxBytes: number,
 ): Promise<EntryRecord[]> => new Promise((resolve) => store.read(stored, range, maxBytes, resolve));
 
-const byName = <T>(map: ReadonlyMap<string, T>): [string, T][] =>
+export const byName = <T>(map: ReadonlyMap<string, T>): [string, T][] =>
   [...map].sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
 
 /** Reads everything that a store holds through its port. */
@@ -83,12 +83,15 @@ export class Model {
   private keys = 0;
 
   get contents(): ChannelContents[] {
-    return byName(this.channels).map(([channel, { head, entries, attachments }]) => ({
-      channel,
-      head,
-      entries: [...entries].sort(([a], [b]) => a - b),
-      attachments: byName(attachments),
-    }));
+    return byName(this.channels).map(([name]) => this.contentsOf(name)!);
+  }
+
+  /** Returns a copy of a channel that later changes do not affect, or null if the channel does not exist. */
+  contentsOf(channel: string): ChannelContents | null {
+    const found = this.channels.get(channel);
+    if (found === undefined) return null;
+    const entries = [...found.entries].sort(([a], [b]) => a - b);
+    return { channel, head: found.head, entries, attachments: byName(found.attachments) };
   }
 
   get totals(): { channels: number; entries: number } {
