@@ -21,12 +21,14 @@ import { byName, type ChannelContents, contentsOf, list, Model, read } from '../
 import { type LogLine, open, reopen, write } from '../../storage/stores.js';
 import { temporaryDirectory } from '../../support/directories.js';
 import { CHANNELS, ShiftingTraffic } from './shifting-traffic.js';
-import { sharedBoundaries, useSmallTables } from './small-tables.js';
+import { compact, sharedBoundaries, useSmallTables } from './small-tables.js';
 
 const SEED = Number(process.env.SEED ?? 1);
 const ROUNDS = 4;
 const WRITES_DURING_BACKUP = 60;
 const WRITES_AFTER_BACKUP = 15;
+/** Two or three batches fill this buffer, so LevelDB also starts compactions by itself. */
+const WRITE_BUFFER_BYTES = 524_288;
 
 /** The starts use these settings in turn. */
 const SETTINGS = [
@@ -107,7 +109,8 @@ class Scenario {
 
   async start(): Promise<void> {
     const lines: LogLine[] = [];
-    this.store = await open(this.directory, lines, SETTINGS[this.starts++ % SETTINGS.length]);
+    const settings = SETTINGS[this.starts++ % SETTINGS.length];
+    this.store = await open(this.directory, lines, { ...settings, writeBufferBytes: WRITE_BUFFER_BYTES });
     ok(!this.store.wasDamaged, `a start has found damage: ${JSON.stringify(lines)}`);
   }
 
@@ -149,7 +152,7 @@ class Scenario {
     if (random.chance(0.1)) this.traffic.shift();
     if (random.chance(0.1)) this.isDiskSlow = !this.isDiskSlow;
     if (random.chance(0.04)) void this.store.tick();
-    if (random.chance(0.01)) this.compactions.push(this.database.compactRange(FIRST_KEY, LAST_KEY));
+    if (random.chance(0.01)) this.compactions.push(compact(this.database, FIRST_KEY, LAST_KEY));
     if (random.chance(0.2)) await this.compactNarrowRange();
     for (const boundary of sharedBoundaries(this.database)) this.sharedBoundaries.add(boundary);
   }
@@ -160,7 +163,7 @@ class Scenario {
     const key = random.chance(0.8)
       ? attachmentKey(random.pick(CHANNELS), '')
       : chunkKey(random.integer(1, 2 * CHANNELS.length), 0);
-    await this.database.compactRange(key, key);
+    await compact(this.database, key, key);
     for (const name of CHANNELS) {
       const expected = this.model.contentsOf(name)?.attachments ?? [];
       assertOneOf(byName(this.store.open(name).attachments), [expected], `an attachment of ${name}`);

@@ -4,19 +4,23 @@ import type { Test } from 'tap';
 import type { Database } from '../../../src/storage/files/database.js';
 
 /** LevelDB raises a smaller `maxFileSize` to 1 MiB. */
-const OPTIONS = { maxFileSize: 1_048_576, writeBufferSize: 524_288 };
+const TABLE_BYTES = 1_048_576;
 const TABLE = /^ (\d+):\d+\['(.*?)' @ \d+ : \d \.\. '(.*)' @ \d+ : \d\]$/gm;
 
-/** Applies the options to every database until the test ends. Returns the database that was opened last at each path. */
+/** Affects every database until the test ends. Returns the database that was opened last at each path. */
 export function useSmallTables(t: Test): ReadonlyMap<string, Database> {
   const databases = new Map<string, Database>();
   const { _open } = ClassicLevel.prototype;
   t.capture(ClassicLevel.prototype, '_open', function (this: Database, options: object) {
     databases.set(this.location, this);
-    return _open.call(this, { ...options, ...OPTIONS });
+    return _open.call(this, { ...options, maxFileSize: TABLE_BYTES });
   });
   return databases;
 }
+
+/** Compacts a range in the way that the store does. Releases up to 0.15.0, on which the test must fail, have no `compact`. */
+export const compact = (database: Database, from: Buffer, to: Buffer): Promise<void> =>
+  (database.compact ?? database.compactRange).call(database, from, to);
 
 /**
  * Describes each pair of neighboring tables that hold versions of the same key. If a compaction takes only the first one,
