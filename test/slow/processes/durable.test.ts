@@ -1,28 +1,62 @@
-/** Durable history in real processes. `KILL_ROUNDS` sets how often all nodes are killed in mid-write. */
-import { readdirSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
+/**
+ * Durable history in real processes. `KILL_ROUNDS` sets how often all nodes are killed in mid-write, `BACKUP_ROUNDS` how
+ * often they are backed up afterwards, and `BACKUP_MESSAGES` how many messages arrive during each backup.
+ */
+import { execFile } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { DurableCluster } from '../../processes/durable-cluster.js';
-import { USUAL_DEADLINES } from '../../support/program.js';
+import { temporaryDirectory } from '../../support/directories.js';
+import { MAIN, NODE, USUAL_DEADLINES } from '../../support/program.js';
+import { BACKUP_SETTINGS, SlowBackups } from './slow-backups.js';
 
 const KILL_ROUNDS = Number(process.env.KILL_ROUNDS ?? 1);
+const BACKUP_ROUNDS = Number(process.env.BACKUP_ROUNDS ?? 1);
+const BACKUP_MESSAGES = Number(process.env.BACKUP_MESSAGES ?? 1000);
 
-t.test('Durable history: acknowledged publishes survive kill -9 of all nodes in mid-write', async (t) => {
-  const cluster = new DurableCluster(t);
+const INTACT = { code: 0, output: / is intact/ };
+
+/** Runs `lumesh storage verify`. */
+const verify = (directory: string): Promise<{ code: unknown; output: string }> =>
+  new Promise((resolve) =>
+    execFile(NODE, [MAIN, 'storage', 'verify', directory], (error, stdout, stderr) =>
+      resolve({ code: error === null ? 0 : (error.code ?? error.signal), output: stdout + stderr }),
+    ),
+  );
+
+t.test('Durable history: acknowledged publishes survive kill -9 of all nodes, and slow backups', async (t) => {
+  const cluster = new DurableCluster(t, BACKUP_SETTINGS);
   const nodes = await cluster.add(3);
+  const endAll = (signal: NodeJS.Signals) => Promise.all(nodes.map((node) => node.end(signal)));
   await cluster.start();
   for (let round = 0; round < KILL_ROUNDS; round++) {
-    await cluster.underLoad(30 + (round % 7) * 5, () => cluster.kill());
+    await cluster.underLoad(30 + (round % 7) * 5, async () =>
+      t.strictSame(await endAll('SIGKILL'), ['SIGKILL', 'SIGKILL', 'SIGKILL'], 'no node has exited by itself'),
+    );
     await cluster.start();
     await cluster.check(nodes[round % 3]);
     t.equal(await cluster.reconnect(nodes[0], cluster.ledger.at(-20)!), true, 'a client recovers');
   }
-  t.strictSame(
-    nodes.flatMap((node) => node.logged('storage_damaged')),
-    [],
-  );
+
+  await cluster.settled();
+  const backups = new SlowBackups(nodes, BACKUP_MESSAGES);
+  await backups.fillChannels();
+  for (let round = 0; round < BACKUP_ROUNDS; round++) {
+    const directory = temporaryDirectory(t);
+    await backups.take(directory);
+    for (const { id } of nodes) t.match(await verify(join(directory, id)), INTACT, `the backup of ${id} is intact`);
+  }
+  await cluster.check(nodes[0]);
+
+  t.strictSame(await endAll('SIGTERM'), [0, 0, 0], 'no node has failed');
+  for (const node of nodes) {
+    const directory = cluster.directoryOf(node);
+    t.notOk(existsSync(join(directory, 'damaged')), `${node.id} has never replaced its store`);
+    t.match(await verify(directory), INTACT, `the store of ${node.id} is intact`);
+  }
 });
 
 t.test('Durable history: survives a wiped disk that starts first, and flipped bits', async (t) => {
