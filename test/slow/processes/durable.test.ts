@@ -34,7 +34,7 @@ t.test('Durable history: acknowledged publishes survive kill -9 of all nodes, an
   await cluster.start();
   for (let round = 0; round < KILL_ROUNDS; round++) {
     await cluster.underLoad(30 + (round % 7) * 5, async () =>
-      t.strictSame(await endAll('SIGKILL'), ['SIGKILL', 'SIGKILL', 'SIGKILL'], 'no node has exited by itself'),
+      t.strictSame(await endAll('SIGKILL'), ['SIGKILL', 'SIGKILL', 'SIGKILL'], 'no node has exited before the kill'),
     );
     await cluster.start();
     await cluster.check(nodes[round % 3]);

@@ -27,7 +27,7 @@ const SEED = Number(process.env.SEED ?? 1);
 const ROUNDS = 4;
 const WRITES_DURING_BACKUP = 60;
 const WRITES_AFTER_BACKUP = 15;
-/** Two or three batches fill this buffer, so LevelDB also starts compactions by itself. */
+/** Two or three batches fill this buffer, so LevelDB also compacts automatically. */
 const WRITE_BUFFER_BYTES = 524_288;
 
 /** The starts use these settings in turn. */
