@@ -15,7 +15,7 @@ if (unknown !== undefined) {
   console.error(`unknown soak test ${unknown}; expected one of: ${Object.keys(SOAKS).join(', ')}`);
   process.exit(2);
 }
-const DURABLE_SIZES = { KILL_ROUNDS: '25', BACKUP_ROUNDS: '3', BACKUP_MESSAGES: '60000' };
+const DURABLE_SIZES = { KILL_ROUNDS: '50', BACKUP_ROUNDS: '3', BACKUP_MESSAGES: '60000' };
 const options = { stdio: 'inherit', env: { ...DURABLE_SIZES, ...process.env, TAP_TIMEOUT: '0' } };
 const failed = names.filter((name) => spawnSync(process.execPath, [`build/test/${SOAKS[name]}`], options).status !== 0);
 if (failed.length > 0) {
