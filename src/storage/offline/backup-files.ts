@@ -21,7 +21,7 @@ const INCLUDED: readonly string[] = [NAMES.bypassed, NAMES.damaged, NAMES.setAsi
 const EXCLUDED = Object.values<string>(NAMES).filter((name) => !INCLUDED.includes(name));
 
 /** Unknown names are included, so that a backup also has the files of future features. */
-const isIncluded = (name: string): boolean =>
+export const isIncluded = (name: string): boolean =>
   !EXCLUDED.includes(name) && !isIgnoredName(name) && !name.endsWith('.new');
 
 export function writePart(writer: ByteWriter, { path, offset, data }: FilePart): void {
