@@ -39,9 +39,9 @@ export async function readSharedAttachments(
   return new Map(page.map(([key, value]) => [channelOf(key), decodeShared(value)]));
 }
 
-const decodeShared = (value: Buffer): Map<string, Uint8Array> =>
+export const decodeShared = (value: Buffer): Map<string, Uint8Array> =>
   new Map(new ByteReader(value).list((reader) => [reader.text(), reader.bytes()] as const));
-const decodeNames = (value: Buffer): string[] => new ByteReader(value).list((reader) => reader.text());
+export const decodeNames = (value: Buffer): string[] => new ByteReader(value).list((reader) => reader.text());
 
 function required(database: Database, key: Buffer, channel: string): Buffer {
   const value = getRecord(database, key);

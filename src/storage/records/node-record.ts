@@ -22,9 +22,11 @@ export function toNodeRecord(message: protobuf.Message): NodeRecord {
   };
 }
 
+export const decodeNode = (value: Buffer): NodeRecord => toNodeRecord(NODE.decode(new ByteReader(value).bytes()));
+
 export function readNode(database: Database): NodeRecord | null {
   const value = getRecord(database, NODE_KEY);
-  return value === undefined ? null : toNodeRecord(NODE.decode(new ByteReader(value).bytes()));
+  return value === undefined ? null : decodeNode(value);
 }
 
 export function putNode(batch: RecordBatch, node: NodeRecord): void {
