@@ -426,6 +426,17 @@ function storage(root: Command): void {
       (await import('./storage/verify.js')).verifyStorage(given, options, print, printError),
     );
   group
+    .command('repair')
+    .description('write a new data directory with the intact contents of a damaged one, which stays unchanged')
+    .argument('<source>', 'data directory of a stopped node, a backup, or a store in damaged/')
+    .argument('<target>', 'a new or empty directory')
+    .option('--keep-doubtful', 'keep messages even if a lost record may have purged or erased them')
+    .option('--replicas-lost', 'repair a store of a cluster whose other replicas are damaged or lost too')
+    .option('--json', 'print JSON')
+    .action(async (source, target, options) =>
+      (await import('./storage/repair.js')).repairStorage(source, target, options, print, printError),
+    );
+  group
     .command('downgrade')
     .description("convert a stopped node's data directory to the format of an earlier release, before a rollback")
     .argument('<directory>', 'data directory')

@@ -1,5 +1,6 @@
-/** Prints the progress of a backup, downgrade or verification. */
+/** Prints the progress of a backup, downgrade, repair or verification. */
 import { type ProgressReport, throttled, type VerificationListener } from '../../storage/offline/progress.js';
+import type { RepairProgress } from '../../storage/offline/repair/report.js';
 import { formatBytes } from '../output/table.js';
 
 const INTERVAL_MS = 2000;
@@ -11,4 +12,8 @@ export function progressPrinter(print: (text: string) => void): (progress: Progr
 
 export function verificationPrinter(print: (text: string) => void): VerificationListener {
   return throttled(INTERVAL_MS, ({ part, percent }) => print(`${percent}% of the ${part} verified`));
+}
+
+export function repairPrinter(print: (text: string) => void): (progress: RepairProgress) => void {
+  return throttled(INTERVAL_MS, ({ step, percent }) => print(`${percent}% of the records ${step}`));
 }

@@ -32,7 +32,7 @@ export async function verifyStorage(
   if (stores.some(({ damage }) => damage !== null))
     throw new CommandError(
       EXIT.refused,
-      'at its next start, the node moves a damaged store to damaged/ and copies its data from the other nodes; if there are none, restore a backup',
+      'at its next start, the node moves a damaged store to damaged/ and copies its data from the other nodes; if there are none, run lumesh storage repair or restore a backup',
     );
 }
 

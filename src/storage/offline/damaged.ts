@@ -25,15 +25,17 @@ export async function moveDamagedStore(directory: string, reason: string, log: L
   await createDirectory(parent);
   const database = await currentDatabase(directory);
   const movedTo = database === null ? null : await move(directory, database, reason);
-  log.error('the store is damaged; this node continues with an empty one and needs other nodes to restore its data', {
-    event: 'storage_damaged',
-    directory,
-    reason,
-    ...(movedTo === null ? {} : { movedTo }),
-  });
-  const stores: string[] = [];
-  for (const name of (await namesIn(parent)).filter((one) => /^\d{8}T[\d.]+Z$/.test(one)))
-    if ((await namesIn(join(parent, name))).includes(NAMES.database)) stores.push(join(parent, name));
+  const advice = 'if no other node has replicas, stop it and run lumesh storage repair';
+  log.error(
+    `the store is damaged; this node continues with an empty one and needs other nodes to restore its data; ${advice}`,
+    {
+      event: 'storage_damaged',
+      directory,
+      reason,
+      ...(movedTo === null ? {} : { movedTo }),
+    },
+  );
+  const stores = await damagedStoresIn(directory);
   // The store that was just moved is not the last by name if the clock was set back.
   for (const path of stores.filter((one) => one !== movedTo).slice(1, 2 - MAX_DAMAGED_STORES)) {
     log.error(`deleting an earlier damaged store, because only ${MAX_DAMAGED_STORES} are kept; replace this disk`, {
@@ -42,6 +44,15 @@ export async function moveDamagedStore(directory: string, reason: string, log: L
     });
     await removeTree(path);
   }
+}
+
+/** Returns the paths of the stores that were moved aside in a data directory, oldest first. */
+export async function damagedStoresIn(directory: string): Promise<string[]> {
+  const parent = join(directory, NAMES.damaged);
+  const stores: string[] = [];
+  for (const name of (await namesIn(parent)).filter((one) => /^\d{8}T[\d.]+Z$/.test(one)))
+    if ((await namesIn(join(parent, name))).includes(NAMES.database)) stores.push(join(parent, name));
+  return stores;
 }
 
 async function move(directory: string, database: string, reason: string): Promise<string> {

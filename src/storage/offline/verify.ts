@@ -46,11 +46,14 @@ export interface Verification {
   readonly setAsideFiles: readonly string[];
 }
 
+/** The folder in which a repair builds its result. A directory that contains it is incomplete. */
+export const UNFINISHED_REPAIR = 'unfinished-repair';
+
 /** Returns the subdirectories in which the workers of `--workers` keep their stores, or else the directory itself. */
 export async function storesIn(directory: string): Promise<string[]> {
   // `verifyStore` reports why a directory cannot be read.
   const names = await orIfFailed<string[], string[]>(namesIn(directory), []);
-  if (names.includes(NAMES.format)) return [directory];
+  if (names.includes(NAMES.format) || names.includes(UNFINISHED_REPAIR)) return [directory];
   const stores: string[] = [];
   for (const path of names.map((name) => join(directory, name))) if (await looksLikeStore(path)) stores.push(path);
   return stores.length > 0 ? stores : [directory];

@@ -1,0 +1,111 @@
+/** Compares all channels with the totals of the store. See docs/internals/repair.md "The totals as evidence". */
+import { countOffsets, within } from '../../../core/history/durable/model/ranges.js';
+import { retainedEntries } from '../../records/head-record.js';
+import { logSpan, rangeOf } from '../../records/keys.js';
+import { Tally } from '../../records/totals.js';
+import { type FoundChannel, findChannel } from './found-channel.js';
+import type { Inventory } from './inventory.js';
+import { addToTally } from './log-survey.js';
+
+export interface Audit {
+  /** True if the records that the heads account for are exactly those that the totals describe. */
+  readonly isExact: boolean;
+  /** The channel whose head has returned after its deletion, if the totals single it out. */
+  readonly deletedChannel: string | null;
+  readonly heads: number;
+  readonly droppedRecords: number;
+  /** True if the heads list as many entries as the totals count. */
+  readonly countsAgree: boolean;
+  /** The most entries that a log with an outdated head can hold although they were removed. It can be infinite. */
+  readonly slack: number;
+  /** The number of removed entries that are listed by heads which look current. */
+  readonly excess: number;
+  /** The number of retained entries in the logs with trimmed entries, which can account for the excess. */
+  readonly trimmedLogEntries: number;
+}
+
+async function* allChannels(inventory: Inventory): AsyncIterable<FoundChannel> {
+  for await (const head of inventory.catalog.records(rangeOf('head'))) yield findChannel(inventory, head);
+}
+
+export async function auditStore(inventory: Inventory): Promise<Audit> {
+  const { totals, found } = inventory;
+  const vouched = new Tally(inventory.vouched.records, inventory.vouched.checksum);
+  let [heads, entries] = [0, 0];
+  for await (const channel of allChannels(inventory)) {
+    heads++;
+    entries += retainedEntries(channel.record.head);
+    addToTally(vouched, channel.vouched);
+  }
+  const matches = ({ records, checksum }: Tally): boolean =>
+    records === totals?.records && checksum === totals.checksum;
+  const audit: Audit = {
+    isExact: matches(found) || matches(vouched),
+    deletedChannel: null,
+    heads,
+    droppedRecords: inventory.outdatedTotals + found.records - (matches(found) ? found : vouched).records,
+    countsAgree: entries === totals?.entries,
+    slack: Number.POSITIVE_INFINITY,
+    excess: 0,
+    trimmedLogEntries: 0,
+  };
+  return audit.isExact || totals === null ? audit : explainDifference(inventory, audit, vouched);
+}
+
+async function explainDifference(inventory: Inventory, audit: Audit, vouched: Tally): Promise<Audit> {
+  const totals = inventory.totals!;
+  const surplus = vouched.records === totals.records + 1 ? (vouched.checksum - totals.checksum) >>> 0 : null;
+  const anyLog = [logSpan(0).from, logSpan(totals.lastLogId).to] as const;
+  let isBounded = audit.heads >= totals.channels || !inventory.hasLossIn(...anyLog);
+  let [current, outdated, trimmedLogEntries] = [0, inventory.ownerlessEntries, 0];
+  for await (const channel of allChannels(inventory)) {
+    const { name, record, survey } = channel;
+    if (channel.headChecksum === surplus)
+      return {
+        ...audit,
+        isExact: true,
+        deletedChannel: name,
+        heads: audit.heads - 1,
+        droppedRecords: audit.droppedRecords + 1,
+      };
+    if (!isOutdated(channel, audit)) {
+      current += retainedEntries(record.head);
+      if (channel.hasTrimNote) trimmedLogEntries += retainedEntries(record.head);
+    } else if (!channel.isDropped) {
+      const first = firstStoredOffset(channel);
+      outdated += survey.lastOffset - first + 1 - countOffsets(within(record.head.holes, first, survey.lastOffset));
+      isBounded &&= !channel.mayLackChunk;
+    }
+  }
+  const slack = current + outdated - totals.entries;
+  return {
+    ...audit,
+    slack: isBounded && slack >= 0 ? slack : Number.POSITIVE_INFINITY,
+    excess: Math.max(0, current - totals.entries),
+    trimmedLogEntries,
+  };
+}
+
+/** Returns true if the channel had a newer head, or may have had one that changes which messages it has. */
+export function isOutdated(channel: FoundChannel, { isExact, countsAgree }: Audit): boolean {
+  const { record, survey, hasTrimNote } = channel;
+  const { firstOffset, lastOffset } = record.head;
+  if (channel.isDropped) return true;
+  if (isExact) return false;
+  if (survey.lastOffset > lastOffset) return true;
+  const isSwept = survey.missing[0]?.from === firstOffset && !channel.mayLackChunk;
+  if (!countsAgree && (isSwept || (hasTrimNote && !record.isTrimmed))) return true;
+  // An append or a removal would have changed the chunks or left a note.
+  const isConfirmedByLog =
+    firstOffset <= lastOffset && survey.matchesHead && !channel.mayLackChunk && !mayHoldRemoved(channel);
+  return channel.isUncovered && !isConfirmedByLog;
+}
+
+/** Returns false if every chunk of the log certainly holds only retained entries, whatever its newest head said. */
+export const mayHoldRemoved = ({ hasTrimNote, mayLackNote, survey }: FoundChannel): boolean =>
+  hasTrimNote || mayLackNote || survey.uncovered.length > 0;
+
+/** Returns the start of a log with an outdated head. Unless chunks were lost, a gap is the result of a sweep. */
+export function firstStoredOffset({ record: { head }, survey: { missing }, mayLackChunk }: FoundChannel): number {
+  return mayLackChunk || missing.length === 0 ? head.firstOffset : missing.at(-1)!.to + 1;
+}

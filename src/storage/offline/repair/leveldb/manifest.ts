@@ -1,0 +1,44 @@
+/** Reads a LevelDB manifest, which is a log of changes to the list of tables. */
+import { readLogFile } from './log-file.js';
+import { Cursor, userKeyOf } from './version.js';
+
+export interface ListedTable {
+  readonly level: number;
+  readonly smallest: Buffer;
+  readonly largest: Buffer;
+}
+
+export interface Manifest {
+  /** By file number. */
+  readonly tables: Map<number, ListedTable>;
+  /** The write-ahead logs with lower numbers have been converted to tables. */
+  logNumber: number;
+  /** False if the last change is unreadable. A crash can cause that too. */
+  readonly isWhole: boolean;
+}
+
+const TAGS = { comparator: 1, logNumber: 2, compactPointer: 5, deletedFile: 6, newFile: 7 } as const;
+
+/** Returns null if the file is empty, or if a change other than the last one is unreadable. */
+export function readManifest(file: Buffer): Manifest | null {
+  const { records, damage } = readLogFile(file);
+  if (records.length === 0 || damage === 'middle') return null;
+  const manifest: Manifest = { tables: new Map(), logNumber: 0, isWhole: damage === 'none' };
+  for (const record of records) for (const cursor = new Cursor(record); cursor.hasMore; ) applyField(manifest, cursor);
+  return manifest;
+}
+
+function applyField(manifest: Manifest, cursor: Cursor): void {
+  const tag = cursor.number();
+  // Every field begins with a number: a length, a level or the value itself.
+  const first = cursor.number();
+  if (tag === TAGS.comparator) cursor.take(first);
+  else if (tag === TAGS.logNumber) manifest.logNumber = first;
+  else if (tag === TAGS.compactPointer) cursor.take();
+  else if (tag === TAGS.deletedFile) manifest.tables.delete(cursor.number());
+  else if (tag === TAGS.newFile) {
+    const [number] = [cursor.number(), cursor.number()];
+    const [smallest, largest] = [userKeyOf(cursor.take()), userKeyOf(cursor.take())];
+    manifest.tables.set(number, { level: first, smallest, largest });
+  }
+}

@@ -1,0 +1,137 @@
+/** Repairs the stores of a data directory, a backup or a folder of damaged/ into a new data directory. */
+import { chmod, copyFile, lchown, readdir, realpath, stat } from 'node:fs/promises';
+import { basename, dirname, join, relative, sep } from 'node:path';
+import { orIfFailed, StorageError, throwStorageError } from '../../files/errors.js';
+import { createDirectory, namesIn, removeTree, renameSynced, sync, unlessMissing } from '../../files/files.js';
+import { currentDatabase, NAMES, visibleNamesIn } from '../../files/layout.js';
+import { lockReadOnly } from '../../files/lock.js';
+import { isIncluded } from '../backup-files.js';
+import { damagedStoresIn } from '../damaged.js';
+import { UNFINISHED_REPAIR } from '../verify.js';
+import { repairStore } from './repair-store.js';
+import type { RepairOptions, StoreReport } from './report.js';
+import { isEmptyStore } from './successor.js';
+
+/** A directory counts as a complete store only once it has these files. */
+const MOVED_LAST: readonly string[] = [NAMES.format, NAMES.marker];
+
+/** Both paths are absolute. Rejects with a StorageError, and the target then holds no store. */
+export async function repairDirectory(source: string, target: string, options: RepairOptions): Promise<StoreReport[]> {
+  const unfinished = join(target, UNFINISHED_REPAIR);
+  const [result, scratch] = [join(unfinished, 'result'), join(unfinished, 'scratch')];
+  const fail = (store: string) => (error: unknown) =>
+    throwStorageError(`cannot repair ${store}`, String(error).includes(target) ? target : store, error);
+  const stores = await findStores(source).catch(fail(source));
+  await prepareTarget(source, target).catch(fail(source));
+  try {
+    const reports: StoreReport[] = [];
+    for (const store of stores) {
+      const name = relative(source, store);
+      const report = await repairLocked(store, join(result, name), join(scratch, name), options).catch(fail(store));
+      reports.push({ ...report, directory: join(target, name) });
+    }
+    await moveInto(target, result, source).catch(fail(source));
+    return reports;
+  } finally {
+    await orIfFailed(removeTree(unfinished), undefined);
+  }
+}
+
+async function findStores(source: string): Promise<string[]> {
+  const names = await namesIn(source);
+  if (names.includes(NAMES.format) || (await currentDatabase(source)) !== null) return [source];
+  const workers = names.filter((name) => /^worker-\d+$/.test(name));
+  if (workers.length > 0) return workers.map((name) => join(source, name));
+  const hint = basename(source) === NAMES.damaged ? '; name one of the stores in it, or the data directory' : '';
+  throw new StorageError(`it does not exist or holds no lumesh store${hint}`);
+}
+
+/** Returns the data directory in whose damaged/ the store is, or else the store's own directory. */
+async function dataDirectoryOf(store: string): Promise<string> {
+  const parent = dirname(await realpath(store));
+  const isMoved = basename(parent) === NAMES.damaged && (await namesIn(dirname(parent))).includes(NAMES.format);
+  return isMoved ? dirname(parent) : store;
+}
+
+async function prepareTarget(source: string, target: string): Promise<void> {
+  let existing = target;
+  while ((await unlessMissing(stat(existing))) === null) existing = dirname(existing);
+  const input = await realpath(await dataDirectoryOf(source));
+  if (`${await realpath(existing)}${sep}`.startsWith(`${input}${sep}`))
+    throw new StorageError(
+      `the target ${target} is inside ${input}, which a repair never changes; use another directory`,
+    );
+  const names = await visibleNamesIn(target);
+  if (names.includes(UNFINISHED_REPAIR))
+    throw new StorageError(
+      `${target} holds a repair that is running or was interrupted; empty it, or use another directory`,
+    );
+  if (names.length > 0)
+    throw new StorageError(`the target ${target} contains ${JSON.stringify(names[0])}; use a new or empty directory`);
+  await createDirectory(join(target, UNFINISHED_REPAIR));
+}
+
+async function repairLocked(
+  given: string,
+  target: string,
+  scratch: string,
+  options: RepairOptions,
+): Promise<Omit<StoreReport, 'directory'>> {
+  for (const path of [target, scratch]) await createDirectory(path);
+  const directory = await dataDirectoryOf(given);
+  const unlock = await lockReadOnly(directory, join(scratch, 'lock'));
+  try {
+    const damaged = directory === given ? await damagedStoresIn(directory) : [];
+    // A node that finds damage moves its store aside and creates an empty one, which is not what the operator means.
+    const isReplaced = damaged.length > 0 && (await isEmptyStore(directory, join(scratch, NAMES.database)));
+    const store = isReplaced ? damaged.pop()! : given;
+    await copyPermanentFiles(directory, target);
+    const successor = store === directory ? null : directory;
+    const result = await repairStore({ store, successor, target, scratch }, options);
+    const findings = [
+      ...result.findings,
+      ...damaged.map(
+        (path) =>
+          `The result has no messages of the earlier store ${path}. To repair that store, name it as the source.`,
+      ),
+      ...(unlock === null
+        ? [
+            'The directory is read-only and cannot be locked. If a node is using it, stop the node and repeat the repair.',
+          ]
+        : []),
+    ];
+    return { source: store, ...result, findings };
+  } finally {
+    await unlock?.();
+  }
+}
+
+/** Copies the same files as a backup, except the damaged stores, which can hold messages that were purged. */
+async function copyPermanentFiles(from: string, to: string, isTop = true): Promise<void> {
+  for (const entry of await readdir(from, { withFileTypes: true })) {
+    const { name } = entry;
+    if (isTop && (!isIncluded(name) || name === NAMES.damaged || name === 'reason.txt')) continue;
+    const [original, copy] = [join(from, name), join(to, name)];
+    if (entry.isDirectory()) await createDirectory(copy).then(() => copyPermanentFiles(original, copy, false));
+    else if (entry.isFile()) await copyWritable(original, copy);
+  }
+  await sync(to);
+}
+
+/** A copy has the mode of its original, which may be read-only. */
+async function copyWritable(from: string, to: string): Promise<void> {
+  await copyFile(from, to);
+  await chmod(to, (await stat(to)).mode | 0o600);
+  await sync(to);
+}
+
+/** If root runs the repair, the result gets the owner of the source, so that the node can use it. */
+async function moveInto(target: string, result: string, source: string): Promise<void> {
+  const { uid, gid } = await stat(source);
+  if (process.geteuid?.() === 0 && uid !== 0) {
+    const paths = (await readdir(result, { recursive: true })).map((name) => join(result, name));
+    for (const path of [target, ...paths]) await lchown(path, uid, gid);
+  }
+  const names = (await namesIn(result)).sort((a, b) => MOVED_LAST.indexOf(a) - MOVED_LAST.indexOf(b));
+  for (const name of names) await renameSynced(join(result, name), join(target, name));
+}
