@@ -358,7 +358,7 @@ export class LevelStore implements Store {
     if (damage !== null || action === 'read from') markSuspect(this.directory, this.failure.message);
     this.options.log.error(
       damage !== null
-        ? 'stopping because the store is damaged; at its next start, the node verifies the store and replaces it with an empty one'
+        ? 'stopping because the store is damaged; at its next start, the node verifies the store and replaces it with an empty one; if no other node has replicas, run lumesh storage repair'
         : `stopping because a ${action} the data directory failed`,
       { event: 'storage_failed', error: this.failure.message },
     );
