@@ -20,6 +20,8 @@ export interface Audit {
   readonly slack: number;
   /** The number of removed entries that are listed by heads which look current. */
   readonly excess: number;
+  /** The number of entries that the totals count, and for which no log has an offset. */
+  readonly deficit: number;
   /** The number of retained entries in the logs with trimmed entries, which can account for the excess. */
   readonly trimmedLogEntries: number;
 }
@@ -47,6 +49,7 @@ export async function auditStore(inventory: Inventory): Promise<Audit> {
     countsAgree: entries === totals?.entries,
     slack: Number.POSITIVE_INFINITY,
     excess: 0,
+    deficit: 0,
     trimmedLogEntries: 0,
   };
   return audit.isExact || totals === null ? audit : explainDifference(inventory, audit, vouched);
@@ -82,6 +85,7 @@ async function explainDifference(inventory: Inventory, audit: Audit, vouched: Ta
     ...audit,
     slack: isBounded && slack >= 0 ? slack : Number.POSITIVE_INFINITY,
     excess: Math.max(0, current - totals.entries),
+    deficit: isBounded ? Math.max(0, -slack) : 0,
     trimmedLogEntries,
   };
 }

@@ -32,9 +32,10 @@ export class ChunkRuns {
   }
 
   private joinBefore(end: number): void {
-    const { runs, head } = this;
+    const { runs } = this;
+    const { firstOffset, lastOffset } = this.head;
     const overlapStarts = new Set(runs.filter(({ from }, i) => from <= runs[i - 1]?.to).map(({ from }) => from));
-    const partOf = ({ to }: ChunkRun): number => Number(to >= head.firstOffset) + Number(to > head.lastOffset);
+    const partOf = ({ to }: ChunkRun): number => Number(to >= firstOffset) + Number(to > lastOffset);
     this.runs = [];
     for (const [i, run] of runs.entries()) {
       const last = this.runs.at(-1);

@@ -64,6 +64,8 @@ export function findingsOf(evidence: Evidence, options: RepairOptions): string[]
       ? 'The checksum of the store is lost, so the repair could only compare each channel with its own metadata.'
       : 'The result does not match the checksum of the store, so consumers may receive acknowledged messages again.',
   );
+  if (audit.deficit > 0)
+    findings.push(`Messages that were overwritten or lost without a trace: at least ${audit.deficit}.`);
   if (node === null) findings.push('The identity of the node is lost, so the result works only as a single node.');
   if (totals !== null && audit.heads < totals.channels)
     findings.push(`Channels that are lost completely: ${totals.channels - audit.heads}.`);

@@ -130,7 +130,8 @@ async function moveInto(target: string, result: string, source: string): Promise
   const { uid, gid } = await stat(source);
   if (process.geteuid?.() === 0 && uid !== 0) {
     const paths = (await readdir(result, { recursive: true })).map((name) => join(result, name));
-    for (const path of [target, ...paths]) await lchown(path, uid, gid);
+    // Some file systems refuse the change. The node then names the command that corrects the owner.
+    for (const path of [target, ...paths]) await orIfFailed(lchown(path, uid, gid), undefined);
   }
   const names = (await namesIn(result)).sort((a, b) => MOVED_LAST.indexOf(a) - MOVED_LAST.indexOf(b));
   for (const name of names) await renameSynced(join(result, name), join(target, name));
