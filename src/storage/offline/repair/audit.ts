@@ -18,6 +18,8 @@ export interface Audit {
   readonly countsAgree: boolean;
   /** The most entries that a log with an outdated head can hold although they were removed. It can be infinite. */
   readonly slack: number;
+  /** True if removed entries have returned in a log with an outdated head, although no note or loss suggests that. */
+  readonly hasReturnedEntries: boolean;
   /** The number of removed entries that are listed by heads which look current. */
   readonly excess: number;
   /** The number of entries that the totals count, and for which no log has an offset. */
@@ -39,15 +41,20 @@ export async function auditStore(inventory: Inventory): Promise<Audit> {
     entries += retainedEntries(channel.record.head);
     addToTally(vouched, channel.vouched);
   }
-  const matches = ({ records, checksum }: Tally): boolean =>
-    records === totals?.records && checksum === totals.checksum;
+  // A dropped log normally waits for a sweep, but it can also have returned after one.
+  const withoutDropped = new Tally(vouched.records, vouched.checksum);
+  addToTally(vouched, inventory.dropped);
+  const exact = [found, vouched, withoutDropped].find(
+    ({ records, checksum }) => records === totals?.records && checksum === totals.checksum,
+  );
   const audit: Audit = {
-    isExact: matches(found) || matches(vouched),
+    isExact: exact !== undefined,
     deletedChannel: null,
     heads,
-    droppedRecords: inventory.outdatedTotals + found.records - (matches(found) ? found : vouched).records,
+    droppedRecords: inventory.outdatedTotals + found.records - (exact ?? vouched).records,
     countsAgree: entries === totals?.entries,
     slack: Number.POSITIVE_INFINITY,
+    hasReturnedEntries: false,
     excess: 0,
     deficit: 0,
     trimmedLogEntries: 0,
@@ -60,7 +67,7 @@ async function explainDifference(inventory: Inventory, audit: Audit, vouched: Ta
   const surplus = vouched.records === totals.records + 1 ? (vouched.checksum - totals.checksum) >>> 0 : null;
   const anyLog = [logSpan(0).from, logSpan(totals.lastLogId).to] as const;
   let isBounded = audit.heads >= totals.channels || !inventory.hasLossIn(...anyLog);
-  let [current, outdated, trimmedLogEntries] = [0, inventory.ownerlessEntries, 0];
+  let [current, outdated, unsuspected, trimmedLogEntries] = [0, inventory.ownerlessEntries, 0, 0];
   for await (const channel of allChannels(inventory)) {
     const { name, record, survey } = channel;
     if (channel.headChecksum === surplus)
@@ -76,7 +83,9 @@ async function explainDifference(inventory: Inventory, audit: Audit, vouched: Ta
       if (channel.hasTrimNote) trimmedLogEntries += retainedEntries(record.head);
     } else if (!channel.isDropped) {
       const first = firstStoredOffset(channel);
-      outdated += survey.lastOffset - first + 1 - countOffsets(within(record.head.holes, first, survey.lastOffset));
+      const entries = survey.lastOffset - first + 1 - countOffsets(within(record.head.holes, first, survey.lastOffset));
+      outdated += entries;
+      if (!mayHoldRemoved(channel)) unsuspected += entries;
       isBounded &&= !channel.mayLackChunk;
     }
   }
@@ -84,6 +93,7 @@ async function explainDifference(inventory: Inventory, audit: Audit, vouched: Ta
   return {
     ...audit,
     slack: isBounded && slack >= 0 ? slack : Number.POSITIVE_INFINITY,
+    hasReturnedEntries: current + unsuspected > totals.entries,
     excess: Math.max(0, current - totals.entries),
     deficit: isBounded ? Math.max(0, -slack) : 0,
     trimmedLogEntries,

@@ -23,7 +23,7 @@ export interface PlanContext {
   readonly keepDoubtful: boolean;
   /** True if writes to unknown channels were lost. */
   readonly resetsAll: boolean;
-  /** True if a channel without a log may have had one that no head names any more. */
+  /** True if an empty channel may have had a newer log, which no head names any more. */
   readonly resetsEmpty: boolean;
   /** The highest term that a changed head may have, or null if no other node has replicas. */
   readonly replicaTerm: number | null;
@@ -34,7 +34,7 @@ export interface PlanContext {
 export interface ChannelPlan {
   readonly head: Head;
   readonly attachments: ReadonlyMap<string, Uint8Array>;
-  /** The offsets whose entries are copied. Tombstones take the place of the other retained ones. */
+  /** The offsets whose entries are copied. The other retained offsets get tombstones. */
   readonly copied: Ranges;
   /** The offsets whose entries are saved in set-aside/. */
   readonly saved: Ranges;
@@ -73,8 +73,9 @@ export function planChannel(channel: FoundChannel, context: PlanContext): Channe
     if (alignConsumers(draft.attachments, draft.last, gaps)) draft.problems.add('head_outdated');
   const { lost, withheld, saved, attachments } = draft;
   const problems = [...draft.problems];
-  const isReset =
-    context.resetsAll || lost.length + withheld.length > 0 || problems.some((one) => !KEEP_POSITIONS.includes(one));
+  // Only a reset makes an intact replica prevail, so a store with replicas needs one for every problem.
+  const needsReset = (problem: Problem): boolean => context.replicaTerm !== null || !KEEP_POSITIONS.includes(problem);
+  const isReset = context.resetsAll || lost.length + withheld.length > 0 || problems.some(needsReset);
   const head = headOf(channel, draft, isReset ? gaps : null, context);
   const copied = without(without(rangeOf(head.firstOffset, head.lastOffset), head.holes), gaps);
   const erasures = [...survey.erasures, ...(record.head.erasures ?? [])];
@@ -100,7 +101,7 @@ function draftOf(channel: FoundChannel, context: PlanContext): Draft {
   const isEmptied = channel.isDropped || channel.successor === 'purged';
   const first = isEmptied ? last + 1 : outdated ? firstStoredOffset(channel) : head.firstOffset;
   const lost = within(survey.missing, first, last);
-  if (outdated || (context.resetsEmpty && record.logId === 0)) problems.add('head_outdated');
+  if (outdated || (context.resetsEmpty && head.firstOffset > head.lastOffset)) problems.add('head_outdated');
   if (channel.successor !== undefined) problems.add('continued');
   const hasOldEpochs =
     !isExact && record.epochLayout === 'split' && !mayBeOfTerm(epochs?.at(-1)?.epoch ?? '', head.term);
@@ -118,15 +119,15 @@ function draftOf(channel: FoundChannel, context: PlanContext): Draft {
 }
 
 function attachmentsOf(
-  { attachments, record }: FoundChannel,
+  { attachments }: FoundChannel,
   isExact: boolean,
   outdated: boolean,
   problems: Set<Problem>,
 ): Map<string, Uint8Array> {
   const { listed, unlisted, isIncomplete, isUncovered } = attachments;
   if (isExact && !isIncomplete) return new Map(listed);
-  // An attachment that a current head does not list was deleted. A head of revision 0 precedes all attachments.
-  const keepsUnlisted = outdated || isIncomplete || isUncovered || record.head.revision === 0;
+  // An attachment that a current head does not list was deleted.
+  const keepsUnlisted = outdated || isIncomplete || isUncovered;
   if (isIncomplete || (!keepsUnlisted && [...unlisted.keys()].some((name) => !listed.has(name))))
     problems.add('state_lost');
   else if (isUncovered) problems.add('state_outdated');
@@ -137,7 +138,9 @@ function attachmentsOf(
 function withholdRemoved(draft: Draft, channel: FoundChannel, { audit, keepDoubtful }: PlanContext): void {
   const { holes } = channel.record.head;
   const outdated = isOutdated(channel, audit);
-  const isSuspect = outdated ? mayHoldRemoved(channel) : channel.hasTrimNote && audit.excess > 0;
+  const isSuspect = outdated
+    ? audit.hasReturnedEntries || mayHoldRemoved(channel)
+    : channel.hasTrimNote && audit.excess > 0;
   if (!isSuspect || draft.first > draft.last) return;
   draft.problems.add('head_outdated');
   let count = keepDoubtful ? 0 : outdated ? audit.slack : audit.excess;

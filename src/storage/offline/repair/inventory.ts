@@ -24,9 +24,10 @@ import { LogSurveyor } from './log-survey.js';
 const CATALOG_KINDS = ['attachments', 'attachmentNames', 'attachment', 'dropped', 'epochs', 'head', 'trimmed'] as const;
 
 export class Inventory {
-  /** All records that were found, and those of them that belong to the node or to a dropped log. */
+  /** All records that were found, the node record, and the dropped logs with their notes. */
   readonly found = new Tally();
   readonly vouched = new Tally();
+  readonly dropped = new Tally();
   /** The ranges of keys in which versions were lost. */
   readonly losses: KeySpan[] = [];
   /** The newest totals, or null if they are lost. */
@@ -82,7 +83,7 @@ export class Inventory {
     const { key, value } = record;
     if (this.log?.id !== logIdOf(key)) this.beginLog(logIdOf(key));
     const { surveyor, isDropped } = this.log!;
-    if (isDropped) this.vouched.count(footprintOf(value).checksum, 1);
+    if (isDropped) this.dropped.count(footprintOf(value).checksum, 1);
     else if (surveyor !== null) surveyor.add(record);
     else if (isChunkKey(key)) this.ownerlessEntries += new Chunk([key, value]).length;
   }
@@ -91,7 +92,7 @@ export class Inventory {
     const { catalog } = this;
     this.finishLog();
     const [note, owner] = [catalog.get(droppedKey(id)), catalog.note('owner', id)];
-    if (note !== undefined) this.vouched.count(footprintOf(note).checksum, 1);
+    if (note !== undefined) this.dropped.count(footprintOf(note).checksum, 1);
     const isUsed = note === undefined && owner !== undefined;
     const surveyor = isUsed ? new LogSurveyor(decodeHead(catalog.get(headKey(owner))!)) : null;
     this.log = { id, surveyor, isDropped: note !== undefined };

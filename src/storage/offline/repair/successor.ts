@@ -3,6 +3,7 @@ import type { NodeRecord } from '../../../core/history/durable/model/store.js';
 import type { Database } from '../../files/database.js';
 import { StorageError, StoreDamage } from '../../files/errors.js';
 import { removeTree } from '../../files/files.js';
+import { currentDatabase } from '../../files/layout.js';
 import { linkIntoScratch } from '../../files/links.js';
 import { checkBatches } from '../../records/checks.js';
 import { Chunk } from '../../records/chunk.js';
@@ -25,8 +26,9 @@ async function unlessDamaged<T>(directory: string, workingCopy: string, read: Re
   }
 }
 
-/** Returns true if the store in a data directory is intact and has no channels. */
+/** Returns true if the store in a data directory is intact and has no channels, or has not been created yet. */
 export async function isEmptyStore(directory: string, workingCopy: string): Promise<boolean> {
+  if ((await currentDatabase(directory)) === null) return true;
   const totals = await unlessDamaged(directory, workingCopy, async (database, marker, format) =>
     format === 1 ? null : checkBatches(database, marker),
   );

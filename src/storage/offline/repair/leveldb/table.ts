@@ -105,7 +105,7 @@ function* salvagedEntries(table: Buffer, block: Block): Iterable<Entry | null> {
   }
 }
 
-/** Returns the restart points and the end of the entries, or the bounds of the block if those are implausible. */
+/** Returns the restart points and the end of the entries, or the start and end of the block if those are implausible. */
 function restartBounds(table: Buffer, { start, end }: Block): number[] {
   const count = end - start < 4 ? 0 : table.readUInt32LE(end - 4);
   const entriesEnd = end - 4 * (count + 1);

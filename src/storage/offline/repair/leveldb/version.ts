@@ -28,9 +28,7 @@ export function maskedCrc(bytes: Buffer, start: number, end: number): number {
 /** Returns the value if it has the checksum that lumesh appends to each record. */
 export function checked(key: Buffer, value: Buffer): Buffer | 'unreadable' {
   if (value.length < CHECKSUM_BYTES) return 'unreadable';
-  const content = value.subarray(0, -CHECKSUM_BYTES);
-  // Some releases of Node.js return 0 as the checksum of an empty buffer, whatever the initial value is.
-  const checksum = content.length === 0 ? crc32(key) : crc32(content, crc32(key));
+  const checksum = crc32(value.subarray(0, -CHECKSUM_BYTES), crc32(key));
   return checksum === footprintOf(value).checksum ? value : 'unreadable';
 }
 
