@@ -80,7 +80,7 @@ export class Scenario {
     const texts = Array.from({ length: count }, () => `m${++this.count}${'.'.repeat(padding)}`);
     this.published.set(channel, [...(this.published.get(channel) ?? []), ...texts]);
     const { firstOffset = 1, lastOffset = 0 } = this.contents(channel)?.head ?? {};
-    const entries = texts.map((text, i) => ({ ...entry(lastOffset + 1 + i, text), key: text.slice(0, 8) }));
+    const entries = texts.map((text, i) => ({ ...entry(lastOffset + 1 + i, text), key: `key-${text.split('.')[0]}` }));
     const committed = lastOffset + count;
     const fields = { firstOffset: Math.max(firstOffset, committed - size + 1), committed };
     return this.change(channel, [{ kind: 'add', from: lastOffset + 1, entries }], fields);

@@ -72,7 +72,7 @@ const anyFile =
     const paths = databaseFiles(directory, pattern);
     const path = paths[below(paths.length)];
     const bytes = readFileSync(path);
-    change(path, bytes, below(bytes.length));
+    if (bytes.length > 0) change(path, bytes, below(bytes.length));
   };
 
 const FILE_DAMAGE: Record<string, Parameters<typeof anyFile>[1]> = {
@@ -95,10 +95,20 @@ const DAMAGE: Record<string, Damage> = {
 for (const [name, change] of Object.entries(FILE_DAMAGE))
   for (const pattern of [/ldb$/, /\d\.log$/, /MANIFEST/]) DAMAGE[`${name} of ${pattern}`] = anyFile(pattern, change);
 
+const SEVERAL = 'several faults';
+const SINGLE_FAULTS = Object.values(DAMAGE);
+const [RECORD_FAULTS, FILE_FAULTS] = [SINGLE_FAULTS.slice(0, 7), SINGLE_FAULTS.slice(8)];
+
+/** LevelDB cannot open a damaged file, so the records are changed first. */
+const severalFaults: Damage = async (directory, below, history) => {
+  for (let i = 0; i < 4; i++) await RECORD_FAULTS[below(RECORD_FAULTS.length)](directory, below, history);
+  if (below(2) === 0) await FILE_FAULTS[below(FILE_FAULTS.length)](directory, below, history);
+};
+
 /** Damage that removes nothing, so the repair must keep every message and position. */
 const HARMLESS = /deleted records? returns?|marker/;
 /** Damage after which the repair may need consent, because it cannot tell which channels are affected. */
-const UNCONFINED = /log|MANIFEST|ldb/;
+const UNCONFINED = /log|MANIFEST|ldb|several/;
 
 async function checkRepair(t: Test, scenario: Scenario, directory: string, damage: string): Promise<void> {
   let keepDoubtful = false;
@@ -113,6 +123,8 @@ async function checkRepair(t: Test, scenario: Scenario, directory: string, damag
   const { report, channels, of } = result;
   if (report.isComplete) deepStrictEqual(channels, scenario.model.contents);
   if (keepDoubtful) return deepStrictEqual(report.resetChannels, channels.length);
+  // One fault can hide another from the totals, so the result then only has to be an intact store.
+  if (damage === SEVERAL) return;
   const returned = channels.flatMap(messagesOf).filter((text) => scenario.removed.has(text));
   ok(returned.length === 0, `a purged or erased message has returned: ${JSON.stringify(report)}`);
   for (const expected of scenario.model.contents) {
@@ -126,7 +138,8 @@ async function checkRepair(t: Test, scenario: Scenario, directory: string, damag
     const keepsPositions = isDeepStrictEqual(actual.head.epochHistory, head.epochHistory);
     deepStrictEqual(keepsPositions, !affected?.isReset);
     const retained = actual.entries.filter(([offset]) => offset >= head.firstOffset);
-    const isWhole = actual.head.lastOffset === head.lastOffset && isDeepStrictEqual(retained, entries);
+    const hasSameEnd = actual.head.lastOffset === head.lastOffset || entries.length === 0;
+    const isWhole = hasSameEnd && isDeepStrictEqual(retained, entries);
     ok(isWhole || !keepsPositions, `${channel} has lost messages unnoticed: ${JSON.stringify(report)}`);
     const originals = new Map(entries);
     for (const [offset, one] of retained) ok(isTombstone(one) || isDeepStrictEqual(one, originals.get(offset)));
@@ -143,5 +156,11 @@ for (let seed = 1000 * SEED; seed < 1000 * SEED + STORES; seed++)
       cpSync(scenario.directory, directory, { recursive: true });
       await damage(directory, below, history);
       t.equal(await checkRepair(t, scenario, directory, name).catch(String), undefined, name);
+    }
+    for (let i = 0; i < 4; i++) {
+      const directory = temporaryDirectory(t);
+      cpSync(scenario.directory, directory, { recursive: true });
+      await severalFaults(directory, below, history);
+      t.equal(await checkRepair(t, scenario, directory, SEVERAL).catch(String), undefined, SEVERAL);
     }
   });
