@@ -181,7 +181,7 @@ groups:
         expr: lumesh_storage_damaged > 0
         for: 1m
         annotations:
-          summary: "{{ or $labels.pod $labels.instance }} found a damaged store at startup"
+          summary: "{{ or $labels.pod $labels.instance }} found a damaged store at startup; if no other node has replicas, stop it and run lumesh storage repair"
       - alert: LumeshInternalError
         # increase() cannot see what a node counted before its first scrape, so the second condition covers a new process.
         expr: |
