@@ -1,6 +1,5 @@
 /** Makes LevelDB 1.20 end a table between two versions of a record, and then compact only that table. */
 import { ok } from 'node:assert';
-import { isPatched } from '../../../src/storage/files/database.js';
 import { type Records, tamper } from './scenario.js';
 
 const [TABLE_BYTES, BLOCK_BYTES] = [2_097_152, 32_768];
@@ -40,7 +39,8 @@ export async function compactFaultily(directory: string, later: Records, key: Bu
     await database.compactRange(first, large);
     for (const one of [first, large, small]) await database.del(one);
     hasBug = database.getSync(key)?.equals(earlierValue) ?? false;
-    ok(hasBug || isPatched(database), 'LevelDB returns the earlier version');
+    const isPatched = database.getProperty('leveldb.lookup-compaction') === 'off';
+    ok(hasBug || isPatched, 'LevelDB returns the earlier version');
   });
   return hasBug;
 }

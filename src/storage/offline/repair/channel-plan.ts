@@ -223,8 +223,8 @@ function headOf(channel: FoundChannel, draft: Draft, gaps: Ranges | null, contex
   return {
     ...reset,
     term: Math.min(head.term, replicaTerm),
-    firstOffset: draft.first,
-    holes: union(holes, gaps),
+    // A higher first offset would make the other replicas delete their older entries.
+    holes: union(rangeOf(head.firstOffset, draft.first - 1), union(holes, gaps)),
     committed: Math.max(head.committed, draft.first - 1, gaps.at(-1)?.to ?? 0),
   };
 }

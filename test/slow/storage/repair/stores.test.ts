@@ -13,9 +13,13 @@ import {
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
+import { ChannelHandle, HeadSource } from '../../../../src/storage/log/channel-handle.js';
+import { ChannelUpdate } from '../../../../src/storage/log/channel-update.js';
 import { repairDirectory } from '../../../../src/storage/offline/repair/repair-directory.js';
 import { storesIn, verifyStore } from '../../../../src/storage/offline/verify.js';
+import { checkBatches } from '../../../../src/storage/records/checks.js';
 import { attachmentsKey, chunkKey, epochsKey, headKey, NODE_KEY } from '../../../../src/storage/records/keys.js';
+import { RecordBatch } from '../../../../src/storage/records/record-batch.js';
 import { compactFaultily, recordsOf } from '../../../storage/repair/faulty-compaction.js';
 import { databaseFiles, flipIn, nodeWith, repair, Scenario, tamper } from '../../../storage/repair/scenario.js';
 import { entry, holdsText, open, reopen, write } from '../../../storage/stores.js';
@@ -69,11 +73,14 @@ t.test(
     for (let i = 0; i < 2; i++) await scenario.publish('a');
     await scenario.store.close();
     if (!(await compactFaultily(directory, await recordsOf(scenario.directory), headKey('a')))) return;
-    const store = await open(directory);
-    const stored = store.open('a');
-    const operations = [{ kind: 'add', from: 2, entries: [entry(2, 'overwrites m2')] }] as const;
-    await write(store, { changes: [{ stored, operations, head: { ...stored.head!, lastOffset: 2 } }] });
-    await store.close();
+    await tamper(directory, async (database) => {
+      const batch = new RecordBatch(database, await checkBatches(database, 0));
+      const handle = new ChannelHandle('a', new HeadSource(database));
+      const update = new ChannelUpdate(batch, handle);
+      update.add(2, [entry(2, 'overwrites m2')]);
+      update.finish({ ...handle.head!, lastOffset: 2 });
+      await batch.write();
+    });
     t.match((await verifyStore(directory)).damage, /^the database /);
     const { report, messages } = await repair(t, directory);
     t.match(report.affected, [{ channel: 'a', isReset: true, problems: ['head_outdated'] }]);
@@ -224,6 +231,13 @@ t.test('Repair: resets a replica that has lost its consumers, so that an intact 
   await scenario.lose(attachmentsKey('a'));
   const { report } = await repair(t, scenario.directory, { replicasLost: true });
   t.match(report.affected, [{ channel: 'a', problems: ['state_lost'], isReset: true }]);
+});
+
+t.test('Repair: does not raise the first offset of a replica, which other replicas would follow', async (t) => {
+  const scenario = await twoChannels(t, nodeWith(['a', 'b']));
+  await scenario.lose(chunkKey(1, 1), headKey('b'));
+  const { of } = await repair(t, scenario.directory, { replicasLost: true });
+  t.match(of('a').head, { firstOffset: 1, holes: [{ from: 1, to: 1 }] });
 });
 
 t.test('Repair: refuses a source in use, and a target that is not empty or is inside the source', async (t) => {
