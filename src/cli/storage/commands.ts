@@ -116,9 +116,6 @@ function problemsOf({ node, state, storage }: StorageReport): string[] {
     ...full.map((name) => `The disk of ${name} is nearly full, so its channels refuse publishes.`),
     ...warnings.map(({ text }) => `Warning: ${text}.`),
     ...(state === 'transferring' ? [progressOf(node, storage)] : []),
-    ...(obstacle?.reason === 'damaged'
-      ? ['If no other node has the data, stop the node and run `lumesh storage repair` to recover its damaged store.']
-      : []),
     ...(wasDamaged
       ? [`${node} found a damaged store at startup and moved it to damaged/ in its data directory; check its disk.`]
       : []),

@@ -96,7 +96,7 @@ export function obstacleOf(reason: RosterObstacle['reason'], nodes: readonly str
   const forget = 'if a disk is permanently lost, run `lumesh storage forget NODE`';
   const texts: Record<RosterObstacle['reason'], string> = {
     bootstrap: `a new cluster needs ${detail} nodes with empty disks (storage.bootstrap), but has only ${names}; start the others, or set storage.bootstrap to 1 for a single node`,
-    damaged: `the store of ${names} was damaged and no other node has data; start the other nodes, restore a backup, or run \`lumesh storage forget NODE\` to start empty`,
+    damaged: `the store of ${names} was damaged and no other node has data; start the other nodes, stop this node and run \`lumesh storage repair\`, restore a backup, or run \`lumesh storage forget NODE\` to start empty`,
     cold_start: `waiting up to ${detail} s (storage.coldStartSeconds) for ${names} to restart`,
     majority: `a majority of the disks is required, and those of ${names} are missing; start these nodes, or ${forget}`,
     members: `at least ${detail} nodes that are not shutting down are required to store replicas; start another node`,
