@@ -2,9 +2,10 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import protobuf from 'protobufjs';
-import { maskedCrc32c } from '../../src/storage/files/crc32c.js';
 import { type Database, openDatabase, tablesOf } from '../../src/storage/files/database.js';
-import { initialTablesOf } from '../../src/storage/files/log-format.js';
+import { maskedCrc32c } from '../../src/storage/files/leveldb/crc32c.js';
+import { Cursor } from '../../src/storage/files/leveldb/cursor.js';
+import { readLogFile } from '../../src/storage/files/leveldb/log-file.js';
 import { FIRST_KEY, LAST_KEY } from '../../src/storage/records/keys.js';
 
 /** Returns true if a table that the database uses has this text. An iterator can keep other tables on the disk. */
@@ -26,21 +27,27 @@ export const operationsOf = (records: Record<string, string | Buffer | null>) =>
 export async function addTables(path: string, tables: readonly (readonly [level: number, records: object])[]) {
   const database = await openDatabase(path, { createIfMissing: true });
   await database.compact(FIRST_KEY, LAST_KEY);
-  const placements = new Map(tablesOf(database).map(({ name, bytes }) => [name, { level: 6, bytes }]));
+  const numbers = () => tablesOf(database).map(({ name }) => Number.parseInt(name, 10));
+  const levels = new Map(numbers().map((number) => [number, 6]));
   for (const [level, records] of tables) {
     await database.batch(operationsOf(records));
     await database.compact(FIRST_KEY, FIRST_KEY);
-    const { name, bytes } = tablesOf(database).find((one) => !placements.has(one.name));
-    placements.set(name, { level, bytes });
+    levels.set(Math.max(...numbers()), level);
   }
   await database.close();
   await (await openDatabase(path)).close();
   const manifest = join(path, readFileSync(join(path, 'CURRENT'), 'latin1').trim());
   const edit = protobuf.Writer.create();
-  for (const { name, level, first, last } of initialTablesOf(readFileSync(manifest))) {
-    const [number, placement] = [Number.parseInt(name, 10), placements.get(name)];
-    edit.uint32(6).uint32(level).uint32(number);
-    edit.uint32(7).uint32(placement.level).uint32(number).uint32(placement.bytes).bytes(first).bytes(last);
+  for (const cursor = new Cursor(readLogFile(readFileSync(manifest)).records[0]); cursor.hasMore; ) {
+    // The first record has the name of the comparator (tag 1), compaction pointers (5) and tables (7).
+    const tag = cursor.number();
+    const level = tag === 1 ? 0 : cursor.number();
+    if (tag !== 7) cursor.take();
+    else {
+      const [number, bytes, first, last] = [cursor.number(), cursor.number(), cursor.take(), cursor.take()];
+      edit.uint32(6).uint32(level).uint32(number);
+      edit.uint32(7).uint32(levels.get(number)).uint32(number).uint32(bytes).bytes(first).bytes(last);
+    }
   }
   const record = Buffer.concat([Buffer.of(0, 0, 0, 0, 0, 0, 1), edit.finish()]);
   record.writeUInt16LE(record.length - 7, 4);

@@ -3,6 +3,7 @@ import { mkdir, readFile, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isSafeForFopen } from '../../runtime/platform.js';
 import { Database } from './level.js';
+import { fileName } from './leveldb/manifest.js';
 
 export type { Database };
 
@@ -81,7 +82,7 @@ export function tablesOf(database: Database): Table[] {
     .slice(1);
   return levels.flatMap((text, level) =>
     [...text.matchAll(/^ (\d+):(\d+)\['(.*?)' @ \d+ : \d \.\. /gm)].map(([, number, bytes, key]) => ({
-      name: `${number.padStart(6, '0')}.ldb`,
+      name: fileName(Number(number), 'ldb'),
       level,
       bytes: Number(bytes),
       firstKey: Buffer.from(

@@ -1,6 +1,6 @@
 /** File operations that survive a power loss, and small text files with a checksum. */
 import { unlinkSync } from 'node:fs';
-import { mkdir, mkdtemp, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
+import { type FileHandle, mkdir, mkdtemp, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -69,6 +69,14 @@ export function unlessMissing<T>(operation: Promise<T>): Promise<T | null> {
 /** Returns the sorted names in a directory, or an empty list if it does not exist. */
 export async function namesIn(path: string): Promise<string[]> {
   return ((await unlessMissing(readdir(path))) ?? []).sort();
+}
+
+/** Reads from `start` until the buffer is full or the file ends, and returns the filled part of the buffer. */
+export async function readInto(file: FileHandle, buffer: Buffer, start = 0): Promise<Buffer> {
+  let length = 0;
+  for (let bytesRead = -1; bytesRead !== 0 && length < buffer.length; length += bytesRead)
+    ({ bytesRead } = await file.read(buffer, length, buffer.length - length, start + length));
+  return buffer.subarray(0, length);
 }
 
 /** Writes a file, or appends to it if `flag` is `a`, and syncs its contents but not its directory entry. */

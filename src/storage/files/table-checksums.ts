@@ -3,20 +3,25 @@
  * process when it parses a damaged block, so the store verifies the tables itself.
  */
 import { StoreDamage } from './errors.js';
-import { type BlockHandle, entriesOf, readBlock, readerOf, readFooter, readHandle } from './table-format.js';
+import {
+  type BlockHandle,
+  endsWithFooter,
+  entriesOf,
+  isIntactBlock,
+  readFooter,
+  readHandle,
+} from './leveldb/blocks.js';
+import { Cursor } from './leveldb/cursor.js';
 
 export const damagedTable = (name: string): StoreDamage => new StoreDamage(`the table ${name} has a bad checksum`);
 
 /** Throws StoreDamage if the table is damaged. */
 export function checkTable(name: string, table: Buffer): void {
-  const footer = readFooter(table);
-  if (footer === null || !isIntactIndex(table, footer.filters) || !isIntactIndex(table, footer.records))
+  if (!endsWithFooter(table) || !Object.values(readFooter(table)).every((index) => hasIntactBlocks(table, index)))
     throw damagedTable(name);
 }
 
 /** Checks an index block and the blocks that it locates. */
-function isIntactIndex(table: Buffer, handle: BlockHandle): boolean {
-  const index = readBlock(table, handle);
-  if (index === null) return false;
-  return [...entriesOf(index)].every(([, value]) => readBlock(table, readHandle(readerOf(value))) !== null);
-}
+const hasIntactBlocks = (table: Buffer, index: BlockHandle): boolean =>
+  isIntactBlock(table, index) &&
+  [...entriesOf(table, index)].every(([, handle]) => isIntactBlock(table, readHandle(new Cursor(handle))));

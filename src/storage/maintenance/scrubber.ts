@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Database, tablesOf } from '../files/database.js';
 import { StoreDamage } from '../files/errors.js';
-import { unlessMissing } from '../files/files.js';
+import { readInto, unlessMissing } from '../files/files.js';
 import { checkTable } from '../files/table-checksums.js';
 import type { Committer } from '../log/committer.js';
 import type { ReadQueue } from '../log/read-queue.js';
@@ -38,7 +38,7 @@ export class Scrubber {
     for (const { name } of tables) {
       if (this.committer.isStopped) return;
       const startedAt = performance.now();
-      const bytes = await this.reads.run(() => unlessMissing(readInto(buffer, join(this.database.location, name))));
+      const bytes = await this.reads.run(() => unlessMissing(readTable(buffer, join(this.database.location, name))));
       if (bytes !== null) checkTable(name, bytes);
       else gone.add(name);
       await pause(startedAt, TABLE_PAUSE);
@@ -80,16 +80,9 @@ export class Scrubber {
 }
 
 /** Reads as much of a file as fits, and returns that part of the buffer. */
-async function readInto(buffer: Buffer, path: string): Promise<Buffer> {
+async function readTable(buffer: Buffer, path: string): Promise<Buffer> {
   const file = await open(path);
-  try {
-    let length = 0;
-    for (let bytesRead = -1; bytesRead !== 0 && length < buffer.length; length += bytesRead)
-      ({ bytesRead } = await file.read(buffer, length, buffer.length - length, length));
-    return buffer.subarray(0, length);
-  } finally {
-    await file.close();
-  }
+  return readInto(file, buffer).finally(() => file.close());
 }
 
 const pause = (startedAt: number, factor: number): Promise<void> =>

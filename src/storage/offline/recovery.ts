@@ -4,6 +4,7 @@
  */
 import { copyFile, mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { invariant } from '../../errors.js';
 import { type Database, openDatabase, readDiagnostics } from '../files/database.js';
 import { damageOf, isExpected, StorageError, StoreDamage } from '../files/errors.js';
 import {
@@ -16,11 +17,11 @@ import {
   syncFiles,
 } from '../files/files.js';
 import { currentDatabase, NAMES, readFormat, readMarker } from '../files/layout.js';
+import { type ListedTable, readManifest } from '../files/leveldb/manifest.js';
+import type { StoredVersion } from '../files/leveldb/version.js';
 import { linkIntoScratch, linkOrCopy, supportsHardLinks } from '../files/links.js';
-import { initialTablesOf, type ManifestTable } from '../files/log-format.js';
 import { isMarkedSynced } from '../files/marks.js';
 import { checkTable } from '../files/table-checksums.js';
-import type { Version } from '../files/table-format.js';
 import type { VerificationListener } from './progress.js';
 import { findSplitVersions, rewriteVersions } from './split-versions.js';
 
@@ -140,7 +141,7 @@ export async function* checkedTables(
 }
 
 /** Returns the versions that must be written again before the copy is used. */
-async function createWorkingCopy(original: string, options: RecoveryOptions): Promise<Version[]> {
+async function createWorkingCopy(original: string, options: RecoveryOptions): Promise<StoredVersion[]> {
   const { workingCopy, link, checkTables, onProgress } = options;
   const names = await namesIn(original);
   const live = await liveTables(original, names, workingCopy);
@@ -161,14 +162,16 @@ async function createWorkingCopy(original: string, options: RecoveryOptions): Pr
  * be verified, and must not be linked because LevelDB can reuse their names. To find them, LevelDB opens the manifest
  * with empty files in place of the tables. It then writes a new manifest, which begins with their list.
  */
-async function liveTables(original: string, names: readonly string[], scratch: string): Promise<ManifestTable[]> {
+async function liveTables(original: string, names: readonly string[], scratch: string): Promise<ListedTable[]> {
   await copyManifest(original, names, scratch);
   const empty = join(scratch, 'empty');
   await writeFile(empty, '');
   for (const name of names) if (TABLE_NAME.test(name)) await linkOrCopy(empty, join(scratch, name));
   await (await openDatabase(scratch)).close();
   const current = await readFile(join(scratch, 'CURRENT'), 'latin1');
-  return initialTablesOf(await readFile(join(scratch, current.trimEnd())));
+  const manifest = readManifest(await readFile(join(scratch, current.trimEnd())), 1);
+  invariant(manifest !== null, 'a manifest that LevelDB has just written is readable');
+  return [...manifest.tables.values()];
 }
 
 /** Creates the directory `to` with nothing but a copy of the current manifest. */

@@ -8,41 +8,51 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Database } from '../files/database.js';
-import { StoreDamage } from '../files/errors.js';
-import { type ManifestTable, versionsInLog } from '../files/log-format.js';
-import { sequenceOf, untaggedKey, type Version } from '../files/table-format.js';
-import { findInTable } from '../files/table-lookup.js';
+import { readLogFile, versionsOfBatch } from '../files/leveldb/log-file.js';
+import type { ListedTable } from '../files/leveldb/manifest.js';
+import { findInTable } from '../files/leveldb/table-lookup.js';
+import type { StoredVersion } from '../files/leveldb/version.js';
 
-/** The newest version of the key is at risk if it is at this level or a deeper one. */
-interface Split {
-  readonly key: Buffer;
-  readonly level: number;
-}
+const LEVELS = 7;
 
 const textOf = (key: Buffer): string => key.toString('latin1');
 
-/** Returns the current versions that have to be written again. `logs` names the write-ahead logs in the `database` folder. */
+/**
+ * Returns the current versions that have to be written again. `tables` is sorted by level and then by key, and `logs` names the
+ * write-ahead logs in the `database` folder.
+ *
+ * The second half of a split begins with the older version. The newer one is in the table before it, or in a deeper level if
+ * LevelDB has already compacted that table. The tables of level 0 are always compacted together.
+ */
 export async function findSplitVersions(
   database: string,
-  tables: readonly ManifestTable[],
+  tables: readonly ListedTable[],
   logs: readonly string[],
-): Promise<Version[]> {
-  const splits = splitsOf(tables);
-  const logged = new Map<string, bigint>();
-  for (const name of splits.size > 0 ? logs : [])
-    for (const { key, sequence } of versionsInLog(await readFile(join(database, name))))
-      if (splits.has(textOf(key)) && sequence > (logged.get(textOf(key)) ?? 0n)) logged.set(textOf(key), sequence);
-  const atRisk: Version[] = [];
-  for (const [text, split] of splits) {
-    const { version, level } = await findNewest(database, tables, split.key);
-    // A newer version in a log or above the split already protects its record.
-    if (level >= split.level && version.sequence >= (logged.get(text) ?? 0n)) atRisk.push(version);
+): Promise<StoredVersion[]> {
+  const levels = Array.from({ length: LEVELS }, (_, level) => tables.filter((table) => table.level === level));
+  const atRisk = new Map<string, StoredVersion>();
+  for (const table of tables.filter(({ level }) => level > 0)) {
+    const key = table.smallest;
+    const others = levels.slice(table.level).flatMap((level) => tablesWith(key, level));
+    const newest = await findNewest(
+      database,
+      key,
+      others.filter((other) => other !== table),
+    );
+    if (newest === null || newest.sequence < table.firstSequence) continue;
+    // A newer version above the split already protects its record.
+    const above = [...levels[0], ...levels.slice(1, table.level).flatMap((level) => tablesWith(key, level))];
+    if (((await findNewest(database, key, above))?.sequence ?? 0) < newest.sequence) atRisk.set(textOf(key), newest);
   }
-  return atRisk;
+  // So does one in a log. A log can be obsolete, so its versions are not always newer.
+  for (const name of atRisk.size > 0 ? logs : [])
+    for (const { key, sequence } of readLogFile(await readFile(join(database, name))).records.flatMap(versionsOfBatch))
+      if (sequence > (atRisk.get(textOf(key))?.sequence ?? sequence)) atRisk.delete(textOf(key));
+  return [...atRisk.values()];
 }
 
 /** The write changes neither the records nor the totals. */
-export function rewriteVersions(database: Database, versions: readonly Version[]): Promise<void> {
+export function rewriteVersions(database: Database, versions: readonly StoredVersion[]): Promise<void> {
   const batch = database.batch();
   for (const { key, value } of versions)
     if (value === null) batch.del(key);
@@ -50,40 +60,24 @@ export function rewriteVersions(database: Database, versions: readonly Version[]
   return database.writeBatch(batch, true);
 }
 
-/**
- * Finds the tables that begin with an older version of the key with which another table ends. That table is at the same level,
- * unless LevelDB has already moved it down. The tables of level 0 are always compacted together.
- */
-function splitsOf(tables: readonly ManifestTable[]): Map<string, Split> {
-  const byLastKey = new Map<string, ManifestTable[]>();
-  for (const table of tables) {
-    const text = textOf(untaggedKey(table.last));
-    byLastKey.set(text, [...(byLastKey.get(text) ?? []), table]);
+/** Returns the tables of a sorted level whose range includes the key. Only a split gives more than one. */
+function tablesWith(key: Buffer, level: readonly ListedTable[]): ListedTable[] {
+  let start = 0;
+  for (let limit = level.length; start < limit; ) {
+    const middle = (start + limit) >>> 1;
+    if (level[middle].largest.compare(key) < 0) start = middle + 1;
+    else limit = middle;
   }
-  const splits = new Map<string, Split>();
-  for (const { level, first } of tables) {
-    const key = untaggedKey(first);
-    const isNewer = (other: ManifestTable): boolean =>
-      other.level >= level && sequenceOf(other.last) > sequenceOf(first);
-    // The manifest lists the tables by level, so this keeps the highest split of a key.
-    if (level > 0 && !splits.has(textOf(key)) && byLastKey.get(textOf(key))?.some(isNewer))
-      splits.set(textOf(key), { key, level });
-  }
-  return splits;
+  let end = start;
+  while (end < level.length && level[end].smallest.compare(key) <= 0) end++;
+  return level.slice(start, end);
 }
 
 async function findNewest(
   database: string,
-  tables: readonly ManifestTable[],
   key: Buffer,
-): Promise<{ version: Version; level: number }> {
-  let newest: { version: Version; level: number } | null = null;
-  for (const { name, level, first, last } of tables) {
-    if (untaggedKey(first).compare(key) > 0 || untaggedKey(last).compare(key) < 0) continue;
-    const version = await findInTable(join(database, name), key);
-    if (version !== null && (newest === null || version.sequence > newest.version.sequence))
-      newest = { version, level };
-  }
-  if (newest === null) throw new StoreDamage(`record ${key.toString('hex', 0, 64)} is missing from its table`);
-  return newest;
+  tables: readonly ListedTable[],
+): Promise<StoredVersion | null> {
+  const versions = await Promise.all(tables.map(({ name }) => findInTable(join(database, name), key)));
+  return versions.reduce((newest, one) => ((one?.sequence ?? 0) > (newest?.sequence ?? 0) ? one : newest), null);
 }

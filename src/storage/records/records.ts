@@ -40,10 +40,12 @@ export const footprintOf = (value: Buffer): Footprint => ({
 /** Returns the footprint of a record whose value is only its checksum. */
 export const emptyFootprintOf = (key: Buffer): Footprint => ({ checksum: crc32(key), length: CHECKSUM_BYTES });
 
+export const isIntactRecord = (key: Buffer, value: Buffer): boolean =>
+  value.length >= CHECKSUM_BYTES && crc32(value, crc32(key)) === RESIDUE;
+
 /** Throws StoreDamage if the key or the value was altered. */
 function verifyRecord(key: Buffer, value: Buffer): void {
-  if (value.length < CHECKSUM_BYTES || crc32(value, crc32(key)) !== RESIDUE)
-    throw new StoreDamage(`record ${key.toString('hex', 0, 64)} has a bad checksum`);
+  if (!isIntactRecord(key, value)) throw new StoreDamage(`record ${key.toString('hex', 0, 64)} has a bad checksum`);
 }
 
 /** Blocks the event loop if the record is not in the page cache. */

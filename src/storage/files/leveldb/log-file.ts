@@ -1,5 +1,7 @@
 /** Reads LevelDB's log format, which write-ahead logs and manifests share. A record is split at each 32 KiB boundary. */
-import { Cursor, checked, maskedCrc, PUT, type Version } from './version.js';
+import { maskedCrc32c } from './crc32c.js';
+import { Cursor } from './cursor.js';
+import { PUT, type StoredVersion } from './version.js';
 
 export interface LogFile {
   readonly records: readonly Buffer[];
@@ -39,7 +41,7 @@ function* fragmentsOf(file: Buffer): Iterable<{ type: number; data: Buffer } | n
     let at = block;
     while (at + HEADER_BYTES <= blockEnd) {
       const end = at + HEADER_BYTES + file.readUInt16LE(at + 4);
-      const isIntact = end <= blockEnd && maskedCrc(file, at + 6, end) === file.readUInt32LE(at);
+      const isIntact = end <= blockEnd && maskedCrc32c(file, at + 6, end) === file.readUInt32LE(at);
       yield isIntact ? { type: file[at + 6], data: file.subarray(at + HEADER_BYTES, end) } : null;
       at = end;
     }
@@ -48,12 +50,12 @@ function* fragmentsOf(file: Buffer): Iterable<{ type: number; data: Buffer } | n
 }
 
 /** Returns the writes in one record of a write-ahead log. */
-export function versionsOfBatch(batch: Buffer): (Version & { readonly sequence: number })[] {
-  const versions: (Version & { sequence: number })[] = [];
+export function versionsOfBatch(batch: Buffer): StoredVersion[] {
+  const versions: StoredVersion[] = [];
   for (const cursor = new Cursor(batch, BATCH_HEADER_BYTES); cursor.hasMore; ) {
     const [type, key] = [cursor.number(), cursor.take()];
-    const value = type === PUT ? checked(key, cursor.take()) : 'deleted';
-    versions.push({ key, sequence: batch.readUIntLE(0, 6) + versions.length, value, followsGap: false });
+    const value = type === PUT ? cursor.take() : null;
+    versions.push({ key, sequence: batch.readUIntLE(0, 6) + versions.length, value });
   }
   return versions;
 }

@@ -1,11 +1,15 @@
 /** Reads a LevelDB manifest, which is a log of changes to the list of tables. */
+import { Cursor } from './cursor.js';
 import { readLogFile } from './log-file.js';
-import { Cursor, userKeyOf } from './version.js';
+import { sequenceOf, userKeyOf } from './version.js';
 
 export interface ListedTable {
+  readonly name: string;
   readonly level: number;
   readonly smallest: Buffer;
   readonly largest: Buffer;
+  /** The sequence number of the table's first entry. */
+  readonly firstSequence: number;
 }
 
 export interface Manifest {
@@ -19,12 +23,19 @@ export interface Manifest {
 
 const TAGS = { comparator: 1, logNumber: 2, compactPointer: 5, deletedFile: 6, newFile: 7 } as const;
 
-/** Returns null if the file is empty, or if a change other than the last one is unreadable. */
-export function readManifest(file: Buffer): Manifest | null {
+export const fileName = (number: number, extension: string): string =>
+  `${String(number).padStart(6, '0')}.${extension}`;
+
+/**
+ * Applies up to `maxRecords` records. The first one lists the tables that LevelDB found when it opened the database, by level
+ * and then by key. Returns null if the file is empty, or if a change other than the last one is unreadable.
+ */
+export function readManifest(file: Buffer, maxRecords?: number): Manifest | null {
   const { records, damage } = readLogFile(file);
   if (records.length === 0 || damage === 'middle') return null;
   const manifest: Manifest = { tables: new Map(), logNumber: 0, isWhole: damage === 'none' };
-  for (const record of records) for (const cursor = new Cursor(record); cursor.hasMore; ) applyField(manifest, cursor);
+  for (const record of records.slice(0, maxRecords))
+    for (const cursor = new Cursor(record); cursor.hasMore; ) applyField(manifest, cursor);
   return manifest;
 }
 
@@ -38,7 +49,8 @@ function applyField(manifest: Manifest, cursor: Cursor): void {
   else if (tag === TAGS.deletedFile) manifest.tables.delete(cursor.number());
   else if (tag === TAGS.newFile) {
     const [number] = [cursor.number(), cursor.number()];
-    const [smallest, largest] = [userKeyOf(cursor.take()), userKeyOf(cursor.take())];
-    manifest.tables.set(number, { level: first, smallest, largest });
+    const [firstKey, lastKey] = [cursor.take(), cursor.take()];
+    const keys = { smallest: userKeyOf(firstKey), largest: userKeyOf(lastKey), firstSequence: sequenceOf(firstKey) };
+    manifest.tables.set(number, { name: fileName(number, 'ldb'), level: first, ...keys });
   }
 }

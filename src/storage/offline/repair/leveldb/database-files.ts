@@ -3,11 +3,11 @@ import { readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { namesIn, unlessMissing } from '../../../files/files.js';
+import { readLogFile, versionsOfBatch } from '../../../files/leveldb/log-file.js';
+import { fileName, type ListedTable, type Manifest, readManifest } from '../../../files/leveldb/manifest.js';
 import { FIRST_KEY, LAST_KEY } from '../../../records/keys.js';
-import { readLogFile, versionsOfBatch } from './log-file.js';
-import { type ListedTable, type Manifest, readManifest } from './manifest.js';
 import { versionsOfTable } from './table.js';
-import type { Version } from './version.js';
+import { checkedValueOf, type Version } from './version.js';
 
 /** A table, or all write-ahead logs together. */
 export interface Source {
@@ -32,7 +32,6 @@ const UNLISTED_RANK = 100;
 
 const numbersOf = (names: readonly string[], extension: string): number[] =>
   names.flatMap((name) => (new RegExp(`^\\d+\\.${extension}$`).test(name) ? [Number.parseInt(name, 10)] : []));
-const fileName = (number: number, extension: string): string => `${String(number).padStart(6, '0')}.${extension}`;
 
 export async function findDatabaseFiles(path: string): Promise<DatabaseFiles> {
   const names = await namesIn(path);
@@ -46,7 +45,7 @@ export async function findDatabaseFiles(path: string): Promise<DatabaseFiles> {
   const { source, damage } = await readLogs(path, logs, findings);
   const sources = [source];
   for (const [number, table] of listed) {
-    const name = fileName(number, 'ldb');
+    const { name } = table;
     const read = (): Buffer => (tables.has(number) ? readFileSync(join(path, name)) : Buffer.alloc(0));
     const onDamage = (): void =>
       void findings.add(`The table ${name} is ${tables.has(number) ? 'damaged' : 'missing'}.`);
@@ -83,7 +82,7 @@ async function readLogs(
   numbers: readonly number[],
   findings: Set<string>,
 ): Promise<{ source: Source; damage: DatabaseFiles['logDamage'] }> {
-  const versions: ReturnType<typeof versionsOfBatch> = [];
+  const versions: (Version & { readonly sequence: number })[] = [];
   let damage: DatabaseFiles['logDamage'] = 'none';
   for (const name of numbers.toSorted((a, b) => a - b).map((number) => fileName(number, 'log'))) {
     const log = readLogFile(await readFile(join(path, name)));
@@ -91,7 +90,7 @@ async function readLogs(
     for (const record of log.records)
       for (const version of versionsOfBatch(record)) {
         if (versions.length > 0 && version.sequence !== versions.at(-1)!.sequence + 1) found = 'middle';
-        versions.push(version);
+        versions.push({ ...version, value: checkedValueOf(version), followsGap: false });
       }
     if (found === 'middle') findings.add(`The write-ahead log ${name} has lost writes.`);
     if (found !== 'none' && damage !== 'middle') damage = found;
