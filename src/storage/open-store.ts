@@ -8,7 +8,7 @@ import { checkRoom, createDirectory, namesIn, removeTree, renameSynced, sync } f
 import { holdsStore, NAMES, readFormat, removeLeftovers, writeMarker, writePendingFormat } from './files/layout.js';
 import { supportsHardLinks } from './files/links.js';
 import { lockDirectory } from './files/lock.js';
-import { markErasures, markSynced, markVerified } from './files/marks.js';
+import { markErasures, markRecovered, markVerified } from './files/marks.js';
 import { LevelStore, type OpenedDatabase, type StoreOptions } from './level-store.js';
 import { Removals } from './log/removals.js';
 import { moveDamagedStore } from './offline/damaged.js';
@@ -89,7 +89,7 @@ async function prepare(options: OpenOptions): Promise<OpenedDatabase> {
       log.warn(
         'LevelDB was patched by an earlier release, and lacks the fixes of this one; run `lumesh storage patch-leveldb` again and restart the node',
       );
-    await markSynced(database.location);
+    await markRecovered(database.location);
     await writeMarker(directory, contents.totals.batch);
     const wasBypassed = names.includes(NAMES.bypassed);
     const { batch, unsweptLogs, removedBytes } = contents.totals;

@@ -95,7 +95,9 @@ t.test('Data directory: stays locked after a second attempt in the same process,
 t.test('Data directory: an unreadable file is an error, not damage', async (t) => {
   const { directory, checkIntact } = await populate(t);
   const before = fingerprint(directory, outsideLock);
-  for (const name of filesIn(directory).filter((one) => outsideLock(one) && !/LOCK|LOG|SYNCED|erasures/.test(one))) {
+  for (const name of filesIn(directory).filter(
+    (one) => outsideLock(one) && !/LOCK|LOG|SYNCED|HEALED|erasures/.test(one),
+  )) {
     chmodAll(directory, 0o666, 0o777);
     chmodSync(join(directory, name), 0);
     await withoutRoot(() =>

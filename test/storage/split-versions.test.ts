@@ -1,7 +1,11 @@
 /** Checks that a start heals a record whose versions an earlier release has split between two tables. */
+import { readdirSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { openDatabase } from '../../src/storage/files/database.js';
+import { linkOrCopy } from '../../src/storage/files/links.js';
+import { recover } from '../../src/storage/offline/recovery.js';
+import { repairDirectory } from '../../src/storage/offline/repair/repair-directory.js';
 import { verifyStore } from '../../src/storage/offline/verify.js';
 import { headKey } from '../../src/storage/records/keys.js';
 import { temporaryDirectory } from '../support/directories.js';
@@ -9,8 +13,14 @@ import { Model } from './model.js';
 import { entry, type LogLine, open, reopen } from './stores.js';
 import { addTables } from './tables.js';
 
-/** Returns a store in which the head of "orders" is split, with the contents that it must keep. */
-async function splitStore(t: Test) {
+const split = ([old, current]) => [
+  [2, { z: null }],
+  [1, { horders: old, z: null }],
+  [1, { h: null, horders: current }],
+];
+
+/** Returns a store whose tables have two versions of the head of "orders", with the contents that it must keep. */
+async function splitStore(t: Test, tablesOf = split) {
   const [directory, model] = [temporaryDirectory(t), new Model()];
   const store = await open(directory);
   const heads = [];
@@ -19,11 +29,7 @@ async function splitStore(t: Test) {
     heads.push(store.database.getSync(headKey('orders')));
   }
   await store.close();
-  await addTables(join(directory, 'db'), [
-    [2, { z: null }],
-    [1, { horders: heads[0], z: null }],
-    [1, { h: null, horders: heads[1] }],
-  ]);
+  await addTables(join(directory, 'db'), tablesOf(heads));
   return { directory, contents: { wasDamaged: false, channels: model.contents } };
 }
 
@@ -38,3 +44,34 @@ for (const maxVerifiedBytes of [0, 1e9])
     await database.close();
     t.equal((await verifyStore(directory)).damage, null);
   });
+
+t.test('Split versions: a start does not search a store that this release has used last', async (t) => {
+  const { directory } = await splitStore(t);
+  await reopen(directory);
+  const database = join(directory, 'db');
+  // The search would report these tables as damaged.
+  for (const name of readdirSync(database)) if (name.endsWith('.ldb')) truncateSync(join(database, name));
+  const recoverUnchecked = () =>
+    recover(
+      directory,
+      { workingCopy: join(directory, 'db.new'), link: linkOrCopy, checkTables: async () => {} },
+      async () => 'not searched',
+    );
+  t.equal(await recoverUnchecked(), 'not searched');
+  rmSync(join(database, 'HEALED'));
+  await t.rejects(recoverUnchecked(), { name: 'StoreDamage' });
+});
+
+t.test(
+  'Split versions: a verification finds an older version that hides the current one, which a repair keeps',
+  async (t) => {
+    const { directory, contents } = await splitStore(t, ([old, current]) => [
+      [1, { h: null, horders: old }],
+      [2, { horders: current }],
+    ]);
+    t.match((await verifyStore(directory)).damage, /an older version hides record 686f/);
+    const target = temporaryDirectory(t);
+    await repairDirectory(directory, target, {});
+    t.strictSame(await reopen(target), contents);
+  },
+);

@@ -8,6 +8,7 @@ import { namesIn, numberFileText, readNumberFile, removeTree, sync, unlessMissin
 import { NAMES } from './layout.js';
 
 const SYNCED = 'SYNCED';
+const HEALED = 'HEALED';
 const CHECKPOINT = 'VERIFIED';
 const STARTS_LABEL = 'unchecked starts';
 const TABLE_LABEL = 'checked table';
@@ -73,15 +74,21 @@ async function identityOf(database: string): Promise<string> {
   return `${current?.ino} ${current?.ctimeNs}\n`;
 }
 
-/** Records that all tables of an open database are on disk. LevelDB syncs those that it adds later. */
-export async function markSynced(database: string): Promise<void> {
-  await writeFile(join(database, SYNCED), await identityOf(database));
+const hasMark = async (database: string, name: string): Promise<boolean> =>
+  (await orIfFailed(readFile(join(database, name), 'utf8'), null)) === (await identityOf(database));
+
+/**
+ * Records that all tables of an open database are on disk, and that their split versions are healed. LevelDB syncs the tables
+ * that it adds later. A start of an earlier release, which can split versions again, does not keep the second mark.
+ */
+export async function markRecovered(database: string): Promise<void> {
+  for (const name of [SYNCED, HEALED]) await writeFile(join(database, name), await identityOf(database));
 }
 
 /** Returns false if the tables may exist only in the page cache, for example after a restore from a backup. */
-export async function isMarkedSynced(database: string): Promise<boolean> {
-  return (await orIfFailed(readFile(join(database, SYNCED), 'utf8'), null)) === (await identityOf(database));
-}
+export const isMarkedSynced = (database: string): Promise<boolean> => hasMark(database, SYNCED);
+
+export const isMarkedHealed = (database: string): Promise<boolean> => hasMark(database, HEALED);
 
 /** The checksum covers the identity of the database, so a checkpoint is not valid for a copy. */
 const checkpointText = async (database: string, json: string): Promise<string> =>

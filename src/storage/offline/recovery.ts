@@ -20,7 +20,7 @@ import { currentDatabase, NAMES, readFormat, readMarker } from '../files/layout.
 import { type ListedTable, readManifest } from '../files/leveldb/manifest.js';
 import type { StoredVersion } from '../files/leveldb/version.js';
 import { linkIntoScratch, linkOrCopy, supportsHardLinks } from '../files/links.js';
-import { isMarkedSynced } from '../files/marks.js';
+import { isMarkedHealed, isMarkedSynced } from '../files/marks.js';
 import { checkTable } from '../files/table-checksums.js';
 import type { VerificationListener } from './progress.js';
 import { findSplitVersions, rewriteVersions } from './split-versions.js';
@@ -154,7 +154,8 @@ async function createWorkingCopy(original: string, options: RecoveryOptions): Pr
     if (LOG_NAME.test(name)) await readFile(join(original, name));
     await link(join(original, name), join(workingCopy, name));
   }
-  return findSplitVersions(original, live, logs);
+  // The search reads from about one table in five, which can take seconds in a large store.
+  return (await isMarkedHealed(original)) ? [] : findSplitVersions(original, live, logs);
 }
 
 /**

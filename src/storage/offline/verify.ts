@@ -10,11 +10,12 @@ import { createScratchDirectory, namesIn, removeTree } from '../files/files.js';
 import { holdsStore, NAMES } from '../files/layout.js';
 import { linkIntoScratch } from '../files/links.js';
 import { lockReadOnly } from '../files/lock.js';
-import { checkRecords } from '../records/checks.js';
+import { checkLookups, checkRecords } from '../records/checks.js';
 import { Chunk } from '../records/chunk.js';
 import { decodeHead } from '../records/head-record.js';
 import { isChunkKey, isKind, logIdOf } from '../records/keys.js';
 import { readNode } from '../records/node-record.js';
+import type { StoredRecord } from '../records/records.js';
 import type { Totals } from '../records/totals.js';
 import { readFormat1 } from './format-1/records.js';
 import type { VerificationListener } from './progress.js';
@@ -141,7 +142,9 @@ async function countFormat1(database: Database, marker: number): Promise<Content
 }
 
 async function countFormat2(database: Database, marker: number, onProgress?: VerificationListener): Promise<Contents> {
-  const { totals, ...counts } = await checkAndCount(database, marker, onProgress);
+  const { totals, ...counts } = await checkAndCount(database, marker, onProgress, (page) =>
+    checkLookups(database, page),
+  );
   return { node: readNode(database), batches: totals.batch, channels: totals.channels, ...counts };
 }
 
@@ -150,6 +153,7 @@ export async function checkAndCount(
   database: Database,
   marker: number,
   onProgress?: VerificationListener,
+  checkPage?: (page: readonly StoredRecord[]) => Promise<void>,
 ): Promise<Pick<StoreSummary, 'messages' | 'mapEntries' | 'payloadBytes'> & { readonly totals: Totals }> {
   // The heads and the notes of dropped logs precede the logs, so it is known which entries only wait for a sweep.
   const firstOffsets = new Map<number, number>();
@@ -172,6 +176,7 @@ export async function checkAndCount(
         }
       }
     }
+    return checkPage?.(page);
   });
   return { totals, messages: totals.entries - mapEntries, mapEntries, payloadBytes };
 }

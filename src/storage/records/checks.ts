@@ -6,7 +6,7 @@ import { StoreDamage } from '../files/errors.js';
 import { unlessMissing } from '../files/files.js';
 import { checkTable } from '../files/table-checksums.js';
 import { rangeOf } from './keys.js';
-import { readPage, Scan, type StoredRecord } from './records.js';
+import { fetchRecords, readPage, Scan, type StoredRecord } from './records.js';
 import { decodeTotals, Tally, type Totals } from './totals.js';
 
 /** Returns the totals, after checking that no batch up to `marker` was lost. It reads no other records. */
@@ -46,6 +46,19 @@ export async function checkRecords(
   }
   tally.compare(totals);
   return totals;
+}
+
+/**
+ * Checks that lookups return the records of a scan's page. A scan merges all levels by age, but a lookup takes the version in
+ * the highest level, which is an older one if a compaction has separated the versions of a record.
+ */
+export async function checkLookups(database: Database, page: readonly StoredRecord[]): Promise<void> {
+  const values = await fetchRecords(
+    database,
+    page.map(([key]) => key),
+  );
+  const [key] = page.find(([, value], i) => !values[i]?.equals(value)) ?? [];
+  if (key !== undefined) throw new StoreDamage(`an older version hides record ${key.toString('hex', 0, 64)}`);
 }
 
 /** Checks the tables of a database that this process has just written. A compaction may replace some meanwhile. */

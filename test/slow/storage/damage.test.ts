@@ -87,7 +87,9 @@ const FAULTS: Record<string, (path: string, at: number) => void> = {
 };
 
 t.test('Damage: random faults yield the exact contents or damage, and the damaged files are preserved', async (t) => {
-  const files = filesIn(original).filter((name) => statSync(join(original, name)).size > 0 && !/LOG|SYNCED/.test(name));
+  const files = filesIn(original).filter(
+    (name) => statSync(join(original, name)).size > 0 && !/LOG|SYNCED|HEALED/.test(name),
+  );
   const faults = fc.record({
     file: fc.constantFrom(...files),
     fault: fc.constantFrom(...Object.keys(FAULTS)),

@@ -90,6 +90,17 @@ for (const [name, tables, healed, value, key] of [
   ],
   ['a record in three tables', [...LOWER, HALVES[0], [1, { k: 'newer' }], HALVES[1]], 1, 'new'],
   ['a record whose first table has moved down', [LOWER[1], HALVES[0], [2, HALVES[1][1]]], 1, 'new'],
+  ['a record whose first table was merged into the next level', [HALVES[0], [2, { a: '', k: 'new', y: '' }]], 1, 'new'],
+  [
+    'a record with a newer version at a higher level',
+    [
+      [2, HALVES[0][1]],
+      [2, HALVES[1][1]],
+      [1, { k: 'newest' }],
+    ],
+    0,
+    'newest',
+  ],
   ['a record with a newer version at level 0', [...split('new'), [0, { k: 'newest' }]], 0, 'newest'],
   ['a record under a table that lacks it', [...split('new'), [0, { b: '', y: '' }]], 1, 'new'],
   ['a record whose versions are at separate levels', [[2, HALVES[0][1]], HALVES[1]], 0, 'new'],
