@@ -192,14 +192,16 @@ export class Client implements Expirable, TimerEntry {
   }
 
   /**
-   * Sends a ping ahead of the next reply. The returned function is false until the pong arrives, which marks the commands
-   * that the client has sent before it could read that reply.
+   * Sends a ping, and refuses the subscription's acknowledgements until its pong arrives. The client has sent those before it
+   * could read the frames that follow the ping.
    */
-  pingAhead(): () => boolean {
+  refuseEarlierAcks(channel: string): void {
+    const subscription = this.subscriptions.get(channel);
+    if (subscription === undefined || !this.format.isBidirectional) return;
     const { clock } = this.deps;
     const ping = this.sendPing(true);
     const deadline = clock.now() + PONG_TIMEOUT_MS;
-    return () => this.pongs >= ping || clock.now() >= deadline;
+    subscription.hasReachedReply = () => this.pongs >= ping || clock.now() >= deadline;
   }
 
   /** Returns the number of the ping. */

@@ -192,6 +192,8 @@ export class ConnectHandler {
     // Jitter spreads the pings of clients that connected at the same time.
     client.nextPing = timers.now + Math.ceil((pingSeconds * (1 + random.fraction())) / 2);
     client.initialSubscriptions.clear();
+    for (const { channel, joined } of first)
+      if ('result' in joined && joined.isPositionUnknown) client.refuseEarlierAcks(channel);
     for (const { after } of first) after();
     this.context.schedule(client);
     go();

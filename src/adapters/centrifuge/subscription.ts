@@ -32,7 +32,9 @@ export interface SubscribeParams {
 export type Refused = Extract<SubscribeOutcome, { ok: false }>['reason'];
 
 /** The subscribe result for the client, or the error. */
-export type Joined = { readonly result: Fields } | { readonly error: ErrorCode; readonly reason: Refused };
+export type Joined =
+  | { readonly result: Fields; readonly isPositionUnknown?: boolean }
+  | { readonly error: ErrorCode; readonly reason: Refused };
 
 /**
  * Activates the subscription. The caller must send `joined` to the client and then call `after`, which delivers the

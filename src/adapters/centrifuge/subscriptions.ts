@@ -239,12 +239,13 @@ export class Subscriptions {
   ): Joined {
     const { channel } = subscription;
     if (outcome.ok) {
-      // A client answers pings only after the connect reply, and it cannot send an acknowledgement before that reply.
-      if (outcome.history?.isPositionUnknown && client.phase === 'in')
-        subscription.hasReachedReply = client.pingAhead();
+      const isPositionUnknown = outcome.history?.isPositionUnknown;
+      // No ping may precede the connect reply, so connect.ts handles the subscriptions in that reply.
+      if (isPositionUnknown && !client.initialSubscriptions.has(channel)) client.refuseEarlierAcks(channel);
       const position = withCurrentRun(delivery.result(outcome), this.context.mesh.history.currentRun(channel));
       return {
         result: { ...this.expiryFields(subscription), ...position, data: resultData(grant.data, outcome.history) },
+        isPositionUnknown,
       };
     }
     client.subscriptions.delete(channel);

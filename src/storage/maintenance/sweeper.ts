@@ -3,7 +3,7 @@
  * continues after a restart. The sweeper reads while the core writes, and then deletes in short, separate batches.
  */
 
-import { diskWaits, majorPageFaults } from '../../runtime/disk-waits.js';
+import { diskWaits } from '../../runtime/disk-waits.js';
 import type { Database } from '../files/database.js';
 import { ChannelHandle, type HeadSource } from '../log/channel-handle.js';
 import { ChannelUpdate } from '../log/channel-update.js';
@@ -41,10 +41,8 @@ const BATCH_BYTES = 4_194_304;
 const CHANNEL_RECORDS = 3;
 /** The chunks of up to this many trimmed entries of a log are looked up by key. */
 const MAX_LOOKUPS = 256;
-/** The number of heads that are loaded into the page cache ahead of their use. */
+/** The number of records that one read loads into the page cache. */
 const PREFETCH_RECORDS = 1024;
-/** The number of keys in one lookup while the records come from the disk. A write may have to wait for it (flush-guard.ts). */
-const UNCACHED_KEYS = 32;
 
 /** The deletions of one batch. */
 class Deletions {
@@ -86,8 +84,6 @@ class Deletions {
 
 export class Sweeper {
   private deletions = new Deletions();
-  /** It doubles after each lookup that has found all its records in the page cache. */
-  private keysPerLookup = UNCACHED_KEYS;
 
   constructor(
     private readonly database: Database,
@@ -98,7 +94,7 @@ export class Sweeper {
 
   /** Deletes everything that was trimmed or dropped before the call. It ends early if the store stops. */
   async sweep(): Promise<void> {
-    this.start();
+    this.deletions = new Deletions();
     for await (const notes of this.pages((after) => rangeOf('dropped', after)))
       for (const note of notes) await this.sweepDropped(note);
     for await (const notes of this.pages((after) => rangeOf('trimmed', after))) {
@@ -110,37 +106,24 @@ export class Sweeper {
 
   /** Like `sweep`, for the logs with these IDs and channels only. */
   async sweepLogs(logs: ReadonlyMap<number, string>): Promise<void> {
-    this.start();
+    this.deletions = new Deletions();
     for (const channel of new Set(logs.values())) await this.sweepByScan(channel);
     await this.flush();
     // These come last, because a trimmed log can be dropped at any time.
     const keys = [...logs.keys()].map(droppedKey);
-    const notes = await this.fetch(keys);
+    const notes = this.committer.isStopped ? [] : await this.fetch(keys);
     for (const [i, note] of notes.entries()) if (note !== undefined) await this.sweepDropped([keys[i], note]);
     await this.flush();
   }
 
-  private start(): void {
-    this.deletions = new Deletions();
-    this.keysPerLookup = UNCACHED_KEYS;
-  }
-
-  /** The records can come from different states of the database. The result is incomplete if the store stops. */
-  private async fetch(keys: readonly Buffer[]): Promise<FoundRecords> {
-    const values: FoundRecords = [];
-    while (values.length < keys.length && !this.committer.isStopped) {
-      const part = keys.slice(values.length, values.length + this.keysPerLookup);
-      const pageFaults = majorPageFaults();
-      values.push(...(await this.reader.queue.run(() => fetchRecords(this.database, part))));
-      if (majorPageFaults() > pageFaults) this.keysPerLookup = UNCACHED_KEYS;
-      else this.keysPerLookup = Math.min(Math.max(this.keysPerLookup, 2 * part.length), PAGE.records);
-    }
-    return values;
+  private fetch(keys: Buffer[]): Promise<FoundRecords> {
+    return this.reader.queue.run(() => fetchRecords(this.database, keys));
   }
 
   /** Loads records into the page cache, so that neither the event loop nor the core's next write waits for them. */
   private async prefetch(keys: readonly Buffer[]): Promise<void> {
-    await this.fetch(keys);
+    for (let at = 0; at < keys.length && !this.committer.isStopped; at += PREFETCH_RECORDS)
+      await this.fetch(keys.slice(at, at + PREFETCH_RECORDS));
   }
 
   /** Reads each page with a new iterator, because an open iterator prevents compactions from freeing space. */

@@ -56,7 +56,7 @@ export function streamPosition(position: string): { epoch: string; offset: numbe
 export class CentrifugeSocket {
   private readonly frames: string[] = [];
 
-  private constructor(readonly client: Client) {}
+  constructor(readonly client: Client) {}
 
   static async open(node: RunningNode, fields: object = {}) {
     const client = await Client.open(node.addresses.clients[LISTENERS.centrifuge], '/connection/websocket');
