@@ -284,7 +284,8 @@ export class LevelStore implements Store {
     this.maintenance.snapshots.add(scan);
     const release = (): void => void this.maintenance.snapshots.delete(scan);
     const nextPage = async (): Promise<Buffer> => {
-      const records = await this.reader.queue.run(() => scan.next());
+      // A backup is used only if it reaches the end of the records, where a skipped table causes an error.
+      const records = await this.reader.queue.run(() => scan.nextUnchecked());
       return encodePage(records, records.length > 0 ? null : await files.next());
     };
     return {

@@ -4,9 +4,11 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import t, { type Test } from 'tap';
 import { openDatabase, tablesOf } from '../../src/storage/files/database.js';
-import { FIRST_KEY } from '../../src/storage/records/keys.js';
+import { chunkKey, FIRST_KEY, LAST_KEY } from '../../src/storage/records/keys.js';
 import { PAGE, readPage, Scan } from '../../src/storage/records/records.js';
 import { temporaryDirectory } from '../support/directories.js';
+import { Model } from './model.js';
+import { entry, open } from './stores.js';
 
 const keyOf = (number: number) => Buffer.from(`key ${String(number).padStart(3, '0')}`);
 const numbers = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i);
@@ -74,3 +76,33 @@ t.test('Scan: a page does not have the records that a table which cannot be open
   hide(10);
   await t.rejects(readPage(database, { gte: keyOf(10) }, { ...PAGE, records: 5 }), { code: 'LEVEL_IO_ERROR' });
 });
+
+/** Returns a store whose log has four entries in several tables, of which the second cannot be opened. */
+async function storeWithHiddenTable(t: Test) {
+  const [directory, model] = [temporaryDirectory(t), new Model()];
+  const filled = await open(directory);
+  for (let offset = 1; offset <= 4; offset++) await model.append(filled, [entry(offset, new Uint8Array(2_100_000))]);
+  await filled.database.compact(FIRST_KEY, LAST_KEY);
+  await filled.close();
+  const store = await open(directory, [], { maxVerifiedBytes: 0 });
+  t.teardown(() => store.close());
+  store.tick = async () => undefined;
+  const { name } = tablesOf(store.database).find(({ firstKey }) => firstKey.equals(chunkKey(1, 2)));
+  renameSync(join(directory, 'db', name), join(directory, 'hidden'));
+  return store;
+}
+
+t.test(
+  'LevelStore: a table that cannot be opened fails a backup and a read, and does not count as damage',
+  async (t) => {
+    const store = await storeWithHiddenTable(t);
+    await t.rejects(
+      store.backup(temporaryDirectory(t), () => undefined),
+      /cannot write a backup .*IO error/,
+    );
+    t.equal(store.failure, null);
+    store.read(store.open('orders'), { from: 2, to: 4 }, 1000, () => t.fail('the read must not succeed'));
+    await store.failed;
+    t.match(store.failure.message, /^cannot read from .*IO error/);
+  },
+);

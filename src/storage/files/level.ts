@@ -13,7 +13,7 @@ export type RecordIterator = Iterator<Database, Buffer, Buffer>;
 
 /** The version of bin/patch-leveldb.js from which a snapshot is harmless. */
 const PATCH_VERSION = 2;
-/** A released snapshot refuses to be used, so an iterator gets these in place of the methods that count its uses. */
+/** An iterator calls its snapshot's `ref` before each read, which throws once the snapshot is released. These stubs prevent that. */
 const UNCOUNTED: PropertyDescriptorMap = { ref: { value: () => undefined }, unref: { value: () => undefined } };
 const POLL_MS = 2;
 /** No record has this key. */

@@ -211,7 +211,7 @@ export class LogReader {
     }
   }
 
-  /** Reads entries that must all exist, until their payloads exceed `maxBytes`. It needs the snapshot only until it returns. */
+  /** Reads entries that must all exist, until their payloads exceed `maxBytes`. It uses the snapshot only before its first `await`. */
   private async readRun(
     channel: string,
     logId: number,
@@ -225,17 +225,22 @@ export class LogReader {
     // One spare record lets a read of the newest entries reach the end of the log, which saves the scan a further step.
     const records = Math.min(to - from + 2, Math.ceil(maxBytes / TYPICAL_RECORD_BYTES) + 1, PAGE.records);
     const limits = { records, bytes: Math.min(maxBytes, PAGE.bytes) };
-    for await (const page of new Scan(this.database, chunksFrom(logId, from), limits, snapshot)) {
-      for (const record of page) {
-        const chunk = new Chunk(record);
-        if (chunk.from > from + found.length) throw missingEntry(channel, from + found.length);
-        const entries = chunk.decode();
-        for (let i = from + found.length - chunk.from; i < entries.length; i++) {
-          found.push(entries[i]);
-          bytes += entries[i].data.length;
-          if (bytes > maxBytes || from + found.length > to) return found;
+    const scan = new Scan(this.database, chunksFrom(logId, from), limits, snapshot);
+    try {
+      for (let page = await scan.nextUnchecked(); page.length > 0; page = await scan.nextUnchecked())
+        for (const record of page) {
+          const chunk = new Chunk(record);
+          if (chunk.from > from + found.length) throw missingEntry(channel, from + found.length);
+          const entries = chunk.decode();
+          for (let i = from + found.length - chunk.from; i < entries.length; i++) {
+            found.push(entries[i]);
+            bytes += entries[i].data.length;
+            if (bytes > maxBytes || from + found.length > to) return found;
+          }
         }
-      }
+    } finally {
+      // If a table was skipped, that error replaces the entries or the report of a missing one.
+      await scan.check().finally(() => scan.close());
     }
     throw missingEntry(channel, from + found.length);
   }

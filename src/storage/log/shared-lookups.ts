@@ -4,7 +4,8 @@
  */
 import { Fifo } from '../../core/util/fifo.js';
 import type { Database } from '../files/database.js';
-import { type FoundRecords, fetchRecords } from '../records/records.js';
+import type { FoundRecords } from '../records/records.js';
+import { LookupLimit } from './lookup-limit.js';
 
 /** A call takes no further lookups once it has this many keys. They all wait for its last key. */
 const KEYS_PER_CALL = 256;
@@ -20,12 +21,15 @@ interface Lookup {
 export class SharedLookups {
   /** The core limits its outstanding reads. One call is queued or running at a time, so scans keep a thread. */
   private readonly waiting = new Fifo<Lookup>();
+  private readonly limit: LookupLimit;
   private isRunning = false;
 
   constructor(
-    private readonly database: Database,
+    database: Database,
     private readonly schedule: (call: () => Promise<void>) => Promise<void>,
-  ) {}
+  ) {
+    this.limit = new LookupLimit(database);
+  }
 
   /** Resolves with the values of the keys, all from one state. `maxBytes` is the largest total size that they can have. */
   fetch(keys: Buffer[], maxBytes: number): Promise<FoundRecords> {
@@ -57,14 +61,15 @@ export class SharedLookups {
       return positions.get(name)!;
     };
     const lookups = new Map<Lookup, number[]>();
+    const maxKeys = this.limit.keys;
     let [requested, bytes] = [0, 0];
-    while (this.waiting.length > 0 && requested < KEYS_PER_CALL && bytes < BYTES_PER_CALL) {
+    while (this.waiting.length > 0 && requested < KEYS_PER_CALL && keys.length < maxKeys && bytes < BYTES_PER_CALL) {
       const [lookup, earlierKeys] = [this.waiting.shift()!, keys.length];
       lookups.set(lookup, lookup.keys.map(include));
       requested += lookup.keys.length;
       if (keys.length > earlierKeys) bytes += lookup.maxBytes;
     }
-    const fetching = fetchRecords(this.database, keys);
+    const fetching = this.limit.fetch(keys);
     for (const [lookup, indexes] of lookups) lookup.resolve(fetching.then((values) => indexes.map((i) => values[i])));
     await Promise.allSettled([fetching]);
   }

@@ -9,6 +9,7 @@ import { ChannelHandle, type HeadSource } from '../log/channel-handle.js';
 import { ChannelUpdate } from '../log/channel-update.js';
 import type { Committer } from '../log/committer.js';
 import type { LogReader } from '../log/log-reader.js';
+import { LookupLimit } from '../log/lookup-limit.js';
 import { Chunk } from '../records/chunk.js';
 import { retainedEntries } from '../records/head-record.js';
 import {
@@ -24,15 +25,7 @@ import {
   rangeOf,
 } from '../records/keys.js';
 import type { RecordBatch } from '../records/record-batch.js';
-import {
-  type FoundRecords,
-  fetchRecords,
-  footprintOf,
-  getRecord,
-  PAGE,
-  readPage,
-  type StoredRecord,
-} from '../records/records.js';
+import { type FoundRecords, footprintOf, getRecord, PAGE, readPage, type StoredRecord } from '../records/records.js';
 
 /** The limits of one batch, for which the core's next write may have to wait. */
 const BATCH_RECORDS = 2048;
@@ -84,13 +77,16 @@ class Deletions {
 
 export class Sweeper {
   private deletions = new Deletions();
+  private readonly limit: LookupLimit;
 
   constructor(
     private readonly database: Database,
     private readonly reader: LogReader,
     private readonly committer: Committer,
     private readonly heads: HeadSource,
-  ) {}
+  ) {
+    this.limit = new LookupLimit(database);
+  }
 
   /** Deletes everything that was trimmed or dropped before the call. It ends early if the store stops. */
   async sweep(): Promise<void> {
@@ -116,8 +112,14 @@ export class Sweeper {
     await this.flush();
   }
 
+  /** Takes one turn in the read queue. The records can come from different states of the database. */
   private fetch(keys: Buffer[]): Promise<FoundRecords> {
-    return this.reader.queue.run(() => fetchRecords(this.database, keys));
+    return this.reader.queue.run(async () => {
+      const values: FoundRecords = [];
+      while (values.length < keys.length)
+        values.push(...(await this.limit.fetch(keys.slice(values.length, values.length + this.limit.keys))));
+      return values;
+    });
   }
 
   /** Loads records into the page cache, so that neither the event loop nor the core's next write waits for them. */

@@ -70,12 +70,16 @@ export async function fetchRecords(database: Database, keys: Buffer[]): Promise<
  * snapshot was taken.
  *
  * LevelDB skips a table that it cannot read, which omits records and uncovers older versions. classic-level reports that error
- * only at the end of the range, so the scan visits the end before it returns any other page.
+ * only at the end of the range, so `next` visits that end before it returns any other page.
  */
 export class Scan {
   private readonly iterator: RecordIterator;
-  /** The last key that was returned, if the iterator has to go back there. */
-  private position: Buffer | null = null;
+  /** The last key that was returned, unless the range has ended. */
+  private lastKey: Buffer | null = null;
+  /** True if `check` has moved the iterator away from `lastKey`. */
+  private isChecked = false;
+  /** A failed read. classic-level would answer the next one with an empty page, which looks like the end of the range. */
+  private failed: Promise<StoredRecord[]> | null = null;
   /** The size of the page of which classic-level still has a copy, or 0 while a page is being read. */
   private copiedBytes = 0;
 
@@ -91,13 +95,28 @@ export class Scan {
 
   /** Resolves with an empty page at the end of the range. */
   async next(): Promise<StoredRecord[]> {
+    const page = await this.nextUnchecked();
+    await this.check();
+    return page;
+  }
+
+  /** Like `next`, but the page can be wrong until the range has ended or `check` has resolved. */
+  async nextUnchecked(): Promise<StoredRecord[]> {
+    const position = this.isChecked ? this.lastKey : null;
+    this.isChecked = false;
     this.copiedBytes = 0;
-    const { page, bytes, isLast } = await this.readFrom(this.position);
-    this.position = isLast ? null : page[page.length - 1][0];
-    if (isLast) this.copiedBytes = bytes;
-    else await this.visitEnd();
+    const { page, bytes, isLast } = await this.readFrom(position);
+    this.lastKey = isLast ? null : page[page.length - 1][0];
+    this.copiedBytes = bytes;
     for (const [key, value] of page) verifyRecord(key, value);
     return page;
+  }
+
+  /** Rejects if the scan has skipped a table. Its seek blocks longer with each batch that was written since the scan began. */
+  async check(): Promise<void> {
+    if (this.lastKey === null || this.isChecked) return;
+    await this.visitEnd();
+    this.isChecked = true;
   }
 
   /**
@@ -119,7 +138,7 @@ export class Scan {
     if (position !== null) this.seek(position);
     const repeated = position === null ? 0 : 1;
     const records = this.limits.records + repeated;
-    const found = await this.iterator.nextv(records);
+    const found = await this.read(records);
     const bytes = found.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
     const isLast = found.length < records && bytes <= this.limits.bytes;
     return isLast || found.length > repeated ? { page: found.slice(repeated), bytes, isLast } : this.readFrom(null);
@@ -129,10 +148,18 @@ export class Scan {
   private async visitEnd(): Promise<void> {
     this.copiedBytes = 0;
     this.seek(LAST_KEY);
-    await this.iterator.nextv(1);
+    await this.read(1);
   }
 
-  /** A seek is synchronous. It reads the last blocks of the database or those of the last page, which are usually cached. */
+  private read(records: number): Promise<StoredRecord[]> {
+    const reading: Promise<StoredRecord[]> = this.failed ?? this.iterator.nextv(records);
+    return reading.catch((error) => {
+      this.failed = reading;
+      throw error;
+    });
+  }
+
+  /** A seek is synchronous. It reads the last blocks of the database or those of the last page, so it rarely needs the disk. */
   private seek(key: Buffer): void {
     const startedAt = performance.now();
     this.iterator.seek(key);

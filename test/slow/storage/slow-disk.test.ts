@@ -6,6 +6,7 @@ import t, { type Test } from 'tap';
 import { diskWaits } from '../../../src/runtime/disk-waits.js';
 import { SeededRandom } from '../../../src/sim/world/random.js';
 import { FlushGuard } from '../../../src/storage/files/flush-guard.js';
+import { LookupLimit } from '../../../src/storage/log/lookup-limit.js';
 import { chunkKey } from '../../../src/storage/records/keys.js';
 import { contentsOf, Model, read } from '../../storage/model.js';
 import { entry, maintain, NODE_RECORD, open, reopen, write } from '../../storage/stores.js';
@@ -31,6 +32,8 @@ async function inboxes(t: Test, isSlow = true) {
   await change((name) => [add(1), add(2, name), add(3), attach(1)]);
   const handles = CHANNELS.map((name) => store.open(name));
   const { database } = store;
+  // With a guard, the size of the calls would depend on their duration.
+  database.guard = null;
   const [getSync, getMany] = [database.getSync.bind(database), database.getMany.bind(database)];
   const [fetched, blocking, calls] = [new Set(), new Set(), []];
   database.getSync = (key, options) => {
@@ -125,19 +128,43 @@ for (const isSlow of [true, false])
     },
   );
 
-t.test('Slow disk: the lookups of a sweep are short while they wait for the disk, and grow otherwise', async (t) => {
-  const { store, change, calls } = await inboxes(t, false);
-  let [majorPageFault, isCached] = [0, true];
-  t.capture(process, 'resourceUsage', () => ({ majorPageFault: isCached ? majorPageFault : ++majorPageFault }));
-  const sweep = async (firstOffset: number) => {
-    await change(() => [], { firstOffset });
+t.test(
+  'Slow disk: calls that a write may have to wait for stay small, and a sweep needs no further turns',
+  async (t) => {
+    const { store, change, handles, calls } = await inboxes(t);
+    store.database.guard = new FlushGuard(() => false);
+    let [now, turns] = [0, 0];
+    for (const { limit } of [store.reader.lookups, store.maintenance.sweeper]) limit.now = () => (now += 500);
+    await Promise.all(handles.map((stored) => read(store, stored, { from: 1, to: 3 }, 1000)));
+    t.equal(Math.max(...calls), 16);
+    await change(() => [], { firstOffset: 2 });
+    const run = store.reader.queue.run.bind(store.reader.queue);
+    store.reader.queue.run = (work) => ++turns && run(work);
     calls.length = 0;
-    await store.maintenance.sweep();
-    return calls.splice(0);
+    await store.maintenance.sweeper.fetch(CHANNELS.map((_, i) => chunkKey(i + 1, 1)));
+    t.strictSame([Math.max(...calls), calls.length, turns], [16, 19, 1]);
+  },
+);
+
+t.test('LookupLimit: doubles after a fast call, and falls after a slow one or a pause', async (t) => {
+  let [now, msPerKey] = [5000, 0];
+  const lookUp = async (keys) => {
+    now += keys.length * msPerKey;
+    return [];
   };
-  for (const firstOffset of [2, 3]) t.strictSame(await sweep(firstOffset), [32, 64, 128, 76, 256, 44]);
-  isCached = false;
-  t.equal(Math.max(...(await sweep(4))), 32);
+  const limit = new LookupLimit({ guard: {}, lookUp }, () => now);
+  const call = async (keys = limit.keys) => (await limit.fetch(Array(keys).fill(chunkKey(1, 1)))) && limit.keys;
+  for (let round = 0; round < 2; round++) {
+    msPerKey = 0;
+    t.strictSame(
+      [await call(1), await call(), await call(), await call(), await call(), await call()],
+      [16, 32, 64, 128, 256, 256],
+    );
+    msPerKey = 4;
+    t.strictSame([await call(), await call()], [50, 100]);
+    now += 1001;
+    t.equal(limit.keys, 16);
+  }
 });
 
 t.test('Slow disk: a waiting read does not return an entry that has replaced the requested one', async (t) => {
