@@ -13,7 +13,7 @@ const MAX_SHOWN_RANGES = 5;
 
 const PROBLEMS: Readonly<Record<Problem, string>> = {
   channel_lost: 'Its metadata is lost, so it starts empty.',
-  head_outdated: 'Its newest metadata is lost, so its newest messages may be missing.',
+  head_outdated: 'Its metadata may be outdated, so new messages may be missing, and old ones may have been purged.',
   log_differs: 'Its messages do not match its metadata.',
   epochs_lost: 'Its list of epochs is lost or outdated.',
   state_lost: 'Some of its consumers or other stored state may be lost.',

@@ -57,6 +57,11 @@ function describe({ directory, damage, summary, wasLocked, damagedStores, setAsi
   if (summary?.mapEntries) rows.push(['Map log entries', summary.mapEntries]);
   for (const path of damagedStores) rows.push(['Earlier damage', path]);
   for (const path of setAsideFiles) rows.push(['Set aside', path]);
+  if (damagedStores.length > 0 && summary?.channels === 0)
+    rows.push([
+      'Warning',
+      'this store is empty and replaces a damaged one; on a single node, run lumesh storage repair',
+    ]);
   if (!wasLocked)
     rows.push([
       'Warning',

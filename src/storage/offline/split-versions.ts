@@ -44,7 +44,7 @@ export async function findSplitVersions(
     const above = [...levels[0], ...levels.slice(1, table.level).flatMap((level) => tablesWith(key, level))];
     if (((await findNewest(database, key, above))?.sequence ?? 0) < newest.sequence) atRisk.set(textOf(key), newest);
   }
-  // So does one in a log. A log can be obsolete, so its versions are not always newer.
+  // A newer version in a log also protects its record. A log can be obsolete, so the sequence numbers must be compared.
   for (const name of atRisk.size > 0 ? logs : [])
     for (const { key, sequence } of readLogFile(await readFile(join(database, name))).records.flatMap(versionsOfBatch))
       if (sequence > (atRisk.get(textOf(key))?.sequence ?? sequence)) atRisk.delete(textOf(key));

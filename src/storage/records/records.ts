@@ -112,7 +112,10 @@ export class Scan {
     return page;
   }
 
-  /** Rejects if the scan has skipped a table. Its seek blocks longer with each batch that was written since the scan began. */
+  /**
+   * Rejects if the scan has skipped a table. The seek to the end steps over the totals of every batch that was written since
+   * the scan began, so a long scan of a busy store should not call this for each page.
+   */
   async check(): Promise<void> {
     if (this.lastKey === null || this.isChecked) return;
     await this.visitEnd();

@@ -1,6 +1,6 @@
 /** Compares all channels with the totals of the store. See docs/internals/repair.md "The totals as evidence". */
 import { countOffsets, within } from '../../../core/history/durable/model/ranges.js';
-import { retainedEntries } from '../../records/head-record.js';
+import { retainedBytes, retainedEntries } from '../../records/head-record.js';
 import { logSpan, rangeOf } from '../../records/keys.js';
 import { Tally } from '../../records/totals.js';
 import { type FoundChannel, findChannel } from './found-channel.js';
@@ -20,12 +20,14 @@ export interface Audit {
   readonly slack: number;
   /** True if removed entries have returned in a log with an outdated head, although no note or loss suggests that. */
   readonly hasReturnedEntries: boolean;
-  /** The number of removed entries that are listed by heads which look current. */
+  /** The least number of removed entries that are listed by heads which look current. */
   readonly excess: number;
+  /** The only channel whose entries have the number and the size of that excess, so that its purge was undone. */
+  readonly purgedChannel: string | null;
   /** The number of entries that the totals count, and for which no log has an offset. */
   readonly deficit: number;
-  /** The number of retained entries in the logs with trimmed entries, which can account for the excess. */
-  readonly trimmedLogEntries: number;
+  /** True if chunks are gone although every log matches its head, so the node has written over them. */
+  readonly hasOverwrittenChunks: boolean;
 }
 
 async function* allChannels(inventory: Inventory): AsyncIterable<FoundChannel> {
@@ -56,32 +58,36 @@ export async function auditStore(inventory: Inventory): Promise<Audit> {
     slack: Number.POSITIVE_INFINITY,
     hasReturnedEntries: false,
     excess: 0,
+    purgedChannel: null,
     deficit: 0,
-    trimmedLogEntries: 0,
+    hasOverwrittenChunks: false,
   };
   return audit.isExact || totals === null ? audit : explainDifference(inventory, audit, vouched);
 }
 
 async function explainDifference(inventory: Inventory, audit: Audit, vouched: Tally): Promise<Audit> {
   const totals = inventory.totals!;
-  const surplus = vouched.records === totals.records + 1 ? (vouched.checksum - totals.checksum) >>> 0 : null;
+  const isSurplus = (records: number, checksum: number): boolean =>
+    vouched.records - records === totals.records && (vouched.checksum - checksum) >>> 0 === totals.checksum;
+  let logsMatch = inventory.losses.length + inventory.ownerlessEntries + inventory.dropped.records === 0;
   const anyLog = [logSpan(0).from, logSpan(totals.lastLogId).to] as const;
   let isBounded = audit.heads >= totals.channels || !inventory.hasLossIn(...anyLog);
-  let [current, outdated, unsuspected, trimmedLogEntries] = [0, inventory.ownerlessEntries, 0, 0];
+  let [current, outdated, unsuspected, bytes] = [0, inventory.ownerlessEntries, 0, 0];
   for await (const channel of allChannels(inventory)) {
     const { name, record, survey } = channel;
-    if (channel.headChecksum === surplus)
+    const isWholeSurplus = isSurplus(channel.vouched.records, channel.vouched.checksum);
+    if (isWholeSurplus || isSurplus(1, channel.headChecksum))
       return {
         ...audit,
         isExact: true,
         deletedChannel: name,
         heads: audit.heads - 1,
-        droppedRecords: audit.droppedRecords + 1,
+        droppedRecords: audit.droppedRecords + (isWholeSurplus ? channel.vouched.records : 1),
       };
-    if (!isOutdated(channel, audit)) {
-      current += retainedEntries(record.head);
-      if (channel.hasTrimNote) trimmedLogEntries += retainedEntries(record.head);
-    } else if (!channel.isDropped) {
+    logsMatch &&= survey.matchesHead && survey.strays.length === 0;
+    bytes += retainedBytes(record);
+    if (!isOutdated(channel, audit)) current += retainedEntries(record.head);
+    else if (!channel.isDropped) {
       const first = firstStoredOffset(channel);
       const entries = survey.lastOffset - first + 1 - countOffsets(within(record.head.holes, first, survey.lastOffset));
       outdated += entries;
@@ -90,14 +96,30 @@ async function explainDifference(inventory: Inventory, audit: Audit, vouched: Ta
     }
   }
   const slack = current + outdated - totals.entries;
+  const excess = Math.max(0, current - totals.entries);
   return {
     ...audit,
     slack: isBounded && slack >= 0 ? slack : Number.POSITIVE_INFINITY,
     hasReturnedEntries: current + unsuspected > totals.entries,
-    excess: Math.max(0, current - totals.entries),
+    excess,
+    purgedChannel: excess > 0 && outdated === 0 ? await onlyChannelWith(inventory, excess, bytes - totals.bytes) : null,
     deficit: isBounded ? Math.max(0, -slack) : 0,
-    trimmedLogEntries,
+    hasOverwrittenChunks: logsMatch && audit.heads >= totals.channels && inventory.chunkBytes < totals.chunkBytes,
   };
+}
+
+async function onlyChannelWith(inventory: Inventory, entries: number, bytes: number): Promise<string | null> {
+  const names: string[] = [];
+  for await (const { name, record } of allChannels(inventory))
+    if (retainedEntries(record.head) === entries && retainedBytes(record) === bytes && names.length < 2)
+      names.push(name);
+  return names.length === 1 ? names[0] : null;
+}
+
+/** Returns true if a head that looks current may be from before a purge, which removed all entries that it lists. */
+export function mayBePurged({ name, record, hasTrimNote }: FoundChannel, { purgedChannel, slack }: Audit): boolean {
+  if (purgedChannel !== null) return name === purgedChannel;
+  return hasTrimNote && Number.isFinite(slack) && retainedEntries(record.head) <= slack;
 }
 
 /** Returns true if the channel had a newer head, or may have had one that changes which messages it has. */

@@ -13,7 +13,7 @@ import {
 import type { Head } from '../../../core/history/durable/model/store.js';
 import { STATE_ATTACHMENT } from '../../../core/history/streams/state.js';
 import { alignConsumers, alignStream } from './application-state.js';
-import { type Audit, firstStoredOffset, isOutdated, mayHoldRemoved } from './audit.js';
+import { type Audit, firstStoredOffset, isOutdated, mayBePurged, mayHoldRemoved } from './audit.js';
 import type { FoundChannel } from './found-channel.js';
 import { joined } from './log-survey.js';
 import type { ChannelReport, Problem } from './report.js';
@@ -108,8 +108,8 @@ function draftOf(channel: FoundChannel, context: PlanContext): Draft {
   if (epochs === null || hasOldEpochs) problems.add('epochs_lost');
   // The loss of trimmed chunks also changes the size of a log, but does not affect its messages.
   const hasOtherSize = !survey.matchesHead && (!channel.mayLackChunk || survey.uncovered.length > 0);
-  const hasLaterStrays = survey.strays.some(({ to }) => to > head.lastOffset);
-  if (!isExact && (hasLaterStrays || (hasOtherSize && !outdated && lost.length === 0))) problems.add('log_differs');
+  const hasStrays = survey.strays.length > 0;
+  if (!isExact && (hasStrays || (hasOtherSize && !outdated && lost.length === 0))) problems.add('log_differs');
   // The messages before a gap that a sweep has left were removed, unless the gap has an unknown cause.
   const withheld = isEmptied
     ? NO_RANGES
@@ -138,12 +138,10 @@ function attachmentsOf(
 function withholdRemoved(draft: Draft, channel: FoundChannel, { audit, keepDoubtful }: PlanContext): void {
   const { holes } = channel.record.head;
   const outdated = isOutdated(channel, audit);
-  const isSuspect = outdated
-    ? audit.hasReturnedEntries || mayHoldRemoved(channel)
-    : channel.hasTrimNote && audit.excess > 0;
+  const isSuspect = outdated ? audit.hasReturnedEntries || mayHoldRemoved(channel) : mayBePurged(channel, audit);
   if (!isSuspect || draft.first > draft.last) return;
   draft.problems.add('head_outdated');
-  let count = keepDoubtful ? 0 : outdated ? audit.slack : audit.excess;
+  let count = keepDoubtful ? 0 : audit.slack;
   for (const { from, to } of without(rangeOf(draft.first, draft.last), holes)) {
     const end = Math.min(to, from + count - 1);
     if (end < from) break;
@@ -166,7 +164,13 @@ function applyMapRules(draft: Draft, channel: FoundChannel, context: PlanContext
   const { snapshot } = channel.survey;
   const { audit } = context;
   const outdated = isOutdated(channel, audit);
-  if (!outdated && draft.lost.length === 0 && !(channel.hasTrimNote && audit.excess > 0)) return;
+  if (
+    !outdated &&
+    draft.lost.length === 0 &&
+    !mayBePurged(channel, audit) &&
+    !(channel.hasTrimNote && audit.excess > 0)
+  )
+    return;
   if (draft.lost.length === 0) draft.problems.add('head_outdated');
   if (snapshot === null || snapshot.from < draft.first || snapshot.to > draft.last) draft.problems.add('map_cleared');
   else {

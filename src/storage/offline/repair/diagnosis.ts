@@ -33,7 +33,9 @@ export function unknownLoss({ files, inventory: { totals }, audit, marker }: Evi
   if (audit.isExact) return null;
   if (logDamage === 'middle') return 'a write-ahead log has lost writes';
   if (!files.areTablesKnown) return 'the manifest is unreadable and the remaining files are incomplete';
-  return audit.excess > audit.trimmedLogEntries ? 'the channels have more messages than the store has counted' : null;
+  return audit.excess > 0 && audit.purgedChannel === null
+    ? 'the channels have more messages than the store has counted'
+    : null;
 }
 
 /** Throws a StorageError if the result would be useless, or needs the operator's consent. */
@@ -62,8 +64,10 @@ export function findingsOf(evidence: Evidence, options: RepairOptions): string[]
   findings.push(
     totals === null
       ? 'The checksum of the store is lost, so the repair could only compare each channel with its own metadata.'
-      : 'The result does not match the checksum of the store, so consumers may receive acknowledged messages again.',
+      : 'The result does not match the checksum of the store, so some record is lost or outdated. Consumers may receive acknowledged messages again; repeat recent purges and erasures.',
   );
+  if (audit.hasOverwrittenChunks && loss === null)
+    findings.push('Every channel was reset, because the node has overwritten messages of an unknown channel.');
   if (audit.deficit > 0)
     findings.push(`Messages that were overwritten or lost without a trace: at least ${audit.deficit}.`);
   if (node === null) findings.push('The identity of the node is lost, so the result works only as a single node.');

@@ -37,6 +37,7 @@ export class Inventory {
   /** The entries of the logs that have neither a head nor a note that they were dropped. */
   ownerlessEntries = 0;
   bytes = 0;
+  chunkBytes = 0;
   private log: { readonly id: number; readonly surveyor: LogSurveyor | null; readonly isDropped: boolean } | null =
     null;
 
@@ -83,6 +84,7 @@ export class Inventory {
     const { key, value } = record;
     if (this.log?.id !== logIdOf(key)) this.beginLog(logIdOf(key));
     const { surveyor, isDropped } = this.log!;
+    if (isChunkKey(key)) this.chunkBytes += value.length;
     if (isDropped) this.dropped.count(footprintOf(value).checksum, 1);
     else if (surveyor !== null) surveyor.add(record);
     else if (isChunkKey(key)) this.ownerlessEntries += new Chunk([key, value]).length;

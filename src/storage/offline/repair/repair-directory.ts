@@ -37,13 +37,22 @@ export async function repairDirectory(source: string, target: string, options: R
   }
 }
 
+async function checkNotFile(path: string): Promise<void> {
+  if ((await unlessMissing(stat(path)))?.isDirectory() === false)
+    throw new StorageError(`${path} is a file, but the source and the target must be directories`);
+}
+
 async function findStores(source: string): Promise<string[]> {
+  await checkNotFile(source);
   const names = await namesIn(source);
   if (names.includes(NAMES.format) || (await currentDatabase(source)) !== null) return [source];
   const workers = names.filter((name) => /^worker-\d+$/.test(name));
   if (workers.length > 0) return workers.map((name) => join(source, name));
-  const hint = basename(source) === NAMES.damaged ? '; name one of the stores in it, or the data directory' : '';
-  throw new StorageError(`it does not exist or holds no lumesh store${hint}`);
+  throw new StorageError(
+    basename(source) === NAMES.damaged && names.length > 0
+      ? 'it is the folder of the damaged stores; name one of them, or the data directory'
+      : 'it does not exist or holds no lumesh store',
+  );
 }
 
 /** Returns the data directory in whose damaged/ the store is, or else the store's own directory. */
@@ -54,6 +63,7 @@ async function dataDirectoryOf(store: string): Promise<string> {
 }
 
 async function prepareTarget(source: string, target: string): Promise<void> {
+  await checkNotFile(target);
   let existing = target;
   while ((await unlessMissing(stat(existing))) === null) existing = dirname(existing);
   const input = await realpath(await dataDirectoryOf(source));

@@ -96,7 +96,7 @@ function contextOf(evidence: Evidence, { keepDoubtful = false }: RepairOptions):
   return {
     audit,
     keepDoubtful,
-    resetsAll: unknownLoss(evidence) !== null,
+    resetsAll: unknownLoss(evidence) !== null || audit.hasOverwrittenChunks,
     resetsEmpty: !audit.isExact && !audit.countsAgree && ownerlessEntries > 0 && audit.heads >= (totals?.channels ?? 0),
     replicaTerm: hasReplicas(node) ? termBeforeReplicas(node!) : null,
     nonce: randomInt(36 ** 5, 2 ** 31),
