@@ -65,6 +65,32 @@ t.test('Repair: refuses to guess which channel the node has continued from befor
   t.match((await repair(t, scenario.directory, { keepDoubtful: true })).report, { messages: 9, resetChannels: 2 });
 });
 
+t.test('Repair: withholds the messages that a purge has missed because the head was outdated', async (t) => {
+  const scenario = await Scenario.start(t);
+  await scenario.publish('a');
+  const revert = await rememberHead(scenario, 'a');
+  for (let i = 0; i < 2; i++) await scenario.publish('a');
+  await revert();
+  await scenario.purge('a');
+  await scenario.store.close();
+  const { report, messages } = await repair(t, scenario.directory);
+  t.strictSame(messages('a'), []);
+  t.match(report.affected, [{ channel: 'a', isReset: true }]);
+});
+
+t.test('Repair: withholds a purged log although the node has overwritten the messages after the purge', async (t) => {
+  const scenario = await Scenario.start(t);
+  await scenario.publish('a', 3);
+  const revert = await rememberHead(scenario, 'a');
+  await scenario.purge('a');
+  await scenario.publish('a');
+  await revert();
+  await scenario.publish('a');
+  await scenario.store.close();
+  t.strictSame((await repair(t, scenario.directory)).messages('a'), []);
+  t.strictSame((await repair(t, scenario.directory, { keepDoubtful: true })).messages('a'), ['m1', 'm2', 'm3', 'm5']);
+});
+
 for (const count of [1, 2])
   t.test(`Repair: resets a channel in which the node has written ${count} messages over another`, async (t) => {
     const scenario = await Scenario.start(t);

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import { Pending } from '../../../src/core/history/consumers/pools/pending.js';
 import { encodeRecord } from '../../../src/core/history/consumers/record.js';
+import { NO_MARKS } from '../../../src/core/history/durable/model/deletions.js';
 import type { EntryRecord, Head, LogOperation, NodeRecord } from '../../../src/core/history/durable/model/store.js';
 import { isTombstone, withTargets } from '../../../src/core/message/erasure.js';
 import { type Database, openDatabase } from '../../../src/storage/files/database.js';
@@ -82,7 +83,7 @@ export class Scenario {
     const { firstOffset = 1, lastOffset = 0 } = this.contents(channel)?.head ?? {};
     const entries = texts.map((text, i) => ({ ...entry(lastOffset + 1 + i, text), key: `key-${text.split('.')[0]}` }));
     const committed = lastOffset + count;
-    const fields = { firstOffset: Math.max(firstOffset, committed - size + 1), committed };
+    const fields = { firstOffset: Math.max(firstOffset, committed - size + 1), committed, size };
     return this.change(channel, [{ kind: 'add', from: lastOffset + 1, entries }], fields);
   }
 
@@ -94,7 +95,8 @@ export class Scenario {
 
   purge(channel: string): Promise<void> {
     for (const text of this.published.get(channel) ?? []) this.removed.add(text);
-    return this.change(channel, [], { firstOffset: (this.contents(channel)?.head.lastOffset ?? 0) + 1 });
+    const { lastOffset = 0, marks = NO_MARKS } = this.contents(channel)?.head ?? {};
+    return this.change(channel, [], { firstOffset: lastOffset + 1, marks: { ...marks, purgedBefore: lastOffset + 1 } });
   }
 
   async delete(channel: string): Promise<void> {
@@ -107,7 +109,7 @@ export class Scenario {
     const offset = head.lastOffset + 1;
     this.removed.add(textOf(entries.find(([at]) => at === target)![1]));
     const eraser = { ...entry(offset, `e${++this.count}`), headers: withTargets('', offset, [target]) };
-    const marks = { purgedBefore: 0, detachedRevision: 0, lastErasure: offset };
+    const marks = { ...(head.marks ?? NO_MARKS), lastErasure: offset };
     const operations: LogOperation[] = [
       { kind: 'add', from: offset, entries: [eraser] },
       { kind: 'erase', offsets: [target] },

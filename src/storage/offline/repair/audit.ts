@@ -26,7 +26,9 @@ export interface Audit {
   readonly purgedChannel: string | null;
   /** The number of entries that the totals count, and for which no log has an offset. */
   readonly deficit: number;
-  /** True if chunks are gone although every log matches its head, so the node has written over them. */
+  /** True if the totals count more chunks than were found, although no file is damaged. */
+  readonly lacksChunks: boolean;
+  /** True if no log lacks those chunks, so the node has written over them in an unknown channel. */
   readonly hasOverwrittenChunks: boolean;
 }
 
@@ -60,6 +62,7 @@ export async function auditStore(inventory: Inventory): Promise<Audit> {
     excess: 0,
     purgedChannel: null,
     deficit: 0,
+    lacksChunks: false,
     hasOverwrittenChunks: false,
   };
   return audit.isExact || totals === null ? audit : explainDifference(inventory, audit, vouched);
@@ -69,7 +72,8 @@ async function explainDifference(inventory: Inventory, audit: Audit, vouched: Ta
   const totals = inventory.totals!;
   const isSurplus = (records: number, checksum: number): boolean =>
     vouched.records - records === totals.records && (vouched.checksum - checksum) >>> 0 === totals.checksum;
-  let logsMatch = inventory.losses.length + inventory.ownerlessEntries + inventory.dropped.records === 0;
+  const lacksChunks = inventory.losses.length === 0 && inventory.chunkBytes < totals.chunkBytes;
+  let logsMatch = true;
   const anyLog = [logSpan(0).from, logSpan(totals.lastLogId).to] as const;
   let isBounded = audit.heads >= totals.channels || !inventory.hasLossIn(...anyLog);
   let [current, outdated, unsuspected, bytes] = [0, inventory.ownerlessEntries, 0, 0];
@@ -104,7 +108,8 @@ async function explainDifference(inventory: Inventory, audit: Audit, vouched: Ta
     excess,
     purgedChannel: excess > 0 && outdated === 0 ? await onlyChannelWith(inventory, excess, bytes - totals.bytes) : null,
     deficit: isBounded ? Math.max(0, -slack) : 0,
-    hasOverwrittenChunks: logsMatch && audit.heads >= totals.channels && inventory.chunkBytes < totals.chunkBytes,
+    lacksChunks,
+    hasOverwrittenChunks: lacksChunks && logsMatch && audit.heads >= totals.channels,
   };
 }
 

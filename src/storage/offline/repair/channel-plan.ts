@@ -66,7 +66,10 @@ export function planChannel(channel: FoundChannel, context: PlanContext): Channe
   const draft = draftOf(channel, context);
   if (isResumableChannel(name)) applyStreamRules(draft, channel);
   else if (survey.isMap && draft.first <= draft.last) applyMapRules(draft, channel, context);
-  else withholdRemoved(draft, channel, context);
+  else {
+    withholdRemoved(draft, channel, context);
+    withholdUnlisted(draft, channel, context);
+  }
   withholdErased(draft, channel, context);
   const gaps = within(union(draft.lost, draft.withheld), draft.first, draft.last);
   if (!context.audit.isExact || gaps.length > 0)
@@ -141,7 +144,7 @@ function withholdRemoved(draft: Draft, channel: FoundChannel, { audit, keepDoubt
   const isSuspect = outdated ? audit.hasReturnedEntries || mayHoldRemoved(channel) : mayBePurged(channel, audit);
   if (!isSuspect || draft.first > draft.last) return;
   draft.problems.add('head_outdated');
-  let count = keepDoubtful ? 0 : audit.slack;
+  let count = keepDoubtful ? 0 : mostRemoved(draft, channel, audit);
   for (const { from, to } of without(rangeOf(draft.first, draft.last), holes)) {
     const end = Math.min(to, from + count - 1);
     if (end < from) break;
@@ -151,12 +154,34 @@ function withholdRemoved(draft: Draft, channel: FoundChannel, { audit, keepDoubt
   }
 }
 
+/**
+ * Returns the most entries that can have been removed from a suspect log. If the node has continued from an outdated head, it
+ * has overwritten entries that the totals still count, so the slack is too low. That matters only after a purge, which is
+ * ruled out if the channel's size limit explains the slack.
+ */
+function mostRemoved({ first, last }: Draft, { record, survey }: FoundChannel, audit: Audit): number {
+  const mayBeOverwritten = audit.lacksChunks || survey.strays.length > 0;
+  const displaced = Math.max(0, last - first + 1 - record.head.size);
+  return mayBeOverwritten && audit.slack > displaced ? Number.POSITIVE_INFINITY : audit.slack;
+}
+
 /** An older version of a chunk can hold an erased message. Only its eraser shows that, and the eraser may be lost too. */
 function withholdErased(draft: Draft, channel: FoundChannel, { audit, keepDoubtful }: PlanContext): void {
   if (keepDoubtful || audit.isExact || isResumableChannel(channel.name) || channel.survey.isMap) return;
   const { lastErasure } = channel.record.head.marks ?? NO_MARKS;
   const lastLost = within(draft.lost, draft.first, lastErasure).at(-1)?.to ?? 0;
   draft.withheld = union(draft.withheld, within(channel.survey.uncovered, draft.first, lastLost));
+}
+
+/**
+ * If no damaged file explains an outdated head, the node has written that head on top of an older one. A purge that it records
+ * may then be newer than the entries after it, and has missed them.
+ */
+function withholdUnlisted(draft: Draft, channel: FoundChannel, { keepDoubtful }: PlanContext): void {
+  const { lastOffset, marks = NO_MARKS } = channel.record.head;
+  if (keepDoubtful || channel.isUncovered || marks.purgedBefore === 0) return;
+  const unlisted = rangeOf(Math.max(draft.first, lastOffset + 1), draft.last);
+  draft.withheld = union(draft.withheld, without(unlisted, draft.lost));
 }
 
 /** A map is its last snapshot and the later changes. A purge never removes that snapshot. */
