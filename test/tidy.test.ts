@@ -572,6 +572,16 @@ t.test('Documents and comments: every named source file exists', async (t) => {
   t.strictSame(violations, []);
 });
 
+t.test('Storage: only level.ts calls the methods of LevelDB that hold a snapshot or flush', async (t) => {
+  const callers = src.filter(({ text }) =>
+    /\.(iterator|getMany|compactRange)[(<]|database\.(snapshot|get|has|keys|values|clear)\(/.test(text),
+  );
+  t.strictSame(
+    callers.map(({ path }) => path),
+    ['src/storage/files/level.ts'],
+  );
+});
+
 t.test('Documents: the symbols listed for each routing rule exist', async (t) => {
   const violations: string[] = [];
   const table =

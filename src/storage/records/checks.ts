@@ -5,7 +5,7 @@ import { type Database, tablesOf } from '../files/database.js';
 import { StoreDamage } from '../files/errors.js';
 import { unlessMissing } from '../files/files.js';
 import { checkTable } from '../files/table-checksums.js';
-import { rangeOf } from './keys.js';
+import { isKind, rangeOf } from './keys.js';
 import { fetchRecords, readPage, Scan, type StoredRecord } from './records.js';
 import { decodeTotals, Tally, type Totals } from './totals.js';
 
@@ -49,15 +49,17 @@ export async function checkRecords(
 }
 
 /**
- * Checks that lookups return the records of a scan's page. A scan merges all levels by age, but a lookup takes the version in
+ * Checks that lookups return the metadata in a scan's page. A scan merges all levels by age, but a lookup takes the version in
  * the highest level, which is an older one if a compaction has separated the versions of a record.
  */
 export async function checkLookups(database: Database, page: readonly StoredRecord[]): Promise<void> {
+  // The records of logs are rarely rewritten, and looking them up would nearly double the time of a verification.
+  const metadata = page.filter(([key]) => !isKind(key, 'log'));
   const values = await fetchRecords(
     database,
-    page.map(([key]) => key),
+    metadata.map(([key]) => key),
   );
-  const [key] = page.find(([, value], i) => !values[i]?.equals(value)) ?? [];
+  const [key] = metadata.find(([, value], i) => !values[i]?.equals(value)) ?? [];
   if (key !== undefined) throw new StoreDamage(`an older version hides record ${key.toString('hex', 0, 64)}`);
 }
 
