@@ -1,5 +1,6 @@
 /** Checks what a repair keeps of a channel after each kind of damage to its records. */
 import t from 'tap';
+import { cursorsIn } from '../../../src/core/history/consumers/forwarding/cursors.js';
 import { decodeRecord } from '../../../src/core/history/consumers/record.js';
 import { decodeState, encodeState, type StreamState } from '../../../src/core/history/streams/state.js';
 import { encodeMapHeaders, type MapMark } from '../../../src/core/message/map-headers.js';
@@ -83,6 +84,19 @@ t.test('Repair: moves a consumer that is beyond the log back to its end', async 
   const { report, of } = await repair(t, scenario.directory);
   t.match(report.affected, [{ channel: 'a', isReset: true }]);
   t.equal(decodeRecord(of('a').attachments[0][1]).offset, 1);
+});
+
+t.test('Repair: removes the forwarding cursors that are beyond the log, and keeps the others', async (t) => {
+  const scenario = await Scenario.start(t);
+  const [waiting, beyond] = [0, 3].map((offset) => ({ to: `target-${offset}`, offset, since: 0 }));
+  for (const [channel, cursors] of Object.entries({ some: [waiting, beyond], none: [beyond] })) {
+    const value = Buffer.from(JSON.stringify(cursors));
+    await scenario.append(channel, [{}], [{ kind: 'attach', name: 'forward', value }]);
+    await scenario.publish(channel);
+  }
+  await scenario.lose(chunkKey(1, 2), chunkKey(2, 2));
+  const { of } = await repair(t, scenario.directory);
+  t.strictSame([cursorsIn(new Map(of('some').attachments)), of('none').attachments], [[waiting], []]);
 });
 
 t.test('Repair: starts a map at its last snapshot, and reports a lost change only after that snapshot', async (t) => {

@@ -1,5 +1,5 @@
 /** Adjusts the attachments of consumers, forwarding rules and streams to the log that a repair keeps. */
-import { cursorsIn, isCursorsName } from '../../../core/history/consumers/forwarding/cursors.js';
+import { cursorsIn, storeCursors } from '../../../core/history/consumers/forwarding/cursors.js';
 import { attachmentName, consumersIn, decodeRecord, encodeRecord } from '../../../core/history/consumers/record.js';
 import type { Ranges } from '../../../core/history/durable/model/ranges.js';
 import { decodeState, encodeState, STATE_ATTACHMENT } from '../../../core/history/streams/state.js';
@@ -28,10 +28,11 @@ export function alignConsumers(attachments: Attachments, lastOffset: number, gap
   }
   const cursors = cursorsIn(attachments);
   if (cursors.every(({ offset }) => offset <= lastOffset)) return wasAhead;
-  const name = [...attachments.keys()].find(isCursorsName)!;
-  const waiting = cursors.filter(({ offset }) => offset < lastOffset);
-  if (waiting.length === 0) attachments.delete(name);
-  else attachments.set(name, Buffer.from(JSON.stringify(waiting)));
+  const attach = (name: string, value: Uint8Array | null): void => {
+    if (value === null) attachments.delete(name);
+    else attachments.set(name, value);
+  };
+  storeCursors({ lastOffset, attach }, cursors);
   return true;
 }
 

@@ -32,7 +32,10 @@ export function cursorsIn(attachments: Attachments): readonly Cursor[] {
 }
 
 /** Stores the cursors that have waiting messages, and returns them. */
-export function storeCursors(log: LedChannel, cursors: readonly Cursor[]): readonly Cursor[] {
+export function storeCursors(
+  log: Pick<LedChannel, 'lastOffset' | 'attach'>,
+  cursors: readonly Cursor[],
+): readonly Cursor[] {
   const open = cursors.filter(({ offset }) => offset < log.lastOffset);
   log.attach(NAME, open.length === 0 ? null : encoder.encode(JSON.stringify(open)));
   return open;
