@@ -37,7 +37,7 @@ export class EpochScan {
 
   constructor(private readonly scan: Scan) {}
 
-  /** Call it for each head with split epochs, in the order of their keys. */
+  /** Returns the head with its epochs. Call it for each head whose epochs are split, in the order of the channels. */
   async complete(channel: string, record: HeadRecord): Promise<Head> {
     if (this.records.length === 0) this.records = (await this.scan.next()).reverse();
     const [key, value] = this.records.pop() ?? [];

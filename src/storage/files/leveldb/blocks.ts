@@ -44,7 +44,10 @@ export function entriesOf(bytes: Buffer, { start, end }: BlockHandle): Iterable<
   return entriesAt(new Cursor(bytes, start, end - 4 * (bytes.readUInt32LE(end - 4) + 1)));
 }
 
-/** Yields entries until one is malformed, as the first restart point is. The cursor then precedes that entry. */
+/**
+ * Yields entries, and stops before the first bytes that are not a valid entry. In an intact block, those bytes are the list
+ * of restart points.
+ */
 export function* entriesAt(cursor: Cursor): Iterable<Entry> {
   for (let key: Buffer = NO_KEY; cursor.hasMore; ) {
     const { at } = cursor;

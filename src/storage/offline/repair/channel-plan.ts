@@ -223,7 +223,7 @@ function applyStreamRules(draft: Draft, channel: FoundChannel): void {
   draft.first = draft.last + 1;
 }
 
-/** `gaps` is null unless the channel is reset. */
+/** Returns the repaired head. `gaps` has the lost and withheld offsets, or is null if the channel is not reset. */
 function headOf(channel: FoundChannel, draft: Draft, gaps: Ranges | null, context: PlanContext): Head {
   const { head } = channel.record;
   const { nonce, replicaTerm } = context;

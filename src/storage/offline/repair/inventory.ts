@@ -48,7 +48,7 @@ export class Inventory {
     for (const record of newestRecords(sources, (span) => this.losses.push(span))) {
       const { key, value } = record;
       const isLog = isKind(key, 'log');
-      // The heads and the notes of dropped logs precede the first log, which needs them.
+      // The survey of a log reads its head and its notes from the catalog, so they must be flushed before the first log.
       if (catalog.isFull || (isLog && this.log === null)) await catalog.flush();
       if (!isKind(key, 'totals')) this.found.count(footprintOf(value).checksum, 1);
       if (isLog) this.addToLog(record);

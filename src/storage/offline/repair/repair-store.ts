@@ -76,7 +76,7 @@ export async function repairStore(paths: RepairPaths, options: RepairOptions): P
   }
 }
 
-/** The callback runs for every record, so it reports only a change of the percentage. */
+/** Returns a progress callback. It runs for every record, so it calls `onProgress` only when the percentage changes. */
 function progressOf(
   step: RepairProgress['step'],
   total: number,

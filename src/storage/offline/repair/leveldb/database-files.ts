@@ -99,7 +99,7 @@ async function readLogs(
   return { source: { rank: 0, smallest: FIRST_KEY, versions: () => versions.values() }, damage };
 }
 
-/** If the end of the table is lost, a last version marks the gap up to the table's largest key. */
+/** Yields the versions of a table. If its end is lost, an unreadable version of its largest key follows, to mark the gap. */
 function* versionsUpTo(largest: Buffer, table: Buffer, onDamage: () => void): Generator<Version> {
   const endsInGap = yield* versionsOfTable(table, onDamage);
   if (endsInGap) yield { key: largest, sequence: null, value: 'unreadable', followsGap: true };
