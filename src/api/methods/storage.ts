@@ -107,7 +107,7 @@ const EXAMPLE_ID = '0b6f1c1e-52b1-4f0c-9d53-7f6f3a1d2c44';
 export const STORAGE_METHODS = {
   'storage.status': method({
     summary: 'Shows the state of [durable history](../durability.md) on each node.',
-    roles: ['read'],
+    roles: ['read', 'backup'],
     allowsScripts: false,
     kind: 'read',
     params: z.strictObject(pageByIndex),
@@ -136,12 +136,12 @@ export const STORAGE_METHODS = {
       },
     },
   }),
-  // A backup needs both roles, because it delays erasing and reveals every stored message.
+  // Without the role `backup`, a backup needs both `write` and `read`, because it delays erasing and reveals every stored message.
   'storage.backup': method({
     summary: "Takes a snapshot of a node's store.",
     details:
       '[`lumesh storage backup`](cli.md#storage-backup) calls this method and then reads the snapshot in parts. The format of the snapshot is internal. A node has one snapshot at a time, and releases it after its last part, when another backup starts, or after 60 seconds without a read.',
-    roles: ['write'],
+    roles: ['write', 'backup'],
     allowsScripts: false,
     kind: 'write',
     effect: 'change',
@@ -156,7 +156,7 @@ export const STORAGE_METHODS = {
   }),
   'storage.backup.read': method({
     summary: 'Returns the next part of a snapshot.',
-    roles: ['read'],
+    roles: ['read', 'backup'],
     allowsScripts: false,
     kind: 'write',
     effect: 'change',

@@ -153,10 +153,10 @@ const user = z.strictObject({
     .meta({ doc: 'scrypt hash of the password, as printed by `lumesh config hash`.', secret: true }),
   passwordHashFile: file(SECRET_FILE),
   roles: z
-    .array(z.enum(['read', 'write', 'publish', 'consume', 'sessions', 'call', 'metrics']))
+    .array(z.enum(['read', 'write', 'publish', 'consume', 'sessions', 'call', 'metrics', 'backup']))
     .default(['read', 'write'])
     .meta({
-      doc: '`read` allows inspecting and subscribing, and `write` allows every change. The narrower `publish`, `consume`, `sessions`, `call` and `metrics` allow publishing, reading channels, managing connections and tokens, calling scripts, and reading metrics.',
+      doc: '`read` allows inspecting and subscribing, and `write` allows every change. The narrower `publish`, `consume`, `sessions`, `call`, `metrics` and `backup` allow publishing, reading channels, managing connections and tokens, calling scripts, reading metrics, and taking backups.',
     }),
   channels: z.array(z.string().regex(/^\S+$/, 'a channel pattern without white space')).default(['*']).meta({
     doc: 'Patterns for the channels and streams that this user may use, such as `orders.*`. Without `*` itself in the list, calls that cannot be limited to channels are refused.',
