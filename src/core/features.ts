@@ -9,6 +9,7 @@ export const ACK_NOTICES = 'ack-notices';
 export const BADGES = 'badges';
 export const BATCH_LOOKUP = 'batch-lookup';
 export const CLIENT_ACTIVITY = 'client-activity';
+export const CLUSTER_BACKUP = 'cluster-backup';
 export const CONSUMERS = 'consumers';
 export const CONDITIONAL_PUBLISH = 'conditional-publish';
 export const CRASH_GUARD = 'crash-guard';
@@ -140,6 +141,9 @@ export const FEATURES_BY_RELEASE: Readonly<Record<string, readonly string[]>> = 
   ],
   '0.15.0': [
     TIMELINE, // The requests that search a node's records for the past events of a trace.
+  ],
+  '0.16.0': [
+    CLUSTER_BACKUP, // The requests that copy the files of a store, and that record the time of the last backup.
   ],
 };
 
