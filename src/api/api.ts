@@ -25,6 +25,7 @@ import { type Discovery, serveDiscovery } from './http/discovery.js';
 import { protocolErrorReply, serveBy } from './http/handlers.js';
 import { HttpListener } from './http/listener.js';
 import { createRoutes } from './http/routes.js';
+import { routeSnapshotReads } from './http/snapshot-route.js';
 import { type Asset, routePages, serveOther } from './http/system-routes.js';
 import { recordPortOverload } from './port-overload.js';
 import type { Queue } from './queue/queue.js';
@@ -240,6 +241,7 @@ function createListener(
   for (const route of [routeVersion2, routeVersion1])
     route(routes, { guard, dispatcher, maxBodyBytes: api.maxBodyBytes });
   routePages(routes, guard, backplane);
+  routeSnapshotReads(routes, guard, backplane);
   for (const adapter of httpAdapters ?? []) routeAdapter(routes, guard, api.maxBodyBytes, adapter);
   return new HttpListener({
     bind: api.bind,

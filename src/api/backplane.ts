@@ -5,7 +5,8 @@ import type { CallOutcome, PresenceOutcome } from '../core/message/message.js';
 import type { Cancel, Log, Meter } from '../core/ports.js';
 import type { PresenceChangeEntry } from '../core/presence/entry-codec.js';
 import type { Admission } from '../flow-control/admission.js';
-import type { Admin } from './methods/table.js';
+import type { SnapshotRead } from './methods/snapshots.js';
+import type { Admin, Handler } from './methods/table.js';
 
 /** The connection methods that the API can invoke, by the names that travel between nodes. */
 export const CONNECTION_CALLS = [
@@ -28,6 +29,8 @@ export interface Backplane extends Pick<Mesh, 'nodeId' | 'publish'> {
   readonly history: Pick<Mesh['history'], 'read' | 'remove' | 'positionOf'>;
   readonly presence: Pick<Mesh['presence'], 'list'>;
   readonly admin: Admin;
+  /** Returns a part of a file in any node's snapshot, followed by its CRC-32. */
+  readonly readSnapshot: Handler<SnapshotRead, Uint8Array>;
   readonly publishObserver?: Mesh['publishObserver'];
   /** Without it, every request starts at once. */
   readonly admission?: Admission;

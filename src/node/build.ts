@@ -426,7 +426,7 @@ function buildBackplane(
     followPresence: budgetedPresenceWatch(mesh.presence, components.budgets.filters),
     send: router.send.bind(router),
     call: router.call.bind(router),
-    admin: createAdmin({ ...components, workers }, queue, self),
+    ...createAdmin({ ...components, workers }, queue, self),
     admission,
     log,
     meter,

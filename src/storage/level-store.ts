@@ -28,6 +28,7 @@ import { SetAsideFile } from './log/set-aside.js';
 import { FileMonitor } from './maintenance/file-monitor.js';
 import { Maintenance, type MaintenanceOptions } from './maintenance/maintenance.js';
 import { findMissedErasures, repairsOf } from './maintenance/missed-erasures.js';
+import { SnapshotSession } from './maintenance/snapshot-session.js';
 import { type BackupSource, type BackupSummary, encodePage, writeBackup } from './offline/backup.js';
 import { BackupFileReader } from './offline/backup-files.js';
 import type { ProgressReport } from './offline/progress.js';
@@ -297,6 +298,12 @@ export class LevelStore implements Store {
         }),
       close: () => Promise.all([scan.close(), files.close()]).then(noResult).finally(release),
     };
+  }
+
+  /** Begins the part of this store in a cluster backup. The caller must close the session. */
+  snapshotSession(): SnapshotSession {
+    const { directory, database, committer, maintenance, reader } = this;
+    return new SnapshotSession({ directory, database, committer, maintenance, reads: reader.queue });
   }
 
   /**

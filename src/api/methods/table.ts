@@ -20,6 +20,7 @@ import { READ_METHODS } from './reading.js';
 import { REBALANCE_METHODS } from './rebalance.js';
 import { REFUSAL_METHODS } from './refusals.js';
 import { SCRIPT_METHODS } from './scripts.js';
+import { SNAPSHOT_METHODS } from './snapshots.js';
 import { STORAGE_METHODS } from './storage.js';
 import { SUBSCRIPTION_EVENTS, SUBSCRIPTION_METHODS } from './subscriptions.js';
 import { TOKEN_METHODS } from './tokens.js';
@@ -46,6 +47,7 @@ const ADMIN = {
   ...SCRIPT_METHODS,
   ...EVENT_METHODS,
   ...STORAGE_METHODS,
+  ...SNAPSHOT_METHODS,
 };
 
 const DECLARATIONS = { ...MESSAGING, ...CONNECTION, ...ADMIN };

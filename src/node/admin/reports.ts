@@ -1,11 +1,13 @@
 /** Implements the admin methods that api/methods/table.ts declares. */
 
+import type { Backplane } from '../../api/backplane.js';
 import { type Former, type QueueReport, type ScriptReport, withCurrentNames } from '../../api/former-names.js';
 import { consumerHandlers } from '../../api/handlers/consumers.js';
 import type { Admin, ResultOf } from '../../api/methods/table.js';
 import type { Queue } from '../../api/queue/queue.js';
 import type { Config } from '../../config/schema.js';
 import { scriptSlots } from '../../config/script-slots.js';
+import { largestPayload } from '../../config/validation/cross-validation.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { busier, type ChannelTraffic } from '../../core/routing/channel-stats.js';
 import { version } from '../../runtime/version.js';
@@ -27,6 +29,7 @@ import { queryPage } from './query-rows.js';
 import { listRefusals } from './refusal-list.js';
 import { serveBackups } from './storage-backup.js';
 import { forgetStorageNode, listStorage, removeStorageNode, type StorageDeps } from './storage-report.js';
+import { serveSnapshots } from './storage-snapshots.js';
 import { listStoredChannels } from './stored-channel-list.js';
 
 /** The results of version 1, which the command-line tool calls because it also works with older nodes. */
@@ -71,9 +74,27 @@ export interface ReportDeps extends StorageDeps, Pick<RebalanceDeps, 'clock' | '
   readonly workers: string[];
 }
 
-export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfReport): Admin {
-  const { mesh, config, listeners, events, scripts } = deps;
-  return {
+/** The most that one response carries of a backup. Other frames between two nodes wait behind it. */
+const PART_BYTES = 524_288;
+
+export function createAdmin(
+  deps: ReportDeps,
+  queue: Queue,
+  self: () => SelfReport,
+): Pick<Backplane, 'admin' | 'readSnapshot'> {
+  const { mesh, config, listeners, events, scripts, store, workers, clock, log } = deps;
+  const partBytes = Math.min(PART_BYTES, largestPayload(config));
+  const local = store && {
+    store,
+    clusterName: config.cluster.name,
+    workers,
+    partBytes,
+    clock,
+    log,
+    meter: deps.metrics,
+  };
+  const snapshots = serveSnapshots(mesh, local);
+  const admin: Admin = {
     'nodes.list': listNodes(mesh, self),
     'nodes.samples': listSamples(mesh, deps.samples),
     'links.list': listLinks(mesh),
@@ -95,12 +116,14 @@ export function createAdmin(deps: ReportDeps, queue: Queue, self: () => SelfRepo
     'queues.list': listQueues(mesh, queue),
     'storage.status': listStorage(deps),
     'storage.channels': listStoredChannels(mesh),
-    ...serveBackups(mesh, deps.store, deps.workers),
+    ...serveBackups(mesh, store, workers, partBytes),
+    ...snapshots.methods,
     'storage.remove': removeStorageNode(mesh),
     'storage.forget': forgetStorageNode(mesh),
     'events.list': listEvents(mesh, events),
     ...consumerHandlers(mesh),
   };
+  return { admin, readSnapshot: snapshots.read };
 }
 
 function listTraffic(mesh: Mesh): Admin['channels.traffic'] {

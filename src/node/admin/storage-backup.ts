@@ -12,7 +12,6 @@ import type { BackupSource } from '../../storage/offline/backup.js';
 type BackupStart = Former<'storage.backup'>;
 type BackupPart = Former<'storage.backup.read'>;
 
-const PART_BYTES = 524_288;
 /** A snapshot prevents erasing, so it is released once it has not been read for this long. */
 const IDLE_SECONDS = 60;
 
@@ -27,7 +26,10 @@ class Snapshot {
   private rest: Buffer = Buffer.alloc(0);
   private isReading = false;
 
-  constructor(private readonly source: BackupSource) {}
+  constructor(
+    private readonly source: BackupSource,
+    private readonly partBytes: number,
+  ) {}
 
   async read(): Promise<Reply<BackupPart>> {
     if (this.isReading) return 'the parts of a backup must be read one at a time';
@@ -40,8 +42,8 @@ class Snapshot {
       return `the store cannot be read: ${(error as Error).message}`;
     }
     this.isReading = false;
-    const data = this.rest.toString('base64', 0, PART_BYTES);
-    this.rest = this.rest.subarray(PART_BYTES);
+    const data = this.rest.toString('base64', 0, this.partBytes);
+    this.rest = this.rest.subarray(this.partBytes);
     if (data === '') this.close();
     return { data, continues: this.rest.length > 0 };
   }
@@ -59,6 +61,8 @@ export function serveBackups(
   mesh: Mesh,
   store: Pick<LevelStore, 'snapshot'> | undefined,
   workers: string[],
+  /** The most that a response may carry, after encoding. */
+  encodedBytes: number,
 ): Pick<Admin, 'storage.backup' | 'storage.backup.read'> {
   let snapshot: Snapshot | undefined;
   const start = mesh.cluster.defineRequest<null, Reply<BackupStart>>({ op: 'storage.backup' }, (_, reply) => {
@@ -66,7 +70,7 @@ export function serveBackups(
       return reply(`it has no data directory; name a node that has one${mesh.storage.suggestNodes()}`);
     snapshot?.close();
     const source = store.snapshot();
-    snapshot = new Snapshot(source);
+    snapshot = new Snapshot(source, Math.floor(encodedBytes / 4) * 3);
     reply({ node: mesh.nodeId, id: snapshot.id, bytes: source.totalBytes, workers });
   });
   const read = mesh.cluster.defineRequest<string, Reply<BackupPart>>({ op: 'storage.backup.read' }, (id, reply) => {

@@ -33,6 +33,8 @@ export const NAMES = {
   owner: 'lumesh.owner',
   damaged: 'damaged',
   setAside: 'set-aside',
+  /** The folder in which a restore builds its result. A directory that contains it is incomplete. */
+  unfinishedRestore: 'unfinished-restore',
 } as const;
 
 const FORMAT_LABEL = 'lumesh storage format';
@@ -40,6 +42,14 @@ const MARKER_LABEL = 'synced batch';
 
 /** Matches the names that file systems and tools create in an otherwise empty directory. */
 export const isIgnoredName = (name: string): boolean => /^(\..*|lost\+found)$/.test(name);
+
+const PERMANENT_NAMES: readonly string[] = [NAMES.bypassed, NAMES.damaged, NAMES.setAside];
+/** A copy of a store gets its own database, format file and marker. The remaining names concern only the original directory. */
+const LOCAL_NAMES = Object.values<string>(NAMES).filter((name) => !PERMANENT_NAMES.includes(name));
+
+/** Matches the other files that a backup copies. Unknown names match, so that it also has the files of future features. */
+export const isPermanentName = (name: string): boolean =>
+  !LOCAL_NAMES.includes(name) && !isIgnoredName(name) && !name.endsWith('.new');
 
 export const visibleNamesIn = async (directory: string): Promise<string[]> =>
   (await namesIn(directory)).filter((name) => !isIgnoredName(name));
@@ -50,6 +60,8 @@ export const visibleNamesIn = async (directory: string): Promise<string[]> =>
  */
 export async function holdsStore(directory: string): Promise<boolean> {
   const names = await visibleNamesIn(directory);
+  if (names.includes(NAMES.unfinishedRestore))
+    throw new StorageError('a restore into it is running or was interrupted; repeat `lumesh storage restore`');
   if (names.includes(NAMES.format)) {
     await readFormat(directory).catch((error) => (error instanceof StoreDamage ? null : Promise.reject(error)));
     return true;

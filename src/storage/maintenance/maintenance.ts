@@ -67,8 +67,8 @@ export class Maintenance {
   readonly space: FreeSpace;
   readonly compactor: Compactor;
   readonly erasureCost: ErasureCost;
-  /** The scans of the backups in progress. A compaction could not erase the records that they still have to read. */
-  readonly snapshots = new Set<object>();
+  /** The scans and snapshots of the backups in progress. A compaction could not erase the files that they still have to read. */
+  readonly snapshots = new Set<{ close(): Promise<void> }>();
   private readonly sweeper: Sweeper;
   private readonly scrubber: Scrubber;
   /** The times of the next scrub and of the last sweep, on the clock of `performance.now`. */
@@ -78,6 +78,10 @@ export class Maintenance {
   private areTablesChecked: boolean;
   /** The part of the totals' `removedBytes` that has already been erased. */
   private erasedBytes = 0;
+  /** The explicit removals up to this time are due at once, because a backup waits for them. */
+  private expeditedUntil = Number.NEGATIVE_INFINITY;
+  /** The removals that are being erased. */
+  private readonly erasing = new Set<Removals>();
   private reclaiming: Promise<void> | null = null;
   private erasingSpans: Promise<void> | null = null;
   private sweeping: Promise<void> | null = null;
@@ -129,12 +133,30 @@ export class Maintenance {
     return this.areTablesChecked && performance.now() >= since + seconds * 1000 - this.trimDelayMs;
   }
 
+  private isExplicitDue(): boolean {
+    const { explicitSince } = this.deps.removals;
+    return this.isDue(explicitSince, explicitSince <= this.expeditedUntil ? 0 : this.options.eraseSeconds);
+  }
+
   private isFullPassDue(): boolean {
-    const { explicitSince, expiredSince, isComplete } = this.deps.removals;
+    const { expiredSince, isComplete } = this.deps.removals;
     const { eraseSeconds, eraseExpiredSeconds = eraseSeconds } = this.options;
     if (this.isDue(expiredSince, eraseExpiredSeconds)) return true;
-    if (this.isSmall) return this.isDue(Math.min(explicitSince, expiredSince), eraseSeconds);
-    return !isComplete && this.isDue(explicitSince, eraseSeconds);
+    if (this.isSmall) return this.isExplicitDue() || this.isDue(expiredSince, eraseSeconds);
+    return !isComplete && this.isExplicitDue();
+  }
+
+  /**
+   * Makes the explicit removals up to this time due, and returns true if they have all been erased. Throws a StorageError
+   * if the disk has no room for that.
+   */
+  expediteErasures(until: number): boolean {
+    const { removals, committer } = this.deps;
+    if ([removals, ...this.erasing].every(({ explicitSince }) => explicitSince > until)) return true;
+    if (this.erasing.size === 0 && !this.compactor.hasRoom(committer.totals.recordBytes))
+      throw new StorageError('its disk has no room to erase the purged messages; free some space or enlarge the disk');
+    this.expeditedUntil = until;
+    return false;
   }
 
   /**
@@ -193,7 +215,8 @@ export class Maintenance {
   /** Resolves when the work in progress has ended. The committer must have been stopped. */
   async close(): Promise<void> {
     const { removals, committer } = this.deps;
-    await Promise.allSettled([this.reclaiming, this.erasingSpans, this.sweeping, this.scrubbing]);
+    const snapshots = [...this.snapshots].map((snapshot) => snapshot.close());
+    await Promise.allSettled([this.reclaiming, this.erasingSpans, this.sweeping, this.scrubbing, ...snapshots]);
     if (!this.isSmall && this.hasGarbage) await removals.save(this.options.directory, committer.totals.batch);
   }
 
@@ -230,9 +253,11 @@ export class Maintenance {
     const { removals, committer } = this.deps;
     const taken = removals.take(which);
     let isErased = false;
+    this.erasing.add(taken);
     try {
       isErased = (await this.erasureCost.measure(this.causeOf(taken), () => work(taken))) && !committer.isStopped;
     } finally {
+      this.erasing.delete(taken);
       if (!isErased) removals.add(taken);
     }
   }
@@ -248,7 +273,7 @@ export class Maintenance {
   /** Erases the explicit removals that are due, by rewriting only the tables with their keys. */
   private async eraseSpans(): Promise<void> {
     const { removals, committer, reader } = this.deps;
-    if (this.isSmall || !removals.isComplete || !this.isDue(removals.explicitSince, this.options.eraseSeconds)) return;
+    if (this.isSmall || !removals.isComplete || !this.isExplicitDue()) return;
     await this.erase('explicit', async (taken) => {
       await this.sweep(() => this.sweeper.sweepLogs(taken.logs));
       if (committer.isStopped || !this.mayCompact()) return false;

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { StorageError, throwStorageError } from '../files/errors.js';
 import { createDirectory, sync, unlessMissing, writeSynced } from '../files/files.js';
-import { isIgnoredName, NAMES, readFormat } from '../files/layout.js';
+import { isPermanentName, readFormat } from '../files/layout.js';
 import type { ByteReader, ByteWriter } from '../records/bytes.js';
 
 /** A piece of a file. The last part of a backup has an empty path, and holds the format of the store. */
@@ -16,13 +16,6 @@ export interface FilePart {
 }
 
 const PART_BYTES = 262_144;
-const INCLUDED: readonly string[] = [NAMES.bypassed, NAMES.damaged, NAMES.setAside];
-/** The backup gets its own database, format file and marker. The remaining names concern only the original directory. */
-const EXCLUDED = Object.values<string>(NAMES).filter((name) => !INCLUDED.includes(name));
-
-/** Unknown names are included, so that a backup also has the files of future features. */
-export const isIncluded = (name: string): boolean =>
-  !EXCLUDED.includes(name) && !isIgnoredName(name) && !name.endsWith('.new');
 
 export function writePart(writer: ByteWriter, { path, offset, data }: FilePart): void {
   writer.text(path).number(offset).bytes(data).number(checksumOf(path, data));
@@ -64,7 +57,7 @@ export class BackupFileReader {
 
   private async *partsIn(folder: string): AsyncGenerator<FilePart, void> {
     for (const entry of (await unlessMissing(readdir(join(this.directory, folder), { withFileTypes: true }))) ?? []) {
-      if (folder === '' && !isIncluded(entry.name)) continue;
+      if (folder === '' && !isPermanentName(entry.name)) continue;
       const path = folder === '' ? entry.name : `${folder}/${entry.name}`;
       if (entry.isDirectory()) yield* this.partsIn(path);
       // All parts come from one open file, so a file that is replaced meanwhile stays consistent.
@@ -100,7 +93,7 @@ export class BackupFileWriter {
       return;
     }
     const names = path.split('/');
-    if (!isIncluded(names[0]) || names.some((name) => /^\.{0,2}$|\0/.test(name)))
+    if (!isPermanentName(names[0]) || names.some((name) => /^\.{0,2}$|\0/.test(name)))
       throw new StorageError(`the node sent a file with the invalid name ${JSON.stringify(path)}`);
     if (offset !== (path === this.last.path ? this.last.end : 0))
       throw new StorageError(`a part of ${JSON.stringify(path)} was lost on its way`);

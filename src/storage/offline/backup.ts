@@ -1,15 +1,16 @@
 /** Copies the records of a running store, as of one batch, and its other files into a new data directory. */
 import { join } from 'node:path';
 import type { Database } from '../files/database.js';
-import { orIfFailed, StorageError, throwStorageError } from '../files/errors.js';
+import { StorageError, throwStorageError } from '../files/errors.js';
 import { createDirectory, namesIn, removeTree, renameSynced, writeSynced } from '../files/files.js';
-import { formatFileText, NAMES, visibleNamesIn, writeMarker } from '../files/layout.js';
+import { formatFileText, NAMES, writeMarker } from '../files/layout.js';
 import { ByteReader, ByteWriter } from '../records/bytes.js';
 import type { StoredRecord } from '../records/records.js';
 import { BackupFileWriter, type FilePart, readPart, writePart } from './backup-files.js';
 import { buildDatabase, checkRoomForCopy } from './new-database.js';
 import { Progress, type ProgressReport, type VerificationListener } from './progress.js';
 import { checkAndCount } from './verify.js';
+import { checkEmpty, moveResult, UNFINISHED_BACKUP, withWorkspace } from './workspace.js';
 
 /** A snapshot of a store, in this process or on another machine. */
 export interface BackupSource {
@@ -28,9 +29,8 @@ export interface BackupSummary {
   readonly hasOtherFiles: boolean;
 }
 
-/** The name of the database until it is complete. A node refuses a directory that contains only this. */
-const UNFINISHED = 'unfinished-backup';
 const UNFINISHED_FILES = 'unfinished-backup-files';
+const EMPTY_REMEDY = 'use a new or empty directory';
 
 /** The part of a file follows the list of records, where the command of a release before 0.6.0 ignores it. */
 export function encodePage(records: readonly StoredRecord[], part: FilePart | null): Buffer {
@@ -46,32 +46,22 @@ const toBuffer = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.
 const failBackup = (directory: string, error: unknown): never =>
   throwStorageError(`cannot write a backup to ${directory}`, directory, error);
 
-/** Creates the directory of a backup. Rejects with a StorageError if it exists and is not empty. */
-export async function prepareBackup(directory: string): Promise<void> {
+/** Lets `write` put one or more backups into a temporary directory, and moves them to `directory` only if all succeed. */
+export async function writeBackupGroup<T>(directory: string, write: (result: string) => Promise<T>): Promise<T> {
   try {
-    const [other] = await visibleNamesIn(directory);
-    if (other !== undefined)
-      throw new StorageError(`it contains ${JSON.stringify(other)}; use a new or empty directory`);
-    await createDirectory(directory);
+    await checkEmpty(directory, [UNFINISHED_BACKUP, UNFINISHED_FILES], EMPTY_REMEDY);
+    return await withWorkspace(directory, UNFINISHED_BACKUP, async (workspace) => {
+      // A command of an earlier release may have left this folder.
+      await removeTree(join(directory, UNFINISHED_FILES));
+      const result = join(workspace, 'result');
+      const written = await write(result);
+      await moveResult(workspace, result);
+      return written;
+    });
   } catch (error) {
-    failBackup(directory, error);
-  }
-}
-
-/** Lets `write` put several backups into a temporary directory, and moves them to `directory` only if all succeed. */
-export async function writeBackupGroup(directory: string, write: (unfinished: string) => Promise<void>): Promise<void> {
-  const unfinished = join(directory, UNFINISHED);
-  try {
-    await write(unfinished);
-  } catch (error) {
-    await orIfFailed(removeTree(unfinished), undefined);
-    throw error;
-  }
-  try {
-    for (const name of await namesIn(unfinished)) await renameSynced(join(unfinished, name), join(directory, name));
-    await removeTree(unfinished);
-  } catch (error) {
-    failBackup(directory, error);
+    // The error of a single backup already names its temporary directory.
+    const isWrapped = error instanceof StorageError && error.cause !== undefined;
+    return failBackup(directory, isWrapped ? error.cause : error);
   }
 }
 
@@ -82,8 +72,9 @@ export async function writeBackup(
   onProgress: (progress: ProgressReport) => void,
   onVerified?: VerificationListener,
 ): Promise<BackupSummary> {
-  await prepareBackup(directory);
   try {
+    await checkEmpty(directory, [], EMPTY_REMEDY);
+    await createDirectory(directory);
     const source = await openSource();
     return await copy(source, directory, onProgress, onVerified)
       .finally(() => source.close())
@@ -101,7 +92,7 @@ async function copy(
 ): Promise<BackupSummary> {
   await checkRoomForCopy(directory, source.totalBytes, 'the backup');
   const progress = new Progress(source.totalBytes, onProgress);
-  const unfinished = join(directory, UNFINISHED);
+  const unfinished = join(directory, UNFINISHED_BACKUP);
   const files = new BackupFileWriter(join(directory, UNFINISHED_FILES));
   const fill = async (database: Database) => {
     for (let page = await source.next(); page.length > 0; page = await source.next()) {

@@ -2,6 +2,7 @@
 import { existsSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
 import { join } from 'node:path';
+import { lastTerm } from '../../core/history/durable/model/roster.js';
 import type { NodeRecord } from '../../core/history/durable/model/store.js';
 import { isMapEntry } from '../../core/message/map-headers.js';
 import type { Database } from '../files/database.js';
@@ -27,6 +28,10 @@ export interface StoreSummary {
   readonly nodeId: string | null;
   readonly diskId: string | null;
   readonly clusterId: string | null;
+  /** The number of the newest roster that the node has accepted, or 0. */
+  readonly term: number;
+  /** The time at which a node last saved its clock, which a running node does every minute. Format 1 has none. */
+  readonly lastUsed: string | null;
   readonly batches: number;
   readonly channels: number;
   readonly messages: number;
@@ -54,7 +59,8 @@ export const UNFINISHED_REPAIR = 'unfinished-repair';
 export async function storesIn(directory: string): Promise<string[]> {
   // `verifyStore` reports why a directory cannot be read.
   const names = await orIfFailed<string[], string[]>(namesIn(directory), []);
-  if (names.includes(NAMES.format) || names.includes(UNFINISHED_REPAIR)) return [directory];
+  if ([NAMES.format, NAMES.unfinishedRestore, UNFINISHED_REPAIR].some((name) => names.includes(name)))
+    return [directory];
   const stores: string[] = [];
   for (const path of names.map((name) => join(directory, name))) if (await looksLikeStore(path)) stores.push(path);
   return stores.length > 0 ? stores : [directory];
@@ -118,6 +124,8 @@ export async function summarize(
     nodeId: node?.nodeId ?? null,
     diskId: node?.diskId ?? null,
     clusterId: node?.rosters?.clusterId ?? null,
+    term: lastTerm(node?.rosters ?? null),
+    lastUsed: node?.clock ? new Date(node.clock.wallTime).toJSON() : null,
     ...counts,
   };
 }

@@ -16,6 +16,9 @@ const [FULL, FIRST, LAST] = [1, 2, 4];
 /** A batch begins with the sequence number of its first write and the number of writes. */
 const BATCH_HEADER_BYTES = 12;
 
+/** Returns the nearest position, at or before this one, from which a log can be read. */
+export const startOfBlock = (position: number): number => position - (position % BLOCK_BYTES);
+
 export function readLogFile(file: Buffer): LogFile {
   const records: Buffer[] = [];
   let damage: LogFile['damage'] = 'none';

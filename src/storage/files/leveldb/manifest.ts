@@ -6,6 +6,7 @@ import { sequenceOf, userKeyOf } from './version.js';
 export interface ListedTable {
   readonly name: string;
   readonly level: number;
+  readonly bytes: number;
   readonly smallest: Buffer;
   readonly largest: Buffer;
   /** The sequence number of the table's first entry. */
@@ -39,6 +40,14 @@ export function readManifest(file: Buffer, maxRecords?: number): Manifest | null
   return manifest;
 }
 
+/** Returns the names of the tables that the last complete change adds. `tail` must begin at the start of a block. */
+export function tablesOfLastChange(tail: Buffer): string[] {
+  const manifest: Manifest = { tables: new Map(), logNumber: 0, isWhole: true };
+  const record = readLogFile(tail).records.at(-1) ?? Buffer.alloc(0);
+  for (const cursor = new Cursor(record); cursor.hasMore; ) applyField(manifest, cursor);
+  return [...manifest.tables.values()].map(({ name }) => name);
+}
+
 function applyField(manifest: Manifest, cursor: Cursor): void {
   const tag = cursor.number();
   // Every field begins with a number: a length, a level or the value itself.
@@ -48,9 +57,9 @@ function applyField(manifest: Manifest, cursor: Cursor): void {
   else if (tag === TAGS.compactPointer) cursor.take();
   else if (tag === TAGS.deletedFile) manifest.tables.delete(cursor.number());
   else if (tag === TAGS.newFile) {
-    const [number] = [cursor.number(), cursor.number()];
+    const [number, bytes] = [cursor.number(), cursor.number()];
     const [firstKey, lastKey] = [cursor.take(), cursor.take()];
     const keys = { smallest: userKeyOf(firstKey), largest: userKeyOf(lastKey), firstSequence: sequenceOf(firstKey) };
-    manifest.tables.set(number, { name: fileName(number, 'ldb'), level: first, ...keys });
+    manifest.tables.set(number, { name: fileName(number, 'ldb'), level: first, bytes, ...keys });
   }
 }

@@ -1,11 +1,11 @@
 /** Repairs the stores of a data directory, a backup or a folder of damaged/ into a new data directory. */
-import { chmod, copyFile, lchown, readdir, realpath, stat } from 'node:fs/promises';
+import { realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative, sep } from 'node:path';
 import { orIfFailed, StorageError, throwStorageError } from '../../files/errors.js';
-import { createDirectory, namesIn, removeTree, renameSynced, sync, unlessMissing } from '../../files/files.js';
-import { currentDatabase, NAMES, visibleNamesIn } from '../../files/layout.js';
+import { createDirectory, namesIn, removeTree, renameSynced, unlessMissing } from '../../files/files.js';
+import { currentDatabase, isPermanentName, NAMES, visibleNamesIn } from '../../files/layout.js';
 import { lockReadOnly } from '../../files/lock.js';
-import { isIncluded } from '../backup-files.js';
+import { copyFiles, copyOwner } from '../copy-files.js';
 import { damagedStoresIn } from '../damaged.js';
 import { UNFINISHED_REPAIR } from '../verify.js';
 import { repairStore } from './repair-store.js';
@@ -95,7 +95,7 @@ async function repairLocked(
     // A node that finds damage moves its store aside and creates an empty one, which is not what the operator means.
     const isReplaced = damaged.length > 0 && (await isEmptyStore(directory, join(scratch, NAMES.database)));
     const store = isReplaced ? damaged.pop()! : given;
-    await copyPermanentFiles(directory, target);
+    await copyFiles(directory, target, isCopied);
     const successor = store === directory ? null : directory;
     const result = await repairStore({ store, successor, target, scratch }, options);
     const findings = [
@@ -116,33 +116,11 @@ async function repairLocked(
   }
 }
 
-/** Copies the same files as a backup, except the damaged stores, which can hold messages that were purged. */
-async function copyPermanentFiles(from: string, to: string, isTop = true): Promise<void> {
-  for (const entry of await readdir(from, { withFileTypes: true })) {
-    const { name } = entry;
-    if (isTop && (!isIncluded(name) || name === NAMES.damaged || name === 'reason.txt')) continue;
-    const [original, copy] = [join(from, name), join(to, name)];
-    if (entry.isDirectory()) await createDirectory(copy).then(() => copyPermanentFiles(original, copy, false));
-    else if (entry.isFile()) await copyWritable(original, copy);
-  }
-  await sync(to);
-}
+/** A repair copies the same files as a backup, except the damaged stores, which can hold messages that were purged. */
+const isCopied = (name: string): boolean => isPermanentName(name) && name !== NAMES.damaged && name !== 'reason.txt';
 
-/** A copy has the mode of its original, which may be read-only. */
-async function copyWritable(from: string, to: string): Promise<void> {
-  await copyFile(from, to);
-  await chmod(to, (await stat(to)).mode | 0o600);
-  await sync(to);
-}
-
-/** If root runs the repair, the result gets the owner of the source, so that the node can use it. */
 async function moveInto(target: string, result: string, source: string): Promise<void> {
-  const { uid, gid } = await stat(source);
-  if (process.geteuid?.() === 0 && uid !== 0) {
-    const paths = (await readdir(result, { recursive: true })).map((name) => join(result, name));
-    // Some file systems refuse the change. The node then names the command that corrects the owner.
-    for (const path of [target, ...paths]) await orIfFailed(lchown(path, uid, gid), undefined);
-  }
+  await copyOwner(source, target, result);
   const names = (await namesIn(result)).sort((a, b) => MOVED_LAST.indexOf(a) - MOVED_LAST.indexOf(b));
   for (const name of names) await renameSynced(join(result, name), join(target, name));
 }

@@ -1,0 +1,108 @@
+/** Writes the files of a node's snapshot to a folder of a cluster backup. */
+import { open, readFile } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { crc32 } from 'node:zlib';
+import type { NodeRecord } from '../../../core/history/durable/model/store.js';
+import { syncHandle } from '../../../runtime/platform.js';
+import { openDatabase } from '../../files/database.js';
+import { damageOf, StorageError, StoreDamage } from '../../files/errors.js';
+import { createDirectory, removeTree, sync, syncFiles, writeSynced } from '../../files/files.js';
+import { formatFileText, isPermanentName, NAMES, writeMarker } from '../../files/layout.js';
+import { readManifest } from '../../files/leveldb/manifest.js';
+import { checkTable, damagedTable } from '../../files/table-checksums.js';
+import type { SnapshotFile } from '../../maintenance/file-snapshot.js';
+import type { SnapshotContents } from '../../maintenance/snapshot-session.js';
+import { checkBatches } from '../../records/checks.js';
+import { readNode } from '../../records/node-record.js';
+import type { Manifest } from './manifest.js';
+
+export interface RemoteSnapshot extends SnapshotContents {
+  /** Resolves with the next bytes of a file. They are empty at its end. */
+  read(path: string, offset: number): Promise<Buffer>;
+}
+
+const DATABASE_PATH = /^db\/(MANIFEST-\d+|\d+\.log)$/;
+
+/** Returns the files outside the database. Rejects with StoreDamage if the node's own files are damaged. */
+export async function download(snapshot: RemoteSnapshot, folder: string): Promise<Manifest['files']> {
+  const others: Manifest['files'] = [];
+  for (const file of snapshot.files) {
+    const isOther = !DATABASE_PATH.test(file.path);
+    if (isOther) checkPath(file.path);
+    const checksum = await downloadFile(snapshot, file, join(folder, file.path));
+    if (isOther) others.push({ path: `${basename(folder)}/${file.path}`, bytes: file.bytes, crc32: checksum });
+  }
+  const manifest = snapshot.files.find(({ path }) => path.startsWith('db/MANIFEST-'));
+  if (manifest !== undefined) await downloadTables(snapshot, join(folder, manifest.path));
+  return others;
+}
+
+/**
+ * Makes the downloaded files a data directory, and returns its node record. LevelDB converts the logs to a table, and replaces the manifest, which has
+ * grown with every compaction since the node started.
+ */
+export async function completeStore({ batch, format }: SnapshotContents, folder: string): Promise<NodeRecord | null> {
+  const path = join(folder, NAMES.database);
+  try {
+    const database = await openDatabase(path);
+    const read = async () => ({ totals: await checkBatches(database, batch), node: readNode(database) });
+    const { totals, node } = await read().finally(() => database.close());
+    for (const name of ['LOG', 'LOCK']) await removeTree(join(path, name));
+    await syncFiles(path, (name) => !name.endsWith('.ldb'));
+    await writeSynced(join(folder, NAMES.format), formatFileText(format));
+    await writeMarker(folder, totals.batch);
+    return node;
+  } catch (error) {
+    throw damageOf(error) ?? error;
+  }
+}
+
+function checkPath(path: string): void {
+  const names = path.split(/[/\\]/);
+  if (!isPermanentName(names[0]) || names.some((name) => /^\.{0,2}$|\0/.test(name)))
+    throw new StorageError(`the node sent a file with the invalid name ${JSON.stringify(path)}`);
+}
+
+async function* partsOf(snapshot: RemoteSnapshot, { path, bytes }: SnapshotFile): AsyncIterable<Buffer> {
+  for (let offset = 0; offset < bytes; ) {
+    const part = await snapshot.read(path, offset);
+    if (part.length === 0) throw new StoreDamage(`${path} has ${offset} bytes instead of ${bytes}`);
+    offset += part.length;
+    yield part;
+  }
+}
+
+/** Returns the CRC-32 of the file. */
+async function downloadFile(snapshot: RemoteSnapshot, file: SnapshotFile, target: string): Promise<number> {
+  await createDirectory(dirname(target));
+  const handle = await open(target, 'wx');
+  let checksum = 0;
+  try {
+    for await (const part of partsOf(snapshot, file)) {
+      await handle.writeFile(part);
+      checksum = crc32(part, checksum);
+    }
+    await syncHandle(handle);
+  } finally {
+    await handle.close();
+  }
+  await sync(dirname(target));
+  return checksum;
+}
+
+async function downloadTables(snapshot: RemoteSnapshot, manifestPath: string): Promise<void> {
+  const database = dirname(manifestPath);
+  const manifest = readManifest(await readFile(manifestPath));
+  if (manifest === null) throw new StoreDamage(`${NAMES.database}/${basename(manifestPath)} has a bad checksum`);
+  for (const { name, bytes } of manifest.tables.values()) {
+    const parts: Buffer[] = [];
+    for await (const part of partsOf(snapshot, { path: `${NAMES.database}/${name}`, bytes })) parts.push(part);
+    const table = Buffer.concat(parts);
+    if (table.length !== bytes) throw damagedTable(name);
+    // LevelDB can crash on a damaged table, so it must not open one.
+    checkTable(name, table);
+    // Syncing each table keeps unwritten pages from piling up, which would delay the syncs of a node on the same disk.
+    await writeSynced(join(database, name), table);
+  }
+  await writeSynced(join(database, 'CURRENT'), `${basename(manifestPath)}\n`);
+}
