@@ -402,12 +402,17 @@ function storage(root: Command): void {
   withPaging(client('channels', 'list the stored channels of all nodes, with their messages, size and age')).action(
     async (options) => (await loadListCommands()).storedChannels(options, print),
   );
-  client('backup', "copy a running node's store to a directory on this machine")
-    .argument('<directory>', 'a new or empty directory')
+  client('backup', 'copy a running cluster, or the store of one node, to a directory on this machine')
+    .argument('<directory>', 'with --cluster, a directory for dated backups; otherwise a new or empty directory')
+    .addOption(new Option('--cluster', 'back up the whole cluster').conflicts(['machine', 'node']))
+    .option('--keep <n>', 'with --cluster, delete all but this many backups in the directory', atLeastOne)
+    .option('--from <node>', 'with --cluster, the node to copy if every node holds every channel (default: the first)')
     .option('--machine <name>', 'the node to back up, with all its workers (default: the node that serves the API)')
     .addOption(new Option('--node <name>', 'back up only this node or worker process').conflicts('machine'))
     .action(async (target, options) =>
-      (await import('./storage/backup.js')).backup(options, target, print, printError),
+      options.cluster
+        ? (await import('./storage/cluster-backup.js')).backUpCluster(options, target, print, printError)
+        : (await import('./storage/backup.js')).backup(options, target, print, printError),
     );
   client('remove', 'declare that a stopped node will not return, so that its replicas are replaced at once')
     .argument('<node>', 'node name, as listed by lumesh storage status')
@@ -417,9 +422,19 @@ function storage(root: Command): void {
     .option('--yes', 'do not ask for confirmation')
     .action(async (node, options) => (await import('./storage/commands.js')).forget(options, node, print, printError));
   group
+    .command('restore')
+    .description("fill a stopped node's empty data directory from a backup")
+    .argument('<backup>', 'a backup, or a directory of backups, of which the newest is used')
+    .argument('<directory>', 'the new or empty data directory')
+    .requiredOption('--node <name>', 'the name that the node had when the backup was taken')
+    .option('--json', 'print JSON')
+    .action(async (source, target, options) =>
+      (await import('./storage/restore.js')).restoreStorage(source, target, options, print, printError),
+    );
+  group
     .command('verify')
-    .description("check a stopped node's data directory for damage, without changing it")
-    .argument('[directory]', 'data directory (default: storage.directory of the configuration)')
+    .description("check a backup or a stopped node's data directory for damage, without changing it")
+    .argument('[directory]', 'backup or data directory (default: storage.directory of the configuration)')
     .option('--config <file>', 'YAML configuration file (default: LUMESH_CONFIG, or ./lumesh.yaml if it exists)')
     .option('--json', 'print JSON')
     .action(async (given, options) =>

@@ -1,7 +1,7 @@
 /** The HTTP API client for CLI commands, with helpers that the WebSocket API client also uses. */
 
 import { readFileSync } from 'node:fs';
-import { Agent, type Dispatcher, fetch } from 'undici';
+import { Agent, type Dispatcher, fetch, type Response } from 'undici';
 import { readVariable } from '../../config/sources/variables.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { CommandError, EXIT } from '../exit.js';
@@ -36,22 +36,50 @@ interface ApiEnvelope {
 /** Calls the API and returns the result. Throws a CommandError if the call fails or the node is unreachable. */
 export async function call<Result>(options: ClientOptions, path: string, body?: unknown): Promise<Result> {
   if (path.startsWith('/v2/')) return JSON.parse(await callMethod(options, path.slice(4), JSON.stringify(body ?? {})));
-  return request(options, path, JSON.stringify(body), (text) => parseEnvelope(text).r as Result);
+  return request(
+    options,
+    path,
+    JSON.stringify(body),
+    async (response) => parseEnvelope(await response.text()).r as Result,
+  );
+}
+
+/** An error that version 2 of the API has returned. `kind` is its name, such as `not_ready`. */
+export class ApiError extends CommandError {
+  constructor(
+    readonly kind: string,
+    message: string,
+  ) {
+    super(EXIT.refused, message);
+  }
 }
 
 /** Calls a version 2 method, and fails like `call`. The parameters and the result stay JSON text, so no number is rounded. */
 export function callMethod(options: ClientOptions, method: string, params: string | Buffer): Promise<string> {
-  return request(options, `/v2/${encodeURIComponent(method)}`, params, (text, isOk) => {
-    if (!text.startsWith('{')) throw new Error(`the response is not JSON: ${firstLine(text)}`);
-    if (isOk) return text;
-    const { error, E } = JSON.parse(text);
-    if (typeof error?.message === 'string') {
-      const code = error.scriptCode === undefined ? String(error.code) : `${error.code} ${error.scriptCode}`;
-      throw new CommandError(EXIT.refused, `${firstLine(code)}: ${inCommandTerms(error.message)}`);
-    }
-    if (E) throw new CommandError(EXIT.refused, 'this node does not have version 2 of the API; upgrade it');
-    throw new Error(`the response is not from a lumesh API: ${firstLine(text)}`);
+  return request(options, `/v2/${encodeURIComponent(method)}`, params, async (response) => {
+    const text = await response.text();
+    if (response.ok && text.startsWith('{')) return text;
+    throw errorOf(text);
   });
+}
+
+/** Returns the bytes that a GET request to version 2 responds with, and fails like `call`. */
+export function download(options: ClientOptions, path: string): Promise<Buffer> {
+  return request(options, path, undefined, async (response) => {
+    if (response.ok) return Buffer.from(await response.arrayBuffer());
+    throw errorOf(await response.text());
+  });
+}
+
+function errorOf(text: string): Error {
+  if (!text.startsWith('{')) return new Error(`the response is not JSON: ${firstLine(text)}`);
+  const { error, E } = JSON.parse(text);
+  if (typeof error?.message === 'string') {
+    const code = error.scriptCode === undefined ? String(error.code) : `${error.code} ${error.scriptCode}`;
+    return new ApiError(String(error.code), `${firstLine(code)}: ${inCommandTerms(error.message)}`);
+  }
+  if (E) return new ApiError('no_such_method', 'this node does not have version 2 of the API; upgrade it');
+  return new Error(`the response is not from a lumesh API: ${firstLine(text)}`);
 }
 
 /** Sends a POST request, or a GET request if there is no body, and parses the response. */
@@ -59,7 +87,7 @@ async function request<Result>(
   options: ClientOptions,
   path: string,
   body: string | Buffer | undefined,
-  parse: (text: string, isOk: boolean) => Result,
+  parse: (response: Response) => Promise<Result>,
 ): Promise<Result> {
   const url = apiUrl(options, path);
   const dispatcher = dispatcherFor(options);
@@ -73,7 +101,7 @@ async function request<Result>(
       dispatcher,
       signal: AbortSignal.timeout(timeoutSeconds(options) * 1000),
     });
-    return parse(await response.text(), response.ok);
+    return await parse(response);
   } catch (error) {
     throw unreachable(options, error);
   }
@@ -103,9 +131,14 @@ export function tlsOptions({ cacert, insecure }: TrustOptions): { rejectUnauthor
   }
 }
 
+/** A command that sends many requests reuses its connections, because each new one costs a TLS handshake. */
+const dispatchers = new WeakMap<TrustOptions, Dispatcher>();
+
 /** Returns a dispatcher with custom TLS options, or undefined to use the default. */
 function dispatcherFor(options: TrustOptions): Dispatcher | undefined {
-  return options.insecure || options.cacert !== undefined ? new Agent({ connect: tlsOptions(options) }) : undefined;
+  if (!options.insecure && options.cacert === undefined) return undefined;
+  if (!dispatchers.has(options)) dispatchers.set(options, new Agent({ connect: tlsOptions(options) }));
+  return dispatchers.get(options);
 }
 
 export function apiUrl({ api }: ClientOptions, path: string): URL {

@@ -3,47 +3,69 @@ import { basename, join, resolve } from 'node:path';
 import type { BackupPart, BackupStart, StorageReport } from '../../node/admin/reports.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { StorageError } from '../../storage/files/errors.js';
-import { type BackupSummary, prepareBackup, writeBackup, writeBackupGroup } from '../../storage/offline/backup.js';
+import { type BackupSummary, writeBackup, writeBackupGroup } from '../../storage/offline/backup.js';
 import { CommandError, EXIT } from '../exit.js';
 import { formatBytes } from '../output/table.js';
 import { call } from '../remote/api-client.js';
 import type { ApiCommandOptions } from '../remote/api-commands.js';
 import { type BackupScope, nodesToCopy, nodesWithDisks, workersOf } from './backup-scope.js';
+import type { ClusterBackupOptions } from './cluster-backup.js';
 import { fetchReports } from './commands.js';
 import { progressPrinter, verificationPrinter } from './progress.js';
 
 type Print = (text: string) => void;
-type BackupOptions = ApiCommandOptions & BackupScope;
+type BackupOptions = ClusterBackupOptions & BackupScope;
 
 interface Copy extends BackupSummary {
   readonly node: string;
   readonly directory: string;
 }
 
+interface Copied {
+  readonly copies: readonly Copy[];
+  /** The other nodes with disks. */
+  readonly omitted: readonly string[];
+  /** The report of a copied node that may lack messages. */
+  readonly unsettled: StorageReport | undefined;
+}
+
 /** `warn` writes to standard error. */
 export async function backup(options: BackupOptions, target: string, print: Print, warn: Print): Promise<void> {
   const directory = resolve(target);
-  const { copies, omitted } = await copyStores(options, directory, warn).catch((error) => {
-    throw error instanceof StorageError ? new CommandError(EXIT.refused, error.message) : error;
-  });
+  const misplaced = (['keep', 'from'] as const).find((name) => options[name] !== undefined);
+  if (misplaced !== undefined) throw new CommandError(EXIT.usage, `--${misplaced} requires --cluster`);
+  // The directory is checked first, because a new snapshot ends any other backup of the node.
+  const copied = await writeBackupGroup(directory, (result) => copyStores(options, directory, result, warn)).catch(
+    (error) => {
+      throw error instanceof StorageError ? new CommandError(EXIT.refused, error.message) : error;
+    },
+  );
+  printCopies(options, directory, copied, print);
+  // The copy stays, because it may be all that is left of a cluster that has lost its other disks.
+  if (copied.unsettled !== undefined) {
+    const { node, state } = copied.unsettled;
+    const text = `the storage state of ${node} is ${state}, so the copy may lack messages and is not a backup of the cluster; repeat the command when lumesh storage status shows settled`;
+    throw new CommandError(EXIT.refused, escapeControlChars(text));
+  }
+}
+
+function printCopies(options: BackupOptions, directory: string, copied: Copied, print: Print): void {
+  const { copies, omitted, unsettled } = copied;
   if (options.json) {
     const sum = (field: 'channels' | 'messages' | 'mapEntries' | 'bytes'): number =>
       copies.reduce((total, copy) => total + copy[field], 0);
     const counts = { channels: sum('channels'), messages: sum('messages'), mapEntries: sum('mapEntries') };
     return print(JSON.stringify({ ...copies[0], directory, ...counts, bytes: sum('bytes'), stores: copies, omitted }));
   }
-  for (const copy of copies) print(describe(copy));
+  for (const copy of copies) print(describe(copy, unsettled === undefined ? 'verified backup' : 'copy'));
   if (omitted.length > 0)
-    print(`A restore also needs the backups of these nodes with disks: ${escapeControlChars(omitted.join(', '))}.`);
+    print(
+      `A restore also needs the backups of these nodes with disks: ${escapeControlChars(omitted.join(', '))}. They must not change between the copies, which --cluster ensures.`,
+    );
 }
 
-async function copyStores(
-  options: BackupOptions,
-  directory: string,
-  warn: Print,
-): Promise<{ copies: Copy[]; omitted: string[] }> {
-  // The directory is checked first, because a new snapshot ends any other backup of the node.
-  await prepareBackup(directory);
+/** Writes the copies to `result`, from where they will be moved to `directory`. */
+async function copyStores(options: BackupOptions, directory: string, result: string, warn: Print): Promise<Copied> {
   const reports = await fetchReports(options);
   const disks = nodesWithDisks(reports);
   const first = await takeSnapshot(options, options.node ?? options.machine);
@@ -59,27 +81,21 @@ async function copyStores(
     const snapshot = node === first.node && node === nodes[0] ? first : await takeSnapshot(options, node);
     return copySnapshot(options, snapshot, path, warn);
   };
-  for (const { node, state } of reports)
-    if (nodes.includes(node) && state !== 'settled')
-      warn(
-        `warning: the storage state of ${escapeControlChars(node)} is ${state}, so its store may lack messages; repeat the backup when lumesh storage status shows settled`,
-      );
-  if (nodes.length === 1) return { copies: [await copy(nodes[0], directory)], omitted };
+  const unsettled = reports.find(({ node, state }) => nodes.includes(node) && state !== 'settled');
+  if (nodes.length === 1) return { copies: [{ ...(await copy(nodes[0], result)), directory }], omitted, unsettled };
 
   const before = placementOf(nodes, reports);
   const copies: Copy[] = [];
-  await writeBackupGroup(directory, async (unfinished) => {
-    for (const [i, node] of nodes.entries()) {
-      const name = `worker-${i + 1}`;
-      copies.push({ ...(await copy(node, join(unfinished, name))), directory: join(directory, name) });
-    }
-    if (placementOf(nodes, await fetchReports(options)) !== before)
-      throw refusal(
-        nodes[0],
-        'the nodes with disks changed during the copy, so channels may have moved between its workers',
-      );
-  });
-  return { copies, omitted };
+  for (const [i, node] of nodes.entries()) {
+    const name = `worker-${i + 1}`;
+    copies.push({ ...(await copy(node, join(result, name))), directory: join(directory, name) });
+  }
+  if (placementOf(nodes, await fetchReports(options)) !== before)
+    throw refusal(
+      nodes[0],
+      'the nodes with disks changed during the copy, so channels may have moved between its workers',
+    );
+  return { copies, omitted, unsettled };
 }
 
 /** Returns a value that changes whenever channels can move between the workers. Throws if one of them is down. */
@@ -127,7 +143,7 @@ async function readPage(options: ApiCommandOptions, { node, id }: BackupStart): 
   }
 }
 
-function describe({ node, directory, channels, messages, mapEntries, bytes }: Copy): string {
+function describe({ node, directory, channels, messages, mapEntries, bytes }: Copy, kind: string): string {
   const maps = mapEntries === 0 ? '' : `, map log entries: ${mapEntries}`;
-  return `${directory} holds a verified backup of ${escapeControlChars(node)} (channels: ${channels}, messages: ${messages}${maps}, size: ${formatBytes(bytes)}).`;
+  return `${directory} holds a ${kind} of ${escapeControlChars(node)} (channels: ${channels}, messages: ${messages}${maps}, size: ${formatBytes(bytes)}).`;
 }

@@ -1,11 +1,16 @@
-/** `lumesh storage verify`: checks the data directory of a stopped node. */
-import { resolve } from 'node:path';
+/** `lumesh storage verify`: checks a backup, or the data directory of a stopped node. */
+import { basename, resolve } from 'node:path';
 import { loadConfig } from '../../config/load.js';
-import { StorageError } from '../../storage/files/errors.js';
+import { StorageError, throwStorageError } from '../../storage/files/errors.js';
+import { checkBackup } from '../../storage/offline/cluster-backup/checks.js';
+import { type ClusterBackup, findBackup } from '../../storage/offline/cluster-backup/manifest.js';
 import { storesIn, type Verification, verifyStore } from '../../storage/offline/verify.js';
 import { configFile } from '../config-file.js';
 import { CommandError, EXIT } from '../exit.js';
+import { describeOrigin, originOf } from './backup-origin.js';
 import { verificationPrinter } from './progress.js';
+
+type Print = (text: string) => void;
 
 export interface VerifyOptions {
   readonly config?: string;
@@ -16,19 +21,45 @@ export interface VerifyOptions {
 export async function verifyStorage(
   given: string | undefined,
   options: VerifyOptions,
-  print: (text: string) => void,
-  warn: (text: string) => void,
+  print: Print,
+  warn: Print,
 ): Promise<void> {
   if (given !== undefined && options.config !== undefined)
     throw new CommandError(EXIT.usage, 'both a directory and --config were given; give only one');
-  const stores: Verification[] = [];
+  const directory = given === undefined ? configuredDirectory(options) : resolve(given);
   try {
-    for (const directory of await storesIn(given === undefined ? configuredDirectory(options) : resolve(given)))
-      stores.push(await verifyStore(directory, verificationPrinter(warn)));
+    const backup = await findBackup(directory).catch((error) =>
+      error instanceof StorageError
+        ? Promise.reject(new CommandError(EXIT.refused, error.message))
+        : throwStorageError(`cannot verify ${directory}`, directory, error),
+    );
+    await (backup === null
+      ? verifyStores(directory, options, print, warn)
+      : verifyBackup(backup, options, print, warn));
   } catch (error) {
     throw error instanceof StorageError ? new CommandError(EXIT.usage, error.message) : error;
   }
-  print(options.json ? JSON.stringify({ stores }, null, 2) : stores.map(describe).join('\n\n'));
+}
+
+async function verifyBackup(backup: ClusterBackup, { json }: VerifyOptions, print: Print, warn: Print): Promise<void> {
+  const { damage, stores } = await checkBackup(backup, verificationPrinter(warn));
+  const title = damage === null ? 'is an intact backup of a cluster' : `is damaged: ${damage}`;
+  if (json) print(JSON.stringify({ backup: { ...originOf(backup), damage }, stores }, null, 2));
+  else print([`${backup.path} ${title}\n${describeOrigin(backup)}`, ...stores.map(describe)].join('\n\n'));
+  if (damage !== null)
+    throw new CommandError(EXIT.refused, 'this backup cannot be restored; use another copy of it, or an older backup');
+}
+
+async function verifyStores(directory: string, { json }: VerifyOptions, print: Print, warn: Print): Promise<void> {
+  const stores: Verification[] = [];
+  for (const path of await storesIn(directory)) stores.push(await verifyStore(path, verificationPrinter(warn)));
+  print(json ? JSON.stringify({ stores }, null, 2) : stores.map(describe).join('\n\n'));
+  // The workers of a machine stop one after another, so their terms can differ.
+  const machines = stores.filter((store) => !/^worker-\d+$/.test(basename(store.directory)));
+  if (new Set(machines.flatMap(({ summary }) => summary?.term ?? [])).size > 1)
+    warn(
+      'warning: these stores are from different terms; if they are copies of running nodes, the nodes with disks changed between the copies, and a restore can lack channels',
+    );
   if (stores.some(({ damage }) => damage !== null))
     throw new CommandError(
       EXIT.refused,
@@ -50,6 +81,8 @@ function describe({ directory, damage, summary, wasLocked, damagedStores, setAsi
       ['Node', summary.nodeId ?? 'none yet'],
       ['Disk', summary.diskId ?? 'none yet'],
       ['Cluster', summary.clusterId ?? 'none yet'],
+      ['Term', summary.term],
+      ['Last used', summary.lastUsed ?? 'unknown'],
       ['Channels', summary.channels],
       ['Messages', summary.messages],
       ['Payload bytes', summary.payloadBytes],
