@@ -2187,3 +2187,84 @@ class StorageForgetParams(Params[StorageForgetResult]):
     _is_repeatable = False
     node: str
     """A node that is missing or has replaced a damaged store."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageSnapshotPrepareResult:
+    id: str
+    """The ID of the snapshot."""
+    ready: bool
+    """False while the node erases purged messages from its files. Repeat the call with `id`."""
+    term: int
+    """The term that is settled on the disk of the node, or 0 if none is."""
+    holds_every_channel: bool
+    """True if every node that stores replicas in that term has every channel."""
+    cluster_name: str
+    """The value of `cluster.name`."""
+    workers: list[str]
+    """All worker processes of the node's machine. Empty without `--workers`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageSnapshotPrepareParams(Params[StorageSnapshotPrepareResult]):
+    """Prepares a snapshot of a node's files."""
+
+    _method = "storage.snapshot.prepare"
+    _is_repeatable = False
+    node: str
+    """The name of a node with a data directory."""
+    id: str | None = None
+    """Continues the preparation with this ID, instead of beginning a new one."""
+    database: bool | None = None
+    """Includes the store. Otherwise the snapshot has only `set-aside/`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageSnapshotTakeFilesItem:
+    path: str
+    """The path within the data directory."""
+    bytes: int
+    """The size of the file."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageSnapshotTakeResult:
+    term: int
+    """The term that is settled on the disk of the node, or 0 if none is."""
+    format: int
+    """The storage format."""
+    batch: int
+    """The number of a write that the snapshot contains."""
+    bytes: int
+    """Approximate size of the store, or 0 if it is not included."""
+    files: list[StorageSnapshotTakeFilesItem]
+    """All files except LevelDB's tables, which its manifest lists."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageSnapshotTakeParams(Params[StorageSnapshotTakeResult]):
+    """Takes a prepared snapshot, and lists its files."""
+
+    _method = "storage.snapshot.take"
+    _is_repeatable = False
+    node: str
+    """The name of a node with a data directory."""
+    id: str
+    """The `id` that `storage.snapshot.prepare` has returned."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageSnapshotReleaseResult:
+    pass
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageSnapshotReleaseParams(Params[StorageSnapshotReleaseResult]):
+    """Releases a snapshot, so that the node can delete replaced files and erase messages again."""
+
+    _method = "storage.snapshot.release"
+    _is_repeatable = False
+    node: str
+    """The name of a node with a data directory."""
+    id: str
+    """The `id` that `storage.snapshot.prepare` has returned."""

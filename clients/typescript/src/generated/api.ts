@@ -1743,6 +1743,66 @@ export interface StorageForgetParams {
   node: string;
 }
 
+export interface StorageSnapshotPrepareResult {
+  /** The ID of the snapshot. */
+  id: string;
+  /** False while the node erases purged messages from its files. Repeat the call with `id`. */
+  ready: boolean;
+  /** The term that is settled on the disk of the node, or 0 if none is. */
+  term: number;
+  /** True if every node that stores replicas in that term has every channel. */
+  holdsEveryChannel: boolean;
+  /** The value of `cluster.name`. */
+  clusterName: string;
+  /** All worker processes of the node's machine. Empty without `--workers`. */
+  workers: Array<string>;
+}
+
+export interface StorageSnapshotPrepareParams {
+  /** The name of a node with a data directory. */
+  node: string;
+  /** Continues the preparation with this ID, instead of beginning a new one. */
+  id?: string | undefined;
+  /** Includes the store. Otherwise the snapshot has only `set-aside/`. */
+  database?: boolean | undefined;
+}
+
+export interface StorageSnapshotTakeFilesItem {
+  /** The path within the data directory. */
+  path: string;
+  /** The size of the file. */
+  bytes: number;
+}
+
+export interface StorageSnapshotTakeResult {
+  /** The term that is settled on the disk of the node, or 0 if none is. */
+  term: number;
+  /** The storage format. */
+  format: number;
+  /** The number of a write that the snapshot contains. */
+  batch: number;
+  /** Approximate size of the store, or 0 if it is not included. */
+  bytes: number;
+  /** All files except LevelDB's tables, which its manifest lists. */
+  files: Array<StorageSnapshotTakeFilesItem>;
+}
+
+export interface StorageSnapshotTakeParams {
+  /** The name of a node with a data directory. */
+  node: string;
+  /** The `id` that `storage.snapshot.prepare` has returned. */
+  id: string;
+}
+
+export type StorageSnapshotReleaseResult = Record<string, never>;
+
+export interface StorageSnapshotReleaseParams {
+  /** The name of a node with a data directory. */
+  node: string;
+  /** The `id` that `storage.snapshot.prepare` has returned. */
+  id: string;
+}
+
 export interface Methods {
   /** Publishes a message to a channel. */
   "publish": { params: PublishParams; result: PublishResult };
@@ -1864,4 +1924,10 @@ export interface Methods {
   "storage.remove": { params: StorageRemoveParams; result: StorageRemoveResult };
   /** Declares the data of a node permanently lost, so that durable channels can resume without it. */
   "storage.forget": { params: StorageForgetParams; result: StorageForgetResult };
+  /** Prepares a snapshot of a node's files. */
+  "storage.snapshot.prepare": { params: StorageSnapshotPrepareParams; result: StorageSnapshotPrepareResult };
+  /** Takes a prepared snapshot, and lists its files. */
+  "storage.snapshot.take": { params: StorageSnapshotTakeParams; result: StorageSnapshotTakeResult };
+  /** Releases a snapshot, so that the node can delete replaced files and erase messages again. */
+  "storage.snapshot.release": { params: StorageSnapshotReleaseParams; result: StorageSnapshotReleaseResult };
 }
