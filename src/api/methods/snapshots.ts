@@ -36,7 +36,7 @@ export const SNAPSHOT_METHODS = {
     ...common,
     summary: "Prepares a snapshot of a node's files.",
     details:
-      'The `storage.snapshot` methods are the steps of [`lumesh storage backup --cluster`](../backups.md), and other programs should run that command instead. A node has one such snapshot at a time, and releases it when another one is prepared, or after 60 seconds without a call.',
+      'This method and the next two are the steps of [`lumesh storage backup --cluster`](../backups.md), and other programs should run that command instead. A node has one such snapshot at a time, and releases it when another one is prepared, or after 60 seconds without a call.',
     params: z.strictObject({
       node,
       id: shortText.optional().describe('Continues the preparation with this ID, instead of beginning a new one.'),

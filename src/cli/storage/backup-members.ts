@@ -1,5 +1,4 @@
 /** Decides from the storage status whether a cluster can be backed up, and which nodes the backup lists. */
-import type { Disk } from '../../core/history/durable/model/roster.js';
 import type { StorageReport } from '../../node/admin/reports.js';
 import type { Manifest } from '../../storage/offline/cluster-backup/manifest.js';
 import { workersOf } from './backup-scope.js';
@@ -8,7 +7,7 @@ export interface SettledCluster {
   readonly clusterId: string;
   readonly term: number;
   /** The disks that store replicas, sorted by node ID. */
-  readonly members: readonly Disk[];
+  readonly members: readonly { readonly nodeId: string; readonly diskId: string }[];
 }
 
 /** Returns the cluster if every node that stores replicas is settled in the newest term, or else the reason why not. */

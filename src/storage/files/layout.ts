@@ -41,7 +41,7 @@ const FORMAT_LABEL = 'lumesh storage format';
 const MARKER_LABEL = 'synced batch';
 
 /** Matches the names that file systems and tools create in an otherwise empty directory. */
-export const isIgnoredName = (name: string): boolean => /^(\..*|lost\+found)$/.test(name);
+const isIgnoredName = (name: string): boolean => /^(\..*|lost\+found)$/.test(name);
 
 const PERMANENT_NAMES: readonly string[] = [NAMES.bypassed, NAMES.damaged, NAMES.setAside];
 /** A copy of a store gets its own database, format file and marker. The remaining names concern only the original directory. */

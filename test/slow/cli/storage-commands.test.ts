@@ -144,6 +144,25 @@ t.test('Storage: a backup covers all workers, and fails while one is down', asyn
   t.match(await backup('worker-2', '--node', 'a.2'), { code: 0, output: /nodes with disks: a, a.3, a.4\./ });
 });
 
+t.test('Storage: a cluster backup restores all workers of a machine', async (t) => {
+  const root = temporaryDirectory(t);
+  const [data, backups] = [join(root, 'data'), join(root, 'backups')];
+  let machine = await start(t, data, 'settled', 2);
+  await machine.publish(1);
+  t.match(await lumesh('storage', 'backup', backups, '--cluster', '--api', machine.api), {
+    code: 0,
+    output: /Nodes +a\n/,
+  });
+  await machine.publish(2);
+  await machine.stop('SIGKILL');
+  rmSync(data, { recursive: true });
+  t.match(await lumesh('storage', 'restore', backups, data, '--node', 'a'), { code: 0 });
+  t.strictSame(readdirSync(data).sort(), ['worker-1', 'worker-2']);
+  machine = await start(t, data, 'settled', 2);
+  t.strictSame(await machine.messages(), ['1']);
+  await machine.stop('SIGKILL');
+});
+
 t.test('Storage: centrifuge-js recovers after all workers are killed', async (t) => {
   const data = temporaryDirectory(t);
   const subscribe = (endpoint: string, since?: { epoch: string; offset: number }) => {

@@ -155,7 +155,7 @@ t.test('OpenAPI: every response to a generated request matches the description',
     });
   }
   // These need a node that is missing, or a snapshot that no other call has replaced.
-  const needMore = /storage\.(forget|remove|backup\.read)/;
+  const needMore = /storage\.(forget|remove|backup\.read|snapshot\.take)/;
   t.strictSame(
     paths.filter((path) => !succeeded.has(path) && !needMore.test(path)),
     [],
