@@ -452,6 +452,13 @@ function storage(root: Command): void {
       (await import('./storage/repair.js')).repairStorage(source, target, options, print, printError),
     );
   group
+    .command('export')
+    .description('print chosen channels of a backup or a stopped node as JSON lines')
+    .argument('<directory>', 'a backup, a directory of backups, or the data directory of a stopped node')
+    .option('--channel <patterns...>', 'channels and maps to export; * matches any characters (repeatable)')
+    .option('--stream <patterns...>', 'resumable streams to export (repeatable)')
+    .action(async (given, options) => (await import('./storage/export.js')).exportStorage(given, options, printError));
+  group
     .command('downgrade')
     .description("convert a stopped node's data directory to the format of an earlier release, before a rollback")
     .argument('<directory>', 'data directory')
