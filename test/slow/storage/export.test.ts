@@ -1,11 +1,13 @@
 /** Runs `lumesh storage export` as a user does, and follows docs/export.md with a real node. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text as textOf } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
+import { findBackup } from '../../../src/storage/offline/cluster-backup/manifest.js';
 import { ALONE, run } from '../../cli/running.js';
+import { call as callV1, DurableCluster } from '../../processes/durable-cluster.js';
 import { Scenario } from '../../storage/repair/scenario.js';
 import { temporaryDirectory } from '../../support/directories.js';
 import { missing } from '../../support/missing.js';
@@ -141,6 +143,41 @@ t.test('storage export: the documented script recovers a tenant, although the no
   const again = linesOf((await execute(storage('export', data, '--channel', 'acme:chat'))).stdout);
   const formOf = ({ text, base64, asString }: Record<string, unknown>) => [text, base64, asString];
   t.strictSame(again.map(formOf), chat.map(formOf), 'asString is recovered too');
+});
+
+t.test('storage export: a backup of more nodes than replicas yields each channel once', async (t) => {
+  const cluster = new DurableCluster(t);
+  await cluster.add(5);
+  await cluster.start();
+  await cluster.settled();
+  const { api } = cluster.nodes[0].addresses;
+  const channels = Array.from({ length: 40 }, (_, i) => `orders.${10 + i}`);
+  const publishAll = (data: string) =>
+    Promise.all(
+      channels.map(async (channel) => [channel, data, (await callV1(api, 'publish', { channel, data })).body.position]),
+    );
+  const [first, second] = [await publishAll('first'), await publishAll('second')];
+  const backups = temporaryDirectory(t);
+  t.match(await execute(storage('backup', backups, '--cluster', '--api', api)), { code: 0 });
+  await cluster.kill();
+  const exported = async (directory: string) => {
+    const { stdout, ...result } = await execute(storage('export', directory, '--channel', 'orders.*'));
+    return { ...result, messages: linesOf(stdout).map(({ channel, text, position }) => [channel, text, position]) };
+  };
+  const messages = first.flatMap((message, i) => [message, second[i]]);
+  const whole = await exported(backups);
+  t.match(whole, { code: 0, stderr: /^reading the backup of .*\nexported 80 lines from 40 channels\n$/ });
+  t.strictSame(whole.messages, messages);
+
+  const { path, manifest } = (await findBackup(backups))!;
+  const folder = join(path, manifest.stores[0].folder);
+  const part = await exported(folder);
+  t.match(part, { code: 0, stderr: /stored only on other nodes/ });
+  t.equal(part.messages.length, 2 * manifest.stores[0].channels);
+  rmSync(folder, { recursive: true });
+  const damaged = await exported(path);
+  t.match(damaged, { code: 1, stderr: /member-\d was left out because it is damaged: its files are missing/ });
+  t.strictSame(damaged.messages, messages);
 });
 
 async function largeStore(t: Test): Promise<string> {
