@@ -10,6 +10,7 @@ import { encodeState, STATE_ATTACHMENT } from '../../src/core/history/streams/st
 import { encodeMetadata } from '../../src/core/message/codec.js';
 import { tombstoneOf, withTargets } from '../../src/core/message/erasure.js';
 import { encodeMapHeaders } from '../../src/core/message/map-headers.js';
+import { writeManifest } from '../../src/storage/offline/cluster-backup/manifest.js';
 import { exportChannels } from '../../src/storage/offline/export/export-channels.js';
 import { headKey } from '../../src/storage/records/keys.js';
 import { temporaryDirectory } from '../support/directories.js';
@@ -246,6 +247,23 @@ t.test('Export: refuses stores that do not belong together, a store in use, and 
   await t.rejects(exported(t, join(directory, 'missing')), /holds no lumesh store/);
   mkdirSync(join(directory, 'photos/2027'), { recursive: true });
   await t.rejects(exported(t, join(directory, 'photos')), /contains "2027" but no lumesh store/);
+});
+
+t.test('Export: refuses the stores of an unfinished backup or restore', async (t) => {
+  for (const name of ['unfinished-backup', 'unfinished-restore']) {
+    const directory = temporaryDirectory(t);
+    await store(t, join(directory, name, 'member-1'), { a: [{ 1: 'a1' }] });
+    await t.rejects(exported(t, directory), /contains "unfinished-backup"|a restore into it is running/);
+  }
+});
+
+t.test('Export: reports a store that a node has used since the cluster backup', async (t) => {
+  const directory = temporaryDirectory(t);
+  await store(t, join(directory, 'member-1'), { a: [{ 1: 'a1' }] });
+  const stores = [{ folder: 'member-1', node: 'node-1', batch: 1, channels: 0, entries: 0, bytes: 0 }];
+  const origin = { time: '2027-01-04T02:00:00.000Z', release: '0.16.0', clusterName: 'lumesh', clusterId: 'c1' };
+  await writeManifest(directory, { ...origin, term: 5, stores, nodes: [], files: [] });
+  t.match(await exported(t, directory), { texts: ['a1'], problems: [/not the store that the backup wrote/] });
 });
 
 t.test('Export: writes a large channel in small pieces, one at a time', async (t) => {

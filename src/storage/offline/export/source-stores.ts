@@ -1,6 +1,6 @@
 /** Finds, verifies and opens the stores of an export, without changing them. */
 import { mkdtemp } from 'node:fs/promises';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import type { NodeRecord } from '../../../core/history/durable/model/store.js';
 import type { Database } from '../../files/database.js';
 import { StorageError, StoreDamage, throwStorageError } from '../../files/errors.js';
@@ -8,12 +8,16 @@ import { namesIn } from '../../files/files.js';
 import { holdsStore, NAMES } from '../../files/layout.js';
 import { linkIntoScratch } from '../../files/links.js';
 import { lockReadOnly } from '../../files/lock.js';
-import { checkLookups, checkRecords } from '../../records/checks.js';
 import { readNode } from '../../records/node-record.js';
+import { mismatchOf } from '../cluster-backup/checks.js';
 import { findBackup } from '../cluster-backup/manifest.js';
 import type { VerificationListener } from '../progress.js';
 import { type RecordCheck, recover } from '../recovery.js';
-import { storesIn, UNFINISHED_REPAIR } from '../verify.js';
+import { type StoreSummary, storesIn, summarize, UNFINISHED_REPAIR } from '../verify.js';
+import { UNFINISHED_BACKUP } from '../workspace.js';
+
+/** Below a directory with one of these names, any further stores are damaged or incomplete. */
+const SEARCH_ENDS_AT = [NAMES.format, NAMES.marker, NAMES.unfinishedRestore, UNFINISHED_BACKUP, UNFINISHED_REPAIR];
 
 export interface SourceStore {
   readonly directory: string;
@@ -44,7 +48,11 @@ export async function withSourceStores(
     backup?.manifest.stores.map(({ folder }) => join(backup.path, folder)) ?? (await storesBelow(directory));
   const openFrom = async (index: number, opened: readonly SourceStore[]): Promise<void> => {
     if (index === paths.length) return use(checkedTogether(opened));
-    const damage = await withStore(paths[index], options, (store) => openFrom(index + 1, [...opened, store]));
+    const damage = await withStore(paths[index], options, (store, summary) => {
+      const mismatch = backup && mismatchOf(backup.manifest, basename(store.directory), summary);
+      if (mismatch !== null) options.onProblem(`${store.directory} may lack messages: ${mismatch}`);
+      return openFrom(index + 1, [...opened, store]);
+    });
     if (damage === null) return;
     options.onProblem(`${paths[index]} was left out because it is damaged: ${damage}`);
     return openFrom(index + 1, opened);
@@ -56,8 +64,7 @@ export async function withSourceStores(
 async function storesBelow(directory: string): Promise<string[]> {
   const names = await namesIn(directory);
   const found = (await storesIn(directory)).filter((path) => path !== directory);
-  // The subdirectories of a data directory, such as damaged/, must not be searched.
-  if (![NAMES.format, NAMES.marker, UNFINISHED_REPAIR].some((name) => names.includes(name)))
+  if (!SEARCH_ENDS_AT.some((name) => names.includes(name)))
     for (const path of names.map((name) => join(directory, name)))
       if (!found.includes(path)) found.push(...(await storesIn(path)).filter((one) => one !== path));
   if (found.length > 0) return found;
@@ -69,7 +76,7 @@ async function storesBelow(directory: string): Promise<string[]> {
 async function withStore(
   directory: string,
   { scratch: parent, onProgress, onNotice }: SourceOptions,
-  use: (store: SourceStore) => Promise<void>,
+  use: (store: SourceStore, summary: StoreSummary) => Promise<void>,
 ): Promise<string | null> {
   if ((await namesIn(directory)).length === 0) return 'its files are missing';
   const scratch = await mkdtemp(join(parent, 'store-'));
@@ -83,12 +90,9 @@ async function withStore(
       throw new StorageError(
         `${directory} has storage format 1; convert a copy of it by starting a node without seeds on that copy`,
       );
-    await checkRecords(database, marker, (page, percent) => {
-      onProgress?.({ part: 'records', percent });
-      return checkLookups(database, page);
-    });
+    const summary = await summarize(database, marker, format, onProgress);
     isVerified = true;
-    await use({ directory, database, node: readNode(database) });
+    await use({ directory, database, node: readNode(database) }, summary);
   };
   try {
     await recover(directory, { workingCopy: join(scratch, 'db'), link: linkIntoScratch, onProgress }, check);
