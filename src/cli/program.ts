@@ -414,6 +414,12 @@ function storage(root: Command): void {
         ? (await import('./storage/cluster-backup.js')).backUpCluster(options, target, print, printError)
         : (await import('./storage/backup.js')).backup(options, target, print, printError),
     );
+  client('record-backup', 'record the time of a cluster backup, which the alert LumeshBackupOld monitors')
+    .argument('[directory]', 'a cluster backup, or a directory of them, of which the newest is used')
+    .option('--clear', 'remove the recorded time, for a cluster that is no longer backed up')
+    .action(async (directory, options) =>
+      (await import('./storage/record-backup.js')).recordBackupCommand(options, directory, print, printError),
+    );
   client('remove', 'declare that a stopped node will not return, so that its replicas are replaced at once')
     .argument('<node>', 'node name, as listed by lumesh storage status')
     .action(async (node, options) => (await import('./storage/commands.js')).remove(options, node, print));

@@ -49,6 +49,7 @@ import { ClientPermissions, guardBackendOnlyChannels } from './clients/client-pe
 import { ClientRouter } from './clients/client-router.js';
 import { createLocalConnections } from './clients/local-connections.js';
 import { createSubscriptionDispatch } from './clients/subscription-dispatch.js';
+import { type LastBackup, startLastBackup } from './last-backup/service.js';
 import type { CleanupStack } from './lifecycle/cleanup-stack.js';
 import { MeteredMesh } from './limits/metered-mesh.js';
 import { budgetedPresenceWatch } from './limits/presence-watch-budget.js';
@@ -108,6 +109,7 @@ export interface NodeComponents extends MeshComponents {
    */
   readonly implicitBypass: (index: number) => string | null;
   readonly revocations: RevocationService;
+  readonly lastBackup: LastBackup;
   readonly figures: StatsCollector;
   readonly samples: SampleRecorder;
   readonly certificates: CertificateMonitor;
@@ -184,6 +186,7 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
     scripts,
     implicitBypass,
     revocations,
+    lastBackup: await startLastBackup(loaded, meshComponents, cleanup),
     figures,
     samples,
     state: { open: false, leaving: false },

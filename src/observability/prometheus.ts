@@ -59,8 +59,8 @@ const INITIAL_LABELS: Partial<Readonly<Record<string, readonly string[]>>> = {
   webhook_requests_total: ['delivered', 'failed', 'given_up'],
 };
 
-/** A gauge value: one number, or one number per label value. */
-export type Reading = number | ReadonlyMap<string, number>;
+/** A gauge value: one number, or one number per label value. Null omits a gauge that has no label. */
+export type Reading = number | ReadonlyMap<string, number> | null;
 
 export interface Metrics extends Meter {
   /** Registers a gauge whose value is read on each scrape. */
@@ -127,7 +127,8 @@ export function createMetrics(): Metrics {
         collect() {
           const reading = read();
           this.reset();
-          if (typeof reading === 'number') this.set(reading);
+          if (reading === null) this.remove();
+          else if (typeof reading === 'number') this.set(reading);
           else for (const [value, number] of reading) this.set(labels(name, value), number);
         },
       });

@@ -1,7 +1,7 @@
 /** The methods that inspect and repair durable history. */
 import * as z from 'zod';
 import type { StorageStatus } from '../../core/history/durable/model/status.js';
-import { count, countByNode, flag, method, nextCursor, noResult, number, text, texts } from './declaration.js';
+import { count, countByNode, flag, method, nextCursor, noResult, number, text, texts, time } from './declaration.js';
 import { expected, pageByIndex, pageByName, shortText, textFilter } from './params.js';
 
 const STATES = ['waiting', 'degraded', 'transferring', 'settled'] as const;
@@ -51,6 +51,9 @@ const storage = z.object({
   freeBytes: count('Free space on the disk, or null if it is unknown.').nullable(),
   syncs: count('Disk syncs since the node started.'),
   syncSeconds: number('Total duration of those syncs.'),
+  lastBackupAt: time('The time of the last recorded backup, or null. Absent before release 0.16.0.')
+    .nullable()
+    .optional(),
 });
 
 const report = z

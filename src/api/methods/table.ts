@@ -7,6 +7,7 @@
  */
 import type { MeshError } from '../../errors.js';
 import type { Principal } from '../auth/authenticator.js';
+import { BACKUP_RECORD_METHODS } from './backup-record.js';
 import { CHANNEL_METHODS } from './channels.js';
 import { CLIENT_METHODS, CONNECTION_METHODS } from './connections.js';
 import { CONSUMER_METHODS } from './consumers.js';
@@ -48,6 +49,7 @@ const ADMIN = {
   ...EVENT_METHODS,
   ...STORAGE_METHODS,
   ...SNAPSHOT_METHODS,
+  ...BACKUP_RECORD_METHODS,
 };
 
 const DECLARATIONS = { ...MESSAGING, ...CONNECTION, ...ADMIN };

@@ -89,7 +89,12 @@ function formatReports(reports: readonly StorageReport[]): string {
   const problems = new Set(reports.flatMap(problemsOf));
   const isDisabled = reports.every(({ state }) => state === 'disabled');
   const notes = isDisabled ? ['No node has a data directory; set storage.directory.'] : [...problems];
-  return [table(HEAD, rows), ...notes.map(escapeControlChars)].join('\n');
+  return [table(HEAD, rows), ...[...lastBackupOf(reports), ...notes].map(escapeControlChars)].join('\n');
+}
+
+function lastBackupOf(reports: readonly StorageReport[]): string[] {
+  const times = reports.flatMap(({ storage }) => storage?.lastBackupAt ?? []).sort();
+  return times.length === 0 ? [] : [`The last recorded backup was taken at ${times.at(-1)}.`];
 }
 
 function cellsOf(storage: NodeStorage): string[] {

@@ -215,6 +215,10 @@ export const METRICS = {
   },
   storage_disk_bytes: { type: 'gauge', help: 'Size of the store on disk.' },
   storage_free_bytes: { type: 'gauge', help: 'Free space on the disk of the data directory.' },
+  storage_last_backup_timestamp_seconds: {
+    type: 'gauge',
+    help: 'Unix time of the last complete backup of the cluster. Absent until a backup is recorded.',
+  },
   storage_waiting: { type: 'gauge', help: 'Whether some or all durable channels are unavailable (1) or not (0).' },
   storage_waiting_channels: {
     type: 'gauge',

@@ -120,6 +120,7 @@ export function createAdmin(
     ...snapshots.methods,
     'storage.remove': removeStorageNode(mesh),
     'storage.forget': forgetStorageNode(mesh),
+    ...deps.lastBackup.methods,
     'events.list': listEvents(mesh, events),
     ...consumerHandlers(mesh),
   };

@@ -9,6 +9,7 @@ import { NO_BODY } from '../../core/peers/request.js';
 import { MeshError } from '../../errors.js';
 import type { Metrics } from '../../observability/prometheus.js';
 import type { LevelStore } from '../../storage/level-store.js';
+import type { LastBackup } from '../last-backup/service.js';
 
 /** The state of a member that did not report one. */
 type NoReport = 'unsupported' | 'unknown';
@@ -17,10 +18,11 @@ export interface StorageDeps {
   readonly mesh: Mesh;
   readonly metrics: Metrics;
   readonly store: LevelStore | undefined;
+  readonly lastBackup: LastBackup;
 }
 
 /** Returns this node's storage status, or null if it has no data directory. */
-function localStorage({ mesh, metrics, store }: StorageDeps): NodeStorage | null {
+function localStorage({ mesh, metrics, store, lastBackup }: StorageDeps): NodeStorage | null {
   const status = mesh.storage.status();
   if (status === null || store === undefined) return null;
   const { count: syncs, sum: syncSeconds } = metrics.totals('storage_sync_seconds');
@@ -28,7 +30,9 @@ function localStorage({ mesh, metrics, store }: StorageDeps): NodeStorage | null
   const warnings = [...status.warnings];
   const text = store.erasureWarning;
   if (text !== null) warnings.push({ reason: 'erasure_writes', nodes: [mesh.nodeId], text });
-  return { ...status, warnings, diskBytes: store.bytesOnDisk, freeBytes, syncs, syncSeconds };
+  const backupTime = lastBackup.time();
+  const lastBackupAt = backupTime === null ? null : new Date(backupTime).toISOString();
+  return { ...status, warnings, diskBytes: store.bytesOnDisk, freeBytes, syncs, syncSeconds, lastBackupAt };
 }
 
 /** Registers this node's request handler and returns a function that queries all nodes. */

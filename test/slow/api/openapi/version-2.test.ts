@@ -89,6 +89,7 @@ async function prepare() {
   const { connections } = await call('connections.list', {});
   const { id } = await call('traces.start', { channel: 'room.1' });
   Object.assign(known, { leases: [[lease]], position: [position], client: [connections[0].client], id: [id] });
+  Object.assign(known, { clusterId: [(await call('storage.status', {})).nodes[0].storage.clusterId] });
 }
 await prepare();
 
@@ -168,7 +169,7 @@ const TEXTS = ['', 'x', '0', '-20', '7', 'a b', 'a\u0001', 'x'.repeat(256), POSI
 const SAMPLES = [undefined, null, true, -1, 0, 1, 1002, 1005, 2000, {}, [], ['x'], [POSITION], ...TEXTS];
 /** The refusals that depend on the state of the cluster, which no schema can describe. */
 const DEPENDS_ON_STATE =
-  /durable|is not a (position of|map|script)|has no (history|presence)|matches no rule|no node (with|has)|cannot (back up|remove)/;
+  /durable|is not a (position of|map|script)|has no (history|presence)|matches no rule|no node (with|has)|cannot (back up|record|remove)/;
 
 t.test('OpenAPI: the description allows the same parameters as the node', async (t) => {
   const [differences, tried] = [new Set<string>(), new Set<string>()];
