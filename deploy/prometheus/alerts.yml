@@ -182,6 +182,13 @@ groups:
         for: 1m
         annotations:
           summary: "{{ or $labels.pod $labels.instance }} found a damaged store at startup; if no other node has replicas, stop it and run lumesh storage repair"
+      - alert: LumeshBackupOld
+        # 30 hours: a daily backup, and six hours to copy and upload it. The gauge is absent until a backup is recorded.
+        # The range keeps the value while the nodes restart.
+        expr: time() - max by (job, namespace, lumesh_cluster) (max_over_time(lumesh_storage_last_backup_timestamp_seconds[1h])) > 30 * 3600
+        for: 5m
+        annotations:
+          summary: "The last complete backup is {{ $value | humanizeDuration }} old; check the backup job"
       - alert: LumeshInternalError
         # increase() cannot see what a node counted before its first scrape, so the second condition covers a new process.
         expr: |

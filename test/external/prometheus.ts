@@ -28,6 +28,7 @@ export const SPEED_ALERTS = ['LumeshLoopBlocked', 'LumeshPublishSlow', 'LumeshHi
 /** These metrics are Unix times, which must be moved to the timeline. */
 const NODE_TIME = 'lumesh_time_seconds';
 const START_TIME = 'process_start_time_seconds';
+const BACKUP_TIME = 'lumesh_storage_last_backup_timestamp_seconds';
 
 export type Labels = Record<string, string>;
 type Sample = { metric: Labels; value: [time: number, value: string] };
@@ -115,6 +116,7 @@ export class Prometheus {
       for (const [i, step] of steps.entries()) {
         if (name === START_TIME) step.set(series, this.startTimes.get(process)!);
         else if (name === NODE_TIME) step.set(series, value + (first + i) * STEP_SECONDS);
+        else if (name === BACKUP_TIME) step.set(series, value - Date.now() / 1000 + first * STEP_SECONDS);
         else step.set(series, isRising ? before + Math.floor(((value - before) * (i + 1)) / count) : value);
       }
     }
