@@ -407,6 +407,7 @@ function storage(root: Command): void {
     .addOption(new Option('--cluster', 'back up the whole cluster').conflicts(['machine', 'node']))
     .option('--keep <n>', 'with --cluster, delete all but this many backups in the directory', atLeastOne)
     .option('--from <node>', 'with --cluster, the node to copy if every node holds every channel (default: the first)')
+    .option('--no-record', 'with --cluster, do not record the time of the backup for the alert LumeshBackupOld')
     .option('--machine <name>', 'the node to back up, with all its workers (default: the node that serves the API)')
     .addOption(new Option('--node <name>', 'back up only this node or worker process').conflicts('machine'))
     .action(async (target, options) =>

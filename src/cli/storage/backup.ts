@@ -34,6 +34,7 @@ export async function backup(options: BackupOptions, target: string, print: Prin
   const directory = resolve(target);
   const misplaced = (['keep', 'from'] as const).find((name) => options[name] !== undefined);
   if (misplaced !== undefined) throw new CommandError(EXIT.usage, `--${misplaced} requires --cluster`);
+  if (options.record === false) throw new CommandError(EXIT.usage, '--no-record requires --cluster');
   // The directory is checked first, because a new snapshot ends any other backup of the node.
   const copied = await writeBackupGroup(directory, (result) => copyStores(options, directory, result, warn)).catch(
     (error) => {

@@ -11,6 +11,7 @@ import { describeOrigin, originOf } from './backup-origin.js';
 import { nodesWithDisks } from './backup-scope.js';
 import { ClusterCopy, notSettled } from './cluster-copy.js';
 import { fetchReports } from './commands.js';
+import { recordBackup } from './record-backup.js';
 
 type Print = (text: string) => void;
 
@@ -19,6 +20,8 @@ export interface ClusterBackupOptions extends ApiCommandOptions {
   readonly keep?: number;
   /** The node whose store is copied if one store is enough. */
   readonly from?: string;
+  /** False with `--no-record`. */
+  readonly record?: boolean;
 }
 
 /** `warn` writes to standard error. */
@@ -48,6 +51,14 @@ export async function backUpCluster(
     );
   const { manifest, deleted } = backup;
   print(options.json ? JSON.stringify({ ...originOf(backup), stores: manifest.stores, deleted }) : describe(backup));
+  if (options.record === false) return;
+  // The backup can be restored even if its time is not recorded, so the command still succeeds.
+  await recordBackup(options, manifest).catch((error) => {
+    if (!(error instanceof CommandError)) throw error;
+    warn(
+      `warning: the time of the backup was not recorded for the alert LumeshBackupOld (${error.message}); run lumesh storage record-backup ${directory}`,
+    );
+  });
 }
 
 function describe(backup: AddedBackup): string {
