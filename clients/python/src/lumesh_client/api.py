@@ -2043,6 +2043,8 @@ class NodeStorageStorage:
     """Disk syncs since the node started."""
     sync_seconds: float
     """Total duration of those syncs."""
+    last_backup_at: str | None = None
+    """The time of the last recorded backup, or null. Absent before release 0.16.0."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2268,3 +2270,37 @@ class StorageSnapshotReleaseParams(Params[StorageSnapshotReleaseResult]):
     """The name of a node with a data directory."""
     id: str
     """The `id` that `storage.snapshot.prepare` has returned."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageBackupRecordResult:
+    last_backup_at: str
+    """The time of the newest recorded backup."""
+    unconfirmed: list[str]
+    """Nodes with data directories that did not respond in time, could not save the change, or run a release before 0.16.0. They get it from the others when they can."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageBackupRecordParams(Params[StorageBackupRecordResult]):
+    """Records the time of a complete backup, which the alert `LumeshBackupOld` monitors."""
+
+    _method = "storage.backup.record"
+    _is_repeatable = True
+    time: str
+    """The time at which the backup was taken, in UTC."""
+    cluster_id: str
+    """The cluster that was backed up, as in the manifest of the backup or in `storage.status`."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageBackupClearRecordResult:
+    unconfirmed: list[str]
+    """Nodes with data directories that did not respond in time, could not save the change, or run a release before 0.16.0. They get it from the others when they can."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StorageBackupClearRecordParams(Params[StorageBackupClearRecordResult]):
+    """Removes the recorded time of the last backup, for a cluster that is no longer backed up."""
+
+    _method = "storage.backup.clearRecord"
+    _is_repeatable = True

@@ -1639,6 +1639,8 @@ export interface NodeStorageStorage {
   syncs: number;
   /** Total duration of those syncs. */
   syncSeconds: number;
+  /** The time of the last recorded backup, or null. Absent before release 0.16.0. */
+  lastBackupAt?: string | null | undefined;
 }
 
 export interface NodeStorage {
@@ -1803,6 +1805,27 @@ export interface StorageSnapshotReleaseParams {
   id: string;
 }
 
+export interface StorageBackupRecordResult {
+  /** The time of the newest recorded backup. */
+  lastBackupAt: string;
+  /** Nodes with data directories that did not respond in time, could not save the change, or run a release before 0.16.0. They get it from the others when they can. */
+  unconfirmed: Array<string>;
+}
+
+export interface StorageBackupRecordParams {
+  /** The time at which the backup was taken, in UTC. */
+  time: string;
+  /** The cluster that was backed up, as in the manifest of the backup or in `storage.status`. */
+  clusterId: string;
+}
+
+export interface StorageBackupClearRecordResult {
+  /** Nodes with data directories that did not respond in time, could not save the change, or run a release before 0.16.0. They get it from the others when they can. */
+  unconfirmed: Array<string>;
+}
+
+export type StorageBackupClearRecordParams = Record<string, never>;
+
 export interface Methods {
   /** Publishes a message to a channel. */
   "publish": { params: PublishParams; result: PublishResult };
@@ -1930,4 +1953,8 @@ export interface Methods {
   "storage.snapshot.take": { params: StorageSnapshotTakeParams; result: StorageSnapshotTakeResult };
   /** Releases a snapshot, so that the node can delete replaced files and erase messages again. */
   "storage.snapshot.release": { params: StorageSnapshotReleaseParams; result: StorageSnapshotReleaseResult };
+  /** Records the time of a complete backup, which the alert `LumeshBackupOld` monitors. */
+  "storage.backup.record": { params: StorageBackupRecordParams; result: StorageBackupRecordResult };
+  /** Removes the recorded time of the last backup, for a cluster that is no longer backed up. */
+  "storage.backup.clearRecord": { params: StorageBackupClearRecordParams; result: StorageBackupClearRecordResult };
 }

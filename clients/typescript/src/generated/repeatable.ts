@@ -39,4 +39,6 @@ export const REPEATABLE_METHODS: ReadonlySet<string> = new Set([
   "events.list",
   "storage.status",
   "storage.channels",
+  "storage.backup.record",
+  "storage.backup.clearRecord",
 ]);
