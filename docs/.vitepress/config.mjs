@@ -49,7 +49,7 @@ export default {
       section('From installation to production', ['installation', 'concepts', 'guides/backend', 'guides/notifications', 'guides/offline-inbox', 'guides/first-script', 'production', 'proxies', 'security', 'failures']),
       section('Guides', inDirectory('guides', ['chat', 'mobile', 'background-jobs', 'resumable-answers', 'live-state', 'live-rooms', 'auction', 'tenants', 'kafka', 'other-languages', 'grpc', 'html'])),
       section('Features', ['clients', 'authentication', 'history', 'durability', 'consumers', 'webhooks', 'outbox', 'presence', 'maps', 'scripting', 'testing-scripts', 'library']),
-      section('Running in production', ['deployment', 'clustering', 'api-proxies', 'rotation', 'monitoring', 'sizing', 'upgrading', 'upgrade-notes', 'troubleshooting', 'storage-recovery']),
+      section('Running in production', ['deployment', 'clustering', 'api-proxies', 'rotation', 'monitoring', 'sizing', 'upgrading', 'upgrade-notes', 'troubleshooting', 'storage-recovery', 'backups', 'restore', 'export']),
       {
         text: 'Reference',
         items: [

@@ -394,7 +394,7 @@ function consumers(root: Command): void {
 }
 
 function storage(root: Command): void {
-  const group = root.command('storage').description('inspect and repair the storage of durable channels');
+  const group = root.command('storage').description('inspect, back up and repair the storage of durable channels');
   const client = apiCommands(group);
   client('status', 'show the state of durable history, disk use and sync time of every node').action(async (options) =>
     (await import('./storage/commands.js')).status(options, print),
@@ -402,25 +402,7 @@ function storage(root: Command): void {
   withPaging(client('channels', 'list the stored channels of all nodes, with their messages, size and age')).action(
     async (options) => (await loadListCommands()).storedChannels(options, print),
   );
-  client('backup', 'copy a running cluster, or the store of one node, to a directory on this machine')
-    .argument('<directory>', 'with --cluster, a directory for dated backups; otherwise a new or empty directory')
-    .addOption(new Option('--cluster', 'back up the whole cluster').conflicts(['machine', 'node']))
-    .option('--keep <n>', 'with --cluster, delete all but this many backups in the directory', atLeastOne)
-    .option('--from <node>', 'with --cluster, the node to copy if every node holds every channel (default: the first)')
-    .option('--no-record', 'with --cluster, do not record the time of the backup for the alert LumeshBackupOld')
-    .option('--machine <name>', 'the node to back up, with all its workers (default: the node that serves the API)')
-    .addOption(new Option('--node <name>', 'back up only this node or worker process').conflicts('machine'))
-    .action(async (target, options) =>
-      options.cluster
-        ? (await import('./storage/cluster-backup.js')).backUpCluster(options, target, print, printError)
-        : (await import('./storage/backup.js')).backup(options, target, print, printError),
-    );
-  client('record-backup', 'record the time of a cluster backup, which the alert LumeshBackupOld monitors')
-    .argument('[directory]', 'a cluster backup, or a directory of them, of which the newest is used')
-    .option('--clear', 'remove the recorded time, for a cluster that is no longer backed up')
-    .action(async (directory, options) =>
-      (await import('./storage/record-backup.js')).recordBackupCommand(options, directory, print, printError),
-    );
+  backups(group);
   client('remove', 'declare that a stopped node will not return, so that its replicas are replaced at once')
     .argument('<node>', 'node name, as listed by lumesh storage status')
     .action(async (node, options) => (await import('./storage/commands.js')).remove(options, node, print));
@@ -428,16 +410,6 @@ function storage(root: Command): void {
     .argument('<node>', 'node name, as listed by lumesh storage status')
     .option('--yes', 'do not ask for confirmation')
     .action(async (node, options) => (await import('./storage/commands.js')).forget(options, node, print, printError));
-  group
-    .command('restore')
-    .description("fill a stopped node's empty data directory from a backup")
-    .argument('<backup>', 'a backup, or a directory of backups, of which the newest is used')
-    .argument('<directory>', 'the new or empty data directory')
-    .requiredOption('--node <name>', 'the name that the node had when the backup was taken')
-    .option('--json', 'print JSON')
-    .action(async (source, target, options) =>
-      (await import('./storage/restore.js')).restoreStorage(source, target, options, print, printError),
-    );
   group
     .command('verify')
     .description("check a backup or a stopped node's data directory for damage, without changing it")
@@ -459,13 +431,6 @@ function storage(root: Command): void {
       (await import('./storage/repair.js')).repairStorage(source, target, options, print, printError),
     );
   group
-    .command('export')
-    .description('print chosen channels of a backup or a stopped node as JSON lines')
-    .argument('<directory>', 'a backup, a directory of backups, or the data directory of a stopped node')
-    .option('--channel <patterns...>', 'channels and maps to export; * matches any characters (repeatable)')
-    .option('--stream <patterns...>', 'resumable streams to export (repeatable)')
-    .action(async (given, options) => (await import('./storage/export.js')).exportStorage(given, options, printError));
-  group
     .command('downgrade')
     .description("convert a stopped node's data directory to the format of an earlier release, before a rollback")
     .argument('<directory>', 'data directory')
@@ -481,6 +446,46 @@ function storage(root: Command): void {
     .command('patch-leveldb')
     .description('compile LevelDB with a patch that reduces the disk writes of a large store')
     .action(async () => (await import('./storage/patch-leveldb.js')).patchLevelDb());
+}
+
+function backups(group: Command): void {
+  const client = apiCommands(group);
+  client('backup', 'copy a running cluster, or the store of one node, to a directory on this machine')
+    .argument('<directory>', 'with --cluster, a directory for dated backups; otherwise a new or empty directory')
+    .addOption(new Option('--cluster', 'back up the whole cluster').conflicts(['machine', 'node']))
+    .option('--keep <n>', 'with --cluster, delete all but this many backups in the directory', atLeastOne)
+    .option('--from <node>', 'with --cluster, the node to copy if every node holds every channel (default: the first)')
+    .option('--no-record', 'with --cluster, do not record the time of the backup for the alert LumeshBackupOld')
+    .option('--machine <name>', 'the node to back up, with all its workers (default: the node that serves the API)')
+    .addOption(new Option('--node <name>', 'back up only this node or worker process').conflicts('machine'))
+    .action(async (target, options) =>
+      options.cluster
+        ? (await import('./storage/cluster-backup.js')).backUpCluster(options, target, print, printError)
+        : (await import('./storage/backup.js')).backup(options, target, print, printError),
+    );
+  client('record-backup', 'record the time of a cluster backup, which the alert LumeshBackupOld monitors')
+    .argument('[directory]', 'a cluster backup, or a directory of them, of which the newest is used')
+    .option('--clear', 'remove the recorded time, for a cluster that is no longer backed up')
+    .action(async (directory, options) =>
+      (await import('./storage/record-backup.js')).recordBackupCommand(options, directory, print, printError),
+    );
+  group
+    .command('restore')
+    .description("fill a stopped node's empty data directory from a backup")
+    .argument('<backup>', 'a backup, or a directory of backups, of which the newest is used')
+    .argument('<directory>', 'the new or empty data directory')
+    .requiredOption('--node <name>', 'the name that the node had when the backup was taken')
+    .option('--json', 'print JSON')
+    .action(async (source, target, options) =>
+      (await import('./storage/restore.js')).restoreStorage(source, target, options, print, printError),
+    );
+  group
+    .command('export')
+    .description('print chosen channels of a backup or a stopped node as JSON lines')
+    .argument('<directory>', 'a backup, a directory of backups, or the data directory of a stopped node')
+    .option('--channel <patterns...>', 'channels and maps to export; * matches any characters (repeatable)')
+    .option('--stream <patterns...>', 'resumable streams to export (repeatable)')
+    .action(async (given, options) => (await import('./storage/export.js')).exportStorage(given, options, printError));
 }
 
 function outbox(root: Command): void {

@@ -1,4 +1,4 @@
-/** Follows the steps under "Back up and restore" in docs/storage-recovery.md on a cluster of real processes. */
+/** Follows the steps for copies of stopped nodes in docs/backups.md and docs/restore.md on a cluster of real processes. */
 import { execFile } from 'node:child_process';
 import { readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,8 +11,13 @@ const run = promisify(execFile);
 
 /** Runs the guide's code block that begins with `start`, with the given paths in place of the examples. */
 function follow(start: string, directory: string, backup: string): Promise<unknown> {
-  const guide = readFileSync(new URL('../../../docs/storage-recovery.md', import.meta.url), 'utf8');
-  const block = guide.split(/```(?:sh\n)?/).find((text) => text.startsWith(start))!;
+  const pages = ['backups', 'restore'].map((page) =>
+    readFileSync(new URL(`../../../docs/${page}.md`, import.meta.url)),
+  );
+  const block = pages
+    .join('')
+    .split(/```(?:sh\n)?/)
+    .find((text) => text.startsWith(start))!;
   const script = block.replaceAll('/var/lib/lumesh', '"$1"').replaceAll('/backup/node-1', '"$2"');
   return run('sh', ['-ec', script.replace(/^lumesh .*/m, ''), 'sh', directory, backup]);
 }
@@ -44,7 +49,8 @@ t.test('Backup: a restore brings back the backed-up messages and rejects later p
 
   t.strictSame(await stopAll(), [0, 0, 0, 0]);
   rmSync(cluster.directoryOf(added), { recursive: true });
-  for (const node of original) await follow('find ', cluster.directoryOf(node), join(backups, node.id));
+  for (const node of original)
+    await follow('find /var/lib/lumesh/ -mindepth 1 -delete\ncp', cluster.directoryOf(node), join(backups, node.id));
   await cluster.start();
   await cluster.settled();
 

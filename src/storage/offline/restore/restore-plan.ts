@@ -15,6 +15,8 @@ export interface RestoredStore {
   readonly folder: string;
   /** The identity that the copy gets, or null to keep that of the source. */
   readonly disk: Disk | null;
+  /** The time of a cluster backup, or null. */
+  readonly time: string | null;
   /** Returns the reason why the intact source must not be used, or null. */
   refusal(found: StoreSummary): string | null;
 }
@@ -38,6 +40,7 @@ export function planClusterRestore({ path, manifest }: ClusterBackup, machine: s
           setAsideSource: join(path, member.folder),
           folder: worker === null ? '' : `worker-${worker}`,
           disk: { nodeId: node, diskId: member.diskId },
+          time: manifest.time,
           refusal: (found: StoreSummary) => mismatchOf(manifest, member.store, found),
         },
   );
@@ -58,6 +61,6 @@ export async function planMachineRestore(directory: string, machine: string): Pr
       nodeId === expected
         ? null
         : `it is a copy of ${JSON.stringify(nodeId)} and not of ${JSON.stringify(expected)}; only a backup that was taken with --cluster can restore other nodes`;
-    return { source, setAsideSource: source, folder, disk: null, refusal };
+    return { source, setAsideSource: source, folder, disk: null, time: null, refusal };
   });
 }

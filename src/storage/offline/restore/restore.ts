@@ -83,13 +83,13 @@ async function planRestore(
 const damaged = (path: string, damage: string): StorageError =>
   new StorageError(`${path} is damaged: ${damage}; use another copy of the backup, or an older backup on all nodes`);
 
-/** The manifest of a database tells it from every other one. */
-async function markOf({ source, disk }: RestoredStore): Promise<string> {
+/** A copy of a single node has no time, but the manifest and the logs of its database tell it from other copies. */
+async function markOf({ source, disk, time }: RestoredStore): Promise<string> {
   const database = join(source, NAMES.database);
   let checksum = 0;
   for (const name of await namesIn(database))
     if (/^MANIFEST-|\.log$/.test(name)) checksum = crc32(await readFile(join(database, name)), checksum);
-  return JSON.stringify({ checksum, disk });
+  return JSON.stringify({ checksum, disk, time });
 }
 
 async function isRestored(plan: readonly RestoredStore[], target: string): Promise<boolean> {
