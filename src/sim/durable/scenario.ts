@@ -51,12 +51,20 @@ const OPERATION_PROFILES = ['idle', 'replacements', 'gateways', 'restores', 'for
 const OPERATION_SHARE = 0.25;
 
 /**
- * Three profiles run only if they are selected:
+ * Four profiles run only if they are selected:
  * - `returns`: nodes stop gracefully or are cut off, while most channels are idle.
  * - `slow`: slow and frozen members, gateways, and firewalls that reject one link.
  * - `churn`: a node stops and starts again every 100 to 500 ms.
+ * - `backups`: cluster backups during faults and while a node is absent, and repeated restores of all nodes.
  */
-export const DURABLE_PROFILES = [...FAULT_PROFILES, ...OPERATION_PROFILES, 'returns', 'slow', 'churn'] as const;
+export const DURABLE_PROFILES = [
+  ...FAULT_PROFILES,
+  ...OPERATION_PROFILES,
+  'returns',
+  'slow',
+  'churn',
+  'backups',
+] as const;
 export type DurableProfile = (typeof DURABLE_PROFILES)[number];
 
 const PROCESS_FAULTS = ['crash', 'powerLoss', 'stragglers', 'pause', 'restart'] as const;
@@ -76,7 +84,8 @@ export type FaultKind =
   | ('disaster' | 'forget' | 'forgottenReturns')
   | ('idle' | 'outage' | 'trialStart' | 'foreignNode' | 'longPartition' | 'lateResponses')
   | ('slowMember' | 'freeze' | 'rejectLink')
-  | ('rollingRestart' | 'rollingReplacement' | 'backup' | 'restore');
+  | ('rollingRestart' | 'rollingReplacement' | 'backup' | 'restore')
+  | ('clusterBackup' | 'absence');
 
 /** The faults of each profile. A kind that is listed twice is drawn twice as often. */
 const FAULTS_OF: Readonly<Record<Exclude<DurableProfile, 'mixed'>, readonly FaultKind[]>> = {
@@ -98,6 +107,11 @@ const FAULTS_OF: Readonly<Record<Exclude<DurableProfile, 'mixed'>, readonly Faul
   returns: ['leave', 'reset', 'partition', 'crash', 'staleDisk', 'slowDisk', 'join', 'wrongRules', 'shutdown'],
   slow: ['slowMember', 'slowMember', 'freeze', 'rejectLink', 'crash', 'leave', 'gateway', 'pause', 'partition'],
   churn: ['leave', 'crash'],
+  backups: [
+    ...NETWORK_FAULTS,
+    ...(['crash', 'powerLoss', 'pause', 'restart', 'partition', 'join', 'leave', 'gateway'] as const),
+    ...(['loseDisk', 'slowDisk', 'fullDisk', 'clockStep'] as const),
+  ],
   foreign: ['foreignNode', 'foreignNode', 'crash', 'powerLoss', 'restart'],
 };
 
@@ -334,6 +348,12 @@ function adaptToProfile(random: SeededRandom, scenario: DurableScenario): Durabl
         channels: channels.slice(0, 2),
         hasConsumers: random.chance(0.6),
       };
+    case 'backups': {
+      // One channel retains the messages after the positions with which devices return.
+      const [first, ...others] = channels.slice(0, 2);
+      const lasting = first.isLarge ? first : { ...first, size: 50, ttlMs: HOUR_MS };
+      return { ...scenario, tuning, channels: [lasting, ...others], hasConsumers: random.chance(0.6) };
+    }
     case 'repeats':
       return {
         ...scenario,
@@ -365,7 +385,7 @@ function usualNodes(profile: DurableProfile, drawn: number): number {
   if (profile === 'transfers') return 2 + (drawn % 2);
   if (profile === 'replacements' || profile === 'gateways' || profile === 'repeats' || profile === 'returns')
     return Math.min(4, Math.max(3, drawn));
-  return profile in SCRIPT_OF ? Math.min(5, drawn) : drawn;
+  return profile in SCRIPT_OF || profile === 'backups' ? Math.min(5, drawn) : drawn;
 }
 
 function drawBase(seed: number, choice: DurableChoice): DurableScenario {
@@ -476,6 +496,7 @@ function drawFaults(random: SeededRandom, profile: DurableProfile): PlannedFault
     const restarts = Array.from({ length: 15 }, (): FaultKind[] => [random.pick(kinds), 'restart']);
     return restarts.flat().map((kind) => ({ kind, window: 'timer', delayMs: random.between(50, 250) }));
   }
+  if (profile === 'backups') return drawBackupFaults(random);
   const faults = Array.from({ length: random.integer(2, 9) }, () => drawFault(random, random.pick(kinds)));
   const script = SCRIPT_OF[profile];
   if (script !== undefined) {
@@ -492,6 +513,28 @@ function drawFaults(random: SeededRandom, profile: DurableProfile): PlannedFault
     );
   if (profile === 'disaster') faults.splice(random.below(3), 0, drawFault(random, 'disaster'));
   return faults;
+}
+
+/** The second restore uses the same backup, unless another one was taken after the first. */
+function drawBackupFaults(random: SeededRandom): PlannedFault[] {
+  const some = (most: number): PlannedFault[] =>
+    Array.from({ length: random.integer(0, most) }, () => drawFault(random, random.pick(FAULTS_OF.backups)));
+  const step = (kind: FaultKind, share = 1): PlannedFault[] =>
+    random.chance(share) ? [{ kind, window: 'timer', delayMs: random.between(300, 3000) }] : [];
+  const backup = (share: number): PlannedFault[] =>
+    random.chance(share)
+      ? [
+          {
+            kind: 'clusterBackup',
+            window: random.pick(['timer', 'entry'] as const),
+            delayMs: random.between(500, 4000),
+          },
+        ]
+      : [];
+  return [
+    ...[step('absence', 0.3), some(2), backup(1), some(2), step('restore')],
+    ...[some(1), backup(0.25), step('restore', 0.6), step('pause')],
+  ].flat();
 }
 
 export function drawFault(random: SeededRandom, kind: FaultKind): PlannedFault {

@@ -40,6 +40,7 @@ import { durableOrderedBatches } from './workloads/ordered-batches.js';
 import { PatternListeners } from './workloads/pattern-listeners.js';
 import { RETRY_RULE, RetryWorkload } from './workloads/retry-workload.js';
 import { Rooms } from './workloads/rooms.js';
+import { SavedPositions } from './workloads/saved-positions.js';
 import { StreamWorkload } from './workloads/stream-workload.js';
 import { DurableWorkload } from './workloads/workload.js';
 
@@ -79,7 +80,8 @@ export class DurableSimulation {
   private readonly ordered: OrderedLoad | null;
   private readonly retries: RetryWorkload | null;
   private readonly patterns: PatternListeners | null;
-  private readonly nemesis: DurableNemesis;
+  readonly savedPositions: SavedPositions | null;
+  readonly nemesis: DurableNemesis;
   private readonly rules: RuleChecker | null;
   private readonly random: SeededRandom;
   /** The number of failed purges at the previous poll, or 0 if the cluster was not calm then. */
@@ -111,7 +113,8 @@ export class DurableSimulation {
     this.streams = new StreamWorkload(this);
     this.maps = scenario.maps ? durableMaps(scenario.maps, this) : null;
     this.nemesis = new DurableNemesis(scenario, cluster, this.workload, this.report);
-    this.nemesis.backups.models.push(...this.models, this.consumers, this.streams, ...(this.maps ? [this.maps] : []));
+    this.nemesis.backups.models.push(...this.models, this.workload, this.consumers, this.streams);
+    if (this.maps) this.nemesis.backups.models.push(this.maps);
     this.forwarding = scenario.hasForwarding ? new ForwardWorkload(this) : null;
     if (this.forwarding) this.nemesis.backups.models.push(this.forwarding);
     this.rooms = scenario.hasPresence ? new Rooms(this) : null;
@@ -120,6 +123,8 @@ export class DurableSimulation {
     this.ordered = scenario.hasOrderedBatches ? durableOrderedBatches(this) : null;
     this.retries = scenario.hasRetries ? new RetryWorkload(this) : null;
     this.patterns = scenario.hasPatterns ? new PatternListeners(this) : null;
+    this.savedPositions = scenario.profile === 'backups' ? new SavedPositions(this) : null;
+    if (this.savedPositions) this.nemesis.backups.models.push(this.savedPositions);
     this.rules = (scenario.checksRules ?? without === undefined) ? new RuleChecker(this) : null;
     if (this.rules) this.nemesis.backups.models.push(this.rules);
     this.connect();
@@ -273,6 +278,7 @@ export class DurableSimulation {
     this.erasure?.begin();
     this.retries?.begin();
     this.ordered?.begin();
+    this.savedPositions?.begin();
     this.nemesis.begin();
     while (!this.nemesis.isDone && this.runFor(POLL_MS)) this.closeFailedPurges();
     // After a disaster, the clients keep trying for longer than the cluster waits for the lost nodes.
@@ -343,7 +349,7 @@ export class DurableSimulation {
     const checked = this.scenario.profile === 'returns' ? models : models.slice(0, CHECKED_CHANNELS);
     for (const model of checked) if (!this.checkChannel(model, clusterBlocker)) return;
     if (!this.waitFor(() => workload.convergenceBlocker() ?? this.consumers.convergenceBlocker())) return;
-    for (const part of [this.forwarding, this.rooms, this.erasure, this.retries, this.patterns])
+    for (const part of [this.forwarding, this.rooms, this.erasure, this.retries, this.patterns, this.savedPositions])
       if (!this.waitFor(() => part?.convergenceBlocker() ?? null)) return;
     if (!this.streams.finish() || this.maps?.finish() === false) return;
     for (const { node } of cluster.gateways) if (node !== null && !this.checkGateway(node)) return;

@@ -36,6 +36,15 @@ interface PendingWrite {
   event: Event;
 }
 
+function applyChanges(logs: Map<string, SimLog>, { changes }: StoreBatch, setAside: SavedEntry[]): void {
+  for (const change of changes) {
+    const { channel } = change.stored;
+    const log = applyChange(logs.get(channel), change, setAside);
+    if (log === null) logs.delete(channel);
+    else logs.set(channel, log);
+  }
+}
+
 export class SimDisk {
   /** The synced logs, by channel. A change replaces a log instead of modifying it. */
   logs = new Map<string, SimLog>();
@@ -120,8 +129,13 @@ export class SimDisk {
     this.nodeRecord &&= { ...this.nodeRecord, clock };
   }
 
-  snapshot(): DiskSnapshot {
-    return { nodeRecord: this.nodeRecord, logs: new Map(this.logs), wasDamaged: this.wasDamaged };
+  /** With `hasUnsynced`, the snapshot includes the batch that is being synced, as a copy of the files can. */
+  snapshot(hasUnsynced = false): DiskSnapshot {
+    const batch = hasUnsynced ? this.unsynced : null;
+    const logs = new Map(this.logs);
+    if (batch === null) return { nodeRecord: this.nodeRecord, logs, wasDamaged: this.wasDamaged };
+    applyChanges(logs, batch, []);
+    return { nodeRecord: batch.node ?? this.nodeRecord, logs, wasDamaged: false };
   }
 
   /** Rolls the disk back to a snapshot. The store cannot detect this. */
@@ -183,12 +197,7 @@ export class SimDisk {
   }
 
   private apply(batch: StoreBatch): void {
-    for (const change of batch.changes) {
-      const { channel } = change.stored;
-      const log = applyChange(this.logs.get(channel), change, this.setAside);
-      if (log === null) this.logs.delete(channel);
-      else this.logs.set(channel, log);
-    }
+    applyChanges(this.logs, batch, this.setAside);
     this.nodeRecord = batch.node ?? this.nodeRecord;
     this.wasDamaged = false;
     this.wasBypassed = false;

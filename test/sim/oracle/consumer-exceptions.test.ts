@@ -2,6 +2,7 @@
 import t from 'tap';
 import { DURABLE_AWAY, DURABLE_INCREMENTAL } from '../../../src/core/features.js';
 import { ConsumerModel } from '../../../src/sim/durable/oracle/consumer-model.js';
+import { DeadLetters } from '../../../src/sim/durable/oracle/dead-letters.js';
 import { LogModel } from '../../../src/sim/durable/oracle/log-model.js';
 import { DurableStage } from '../stages/durable-stage.js';
 
@@ -140,6 +141,38 @@ t.test('Consumer oracle: a restore undoes only the acknowledgements after the st
   model.delivered(message(1), 20);
   t.strictSame(violations, UNDONE);
 });
+
+t.test('Consumer oracle: a message that was acknowledged after a backup must be delivered again', async (t) => {
+  const { model } = setUp();
+  const rollBack = model.checkpoint();
+  model.acknowledge(at(1), [1])();
+  model.backupEnded();
+  model.acknowledge(at(2), [2])();
+  rollBack(2);
+  t.equal(model.firstUnfinished(), 2);
+});
+
+t.test(
+  'Consumer oracle: a restore may lose only the dead letters from during a backup of several stores',
+  async (t) => {
+    for (const [isShared, excused] of [
+      [false, [2]],
+      [true, []],
+    ]) {
+      const letters = new DeadLetters({ mayRestartEmpty: () => false, uncopied: new Map() });
+      letters.onSynced(message(1).data);
+      letters.backupBegan();
+      letters.onSynced(message(2).data);
+      letters.backupEnded(isShared);
+      letters.onSynced(message(3).data);
+      letters.rollBack();
+      t.strictSame(
+        [1, 2, 3].filter((id) => letters.has(id)),
+        excused,
+      );
+    }
+  },
+);
 
 t.test('Consumer oracle: a consumer may start again only after its channel has moved to release 0.4.0', async (t) => {
   for (const [feature, newTerms, expected] of [

@@ -101,6 +101,29 @@ t.test('Durable oracle: a restore may remove only the messages after the start o
 });
 
 t.test(
+  'Durable oracle: a purge excuses missing messages after a restore only if it began before the backup ended',
+  async (t) => {
+    for (const [steps, expected] of [
+      [['purge', 'confirm', 'end'], []],
+      [['purge', 'end', 'confirm'], []],
+      [['end', 'purge', 'confirm'], LOST],
+    ]) {
+      const { model, readNothing } = setUp();
+      const rollBack = model.checkpoint();
+      const purges = [];
+      const actions = {
+        purge: () => purges.push(model.purge()),
+        confirm: () => purges[0](true),
+        end: () => model.backupEnded(),
+      };
+      for (const step of steps) actions[step]();
+      rollBack();
+      t.strictSame(readNothing(), expected);
+    }
+  },
+);
+
+t.test(
   'Durable oracle: a channel may return to an earlier position only after its messages have expired',
   async (t) => {
     for (const [now, expected] of [

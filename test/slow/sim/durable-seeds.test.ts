@@ -16,3 +16,20 @@ t.test(
       t.ok(reached.has(name), name);
   },
 );
+
+t.test('Durable simulation: all workloads keep their guarantees after restores of cluster backups', async (t) => {
+  const workloads = { consumers: true, forwarding: true, streams: true, maps: true, erasure: true };
+  const reached = new Set<string>();
+  for (const [i, nodes] of [3, 3, 5].entries()) {
+    const { violations, coverage } = runDurableSeed(i + 1, { profile: 'backups', nodes, ...workloads });
+    t.strictSame(violations, []);
+    for (const name of coverage.keys()) reached.add(name);
+  }
+  for (const name of [
+    'cluster backups of one store',
+    'cluster backups of several stores',
+    'restored positions recovered',
+    'lost positions refused',
+  ])
+    t.ok(reached.has(name), name);
+});

@@ -201,10 +201,20 @@ export class DurableNemesis {
     rejectLink: (then) => this.whenRepaired(() => this.slowFaults.rejectLink(then), then),
     freeze: (then) => this.whenRepaired(() => this.freeze.run(this.scenario.hasConsumers === true, then), then),
     backup: (then) => this.backups.take(then),
-    restore: (then) => this.backups.restore(then),
+    restore: (then) =>
+      this.backups.afterJob(() => {
+        // A node whose disk stalls would miss the start of the restored cluster.
+        this.repair();
+        this.backups.restore(then);
+      }),
   };
 
   private readonly actions: Readonly<Record<Exclude<FaultKind, Procedure>, (site: DurableSite) => void>> = {
+    clusterBackup: () => this.backups.startJob(),
+    absence: (site) => {
+      this.cluster.crash(site, false);
+      this.timers.cancelStart(site);
+    },
     idle: () => this.idleTime.pass(),
     trialStart: () => this.idleTime.startSparesOnce(),
     outage: () => this.idleTime.outage(),

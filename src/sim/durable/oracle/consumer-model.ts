@@ -30,6 +30,8 @@ class Progress {
   /** The offsets for which an acknowledgement was sent, and the time at which each one was first confirmed. */
   sent = new Set<number>();
   confirmedAt = new Map<number, number>();
+  /** The value of `sent` at the end of the last backup. */
+  backedUp: ReadonlySet<number> = new Set();
   readonly leases = new Map<number, Lease[]>();
   lowestDelivered = Number.POSITIVE_INFINITY;
   /** The highest offset that a reported gap can cover. */
@@ -151,13 +153,19 @@ export class ConsumerModel {
     const takenAt = this.deps.now();
     return (lastOffset) => {
       for (const progress of this.histories.values()) {
-        for (const offset of progress.sent) if (offset > lastOffset) progress.sent.delete(offset);
+        for (const offset of progress.sent)
+          if (offset > lastOffset || !progress.backedUp.has(offset)) progress.sent.delete(offset);
         for (const [offset, at] of progress.confirmedAt) if (at >= takenAt) progress.confirmedAt.delete(offset);
         progress.leases.clear();
         // The backup may be older than the consumer.
         progress.lowestDelivered = Number.POSITIVE_INFINITY;
       }
     };
+  }
+
+  /** A restore undoes every later acknowledgement, so those messages must be delivered again. */
+  backupEnded(): void {
+    for (const progress of this.histories.values()) progress.backedUp = new Set(progress.sent);
   }
 
   /** Allows the consumer to start again as a new one, which knows neither its acknowledgements nor its leases. */

@@ -12,13 +12,17 @@ export class DeadLetters {
   /** The IDs of the messages that have reached a disk, and of those that the last read has found. */
   readonly synced = new Set<number>();
   private found = new Set<number>();
-  /** The IDs of the dead letters that were stored before a restore, which may have removed them. */
+  /** The IDs of the dead letters that were stored since the last backup began, and of those that the last one may lack. */
+  private recent: number[] = [];
+  private doubtful: readonly number[] = [];
+  /** The IDs of the dead letters that a restore may have removed without returning them to their pool. */
   private readonly discarded = new Set<number>();
 
   constructor(private readonly rosters: RosterModel) {}
 
   onSynced(data: Uint8Array): void {
     this.synced.add(idOf(data));
+    this.recent.push(idOf(data));
   }
 
   /** Must be called in a turn of the node. */
@@ -34,8 +38,17 @@ export class DeadLetters {
     return this.found.has(id) || this.discarded.has(id) || (mayBeLost && this.synced.has(id));
   }
 
+  backupBegan(): void {
+    this.recent = [];
+  }
+
+  /** The copies of several stores can have a message's removal from its pool without its dead letter. */
+  backupEnded(isShared: boolean): void {
+    this.doubtful = isShared ? [] : [...this.recent];
+  }
+
   /** Called after a restore. */
   rollBack(): void {
-    for (const id of this.synced) this.discarded.add(id);
+    for (const id of this.doubtful) this.discarded.add(id);
   }
 }

@@ -93,7 +93,7 @@ export class ForwardModel {
     for (const id of this.messages.keys()) this.excuse(id);
   }
 
-  /** A backup copies the stores one after another, so it can have a cursor's move without the copy, or the reverse. */
+  /** A backup of several stores copies them one after another, so it can have a cursor's move without the copy, or the reverse. */
   backupBegan(): void {
     const stored = [...this.messages].flatMap(([id, { offset }]) => (offset === undefined ? [] : id));
     this.backup = { startedAt: this.deps.now(), stored, copied: [] };
@@ -104,14 +104,14 @@ export class ForwardModel {
   }
 
   /** Returns the function to call after each restore of this backup. */
-  backupEnded(): () => void {
+  backupEnded(isShared: boolean): () => void {
     const { startedAt, stored, copied } = this.backup!;
     const kept = new Map(stored.map((id) => [id, structuredClone(this.messages.get(id)!)]));
     for (const message of kept.values()) {
       message.mayBeRead = this.mayBeRead(message);
       if (message.cancelledAt >= startedAt) message.cancelledAt = Number.POSITIVE_INFINITY;
     }
-    for (const [id, target] of copied) kept.get(id)?.targets.delete(target);
+    if (!isShared) for (const [id, target] of copied) kept.get(id)?.targets.delete(target);
     this.backup = null;
     return () => {
       this.acknowledged.clear();

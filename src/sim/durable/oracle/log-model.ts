@@ -101,6 +101,8 @@ export class LogModel {
   private openPurges = 0;
   failedPurges = 0;
   private lastPurgeAt = Number.NEGATIVE_INFINITY;
+  /** The time of the last purge that the last backup may contain. */
+  private backedUpPurgeAt = Number.NEGATIVE_INFINITY;
 
   constructor(
     readonly channel: DurableChannel,
@@ -208,7 +210,15 @@ export class LogModel {
   /** Call it when a backup begins. The returned function forgets what clients have seen since then, for a restore. */
   checkpoint(): () => void {
     const baseline = this.baseline();
-    return () => this.rollBack(baseline);
+    return () => {
+      this.rollBack(baseline);
+      this.lastPurgeAt = this.backedUpPurgeAt;
+    };
+  }
+
+  /** A restore undoes every later purge, so those messages must return. */
+  backupEnded(): void {
+    this.backedUpPurgeAt = this.openPurges > 0 ? this.deps.now() : this.lastPurgeAt;
   }
 
   /** Allows an expired channel to return as it is on a reverted disk. */

@@ -73,6 +73,7 @@ export class ConsumerWorkload {
   /** Call it when a backup begins. The returned function forgets what the consumers have done since then, for a restore. */
   checkpoint(): () => void {
     const rollbacks = this.models.map((model) => model.checkpoint());
+    this.deadLetters.backupBegan();
     return () => {
       this.clients.restores++;
       this.deadLetters.rollBack();
@@ -82,6 +83,11 @@ export class ConsumerWorkload {
         rollbacks[i](Math.max(...sites.map(({ disk }) => disk.logs.get(log.channel.name)?.head.lastOffset ?? 0)));
       }
     };
+  }
+
+  backupEnded(isShared: boolean): void {
+    this.deadLetters.backupEnded(isShared);
+    for (const model of this.models) model.backupEnded();
   }
 
   /** Returns null once every message is acknowledged, is a dead letter or was reported as a gap, otherwise the reason. */

@@ -191,8 +191,8 @@ export class ForwardWorkload {
     };
   }
 
-  backupEnded(): void {
-    this.rollBack = this.model.backupEnded();
+  backupEnded(isShared: boolean): void {
+    this.rollBack = this.model.backupEnded(isShared);
   }
 
   onSynced(batch: StoreBatch): void {

@@ -244,6 +244,15 @@ export class DurableWorkload {
     this.synced.set(idOf(data), (this.synced.get(idOf(data)) ?? new Set<string>()).add(nodeId));
   }
 
+  /** Call it when a backup begins. The returned function records the disks that a restore has given each message. */
+  checkpoint(): () => void {
+    return () => {
+      for (const { nodeId, disk } of this.cluster.sites)
+        for (const { channel } of this.models)
+          for (const { data } of disk.logs.get(channel.name)?.entries.values() ?? []) this.onSynced(nodeId, data);
+    };
+  }
+
   // ── Reading and purging ──
 
   /** Checks the content of a message that a client or the oracle has found, and records its position. */

@@ -189,7 +189,15 @@ t.test(
   },
 );
 
-t.test('Forwarding oracle: a restore excuses only the copies that were made during its backup', async (t) => {
+t.test(
+  'Forwarding oracle: a restore excuses only the copies that were made during a backup of several stores',
+  async (t) => {
+    t.strictSame(missingAfterRestore(t, false), [1, 3]);
+    t.strictSame(missingAfterRestore(t, true), [1, 2, 3]);
+  },
+);
+
+function missingAfterRestore(t, isShared) {
   const model = new ForwardModel(new Map([['archive', { size: 5 }]]), {
     now: () => 0,
     report: t.fail,
@@ -199,16 +207,13 @@ t.test('Forwarding oracle: a restore excuses only the copies that were made duri
   model.copySynced(1, 'archive');
   model.backupBegan();
   model.copySynced(2, 'archive');
-  const restore = model.backupEnded();
+  const restore = model.backupEnded(isShared);
   model.copySynced(3, 'archive');
   model.seeCopy(3, 'archive', 3, { channel: 'a', position: 'x-1:3' });
   model.publish('a', ['archive']).stored(4);
   restore();
-  t.strictSame(
-    model.missing().map(({ id }) => id),
-    [1, 3],
-  );
-});
+  return model.missing().map(({ id }) => id);
+}
 
 t.test('Forwarding: a message that always fails does not circle through dead-letter channels', async (t) => {
   for (const [targets, deadLetters] of [
