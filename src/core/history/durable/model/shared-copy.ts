@@ -17,8 +17,9 @@ export function holdsEveryChannel(roster: Roster): boolean {
 
 /**
  * Returns the record with which a copy of one member's store replaces the store of another member. The copy has every
- * acknowledged entry of that member (rule D1). Its list of changed channels (rule D16) describes only the original disk.
+ * acknowledged entry of that member (rule D1). Its list of changed channels (rule D16) and its lack of space describe
+ * only the original disk.
  */
 export function recordForDisk({ changes: _changes, ...record }: NodeRecord, { nodeId, diskId }: Disk): NodeRecord {
-  return { ...record, nodeId, diskId };
+  return { ...record, nodeId, diskId, isRetired: false };
 }
