@@ -1,6 +1,18 @@
 /** File operations that survive a power loss, and small text files with a checksum. */
 import { unlinkSync } from 'node:fs';
-import { type FileHandle, mkdir, mkdtemp, open, readdir, readFile, rename, rm, stat, statfs } from 'node:fs/promises';
+import {
+  type FileHandle,
+  mkdir,
+  mkdtemp,
+  open,
+  readdir,
+  readFile,
+  realpath,
+  rename,
+  rm,
+  stat,
+  statfs,
+} from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -64,6 +76,14 @@ export async function removeDatabase(path: string): Promise<void> {
 /** Resolves with null if the operation fails because its file does not exist. */
 export function unlessMissing<T>(operation: Promise<T>): Promise<T | null> {
   return operation.catch((error: NodeJS.ErrnoException) => (error.code === 'ENOENT' ? null : Promise.reject(error)));
+}
+
+/** Returns the real path of a directory and those of its parents, innermost first. It omits those that do not exist. */
+export async function enclosingDirectories(path: string): Promise<string[]> {
+  const real = await unlessMissing(realpath(path));
+  const parent = dirname(real ?? path);
+  const parents = parent === (real ?? path) ? [] : await enclosingDirectories(parent);
+  return real === null ? parents : [real, ...parents];
 }
 
 /** Returns the sorted names in a directory, or an empty list if it does not exist. */

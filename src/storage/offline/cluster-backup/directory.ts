@@ -1,7 +1,8 @@
 /** A directory of cluster backups, in which each complete backup is named after its time. */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { orIfFailed, StorageError } from '../../files/errors.js';
-import { createDirectory, namesIn, removeTree, renameSynced } from '../../files/files.js';
+import { createDirectory, enclosingDirectories, namesIn, removeTree, renameSynced } from '../../files/files.js';
 import { NAMES } from '../../files/layout.js';
 import { UNFINISHED_BACKUP, withWorkspace } from '../workspace.js';
 import { backupsIn, type ClusterBackup, MANIFEST, type Manifest, readBackup, writeManifest } from './manifest.js';
@@ -40,6 +41,12 @@ async function checkDirectory(directory: string, clusterId: string, time: string
   const names = await namesIn(directory);
   if (names.includes(MANIFEST) || names.includes(NAMES.format))
     throw new StorageError('it is a single backup or a data directory; name a directory that can hold several backups');
+  // A snapshot includes the unknown files of a data directory, so each backup would contain the earlier ones.
+  const dataDirectory = (await enclosingDirectories(directory)).find(isUsedByNode);
+  if (dataDirectory !== undefined)
+    throw new StorageError(
+      `it is within the data directory ${dataDirectory}, which a restore must empty; use a directory outside it`,
+    );
   const backups = await readableBackups(directory);
   // After the loss of all disks, the nodes form a new and empty cluster. Its backups must not displace the earlier ones.
   const foreign = backups.find(({ manifest }) => manifest.clusterId !== clusterId);
@@ -52,6 +59,10 @@ async function checkDirectory(directory: string, clusterId: string, time: string
   if (later !== undefined)
     throw new StorageError(`${later.path} is from a later time; correct this machine's clock, or move that backup`);
 }
+
+/** Unlike a backup, the directory of a node or of its first worker process has a lock. */
+const isUsedByNode = (directory: string): boolean =>
+  ['', 'worker-1'].some((folder) => existsSync(join(directory, folder, NAMES.lock)));
 
 /** A backup whose manifest cannot be read neither counts nor is deleted. */
 async function readableBackups(directory: string): Promise<ClusterBackup[]> {

@@ -1,5 +1,5 @@
 /** Checks the directories of cluster backups and restores: bad input, interruptions, repeats, roles and workers. */
-import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { chown } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
@@ -106,6 +106,19 @@ t.test('Cluster backup: deletes only complete backups, and only with --keep', as
   t.intercept(Date.prototype, 'toISOString', { value: () => '2001-01-01T00:00:00.000Z' });
   await t.rejects(backUpCluster(as('job'), directory, quiet, quiet), /is from a later time; correct this machine's/);
 });
+
+t.test(
+  'Cluster backup: refuses a directory inside a data directory, because later backups would include it',
+  async (t) => {
+    const [machine, link] = [temporaryDirectory(t), join(temporaryDirectory(t), 'link')];
+    await restoreInto(join(machine, 'worker-1'));
+    await reopen(join(machine, 'worker-1'));
+    symlinkSync(join(machine, 'worker-1/db'), link);
+    for (const directory of [join(root, 'data/backups/nightly'), join(machine, 'backups'), machine, link])
+      await t.rejects(backUpCluster(as('job'), directory, quiet, quiet), /it is within the data directory /);
+    t.strictSame(readdirSync(machine), ['worker-1']);
+  },
+);
 
 t.test('Restore: can be repeated until a node has started, and never changes the backup', async (t) => {
   const [target, before] = [temporaryDirectory(t), fingerprint(backups)];
