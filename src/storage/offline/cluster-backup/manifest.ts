@@ -1,4 +1,5 @@
 /** The file that describes a cluster backup. It is written last, so a backup without it is incomplete. */
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -6,6 +7,7 @@ import * as z from 'zod';
 import { parseJsonOrNull } from '../../../core/util/json.js';
 import { StorageError } from '../../files/errors.js';
 import { namesIn, renameSynced, writeSynced } from '../../files/files.js';
+import { NAMES } from '../../files/layout.js';
 
 export const MANIFEST = 'lumesh-backup.json';
 const VERSION = 1;
@@ -77,13 +79,18 @@ export async function backupsIn(directory: string): Promise<string[]> {
   return (await namesIn(directory)).filter((name) => BACKUP_NAME.test(name)).map((name) => join(directory, name));
 }
 
+/** The stores in damaged/ are also named after their time, and an operator may name the copies of a node in that way. */
+const isSingleStore = (path: string): boolean =>
+  !existsSync(join(path, MANIFEST)) && [NAMES.format, NAMES.database].some((name) => existsSync(join(path, name)));
+
 /**
  * Returns the backup in the directory, or the newest one in its subdirectories, or null if there is none. If the newest
  * one is incomplete, it rejects with a StorageError, because only the operator may choose an older state.
  */
 export async function findBackup(directory: string): Promise<ClusterBackup | null> {
-  const path = (await namesIn(directory)).includes(MANIFEST) ? directory : (await backupsIn(directory)).at(-1);
-  if (path === undefined) return null;
+  const paths = (await namesIn(directory)).includes(MANIFEST) ? [directory] : await backupsIn(directory);
+  if (paths.every(isSingleStore)) return null;
+  const path = paths.at(-1)!;
   if ((await namesIn(path)).includes(MANIFEST)) return readBackup(path);
   throw new StorageError(
     `${join(path, MANIFEST)} is missing, so that backup was not copied completely; copy it again, or name the directory of an older backup`,

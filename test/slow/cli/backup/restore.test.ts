@@ -120,6 +120,16 @@ t.test(
   },
 );
 
+t.test('Verify: checks stores that are named after their time, as in damaged/', async (t) => {
+  const directory = temporaryDirectory(t);
+  await restoreInto(join(directory, '20270104T101500.000Z'));
+  let output = '';
+  await verifyStorage(directory, {}, (text) => (output += text), quiet);
+  t.match(output, /20270104T101500.000Z is intact/);
+  cpSync(original, join(directory, '20200101T000000.000Z'), { recursive: true });
+  await t.rejects(findBackup(directory), /lumesh-backup.json is missing/, 'an older backup is not chosen instead');
+});
+
 t.test('Restore: can be repeated until a node has started, and never changes the backup', async (t) => {
   const [target, before] = [temporaryDirectory(t), fingerprint(backups)];
   mkdirSync(join(target, 'lost+found'));
