@@ -120,6 +120,13 @@ t.test(
   },
 );
 
+t.test('Backup of a node: does not copy its own output if that is inside the data directory', async (t) => {
+  const target = join(root, 'data/copy');
+  t.teardown(() => rmSync(target, { recursive: true, force: true }));
+  await backUpMachine(as('job'), target, quiet, quiet);
+  t.strictSame(readdirSync(target).sort(), ['db', 'lumesh.format', 'lumesh.marker', 'revocations.json']);
+});
+
 t.test('Verify: checks stores that are named after their time, as in damaged/', async (t) => {
   const directory = temporaryDirectory(t);
   await restoreInto(join(directory, '20270104T101500.000Z'));
