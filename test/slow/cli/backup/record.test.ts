@@ -1,5 +1,8 @@
 /** `storage backup --cluster` records the time of its backup. */
+import { once } from 'node:events';
 import { mkdirSync, readdirSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
 import { FILE, gaugeAt } from '../../../node/last-backup/nodes.js';
@@ -35,4 +38,28 @@ t.test('Cluster backup: records its time unless --no-record is given, and only w
     code: 2,
     stderr: /--no-record requires --cluster/,
   });
+});
+
+t.test('Cluster backup: repeats its record after a rate limit, an older node or a lost connection', async (t) => {
+  const cluster = new DurableCluster(t, ['storage.bootstrap=1']);
+  const operator = new Operator(t, cluster);
+  const [node] = await cluster.add(1);
+  await cluster.start();
+  await cluster.settled();
+  const refusal = (code: string): string => JSON.stringify({ error: { code, message: 'refused' } });
+  let failures = [refusal('overloaded'), refusal('no_such_method'), 'Bad Gateway'];
+  const balancer = createServer((request, response) => {
+    const failure = request.url === '/v2/storage.backup.record' ? failures.shift() : undefined;
+    if (failure !== undefined) return void response.writeHead(503).end(failure);
+    response.writeHead(307, { location: `http://${node.addresses.api}${request.url}` }).end();
+  }).listen(0, '127.0.0.1');
+  t.teardown(() => void balancer.close());
+  await once(balancer, 'listening');
+  const entry = { addresses: { api: `127.0.0.1:${(balancer.address() as AddressInfo).port}` } };
+
+  const { stdout, stderr } = await operator.backUp(entry, '--json');
+  t.equal(stderr, '');
+  t.equal(await gaugeAt(node.addresses.api), JSON.parse(stdout).time);
+  failures = Array(100).fill(refusal('overloaded'));
+  t.match(await operator.backUp(entry), { code: 0, stderr: /was not recorded .*overloaded/ }, 'the retries end');
 });
