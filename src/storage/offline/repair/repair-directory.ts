@@ -1,8 +1,15 @@
 /** Repairs the stores of a data directory, a backup or a folder of damaged/ into a new data directory. */
 import { realpath, stat } from 'node:fs/promises';
-import { basename, dirname, join, relative, sep } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { orIfFailed, StorageError, throwStorageError } from '../../files/errors.js';
-import { createDirectory, namesIn, removeTree, renameSynced, unlessMissing } from '../../files/files.js';
+import {
+  createDirectory,
+  enclosingDirectories,
+  namesIn,
+  removeTree,
+  renameSynced,
+  unlessMissing,
+} from '../../files/files.js';
 import { currentDatabase, isPermanentName, NAMES, visibleNamesIn } from '../../files/layout.js';
 import { lockReadOnly } from '../../files/lock.js';
 import { copyFiles, copyOwner } from '../copy-files.js';
@@ -64,10 +71,8 @@ async function dataDirectoryOf(store: string): Promise<string> {
 
 async function prepareTarget(source: string, target: string): Promise<void> {
   await checkNotFile(target);
-  let existing = target;
-  while ((await unlessMissing(stat(existing))) === null) existing = dirname(existing);
   const input = await realpath(await dataDirectoryOf(source));
-  if (`${await realpath(existing)}${sep}`.startsWith(`${input}${sep}`))
+  if ((await enclosingDirectories(target)).includes(input))
     throw new StorageError(
       `the target ${target} is inside ${input}, which a repair never changes; use another directory`,
     );

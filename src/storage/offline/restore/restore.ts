@@ -1,5 +1,5 @@
 /** Fills an empty data directory from a backup. See "The restore" in docs/internals/backups.md. */
-import { readFile } from 'node:fs/promises';
+import { readFile, realpath } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { recordForDisk } from '../../../core/history/durable/model/shared-copy.js';
@@ -7,6 +7,7 @@ import type { Database } from '../../files/database.js';
 import { StorageError, StoreDamage, throwStorageError } from '../../files/errors.js';
 import {
   createDirectory,
+  enclosingDirectories,
   namesIn,
   removeTree,
   sizeOfFiles,
@@ -53,6 +54,9 @@ export async function restore(source: string, target: string, options: RestoreOp
   const failSource = (error: unknown): never => throwStorageError(`cannot restore from ${source}`, source, error);
   const { backup, plan } = await planRestore(source, options.machine).catch(failSource);
   try {
+    const input = await realpath(backup?.path ?? source);
+    if ((await enclosingDirectories(target)).includes(input))
+      throw new StorageError(`it is inside the backup ${input}, which a restore never changes; use another directory`);
     if (await isRestored(plan, target)) return { backup, outcome: 'repeated', stores: [] };
     await checkEmpty(target, [NAMES.unfinishedRestore], 'stop all nodes, and move or delete the contents first');
     const stores = await withWorkspace(target, NAMES.unfinishedRestore, async (workspace) => {

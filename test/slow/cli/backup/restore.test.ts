@@ -137,6 +137,18 @@ t.test('Verify: checks stores that are named after their time, as in damaged/', 
   await t.rejects(findBackup(directory), /lumesh-backup.json is missing/, 'an older backup is not chosen instead');
 });
 
+t.test('Restore: refuses a directory inside the backup', async (t) => {
+  const copy = copyOfBackup(t);
+  const before = fingerprint(copy);
+  for (const [source, target] of [
+    [copy, 'data'],
+    [copy, 'member-1/data'],
+    [join(copy, 'member-1'), 'member-1/data'],
+  ])
+    await t.rejects(restoreInto(join(copy, target), source), /it is inside the backup /);
+  t.strictSame(fingerprint(copy), before);
+});
+
 t.test('Restore: can be repeated until a node has started, and never changes the backup', async (t) => {
   const [target, before] = [temporaryDirectory(t), fingerprint(backups)];
   mkdirSync(join(target, 'lost+found'));
