@@ -38,4 +38,5 @@ t.test('checkDataDirectory: refuses a number of workers that would leave data un
   t.throws(check(t, ['worker-1'], 1), /a node without --workers would not use.*--workers 2/);
   t.throws(check(t, ['db', 'lumesh.format'], 2), /move all its files into \S+worker-1/);
   t.throws(check(t, ['db', 'worker-1'], 2), /it contains db/, 'an incomplete move is refused');
+  t.throws(check(t, ['unfinished-restore', 'worker-1'], 2), /interrupted; repeat `lumesh storage restore`/);
 });

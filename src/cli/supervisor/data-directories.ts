@@ -6,6 +6,7 @@ import { readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Loaded } from '../../config/load.js';
 import { MAX_BOOTSTRAP } from '../../config/sections/storage.js';
+import { INTERRUPTED_RESTORE, NAMES } from '../../storage/files/layout.js';
 import { CommandError, EXIT } from '../exit.js';
 
 const WORKER_DIRECTORY = /^worker-([1-9][0-9]*)$/;
@@ -36,6 +37,7 @@ export function checkDataDirectory({ config, folder }: Loaded, workers: number):
 
 function layoutProblem(directory: string, workers: number): string | null {
   const names = entriesOf(directory).filter((name) => !IGNORED_NAME.test(name));
+  if (names.includes(NAMES.unfinishedRestore)) return INTERRUPTED_RESTORE;
   const indexes = names.flatMap((name) => WORKER_DIRECTORY.exec(name)?.[1] ?? []).map(Number);
   const former = Math.max(0, ...indexes);
   if (workers === 1 ? former > 0 : former > workers) {

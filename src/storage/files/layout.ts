@@ -37,6 +37,8 @@ export const NAMES = {
   unfinishedRestore: 'unfinished-restore',
 } as const;
 
+export const INTERRUPTED_RESTORE = 'a restore into it is running or was interrupted; repeat `lumesh storage restore`';
+
 const FORMAT_LABEL = 'lumesh storage format';
 const MARKER_LABEL = 'synced batch';
 
@@ -60,8 +62,7 @@ export const visibleNamesIn = async (directory: string): Promise<string[]> =>
  */
 export async function holdsStore(directory: string): Promise<boolean> {
   const names = await visibleNamesIn(directory);
-  if (names.includes(NAMES.unfinishedRestore))
-    throw new StorageError('a restore into it is running or was interrupted; repeat `lumesh storage restore`');
+  if (names.includes(NAMES.unfinishedRestore)) throw new StorageError(INTERRUPTED_RESTORE);
   if (names.includes(NAMES.format)) {
     await readFormat(directory).catch((error) => (error instanceof StoreDamage ? null : Promise.reject(error)));
     return true;
