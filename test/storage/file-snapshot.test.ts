@@ -66,9 +66,16 @@ t.test('File snapshot: has a table that LevelDB has listed in its manifest but n
   t.strictSame((await reopen(target)).channels, expected);
 });
 
-t.test('File snapshot: has the other files as they were, without damaged stores', async (t) => {
+t.test('File snapshot: has the other files as they were, without damaged stores or other folders', async (t) => {
   const { directory, store } = await start(t);
-  for (const path of ['revocations.json', 'set-aside/1.jsonl', 'damaged/1/db/3.log', 'lumesh.owner', 'a.new']) {
+  for (const path of [
+    'revocations.json',
+    'set-aside/1.jsonl',
+    'damaged/1/db/3.log',
+    'copy/db/3.log',
+    'lumesh.owner',
+    'a.new',
+  ]) {
     mkdirSync(dirname(join(directory, path)), { recursive: true });
     writeFileSync(join(directory, path), 'before');
   }

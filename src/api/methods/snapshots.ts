@@ -16,9 +16,9 @@ const common = {
   kind: 'write',
   effect: 'change',
   errors: {
-    invalid_argument: 'The node is unknown or has no data directory, the snapshot has been released, or it has failed.',
-    no_such_method: 'The node runs a release before 0.16.0.',
-    not_ready: 'The node did not respond.',
+    invalid_argument:
+      'The node has no data directory or an older release, or the snapshot has been released or has failed.',
+    not_ready: 'The node is not a member, or did not respond.',
   },
 } as const;
 

@@ -12,6 +12,7 @@ import { nodesWithDisks } from './backup-scope.js';
 import { ClusterCopy, notSettled } from './cluster-copy.js';
 import { fetchReports } from './commands.js';
 import { recordBackup } from './record-backup.js';
+import { retry } from './retry.js';
 
 type Print = (text: string) => void;
 
@@ -33,7 +34,7 @@ export async function backUpCluster(
 ): Promise<void> {
   const directory = resolve(target);
   const time = new Date().toISOString();
-  const reports = await fetchReports(options);
+  const reports = await retry(() => fetchReports(options));
   const cluster = settledClusterOf(reports);
   if (typeof cluster === 'string') throw notSettled(cluster);
   const { keep = Number.POSITIVE_INFINITY } = options;

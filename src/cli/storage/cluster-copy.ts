@@ -1,8 +1,6 @@
 /** The steps of one cluster backup, from the snapshots to the manifest. See "Cluster backups" in docs/internals/backups.md. */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { nodeIdsOf } from '../../core/history/durable/model/roster.js';
-import { settledRosterOf } from '../../core/history/durable/model/shared-copy.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { version } from '../../runtime/version.js';
 import { StoreDamage } from '../../storage/files/errors.js';
@@ -44,6 +42,7 @@ export class ClusterCopy {
   private readonly snapshots: NodeSnapshot[] = [];
   /** Ends the other transfers once one has failed. */
   private readonly failure = new AbortController();
+  private error: unknown;
 
   constructor(
     private readonly options: ClientOptions & { readonly from?: string },
@@ -96,8 +95,15 @@ export class ClusterCopy {
     task: (item: Item) => Promise<Result>,
   ): Promise<Result[]> {
     const tasks = items.map(task);
-    await Promise.all(tasks.map((one) => one.catch((error) => this.failure.abort(error))));
-    this.failure.signal.throwIfAborted();
+    await Promise.all(
+      tasks.map((one) =>
+        one.catch((error) => {
+          if (!this.failure.signal.aborted) this.error = error;
+          this.failure.abort();
+        }),
+      ),
+    );
+    if (this.failure.signal.aborted) throw this.error;
     return Promise.all(tasks);
   }
 
@@ -113,8 +119,7 @@ export class ClusterCopy {
     const { snapshots, cluster, options } = this;
     const names = snapshots.map(({ node }) => node);
     const older = cluster.members.map(({ nodeId }) => nodeId).filter((node) => !names.includes(node));
-    if (snapshots.length === 0)
-      throw refusal(`either ${options.api} or every node with a disk runs a release before 0.16.0; upgrade the nodes`);
+    if (snapshots.length === 0) throw refusal('every node with a disk runs a release before 0.16.0; upgrade the nodes');
     for (const { node, prepared } of snapshots) this.checkTerm(node, prepared.term);
     if (!snapshots[0].prepared.holdsEveryChannel) {
       if (older.length > 0)
@@ -182,16 +187,15 @@ export class ClusterCopy {
   }: Taken): Promise<{ store: Manifest['stores'][number]; rosterNodes: readonly string[] }> {
     const folder = this.folderOf(node);
     const path = join(this.folder, folder);
-    const record = await completeStore(contents, path);
-    const roster = settledRosterOf(record);
-    const isMember = this.cluster.members.some(({ nodeId, diskId }) => nodeId === node && diskId === record?.diskId);
-    this.checkTerm(node, isMember ? (roster?.number ?? 0) : 0);
+    const { diskId, term, rosterNodes } = await completeStore(contents, path);
+    const isMember = this.cluster.members.some((member) => member.nodeId === node && member.diskId === diskId);
+    this.checkTerm(node, isMember ? term : 0);
     const { damage, summary } = await verifyStore(path, verificationPrinter(this.warn));
     if (summary === null) throw new StoreDamage(damage!);
     const { batches: batch, channels, messages, mapEntries } = summary;
     const bytes = await sizeOfFiles(join(path, NAMES.database));
     const store = { folder, node, batch, channels, entries: messages + mapEntries, bytes };
-    return { store, rosterNodes: nodeIdsOf([...roster!.members, ...roster!.voters]) };
+    return { store, rosterNodes };
   }
 
   private listNodes(disks: ReadonlySet<string>, stores: Manifest['stores']): Manifest['nodes'] {

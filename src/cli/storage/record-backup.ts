@@ -1,37 +1,18 @@
 /** `lumesh storage record-backup`: tells the cluster when it was last backed up, for the alert `LumeshBackupOld`. */
 import { resolve } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { ResultOf } from '../../api/methods/table.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { isSystemError, StorageError } from '../../storage/files/errors.js';
 import { findBackup, type Manifest } from '../../storage/offline/cluster-backup/manifest.js';
 import { CommandError, EXIT } from '../exit.js';
-import { ApiError, call } from '../remote/api-client.js';
+import { call } from '../remote/api-client.js';
 import type { ApiCommandOptions } from '../remote/api-commands.js';
+import { retry } from './retry.js';
 
 type Print = (text: string) => void;
 
-const MAX_ATTEMPTS = 8;
-const RETRY_INTERVAL_MS = 250;
-
-/** The backup may have used up the API's rate limit, and a load balancer may choose an older or a restarting node. */
-const isTemporary = (error: unknown): boolean =>
-  error instanceof ApiError
-    ? ['overloaded', 'no_such_method'].includes(error.kind)
-    : error instanceof CommandError && error.code === EXIT.unreachable;
-
-async function sendRecord(
-  options: ApiCommandOptions,
-  { time, clusterId }: Manifest,
-): Promise<ResultOf<'storage.backup.record'>> {
-  for (let attempt = 1; ; attempt++, await sleep(RETRY_INTERVAL_MS)) {
-    try {
-      return await call(options, '/v2/storage.backup.record', { time, clusterId });
-    } catch (error) {
-      if (!isTemporary(error) || attempt === MAX_ATTEMPTS) throw error;
-    }
-  }
-}
+const sendRecord = (options: ApiCommandOptions, { time, clusterId }: Manifest) =>
+  retry(() => call<ResultOf<'storage.backup.record'>>(options, '/v2/storage.backup.record', { time, clusterId }));
 
 /** Throws a CommandError unless at least one node has saved the time. The others get it from that node. */
 export async function recordBackup(options: ApiCommandOptions, manifest: Manifest): Promise<void> {

@@ -1,17 +1,15 @@
 /** The snapshot of one node for a cluster backup, as the command sees it through the API. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { SNAPSHOT_READ } from '../../api/methods/snapshots.js';
 import type { ResultOf } from '../../api/methods/table.js';
 import { CommandError, EXIT } from '../exit.js';
 import { ApiError, type ClientOptions, call, download } from '../remote/api-client.js';
+import { retry } from './retry.js';
 
 type Prepared = ResultOf<'storage.snapshot.prepare'>;
 
 /** A request is repeated for this long. A node keeps a snapshot for 60 seconds without one. */
 const RETRY_MS = 45_000;
-const RETRY_INTERVAL_MS = 250;
-const TEMPORARY_ERRORS = ['not_ready', 'overloaded', 'timeout'];
 const CHECKSUM_BYTES = 4;
 
 export class NodeSnapshot {
@@ -27,10 +25,15 @@ export class NodeSnapshot {
   /** Resolves with null if the node runs a release without snapshots. `signal` ends the retries of all later requests. */
   static async begin(options: ClientOptions, node: string, signal: AbortSignal): Promise<NodeSnapshot | null> {
     try {
-      return new NodeSnapshot(options, node, await call(options, '/v2/storage.snapshot.prepare', { node }), signal);
+      const prepared = await retry(() => call<Prepared>(options, '/v2/storage.snapshot.prepare', { node }));
+      return new NodeSnapshot(options, node, prepared, signal);
     } catch (error) {
-      if (error instanceof ApiError && error.kind === 'no_such_method') return null;
-      throw error;
+      const kind = error instanceof ApiError ? error.kind : null;
+      // The node is known to have a data directory, so only its release can be the cause.
+      if (kind === 'invalid_argument') return null;
+      if (kind !== 'no_such_method') throw error;
+      const text = `${options.api} runs a release before 0.16.0; upgrade the nodes, or set --api to an upgraded one`;
+      throw new CommandError(EXIT.refused, `cannot back up the cluster: ${text}`);
     }
   }
 
@@ -62,20 +65,10 @@ export class NodeSnapshot {
     return call(this.options, `/v2/storage.snapshot.${step}`, { node: this.node, id: this.prepared.id, ...params });
   }
 
-  /** The API address can lead to another node for each request, and that node may be restarting or have an older release. */
-  private async retry<Result>(request: () => Promise<Result>): Promise<Result> {
-    for (const deadline = performance.now() + RETRY_MS; ; await sleep(RETRY_INTERVAL_MS)) {
+  private retry<Result>(request: () => Promise<Result>): Promise<Result> {
+    return retry(() => {
       this.signal.throwIfAborted();
-      try {
-        return await request();
-      } catch (error) {
-        if (!isTemporary(error) || performance.now() > deadline) throw error;
-      }
-    }
+      return request();
+    }, RETRY_MS);
   }
-}
-
-function isTemporary(error: unknown): boolean {
-  if (error instanceof ApiError) return [...TEMPORARY_ERRORS, 'no_such_method'].includes(error.kind);
-  return error instanceof CommandError && error.code === EXIT.unreachable;
 }

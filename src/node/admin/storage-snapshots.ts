@@ -49,8 +49,10 @@ export function serveSnapshots(mesh: Mesh, deps: SnapshotDeps | undefined): Snap
       request.send(params.node, params, (reply, failure) => {
         const refuse = (kind: MeshError['kind'], reason: string): void =>
           fail(new MeshError(kind, `cannot back up ${params.node}: ${reason}`));
-        if (failure?.reason === 'unsupported') refuse('no_such_method', 'it runs a release before 0.16.0; upgrade it');
-        else if (failure?.reason === 'no_such_node') refuse('invalid_argument', 'it is not a member of the cluster');
+        if (failure?.reason === 'unsupported')
+          refuse('invalid_argument', 'it runs a release before 0.16.0; upgrade it');
+        else if (failure?.reason === 'no_such_node')
+          refuse('not_ready', 'it has stopped or is not a member of the cluster; try again when it is running');
         else if (reply === null) refuse('not_ready', failure?.text ?? 'its disk has not finished the previous reads');
         else if (typeof reply === 'string') refuse('invalid_argument', reply);
         else done(reply);

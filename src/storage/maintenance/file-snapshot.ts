@@ -42,7 +42,8 @@ export class FileSnapshot {
       let isComplete = false;
       try {
         if (database !== null && !(await snapshot.addDatabase(database))) continue;
-        await snapshot.addOtherFiles(database === null ? (name) => name === NAMES.setAside : isCopied);
+        if (database !== null) await snapshot.addPermanentFiles();
+        await snapshot.addSetAsideFiles();
         isComplete = true;
         return snapshot;
       } finally {
@@ -87,14 +88,18 @@ export class FileSnapshot {
     return true;
   }
 
-  private async addOtherFiles(isWanted: (name: string) => boolean, folder = ''): Promise<void> {
-    for (const entry of await readdir(join(this.directory, folder), { withFileTypes: true })) {
-      const path = folder + entry.name;
-      if (!isWanted(entry.name)) continue;
-      if (entry.isDirectory()) await this.addOtherFiles(() => true, `${path}/`);
-      else if (entry.isFile() && folder === '') await this.add(path);
-      // The node only appends to the files in folders, and there can be too many to keep them open.
-      else if (entry.isFile()) this.files.push({ path, bytes: (await stat(join(this.directory, path))).size });
+  /** Other folders, such as damaged/, can be several times as large as the store, and no purge reaches them. */
+  private async addPermanentFiles(): Promise<void> {
+    for (const entry of await readdir(this.directory, { withFileTypes: true }))
+      if (entry.isFile() && isPermanentName(entry.name)) await this.add(entry.name);
+  }
+
+  /** The node only appends to these files, and there can be too many to keep them open. */
+  private async addSetAsideFiles(): Promise<void> {
+    for (const name of await namesIn(join(this.directory, NAMES.setAside))) {
+      const path = `${NAMES.setAside}/${name}`;
+      const found = await stat(join(this.directory, path));
+      if (found.isFile()) this.files.push({ path, bytes: found.size });
     }
   }
 
@@ -109,6 +114,3 @@ export class FileSnapshot {
     return handle;
   }
 }
-
-/** Damaged stores can be several times as large as the store, and no purge reaches them. */
-const isCopied = (name: string): boolean => isPermanentName(name) && name !== NAMES.damaged;

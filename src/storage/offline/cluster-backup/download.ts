@@ -2,7 +2,8 @@
 import { open, readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import type { NodeRecord } from '../../../core/history/durable/model/store.js';
+import { nodeIdsOf } from '../../../core/history/durable/model/roster.js';
+import { settledRosterOf } from '../../../core/history/durable/model/shared-copy.js';
 import { syncHandle } from '../../../runtime/platform.js';
 import { openDatabase } from '../../files/database.js';
 import { damageOf, StorageError, StoreDamage } from '../../files/errors.js';
@@ -19,6 +20,14 @@ import type { Manifest } from './manifest.js';
 export interface RemoteSnapshot extends SnapshotContents {
   /** Resolves with the next bytes of a file. They are empty at its end. */
   read(path: string, offset: number): Promise<Buffer>;
+}
+
+interface CopiedIdentity {
+  readonly diskId: string | null;
+  /** The number of the settled roster, or 0 if the disk has accepted a later one. */
+  readonly term: number;
+  /** The members and voters of that roster. */
+  readonly rosterNodes: readonly string[];
 }
 
 const DATABASE_PATH = /^db\/(MANIFEST-\d+|\d+\.log)$/;
@@ -38,10 +47,10 @@ export async function download(snapshot: RemoteSnapshot, folder: string): Promis
 }
 
 /**
- * Makes the downloaded files a data directory, and returns its node record. LevelDB converts the logs to a table, and replaces the manifest, which has
+ * Makes the downloaded files a data directory, and returns what its node record says. LevelDB converts the logs to a table, and replaces the manifest, which has
  * grown with every compaction since the node started.
  */
-export async function completeStore({ batch, format }: SnapshotContents, folder: string): Promise<NodeRecord | null> {
+export async function completeStore({ batch, format }: SnapshotContents, folder: string): Promise<CopiedIdentity> {
   const path = join(folder, NAMES.database);
   try {
     const database = await openDatabase(path);
@@ -51,7 +60,9 @@ export async function completeStore({ batch, format }: SnapshotContents, folder:
     await syncFiles(path, (name) => !name.endsWith('.ldb'));
     await writeSynced(join(folder, NAMES.format), formatFileText(format));
     await writeMarker(folder, totals.batch);
-    return node;
+    const roster = settledRosterOf(node);
+    const rosterNodes = roster === null ? [] : nodeIdsOf([...roster.members, ...roster.voters]);
+    return { diskId: node?.diskId ?? null, term: roster?.number ?? 0, rosterNodes };
   } catch (error) {
     throw damageOf(error) ?? error;
   }

@@ -40,7 +40,7 @@ t.test('Cluster backup: records its time unless --no-record is given, and only w
   });
 });
 
-t.test('Cluster backup: repeats its record after a rate limit, an older node or a lost connection', async (t) => {
+t.test('Cluster backup: repeats its requests after a rate limit, an older node or a lost connection', async (t) => {
   const cluster = new DurableCluster(t, ['storage.bootstrap=1']);
   const operator = new Operator(t, cluster);
   const [node] = await cluster.add(1);
@@ -48,8 +48,12 @@ t.test('Cluster backup: repeats its record after a rate limit, an older node or 
   await cluster.settled();
   const refusal = (code: string): string => JSON.stringify({ error: { code, message: 'refused' } });
   let failures = [refusal('overloaded'), refusal('no_such_method'), 'Bad Gateway'];
+  const seen = new Set();
   const balancer = createServer((request, response) => {
-    const failure = request.url === '/v2/storage.backup.record' ? failures.shift() : undefined;
+    const isFirst = !seen.has(request.url);
+    seen.add(request.url);
+    const first = request.url === '/v1/storage' ? 'Bad Gateway' : refusal('no_such_method');
+    const failure = request.url === '/v2/storage.backup.record' ? failures.shift() : isFirst ? first : undefined;
     if (failure !== undefined) return void response.writeHead(503).end(failure);
     response.writeHead(307, { location: `http://${node.addresses.api}${request.url}` }).end();
   }).listen(0, '127.0.0.1');
