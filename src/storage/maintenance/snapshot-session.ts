@@ -8,6 +8,7 @@ import type { ReadQueue } from '../log/read-queue.js';
 import { readNode } from '../records/node-record.js';
 import { FileSnapshot, type SnapshotFile } from './file-snapshot.js';
 import type { Maintenance } from './maintenance.js';
+import { ReadPacer } from './read-pacer.js';
 
 export interface SessionDeps {
   readonly directory: string;
@@ -32,8 +33,11 @@ export class SnapshotSession {
   private taken: Promise<{ readonly snapshot: FileSnapshot; readonly contents: SnapshotContents }> | null = null;
   private wasSpaceLow = false;
   private wasNearlyFull = false;
+  private readonly pacer: ReadPacer;
 
-  constructor(private readonly deps: SessionDeps) {}
+  constructor(private readonly deps: SessionDeps) {
+    this.pacer = new ReadPacer(deps.committer);
+  }
 
   /** The node record that is on disk now. */
   get node(): NodeRecord | null {
@@ -62,7 +66,7 @@ export class SnapshotSession {
   async read(path: string, offset: number, buffer: Buffer): Promise<Buffer> {
     if (this.taken === null) throw new StorageError('the snapshot has not been taken');
     const { snapshot } = await this.taken;
-    return this.deps.reads.run(() => snapshot.read(path, offset, buffer));
+    return this.pacer.run(() => this.deps.reads.run(() => snapshot.read(path, offset, buffer)));
   }
 
   /** True if the disk has filled up since the snapshot, which keeps the tables that compactions have replaced. */
