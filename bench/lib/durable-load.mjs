@@ -9,7 +9,6 @@ import { waitFor } from './wait.mjs';
 export const CHANNELS = 1000;
 const AVAILABLE_TIMEOUT_MS = 60_000;
 const RETRY_MS = 50;
-const STEADY_INTERVAL_MS = 10;
 
 /** Returns a function that returns a new random payload. Repeated text would be compressed on disk. */
 export function randomPayloads(bytes) {
@@ -86,10 +85,10 @@ export function directoryBytes(directory) {
 }
 
 /**
- * Publishes 100 messages per second to the channels that `nextChannel` returns, without waiting for the responses, while
+ * Publishes `rate` messages per second to the channels that `nextChannel` returns, without waiting for the responses, while
  * `action` runs. Resolves with the number of failed publishes and with the latencies.
  */
-export async function publishDuring(writer, nextChannel, action) {
+export async function publishDuring(writer, nextChannel, action, rate = 100) {
   const sentAt = [];
   const times = [];
   const errors = [];
@@ -101,7 +100,7 @@ export async function publishDuring(writer, nextChannel, action) {
     writer.send(nextChannel(), smallPayload(), sentAt.length);
     sentAt.push(performance.now());
     writer.flush();
-  }, STEADY_INTERVAL_MS);
+  }, 1000 / rate);
   await action().finally(() => clearInterval(timer));
   await waitFor('the last publishes', () => times.length === sentAt.length);
   if (errors.length > 0) console.log(`  ${errors.length} publishes failed, the first with: ${errors[0]}`);

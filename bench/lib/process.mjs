@@ -78,6 +78,13 @@ function cpuOfProcess(pid) {
   return nanoseconds / 1000;
 }
 
+/** Returns the CPU time of this process's children that have exited, in microseconds. */
+export function cpuOfExitedChildren() {
+  const fields = readFileSync('/proc/self/stat', 'latin1').split(') ').at(-1).split(' ');
+  const [userTicks, systemTicks] = fields.slice(13, 15).map(Number);
+  return (userTicks + systemTicks) * 10_000;
+}
+
 /** Returns the total CPU time of the servers, in microseconds. */
 export const cpuOf = (servers) => servers.reduce((sum, server) => sum + server.cpu(), 0);
 

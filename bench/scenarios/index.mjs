@@ -9,6 +9,7 @@
  * - `rounds`, if the default is not 3.
  */
 import { backendConnections } from './backend-connections.mjs';
+import { BACKUPS } from './backup.mjs';
 import { CAMPAIGNS } from './campaign.mjs';
 import { CAPACITY } from './capacity.mjs';
 import { compression } from './compression.mjs';
@@ -59,6 +60,7 @@ export const SCENARIOS = {
   ...DURABLE_PUBLISHES,
   ...INBOXES,
   ...LARGE_INBOXES,
+  ...BACKUPS,
   erasure,
   ...DEVICE_SCENARIOS,
   'publish-pauses': publishPauses,
@@ -106,6 +108,7 @@ export const PUBLISHED = Object.fromEntries(
     'inboxes',
     'inboxes-full-100',
     'inboxes-large',
+    'backup',
     'consumers',
     'outbox',
   ].map((name) => [name, SCENARIOS[name]]),
