@@ -232,7 +232,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
   /** An idempotency key of a durable channel is valid only in the run (log/runs.ts) that stored its message. */
   keyValidity(channel: string, epoch: string): 'valid' | 'outdated' | 'unknown' {
     if (!this.policies.of(channel)?.durable) return 'valid';
-    const { placement } = this.durable.cluster;
+    const placement = this.durable.confirmedPlacement;
     if (placement === null) return 'unknown';
     const { run } = placement.definition;
     return !run || run === runOf(epoch) ? 'valid' : 'outdated';
@@ -249,6 +249,10 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
 
   checkSubscribed(isSelected: (channel: string) => boolean): void {
     this.receivers.checkPaced((channel) => this.groupFor(channel).isDurable && isSelected(channel));
+  }
+
+  markPositionsUnverified(): void {
+    this.receivers.markUnverified((channel) => this.groupFor(channel).isDurable);
   }
 
   checkPatterns(channels: Iterable<string>, isLater: (epoch: string) => boolean): boolean {

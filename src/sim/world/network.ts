@@ -111,6 +111,17 @@ export class Network implements Connector, Routes {
     this.breakAll(endpoint);
   }
 
+  /** Discards the batches that the process at this address has sent and that have not arrived yet. */
+  discardSent(place: Listening): void {
+    for (const { endpoint } of this.places)
+      for (const link of endpoint?.simLinks ?? [])
+        for (const pipe of link.pipes) {
+          if (pipe.from.place !== place || pipe.waiting === 0) continue;
+          pipe.lose(0);
+          if (link.ending !== null) pipe.send(null);
+        }
+  }
+
   passes(from: SimAddress, to: SimAddress, lane: Lane): boolean {
     return to.up && !this.blockedLanes.has(laneKey(from, to, lane));
   }

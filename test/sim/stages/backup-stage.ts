@@ -1,6 +1,7 @@
 /** A durable cluster whose operator takes cluster backups and restores them. */
 
 import { storingMembers } from '../../../src/core/history/durable/model/roster.js';
+import type { RestoreOptions } from '../../../src/sim/durable/faults/backups.js';
 import { rosterBlocker } from '../../../src/sim/durable/oracle/convergence.js';
 import type { DurableScenario } from '../../../src/sim/durable/scenario.js';
 import type { DurableSite } from '../../../src/sim/durable/site.js';
@@ -35,8 +36,8 @@ export class BackupStage extends DurableStage {
   }
 
   /** Restores all nodes, and waits until the devices have returned. */
-  restore(): this {
-    this.backups.restore(() => {});
+  restore(options?: RestoreOptions): this {
+    this.backups.restore(() => {}, options);
     this.run(500).sim.waitFor(() => rosterBlocker(this.cluster) ?? this.sim.savedPositions!.convergenceBlocker());
     return this;
   }

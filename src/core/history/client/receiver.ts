@@ -36,6 +36,8 @@ export class ChannelReceiver {
   observer: ReceiverObserver | null = null;
   /** The position of the last delivered message. While it is null, any message is accepted as the next one. */
   position: Position | null = null;
+  /** True if a restore may have removed the position, until the next backfill has a response. */
+  isUnverified = false;
   /** The offset after which this receiver began to deliver messages, or null if it has never had a position. */
   startOffset: number | null = null;
   /** The messages delivered since a recovery started, or null if no recovery is in progress. */
@@ -271,7 +273,10 @@ export class ChannelReceiver {
       this.reading = false;
       if (this.closed) return;
       if (response === null) return void this.context.clock.after(RETRY_MS * 4, () => this.backfill());
+      const { isUnverified } = this;
+      this.isUnverified = false;
       this.apply(response);
+      if (isUnverified) this.history.recoveries.positionChanged(this.name);
       if (this.isCheckDue) this.backfill();
     });
   }

@@ -95,6 +95,12 @@ export class ChannelReceivers {
     this.enqueue([...this.byName.values()].filter(({ name }) => isSelected(name)));
   }
 
+  /** Records that a restore may have removed the positions of the selected channels. */
+  markUnverified(isSelected: (name: string) => boolean): void {
+    for (const receiver of this.byName.values())
+      if (receiver.position !== null && isSelected(receiver.name)) receiver.isUnverified = true;
+  }
+
   /** Backfills the channels for pattern subscribers. Returns false if that is impossible (`PatternReceivers.covering`). */
   checkPatterns(channels: Iterable<string>, isLater: (epoch: string) => boolean): boolean {
     const receivers = this.patterns.covering(channels, isLater);

@@ -426,6 +426,7 @@ export class RecoveryCoordinator {
     const { name, lastOffset } = recovery;
     const receiver = this.history.receivers.find(name);
     if (lastOffset === null || recovery.finished || !receiver?.recent || !receiver.position) return;
+    if (receiver.isUnverified) return receiver.backfill();
     if (receiver.position.offset < lastOffset) return;
     const newer = receiver.recent.filter(({ position }) => position!.offset > lastOffset);
     const next = newer[0]?.position?.offset;
@@ -479,6 +480,11 @@ export class RecoveryCoordinator {
     if (!mayContinue && reason === 'unavailable' && this.history.groupFor(name).isDurable)
       return this.end(recovery, this.timeout(name));
     const receiver = this.history.receivers.find(name);
+    // The subscriber would continue from the receiver's position, which a restore may have removed.
+    if (response && receiver?.isUnverified) {
+      recovery.cancelRead = this.context.clock.after(READ_AGAIN_MS, () => this.fail(recovery, reason, response));
+      return receiver.backfill();
+    }
     if (response) receiver?.begin(response.epochHistory, response.lastOffset);
     const position = receiver?.position ?? null;
     // Reject the subscribe if the position is unknown, because continuity cannot be guaranteed. Also reject it if this

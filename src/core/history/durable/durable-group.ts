@@ -15,11 +15,13 @@ import { APPEND_REFUSED, type AppendRequest, type Leader } from '../leader/leade
 import { READ_REFUSED, type ReadReply, type ReadRequest } from '../leader/read-handler.js';
 import type { AppendCallback } from '../log/leader-state.js';
 import { Handover } from './handover.js';
+import type { Placement } from './model/placement.js';
 import type { RosterObstacle } from './model/status.js';
 import { ClusterState } from './roster/cluster-state.js';
 import { ExclusionPolicy } from './roster/exclusion-policy.js';
 import type { RosterUpdate } from './roster/roster-coordinator.js';
 import { obstacleOf } from './roster/roster-plan.js';
+import { RunContinuity } from './roster/run-continuity.js';
 import { SilenceCheck } from './roster/silence-check.js';
 import { SilentNodes } from './roster/silent-nodes.js';
 import { StorageNode } from './storage-node.js';
@@ -36,6 +38,8 @@ export class DurableGroup implements ReplicationGroup {
   private readonly gatewayUpdate: PeerRequest<{ readonly from: string; readonly update: RosterUpdate }, null>;
   private readonly gatewayJoined: PeerRequest<null, null>;
   private readonly handover: Handover;
+  /** Only a gateway uses it, because a restore stops every node with a disk. */
+  private readonly continuity = new RunContinuity(() => this.owner.markPositionsUnverified());
   readonly silent: SilentNodes;
   readonly silenceCheck: SilenceCheck;
   private readonly subscribed: PeerRequest<string, boolean>;
@@ -83,6 +87,11 @@ export class DurableGroup implements ReplicationGroup {
     return this.term?.leader ?? null;
   }
 
+  /** The active placement, or null if there is none or if a restore may have ended its run. */
+  get confirmedPlacement(): Placement | null {
+    return this.storage !== null || this.continuity.isConfirmed ? this.cluster.placement : null;
+  }
+
   /** Only a channel's owners know its subscribers, and the leader of a durable channel need not be one. */
   private hasSubscribers(channel: string, done: (hasSubscribers: boolean) => void): void {
     const { selfId } = this.context;
@@ -101,6 +110,7 @@ export class DurableGroup implements ReplicationGroup {
   }
 
   sessionLost({ nodeId }: Peer): void {
+    this.continuity.sessionLost(nodeId);
     this.cluster.sessionLost(nodeId);
   }
 
@@ -131,6 +141,11 @@ export class DurableGroup implements ReplicationGroup {
   }
 
   private followAsGateway(update: RosterUpdate): void {
+    const { peers } = this.owner.host;
+    if (update.definition !== undefined) {
+      const connected = this.cluster.view.nodeIds.filter((nodeId) => peers.find(nodeId)?.session);
+      this.continuity.confirm(update.definition.run ?? '', connected);
+    }
     this.cluster.full = update.full;
     this.cluster.follow(update);
   }

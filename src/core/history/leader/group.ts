@@ -76,6 +76,8 @@ export interface GroupOwner {
   extendPublishTimeouts(): void;
   /** Makes the local subscribers of the selected durable channels check for messages that they have missed. */
   checkSubscribed(isSelected: (channel: string) => boolean): void;
+  /** Makes recoveries on durable channels wait until the leader has verified the position that this node has delivered. */
+  markPositionsUnverified(): void;
   /**
    * Fetches the messages of these channels that local pattern subscribers have missed. Returns false if a channel's
    * position is unknown, or known only since an epoch for which `isLater` is true.

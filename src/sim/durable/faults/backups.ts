@@ -1,6 +1,7 @@
 /** An operator who backs up a running cluster and restores it, with the per-node commands or with one cluster backup. */
 
 import type { SeededRandom } from '../../world/random.js';
+import type { Site } from '../../world/sim-node.js';
 import type { DiskSnapshot } from '../../world/sim-store.js';
 import type { DurableCluster } from '../durable-cluster.js';
 import { rosterBlocker } from '../oracle/convergence.js';
@@ -11,6 +12,7 @@ import type { FaultTimers } from './fault-timers.js';
 /** The operator repeats a cluster backup that was refused. */
 const MAX_ATTEMPTS = 40;
 const JOB_MS = 60_000;
+const MIN_RESTORE_MS = 100;
 
 /** A part of the oracle that a restore affects. */
 interface Restorable {
@@ -23,6 +25,13 @@ interface Restorable {
 interface Backup {
   readonly disks: RestoredDisks;
   readonly rollbacks: readonly (() => void)[];
+}
+
+export interface RestoreOptions {
+  /** True if the operator forgets to stop the gateways. */
+  readonly keepsGateways?: boolean;
+  /** How long the nodes with disks stay stopped. */
+  readonly downMs?: number;
 }
 
 export class Backups {
@@ -107,14 +116,29 @@ export class Backups {
   }
 
   /**
-   * Stops all nodes and gateways, replaces every store with its copy or with an empty one, and starts the nodes again. They must all
+   * Stops all nodes, replaces every store with its copy or with an empty one, and starts the nodes again. They must all
    * return while the cluster waits for them, so no further fault strikes until it has settled.
    */
-  restore(then: () => void): void {
-    const { cluster, timers, random } = this;
+  restore(then: () => void, { keepsGateways = false, downMs = 0 }: RestoreOptions = {}): void {
+    const { cluster, timers } = this;
     const latest = this.latest;
     if (latest === null) return then();
     const gateways = cluster.gateways.filter((site) => cluster.isUp(site));
+    if (!keepsGateways || gateways.length === 0) return this.replaceDisks(latest, gateways, downMs, then);
+    cluster.count('restores with a running gateway');
+    cluster.powerLoss();
+    for (const site of cluster.sites) timers.cancelStart(site);
+    // A real restore takes long enough for the gateways to pass on the last responses of the stopped nodes.
+    const pauseMs = Math.max(0, ...gateways.map(({ node }) => node!.stalledUntil - cluster.world.time.now));
+    timers.later(pauseMs + MIN_RESTORE_MS, () => {
+      for (const site of cluster.sites) cluster.world.network.discardSent(cluster.place(site));
+      this.replaceDisks(latest, [], downMs, then);
+    });
+  }
+
+  /** Also restarts the given gateways. */
+  private replaceDisks(latest: Backup, gateways: readonly Site[], downMs: number, then: () => void): void {
+    const { cluster, timers, random } = this;
     for (const site of gateways) cluster.crash(site, true);
     cluster.powerLoss();
     cluster.heal();
@@ -125,11 +149,11 @@ export class Backups {
       site.isRetired = false;
       if (copy !== undefined) site.disk.restore(copy);
       else cluster.loseDisk(site, 'wipe');
-      if (site.node !== null) timers.startAfter(site, random.logUniform(1, 500));
+      if (site.node !== null) timers.startAfter(site, downMs + random.logUniform(1, 500));
     }
     for (const site of gateways) timers.later(random.logUniform(1, 500), () => cluster.start(site, cluster.sites));
     cluster.rosters.highestTerm = 0;
     for (const rollBack of latest.rollbacks) rollBack();
-    timers.later(500, () => timers.whenSettled(then));
+    timers.later(downMs + 500, () => timers.whenSettled(then));
   }
 }

@@ -140,7 +140,9 @@ export class ClusterState {
   /** Applies an update on a node that does not take part in its term. */
   follow({ definition, term, transfer, obstacle, missing }: RosterUpdate): void {
     if (definition !== undefined) {
-      if (this.placement?.number !== term) this.use(new Placement(definition));
+      // A restored cluster uses the numbers of the lost terms again.
+      const isKnown = this.placement?.number === term && this.placement.definition.run === definition.run;
+      if (!isKnown) this.use(new Placement(definition));
       this.transfer = transfer;
     }
     // A silent node stops the coordinator, but not necessarily the term.

@@ -1,0 +1,112 @@
+/** A gateway that keeps running during a restore must not rely on the positions and keys of the lost run. */
+import t from 'tap';
+import { LEADER_KEYS } from '../../src/core/features.js';
+import type { Position, SubscribeOutcome } from '../../src/core/message/message.js';
+import type { PublishResult } from '../../src/core/message/outcome.js';
+import type { DurableSite } from '../../src/sim/durable/site.js';
+import { override } from '../../src/sim/world/override.js';
+import { BackupStage } from './stages/backup-stage.js';
+
+const CHANNEL = 'orders';
+
+/** One node with a disk and one gateway. The backup has the first message. */
+class GatewayStage extends BackupStage {
+  readonly site = this.cluster.sites[0];
+  readonly gateway = this.cluster.gateways[0] as DurableSite;
+  readonly kept: Position;
+
+  constructor(lacks?: DurableSite['lacks']) {
+    super({ nodes: 1 });
+    // A returning device would make the gateway verify its position before the test does.
+    override(this.sim.savedPositions!, 'save', () => () => {});
+    this.gateway.lacks = lacks;
+    this.cluster.start(this.gateway, this.cluster.sites);
+    this.run(2000).publish(this.site);
+    this.kept = this.model.lastPosition();
+    this.backUp(this.site);
+  }
+
+  /** The oracle does not watch this subscriber. */
+  subscribe(since?: Position): SubscribeOutcome | undefined {
+    const subscriber = { id: `client ${this.sim.time.now}`, onMessage: () => true };
+    return this.call((done) => this.gateway.node!.mesh.subscriptions.subscribe(subscriber, CHANNEL, done, { since }));
+  }
+
+  publishWithKey(): PublishResult | undefined {
+    const message = { channel: CHANNEL, data: new Uint8Array(4), binary: true };
+    return this.call((done) => this.gateway.node!.mesh.publish(message, { key: 'once' }, done));
+  }
+
+  private call<T>(act: (done: (result: T) => void) => void): T | undefined {
+    const results: T[] = [];
+    this.turn(this.gateway, () => act((result) => results.push(result)));
+    this.run(300);
+    return results[0];
+  }
+
+  /** Returns the gateway's history, whose channels wait for their check as they do if it has many. */
+  withoutChecks() {
+    const { history } = this.gateway.node!.mesh.components;
+    override(history.receivers, 'checkPaced', () => () => {});
+    return history;
+  }
+}
+
+t.test('Running gateway: a failed recovery continues from a position of the restored history', async (t) => {
+  for (const noticesStop of [true, false]) {
+    const stage = new GatewayStage();
+    stage.subscribe();
+    stage.publish(stage.site);
+    const lost = stage.model.lastPosition();
+    const { durable } = stage.withoutChecks();
+    // The session of another node that has lost power can outlast the restore.
+    if (!noticesStop) override(durable.continuity, 'sessionLost', () => () => {});
+    stage.restore({ keepsGateways: true }).run(1000);
+    t.match(stage.subscribe(lost), { history: { recovered: false, position: stage.kept } });
+  }
+});
+
+t.test('Running gateway: a recovery does not replay the lost messages that the gateway has retained', async (t) => {
+  const stage = new GatewayStage();
+  stage.subscribe();
+  // A node retains live messages while any recovery of the channel is in progress.
+  stage.withoutChecks().receivers.find(CHANNEL).startRecent();
+  stage.publish(stage.site);
+  stage.restore({ keepsGateways: true });
+  t.match(stage.subscribe(stage.kept), { history: { recovered: true, replay: [], position: stage.kept } });
+});
+
+t.test('Running gateway: a recovery completes if the restore has kept the position of the gateway', async (t) => {
+  const stage = new GatewayStage();
+  stage.subscribe();
+  stage.withoutChecks();
+  stage.restore({ keepsGateways: true });
+  t.match(stage.subscribe(stage.kept), { history: { recovered: true, replay: [], position: stage.kept } });
+});
+
+// The following tests reserve keys, as maps and clusters with a release before 0.7.0 do.
+
+t.test('Running gateway: a retry is stored again if the restored term has the number of a lost one', async (t) => {
+  const stage = new GatewayStage([LEADER_KEYS]);
+  const { site, cluster } = stage;
+  stage.crash(site).boot(site).run(2000);
+  const lostTerm = cluster.rosters.newestSettled()!.number;
+  const first = stage.publishWithKey();
+  t.match(stage.publishWithKey(), { kind: 'duplicate', position: first.position });
+  stage.restore({ keepsGateways: true }).run(2000);
+  t.equal(site.disk.nodeRecord!.rosters!.settled!.number, lostTerm);
+  const retry = stage.publishWithKey();
+  t.match(retry, { kind: 'accepted', position: { offset: 2 } });
+  t.not(retry.position.epoch, first.position.epoch);
+});
+
+t.test('Running gateway: a retry is not confirmed from memory while all nodes with disks are stopped', async (t) => {
+  const stage = new GatewayStage([LEADER_KEYS]);
+  t.match(stage.publishWithKey(), { kind: 'accepted' });
+  stage.crash(stage.site).run();
+  const results: PublishResult[] = [];
+  const message = { channel: CHANNEL, data: new Uint8Array(4), binary: true };
+  stage.turn(stage.gateway, () => stage.gateway.node!.mesh.publish(message, { key: 'once' }, (r) => results.push(r)));
+  stage.run(30_000);
+  t.match(results, [{ kind: 'refused' }]);
+});
