@@ -46,6 +46,8 @@ export interface MapOracle {
 export interface Baseline {
   readonly latest: Revision;
   readonly time: number;
+  /** The contents of the last backup that was restored before the request. */
+  readonly restored: { readonly latest: Revision } | null;
 }
 
 /** An entry that a leader has appended. `retained` is the number of earlier entries that its log still has. */
@@ -76,6 +78,8 @@ export class MapModel {
   private readonly missedAt = new Map<Revision, number>();
   private snapshotAt = Number.NEGATIVE_INFINITY;
 
+  private restored: Baseline['restored'] = null;
+
   constructor(
     readonly name: string,
     readonly rule: MapRule,
@@ -87,7 +91,13 @@ export class MapModel {
   }
 
   baseline(): Baseline {
-    return { latest: this.latest, time: this.oracle.now() };
+    return { latest: this.latest, time: this.oracle.now(), restored: this.restored };
+  }
+
+  /** Forgets what clients have seen since `latest`, for a restore. */
+  rollBack(latest: Revision): void {
+    this.latest = latest;
+    this.restored = { latest };
   }
 
   /** The age of a stored entry omits part of its node's downtime (docs/durability.md "Clocks"), so a snapshot can seem recent. */
@@ -217,7 +227,9 @@ export class MapModel {
   // ── The clients' results ──
 
   /** Returns the revision at a position that a client has received. With a baseline, the position must be current. */
-  see(position: Position, baseline?: Baseline): Revision {
+  see(position: Position, atStart?: Baseline): Revision {
+    // A gateway resends a pending request to a restored cluster, which needs to have only the contents of the backup.
+    const baseline = atStart && atStart.restored !== this.restored ? this.restored! : atStart;
     const revision = this.reference.at(position);
     const where = formatPosition(position);
     if (revision === undefined) {

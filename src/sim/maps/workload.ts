@@ -272,7 +272,7 @@ export class MapWorkload {
   checkpoint(): () => void {
     const known = this.models.map(({ latest }) => latest);
     return () => {
-      for (const [i, model] of this.models.entries()) model.latest = known[i];
+      for (const [i, model] of this.models.entries()) model.rollBack(known[i]);
     };
   }
 

@@ -257,3 +257,37 @@ t.test('Durable oracle: one lost disk needs an operator only after a failed purg
     t.equal(stage.sim.nemesis.hasLostPurgedMessages(), expected);
   }
 });
+
+t.test('Durable oracle: only a read that was pending during a restore may miss the lost messages', async (t) => {
+  for (const [end, expected] of [
+    [2, []],
+    [1, ['committed messages survive']],
+  ] as const) {
+    const { model, violations } = setUp();
+    const rollBack = model.checkpoint();
+    model.seeMessage({ id: 3, channel: CHANNEL, requestedAt: 0 }, at(3));
+    const pending = model.baseline();
+    rollBack();
+    const read = (before, last: number): void =>
+      model.checkRead('reader', before, at(last), [{ position: at(1) }, { position: at(2) }].slice(0, last));
+    read(pending, end);
+    t.strictSame(violations, expected);
+    model.seeMessage({ id: 4, channel: CHANNEL, requestedAt: 0 }, at(3, 'x-2'));
+    read(model.baseline(), 2);
+    t.strictSame(violations, [...expected, 'committed messages survive']);
+  }
+});
+
+t.test('Durable oracle: a position counts as lost only if it followed the backup and has not returned', async (t) => {
+  const { model } = setUp();
+  const third = { id: 3, channel: CHANNEL, requestedAt: 0 };
+  const rollBack = model.checkpoint();
+  model.seeMessage(third, at(3));
+  t.equal(model.mayBeLost(at(3)), false);
+  rollBack();
+  t.strictSame([model.mayBeLost(at(2)), model.mayBeLost(at(3))], [false, true]);
+  for (const offset of [2, 4]) model.seeUnverified(at(offset));
+  t.strictSame([model.mayBeLost(at(2)), model.mayBeLost(at(4))], [false, true]);
+  model.seeMessage(third, at(3));
+  t.equal(model.mayBeLost(at(3)), false);
+});

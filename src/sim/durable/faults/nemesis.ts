@@ -89,7 +89,7 @@ export class DurableNemesis {
   begin(): void {
     const { cluster, random, scenario } = this;
     for (const site of cluster.sites.slice(0, scenario.nodes)) this.timers.startAfter(site, random.between(0, 100));
-    if (scenario.profile === 'mistakes')
+    if (scenario.profile === 'mistakes' || scenario.profile === 'backups')
       this.timers.later(random.between(0, 2000), () => this.mistakes.toggleGateway());
     if (scenario.profile === 'gateways' || scenario.profile === 'slow')
       for (const site of cluster.gateways)
@@ -205,7 +205,9 @@ export class DurableNemesis {
       this.backups.afterJob(() => {
         // A node whose disk stalls would miss the start of the restored cluster.
         this.repair();
-        this.backups.restore(then);
+        const keepsGateways = this.scenario.profile === 'backups' && this.random.chance(0.5);
+        // During a long restore, the gateways declare the stopped nodes dead.
+        this.backups.restore(then, keepsGateways ? { keepsGateways, downMs: this.random.pick([0, 0, 8000]) } : {});
       }),
   };
 

@@ -108,7 +108,11 @@ export class ConsumerModel {
     const { sent, confirmedAt } = this.progressAt(position);
     for (const offset of offsets) sent.add(offset);
     return () => {
-      for (const offset of offsets) if (!confirmedAt.has(offset)) confirmedAt.set(offset, this.deps.now());
+      for (const offset of offsets) {
+        // A restore forgets a pending acknowledgement, but a gateway sends it again.
+        sent.add(offset);
+        if (!confirmedAt.has(offset)) confirmedAt.set(offset, this.deps.now());
+      }
     };
   }
 

@@ -61,6 +61,8 @@ export interface Baseline {
   readonly log: ReferenceLog | null;
   readonly head: number;
   readonly purgedUpTo: number;
+  /** The number of restores before the request. */
+  readonly restores: number;
 }
 
 export interface LogModelDeps {
@@ -103,6 +105,9 @@ export class LogModel {
   private lastPurgeAt = Number.NEGATIVE_INFINITY;
   /** The time of the last purge that the last backup may contain. */
   private backedUpPurgeAt = Number.NEGATIVE_INFINITY;
+
+  /** What the last restore must have kept, or null before the first one. */
+  private restored: Baseline | null = null;
 
   constructor(
     readonly channel: DurableChannel,
@@ -212,6 +217,7 @@ export class LogModel {
     const baseline = this.baseline();
     return () => {
       this.rollBack(baseline);
+      this.restored = { ...baseline, restores: this.baseline().restores + 1 };
       this.lastPurgeAt = this.backedUpPurgeAt;
     };
   }
@@ -219,6 +225,16 @@ export class LogModel {
   /** A restore undoes every later purge, so those messages must return. */
   backupEnded(): void {
     this.backedUpPurgeAt = this.openPurges > 0 ? this.deps.now() : this.lastPurgeAt;
+  }
+
+  /** Records a position that a gateway has remembered, which proves nothing about the restored history. */
+  seeUnverified(position: Position): void {
+    if (!this.discarded.has(show(position))) this.discarded.set(show(position), undefined);
+  }
+
+  /** Returns true if a restore may have removed the position, and no client has seen it since. */
+  mayBeLost(position: Position): boolean {
+    return this.discarded.has(show(position)) && this.logOf(position).epochs.get(position.offset) !== position.epoch;
   }
 
   /** Allows an expired channel to return as it is on a reverted disk. */
@@ -229,7 +245,7 @@ export class LogModel {
     this.rollBack({ log, head: Math.min(log.head, committed), purgedUpTo: 0 });
   }
 
-  private rollBack({ log, head, purgedUpTo }: Baseline): void {
+  private rollBack({ log, head, purgedUpTo }: Omit<Baseline, 'restores'>): void {
     for (const one of this.seen) this.discardAfter(one, one === log ? head : 0);
     this.current = log;
     this.seen.clear();
@@ -270,19 +286,25 @@ export class LogModel {
 
   baseline(): Baseline {
     const { current: log } = this;
-    return { log, head: log?.head ?? 0, purgedUpTo: log?.purgedUpTo ?? 0 };
+    return { log, head: log?.head ?? 0, purgedUpTo: log?.purgedUpTo ?? 0, restores: this.restored?.restores ?? 0 };
+  }
+
+  /** A gateway resends a pending request to the restored cluster, which needs to have only the contents of the backup. */
+  private stillRequired(before: Baseline): Baseline {
+    return this.restored !== null && before.restores < this.restored.restores ? this.restored : before;
   }
 
   // ── Purges ──
 
   /** Records a purge request. Call the returned function with the result. */
   purge(): (isConfirmed: boolean) => void {
-    const { log, head } = this.baseline();
+    const before = this.baseline();
     this.openPurges++;
     return (isConfirmed) => {
       if (!isConfirmed) return void this.failedPurges++;
       this.openPurges--;
       this.lastPurgeAt = this.deps.now();
+      const { log, head } = this.stillRequired(before);
       if (log !== null) log.purgedUpTo = Math.max(log.purgedUpTo, head);
     };
   }
@@ -298,7 +320,8 @@ export class LogModel {
   // ── Reads ──
 
   /** Checks that a read or replay includes no message that was purged before it began. */
-  checkNotPurged(reader: string, before: Baseline, [first]: readonly Pick<Message, 'position'>[]): void {
+  checkNotPurged(reader: string, atStart: Baseline, [first]: readonly Pick<Message, 'position'>[]): void {
+    const before = this.stillRequired(atStart);
     if (first === undefined || this.logOf(first.position!) !== before.log) return;
     if (first.position!.offset <= before.purgedUpTo)
       this.report(
@@ -308,7 +331,8 @@ export class LogModel {
   }
 
   /** Checks a read of the whole channel, whose messages have been passed to `seeMessage`. */
-  checkRead(reader: string, before: Baseline, end: Position, messages: readonly Pick<Message, 'position'>[]): void {
+  checkRead(reader: string, atStart: Baseline, end: Position, messages: readonly Pick<Message, 'position'>[]): void {
+    const before = this.stillRequired(atStart);
     const log = this.seePosition(end);
     const first = end.offset - messages.length + 1;
     if (messages.some(({ position }, i) => position!.offset !== first + i))
@@ -335,7 +359,7 @@ export class LogModel {
     // The node's own position may still be in a history that has just been reset. Resets are checked separately.
     if (log !== this.logOf(since) || log !== this.current) return;
     if (reason === 'unknown_epoch' && this.deps.mayReset(this.channel.name)) return;
-    if (this.discarded.has(show(since)) && log.epochs.get(since.offset) !== since.epoch) return;
+    if (this.mayBeLost(since)) return;
     const next = since.offset + 1;
     // The leader may be ahead of the node, and applies the size limit to its own last offset.
     const last = reason === 'too_old' ? Math.max(end.offset, this.highestWritten) : end.offset;

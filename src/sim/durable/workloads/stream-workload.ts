@@ -31,8 +31,8 @@ class StreamModel {
   /** True once a close or delete has been sent. */
   mayBeClosed = false;
   mayBeGone: boolean;
-  /** True if a restore may have removed writes of the producer. */
-  wasRestored = false;
+  /** The facts that the last restore must have kept, or null. It may have removed later writes of the producer. */
+  restored: Known | null = null;
 
   constructor(
     readonly name: string,
@@ -41,9 +41,18 @@ class StreamModel {
     this.mayBeGone = ttlSeconds !== null;
   }
 
+  /**
+   * Call it when a request is sent. The returned function gives the facts that its result must reflect. A gateway resends a
+   * pending request to a restored cluster, which needs to have only the contents of the backup.
+   */
+  beginRequest(): () => Known {
+    const known = { ...this };
+    return () => (this.restored === known.restored ? known : this.restored!);
+  }
+
   /** Forgets all results except the known facts. */
   rollBack({ isCreated, tail, closedAt, isGone }: Known): void {
-    Object.assign(this, { isCreated, tail, closedAt, isGone, wasRestored: true });
+    Object.assign(this, { isCreated, tail, closedAt, isGone, restored: { isCreated, tail, closedAt, isGone } });
     for (const [offset, chunk] of this.chunks) {
       if (offset <= tail) continue;
       this.chunks.delete(offset);
@@ -145,7 +154,7 @@ export class StreamWorkload {
   private produce(stream: StreamModel, seq: number, chunk: string): void {
     const { random } = this;
     if (this.sim.workload.isStopped) return;
-    if (stream.wasRestored) return this.startStream();
+    if (stream.restored !== null) return this.startStream();
     const append: Append = { op: 'append', format: 'text', close: false, producer: null, seq: null };
     for (let i = random.below(3); i > 0; i--) this.write(stream, append, this.newChunk(), () => {});
     if (random.chance(0.06)) {
@@ -157,7 +166,7 @@ export class StreamWorkload {
     }
     this.write(stream, { ...append, producer: { id: 'p', epoch: 0, seq } }, chunk, (result) => {
       const { outcome = 'unavailable' } = result ?? {};
-      if (outcome === 'producer_gap' && !stream.wasRestored)
+      if (outcome === 'producer_gap' && stream.restored === null)
         this.fail(stream, 'producers are remembered', `write ${seq} found a gap`);
       if (outcome === 'closed' || outcome === 'not_found') this.later(() => this.startStream());
       else if (outcome !== 'written' && outcome !== 'unchanged') this.later(() => this.produce(stream, seq, chunk));
@@ -170,11 +179,12 @@ export class StreamWorkload {
   }
 
   private write(stream: StreamModel, action: Write, chunk: string, done: (result: Written | Failure | null) => void) {
-    const known: Known = { ...stream };
+    const required = stream.beginRequest();
     const data = chunk === '' ? NO_DATA : encoder.encode(chunk);
     this.send<Written | Failure>(
       (node, respond) => node.mesh.streams.write(stream.name, action, data, respond),
       (result) => {
+        const known = required();
         if (result !== null) this.sim.cluster.count(`stream writes: ${result.outcome}`);
         if (result?.outcome === 'not_found') this.sawNothing(stream, known);
         if (result?.outcome === 'closed') this.sawEnd(stream, known, result.tail!, true);
@@ -197,10 +207,11 @@ export class StreamWorkload {
   }
 
   private read(stream: StreamModel, from: Position | 'start', done: (isComplete: boolean) => void): void {
-    const known: Known = { ...stream };
+    const required = stream.beginRequest();
     this.send<Page | Failure>(
       (node, respond) => node.mesh.streams.read(stream.name, from, respond),
       (result) => {
+        const known = required();
         if (result?.outcome === 'not_found') this.sawNothing(stream, known);
         if (result?.outcome === 'gone' && !stream.mayBeGone)
           this.fail(stream, 'data never changes', 'its start is gone');

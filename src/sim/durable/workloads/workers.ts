@@ -63,7 +63,7 @@ export class Workers {
   pull(node: SimNode): void {
     const { clients, model } = this;
     const settings = this.settings;
-    const { random, now: requestedAt } = clients;
+    const { random, now: requestedAt, restores } = clients;
     const leaseMs = Math.round(
       settings.maxAttempts || random.chance(0.4) ? random.logUniform(200, 1500) : random.between(3000, 8000),
     );
@@ -75,6 +75,12 @@ export class Workers {
     node.mesh.consumers.pull(this.id, { ...options, pick }, (outcome) => {
       this.openPulls--;
       if (!outcome.ok) return;
+      // A node holds a last attempt until the leader confirms it, so a gateway can return one from before a restore.
+      if (settings.maxAttempts && restores !== clients.restores) {
+        for (const { data } of outcome.messages) this.received.add(idOf(data));
+        if (outcome.gap) model.sawGap();
+        return;
+      }
       const jobs = outcome.messages.map((message) => {
         model.delivered(message, requestedAt);
         this.received.add(idOf(message.data));
@@ -144,12 +150,15 @@ export class Workers {
     const { clients, model, id } = this;
     const { cluster, report } = clients.stage;
     const confirm = model.acknowledge(jobs[0].message.position, offsetsOf(jobs));
+    // A gateway resends a pending acknowledgement to a restored cluster.
+    const mayBeGone = (): boolean =>
+      cluster.rosters.mayReset(id.channel) || jobs.some(({ message }) => model.log.mayBeLost(message.position));
     node.mesh.consumers.request<'ack'>({ op: 'ack', id, ranges: this.rangesOf(jobs) }, (outcome) => {
       clients.note(node, model, () => `acknowledges [${offsetsOf(jobs)}]: ${JSON.stringify(outcome)}`);
       if (outcome.ok) {
         confirm();
         clients.count('acknowledgements confirmed');
-      } else if (outcome.reason !== 'unavailable' && !cluster.rosters.mayReset(id.channel))
+      } else if (outcome.reason !== 'unavailable' && !mayBeGone())
         report('delivered messages can be acknowledged', `${model.name} was refused: ${outcome.text}`, id.channel);
     });
   }

@@ -55,6 +55,8 @@ export class DurableWorkload {
   private readonly clients: Client[] = [];
   /** For each node, the callbacks that fail its pending requests when it ends. */
   private readonly pending = new Map<SimNode, Set<() => void>>();
+  /** The gateways that kept running during a restore. */
+  private readonly outlivedRestore = new Set<SimNode>();
   private readonly random: SeededRandom;
   private readonly conditions: SeededRandom;
   private connections = 0;
@@ -247,6 +249,7 @@ export class DurableWorkload {
   /** Call it when a backup begins. The returned function records the disks that a restore has given each message. */
   checkpoint(): () => void {
     return () => {
+      for (const node of this.cluster.nodes) this.outlivedRestore.add(node);
       for (const { nodeId, disk } of this.cluster.sites)
         for (const { channel } of this.models)
           for (const { data } of disk.logs.get(channel.name)?.entries.values() ?? []) this.onSynced(nodeId, data);
@@ -384,7 +387,9 @@ export class DurableWorkload {
       for (const message of replay) this.receive(connection, message);
       this.checkContinues(client, position, 0);
     }
-    model.seePosition(position);
+    // Until a gateway learns of a restore, a new subscriber starts at its last position, and then gets a gap.
+    if (since === null && this.outlivedRestore.has(node)) model.seeUnverified(position);
+    else model.seePosition(position);
     client.position = position;
   }
 
