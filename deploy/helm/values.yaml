@@ -40,6 +40,9 @@ secrets:
   admin: ""
   # The password of the user `metrics`. If it is set, /metrics requires a login. Leave it empty for an image older than 0.7.0.
   metrics: ""
+  # The password of the user `backup`, which has only the role `backup`. The value `backup` needs it. Releases before 0.16.0
+  # reject that role, so set it only when all pods have been upgraded.
+  backup: ""
   # The HMAC secret of client tokens, for every listener. To use another kind of key, or a key in an existing Secret, set
   # `config.clients.token` instead, for example { hmacSecretFile: /etc/lumesh-secret/client-token-secret }.
   clientToken: ""
@@ -47,8 +50,8 @@ secrets:
   previousClientToken: ""
   # The name of an existing Secret to use instead. It must have the keys cluster-secret, previous-cluster-secret and
   # api-password. Every key is mounted as /etc/lumesh-secret/KEY, so you can refer to additional keys in `tls` or in the
-  # `valueFile` of a listener option. To use its keys admin-password, or metrics-username and metrics-password, set `admin` or
-  # `metrics` to any text.
+  # `valueFile` of a listener option. To use its keys admin-password, backup-password, or metrics-username and
+  # metrics-password, set `admin`, `backup` or `metrics` to any text.
   existing: ""
 
 # The chart refuses to install a listener that has no token key, no connect proxy and no custom script. Set this to true to accept
@@ -90,6 +93,53 @@ persistence:
   # Labels and annotations of the volume claims, for example to select them for backups.
   labels: {}
   annotations: {}
+
+# A CronJob that backs up the cluster (docs/deployment.md). It needs `persistence` and `secrets.backup`, and either `upload` or a
+# persistent `volume`.
+backup:
+  enabled: false
+  schedule: "0 2 * * *"
+  # The time zone of the schedule, such as Europe/Berlin. The default is that of the Kubernetes controller manager.
+  timeZone: ""
+  suspend: false
+  # A container that uploads the directory /backup, such as restic or rclone. It also gets a writable /tmp, and by default the
+  # `resources` below and the security context of a node. The backup counts as complete when this container exits with 0.
+  upload: {}
+  # The source of the volume at /backup: `emptyDir` (the default), `ephemeral`, or one that keeps the backups, such as
+  # `persistentVolumeClaim`.
+  volume: {}
+  # The number of backups to keep in a persistent `volume`, which needs room for one more.
+  keep: 0
+  # The number of retries after a failure, and the time limit for all attempts together.
+  retries: 6
+  timeoutSeconds: 21600
+  # How the job verifies the certificate in config.api.tls. `host` is a name in the certificate that leads to the API, by default
+  # RELEASE-api. `caSecret` names a Secret with the key ca.crt, and the job can read only that key.
+  api:
+    host: ""
+    caSecret: ""
+    insecure: false
+  # Additional volumes, for the `volumeMounts` of `upload` and of `restore.download`.
+  volumes: []
+  # The containers request 100m of CPU and 256Mi of memory by default, and have the limits of a node.
+  resources: {}
+  # These are merged with the top-level `pod` and with the labels and annotations of `hookPods`. The pods of a restore get the same
+  # labels, annotations, service account and image pull Secrets.
+  pod: {}
+  podLabels: {}
+  podAnnotations: {}
+
+# Restores all volumes from a backup. While it is enabled, no node, gateway or backup job runs. You must delete the StatefulSet to
+# change `enabled`, so follow the procedure in docs/deployment.md.
+restore:
+  enabled: false
+  # A container that downloads the backup to /backup, in the format of `backup.upload`.
+  download: {}
+  # The source of the volume at /backup. The default is `backup.volume`, or an `emptyDir` for a download if that volume is
+  # persistent. All pods mount a persistent volume at the same time.
+  volume: {}
+  # The directory of the backup in /backup, such as 20270104T020000.000Z. The default is the newest one.
+  name: ""
 
 # Diskless nodes in addition to the nodes above, as a Deployment. Each has the same settings but no volume, and
 # forwards durable publishes and reads to the nodes, so you can add and remove gateways at any time.

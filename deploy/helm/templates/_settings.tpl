@@ -14,7 +14,8 @@
 {{- /* Without an administrator, `back-end` is also the user of the console and the command line. */}}
 {{- $roles := ternary (list "read" "write") (list "publish" "consume" "sessions") (empty .Values.secrets.admin) }}
 {{- $users := list (dict "username" "back-end" "passwordFile" "/etc/lumesh-secret/api-password" "roles" $roles) }}
-{{- range $name, $roles := dict "admin" (list "read" "write") "metrics" (list "metrics") }}
+{{- if and .Values.secrets.backup (include "lumesh.imageIsBefore" (list . "0.16")) }}{{ fail "secrets.backup needs an image of release 0.16.0 or later" }}{{ end }}
+{{- range $name, $roles := dict "admin" (list "read" "write") "backup" (list "backup") "metrics" (list "metrics") }}
 {{- if get $.Values.secrets $name }}
 {{- $users = append $users (dict "username" $name "passwordFile" (printf "/etc/lumesh-secret/%s-password" $name) "roles" $roles) }}
 {{- end }}
@@ -135,6 +136,9 @@ previous-cluster-secret: {{ .Values.secrets.previousCluster | quote }}
 api-password: {{ required "set secrets.api: openssl rand -hex 32" .Values.secrets.api | quote }}
 {{- with .Values.secrets.admin }}
 admin-password: {{ . | quote }}
+{{- end }}
+{{- with .Values.secrets.backup }}
+backup-password: {{ . | quote }}
 {{- end }}
 {{- with .Values.secrets.metrics }}
 metrics-password: {{ . | quote }}

@@ -8,6 +8,8 @@ metadata:
 data:
   lumesh.yaml: |
     {{- include "lumesh.gatewaySettings" . | nindent 4 }}
+{{- /* A gateway must not outlive the nodes in a restore, because it remembers their later state. */}}
+{{- if not (include "lumesh.isRestoring" .) }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -38,6 +40,7 @@ spec:
         checksum/settings: {{ include "lumesh.gatewaySettings" . | sha256sum }}
     spec:
       {{- include "lumesh.pod" (merge (dict "isGateway" true) .) | nindent 6 }}
+{{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

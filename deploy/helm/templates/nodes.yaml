@@ -1,6 +1,7 @@
 {{- if eq (get .Values "enabled" | toString) "false" }}
 {{- fail (printf "enabled=false has no effect unless the parent's Chart.yaml gives this dependency `condition: %s.enabled`" .Chart.Name) }}
 {{- end }}
+{{- include "lumesh.requireSameMode" . }}
 {{- $fullname := include "lumesh.fullname" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -12,10 +13,13 @@ spec:
   replicas: {{ .Values.replicas }}
   podManagementPolicy: Parallel
   selector:
-    matchLabels: { app: {{ $fullname }} }
+    matchLabels: {{ include "lumesh.nodeSelector" . }}
   updateStrategy:
     type: RollingUpdate
   template:
+    {{- if include "lumesh.isRestoring" . }}
+    {{- include "lumesh.restorePod" . | nindent 4 }}
+    {{- else }}
     metadata:
       labels:
         {{- merge (dict "app" $fullname "lumesh/cluster" $fullname) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
@@ -24,6 +28,7 @@ spec:
         checksum/settings: {{ include "lumesh.checksum" . }}
     spec:
       {{- include "lumesh.pod" . | nindent 6 }}
+    {{- end }}
   {{- if include "lumesh.persistent" . }}
   volumeClaimTemplates:
     - metadata:
