@@ -200,6 +200,47 @@ scenario('a release gets volumes and gateways', SMALL, async (t, { sh, documente
   t.equal(await replicas(), '1', "a later upgrade keeps the autoscaler's number");
 });
 
+const WITH_GATEWAY = { ...DURABLE, gateways: { enabled: true, replicas: 1 } };
+
+scenario(
+  'the job backs up the cluster, and the restore mode replaces all volumes',
+  WITH_GATEWAY,
+  async (t, release) => {
+    const { project, sh, documented, upgrade, settled } = release;
+    const lumesh = (command: string) => sh(documented('Run commands in a pod')[0].replace('storage status', command));
+    // A claim stands in for remote storage, so the cluster must have a single machine or mount that claim on all of them.
+    const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } };
+    const claim = { apiVersion: 'v1', kind: 'PersistentVolumeClaim', metadata: { name: 'remote' }, spec };
+    const volumes = [{ name: 'remote', persistentVolumeClaim: { claimName: 'remote' } }];
+    const copy = (from: string, to: string) => ({
+      image: IMAGE,
+      command: ['sh', '-c', `cp -r ${from}/*Z ${to}`],
+      volumeMounts: [{ name: 'remote', mountPath: '/remote' }],
+    });
+    const files = {
+      'claim.yaml': claim,
+      'backup.yaml': { backup: { enabled: true, volumes, upload: copy('/backup', '/remote') } },
+      'restore.yaml': { restore: { enabled: true, download: copy('/remote', '/backup') } },
+    };
+    for (const [name, contents] of Object.entries(files)) writeFileSync(project.path(name), JSON.stringify(contents));
+    await sh(`kubectl apply -f claim.yaml && helm install lumesh deploy/helm --values values.json ${WAIT}`);
+    await settled();
+    await lumesh('publish orders.1 before');
+    await sh(documented('Back up on Kubernetes')[1]);
+    await lumesh('publish orders.1 after');
+    await t.rejects(upgrade('--values restore.yaml'), /restore\.enabled cannot change/, 'running nodes are protected');
+
+    const [removeJob, enter, logs, deleteVolumes, leave] = documented('Restore on Kubernetes');
+    await sh(removeJob.replace(/^ *restic .*/m, '') + enter);
+    const refusals = async () => (await sh(logs).catch(() => '')).match(/The backup is intact/g)?.length;
+    await until(async () => (await refusals()) === 3, 'every pod verifies the backup and keeps its data');
+    await sh(deleteVolumes + leave);
+    await settled();
+    t.strictSame((await lumesh('history orders.1')).match(/before|after/g), ['before']);
+    await t.resolves(sh('kubectl get cronjob/lumesh-backup deployment/lumesh-gateway'), 'the job and gateways return');
+  },
+);
+
 const SINGLE = { ...SMALL, secrets: SECRETS, replicas: 1 };
 const PARENT = { lumesh: { ...SINGLE, enabled: true, fullnameOverride: 'push' } };
 
