@@ -107,9 +107,18 @@ test('docker-compose.yml', async (t) => {
   });
 
   await step('backs up and restores with the documented commands', async (t) => {
-    for (const script of project.documented('docs/deployment.md', 'Back up with Compose')) await sh(script);
+    const [backUp] = project.documented('docs/deployment.md', 'Back up with Compose');
+    const [restore] = project.documented('docs/deployment.md', 'Restore with Compose');
+    for (const _ of ['first night', 'second night']) await sh(backUp.replaceAll('$HOME', '$PWD'));
+    const backups = (await sh('ls -d "$PWD"/lumesh-backups/*')).split('\n');
+    t.equal(backups.length, 2);
     await store('after the backup');
-    for (const script of project.documented('docs/deployment.md', 'Restore with Compose')) await sh(script);
+
+    await sh(`rm ${backups[0]}/member-*/db/CURRENT`);
+    await t.rejects(sh(`BACKUP=${backups[0]}\n${restore}`), 'a damaged backup is refused');
+    t.strictSame(await stored(), ['first', 'second', 'after the backup'], 'the nodes still run with their data');
+
+    await sh(`BACKUP=${backups[1]}\n${restore}`);
     await store('after the restore');
     t.strictSame(await stored(), ['first', 'second', 'after the restore']);
   });
