@@ -150,9 +150,9 @@ export class Workers {
     const { clients, model, id } = this;
     const { cluster, report } = clients.stage;
     const confirm = model.acknowledge(jobs[0].message.position, offsetsOf(jobs));
-    // A gateway resends a pending acknowledgement to a restored cluster.
-    const mayBeGone = (): boolean =>
-      cluster.rosters.mayReset(id.channel) || jobs.some(({ message }) => model.log.mayBeLost(message.position));
+    const { restores } = clients;
+    // A gateway resends a pending acknowledgement after a restore, which may have undone the message or its pull.
+    const mayBeGone = (): boolean => cluster.rosters.mayReset(id.channel) || restores !== clients.restores;
     node.mesh.consumers.request<'ack'>({ op: 'ack', id, ranges: this.rangesOf(jobs) }, (outcome) => {
       clients.note(node, model, () => `acknowledges [${offsetsOf(jobs)}]: ${JSON.stringify(outcome)}`);
       if (outcome.ok) {
