@@ -188,7 +188,7 @@ t.test('Helm restore: no node runs, and the mode cannot change in an existing St
   t.notMatch(JSON.stringify(spec.initContainers), '"data"', "the download cannot write to the node's volume");
 });
 
-t.test('Helm restore: reads a claim, or downloads to a volume of its own', { skip }, async (t) => {
+t.test('Helm restore: reads a claim, or downloads to a separate volume', { skip }, async (t) => {
   const volumeOf = (restore: object, volume: object) => restorePod(restore, { backup: { volume } }).spec.volumes.at(-1);
   t.strictSame(volumeOf({}, CLAIM), { name: 'backup', ...CLAIM });
   t.strictSame(volumeOf({ volume: CLAIM }, EPHEMERAL), { name: 'backup', ...CLAIM });
