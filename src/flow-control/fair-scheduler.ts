@@ -60,12 +60,13 @@ export class FairScheduler {
   ) {}
 
   /**
-   * Serves the connection now if this tick has time left, or else early in the next tick. Queued connections keep their
-   * position.
+   * Serves the connection now if this tick has time left and no connection is deferred. Otherwise it is deferred too, so
+   * that new input is served in order of arrival. Queued connections keep their position.
    */
   wake(task: Schedulable): void {
     if (task === this.current || this.deferred.has(task) || this.runQueue.has(task) || this.paused.has(task)) return;
-    if (this.spentMs >= TICK_BUDGET_MS || this.throttle.isFull || this.current !== null) this.deferred.add(task);
+    const isBusy = this.spentMs >= TICK_BUDGET_MS || this.throttle.isFull || this.current !== null;
+    if (isBusy || this.deferred.size > 0) this.deferred.add(task);
     else this.serveNow(task);
     this.scheduleTick();
   }
@@ -144,7 +145,7 @@ export class FairScheduler {
 
   private readonly tick = (): void => {
     this.tickScheduled = false;
-    // Deferred connections get a separate budget. Otherwise new input could starve them indefinitely.
+    // Deferred connections get a separate budget, because new input may have used up its own.
     this.spentMs = 0;
     for (const task of this.deferred) {
       if (this.spentMs >= TICK_BUDGET_MS || this.throttle.isFull) break;

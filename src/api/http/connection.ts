@@ -248,17 +248,32 @@ export class HttpConnection extends Duplex implements Schedulable, InboundSource
       this.started = true;
       this.deadline = this.deps.now() + this.deps.limits.requestMs;
     }
+    const inHeaders = this.request === null;
+    this.parseNext();
+    if (inHeaders && this.request !== null && !this.received) this.startBody();
+    return this.canRead();
+  }
+
+  /**
+   * Parses the start of the body in the same slice as the headers. If the time slice ended between them, the requests
+   * of later connections would take effect first.
+   */
+  private startBody(): void {
+    // A body that arrived after the headers is still in the paused socket's buffer. read() passes it to onData.
+    if (this.socketPaused && this.unread.length === 0) this.socket.read();
+    if (this.canRead()) this.parseNext();
+  }
+
+  private parseNext(): void {
     const { unread } = this;
     const inBody = this.request !== null;
     const size = this.sliceLength();
     this.unread = size === unread.length ? EMPTY : unread.subarray(size);
     // Unlike push(), emit() is always synchronous, so the scheduler measures the parsing time.
     this.emit('data', size === unread.length ? unread : unread.subarray(0, size));
-    if (this.request !== null && this.state === 'open') {
-      if (inBody) this.readBody(this.request, size);
-      else this.dispatch(this.request);
-    }
-    return this.canRead();
+    if (this.request === null || this.state !== 'open') return;
+    if (inBody) this.readBody(this.request, size);
+    else this.dispatch(this.request);
   }
 
   /**

@@ -8,6 +8,7 @@ import { withTimeout } from '../../runtime/with-timeout.js';
 import type { ClientAddressResolver } from '../auth/client-address.js';
 import type { TlsContext } from '../tls-context.js';
 import { createHttpServer, HttpConnection, type HttpConnectionDeps } from './connection.js';
+import { ConnectionBatcher } from './connection-batcher.js';
 
 export interface ListenerOptions extends Omit<HttpConnectionDeps, 'server' | 'onFinished' | 'onClosed'> {
   readonly maxHeaderBytes: number;
@@ -45,6 +46,7 @@ export class HttpListener {
   /** Other components whose timeouts are checked on each tick, such as the WebSocket API. */
   readonly ticking = new Set<Ticking>();
   private readonly server: BackendPort;
+  private readonly batcher: ConnectionBatcher;
   private readonly connections = new Set<HttpConnection>();
   /** Connections that are still reading requests or have a response pending. */
   private readonly active = new Set<HttpConnection>();
@@ -63,6 +65,7 @@ export class HttpListener {
         this.finished(connection);
       },
     };
+    this.batcher = new ConnectionBatcher(options.now);
     options.outbound.track(() => this.connections);
     this.server = new BackendPort({
       socketOptions: { allowHalfOpen: true, noDelay: true },
@@ -116,7 +119,7 @@ export class HttpListener {
 
   private begin(socket: Socket, peer: Endpoint, deps: HttpConnectionDeps): void {
     const connection = new HttpConnection(socket, peer, deps);
-    socket.resume();
+    this.batcher.add(socket);
     this.connections.add(connection);
     this.active.add(connection);
   }
@@ -137,6 +140,8 @@ export class HttpListener {
 
   /** Stops accepting connections, waits up to `graceMs` for in-flight requests, and aborts the rest. */
   async close(graceMs: number): Promise<void> {
+    // A connection that waits for its batch would appear idle, although its request has arrived.
+    this.batcher.stop();
     // Closing the port resets the connections in the accept queue, so accept them first. Each event-loop iteration
     // accepts one.
     for (let turn = 0; turn < ACCEPT_ITERATIONS; turn++) await new Promise(setImmediate);
