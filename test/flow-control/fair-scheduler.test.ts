@@ -112,6 +112,22 @@ t.test('FairScheduler: does not let new input starve a deferred connection', asy
   t.equal(late.done, 1);
 });
 
+t.test('FairScheduler: does not let new input overtake a deferred connection', async (t) => {
+  const clock = { now: 0 };
+  const scheduler = new FairScheduler(() => clock.now);
+  // Each one uses up a whole budget.
+  const tasks = Array.from({ length: 4 }, () => new Work(clock, 1, 5));
+  const progress = () => tasks.map(({ done }) => done);
+  for (const task of tasks.slice(0, 3)) scheduler.wake(task);
+  await nextTurn();
+  scheduler.wake(tasks[3]);
+  t.strictSame(progress(), [1, 1, 0, 0]);
+  await nextTurn();
+  t.strictSame(progress(), [1, 1, 1, 0]);
+  await nextTurn();
+  t.strictSame(progress(), [1, 1, 1, 1]);
+});
+
 t.test('FairScheduler: divides time evenly among 50 busy connections', async (t) => {
   const clock = { now: 0 };
   const scheduler = new FairScheduler(() => clock.now);

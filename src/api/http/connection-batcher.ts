@@ -8,8 +8,8 @@
  */
 import type { Readable } from 'node:stream';
 
+/** A batch starts once it has this many connections, or once its first connection has waited MAX_BATCH_MS. */
 export const MAX_BATCH_SIZE = 32;
-/** A batch starts at the end of the iteration in which its first connection has waited this long. */
 export const MAX_BATCH_MS = 2;
 
 export class ConnectionBatcher {
@@ -42,16 +42,19 @@ export class ConnectionBatcher {
   private hold(socket: Readable): void {
     if (this.batch.length === 0) this.batchBeganAt = this.now();
     this.batch.push(socket.pause());
-    if (this.batch.length === MAX_BATCH_SIZE) this.startBatch();
   }
 
+  /**
+   * A batch must not start in `add`. A socket that has just received a 'data' listener is already scheduled to resume, so
+   * it would overtake the others.
+   */
   private readonly endIteration = (): void => {
     if (this.state === 'stopped') return;
-    const { hasArrival } = this;
-    this.hasArrival = false;
-    if (!hasArrival || this.now() - this.batchBeganAt >= MAX_BATCH_MS) this.startBatch();
-    if (hasArrival) setImmediate(this.endIteration);
+    const isFull = this.batch.length >= MAX_BATCH_SIZE;
+    if (!this.hasArrival || isFull || this.now() - this.batchBeganAt >= MAX_BATCH_MS) this.startBatch();
+    if (this.hasArrival) setImmediate(this.endIteration);
     else this.state = 'idle';
+    this.hasArrival = false;
   };
 
   private startBatch(): void {
