@@ -43,13 +43,34 @@ export async function finish(load) {
   return load.count();
 }
 
+const postRequest = (path, body, headers = '') =>
+  Buffer.from(
+    `POST ${path} HTTP/1.1\r\nHost: localhost\r\n${headers}Content-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`,
+  );
+
+/** Returns a function that sends the request on a new connection, and rejects unless the response ends with `ending`. */
+export function connectingCaller(port, body, ending, path) {
+  const request = postRequest(path, body, 'Connection: close\r\n');
+  return () =>
+    new Promise((resolve, reject) => {
+      let response = '';
+      const socket = connect(port, '127.0.0.1', () => socket.write(request));
+      socket.on('error', reject).on('data', (bytes) => {
+        response += bytes;
+      });
+      socket.on('end', () => {
+        socket.destroy();
+        if (response.endsWith(ending)) resolve();
+        else reject(new Error(`unexpected answer: ${response}`));
+      });
+    });
+}
+
 /**
  * Keeps one request in flight on each HTTP connection. Every response must end with `ending`. Stop it with `finish`.
  */
 export function httpLoad(port, body, ending, connections, path) {
-  const request = Buffer.from(
-    `POST ${path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\n\r\n${body}`,
-  );
+  const request = postRequest(path, body);
   const expected = Buffer.from(ending);
   let answered = 0;
   let sent = 0;

@@ -23,7 +23,7 @@ import { erasure } from './erasure.mjs';
 import { FORWARDING } from './forwarding.mjs';
 import { frozenNode } from './frozen-node.mjs';
 import { handover } from './handover.mjs';
-import { httpPublish } from './http-publish.mjs';
+import { httpConnect, httpPublish } from './http-publish.mjs';
 import { inboxMessages } from './inbox-messages.mjs';
 import { INBOXES } from './inboxes.mjs';
 import { isolation } from './isolation.mjs';
@@ -54,6 +54,7 @@ export const SCENARIOS = {
   compression,
   'latest-only': latestOnly,
   'http-publish': httpPublish,
+  'http-connect': httpConnect,
   'backend-connections': backendConnections,
   handover,
   maps,
@@ -104,6 +105,7 @@ export const PUBLISHED = Object.fromEntries(
     'latency',
     'connections',
     'http-publish',
+    'http-connect',
     'durable',
     'inboxes',
     'inboxes-full-100',
