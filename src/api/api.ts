@@ -103,6 +103,8 @@ export interface Api {
   resumeServing(): void;
   /** Sets the handler of the witness header on `/readyz`. */
   setWitness(handler: WitnessHandler): void;
+  /** Starts the connections that the ports have held since an overload, and holds no further ones. */
+  flush(): Promise<void>;
   /** Stops accepting connections and gives in-flight requests CLOSE_MS to finish. */
   close(): Promise<void>;
 }
@@ -171,6 +173,9 @@ export async function createApi(options: ApiOptions): Promise<Api> {
       guard.witness = handler;
     },
     ...drainControls(guard, sockets, rpc, adapters),
+    async flush() {
+      await Promise.all([listener.flush(), rpc.flush()]);
+    },
     async close() {
       guard.draining = true;
       await Promise.all([sockets, listener, rpc, ...adapters].map((component) => component.close(CLOSE_MS)));

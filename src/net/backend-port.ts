@@ -1,24 +1,42 @@
 /** A listening port for backends, whose backlog shrinks while connections arrive faster than the process accepts them. */
 import cluster from 'node:cluster';
 import { type AddressInfo, createServer, type Server, type ServerOpts, type Socket } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { descriptorShares, isOutOfDescriptors } from '../runtime/file-descriptors.js';
 import { setSharedInterval } from '../runtime/timers.js';
+import { withTimeout } from '../runtime/with-timeout.js';
 import { acceptQueueLength } from './accept-queue.js';
-import { BacklogLimit } from './backlog-limit.js';
+import { ConnectionGate, SAMPLE_MS } from './connection-gate.js';
 import { openServer } from './listen.js';
 
-const SAMPLE_MS = 250;
+/** The share of the clients' file descriptors that the held connections of one port may use. */
+const HELD_DESCRIPTOR_SHARE = 1 / 4;
+/** The longest time for which held connections delay a shutdown. */
+const FLUSH_MS = 15_000;
+/** A TLS or HTTP/2 client sends its request only after a handshake, which begins when its connection starts. */
+const HANDSHAKE_MS = 500;
 
 export interface BackendPortOptions {
   readonly socketOptions: ServerOpts;
   accept(socket: Socket): void;
-  /** Called four times per second while the backlog is reduced. */
+  /** Returns the number of further connections that `accept` would take. */
+  room(): number;
+  /** Called four times per second while the backlog is reduced, and for each held connection that is closed unread. */
   overloaded(): void;
 }
 
 export class BackendPort {
   private server: Server;
-  private readonly limit = new BacklogLimit();
-  private accepted = 0;
+  private readonly gate = new ConnectionGate<Socket>({
+    start: (socket) => this.start(socket),
+    expire: (socket) => {
+      socket.destroy();
+      this.options.overloaded();
+    },
+    room: () => this.options.room(),
+    canHold: (count) => count < HELD_DESCRIPTOR_SHARE * descriptorShares().clients && !isOutOfDescriptors('clients'),
+    defer: setImmediate,
+  });
   /** The total time that the event loop had slept at the previous sample. */
   private idleMs = 0;
   private stopSampling = (): void => {};
@@ -44,14 +62,22 @@ export class BackendPort {
     return opened;
   }
 
+  /** Starts the held connections, and holds no further ones. Call it before `close`, which closes any that are left. */
+  async flush(): Promise<void> {
+    const wasHolding = this.gate.heldCount > 0;
+    await withTimeout(FLUSH_MS, (done) => this.gate.flush(done));
+    if (wasHolding) await sleep(HANDSHAKE_MS);
+  }
+
   close(): void {
     this.stopSampling();
     this.server.close();
+    this.gate.expireAll();
   }
 
   /** Adjusts the backlog. `ms` is the time since the previous call. */
   sample(ms: number): void {
-    const [accepted, limit] = [this.accepted, this.limit];
+    const { accepted, limit } = this.gate;
     const before = limit.backlog;
     const idleMs = performance.nodeTiming.idleTime;
     // While connections wait, the event loop accepts one in every iteration and never sleeps. Otherwise, skip the read,
@@ -59,17 +85,22 @@ export class BackendPort {
     const wasEmpty = accepted === 0 || idleMs > this.idleMs;
     const waiting = wasEmpty ? 0 : (this.readQueueLength(this.server.address() as AddressInfo) ?? 0);
     this.idleMs = idleMs;
-    this.accepted = 0;
-    limit.update({ ms, accepted, waiting });
+    this.gate.sample(ms, waiting);
     // A server cannot listen twice, but another one can take over its socket. The waiting connections stay queued.
     if (limit.backlog !== before) this.server = this.createServer().listen(this.server, limit.backlog);
     if (limit.isReduced) this.options.overloaded();
   }
 
   private createServer(): Server {
-    return createServer(this.options.socketOptions, (socket) => {
-      this.accepted++;
-      this.options.accept(socket);
-    });
+    // A paused socket leaves its input in the kernel, so a held request takes no memory in this process.
+    const pauseOnConnect = this.gate.limit.isReduced;
+    return createServer({ ...this.options.socketOptions, pauseOnConnect }, (socket) => this.gate.accept(socket));
+  }
+
+  private start(socket: Socket): void {
+    // Restore the state of a new socket, which flows once it has a 'data' listener. With `resume`, it would discard its
+    // input until then.
+    if (socket.isPaused()) Object.assign(socket, { readableFlowing: null }).read(0);
+    this.options.accept(socket);
   }
 }

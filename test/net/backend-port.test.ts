@@ -1,9 +1,11 @@
-import { connect, isIPv6 } from 'node:net';
+import { once } from 'node:events';
+import { connect, isIPv6, type Socket } from 'node:net';
 import t from 'tap';
 import { acceptQueueLength } from '../../src/net/accept-queue.js';
 import { BackendPort } from '../../src/net/backend-port.js';
 import { ownAddresses } from '../../src/net/listen.js';
 import { until } from '../support/until.js';
+import { overloadPort } from './overload-port.js';
 
 const skip = process.platform !== 'linux' && 'only Linux reports the length of an accept queue';
 const hasIPv6 = ownAddresses().some(({ address }) => address === '::1');
@@ -22,6 +24,7 @@ for (const address of hasIPv6 ? ['127.0.0.1', '::1'] : ['127.0.0.1'])
           // Each of the first connections appears to take a second.
           if (++accepted <= SLOW_ACCEPTS) server.sample(1000);
         },
+        room: () => Number.POSITIVE_INFINITY,
         overloaded: () => reports++,
       });
       const port = await server.open(address, 0);
@@ -40,7 +43,7 @@ for (const address of hasIPv6 ? ['127.0.0.1', '::1'] : ['127.0.0.1'])
         while (accepted < SLOW_ACCEPTS) await new Promise(setImmediate);
         t.ok(reports > 0, `overload ${overload} is reported`);
         for (const socket of await attempt(50)) socket.destroy();
-        await until(() => waiting() === 0);
+        await until(() => waiting() === 0 && server.gate.heldCount === 0);
         t.equal(accepted, 100);
 
         server.sample(2000);
@@ -58,7 +61,7 @@ t.test('BackendPort: reads the length of its queue only if the event loop has no
     socket.destroy();
     accepted++;
   };
-  const server = new BackendPort({ socketOptions: {}, accept, overloaded() {} }, () => reads++);
+  const server = new BackendPort({ socketOptions: {}, accept, room: () => 1, overloaded() {} }, () => reads++);
   const port = await server.open('127.0.0.1', 0);
   t.teardown(() => server.close());
   // The test takes all samples itself.
@@ -75,4 +78,35 @@ t.test('BackendPort: reads the length of its queue only if the event loop has no
   };
   for (const round of [1, 2])
     t.strictSame([await readsAfter('sleeps'), await readsAfter('is busy')], [0, 1], `round ${round}`);
+});
+
+t.test('BackendPort: reads nothing from a held connection, and counts it when it closes it', { skip }, async (t) => {
+  let reports = 0;
+  const started: Socket[] = [];
+  const server = new BackendPort({
+    socketOptions: {},
+    accept: (socket) => started.push(socket),
+    room: () => Number.POSITIVE_INFINITY,
+    overloaded: () => reports++,
+  });
+  const port = await server.open('127.0.0.1', 0);
+  const callers = Array.from({ length: 36 }, () => connect(port, '127.0.0.1').on('error', () => {}));
+  t.teardown(() => {
+    server.close();
+    for (const socket of [...callers, ...started]) socket.destroy();
+  });
+  for (const caller of callers) caller.write('request');
+  await overloadPort(server);
+  await until(() => started.length === 18 && started.every((socket) => socket.bytesRead > 0));
+  t.strictSame(
+    await Promise.all(started.map((socket) => once(socket, 'data').then(String))),
+    Array(18).fill('request'),
+  );
+  const held: Socket[] = server.gate.held.map(({ connection }) => connection);
+  const bytesRead = held.map((socket) => socket.bytesRead);
+  t.strictSame(bytesRead, Array(18).fill(0));
+
+  reports = 0;
+  server.close();
+  t.strictSame([reports, held.filter((socket) => socket.destroyed).length], [18, 18]);
 });

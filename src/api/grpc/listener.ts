@@ -46,6 +46,7 @@ export class GrpcPort {
     this.server = new BackendPort({
       socketOptions: { keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS },
       accept: (socket) => this.accept(socket),
+      room: () => options.maxConnections - this.connectionCount,
       overloaded: options.overloaded,
     });
   }
@@ -53,6 +54,11 @@ export class GrpcPort {
   /** Opens the port, or throws a MeshError. */
   async listen(): Promise<void> {
     this.port = await this.server.open(this.options.bind, this.options.port);
+  }
+
+  /** Starts the connections that the port has held since an overload. */
+  flush(): Promise<void> {
+    return this.server.flush();
   }
 
   close(): void {

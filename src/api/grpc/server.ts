@@ -198,6 +198,11 @@ export class GrpcApi {
     return this.listener.port;
   }
 
+  /** Starts the connections that the port has held since an overload. */
+  flush(): Promise<void> {
+    return this.listener.flush();
+  }
+
   /** Opens the port. With `shared` (`--workers`), it is not an error if another worker already holds the port. */
   async listen(shared: boolean): Promise<void> {
     try {

@@ -70,6 +70,7 @@ export class HttpListener {
     this.server = new BackendPort({
       socketOptions: { allowHalfOpen: true, noDelay: true },
       accept: (socket) => this.accept(socket),
+      room: () => options.maxConnections - this.connections.size,
       overloaded: options.overloaded,
     });
   }
@@ -85,6 +86,11 @@ export class HttpListener {
     } catch (error) {
       throw settingError('api.port', error as Error);
     }
+  }
+
+  /** Starts the connections that the port has held since an overload. */
+  flush(): Promise<void> {
+    return this.server.flush();
   }
 
   private readonly onHandedOver = (message: unknown, socket: unknown): void => {

@@ -1,0 +1,73 @@
+/** Tests that a real node serves the connections that its ports have held since an overload, when it shuts down. */
+import { connect as connectHttp2 } from 'node:http2';
+import { connect, type Socket } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { connect as connectTls } from 'node:tls';
+import t from 'tap';
+import { BackendPort } from '../../../src/net/backend-port.js';
+import { overloadPort } from '../../net/overload-port.js';
+import { startNode } from '../../node/cluster.js';
+import { until } from '../../support/until.js';
+
+const skip = process.platform !== 'linux' && 'only Linux reports the length of an accept queue';
+const CALLERS = 56;
+const HELD = 36;
+const BODY = '{"channel":"room","data":"x"}';
+const REQUEST = `POST /v2/publish HTTP/1.0\r\ncontent-type: application/json\r\ncontent-length: ${BODY.length}\r\n\r\n${BODY}`;
+const PROXY_HEADER = 'PROXY TCP4 192.0.2.1 192.0.2.2 1000 2000\r\n';
+/** A gRPC message with the channel "r" and the data "x". */
+const GRPC_MESSAGE = Buffer.from([0, 0, 0, 0, 6, 0x0a, 1, 0x72, 0x12, 1, 0x78]);
+const tls = { cert: 'test/api/fixtures/first.cert.pem', key: 'test/api/fixtures/first.key.pem' };
+
+async function publishOverHttp(socket: Socket, header: string): Promise<boolean> {
+  socket.write(header + REQUEST);
+  return (await text(socket)).startsWith('HTTP/1.1 200');
+}
+
+function publishOverGrpc(socket: Socket, header: string): Promise<boolean> {
+  if (header !== '') socket.write(header);
+  const session = connectHttp2('http://localhost', { createConnection: () => socket });
+  const headers = { ':method': 'POST', ':path': '/lumesh.v1.Lumesh/Publish', 'content-type': 'application/grpc' };
+  const call = session.request(headers).end(GRPC_MESSAGE).resume();
+  return new Promise((resolve, reject) => {
+    session.on('error', reject);
+    call.on('trailers', (trailers) => resolve(trailers['grpc-status'] === '0'));
+    call.on('error', reject).on('close', () => resolve(false));
+  });
+}
+
+for (const [protocol, publish] of [
+  ['HTTP', publishOverHttp],
+  ['gRPC', publishOverGrpc],
+] as const)
+  for (const transport of ['TCP', 'TLS', 'the PROXY protocol'])
+    t.test(`API: a shutdown serves the held connections of ${protocol} over ${transport}`, { skip }, async (t) => {
+      const opened: BackendPort[] = [];
+      const openPort = BackendPort.prototype.open;
+      t.capture(BackendPort.prototype, 'open', function (this: BackendPort, bind: string, port: number) {
+        opened.push(this);
+        return openPort.call(this, bind, port);
+      });
+      const hasProxy = transport === 'the PROXY protocol';
+      const node = await startNode('node-1', {
+        api: { bind: '127.0.0.1', ...(transport === 'TLS' && { tls }) },
+        trustedProxies: hasProxy ? ['127.0.0.1'] : [],
+      });
+      t.teardown(() => node.close());
+      const port = opened[protocol === 'HTTP' ? 0 : 1];
+      const address = { host: '127.0.0.1', port: port.server.address().port };
+      const open = (): Socket =>
+        transport === 'TLS'
+          ? connectTls({ ...address, rejectUnauthorized: false, ALPNProtocols: protocol === 'gRPC' ? ['h2'] : [] })
+          : connect(address);
+      let confirmed = 0;
+      const calls = Array.from({ length: CALLERS }, async () => {
+        if (await publish(open(), hasProxy ? PROXY_HEADER : '')) confirmed++;
+      });
+      await overloadPort(port);
+      await until(() => confirmed === CALLERS - HELD, 'the newer connections are served');
+      t.equal(port.gate.heldCount, HELD);
+
+      await Promise.all([node.close(), ...calls]);
+      t.equal(confirmed, CALLERS);
+    });
