@@ -5,7 +5,12 @@ const STEP_MS = 10;
 
 export class OfferedLoad {
   confirmed = 0;
-  /** The requests of each second: their number, and the delays of those that have been confirmed. */
+  failed = 0;
+  pending = 0;
+  /**
+   * The requests of each second: their number, and the delays of those that have been confirmed. `before` has the time and the
+   * total of confirmations at the start of the second.
+   */
   seconds = [];
 
   /** `send` resolves with true if the request was confirmed. */
@@ -17,14 +22,16 @@ export class OfferedLoad {
   async offer(rate, seconds) {
     const [began, before] = [performance.now(), this.confirmed];
     for (let second = 0; second < seconds; second++) {
-      const record = { offered: Math.ceil(rate), delays: [] };
+      const record = { offered: Math.ceil(rate), delays: [], before: this.progress() };
       this.seconds.push(record);
       for (let i = 1; i <= record.offered; i++) {
         const due = began + 1000 * (second + i / record.offered);
         while (performance.now() < due) await sleep(STEP_MS);
         // The delay counts from the scheduled time, so that a late sender cannot hide it.
+        this.pending++;
         void this.send().then((isConfirmed) => {
-          if (!isConfirmed) return;
+          this.pending--;
+          if (!isConfirmed) return void this.failed++;
           this.confirmed++;
           record.delays.push(performance.now() - due);
         });
@@ -33,6 +40,17 @@ export class OfferedLoad {
       }
     }
     return (1000 * (this.confirmed - before)) / (performance.now() - began);
+  }
+
+  progress() {
+    return { at: performance.now(), confirmed: this.confirmed };
+  }
+
+  /** Returns the lowest rate of confirmations in any `length` consecutive seconds among the last `seconds`. */
+  worstRate(length, seconds) {
+    const marks = [...this.seconds.slice(-seconds).map(({ before }) => before), this.progress()];
+    const rateOf = (end, i) => (1000 * (end.confirmed - marks[i].confirmed)) / (end.at - marks[i].at);
+    return Math.min(...marks.slice(length).map(rateOf));
   }
 
   /** Keeps `concurrency` requests in flight, and resolves with the confirmations per second. */

@@ -96,6 +96,7 @@ export const PUBLISHED = Object.fromEntries(
     'publish-pauses',
     'isolation',
     'overload',
+    'overload-clients',
     'inbox-messages',
     'capacity',
     'one-node',
