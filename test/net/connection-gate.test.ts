@@ -30,8 +30,9 @@ function setup() {
     }
   }
   function reduce(excess: number): void {
-    while (gate.limit.isReduced) gate.sample(1000, 0);
-    while (!gate.limit.isReduced) gate.sample(1000, REDUCED + excess);
+    for (let second = 0; second < 3; second++) gate.sample(1000, 0);
+    for (let second = 0; second < 6; second++) gate.sample(1000, REDUCED + excess);
+    if (gate.limit.backlog !== REDUCED) throw new Error(`the backlog is ${gate.limit.backlog}, not ${REDUCED}`);
   }
   function overload(excess: number): void {
     reduce(excess);

@@ -100,6 +100,18 @@ for (const seconds of [2, 5])
     }
   });
 
+t.test('Controllers: held calls outlast an overload for which a proxy still waits', { skip }, async (t) => {
+  const { run, nginx, php } = setup(t);
+  const early = nginx('inbox');
+  for (const round of ROUNDS) {
+    await run(3, [early, 5]);
+    await run(35, [php('inbox'), 2]);
+    t.ok(early.pending > 1000, 'the calls are still held');
+    await run(25);
+    t.match(early, { failed: 0, pending: 0 }, `round ${round}`);
+  }
+});
+
 t.test('Controllers: a short burst refuses nothing', { skip }, async (t) => {
   const { node, client, run, php, sdk } = setup(t);
   const loads = [php('inbox.burst'), sdk('inbox.burst'), php('inbox.other'), sdk('room')];
