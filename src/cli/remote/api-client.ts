@@ -1,7 +1,7 @@
 /** The HTTP API client for CLI commands, with helpers that the WebSocket API client also uses. */
 
 import { readFileSync } from 'node:fs';
-import { Agent, type Dispatcher, fetch, type Response } from 'undici';
+import { Agent, type Dispatcher, fetch, type Response, request as requestOnce } from 'undici';
 import { readVariable } from '../../config/sources/variables.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { CommandError, EXIT } from '../exit.js';
@@ -64,7 +64,18 @@ export function callMethod(options: ClientOptions, method: string, params: strin
 }
 
 /** Returns the bytes that a GET request to version 2 responds with, and fails like `call`. */
-export function download(options: ClientOptions, path: string): Promise<Buffer> {
+export async function download(options: ClientOptions, path: string): Promise<Buffer> {
+  const [url, dispatcher, headers] = [apiUrl(options, path), dispatcherFor(options), authHeaders(options)];
+  try {
+    // `fetch` needs more than twice the CPU time for a large body, so it is used only to follow a redirect.
+    const signal = AbortSignal.timeout(timeoutSeconds(options) * 1000);
+    const { statusCode, body } = await requestOnce(url, { headers, dispatcher, signal });
+    const bytes = Buffer.concat(await body.toArray());
+    if (statusCode === 200) return bytes;
+    if (statusCode >= 400) throw errorOf(bytes.toString());
+  } catch (error) {
+    throw unreachable(options, error);
+  }
   return request(options, path, undefined, async (response) => {
     if (response.ok) return Buffer.from(await response.arrayBuffer());
     throw errorOf(await response.text());

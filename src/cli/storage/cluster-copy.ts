@@ -190,7 +190,8 @@ export class ClusterCopy {
     const { diskId, term, rosterNodes } = await completeStore(contents, path);
     const isMember = this.cluster.members.some((member) => member.nodeId === node && member.diskId === diskId);
     this.checkTerm(node, isMember ? term : 0);
-    const { damage, summary } = await verifyStore(path, verificationPrinter(this.warn));
+    // The download has already checked the tables.
+    const { damage, summary } = await verifyStore(path, verificationPrinter(this.warn), () => Promise.resolve());
     if (summary === null) throw new StoreDamage(damage!);
     const { batches: batch, channels, messages, mapEntries } = summary;
     const bytes = await sizeOfFiles(join(path, NAMES.database));

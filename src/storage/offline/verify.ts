@@ -20,7 +20,7 @@ import type { StoredRecord } from '../records/records.js';
 import type { Totals } from '../records/totals.js';
 import { readFormat1 } from './format-1/records.js';
 import type { VerificationListener } from './progress.js';
-import { recover } from './recovery.js';
+import { type RecoveryOptions, recover } from './recovery.js';
 
 export interface StoreSummary {
   readonly format: number;
@@ -70,11 +70,15 @@ const looksLikeStore = (path: string): Promise<boolean> =>
   holdsStore(path).catch((error) => (isExpected(error) ? existsSync(join(path, NAMES.format)) : Promise.reject(error)));
 
 /** Rejects with a StorageError if the store at the absolute path cannot be read. */
-export async function verifyStore(directory: string, onProgress?: VerificationListener): Promise<Verification> {
+export async function verifyStore(
+  directory: string,
+  onProgress?: VerificationListener,
+  checkTables?: RecoveryOptions['checkTables'],
+): Promise<Verification> {
   try {
     if (!(await holdsStore(directory))) throw new StorageError('it does not exist or holds no lumesh store');
     const scratch = await scratchFor(directory);
-    return await verifyIn(directory, scratch, onProgress).finally(() => removeTree(scratch));
+    return await verifyIn(directory, scratch, { onProgress, checkTables }).finally(() => removeTree(scratch));
   } catch (error) {
     return throwStorageError(`cannot verify ${directory}`, directory, error);
   }
@@ -89,7 +93,11 @@ async function scratchFor(directory: string): Promise<string> {
   return scratch;
 }
 
-async function verifyIn(directory: string, scratch: string, onProgress?: VerificationListener): Promise<Verification> {
+async function verifyIn(
+  directory: string,
+  scratch: string,
+  options: Pick<RecoveryOptions, 'onProgress' | 'checkTables'>,
+): Promise<Verification> {
   const list = async (name: string) => (await namesIn(join(directory, name))).map((one) => join(directory, name, one));
   const [damagedStores, setAsideFiles] = [await list(NAMES.damaged), await list(NAMES.setAside)];
   const unlock = await lockReadOnly(directory, join(scratch, 'lock'));
@@ -97,7 +105,7 @@ async function verifyIn(directory: string, scratch: string, onProgress?: Verific
   try {
     const summary = await recover(
       directory,
-      { workingCopy: join(scratch, 'db'), link: linkIntoScratch, onProgress },
+      { workingCopy: join(scratch, 'db'), link: linkIntoScratch, ...options },
       summarize,
     );
     return { ...common, damage: null, summary };
