@@ -90,3 +90,19 @@ t.test('HttpListener: holds no request back once it is closing', async (t) => {
   t.equal(seen.bodies, 'abcd');
   await closed;
 });
+
+t.test('HttpListener: serves a request whose connection is reset while it waits for its batch', async (t) => {
+  const { seen, connect } = setUp(t);
+  connect(`${HEADERS}a`);
+  const reset = connect(`${HEADERS}b`);
+  // A socket emits 'error' at once, but 'close' only at the end of the iteration, after the batch may have started.
+  reset._destroy = (error, done) => {
+    done(error);
+    void until(() => !reset.isPaused()).then(() => reset.emit('close'));
+  };
+  reset._readableState.emitClose = reset._writableState.emitClose = false;
+  reset.destroy(new Error('read ECONNRESET'));
+  await new Promise((resolve) => reset.once('close', resolve));
+  await nextIteration();
+  t.equal(seen.bodies, 'ab');
+});
