@@ -46,7 +46,9 @@ for (const address of hasIPv6 ? ['127.0.0.1', '::1'] : ['127.0.0.1'])
         await until(() => waiting() === 0 && server.gate.heldCount === 0);
         t.equal(accepted, 100);
 
-        server.sample(2000);
+        // The port ignores a sample during which it has held connections.
+        for (const ms of [250, 2000]) server.sample(ms);
+        t.notOk(server.gate.limit.isReduced);
         for (const socket of await attempt(100)) socket.destroy();
         await until(() => accepted === 200, 'a burst fits after the overload');
       }
