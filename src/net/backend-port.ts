@@ -16,6 +16,7 @@ const FLUSH_MS = 15_000;
 /** A TLS or HTTP/2 client sends its request only after a handshake, which begins when its connection starts. */
 const HANDSHAKE_MS = 500;
 
+  /** Must read, pause or wrap the socket before it returns, because the socket may already be flowing. */
 export interface BackendPortOptions {
   readonly socketOptions: ServerOpts;
   accept(socket: Socket): void;
@@ -98,9 +99,8 @@ export class BackendPort {
   }
 
   private start(socket: Socket): void {
-    // Restore the state of a new socket, which flows once it has a 'data' listener. With `resume`, it would discard its
-    // input until then.
-    if (socket.isPaused()) Object.assign(socket, { readableFlowing: null }).read(0);
+    // `resume` starts reading only in the next tick, when a TLS socket may already have taken over the handle.
+    if (socket.isPaused()) socket.resume().read(0);
     this.options.accept(socket);
   }
 }

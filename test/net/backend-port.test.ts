@@ -1,4 +1,3 @@
-import { once } from 'node:events';
 import { connect, isIPv6, type Socket } from 'node:net';
 import t from 'tap';
 import { acceptQueueLength } from '../../src/net/accept-queue.js';
@@ -85,9 +84,10 @@ t.test('BackendPort: reads the length of its queue only if the event loop has no
 t.test('BackendPort: reads nothing from a held connection, and counts it when it closes it', { skip }, async (t) => {
   let reports = 0;
   const started: Socket[] = [];
+  const requests: string[] = [];
   const server = new BackendPort({
     socketOptions: {},
-    accept: (socket) => started.push(socket),
+    accept: (socket) => started.push(socket.on('data', (bytes) => requests.push(String(bytes)))),
     room: () => Number.POSITIVE_INFINITY,
     overloaded: () => reports++,
   });
@@ -99,11 +99,8 @@ t.test('BackendPort: reads nothing from a held connection, and counts it when it
   });
   for (const caller of callers) caller.write('request');
   await overloadPort(server);
-  await until(() => started.length === 18 && started.every((socket) => socket.bytesRead > 0));
-  t.strictSame(
-    await Promise.all(started.map((socket) => once(socket, 'data').then(String))),
-    Array(18).fill('request'),
-  );
+  await until(() => requests.length === 18);
+  t.strictSame(requests, Array(18).fill('request'));
   const held: Socket[] = server.gate.held.map(({ connection }) => connection);
   const bytesRead = held.map((socket) => socket.bytesRead);
   t.strictSame(bytesRead, Array(18).fill(0));
