@@ -103,8 +103,8 @@ export interface Api {
   resumeServing(): void;
   /** Sets the handler of the witness header on `/readyz`. */
   setWitness(handler: WitnessHandler): void;
-  /** Starts the connections that the ports have held since an overload, and holds no further ones. */
-  flush(): Promise<void>;
+  /** Starts the connections that the ports have held since an overload, and waits up to `timeoutMs` until none is left. */
+  flush(timeoutMs: number): Promise<void>;
   /** Stops accepting connections and gives in-flight requests CLOSE_MS to finish. */
   close(): Promise<void>;
 }
@@ -173,8 +173,8 @@ export async function createApi(options: ApiOptions): Promise<Api> {
       guard.witness = handler;
     },
     ...drainControls(guard, sockets, rpc, adapters),
-    async flush() {
-      await Promise.all([listener.flush(), rpc.flush()]);
+    async flush(timeoutMs) {
+      await Promise.all([listener.flush(timeoutMs), rpc.flush(timeoutMs)]);
     },
     async close() {
       guard.draining = true;

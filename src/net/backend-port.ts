@@ -11,14 +11,12 @@ import { openServer } from './listen.js';
 
 /** The share of the clients' file descriptors that the held connections of one port may use. */
 const HELD_DESCRIPTOR_SHARE = 1 / 4;
-/** The longest time for which held connections delay a shutdown. */
-const FLUSH_MS = 15_000;
 /** A TLS or HTTP/2 client sends its request only after a handshake, which begins when its connection starts. */
 const HANDSHAKE_MS = 500;
 
-  /** Must read, pause or wrap the socket before it returns, because the socket may already be flowing. */
 export interface BackendPortOptions {
   readonly socketOptions: ServerOpts;
+  /** Must read, pause or wrap the socket before it returns, because the socket may already be flowing. */
   accept(socket: Socket): void;
   /** Returns the number of further connections that `accept` would take. */
   room(): number;
@@ -63,10 +61,13 @@ export class BackendPort {
     return opened;
   }
 
-  /** Starts the held connections, and holds no further ones. Call it before `close`, which closes any that are left. */
-  async flush(): Promise<void> {
+  /**
+   * Starts the held connections, holds no further ones, and waits up to `timeoutMs` until none is left. Call it before `close`,
+   * which closes any that remain.
+   */
+  async flush(timeoutMs: number): Promise<void> {
     const wasHolding = this.gate.heldCount > 0;
-    await withTimeout(FLUSH_MS, (done) => this.gate.flush(done));
+    await withTimeout(timeoutMs, (done) => this.gate.flush(done));
     if (wasHolding) await sleep(HANDSHAKE_MS);
   }
 

@@ -57,8 +57,8 @@ export class GrpcPort {
   }
 
   /** Starts the connections that the port has held since an overload. */
-  flush(): Promise<void> {
-    return this.server.flush();
+  flush(timeoutMs: number): Promise<void> {
+    return this.server.flush(timeoutMs);
   }
 
   close(): void {

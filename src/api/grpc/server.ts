@@ -199,8 +199,8 @@ export class GrpcApi {
   }
 
   /** Starts the connections that the port has held since an overload. */
-  flush(): Promise<void> {
-    return this.listener.flush();
+  flush(timeoutMs: number): Promise<void> {
+    return this.listener.flush(timeoutMs);
   }
 
   /** Opens the port. With `shared` (`--workers`), it is not an error if another worker already holds the port. */

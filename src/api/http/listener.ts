@@ -89,8 +89,8 @@ export class HttpListener {
   }
 
   /** Starts the connections that the port has held since an overload. */
-  flush(): Promise<void> {
-    return this.server.flush();
+  flush(timeoutMs: number): Promise<void> {
+    return this.server.flush(timeoutMs);
   }
 
   private readonly onHandedOver = (message: unknown, socket: unknown): void => {

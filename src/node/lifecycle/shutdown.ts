@@ -27,19 +27,21 @@ export async function leave(components: NodeComponents, workersStopped: Promise<
   // The handlers come first, because their map becomes unavailable if this node leaves too few others behind.
   const mayLeave = (): boolean => isDone() || countAttempts(components) === 0;
   await Promise.all([
-    // The requests on held connections need the cluster, so they start before this node leaves it.
-    api.flush(),
+    // A draining node refuses new gRPC connections, so the held ones start first. They get only the time of this step, because
+    // a shorter drain would make all clients reconnect at once.
+    api.flush(1000 * (acceptWhileDrainingSeconds + config.lua.farewellSeconds)),
     state.open && waitUntil(() => config.acceptWhileDrainingSeconds, isDone),
     mesh.cluster.members().length === 0 ? deadlinesFinished : waitUntil(() => config.lua.farewellSeconds, mayLeave),
   ]);
-  // The only node of a cluster may have waited longer for its handlers, and any node for its held connections. That time is
-  // taken from the drain, because the process manager's stop timeout is the sum of the settings.
+  // The only node of a cluster may have waited longer for its handlers. That time is taken from the drain, because the
+  // process manager's stop timeout is the sum of the settings.
   const secondsLeft = shutdownSeconds(config) - (performance.now() - startedAt) / 1000;
   const closeSeconds = Math.max(0, Math.min(config.drainSeconds, secondsLeft));
   api.drain();
   const closeClients = async (seconds: number): Promise<void> => {
     const extension = { maxSeconds: config.drainExtensionSeconds, countWaiting: mesh.countWaitingLogins.bind(mesh) };
-    await Promise.all([listeners.drain(seconds, api.stopAdapters(), extension), workersStopped]);
+    const flushed = api.flush(1000 * seconds);
+    await Promise.all([listeners.drain(seconds, api.stopAdapters(), extension), workersStopped, flushed]);
     await Promise.all([waitForCloseCallbacks(components), deadlinesFinished]);
   };
   if (isDone()) await closeClients(0);

@@ -3,7 +3,7 @@ import { connect as connectHttp2 } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { BackendPort } from '../../../src/net/backend-port.js';
 import { overloadPort } from '../../net/overload-port.js';
 import { startNode } from '../../node/cluster.js';
@@ -36,18 +36,24 @@ function publishOverGrpc(socket: Socket, header: string): Promise<boolean> {
   });
 }
 
+/** Returns a list that receives each port when it opens. */
+function recordPorts(t: Test): BackendPort[] {
+  const opened: BackendPort[] = [];
+  const openPort = BackendPort.prototype.open;
+  t.capture(BackendPort.prototype, 'open', function (this: BackendPort, bind: string, port: number) {
+    opened.push(this);
+    return openPort.call(this, bind, port);
+  });
+  return opened;
+}
+
 for (const [protocol, publish] of [
   ['HTTP', publishOverHttp],
   ['gRPC', publishOverGrpc],
 ] as const)
   for (const transport of ['TCP', 'TLS', 'the PROXY protocol'])
     t.test(`API: a shutdown serves the held connections of ${protocol} over ${transport}`, { skip }, async (t) => {
-      const opened: BackendPort[] = [];
-      const openPort = BackendPort.prototype.open;
-      t.capture(BackendPort.prototype, 'open', function (this: BackendPort, bind: string, port: number) {
-        opened.push(this);
-        return openPort.call(this, bind, port);
-      });
+      const opened = recordPorts(t);
       const hasProxy = transport === 'the PROXY protocol';
       const node = await startNode('node-1', {
         api: { bind: '127.0.0.1', ...(transport === 'TLS' && { tls }) },
@@ -71,3 +77,40 @@ for (const [protocol, publish] of [
       await Promise.all([node.close(), ...calls]);
       t.equal(confirmed, CALLERS);
     });
+
+/** Starts a node whose API port holds connections, and cannot start them while `listener.isFull` is true. */
+async function holdAtFullListener(t: Test, drainSeconds: number) {
+  const opened = recordPorts(t);
+  const node = await startNode('node-1', { drainSeconds, lua: { shutdownGraceSeconds: 0 } });
+  t.teardown(() => node.close());
+  const [port] = opened;
+  let confirmed = 0;
+  const calls = Array.from({ length: CALLERS }, async () => {
+    if (await publishOverHttp(connect(port.server.address().port, '127.0.0.1'), '').catch(() => false)) confirmed++;
+  });
+  await overloadPort(port);
+  await until(() => confirmed === CALLERS - HELD, 'the newer connections are served');
+  const listener = { isFull: true };
+  port.options.room = () => (listener.isFull ? 0 : CALLERS);
+  return { node, port, listener, confirmed: Promise.all(calls).then(() => confirmed) };
+}
+
+t.test('API: held connections do not delay the drain, and are served during it', { skip }, async (t) => {
+  const { node, port, listener, confirmed } = await holdAtFullListener(t, 60);
+  const closed = node.close();
+  await until(() => node.mesh.phase === 'leaving', 'the drain begins');
+  // Without held connections, the node would leave as soon as it has no clients.
+  await until(() => port.gate.onEmpty.length === 2, 'the drain waits for the held connections');
+  listener.isFull = false;
+  port.sample(250);
+  await closed;
+  t.equal(await confirmed, CALLERS);
+});
+
+t.test('API: held connections do not extend a shutdown beyond its settings', { skip }, async (t) => {
+  const { node, port, confirmed } = await holdAtFullListener(t, 0);
+  const flushes = t.capture(port, 'flush', port.flush);
+  await node.close();
+  t.strictSame(flushes.args(), [[0], [0]], 'the port gets no time');
+  t.equal(await confirmed, CALLERS - HELD);
+});
