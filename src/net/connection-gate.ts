@@ -2,6 +2,7 @@
  * Decides when a port starts each connection that it has accepted. Reducing the backlog does not remove the connections that
  * are already queued, and most of their callers would time out before the process had served them in order. The gate therefore
  * holds them unread, which is much faster than serving them, and starts them whenever no newer connection waits.
+ * After the overload, they also take turns with newer ones, because a few busy callers can keep the queue from ever being empty.
  */
 import { BacklogLimit } from './backlog-limit.js';
 import { BACKLOG } from './listen.js';
@@ -13,6 +14,8 @@ export const MAX_HOLD_MS = 60_000;
 export const START_ONE_IN = 10;
 /** Closing all expired connections at once would stall a process that is short of CPU time. */
 export const MAX_EXPIRED_PER_SAMPLE = 64;
+/** Held connections take turns with newer ones only while those wait less than this, so that they cause no new overload. */
+const SHARING_WAIT_MS = 1000;
 /** The port accepts one connection per iteration, so the held ones get most of the time at shutdown. */
 const FLUSH_PER_ITERATION = 4;
 
@@ -38,6 +41,8 @@ export class ConnectionGate<T> {
   private excess = 0;
   private hasHeldSinceSample = false;
   private hasAcceptedSinceTurn = false;
+  /** True while a held connection starts in each iteration, even if newer ones wait. */
+  private isSharing = false;
   private isTurnScheduled = false;
   private isFlushing = false;
   private readonly onEmpty: (() => void)[] = [];
@@ -69,6 +74,7 @@ export class ConnectionGate<T> {
     if (!this.hasHeldSinceSample) limit.update({ ms, accepted: this.accepted, waiting });
     const excess = limit.isReduced ? Math.max(0, waiting - limit.backlog) : 0;
     this.excess = wasReduced ? Math.min(this.excess, excess) : excess;
+    this.isSharing = !limit.isReduced && waiting * ms < this.accepted * SHARING_WAIT_MS;
     this.accepted = 0;
     this.hasHeldSinceSample = false;
     this.time += ms;
@@ -110,7 +116,8 @@ export class ConnectionGate<T> {
 
   /** An iteration of the event loop that has accepted no connection shows that the kernel's queue is empty. */
   private readonly turn = (): void => {
-    const count = this.isFlushing ? FLUSH_PER_ITERATION : this.hasAcceptedSinceTurn ? 0 : 1;
+    const mayStart = this.isSharing || !this.hasAcceptedSinceTurn;
+    const count = this.isFlushing ? FLUSH_PER_ITERATION : Number(mayStart);
     this.hasAcceptedSinceTurn = false;
     this.isTurnScheduled = false;
     for (let i = 0; i < count && this.held.length > 0; i++) {

@@ -126,3 +126,21 @@ t.test('ConnectionGate: a flush starts the held connections although newer ones 
   gate.sample(250, 0);
   t.strictSame([startedWhenDone, host.started.length, host.expired], [[25], 100, []]);
 });
+
+t.test('ConnectionGate: after an overload, held connections take turns with a short queue of newer ones', async (t) => {
+  const { gate, host, iterate, overload } = setup();
+  /** Returns the number of held connections that start while 10 newer ones do, after a sample with this wait. */
+  const startedAtWait = (ms: number): number => {
+    gate.accepted = 10;
+    gate.sample(250, (10 * ms) / 250);
+    const before = gate.heldCount;
+    iterate(10, 'accepting');
+    return before - gate.heldCount;
+  };
+  overload(100);
+  gate.sample(250, REDUCED);
+  t.equal(startedAtWait(25), 0, 'the backlog is still reduced');
+  gate.sample(2000, 1);
+  t.strictSame([25, 1000, 975, 2000].map(startedAtWait), [10, 0, 10, 0]);
+  t.strictSame(host.expired, []);
+});
