@@ -5,14 +5,12 @@
  * A slot holds the record's time, the fingerprint of its key, and then fields that are read in the order of writing.
  */
 import { randomInt } from 'node:crypto';
-import { ELLIPSIS, withoutTokens } from '../client-text.js';
+import type { RecordBlock } from './record-block.js';
+import { RING_SLOTS, RingMemory } from './ring-memory.js';
 
-const RING_SLOTS = 16;
-/** Memory is allocated in blocks of this many rings on first use, so a node with few users and channels needs little. */
-const BLOCK_RINGS = 16;
-const BLOCK_SLOTS = BLOCK_RINGS * RING_SLOTS;
-const ELLIPSIS_BYTES = Buffer.byteLength(ELLIPSIS);
-const MAX_TEXT_BYTES = 255;
+const MIN_RINGS = 16;
+/** The generators yield after this many rings, so that the caller can pause. */
+const STEP_RINGS = 16;
 
 /** Keeps a client from choosing a name with the fingerprint of another. It does not affect the choice of the ring. */
 const SEED = randomInt(2 ** 30);
@@ -31,83 +29,6 @@ export function fingerprint(name: string): number {
   return (ring >>> 11) * 2 ** 32 + (check >>> 0);
 }
 
-/** A block of slots, with a position at which it reads or writes the next field. */
-export class RecordBlock {
-  private readonly bytes: Buffer;
-  private readonly view: DataView;
-  private offset = 0;
-  private end = 0;
-
-  constructor(private readonly slotBytes: number) {
-    this.bytes = Buffer.alloc(BLOCK_SLOTS * slotBytes);
-    this.view = new DataView(this.bytes.buffer);
-  }
-
-  seek(slot: number): this {
-    this.offset = slot * this.slotBytes;
-    this.end = this.offset + this.slotBytes;
-    return this;
-  }
-
-  /** Clears the rest of the slot, which may hold a part of an older record. */
-  clearRest(): void {
-    const { bytes, view, end } = this;
-    let at = this.offset;
-    // Buffer.fill costs more than these loops for so few bytes.
-    for (; at & 7; at++) bytes[at] = 0;
-    for (; at < end; at += 8) view.setFloat64(at, 0, true);
-  }
-
-  writeNumber(value: number): this {
-    this.view.setFloat64(this.offset, value, true);
-    this.offset += 8;
-    return this;
-  }
-
-  readNumber(): number {
-    this.offset += 8;
-    return this.view.getFloat64(this.offset - 8, true);
-  }
-
-  writeCount(value: number): this {
-    this.view.setUint32(this.offset, value, true);
-    this.offset += 4;
-    return this;
-  }
-
-  readCount(): number {
-    this.offset += 4;
-    return this.view.getUint32(this.offset - 4, true);
-  }
-
-  /** Removes tokens. Text that exceeds `maxBytes` or the slot is shortened, and then ends with an ellipsis. */
-  writeText(original: string, maxBytes = MAX_TEXT_BYTES): this {
-    const { bytes } = this;
-    const text = withoutTokens(original);
-    const start = this.offset + 1;
-    const room = Math.min(maxBytes, this.end - start);
-    let length = 0;
-    // Most text is short and ASCII, for which this loop is faster than a native call.
-    if (text.length <= room)
-      for (; length < text.length && text.charCodeAt(length) < 0x80; length++)
-        bytes[start + length] = text.charCodeAt(length);
-    if (length < text.length) {
-      const fits = text.length <= room && Buffer.byteLength(text) <= room;
-      length = bytes.write(text, start, fits ? room : room - ELLIPSIS_BYTES);
-      if (!fits) length += bytes.write(ELLIPSIS, start + length);
-    }
-    bytes[this.offset] = length;
-    this.offset = start + length;
-    return this;
-  }
-
-  readText(): string {
-    const start = this.offset + 1;
-    this.offset = start + this.bytes[this.offset];
-    return this.bytes.toString('utf8', start, this.offset);
-  }
-}
-
 /** Unix times in milliseconds. Both are included. */
 export interface Period {
   readonly from: number;
@@ -122,17 +43,19 @@ export interface Overwritten {
 }
 
 export class RecordTable {
-  private readonly blocks: (RecordBlock | null)[];
+  private readonly memory: RingMemory;
   /** For each ring, the slot of its next record modulo RING_SLOTS. It exceeds RING_SLOTS once a record is overwritten. */
   private readonly positions: Uint8Array;
 
   /** `slotBytes` must be a multiple of 8. */
-  constructor(
-    maxBytes: number,
-    private readonly slotBytes: number,
-  ) {
-    this.blocks = new Array(Math.max(1, Math.floor(maxBytes / slotBytes / BLOCK_SLOTS))).fill(null);
-    this.positions = new Uint8Array(this.blocks.length * BLOCK_RINGS);
+  constructor(maxBytes: number, slotBytes: number) {
+    const rings = Math.max(MIN_RINGS, Math.floor(maxBytes / slotBytes / RING_SLOTS));
+    this.memory = new RingMemory(rings, slotBytes);
+    this.positions = new Uint8Array(rings);
+  }
+
+  get allocatedBytes(): number {
+    return this.memory.allocatedBytes;
   }
 
   /** Starts a record. The caller writes its fields, and then calls `clearRest`. */
@@ -141,36 +64,36 @@ export class RecordTable {
     const ring = this.ringOf(hash);
     const position = this.positions[ring];
     this.positions[ring] = position < 2 * RING_SLOTS ? position + 1 : RING_SLOTS + 1;
-    const index = Math.floor(ring / BLOCK_RINGS);
-    this.blocks[index] ??= new RecordBlock(this.slotBytes);
-    return this.blocks[index].seek(slotOf(ring, position)).writeNumber(at).writeNumber(hash);
+    return this.memory.seek(ring, position).writeNumber(at).writeNumber(hash);
   }
 
-  /** Visits the records of a period, oldest first within each ring. Yields after each block, so the caller can pause. */
+  /** Visits the records of a period, oldest first within each ring. */
   *scan({ from, to }: Period, visit: (record: RecordBlock, at: number, key: number) => void): Generator<void> {
-    for (const [index, block] of this.blocks.entries()) {
-      if (block === null) continue;
-      for (let i = 0; i < BLOCK_SLOTS; i++) {
-        const ring = index * BLOCK_RINGS + Math.floor(i / RING_SLOTS);
-        const at = block.seek(slotOf(ring, this.positions[ring] + i)).readNumber();
-        if (at !== 0 && at >= from && at <= to) visit(block, at, block.readNumber());
+    for (let ring = 0; ring < this.positions.length; ring++) {
+      if (ring % STEP_RINGS === 0) yield;
+      if (!this.memory.has(ring)) continue;
+      for (let i = 0; i < RING_SLOTS; i++) {
+        const record = this.memory.seek(ring, this.positions[ring] + i);
+        const at = record.readNumber();
+        if (at !== 0 && at >= from && at <= to) visit(record, at, record.readNumber());
       }
-      yield;
     }
   }
 
-  /** Erases the records from before a time, and frees the blocks that become empty. Yields after each block. */
+  /** Erases the records from before a time, and frees the rings that become empty. */
   *eraseBefore(time: number): Generator<void> {
-    for (const [index, block] of this.blocks.entries()) {
-      if (block === null) continue;
+    for (let ring = 0; ring < this.positions.length; ring++) {
+      if (ring % STEP_RINGS === 0) yield;
+      if (!this.memory.has(ring)) continue;
       let isEmpty = true;
-      for (let slot = 0; slot < BLOCK_SLOTS; slot++) {
-        const at = block.seek(slot).readNumber();
+      for (let slot = 0; slot < RING_SLOTS; slot++) {
+        const at = this.memory.seek(ring, slot).readNumber();
         if (at >= time) isEmpty = false;
-        else if (at !== 0) block.seek(slot).clearRest();
+        else if (at !== 0) this.memory.seek(ring, slot).clearRest();
       }
-      if (isEmpty) this.blocks[index] = null;
-      yield;
+      if (!isEmpty) continue;
+      this.memory.free(ring);
+      this.positions[ring] = 0;
     }
   }
 
@@ -179,7 +102,6 @@ export class RecordTable {
     return this.ringCompleteSince(this.ringOf(key));
   }
 
-  /** Yields after each block. */
   *overwrittenIn({ from, to }: Period): Generator<void, Overwritten> {
     let count = 0;
     let totalMs = 0;
@@ -189,20 +111,17 @@ export class RecordTable {
         count++;
         totalMs += to - since;
       }
-      if (ring % BLOCK_RINGS === 0) yield;
+      if (ring % STEP_RINGS === 0) yield;
     }
     return { share: count / this.positions.length, reachMs: totalMs / Math.max(1, count) };
   }
 
   private ringCompleteSince(ring: number): number {
     const position = this.positions[ring];
-    const block = this.blocks[Math.floor(ring / BLOCK_RINGS)];
-    return block === null || position <= RING_SLOTS ? 0 : block.seek(slotOf(ring, position)).readNumber();
+    return position <= RING_SLOTS ? 0 : this.memory.seek(ring, position).readNumber();
   }
 
   private ringOf(hash: number): number {
     return ((hash / 2 ** 32) | 0) % this.positions.length;
   }
 }
-
-const slotOf = (ring: number, position: number): number => (ring % BLOCK_RINGS) * RING_SLOTS + (position % RING_SLOTS);

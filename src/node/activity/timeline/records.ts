@@ -1,6 +1,7 @@
 /** The tables in which a node remembers its closed connections, publishes and refusals, and the layout of their records. */
 import type { PublishSummary } from '../publish-summary.js';
-import { fingerprint, type RecordBlock, RecordTable } from './record-table.js';
+import type { RecordBlock } from './record-block.js';
+import { fingerprint, RecordTable } from './record-table.js';
 
 export const RETENTION_MS = 86_400_000;
 const MEMORY_SHARE = 0.01;
