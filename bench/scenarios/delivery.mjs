@@ -74,7 +74,7 @@ export const DELIVERY = {
   channels: {
     title: 'One channel per user',
     description: 'Node 1 publishes to random channels out of 5,000, each with one subscriber on one of two nodes.',
-    caveat: NO_RESPONSE,
+    caveat: `${NO_RESPONSE} lumesh also records every publish for the [past events](../docs/monitoring.md#past-events) of a trace. That adds about 6% to its CPU time, measured against a build without the recording. The largest part in a profile is the write to the table of records; reading the clock takes less than 0.5%.`,
     systems: [...SYSTEMS, BARE_CLUSTER],
     metrics: {
       [COST]: lower('CPU µs per message', {
