@@ -40,7 +40,7 @@ const schema = z.object({
       member: z.object({ diskId: z.string(), store: folder, folder }).nullable(),
     }),
   ),
-  /** The files outside the databases, which have no checksums of their own. */
+  /** The files outside the databases, for which only the manifest has a checksum. */
   files: z.array(z.object({ path: z.string(), bytes: z.int(), crc32: z.int() })),
 });
 
