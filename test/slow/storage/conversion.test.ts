@@ -77,7 +77,8 @@ t.test('Conversion: keeps offsets, headers, keys and times, and sets the clock t
   await store.close();
   t.match(conversionLog, [{ message: /^converting/ }, { message: /^converted/, channels: 3, messages: 4 }]);
   const [before, after] = [await verifyStore(copyOf(t, FIXTURE)), await verifyStore(converted)];
-  t.strictSame({ ...after.summary, batches: 0 }, { ...before.summary, batches: 0, format: 2 });
+  const lastUsed = new Date(time).toJSON();
+  t.strictSame({ ...after.summary, batches: 0 }, { ...before.summary, batches: 0, format: 2, lastUsed });
 });
 
 t.test('Conversion: every intermediate state of the directory opens whole', async (t) => {
