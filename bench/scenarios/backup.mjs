@@ -146,6 +146,8 @@ export const BACKUPS = {
   backup: {
     title: 'A backup of three nodes',
     description: `${SAME_STORE} The cluster receives 100 publishes per second with retry keys. It is backed up with \`--cluster\` through a node other than the copied one, and then one node at a time. Finally, one node is restored. CPU time is that of the commands and all nodes, less that of the publishes, per GB of one store.`,
+    caveat:
+      'Publishes share more syncs while the cores are busy, so the subtraction can understate the CPU time of the nodes.',
     metrics: METRICS,
     ...onFilledCluster({}, (system) => backupAndRestore(system, true)),
   },
