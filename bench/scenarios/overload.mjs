@@ -23,7 +23,7 @@ const NORMAL_SECONDS = quick ? 1 : 3;
 const MAX_RECOVERY_SECONDS = 45;
 /** A server is idle once it has used less than half of its quota in each of this many consecutive seconds. */
 const IDLE_SECONDS = 3;
-/** The waiting calls of a peak must fit into the port's queue. Beyond it, TCP's retries can outlast nginx's timeout. */
+/** The waiting calls of a peak must fit into the port's queue. If they exceed it, TCP's retries can outlast nginx's timeout. */
 const PEAK_MULTIPLE = 2;
 /** The default of nginx's `proxy_connect_timeout` and `proxy_read_timeout`. */
 const PROXY_TIMEOUT_MS = 60_000;

@@ -1,16 +1,15 @@
 /** The snapshot of one node for a cluster backup, as the command sees it through the API. */
-import { crc32 } from 'node:zlib';
 import { SNAPSHOT_READ } from '../../api/methods/snapshots.js';
 import type { ResultOf } from '../../api/methods/table.js';
+import { SNAPSHOT_IDLE_SECONDS, withoutChecksum } from '../../storage/maintenance/snapshot-transfer.js';
 import { CommandError, EXIT } from '../exit.js';
 import { ApiError, type ClientOptions, call, download } from '../remote/api-client.js';
 import { retry } from './retry.js';
 
 type Prepared = ResultOf<'storage.snapshot.prepare'>;
 
-/** A request is repeated for this long. A node keeps a snapshot for 60 seconds without one. */
-const RETRY_MS = 45_000;
-const CHECKSUM_BYTES = 4;
+/** A request is repeated for this long, which ends before the node releases the snapshot. */
+const RETRY_MS = (SNAPSHOT_IDLE_SECONDS - 15) * 1000;
 
 export class NodeSnapshot {
   private isReleased = false;
@@ -49,8 +48,8 @@ export class NodeSnapshot {
   async read(path: string, offset: number): Promise<Buffer> {
     const query = new URLSearchParams({ node: this.node, id: this.prepared.id, path, offset: String(offset) });
     const body = await this.retry(() => download(this.options, `${SNAPSHOT_READ.path}?${query}`));
-    const data = body.subarray(0, -CHECKSUM_BYTES);
-    if (body.length >= CHECKSUM_BYTES && crc32(data) === body.readUInt32LE(data.length)) return data;
+    const data = withoutChecksum(body);
+    if (data !== null) return data;
     throw new CommandError(EXIT.refused, `a part of ${path} was altered on its way; check the proxies before the API`);
   }
 

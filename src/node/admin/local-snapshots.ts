@@ -1,6 +1,5 @@
 /** Keeps this node's snapshot for a cluster backup, and releases it when its backup has ended or disappeared. */
 import { randomUUID } from 'node:crypto';
-import { crc32 } from 'node:zlib';
 import type { SnapshotRead } from '../../api/methods/snapshots.js';
 import type { ParamsOf, ResultOf } from '../../api/methods/table.js';
 import { holdsEveryChannel, settledRosterOf } from '../../core/history/durable/model/shared-copy.js';
@@ -9,6 +8,7 @@ import type { Cancel, Ports } from '../../core/ports.js';
 import { isClosed, isExpected, StorageError } from '../../storage/files/errors.js';
 import type { LevelStore } from '../../storage/level-store.js';
 import type { SnapshotSession } from '../../storage/maintenance/snapshot-session.js';
+import { SNAPSHOT_IDLE_SECONDS, withChecksum } from '../../storage/maintenance/snapshot-transfer.js';
 
 export interface SnapshotDeps extends Pick<Ports, 'clock' | 'log' | 'meter'> {
   readonly store: Pick<LevelStore, 'snapshotSession'>;
@@ -18,11 +18,8 @@ export interface SnapshotDeps extends Pick<Ports, 'clock' | 'log' | 'meter'> {
   readonly partBytes: number;
 }
 
-/** A snapshot prevents erasing and keeps replaced files, so it is released once it has not been used for this long. */
-const IDLE_SECONDS = 60;
 /** A command reads one part at a time, but it repeats a read that has timed out. */
 const MAX_READS = 4;
-const CHECKSUM_BYTES = 4;
 
 /** Each method rejects with a StorageError whose message is meant for the caller. */
 export class LocalSnapshots {
@@ -58,10 +55,10 @@ export class LocalSnapshots {
       );
     }
     if (this.reads >= MAX_READS) return null;
-    const buffer = Buffer.allocUnsafe(this.deps.partBytes + CHECKSUM_BYTES);
     this.reads++;
-    const data = await session.read(path, offset, buffer.subarray(0, -CHECKSUM_BYTES)).finally(() => this.reads--);
-    return buffer.subarray(0, buffer.writeUInt32LE(crc32(data), data.length));
+    return withChecksum(this.deps.partBytes, (buffer) => session.read(path, offset, buffer)).finally(
+      () => this.reads--,
+    );
   }
 
   async release({ id }: ParamsOf<'storage.snapshot.release'>): Promise<ResultOf<'storage.snapshot.release'>> {
@@ -85,10 +82,10 @@ export class LocalSnapshots {
   private use(id: string): SnapshotSession {
     if (this.current?.id !== id)
       throw new StorageError(
-        `its snapshot has ended, because the node has restarted, another backup has begun, or it was not used for ${IDLE_SECONDS} seconds`,
+        `its snapshot has ended, because the node has restarted, another backup has begun, or it was not used for ${SNAPSHOT_IDLE_SECONDS} seconds`,
       );
     this.cancelExpiry?.();
-    this.cancelExpiry = this.deps.clock.after(IDLE_SECONDS * 1000, () => this.end());
+    this.cancelExpiry = this.deps.clock.after(SNAPSHOT_IDLE_SECONDS * 1000, () => this.end());
     return this.current.session;
   }
 

@@ -7,13 +7,11 @@ import type { Mesh } from '../../core/mesh/mesh.js';
 import type { PeerRequest } from '../../core/peers/request.js';
 import { MeshError } from '../../errors.js';
 import type { LevelStore } from '../../storage/level-store.js';
+import { SNAPSHOT_IDLE_SECONDS } from '../../storage/maintenance/snapshot-transfer.js';
 import type { BackupSource } from '../../storage/offline/backup.js';
 
 type BackupStart = Former<'storage.backup'>;
 type BackupPart = Former<'storage.backup.read'>;
-
-/** A snapshot prevents erasing, so it is released once it has not been read for this long. */
-const IDLE_SECONDS = 60;
 
 /** A result, or the reason why there is none. */
 type Reply<Result> = Result | string;
@@ -21,7 +19,7 @@ type Reply<Result> = Result | string;
 class Snapshot {
   readonly id = randomUUID();
   isClosed = false;
-  private readonly expiry = setTimeout(() => this.close(), IDLE_SECONDS * 1000).unref();
+  private readonly expiry = setTimeout(() => this.close(), SNAPSHOT_IDLE_SECONDS * 1000).unref();
   /** The part of the current page that has not been sent. */
   private rest: Buffer = Buffer.alloc(0);
   private isReading = false;
@@ -75,7 +73,10 @@ export function serveBackups(
   });
   const read = mesh.cluster.defineRequest<string, Reply<BackupPart>>({ op: 'storage.backup.read' }, (id, reply) => {
     if (snapshot?.id === id && !snapshot.isClosed) void snapshot.read().then(reply);
-    else reply(`the snapshot has ended, was replaced by another backup, or was not read for ${IDLE_SECONDS} seconds`);
+    else
+      reply(
+        `the snapshot has ended, was replaced by another backup, or was not read for ${SNAPSHOT_IDLE_SECONDS} seconds`,
+      );
   });
   function forward<Question, Result extends object>(
     request: PeerRequest<Question, Reply<Result>>,

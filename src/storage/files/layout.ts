@@ -53,6 +53,13 @@ const LOCAL_NAMES = Object.values<string>(NAMES).filter((name) => !PERMANENT_NAM
 export const isPermanentName = (name: string): boolean =>
   !LOCAL_NAMES.includes(name) && !isIgnoredName(name) && !name.endsWith('.new');
 
+/** Throws unless a backup may contain this path, which a node has sent. */
+export function checkSentPath(path: string): void {
+  const names = path.split(/[/\\]/);
+  if (!isPermanentName(names[0]) || names.some((name) => /^\.{0,2}$|\0/.test(name)))
+    throw new StorageError(`the node sent a file with the invalid name ${JSON.stringify(path)}`);
+}
+
 export const visibleNamesIn = async (directory: string): Promise<string[]> =>
   (await namesIn(directory)).filter((name) => !isIgnoredName(name));
 

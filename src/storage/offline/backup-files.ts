@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { StorageError, throwStorageError } from '../files/errors.js';
 import { createDirectory, sync, unlessMissing, writeSynced } from '../files/files.js';
-import { isPermanentName, readFormat } from '../files/layout.js';
+import { checkSentPath, isPermanentName, readFormat } from '../files/layout.js';
 import type { ByteReader, ByteWriter } from '../records/bytes.js';
 import { UNFINISHED_BACKUP } from './workspace.js';
 
@@ -93,11 +93,9 @@ export class BackupFileWriter {
       [this.format] = data;
       return;
     }
-    const names = path.split('/');
-    if (!isPermanentName(names[0]) || names.some((name) => /^\.{0,2}$|\0/.test(name)))
-      throw new StorageError(`the node sent a file with the invalid name ${JSON.stringify(path)}`);
+    checkSentPath(path);
     // If the backup is inside the data directory, the node also sends the output of this command, which would never end.
-    if (names.includes(UNFINISHED_BACKUP)) return;
+    if (path.split('/').includes(UNFINISHED_BACKUP)) return;
     if (offset !== (path === this.last.path ? this.last.end : 0))
       throw new StorageError(`a part of ${JSON.stringify(path)} was lost on its way`);
     this.last = { path, end: offset + data.length };

@@ -6,9 +6,9 @@ import { nodeIdsOf } from '../../../core/history/durable/model/roster.js';
 import { settledRosterOf } from '../../../core/history/durable/model/shared-copy.js';
 import { syncHandle } from '../../../runtime/platform.js';
 import { openDatabase } from '../../files/database.js';
-import { damageOf, StorageError, StoreDamage } from '../../files/errors.js';
+import { damageOf, StoreDamage } from '../../files/errors.js';
 import { createDirectory, removeTree, sync, syncFiles, writeSynced } from '../../files/files.js';
-import { formatFileText, isPermanentName, NAMES, writeMarker } from '../../files/layout.js';
+import { checkSentPath, formatFileText, NAMES, writeMarker } from '../../files/layout.js';
 import { readManifest } from '../../files/leveldb/manifest.js';
 import { checkTable, damagedTable } from '../../files/table-checksums.js';
 import type { SnapshotFile } from '../../maintenance/file-snapshot.js';
@@ -37,7 +37,7 @@ export async function download(snapshot: RemoteSnapshot, folder: string): Promis
   const others: Manifest['files'] = [];
   for (const file of snapshot.files) {
     const isOther = !DATABASE_PATH.test(file.path);
-    if (isOther) checkPath(file.path);
+    if (isOther) checkSentPath(file.path);
     const checksum = await downloadFile(snapshot, file, join(folder, file.path));
     if (isOther) others.push({ path: `${basename(folder)}/${file.path}`, bytes: file.bytes, crc32: checksum });
   }
@@ -66,12 +66,6 @@ export async function completeStore({ batch, format }: SnapshotContents, folder:
   } catch (error) {
     throw damageOf(error) ?? error;
   }
-}
-
-function checkPath(path: string): void {
-  const names = path.split(/[/\\]/);
-  if (!isPermanentName(names[0]) || names.some((name) => /^\.{0,2}$|\0/.test(name)))
-    throw new StorageError(`the node sent a file with the invalid name ${JSON.stringify(path)}`);
 }
 
 async function* partsOf(snapshot: RemoteSnapshot, { path, bytes }: SnapshotFile): AsyncIterable<Buffer> {

@@ -2,25 +2,16 @@
 import { realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, relative } from 'node:path';
 import { orIfFailed, StorageError, throwStorageError } from '../../files/errors.js';
-import {
-  createDirectory,
-  enclosingDirectories,
-  namesIn,
-  removeTree,
-  renameSynced,
-  unlessMissing,
-} from '../../files/files.js';
+import { createDirectory, enclosingDirectories, namesIn, removeTree, unlessMissing } from '../../files/files.js';
 import { currentDatabase, isPermanentName, NAMES, visibleNamesIn } from '../../files/layout.js';
 import { lockReadOnly } from '../../files/lock.js';
 import { copyFiles, copyOwner } from '../copy-files.js';
 import { damagedStoresIn } from '../damaged.js';
 import { UNFINISHED_REPAIR } from '../verify.js';
+import { moveResult } from '../workspace.js';
 import { repairStore } from './repair-store.js';
 import type { RepairOptions, StoreReport } from './report.js';
 import { isEmptyStore } from './successor.js';
-
-/** A directory counts as a complete store only once it has these files. */
-const MOVED_LAST: readonly string[] = [NAMES.format, NAMES.marker];
 
 /** Both paths are absolute. Rejects with a StorageError, and the target then holds no store. */
 export async function repairDirectory(source: string, target: string, options: RepairOptions): Promise<StoreReport[]> {
@@ -37,7 +28,8 @@ export async function repairDirectory(source: string, target: string, options: R
       const report = await repairLocked(store, join(result, name), join(scratch, name), options).catch(fail(store));
       reports.push({ ...report, directory: join(target, name) });
     }
-    await moveInto(target, result, source).catch(fail(source));
+    await copyOwner(source, target, result).catch(fail(source));
+    await moveResult(unfinished, result).catch(fail(source));
     return reports;
   } finally {
     await orIfFailed(removeTree(unfinished), undefined);
@@ -123,9 +115,3 @@ async function repairLocked(
 
 /** A repair copies the same files as a backup, except the damaged stores, which can hold messages that were purged. */
 const isCopied = (name: string): boolean => isPermanentName(name) && name !== NAMES.damaged && name !== 'reason.txt';
-
-async function moveInto(target: string, result: string, source: string): Promise<void> {
-  await copyOwner(source, target, result);
-  const names = (await namesIn(result)).sort((a, b) => MOVED_LAST.indexOf(a) - MOVED_LAST.indexOf(b));
-  for (const name of names) await renameSynced(join(result, name), join(target, name));
-}
