@@ -55,7 +55,11 @@ export async function checkRoom(directory: string, bytes: number, purpose: strin
 
 /** Creates a directory and its missing parents, accessible only to this user, and syncs their entries. */
 export async function createDirectory(path: string): Promise<void> {
-  const first = await mkdir(path, { recursive: true, mode: 0o700 });
+  const first = await mkdir(path, { recursive: true, mode: 0o700 }).catch(async (error: NodeJS.ErrnoException) => {
+    // A recursive mkdir reports EROFS and ENOSPC as ENOENT. A plain one reports the real cause.
+    if (error.code === 'ENOENT' && error.path !== undefined) await mkdir(error.path, { mode: 0o700 });
+    throw error;
+  });
   if (first === undefined) return;
   for (let created = path; created.length >= first.length; created = dirname(created)) await sync(dirname(created));
 }
