@@ -115,7 +115,13 @@ groups:
         expr: max without (node) (lumesh_lua_script_refused) > 0
         for: 1m
         annotations:
-          summary: "{{ $labels.script }} does not load on {{ or $labels.pod $labels.instance }}, so that node cannot be restarted"
+          summary: "{{ $labels.script }} failed to reload on {{ or $labels.pod $labels.instance }}; read that node's warning before you restart it"
+      - alert: LumeshScriptMemoryHigh
+        # lumesh_lua_memory_bytes is unsuitable: it includes garbage, and callbacks can fail well below the limit.
+        expr: max without (node) (lumesh_lua_memory_retained_ratio) > 0.5
+        for: 1m
+        annotations:
+          summary: "{{ $labels.script }} retains over half of lua.memoryLimitMb on {{ or $labels.pod $labels.instance }}"
       - alert: LumeshScriptVersionsDiffer
         # Raise the duration if a rolling update takes longer.
         expr: |

@@ -48,6 +48,7 @@ export const EVENTS = {
   forward_blocked: 'The target of a forwarding rule accepts no messages, or a member is too old to forward them.',
   scripts_reloaded: 'Changed scripts were loaded.',
   scripts_refused: 'Changed scripts failed to load, and the previous version keeps running.',
+  script_memory_high: 'A script retains over half of `lua.memoryLimitMb`; the message names its largest tables.',
   certificate_replaced: 'New certificates were loaded for new connections.',
   certificate_refused: 'Changed certificates are invalid, and the previous ones stay in use.',
   certificate_ends: 'A certificate has expired or expires soon.',

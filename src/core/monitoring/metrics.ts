@@ -294,9 +294,14 @@ export const METRICS = {
   },
   lua_waiting: { type: 'gauge', help: 'Suspended Lua callbacks, by server.', label: 'server' },
   lua_memory_bytes: { type: 'gauge', help: 'Memory used by the Lua VM, in bytes, by server.', label: 'server' },
+  lua_memory_retained_ratio: {
+    type: 'gauge',
+    help: 'Fraction of lua.memoryLimitMb that survived the last full garbage collection.',
+    label: 'script',
+  },
   lua_script_refused: {
     type: 'gauge',
-    help: 'Whether the files of a script fail to load (1), so that its previous version is still running.',
+    help: 'Whether the last reload of a script failed (1), so that its previous version is still running.',
     label: 'script',
   },
   lua_script_version: { type: 'gauge', help: 'Hash of the running version of a script, as a number.', label: 'script' },

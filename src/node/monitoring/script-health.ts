@@ -1,10 +1,11 @@
-/** Reports refused scripts and overdue deadlines, as metrics and as warnings of the node. */
+/** Reports refused scripts, scripts that fill their memory, and overdue deadlines, as metrics and as warnings of the node. */
 import type { Config } from '../../config/schema.js';
 import { scriptSlots } from '../../config/script-slots.js';
 import type { Metrics } from '../../observability/prometheus.js';
 import { callbacksOf } from '../../scripting/callbacks/callback-names.js';
 import type { ScheduleStatus } from '../../scripting/deadlines/schedule.js';
 import type { Script } from '../../scripting/script.js';
+import type { ScriptInfo } from '../../scripting/script-options.js';
 
 /** Returns the highest value of each label, because several listeners can run the same script. */
 function highest(readings: readonly (readonly [label: string, value: number])[]): Map<string, number> {
@@ -23,6 +24,10 @@ export function registerScriptGauges(metrics: Pick<Metrics, 'gauge'>, scripts: r
   metrics.gauge(
     'lua_script_version',
     byScript(({ version }) => Number.parseInt(version, 16)),
+  );
+  metrics.gauge(
+    'lua_memory_retained_ratio',
+    byScript(({ retainedRatio }) => retainedRatio),
   );
   metrics.gauge(
     'lua_deadlines',
@@ -47,12 +52,19 @@ export function initializeScriptCounters(metrics: Pick<Metrics, 'count'>, config
   }
 }
 
-/** Returns a warning for each script whose files do not load. */
+function refusalWarning({ entry, refused, isRefusedForMemory }: ScriptInfo): string | null {
+  if (refused === null) return null;
+  const problem = refused.split('\n')[0];
+  return isRefusedForMemory
+    ? `${entry} was not reloaded because its Lua VM ran out of memory, so its previous version is running; restart the node if "lumesh config check" passes: ${problem}`
+    : `${entry} does not load, so its previous version is running and the node cannot be restarted: ${problem}`;
+}
+
+/** Returns a warning for each script that was not reloaded or that retains over half of its memory limit. */
 export function scriptWarnings(scripts: readonly Script[]): string[] {
-  const warnings = scripts.flatMap((script) => {
-    const { entry, refused } = script.about();
-    if (refused === null) return [];
-    return `${entry} does not load, so its previous version is running and the node cannot be restarted: ${refused.split('\n')[0]}`;
-  });
+  const warnings = scripts
+    .map((script) => script.about())
+    .flatMap((status) => [refusalWarning(status), status.memoryWarning])
+    .filter((warning) => warning !== null);
   return [...new Set(warnings)];
 }

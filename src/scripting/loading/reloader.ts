@@ -7,10 +7,12 @@ import { sep } from 'node:path';
 import { FilePoller, type Stamps } from '../../config/reload/file-poller.js';
 import { recordInternalError } from '../../core/monitoring/internal-error.js';
 import type { Log } from '../../core/ports.js';
+import { setSharedInterval } from '../../runtime/timers.js';
 import { neverCalled } from '../callbacks/callback-names.js';
 import type { ScriptAccess } from '../connections/script-access.js';
 import type { Timers } from '../lua-api/timer.js';
 import type { ScriptInfo, ScriptOptions } from '../script-options.js';
+import { MemoryWarning } from './memory-warning.js';
 import { ScriptFiles } from './script-files.js';
 import { loadVersion, type ScriptVersion, type VersionDeps } from './script-version.js';
 
@@ -19,6 +21,12 @@ import { loadVersion, type ScriptVersion, type VersionDeps } from './script-vers
  * being written.
  */
 const POLLS_PER_INTERVAL = 2;
+const MEMORY_CHECK_MS = 1000;
+/**
+ * If a load runs out of memory although the VM held less than this fraction of its limit, the new version itself is
+ * too large, and a restart would fail too.
+ */
+const NEARLY_EMPTY = 1 / 8;
 
 export class Reloader {
   reloads = 0;
@@ -27,7 +35,6 @@ export class Reloader {
   /** The files of the most recent load attempt, whether it is in progress, succeeded or failed. */
   files: ScriptFiles;
   private version: ScriptVersion | null = null;
-  private generation = 0;
   /** Number of load attempts, which is also the newest generation number. */
   private attempts = 0;
   private watch: NodeJS.Timeout | undefined;
@@ -35,6 +42,10 @@ export class Reloader {
   private readonly changes = new FilePoller();
   /** The error from the most recent load attempt, if it failed. */
   private refused: string | null = null;
+  /** True if that attempt ran out of memory in a VM that held other data, so the files may be valid. */
+  private isRefusedForMemory = false;
+  private readonly memoryWarning: MemoryWarning;
+  private stopMemoryChecks: (() => void) | undefined;
   /** The files of the running version. */
   private runningFiles: ScriptFiles;
 
@@ -47,6 +58,7 @@ export class Reloader {
   ) {
     this.files = new ScriptFiles(options.entry);
     this.runningFiles = this.files;
+    this.memoryWarning = new MemoryWarning(deps.vm, log, this.shortEntry, () => this.running.largestTables());
     deps.scheduler.activate = (generation) => deps.environments.activate(generation);
   }
 
@@ -57,17 +69,32 @@ export class Reloader {
 
   about(): Omit<ScriptInfo, 'latest'> {
     const seconds = Math.floor((performance.now() - this.loadedAt) / 1000);
-    const entry = this.options.entry.split(sep).slice(-2).join('/');
-    return { entry, version: this.digest, seconds, refused: this.refused, isBundled: this.runningFiles.isBundled };
+    return {
+      entry: this.shortEntry,
+      version: this.digest,
+      seconds,
+      refused: this.refused,
+      isRefusedForMemory: this.isRefusedForMemory,
+      retainedRatio: this.memoryWarning.retainedRatio,
+      memoryWarning: this.memoryWarning.text,
+      isBundled: this.runningFiles.isBundled,
+    };
+  }
+
+  /** The entry file and its parent folder. */
+  private get shortEntry(): string {
+    return this.options.entry.split(sep).slice(-2).join('/');
   }
 
   /** Loads the first version and starts watching its files. Returns the load error, or null. */
   start(): string | null {
     const problem = this.load();
-    if (problem === null && this.options.reloadSeconds > 0) {
+    if (problem !== null) return problem;
+    this.stopMemoryChecks = setSharedInterval(MEMORY_CHECK_MS, () => this.memoryWarning.check());
+    if (this.options.reloadSeconds > 0) {
       this.watch = setInterval(() => this.poll(), (this.options.reloadSeconds * 1000) / POLLS_PER_INTERVAL).unref();
     }
-    return problem;
+    return null;
   }
 
   /** Reloads if a file has changed. A failed version is logged once and retried only after another change. */
@@ -79,11 +106,12 @@ export class Reloader {
 
   /** Loads a new version. The running version stays if the new one fails. */
   reload(known: Stamps = this.files.seen): void {
-    const problem = this.load(known);
+    const problem = this.replace(known);
     this.refused = problem;
     const { entry } = this.options;
     if (problem !== null) {
-      this.log.error('script reload failed; keeping the running version', {
+      const cause = this.isRefusedForMemory ? ' for lack of memory' : '';
+      this.log.error(`script reload failed${cause}; keeping the running version`, {
         event: 'scripts_refused',
         entry,
         problem,
@@ -91,15 +119,34 @@ export class Reloader {
       return;
     }
     this.reloads++;
+    this.memoryWarning.reset();
     this.log.info('scripts reloaded', {
       event: 'scripts_reloaded',
       entry,
-      version: this.generation,
+      version: this.digest,
     });
   }
 
   close(): void {
     clearInterval(this.watch);
+    this.stopMemoryChecks?.();
+  }
+
+  /** Loads a new version beside the running one, whose data may have filled the VM. Returns the load error, or null. */
+  private replace(known: Stamps): string | null {
+    const { vm, environments } = this.deps;
+    const { memory } = vm;
+    let problem = null as string | null;
+    memory.withRoomForReload(() => {
+      const { refusals, retainedBytes } = memory;
+      problem = this.load(known);
+      const ranOut = problem !== null && (memory.refusals > refusals || problem.includes('not enough memory'));
+      this.isRefusedForMemory = ranOut && retainedBytes > memory.limitBytes * NEARLY_EMPTY;
+      // The string methods of a failed version would keep its data alive.
+      if (problem !== null) environments.activate(this.running.generation);
+      return problem === null;
+    });
+    return problem;
   }
 
   /**
@@ -119,7 +166,6 @@ export class Reloader {
       for (const [path, stamp] of known) if (!files.seen.has(path)) files.seen.set(path, stamp);
       return loaded;
     }
-    this.generation = generation;
     this.loadedAt = performance.now();
     this.runningFiles = files;
     this.digest = files.digest();

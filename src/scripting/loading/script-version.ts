@@ -3,6 +3,7 @@
 import type { Scheduler } from '../callbacks/scheduler.js';
 import type { HostFunction } from '../lua-api/module.js';
 import { UNKNOWN_ESCAPE, withoutUnknownEscapes } from '../vm/dialect.js';
+import { largestTables, type TableSize } from '../vm/largest-tables.js';
 import { LUA_TYPE } from '../vm/stack.js';
 import type { Vm } from '../vm/vm.js';
 import type { Environments } from './environment.js';
@@ -36,6 +37,8 @@ export interface ScriptVersion {
   callbacks(): string[];
   /** Returns true if a dotted name such as `mix.mesh.publish` is defined. */
   finds(name: string): boolean;
+  /** Returns the tables in the script's variables, largest first. */
+  largestTables(): TableSize[];
   /** Releases the version's references. Suspended callbacks keep alive whatever they still use. */
   release(): void;
 }
@@ -74,12 +77,8 @@ export function loadVersion(deps: VersionDeps, generation: number, files: Script
 }
 
 /** `env` is the registry reference of the script's global table. */
-function versionOf(
-  { L, stack }: Vm,
-  generation: number,
-  entries: ScriptVersion['entries'],
-  env: number,
-): ScriptVersion {
+function versionOf(vm: Vm, generation: number, entries: ScriptVersion['entries'], env: number): ScriptVersion {
+  const { L, stack } = vm;
   return {
     generation,
     entries,
@@ -113,6 +112,7 @@ function versionOf(
       stack.setTop(L, before);
       return found;
     },
+    largestTables: () => largestTables(vm, env),
     release() {
       stack.unref(L, env);
       for (const ref of Object.values(entries)) stack.unref(L, Number(ref));

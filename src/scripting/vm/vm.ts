@@ -8,6 +8,7 @@ import type { HostFunction } from '../lua-api/module.js';
 import { CpuLimit } from './cpu-limit.js';
 import type { Dialect } from './dialect.js';
 import { luaFile } from './files.js';
+import { MemoryLimit } from './memory-limit.js';
 import { REGISTRY, ScriptError, Stack } from './stack.js';
 import { LuaPanic, loadWasm, UNWIND, type Wasm } from './wasm.js';
 
@@ -19,43 +20,28 @@ export interface VmOptions {
 
 const LIBRARIES = ['coroutine', 'debug', 'math', 'string', 'table', 'utf8'] as const;
 
-/** The VM counts as nearly full above this fraction of its memory limit. */
-const NEARLY_FULL = 7 / 8;
-/**
- * The minimum garbage between two collections, as a fraction of the memory limit. Without it, a VM just below `NEARLY_FULL`
- * would be collected after every few callbacks. It is small, because long string buffers need the remaining memory.
- */
-const MIN_GARBAGE = 1 / 64;
-const MAX_SKIPPED_CHECKS = 256;
-
 export class Vm {
   readonly stack: Stack;
+  readonly memory: MemoryLimit;
   /** The main thread. Callbacks never run on it. */
   readonly L: number;
   /** Function table indexes of host functions. They are cached because table slots are never freed. */
   private readonly pointers = new Map<HostFunction, number>();
   private stripper = 0;
   private collector = 0;
-  /** True if an allocation has failed since the last full collection between callbacks. */
-  isOutOfMemory = false;
-  private collectAbove: number;
-  /** Above this size, a collection is due after `checksToSkip` checks. */
-  private dueAbove: number;
-  /** Number of checks skipped since the last collection while the VM is nearly full. */
-  private skippedChecks = 0;
-  /** Number of checks to skip before the next collection. It doubles while the VM stays nearly full. */
-  private checksToSkip = 1;
 
   private constructor(
     readonly wasm: Wasm,
     readonly cpu: CpuLimit,
-    private readonly memoryLimitBytes: number,
+    memoryLimitBytes: number,
     readonly log: Log,
     readonly meter: Meter,
     readonly dialect: Dialect,
   ) {
-    this.collectAbove = memoryLimitBytes / 2;
-    this.dueAbove = memoryLimitBytes * NEARLY_FULL;
+    this.memory = new MemoryLimit(wasm, memoryLimitBytes, () => {
+      this.stack.pushRef(this.L, this.collector);
+      this.call(this.L, 0, 0);
+    });
     this.stack = new Stack(wasm.lua);
     this.stack.isConnmix = dialect === 'connmix';
     this.L = wasm.lua.lua_newstate(wasm.allocator, 0);
@@ -77,7 +63,7 @@ export class Vm {
         memoryBytes,
         large: (oldBytes, newBytes) => cpu.onLarge(oldBytes, newBytes),
         refused() {
-          if (vm !== undefined) vm.isOutOfMemory = true;
+          if (vm !== undefined) vm.memory.refusals++;
           cpu.onRefused();
         },
       },
@@ -143,30 +129,14 @@ export class Vm {
     this.stack.lua.stackRestore(stack);
   }
 
-  /**
-   * Runs a full garbage collection between callbacks if memory is exhausted or running low. Lua does not know the
-   * limit, and its emergency collection does not cover thread stacks or long string buffers. Without this, a VM full of
-   * garbage would fail every callback. If the VM stays nearly full, collections back off exponentially.
-   */
-  collectIfNeeded(): void {
-    if (this.cpu.running !== 0 || !(this.isOutOfMemory || this.wasm.used() > this.collectAbove || this.isDue())) return;
-    this.stack.pushRef(this.L, this.collector);
-    this.call(this.L, 0, 0);
-    const liveBytes = this.wasm.used();
-    const nearlyFullBytes = this.memoryLimitBytes * NEARLY_FULL;
-    const isNearlyFull = liveBytes > nearlyFullBytes;
-    // A script often frees memory after a failed allocation, so such a failure restarts the backoff.
-    const backsOff = isNearlyFull && !this.isOutOfMemory;
-    this.isOutOfMemory = false;
-    // Set the threshold halfway to the limit, so that a VM with much live data is not collected constantly.
-    this.collectAbove = (liveBytes + this.memoryLimitBytes) / 2;
-    this.dueAbove = Math.max(nearlyFullBytes, isNearlyFull ? 0 : liveBytes + this.memoryLimitBytes * MIN_GARBAGE);
-    this.skippedChecks = 0;
-    this.checksToSkip = backsOff ? Math.min(this.checksToSkip * 2, MAX_SKIPPED_CHECKS) : 1;
+  /** True if an allocation has failed since the last call of `collectIfNeeded`. */
+  get isOutOfMemory(): boolean {
+    return this.memory.isExhausted;
   }
 
-  private isDue(): boolean {
-    return this.wasm.used() > this.dueAbove && ++this.skippedChecks > this.checksToSkip;
+  /** Runs a full garbage collection if memory is exhausted or running low, unless a callback is running. */
+  collectIfNeeded(): void {
+    if (this.cpu.running === 0) this.memory.collectIfNeeded();
   }
 
   /** Compiles Lua source and pushes the function, or returns the syntax error. */

@@ -67,6 +67,7 @@ export interface LuaExports {
   lua_tothread(L: number, at: number): number;
   lua_pcallk(L: number, args: number, results: number, handler: number, context: number, continuation: number): number;
   lua_gethookcount(L: number): number;
+  lua_getupvalue(L: number, at: number, n: number): number;
   lua_setupvalue(L: number, at: number, n: number): number;
   lua_resume(L: number, from: number, args: number, results: number): number;
   lua_yieldk(L: number, values: number, context: number, continuation: number): number;
@@ -108,6 +109,8 @@ export interface Wasm {
   readonly lua: LuaExports;
   /** Returns the number of bytes that Lua has allocated. */
   used(): number;
+  /** Changes the number of bytes that Lua may allocate. */
+  setLimit(bytes: number): void;
   /** Runs a small operation, such as formatting an error, with extra memory beyond the limit. */
   withSpare(run: () => void): void;
   /** Pointer to the allocator for lua_newstate, which enforces the memory limit. */
@@ -133,6 +136,8 @@ export interface WasmLimits {
 /** Memory beyond Lua's own allocations: the C stack, static data and malloc overhead. */
 const OVERHEAD_BYTES = 8 * 1024 * 1024;
 const SPARE_BYTES = 256 * 1024;
+/** The allocator stores its limit in 32 bits. */
+const MAX_LIMIT_BYTES = 2 ** 32 - 1;
 const PAGE_BYTES = 65536;
 
 /**
@@ -184,7 +189,11 @@ export async function loadWasm(limits: WasmLimits, dialect: Dialect): Promise<Wa
     limit: { value: number };
     lists: { value: number };
   };
-  limit.value = budget.bytes;
+  const setLimit = (bytes: number): void => {
+    budget.bytes = bytes;
+    limit.value = Math.min(bytes, MAX_LIMIT_BYTES);
+  };
+  setLimit(limits.memoryBytes);
   lists.value = exports.malloc(LISTS_BYTES);
   Buffer.from(exports.memory.buffer).fill(0, lists.value, lists.value + LISTS_BYTES);
   const table = exports.__indirect_function_table;
@@ -197,12 +206,14 @@ export async function loadWasm(limits: WasmLimits, dialect: Dialect): Promise<Wa
   return {
     lua: exports,
     used: () => used.value >>> 0,
+    setLimit,
     withSpare(run) {
-      limit.value = budget.bytes = limits.memoryBytes + SPARE_BYTES;
+      const { bytes } = budget;
+      setLimit(bytes + SPARE_BYTES);
       try {
         run();
       } finally {
-        limit.value = budget.bytes = limits.memoryBytes;
+        setLimit(bytes);
       }
     },
     allocator: pointerOf(allocate),

@@ -18,10 +18,12 @@ import { addNodes, call, expectAlerts, metric, monitor, writeScript } from './mo
 
 const SCRIPT = `
 local due = require("deadlines")("deadlines", function() error("the handler fails") end)
+local leaked = {}
 function on_call(request)
   if request.method == "fail" then error("the call fails") end
   if request.method == "schedule" then assert(due.set("order", 0)) end
   if request.method == "flood" then for i = 1, 1000 do mix.queue.push("jobs", i) end end
+  if request.method == "grow" then for i = 1, 90 do leaked[i] = string.rep("x", 100000) end end
   return true
 end`;
 
@@ -63,7 +65,7 @@ async function startNode(t: Test) {
     'storage.bootstrap': 1,
     history: HISTORY,
     consumers: { webhooks: [{ channel: 'hooks', consumer: 'hook', url, secret: PASSWORD }] },
-    lua: { reloadSeconds: 0.1, queue: { topicSize: 1 } },
+    lua: { reloadSeconds: 0.1, memoryLimitMb: 16, queue: { topicSize: 1 } },
   };
   const cluster = new DurableCluster(
     t,
@@ -149,6 +151,9 @@ export async function applicationFaults(t: Test): Promise<void> {
   await until(async () => (await metric(node, 'consumer_missed_total')) > 0);
   await repeat(1, 'scripts.call', { method: 'schedule' });
   await repeat(1, 'scripts.call', { method: 'flood' });
+  await repeat(1, 'scripts.call', { method: 'grow' });
+  await until(() => node.logged('script_memory_high').length > 0);
+  t.match((await api(node, 'nodes.list', {})).nodes[0].warnings.join(), /Largest tables: local leaked \(entries: 90,/);
   writeFileSync(entry, 'this is not Lua');
   await until(() => node.logged('scripts_refused').length > 0);
   // A first attempt after the jump would make the deadline count as late only from then on.
@@ -166,7 +171,7 @@ export async function applicationFaults(t: Test): Promise<void> {
   await expectAlerts(
     t,
     prometheus,
-    'workers have stopped, a script is broken, and the clock is ahead',
+    'workers have stopped, a script is broken and has grown, and the clock is ahead',
     [
       'LumeshDeadLetters',
       'LumeshConsumerMissed',
@@ -177,6 +182,7 @@ export async function applicationFaults(t: Test): Promise<void> {
       'LumeshQueueNotConsumed jobs node-1',
       'LumeshDeadlinesOverdue deadlines',
       'LumeshScriptRefused lua/entry.websocket.lua node-1',
+      'LumeshScriptMemoryHigh lua/entry.websocket.lua node-1',
       'LumeshClockWrong node-1',
     ],
     [...lasting, 'LumeshLuaErrors', 'LumeshDrops'],

@@ -43,6 +43,7 @@ const FAILURE_METRICS = [
   'memory_pressure',
   'restart_needed',
   'lua_script_refused',
+  'lua_memory_retained_ratio',
 ];
 
 /** Metrics of features that this workload does not use. The tests of those features read them. */
