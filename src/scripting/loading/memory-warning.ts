@@ -43,7 +43,8 @@ export class MemoryWarning {
   }
 
   /** Starts over for a new version. Suspended callbacks of the previous one get a few seconds to release its data. */
-  reset(now = performance.now()): void {
+  reset(): void {
+    const now = performance.now();
     this.warned = null;
     this.intervalMs = COLLECTION_INTERVAL_MS.first;
     this.collectedAt = now;

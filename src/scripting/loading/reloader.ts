@@ -34,6 +34,7 @@ export class Reloader {
   digest = '';
   /** The files of the most recent load attempt, whether it is in progress, succeeded or failed. */
   files: ScriptFiles;
+  readonly memoryWarning: MemoryWarning;
   private version: ScriptVersion | null = null;
   /** Number of load attempts, which is also the newest generation number. */
   private attempts = 0;
@@ -44,7 +45,6 @@ export class Reloader {
   private refused: string | null = null;
   /** True if that attempt ran out of memory in a VM that held other data, so the files may be valid. */
   private isRefusedForMemory = false;
-  private readonly memoryWarning: MemoryWarning;
   private stopMemoryChecks: (() => void) | undefined;
   /** The files of the running version. */
   private runningFiles: ScriptFiles;

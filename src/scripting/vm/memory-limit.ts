@@ -23,8 +23,6 @@ export class MemoryLimit {
   private handledRefusals = 0;
   /** Bytes that survived the last full collection. */
   private liveBytes = 0;
-  /** The lowest usage since that collection. It is below `liveBytes` if Lua's own collector has freed more. */
-  private lowestBytes = 0;
   /** Bytes by which a reload has raised the limit. */
   private extraBytes = 0;
   private isLoading = false;
@@ -52,9 +50,9 @@ export class MemoryLimit {
     return this.refusals > this.handledRefusals;
   }
 
-  /** Bytes that survived the last full collection, or the lowest usage since then. */
+  /** Bytes that survived the last full collection, or the current usage if that is lower. */
   get retainedBytes(): number {
-    return Math.min(this.lowestBytes, this.wasm.used());
+    return Math.min(this.liveBytes, this.wasm.used());
   }
 
   /**
@@ -63,7 +61,6 @@ export class MemoryLimit {
    * fail every callback. If the VM stays nearly full, collections back off exponentially.
    */
   collectIfNeeded(): void {
-    this.lowestBytes = this.retainedBytes;
     if (this.isExhausted) return this.collectAfterFailure();
     if (this.wasm.used() <= this.collectAbove && !this.isDue()) return;
     const checksToSkip = Math.min(this.checksToSkip * 2, MAX_SKIPPED_CHECKS);
@@ -75,7 +72,6 @@ export class MemoryLimit {
   collect(): void {
     this.wasm.withSpare(this.runCollector);
     this.liveBytes = this.wasm.used();
-    this.lowestBytes = this.liveBytes;
     this.handledRefusals = this.refusals;
     this.failuresToSkip = 0;
     if (!this.isLoading) this.lowerLimit();

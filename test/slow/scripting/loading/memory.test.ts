@@ -2,7 +2,6 @@
 import t from 'tap';
 import { scriptWarnings } from '../../../../src/node/monitoring/script-health.js';
 import type { CallbackDeps } from '../../../../src/scripting/callbacks/callbacks.js';
-import { MemoryWarning } from '../../../../src/scripting/loading/memory-warning.js';
 import { type Harness, loadScript, RUN_ENTRY } from '../../../scripting/harness.js';
 
 const MB = 2 ** 20;
@@ -17,6 +16,8 @@ const LEAKING = `${RUN_ENTRY}
   function grow(mb) for i = 1, mb * 100 do seen[#seen + 1] = string.rep("x", 10400) end end
   function clear() seen = {} end
 `;
+
+const depsOf = (script: Harness['script']): CallbackDeps => (script as unknown as { deps: CallbackDeps }).deps;
 
 function reload({ write, script }: Harness, source: string): string | null {
   write('entry.lua', source);
@@ -34,13 +35,13 @@ function measureLimit({ run }: Harness): number {
   return Math.round(Number(kilobytes) / 1024);
 }
 
-/** Returns a warning whose checks the test runs at times of its choice. */
+/** Runs the script's memory check as if the given number of seconds had passed since this call. */
 function watch({ script, host }: Harness) {
-  const { vm, reloader } = (script as unknown as { deps: CallbackDeps }).deps;
-  const warning = new MemoryWarning(vm, host.log, 'entry.lua', () => reloader.running.largestTables());
+  const warning = depsOf(script).reloader.memoryWarning;
+  const start = performance.now();
   const check = (seconds: number): string[] => {
     host.lines.length = 0;
-    warning.check(seconds * 1000);
+    warning.check(start + seconds * 1000);
     return host.lines.map(({ message }) => message);
   };
   return { warning, check };
@@ -95,17 +96,16 @@ t.test('Reloader: blames the files for a lack of memory only if the VM was nearl
 t.test('Reloader: the new version runs while a suspended callback keeps the previous data', async (t) => {
   const harness = await loadScript(t, LEAKING, LIMITS);
   const { host, run } = harness;
-  const { warning, check } = watch(harness);
   host.immediate = false;
   run('mix.mesh.publish("c", "x") return fill');
   run('fill()');
   t.equal(reload(harness, `${LEAKING} grow(1)`), null);
   t.equal(run('return #string.rep("x", 300000)'), '300000');
-  warning.reset(0);
-  t.strictSame(check(1), []);
-  t.match(check(5), [/Largest tables: local seen \(entries: 100,/]);
+  const { warning, check } = watch(harness);
+  t.strictSame(check(-100), []);
+  t.match(check(100), [/Largest tables: local seen \(entries: 100,/]);
   host.release();
-  check(15);
+  check(200);
   t.equal(warning.text, null);
   t.equal(measureLimit(harness), 8);
 });
@@ -135,7 +135,7 @@ t.test('MemoryWarning: ignores garbage, repeats after growth, and ends when the 
   harness.run('grow(5) clear()');
   t.strictSame(check(0), []);
   harness.run('grow(5)');
-  t.match(check(60), [/^entry.lua retains 5\.\d MB of its 8.0 MB.*: local seen \(entries: 500, about 5.0 MB\)\./]);
+  t.match(check(60), [/entry.lua retains 5\.\d MB of its 8.0 MB.*: local seen \(entries: 500, about 5.0 MB\)\./]);
   t.ok(harness.script.about().retainedRatio > 0.6);
   t.strictSame(check(1000), []);
   harness.run('grow(1)');
@@ -144,6 +144,12 @@ t.test('MemoryWarning: ignores garbage, repeats after growth, and ends when the 
   check(3000);
   t.equal(warning.text, null);
   t.ok(harness.script.about().retainedRatio < 0.1);
+  harness.run('grow(5)');
+  t.match(check(4000), [/entries: 500/]);
+  t.match(scriptWarnings([harness.script]), [/entries: 500/]);
+  reload(harness, `${LEAKING} grow(4.5)`);
+  t.strictSame(scriptWarnings([harness.script]), []);
+  t.match(check(5000), [/entries: 450/]);
 });
 
 t.test('MemoryWarning: names the variable that holds the data', async (t) => {
@@ -164,7 +170,7 @@ t.test('MemoryWarning: names the variable that holds the data', async (t) => {
 
 t.test('Memory limit: a callback that fails in a full VM rarely causes a second collection', async (t) => {
   const harness = await loadScript(t, `${LEAKING} grow(5)`, LIMITS);
-  const { memory } = (harness.script as unknown as { deps: CallbackDeps }).deps.vm;
+  const { memory } = depsOf(harness.script).vm;
   harness.run('big = string.rep("x", 1000000)');
   const collections = t.capture(memory, 'collect', memory.collect);
   const connection = harness.connect();
