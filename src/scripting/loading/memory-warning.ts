@@ -73,7 +73,7 @@ export class MemoryWarning {
   }
 
   /**
-   * The VM's own collections can be a quarter of the limit apart, and an idle VM has none. Without this one, the
+   * The VM's own collections can be 25% of the limit apart, and an idle VM has none. Without this one, the
    * warning could start only when callbacks fail, and might never end.
    */
   private collectIfDue(now: number): void {
