@@ -60,6 +60,12 @@ export interface ScriptInfo {
   readonly seconds: number;
   /** The error that prevents the files on disk from loading, or null if they are the running version. */
   readonly refused: string | null;
+  /** True if the reload ran out of memory in a VM that held other data, so the files may be valid. */
+  readonly isRefusedForMemory: boolean;
+  /** The fraction of the memory limit that survived the last full garbage collection. */
+  readonly retainedRatio: number;
+  /** The warning that the script retains over half of its memory limit, or null. */
+  readonly memoryWarning: string | null;
   /** Recent errors, newest first. */
   readonly latest: readonly RecentError[];
 }

@@ -115,7 +115,7 @@ function refusals(list) {
       'p',
       { class: 'note bad' },
       element('b', {}, `Script reload failed on ${nodes}; the previous version is still running.`),
-      ' A node cannot start with these files, so fix them before any restart.',
+      ' Do not restart such a node until "lumesh config check" passes, because it cannot start with invalid files.',
       element('pre', {}, error),
     );
   });
