@@ -54,6 +54,9 @@ export interface HttpResponse {
   readonly url: string;
 }
 
+/** The failure of a request that exceeded its timeout. */
+export class HttpTimeout extends LuaApiError {}
+
 /** One request in a chain of redirects. */
 interface Hop {
   method: string;
@@ -101,7 +104,7 @@ export class HttpClient {
       return await this.follow(first, signal);
     } catch (error) {
       if (signal.aborted)
-        return new LuaApiError(`timeout: ${request.method} ${first.url.origin} took over ${timeoutMs} ms`);
+        return new HttpTimeout(`timeout: ${request.method} ${first.url.origin} took over ${timeoutMs} ms`);
       return new LuaApiError(`${request.method} ${first.url.origin}: ${connectionErrorText(error as Error)}`);
     } finally {
       cancelTimeout();

@@ -8,10 +8,12 @@ import type { ModuleFactory } from '../module.js';
 import { LuaApiError } from '../module.js';
 import { Options, pushTable } from '../tables.js';
 import { durationMs, HttpClient, type HttpRequest, type HttpResponse } from './http-client.js';
+import { httpMetrics } from './http-metrics.js';
 
 export function http(config: HttpClientConfig, fake?: HttpFake): ModuleFactory {
   return ({ stack, wait, meter, log, where }) => {
     const client = new HttpClient(config, { log, meter }, fake);
+    const countRequest = httpMetrics(meter);
     const warned = new Set<string>();
     /**
      * CONNMIX ignores unknown options and its scripts must run unchanged, so each unknown option only logs one warning.
@@ -30,13 +32,15 @@ export function http(config: HttpClientConfig, fake?: HttpFake): ModuleFactory {
           const httpRequest = readRequest(stack, L);
           warn(L);
           return wait(L, (resume) => {
-            client.request(httpRequest).then((response) =>
+            const startedAt = performance.now();
+            client.request(httpRequest).then((response) => {
+              countRequest(response, performance.now() - startedAt);
               resume((L) => {
                 if (response instanceof LuaApiError) return stack.pushFailure(L, response.error);
                 pushTable(stack, L, responseTable(response));
                 return 1;
-              }),
-            );
+              });
+            });
           });
         },
       },

@@ -59,6 +59,7 @@ function on_message(msg)
   conn:subscribe("plain", "stored.a")
   conn:psubscribe("p*")
   for i = 1, 3 do mix.queue.push("jobs", i) end
+  mix.http.request("GET", BACKEND_URL)
   conn:send("done")
   conn:wait_context_value("never")
 end
@@ -79,7 +80,8 @@ t.test('Metrics: every metric is exported and increases with the activity that i
   const webhook = createServer((request, response) => request.resume().on('end', () => response.end()));
   await once(webhook.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => webhook.close().closeAllConnections());
-  const entry = `${t.testdir({ 'entry.lua': ENTRY })}/entry.lua`;
+  const url = `http://127.0.0.1:${(webhook.address() as AddressInfo).port}/`;
+  const entry = `${t.testdir({ 'entry.lua': `local BACKEND_URL = "${url}"${ENTRY}` })}/entry.lua`;
   const pem = (name: string) => fileURLToPath(new URL(`../../../api/fixtures/first.${name}.pem`, import.meta.url));
   const nodes = await startMesh(2, {
     // Each channel has one owner, so the other node must send lookups.
@@ -93,7 +95,7 @@ t.test('Metrics: every metric is exported and increases with the activity that i
       { channels: ['stored.*'], presence: true },
       { channels: ['board'], map: {} },
     ],
-    presence: { webhooks: [{ url: `http://127.0.0.1:${(webhook.address() as AddressInfo).port}/` }] },
+    presence: { webhooks: [{ url }] },
   });
   t.teardown(() => Promise.all(nodes.map((node) => node.close())));
   const [one] = nodes;
