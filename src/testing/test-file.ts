@@ -8,6 +8,7 @@ import { Scheduler } from '../scripting/callbacks/scheduler.js';
 import { Environments } from '../scripting/loading/environment.js';
 import { ScriptFiles } from '../scripting/loading/script-files.js';
 import { requireFunctions } from '../scripting/loading/script-version.js';
+import { cache } from '../scripting/lua-api/cache.js';
 import { json } from '../scripting/lua-api/data/json.js';
 import { pure } from '../scripting/lua-api/data/utilities.js';
 import { luaModule } from '../scripting/lua-api/index.js';
@@ -129,9 +130,8 @@ export class TestFile {
       connection: () => null,
     };
     const dialect = vm.dialect === 'connmix' ? [luaModule('connmix')] : [];
-    const modules = [luaModule('lua51'), ...dialect, luaModule('bit'), os, io, print, json, pure].map((make) =>
-      make(host),
-    );
+    const libraries = [luaModule('bit'), os, io, print, json, pure, cache(() => scheduler.running)];
+    const modules = [luaModule('lua51'), ...dialect, ...libraries].map((make) => make(host));
     const environments = new Environments(vm, modules);
     scheduler.generation = 1;
     scheduler.activate = (generation) => environments.activate(generation);

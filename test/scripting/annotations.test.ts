@@ -40,10 +40,12 @@ t.test('Lua annotations: declare every callback', async (t) => {
   t.strictSame(captures(read('lua/meta/callbacks.lua'), /^(\w+) = nil/gm).sort(), [...callbacks].sort());
 });
 
-t.test('Lua annotations: match the functions of the access, deadlines and test modules', async (t) => {
+t.test('Lua annotations: match the functions of the access, cache, deadlines and test modules', async (t) => {
   const functions = (text: string) => captures(text, FUNCTION).sort();
   t.strictSame(functions(read('lua/meta/access.lua')), functions(read('lua/access.lua')));
   t.strictSame(functions(read('lua/meta/deadlines.lua')), functions(read('lua/deadlines.lua').replace(/^ +/gm, '')));
+  const cache = read('src/scripting/lua/cache.lua').replace(/^ +/gm, '');
+  t.strictSame(functions(read('lua/meta/cache.lua')), functions(cache));
   const testApi = read('src/testing/test-api.lua').replaceAll('function context:', 'function t:');
   t.strictSame(functions(read('lua/meta/test.lua')), functions(testApi));
 });

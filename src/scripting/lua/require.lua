@@ -7,7 +7,7 @@ local env, error, type, setmetatable, ipairs = _G, error, type, setmetatable, ip
 local loading, marker_metatable = {}, { __close = done }
 -- Names that have been loaded. If a script removes one from package.loaded, the module is loaded again.
 local loaded_names = {}
-local running = coroutine.running
+local running, find_text = coroutine.running, string.find
 local loaded = {
   _G = env, string = string, table = table, math = math, coroutine = coroutine, utf8 = utf8, os = os, bit = bit,
   mix = mix, io = io, debug = debug,
@@ -16,6 +16,10 @@ package = package or {}
 local package = package
 package.loaded, package.path, package.cpath, package.config = loaded, "?.lua;?/init.lua", "", "/\n;\n?\n!\n-\n"
 package.preload, loaded.package = {}, package
+-- Built-in modules whose names scripts may already use. They are not files in lua/, because such a file would hide a
+-- script's cache/init.lua in the same folder, and a module that the script's own searcher provides.
+local fallbacks = package.fallbacks or {}
+package.fallbacks = nil
 
 -- A file runs once even if several names refer to it, such as "a.b" and "a/b".
 local function run_file(name, path)
@@ -60,6 +64,11 @@ function require(name)
       if value ~= nil then loaded[name] = value elseif loaded[name] == nil then loaded[name] = true end
       return loaded[name]
     end
+  end
+  -- The fallback must not hide that the script's own file was refused.
+  if fallbacks[name] and not find_text(problems or "", "module '" .. name .. "' refused", 1, true) then
+    loaded[name] = fallbacks[name]
+    return loaded[name]
   end
   error(problems or "module '" .. name .. "' not found", 2)
 end

@@ -1,5 +1,5 @@
 /** How `require` finds modules. reload.test.ts covers loading and caching. */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { basename } from 'node:path';
 import t from 'tap';
 import { loadScript, RUN_ENTRY } from '../harness.js';
@@ -36,6 +36,28 @@ t.test('require: asks the functions of package.searchers in order', async (t) =>
   end)`);
   t.equal(run('return require "virtual"'), 'virtual data');
   t.match(run('return require "other"'), /module 'other' not found: .*\n\tno virtual module/);
+});
+
+t.test("require: a script's own cache module takes precedence in every layout", async (t) => {
+  for (const [expected, setup] of Object.entries({
+    'cache.lua': '',
+    'cache/init.lua': '',
+    'vendor/cache.lua': 'package.path = package.path .. ";vendor/?.lua"',
+    preload: 'package.preload.cache = function() return "preload" end',
+    searcher: 'table.insert(package.searchers, function() return function() return "searcher" end end)',
+  })) {
+    const { run } = await loadScript(t, { 'entry.lua': RUN_ENTRY, ...modules(expected) });
+    t.equal(run(`${setup} return require "cache"`), expected);
+  }
+  t.notOk(existsSync('lua/cache.lua'), 'it would hide the cache/init.lua of a script in the folder of bundled modules');
+});
+
+t.test("require: the built-in cache module does not replace a script's file that is broken or refused", async (t) => {
+  const broken = await loadScript(t, { 'entry.lua': RUN_ENTRY, 'cache.lua': 'x = = 1' });
+  t.match(broken.run('return require "cache"'), /^error: cache.lua:1:/);
+  const { run, folder } = await loadScript(t, RUN_ENTRY);
+  symlinkSync(`${broken.folder}/cache.lua`, `${folder}/cache.lua`);
+  t.match(run('return require "cache"'), 'cache.lua resolves outside the script folder');
 });
 
 t.test('require: the loader of a module runs only that module, whatever its arguments', async (t) => {

@@ -119,6 +119,42 @@ t.test('lumesh test: the examples in docs/testing-scripts.md pass', async (t) =>
   t.match(lumesh(messages, 'test', '--timeout', '30'), { status: 0, stdout: '# 4 passed' });
 });
 
+t.test("lumesh test: the cache in docs/scripting.md follows the test's clock", async (t) => {
+  const page = readFileSync(new URL('../../../docs/scripting.md', import.meta.url), 'utf8');
+  const directory = t.testdir({
+    'lumesh.yaml': 'servers: [{ port: 6790, entry: app.lua, options: { session_url: "http://127.0.0.1:1/" } }]',
+    'app.lua': /## Call your backend.*?```lua\n(.*?)```/s.exec(page)[1],
+    test: {
+      'app_test.lua': `
+        local test = require "lumesh.test"
+        test("a session is cached for 30 seconds", { clock = "manual" }, function(t)
+          local requests, status, client = 0, 500, { headers = { Cookie = "session=1" } }
+          t:fake_http(function()
+            requests = requests + 1
+            return { status_code = status, body = { user_id = "ann" } }
+          end)
+          t:expect_rejected(client, 503)
+          status = 200
+          t:connect(client)
+          status = 401
+          t:advance(29)
+          t:connect(client)
+          t:advance(1)
+          t:expect_rejected(client, 401)
+          t:expect_rejected(client, 401)
+          t:equal(requests, 3)
+        end)
+        test("a test file can use a cache", { clock = "manual" }, function(t)
+          local cache = require("cache") { max_keys = 1, ttl_seconds = 1 }
+          t:equal(cache.get("a", string.upper), "A")
+          t:advance(1)
+          t:equal(cache.get("a"), nil)
+        end)`,
+    },
+  });
+  t.match(lumesh(directory, 'test', '--timeout', '30'), { status: 0, stdout: '# 2 passed' });
+});
+
 t.test("lumesh test: shows the warning about a client's timer once, although the tests pass", async (t) => {
   const directory = t.testdir({
     'lumesh.yaml': 'servers: [{ port: 6790, entry: app.lua }]',
