@@ -292,6 +292,16 @@ export const METRICS = {
     help: 'Run time of Lua callbacks, excluding time spent suspended, in seconds.',
     buckets: [0.000005, 0.00001, 0.000025, 0.00005, 0.0001, 0.00025, 0.001, 0.005, 0.025, 0.1, 1],
   },
+  lua_http_requests_total: {
+    type: 'counter',
+    help: 'Finished calls of mix.http.request, by result: 2xx, 3xx, 4xx, 5xx, other, timeout or error.',
+    label: 'result',
+  },
+  lua_http_request_seconds: {
+    type: 'histogram',
+    help: 'Duration of the calls of mix.http.request, including failed ones, in seconds.',
+    buckets: [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30],
+  },
   lua_waiting: { type: 'gauge', help: 'Suspended Lua callbacks, by server.', label: 'server' },
   lua_memory_bytes: { type: 'gauge', help: 'Memory used by the Lua VM, in bytes, by server.', label: 'server' },
   lua_memory_retained_ratio: {

@@ -6,6 +6,8 @@ import type { Deadlines } from '../deadlines/deadlines.js';
 import { withoutRepeatedWrites } from '../deadlines/repeated-writes.js';
 import type { ScriptHost } from '../host.js';
 import type { ScriptOptions } from '../script-options.js';
+import { cache } from './cache.js';
+import type { CacheCallback } from './cache-loads.js';
 import { access } from './clients/access.js';
 import { api } from './cluster/api.js';
 import { map } from './cluster/map.js';
@@ -33,7 +35,7 @@ export function library(
   host: ScriptHost,
   scriptAccess: ScriptAccess,
   deadlines: Deadlines,
-  running: RunningCallback,
+  running: () => (ReturnType<RunningCallback> & CacheCallback) | null,
 ): ModuleFactory[] {
   const writer = withoutRepeatedWrites(host, deadlines.current);
   return [
@@ -60,6 +62,7 @@ export function library(
     presence(host),
     queue(host),
     api(host),
+    cache(running),
     deadlines.module,
     changes(host, scriptAccess.listener, deadlines.current),
   ];
