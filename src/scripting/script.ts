@@ -20,6 +20,7 @@ import { ScriptLogins } from './connections/script-logins.js';
 import { bufferMethods, dispatchFunctions } from './connections/tcp-buffer.js';
 import { Deadlines } from './deadlines/deadlines.js';
 import type { ScheduleStatus } from './deadlines/schedule.js';
+import { Diagnostics } from './diagnostics/diagnostics.js';
 import type { ScriptConnection, ScriptHost } from './host.js';
 import { Environments } from './loading/environment.js';
 import { Reloader } from './loading/reloader.js';
@@ -105,6 +106,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     requireHost: requireFunctions(vm, () => reloader.files),
   };
   const reloader: Reloader = new Reloader(options, host.log, versionDeps, timers, access);
+  scheduler.version = () => reloader.digest;
   const hasTokenKey = (): boolean => KEY_OPTIONS.some((name) => access.listener.options.get(name)?.value);
   const script = new Script(
     { vm, scheduler, connections, host, options, reloader, errors, logins: access.logins, guard, hasTokenKey },
@@ -154,6 +156,7 @@ export class Script extends Callbacks {
   /** True until the script is closed. */
   loaded = true;
   readonly calls: BackendCalls;
+  readonly diagnostics: Diagnostics;
   private readonly stopCounting: () => void;
 
   constructor(
@@ -162,6 +165,7 @@ export class Script extends Callbacks {
   ) {
     super(deps);
     this.calls = new BackendCalls(deps);
+    this.diagnostics = new Diagnostics(deps.vm, deps.scheduler as Scheduler<unknown>, deps.options);
     this.stopCounting = reportCounts(deps.scheduler, deps.host);
   }
 
@@ -280,6 +284,7 @@ export class Script extends Callbacks {
     if (!this.loaded) return;
     this.loaded = false;
     this.stopCounting();
+    this.diagnostics.close();
     this.deps.reloader.close();
     this.components.timers.close();
     this.deps.scheduler.close();

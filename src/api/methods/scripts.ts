@@ -22,6 +22,30 @@ const deadlines = z
   })
   .meta({ title: 'ScriptDeadlines' });
 
+const location = {
+  callback: text('The callback, such as `on_message`.'),
+  line: text('The file and line, such as `app.lua:12`. Null if tail calls have removed all lines.').nullable(),
+  version: text('The version of the script that the callback belongs to.'),
+};
+
+const slowLine = z
+  .object({
+    ...location,
+    occurrences: count('Number of slow runs that spent more time on this line than on any other.'),
+    maxMs: count('CPU time of the longest of these runs.'),
+    totalMs: count('CPU time of all these runs.'),
+    at: time('Time of the latest run.'),
+  })
+  .meta({ title: 'ScriptSlowLine' });
+
+const waitingLine = z
+  .object({
+    ...location,
+    ageSeconds: count('Time since the oldest of these callbacks first waited.'),
+    count: count('Number of callbacks that wait at this line, among the 2,000 oldest.'),
+  })
+  .meta({ title: 'ScriptWaitingLine' });
+
 const script = z
   .object({
     node: text('The node that runs the script.'),
@@ -41,6 +65,18 @@ const script = z
     memoryBytes: count('Memory used by the Lua VM.'),
     memoryLimitBytes: count('Memory limit of the Lua VM (lua.memoryLimitMb).'),
     deadlines: z.array(deadlines).describe('One item for each map of deadlines. Absent before 0.10.0.').optional(),
+    slowest: z
+      .array(slowLine)
+      .describe(
+        'Up to 10 lines of callbacks that used 10% of `lua.cpuLimitMs` without waiting. Those of the running version come first, slowest first. Absent before 0.16.0.',
+      )
+      .optional(),
+    oldestWaiting: z
+      .array(waitingLine)
+      .describe(
+        'Up to 10 lines at which callbacks older than a second are suspended, oldest first. Absent before 0.16.0.',
+      )
+      .optional(),
     latest: z
       .array(
         z.object({
@@ -108,6 +144,7 @@ export const SCRIPT_METHODS = {
             },
             ...{ reloads: 0, refused: null, callbacks: 9, errors: 0, waiting: 0, connections: 3, timers: 0 },
             ...{ memoryBytes: 1_000_000, memoryLimitBytes: 268_435_456, bundled: false, deadlines: [], latest: [] },
+            ...{ slowest: [], oldestWaiting: [] },
           },
         ],
         nextCursor: null,

@@ -1,5 +1,6 @@
-/** The Lua page: each node's script versions, statistics, deadlines, recent errors and queues. */
+/** The Lua page: each node's script versions, statistics, slow and suspended callbacks, deadlines, errors and queues. */
 import { listAll } from './api.js';
+import { slowLines, waitingLines } from './callback-lines.js';
 import { card, dot, draw, element, nodeName, table } from './dom.js';
 import { age, bytes, count, plural, time } from './format.js';
 import { channelLink } from './links.js';
@@ -44,7 +45,8 @@ function byScript(scripts) {
 
 /** Returns true for a bundled script that needs no attention. */
 function isRoutine({ list, versions, isBundled }) {
-  const isQuiet = ({ refused, latest, deadlines = [] }) => refused === null && latest.length + deadlines.length === 0;
+  const isQuiet = ({ refused, latest, deadlines = [], slowest = [] }) =>
+    refused === null && latest.length + deadlines.length + slowest.length === 0;
   return isBundled && versions.length === 1 && list.every(isQuiet);
 }
 
@@ -84,6 +86,7 @@ function folded(group) {
       element('small', {}, `Version ${group.versions[0]}, ${plural(callbacks, 'callback')}`),
     ),
     nodeTable(group),
+    waitingLines(group.list),
   );
 }
 
@@ -99,6 +102,8 @@ function scriptCard(group) {
     problems.map((text) => element('p', { class: 'note' }, text)),
     nodeTable(group),
     deadlines.length > 0 ? deadlineTable(deadlines) : null,
+    slowLines(list),
+    waitingLines(list),
     errors
       .sort((a, b) => (a.at < b.at ? 1 : -1))
       .slice(0, 20)

@@ -23,6 +23,8 @@ export const EVENTS = {
   memory_full: 'The container’s memory is nearly full; the message says what the node gives up.',
   memory_freed: 'The container has enough free memory again.',
   internal_error: 'A bug in lumesh caused an exception; the log has the stack trace.',
+  script_slow: 'A Lua callback used 10% of `lua.cpuLimitMs` without waiting; the message names its line.',
+  script_outlived: 'A Lua callback is still suspended a minute after its script was reloaded.',
   script_failed: 'A Lua callback raised an error.',
   webhook_failed: 'A webhook request failed.',
   rules_differ: 'Members have different history settings. Each channel keeps the most messages that any member allows.',

@@ -200,6 +200,8 @@ function listScripts(
         memoryBytes,
         memoryLimitBytes: lua.memoryLimitMb * 1024 * 1024,
         deadlines: script.deadlines(),
+        slowest: script.diagnostics.slow.slowest().map((line) => ({ ...line, at: new Date(line.at).toISOString() })),
+        oldestWaiting: script.diagnostics.waiting.oldest(),
         latest: latest.map((error) => ({ ...error, at: new Date(error.at).toISOString() })),
       };
     });

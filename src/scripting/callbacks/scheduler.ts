@@ -31,6 +31,14 @@ export interface Outcome {
   readonly error: string | null;
 }
 
+/** The observations of diagnostics/waiting-callbacks.ts about one callback. Times come from `performance.now`. */
+export interface WaitRecord {
+  readonly firstSeenAt: number;
+  /** When the callback's version was first found to be replaced. */
+  replacedAt: number | null;
+  isLogged: boolean;
+}
+
 /** A Lua thread and the callback that it is running. The caller of `take` supplies `owner` and `done`. */
 export interface Thread<Owner> {
   readonly L: number;
@@ -44,10 +52,16 @@ export interface Thread<Owner> {
   /** Identifies the current wait, so that an abandoned wait cannot resume a later callback. */
   ticket: number;
   waiting: boolean;
+  /** While `waiting` is set, the coroutine that made the asynchronous call: `L`, or one that the script created. */
+  waitingIn: number;
+  /** Null until a periodic check finds the callback suspended. It lasts for all further waits of the callback. */
+  waitRecord: WaitRecord | null;
   /** False for a script's top level and for the outbound hooks. */
   mayWait: boolean;
   /** The script version that the callback belongs to. */
   generation: number;
+  /** The hash of that version. */
+  version: string;
   /** The error of the callback's last failed `mix.mesh.publish_nowait`, which is an ordinary string to Lua. */
   publishError: string | null;
   readonly rights: CallbackRights;
@@ -65,11 +79,15 @@ export class Scheduler<Owner> {
   acting: Thread<Owner> | null = null;
   /** The script version for new callbacks. */
   generation = 0;
+  /** Returns the hash of that version. */
+  version: () => string = () => '';
   /** How the node checks the calls of that version. */
   enforcement: Enforcement = 'off';
   readonly counts: SchedulerCounts = { callbacks: 0, errors: 0, waiting: 0 };
   /** Number of callbacks started, by name. */
   readonly started: Record<string, number> = {};
+  /** All threads, whether they are running, suspended or idle. */
+  readonly threads = new Set<Thread<Owner>>();
   private readonly idle: Thread<Owner>[] = [];
   private deferred: (() => void)[] = [];
   private readonly out: number;
@@ -103,6 +121,8 @@ export class Scheduler<Owner> {
     thread.mayWait = true;
     thread.publishError = null;
     thread.generation = this.generation;
+    thread.version = this.version();
+    thread.waitRecord = null;
     thread.rights.reset(this.enforcement);
     return thread;
   }
@@ -122,7 +142,7 @@ export class Scheduler<Owner> {
   /** Releases a thread that cannot be started because there was no memory for its arguments. */
   discard(thread: Thread<Owner>): void {
     thread.owner = null;
-    this.vm.stack.unref(this.vm.L, thread.ref);
+    this.release(thread);
     this.vm.collectIfNeeded();
   }
 
@@ -133,7 +153,12 @@ export class Scheduler<Owner> {
     stack.lua.lua_settop(thread.L, 0);
     if (stack.failure?.L === thread.L) stack.failure = null;
     if (this.idle.length < MAX_IDLE_THREADS) this.idle.push(thread);
-    else this.vm.stack.unref(this.vm.L, thread.ref);
+    else this.release(thread);
+  }
+
+  private release(thread: Thread<Owner>): void {
+    this.threads.delete(thread);
+    this.vm.stack.unref(this.vm.L, thread.ref);
   }
 
   /** Runs `fn` now, or as soon as the running callback suspends or finishes. */
@@ -168,6 +193,7 @@ export class Scheduler<Owner> {
     // function.
     if (!thread.waiting) this.counts.waiting++;
     thread.waiting = true;
+    thread.waitingIn = L;
     this.vm.stack.lua.lua_pushlightuserdata(L, WAIT_TOKEN);
     return this.vm.stack.lua.lua_yieldk(L, 1, 0, 0);
   }
@@ -257,11 +283,13 @@ export class Scheduler<Owner> {
       return this.recycle(thread);
     }
     this.counts.errors++;
-    if (status === LUA_BROKEN)
+    if (status === LUA_BROKEN) {
+      this.threads.delete(thread);
       return thread.done(thread, {
         results: 0,
         error: 'the callback was aborted by an internal error; see the previous log entry',
       });
+    }
     const error = this.formatError(thread, status);
     this.unwind(thread);
     if (stopped) this.vm.cpu.resetHook(thread.L);
@@ -347,7 +375,7 @@ export class Scheduler<Owner> {
     });
     if (made) {
       const generation = this.generation;
-      return {
+      const created: Thread<Owner> = {
         L: thread,
         ref,
         owner: null,
@@ -356,11 +384,16 @@ export class Scheduler<Owner> {
         done: NOOP,
         ticket: 0,
         waiting: false,
+        waitingIn: thread,
+        waitRecord: null,
         mayWait: true,
         publishError: null,
         generation,
+        version: '',
         rights: new CallbackRights(),
       };
+      this.threads.add(created);
+      return created;
     }
     stack.lua.lua_settop(L, 0);
     this.vm.collectIfNeeded();

@@ -2,7 +2,7 @@
  * Limits the CPU time that Lua may use without suspending. Lua calls a count hook at regular intervals. After the deadline,
  * every instruction raises an error, so a script cannot keep running by catching the error with pcall. A single
  * instruction can be slow, such as comparing two huge strings, so the hook runs more often when the VM holds more large
- * memory blocks.
+ * memory blocks. The same checks sample the position of a callback that runs for long.
  */
 
 import { invariant } from '../../errors.js';
@@ -27,6 +27,16 @@ const LEVELS = 5;
 const BYTES_PER_CHECK = 200_000_000;
 /** Reading the CPU time is a system call, so the measurement starts only when a callback has run for this long. */
 const UNMEASURED_MS = 1;
+/** Number of samples in a time slice that reaches the limit. */
+const SAMPLES_PER_LIMIT = 100;
+
+/** Receives the samples of long time slices. It must not run Lua code or allocate Lua memory. */
+export interface CpuSampler {
+  /** Attributes `ms` of CPU time to the current position of `L`. The time slice started on the thread `outermost`. */
+  sample(L: number, outermost: number, ms: number): void;
+  /** Ends a time slice that has samples. `ms` is its total CPU time. */
+  finish(ms: number): void;
+}
 
 /** Returns the CPU time of this thread, or that of the process before Node.js 22.19. */
 function cpuTimeMs(): number {
@@ -39,14 +49,19 @@ export class CpuLimit {
   running = 0;
   /** True from when the limit is exceeded until the callback ends. */
   stopping = false;
+  sampler: CpuSampler | null = null;
   /**
    * The first timeout error, with its file and line. Later errors repeat it, so that they do not point to the line of a
    * pcall.
    */
   private reason = '';
-  /** The earliest time at which the callback can reach the limit, and the CPU time at which it does. 0 means unknown. */
+  /** The time of the next CPU measurement, and the CPU time at which the callback reaches the limit. 0 means unknown. */
   private deadline = 0;
   private cpuDeadline = 0;
+  /** The CPU time of the time slice at the latest measurement, and at the latest sample. */
+  private usedMs = 0;
+  private sampledMs = 0;
+  private outermost = 0;
   private largeBytes = 0;
   private entered = 0;
   private period = PERIOD;
@@ -65,14 +80,18 @@ export class CpuLimit {
 
   /** Starts a time slice. The clock is first read when the hook first runs, so short callbacks never read it. */
   begin(L: number): void {
+    // A callback's `done` can start the next callback before `end` is called.
+    if (this.usedMs > 0) this.finishSampling();
     this.deadline = 0;
     this.cpuDeadline = 0;
+    this.outermost = L;
     this.stopping = false;
     this.running = L;
   }
 
   /** Ends the time slice when a callback suspends or finishes. */
   end(): void {
+    if (this.usedMs > 0) this.finishSampling();
     this.running = 0;
     this.stopping = false;
   }
@@ -84,13 +103,13 @@ export class CpuLimit {
 
   /** Called by Lua between instructions of `L`. */
   onHook(L: number): void {
-    if (this.stopping || this.isExpired()) this.stop(L);
+    if (this.stopping || this.sampleAndCheck(L)) this.stop(L);
     else if (this.stack.lua.lua_gethookcount(L) !== this.period) this.resetHook(L);
   }
 
   /** Checks the limit before a potentially slow native call. Throws if the time is up. */
   tick(): void {
-    if (this.stopping || this.isExpired()) {
+    if (this.stopping || this.sampleAndCheck(this.running)) {
       this.markStopping(this.running);
       this.enter(this.running);
       throw new ScriptError(this.text());
@@ -102,7 +121,7 @@ export class CpuLimit {
     this.running = L;
     this.stack.heap()[L + ALLOW_HOOK_OFFSET] = 1;
     // Stopping a callback stops all of its coroutines.
-    if (this.stopping || (++this.entered % SWITCHES_PER_CHECK === 0 && this.isExpired())) this.stopSoon();
+    if (this.stopping || (++this.entered % SWITCHES_PER_CHECK === 0 && this.needsHook())) this.hookSoon();
   }
 
   /**
@@ -110,7 +129,7 @@ export class CpuLimit {
    * the error and retry.
    */
   onRefused(): void {
-    if (this.running !== 0 && (this.stopping || this.isExpired())) this.stopSoon();
+    if (this.running !== 0 && (this.stopping || this.needsHook())) this.hookSoon();
   }
 
   /**
@@ -122,7 +141,7 @@ export class CpuLimit {
     this.largeBytes = Math.max(0, this.largeBytes - before + (newBytes >= LARGE_BLOCK_BYTES ? newBytes : 0));
     this.period = Math.max(MIN_PERIOD, Math.min(PERIOD, Math.floor(BYTES_PER_CHECK / this.largeBytes)));
     if (newBytes <= before || this.running === 0) return;
-    if (this.stopping || this.isExpired()) this.stopSoon();
+    if (this.stopping || this.needsHook()) this.hookSoon();
     else if (this.period < PERIOD) this.resetHook(this.running);
   }
 
@@ -140,14 +159,45 @@ export class CpuLimit {
     const now = performance.now();
     if (this.deadline === 0) this.deadline = now + UNMEASURED_MS;
     if (now < this.deadline) return false;
-    const usedMs = cpuTimeMs();
-    this.cpuDeadline ||= usedMs + this.limitMs;
-    this.deadline = now + Math.max(0, this.cpuDeadline - usedMs);
-    return usedMs >= this.cpuDeadline;
+    const cpuMs = cpuTimeMs();
+    if (this.cpuDeadline === 0) this.cpuDeadline = cpuMs + this.limitMs;
+    else this.usedMs = this.sliceMs(cpuMs);
+    const intervalMs = Math.max(UNMEASURED_MS, this.limitMs / SAMPLES_PER_LIMIT);
+    this.deadline = now + Math.max(0, Math.min(intervalMs, this.cpuDeadline - cpuMs));
+    return cpuMs >= this.cpuDeadline;
   }
 
-  /** Makes the running thread's next instruction raise an error. */
-  private stopSoon(): void {
+  /** Converts a reading of the CPU time to the time that the slice has used. */
+  private sliceMs(cpuMs: number): number {
+    return this.limitMs - (this.cpuDeadline - cpuMs);
+  }
+
+  /** Takes a sample if one is due, and returns true if the time is up. */
+  private sampleAndCheck(L: number): boolean {
+    const isExpired = this.isExpired();
+    if (this.usedMs > this.sampledMs) {
+      this.sampler?.sample(L, this.outermost, this.usedMs - this.sampledMs);
+      this.sampledMs = this.usedMs;
+    }
+    return isExpired;
+  }
+
+  /**
+   * Returns true if the time is up or a sample is due. The hook must take that sample, because a call stack cannot be
+   * read during an allocation, which may be moving it.
+   */
+  private needsHook(): boolean {
+    return this.isExpired() || this.usedMs > this.sampledMs;
+  }
+
+  private finishSampling(): void {
+    this.usedMs = 0;
+    this.sampledMs = 0;
+    this.sampler?.finish(this.sliceMs(cpuTimeMs()));
+  }
+
+  /** Runs the hook before the running thread's next instruction. */
+  private hookSoon(): void {
     this.stack.lua.lua_sethook(this.running, this.hook, MASK_COUNT, 1);
   }
 

@@ -1,7 +1,10 @@
 /** The console's reports of Lua scripts. Set SCREENSHOTS to a directory to save the pages. */
+import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import t from 'tap';
+import { WebSocket } from 'ws';
 import { post, startNode } from '../../node/cluster.js';
+import { until } from '../../support/until.js';
 import { browserPath, startBrowser } from './browser.js';
 
 const APP = `require("deadlines")("deadlines:orders", function() return nil, "the order service is down" end)
@@ -62,5 +65,48 @@ t.test(
     t.equal(await page.locator('#lua details table:visible').count(), 0);
     await page.getByText('lua/entry.centrifuge.lua').click();
     t.equal(await page.locator('#lua details table:visible').count(), 1);
+  },
+);
+
+const STUCK = `function on_call()
+  while true do end
+end
+function on_message()
+  mix.websocket():wait_context_value("never")
+end`;
+
+t.test(
+  'Console: shows slow lines and the suspended callbacks of a replaced version',
+  { skip: !browserPath && 'Chromium is not installed' },
+  async (t) => {
+    const entry = `${t.testdir({ '<b>app.lua': STUCK })}/<b>app.lua`;
+    const node = await startNode('node-1', {
+      lua: { reloadSeconds: 0.1, cpuLimitMs: 200 },
+      servers: [{ port: 0, bind: '127.0.0.1', entry }],
+    });
+    t.teardown(() => node.close());
+    const status = async () => JSON.parse(await post(node, '/v2/scripts.list', {})).scripts[0];
+    const client = new WebSocket(`ws://${node.addresses.clients[0]}`);
+    t.teardown(() => client.terminate());
+    await once(client, 'open');
+    client.send('wait');
+    await until(async () => (await status()).waiting === 1);
+    writeFileSync(entry, `${STUCK} -- changed`);
+    await until(async () => (await status()).reloads === 1);
+    await post(node, '/v2/scripts.call', { method: 'spin' });
+
+    const browser = await startBrowser();
+    t.teardown(() => browser.close());
+    const page = await browser.newPage();
+    await page.goto(`http://${node.addresses.api}/#lua`);
+    const row = (title: string) => page.locator(`#lua h3:text("${title}") + .frame tbody tr`).innerText();
+    t.match(await row('Slowest lines'), /^<b>app\.lua:2\s+on_call\s+node-1\s+\w{8}\s+\d+ ms/);
+    t.match(await row('Oldest suspended'), /^<b>app\.lua:5\s+on_message\s+node-1\s+\w{8}\s+replaced\s+\d+ s\s+1/);
+    for (const width of [1440, 360]) {
+      await page.setViewportSize({ width, height: 900 });
+      t.equal(await page.evaluate('document.documentElement.scrollWidth'), width, `the page fits in ${width} pixels`);
+      if (process.env.SCREENSHOTS)
+        await page.screenshot({ path: `${process.env.SCREENSHOTS}/callbacks-${width}.png`, fullPage: true });
+    }
   },
 );
