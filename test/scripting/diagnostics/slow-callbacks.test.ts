@@ -81,7 +81,7 @@ const CASES: Record<string, string> = {
   'a pattern': 'string.find(("a"):rep(1500), ".-b")',
   'code from load': 'load("for i = 1, 200000 do end")()',
   'a coroutine': 'coroutine.wrap(table.move)({}, 1, 40000, 2)',
-  'calls that allocate large blocks': 'for i = 1, 150 do local text = ("a"):rep(70000) end',
+  'calls that allocate large blocks': 'local large = ("a"):rep(70000) for i = 1, 150 do local text = large .. i end',
   'a bundled module': 'for i = 1, 15000 do jsonrpc.encode_table(i) end',
   'a callback that the limit stops': 'while true do end',
 };
@@ -109,6 +109,22 @@ t.test("Slow callbacks: the user's module is named, although a bundled one has t
   t.strictSame(lines(), ['prettyprint.lua:2']);
 });
 
+t.test('Slow callbacks: a nested hook without a line of its own belongs to the line that caused it', async (t) => {
+  const { run, connect, host, script, lines } = await load(
+    t,
+    `protocol_encode = load("for i = 1, 200000 do end")
+    function on_message() mix.mesh.publish("a", "b") end`,
+  );
+  const recipient = connect();
+  const publish = host.publish.bind(host);
+  host.publish = (...args) => {
+    script.encode(recipient, Buffer.from('b'));
+    return publish(...args);
+  };
+  run('');
+  t.strictSame(lines(), ['entry.lua:2']);
+});
+
 t.test('Slow callbacks: queued callbacks that run back to back are measured separately', async (t) => {
   const { connect, sendText, host, slowest } = await load(
     t,
@@ -130,7 +146,7 @@ t.test('Slow callbacks: the list and the log are limited, and the running versio
   const { run, write, script, slowest, logged } = await load(t, `function on_message(msg)\n${branches.join('\n')} end`);
   for (const i of branches.keys()) run(String(i));
   t.equal(logged().length, 10);
-  write('entry.lua', `for i = 1, 200000 do end ${SPIN}`);
+  write('entry.lua', `for i = 1, 500000 do end ${SPIN}`);
   script.reload();
   run('120');
   t.equal(slowest().length, 10);
