@@ -36,7 +36,7 @@ local function run_next(channel, handler)
   if err == nil then
     local again = type(result) == "table" and result.again or nil
     if again then check_seconds(again, "again") end
-    err = host.finish(again)
+    err = host.finish(again, result)
   end
   if err == nil then return end
   error(("the deadline %s of %s failed%s: %s"):format(name, channel, is_last and "" or " and will be retried", tostring(err)), 0)

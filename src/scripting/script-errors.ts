@@ -31,8 +31,8 @@ export class ScriptErrors {
   private readonly lines: TokenBucket;
   /** Warnings have their own limit, so that they cannot displace errors. */
   private readonly warnings: TokenBucket;
-  /** The time of the last warning about invalid UTF-8, by location in the script. */
-  private readonly invalidUtf8At = new Map<string, number>();
+  /** The time of the last warning about each problem that is logged at most once per minute. */
+  private readonly warnedAt = new Map<string, number>();
   private notLogged = 0;
 
   constructor(
@@ -59,15 +59,26 @@ export class ScriptErrors {
     if (this.warnings.take(this.now()) === 0) this.host.log.warn('script warning', { callback, client, error });
   }
 
+  /** Works like `warn`, but at most once per minute for each callback and `subject`. */
+  warnOccasionally(callback: string, subject: string, describe: () => string, client: string | undefined): void {
+    if (this.mayRepeat(`${callback} ${subject}`))
+      this.host.log.warn('script warning', { callback, client, error: describe() });
+  }
+
   /** Logs that a call at `location` has failed because of invalid UTF-8, at most once per minute for each location. */
   warnOfInvalidUtf8(location: string): void {
-    const now = this.now();
-    const last = this.invalidUtf8At.get(location);
-    if ((last !== undefined && now - last < REPEAT_MS) || this.warnings.take(now) > 0) return;
-    setBounded(this.invalidUtf8At, location, now, LOG_BURST);
+    if (!this.mayRepeat(location)) return;
     this.host.log.warn(
       `${location || 'a script'}: a string is not valid UTF-8, so the call returned an error; save scripts as UTF-8, convert text from other sources, and send other data with the type "binary"`,
     );
+  }
+
+  private mayRepeat(problem: string): boolean {
+    const now = this.now();
+    const last = this.warnedAt.get(problem);
+    if ((last !== undefined && now - last < REPEAT_MS) || this.warnings.take(now) > 0) return false;
+    setBounded(this.warnedAt, problem, now, LOG_BURST);
+    return true;
   }
 
   private remember(callback: string, error: string): void {

@@ -25,6 +25,7 @@ import { CallbackQueue } from './callback-queue.js';
 import { type HandshakeDecision, pushUpgrade, REJECTED_BY_ERROR, readDecision } from './handshake.js';
 import { type HookCall, HookResultReader, pushHookCall } from './hook-call.js';
 import { OutboundHooks } from './outbound-hooks.js';
+import { warnOfIgnoredFields } from './result-fields.js';
 import { checkResults, type ResultUse } from './returned-values.js';
 import type { Outcome, Scheduler, Thread } from './scheduler.js';
 
@@ -511,8 +512,14 @@ export class Callbacks {
 
   /** Logs a callback's error, or a problem with its results. A returned failure becomes the outcome's error. */
   review(finished: FinishedCallback, outcome: Outcome, use: ResultUse): Outcome {
-    const { name, owner } = finished;
-    const problem = checkResults(this.deps.vm.stack, finished, outcome.results, use);
+    const { name, owner, L } = finished;
+    const { stack } = this.deps.vm;
+    // dispatch.lua replaces a table from on_sse with `true`, and has it reviewed separately.
+    if (outcome.results > 0 && (use === 'decision' || use === 'handshake' || name === 'on_sse')) {
+      const at = stack.getTop(L) - outcome.results + 1;
+      warnOfIgnoredFields({ stack, L, at }, this.deps.errors, name, owner?.connection.id);
+    }
+    const problem = checkResults(stack, finished, outcome.results, use);
     if (problem?.isFailure === false) this.deps.errors.warn(name, problem.text, owner?.connection.id);
     const reviewed = problem?.isFailure ? { results: 0, error: problem.text } : outcome;
     if (reviewed.error !== null) this.report(finished, reviewed.error);

@@ -1,5 +1,7 @@
 /** `mix.deadlines`: the host functions behind lua/deadlines.lua, and the status of a script's deadlines. */
+
 import { notAMap, validateMapKey } from '../../core/message/map.js';
+import { warnOfIgnoredFields } from '../callbacks/result-fields.js';
 import type { Scheduler } from '../callbacks/scheduler.js';
 import type { ConnectionState } from '../connections/connection-state.js';
 import type { ScriptHost } from '../host.js';
@@ -249,11 +251,12 @@ export class Deadlines {
       },
       /** publish_error() returns the error of the handler's last failed `mix.mesh.publish_nowait`. */
       'mix.deadlines.publish_error': (L) => stack.pushTextOrNil(L, this.scheduler.running?.publishError ?? null),
-      /** finish([again]) removes or repeats the deadline, and returns an error or nil. */
+      /** finish([again [, result]]) removes or repeats the deadline, and returns an error or nil. */
       'mix.deadlines.finish': (L) => {
         const again = stack.optNumber(L, 1);
         const attempt = this.current();
         if (attempt === undefined) throw new ScriptError('this callback has not claimed a deadline');
+        warnOfIgnoredFields({ stack, L, at: 2 }, this.errors, CALLBACK, undefined);
         return wait(L, (resume) =>
           this.finish(attempt, again, (problem) => resume((L) => stack.pushTextOrNil(L, problem))),
         );

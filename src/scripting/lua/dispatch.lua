@@ -63,6 +63,7 @@ local function events(client_id, headers, server, channels)
   if accepted then accepted, status, body = env.on_sse(client_id, request) end
   -- A string or a number accepts the client too, but may be the result of a failed publish, which the host logs.
   if type(accepted) == "string" or type(accepted) == "number" then return accepted, status, body end
+  if type(accepted) == "table" then host.review("on_sse", accepted) end
   if accepted then return true end
   if accepted == nil and status ~= nil and type(status) ~= "number" then return nil, status end
   return false, status, body
