@@ -24,6 +24,7 @@ import { http } from './network/http.js';
 import { redis } from './network/redis.js';
 import { os } from './os.js';
 import { server } from './server.js';
+import { warnOfSurplusArguments } from './surplus-arguments.js';
 
 /** Creates a module that consists only of a file in ../lua. */
 export const luaModule =
@@ -38,7 +39,7 @@ export function library(
   running: () => (ReturnType<RunningCallback> & CacheCallback) | null,
 ): ModuleFactory[] {
   const writer = withoutRepeatedWrites(host, deadlines.current);
-  return [
+  const modules: ModuleFactory[] = [
     luaModule('lua51'),
     io,
     ...(options.dialect === 'connmix' ? [luaModule('connmix')] : []),
@@ -66,4 +67,8 @@ export function library(
     deadlines.module,
     changes(host, scriptAccess.listener, deadlines.current),
   ];
+  return modules.map((make) => (vm) => {
+    const module = make(vm);
+    return { ...module, functions: warnOfSurplusArguments(vm, module.functions ?? {}) };
+  });
 }

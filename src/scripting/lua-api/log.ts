@@ -7,13 +7,19 @@ const LEVELS: readonly (keyof Log)[] = ['debug', 'info', 'warn', 'error'];
 /** Longer log lines are truncated before they are copied out of the VM. */
 const MAX_LINE_BYTES = 8192;
 
-/** Converts any Lua value to a log line. */
-function toLogLine(stack: Stack, L: number, at: number): string {
-  const pointer = stack.lua.luaL_tolstring(L, at, 0);
-  const length = stack.rawLength(L, -1);
-  const text = stack.decode(pointer, Math.min(length, MAX_LINE_BYTES));
-  stack.setTop(L, -2);
-  return length > MAX_LINE_BYTES ? `${text}…` : text;
+/** Converts the arguments from index `first` on to one log line, without separators. */
+function toLogLine(stack: Stack, L: number, first: number): string {
+  const last = stack.getTop(L);
+  let text = '';
+  let remaining = MAX_LINE_BYTES;
+  for (let at = first; at <= last && remaining >= 0; at++) {
+    const pointer = stack.lua.luaL_tolstring(L, at, 0);
+    const length = stack.rawLength(L, -1);
+    text += stack.decode(pointer, Math.min(length, remaining));
+    stack.setTop(L, -2);
+    remaining -= length;
+  }
+  return remaining < 0 ? `${text}…` : text;
 }
 
 export const log: ModuleFactory = ({ stack, log, where }) => ({

@@ -90,6 +90,11 @@ export class Options {
     return `${this.where}: unknown option "${name}"; ${near ? `did you mean "${near}"?` : `known: ${known.join(', ')}`}`;
   }
 
+  /** Works like `unknown` for the table in the option `key`. */
+  unknownIn(key: string, known: readonly string[]): string | null {
+    return this.read(key, (at) => new Options(this.stack, this.L, at, `${this.where}: ${key}`).unknown(known)) ?? null;
+  }
+
   /** Reads a string or number as latin1 text. */
   text(key: string): string | undefined {
     return this.read(key, (at) => this.textAt(at, key, 'a string'));

@@ -1,8 +1,10 @@
 /** `mix.timer`. A timer belongs to the script version that created it and is canceled when that version is replaced. */
+
 import { setLongTimeout } from '../../runtime/timers.js';
 import type { ConnectionState } from '../connections/connection-state.js';
 import { ScriptError, type Stack } from '../vm/stack.js';
 import type { ModuleFactory } from './module.js';
+import { warnOfSurplusArguments } from './surplus-arguments.js';
 
 /** Maximum number of active timers per script. */
 const MAX_TIMERS = 10_000;
@@ -61,15 +63,15 @@ export class Timers {
     return this.timers.size;
   }
 
-  readonly module: ModuleFactory = () => ({
-    functions: {
+  readonly module: ModuleFactory = (vm) => ({
+    functions: warnOfSurplusArguments(vm, {
       'mix.timer.after': (L) => this.set(L, false),
       'mix.timer.every': (L) => this.set(L, true),
       'mix.timer.cancel': (L) => {
         this.stack.pushBoolean(L, this.cancel(this.stack.checkNumber(L, 1)) ? 1 : 0);
         return 1;
       },
-    },
+    }),
   });
 
   /** Cancels all timers of a script version. */

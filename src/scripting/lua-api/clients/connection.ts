@@ -2,6 +2,7 @@
  * The methods of `conn`, and the functions that return a connection: `mix.connection`, `mix.websocket` and
  * `mix.socket.tcp`. The methods are registered once per VM, so connection objects survive a reload.
  */
+
 import type { ClientAccess } from '../../../access/client-access.js';
 import type { ConnectionState, Connections } from '../../connections/connection-state.js';
 import type { ScriptLogins } from '../../connections/script-logins.js';
@@ -9,6 +10,7 @@ import type { ScriptHost } from '../../host.js';
 import { ScriptError, type Stack } from '../../vm/stack.js';
 import { presenceMethods } from '../cluster/presence.js';
 import type { HostFunction, ModuleFactory, ModuleHost } from '../module.js';
+import { warnOfSurplusArguments } from '../surplus-arguments.js';
 import { acceptsText, isText, NOT_UTF8 } from '../utf8.js';
 import { subscriptionMethods } from './subscription.js';
 
@@ -59,7 +61,7 @@ export function connectionMethods(
   logins: ScriptLogins,
 ): Record<string, HostFunction> {
   const { stack } = module;
-  return {
+  const methods: Record<string, HostFunction> = {
     client_id(L) {
       connections.pushId(L);
       return 1;
@@ -117,6 +119,7 @@ export function connectionMethods(
       return 0;
     },
   };
+  return warnOfSurplusArguments(module, methods, 'conn:');
 }
 
 /**
