@@ -51,6 +51,65 @@
 ---@field granted? boolean
 ---@field subscribed? boolean
 
+---The table that `on_handshake` can return.
+---@class lumesh.OnHandshakeResult
+---@field protocol? string One of the subprotocols that the client offered.
+---@field [string] lumesh.UnknownField
+
+---@class lumesh.OverrideValue
+---@field value? boolean
+---@field [string] lumesh.UnknownField
+
+---@class lumesh.Override
+---@field presence? lumesh.OverrideValue
+---@field join_leave? lumesh.OverrideValue
+---@field force_push_join_leave? lumesh.OverrideValue
+---@field force_recovery? lumesh.OverrideValue
+---@field force_positioning? lumesh.OverrideValue
+---@field [string] lumesh.UnknownField
+
+---The options of a subscription in the `channels` that `on_connect` returns.
+---@class lumesh.ChannelGrant
+---@field info? any Visible to other clients.
+---@field b64info? string Binary `info` in base64.
+---@field data? any Sent only to this client.
+---@field b64data? string Binary `data` in base64.
+---@field expire_at? number The Unix time in seconds at which the subscription expires, or 0 for never.
+---@field exp? number Another name for `expire_at`.
+---@field override? lumesh.Override
+---@field [string] lumesh.UnknownField
+
+---The table that `on_connect` of a Centrifugo listener can return.
+---@class lumesh.OnConnectResult
+---@field user? string|integer|false Logs the client in as this user.
+---@field info? any Visible to other clients.
+---@field data? any Sent only to this client.
+---@field expire_at? number|false The Unix time in seconds at which the connection expires, or 0 for never.
+---@field channels? string[]|table<string, lumesh.ChannelGrant|true> Server-side subscriptions.
+---@field [string] lumesh.UnknownField
+
+---The table that `on_subscribe` can return.
+---@class lumesh.OnSubscribeResult
+---@field info? any Visible to other clients.
+---@field data? any Sent only to this client.
+---@field expire_at? number|false The Unix time in seconds at which the subscription expires, or 0 for never.
+---@field override? lumesh.Override
+---@field [string] lumesh.UnknownField
+
+---The table that `on_publish` of a Centrifugo listener can return.
+---@class lumesh.OnPublishResult
+---@field data? any Replaces the client's payload.
+---@field tags? table<string, string>|string
+---@field skip_history? boolean
+---@field idempotency_key? string|integer|false
+---@field [string] lumesh.UnknownField
+
+---The table that `on_refresh` and `on_sub_refresh` can return.
+---@class lumesh.OnRefreshResult
+---@field expire_at? number|false The Unix time in seconds at which the connection or subscription expires, or 0 for never.
+---@field info? any Visible to other clients.
+---@field [string] lumesh.UnknownField
+
 ---A backend's call of the API method `scripts.call`.
 ---@class lumesh.CallRequest
 ---@field method string
@@ -61,7 +120,8 @@
 ---@type fun(request: lumesh.CallRequest): ...
 on_call = nil
 
----Runs when a WebSocket client requests an upgrade. Return nothing to accept it, or `false, status, body` to reject it.
+---Runs when a WebSocket client requests an upgrade. Return nothing or a `lumesh.OnHandshakeResult` to accept it, or
+---`false, status, body` to reject it.
 ---@type fun(client_id: string, headers: table<string, string?>, server: lumesh.Upgrade): ...
 on_handshake = nil
 
@@ -78,7 +138,8 @@ on_message = nil
 on_close = nil
 
 ---Formats a message for the clients that subscribed with `positions = true`. It cannot yield.
----A Centrifugo listener instead calls `on_publish(request)` to authorize a client's publish.
+---A Centrifugo listener instead calls `on_publish(request)` to authorize a client's publish, which can return a
+---`lumesh.OnPublishResult`.
 ---@type fun(channel: string|lumesh.CentrifugoRequest, message: lumesh.Message): ...
 on_publish = nil
 
@@ -98,7 +159,8 @@ on_presence = nil
 ---@type fun(channel: string, event: lumesh.OccupancyEvent): ...
 on_occupancy = nil
 
----Runs when a TCP or Centrifugo client connects. Only a Centrifugo listener passes `request`.
+---Runs when a TCP or Centrifugo client connects. Only a Centrifugo listener passes `request`, and reads a returned
+---`lumesh.OnConnectResult`.
 ---@type fun(client_id: string, request: lumesh.CentrifugoRequest): ...
 on_connect = nil
 
@@ -114,7 +176,7 @@ protocol_decode = nil
 ---@type fun(data: string): string?
 protocol_encode = nil
 
----Authorizes a Centrifugo subscription. Return `false, code, reason` to deny it.
+---Authorizes a Centrifugo subscription. Return nothing or a `lumesh.OnSubscribeResult` to allow it, or `false, code, reason` to deny it.
 ---@type fun(request: lumesh.CentrifugoRequest): ...
 on_subscribe = nil
 
@@ -122,11 +184,11 @@ on_subscribe = nil
 ---@type fun(request: lumesh.CentrifugoRequest): ...
 on_rpc = nil
 
----Extends a Centrifugo connection. Return a table with `expire_at`.
+---Extends a Centrifugo connection. Return a `lumesh.OnRefreshResult` with `expire_at`.
 ---@type fun(request: lumesh.CentrifugoRequest): ...
 on_refresh = nil
 
----Extends a Centrifugo subscription. Return a table with `expire_at`.
+---Extends a Centrifugo subscription. Return a `lumesh.OnRefreshResult` with `expire_at`.
 ---@type fun(request: lumesh.CentrifugoRequest): ...
 on_sub_refresh = nil
 

@@ -1,6 +1,10 @@
 ---@meta deadlines
 -- Lua Language Server annotations for the bundled module of deadlines that survive reloads and node failures.
 
+---@class lumesh.DeadlineResult
+---@field again? number Repeats the deadline after this number of seconds.
+---@field [string] lumesh.UnknownField
+
 ---@class lumesh.Deadlines
 local deadlines = {}
 
@@ -9,7 +13,7 @@ local deadlines = {}
 ---@param name string
 ---@param seconds number
 ---@param data? any
----@param options? { only?: "new"|"exists"|"waiting" }
+---@param options? { only?: "new"|"exists"|"waiting", version?: integer, version_epoch?: string, if_unchanged_since?: string, idempotency_key?: string, as_client?: boolean, [string]: lumesh.UnknownField }
 ---@return { applied: boolean, started: boolean, reason: string? }? result
 ---@return string? err
 ---@return string? code
@@ -37,6 +41,6 @@ function deadlines.cancel(name) end
 ---Runs the handler for the due deadlines of a map. Call it at the top level of the script.
 ---@param channel string
 ---@param handler fun(name: string, data: any, key: string): ...
----@param options? { concurrency?: integer, attempt_seconds?: number }
+---@param options? { concurrency?: integer, attempt_seconds?: number, [string]: lumesh.UnknownField }
 ---@return lumesh.Deadlines
 return function(channel, handler, options) end

@@ -40,6 +40,10 @@ local redis = {}
 
 ---@class lumesh.LogLevel
 
+---No value has this type. A table type gives it to all names that it does not list, so that a misspelled name is reported.
+---@class lumesh.UnknownField
+---@field private check_the_spelling true
+
 ---@class lumesh.SubscribeOptions
 ---@field since? string Replay the messages after this position first. "-20" replays the last 20.
 ---@field positions? boolean Format messages with `on_publish`.
@@ -51,6 +55,7 @@ local redis = {}
 ---@field badge? boolean Count the consumer's unread messages, and call `on_consumer_event` when their number changes.
 ---@field acks? boolean Call `on_consumer_event` when the shared consumer's position advances.
 ---@field map? boolean Subscribe to a map: send its state, and then its changes, through `on_publish`.
+---@field [string] lumesh.UnknownField
 
 ---@class lumesh.SubscribeResult
 ---@field position? string Live messages start after this position.
@@ -72,6 +77,7 @@ local redis = {}
 ---@field exclude? string The client ID of a connection that does not receive the message.
 ---@field traceparent? string W3C trace context.
 ---@field as_client? boolean Names the current connection as the `sender` of the message.
+---@field [string] lumesh.UnknownField
 
 ---@class lumesh.Message
 ---@field data string
@@ -107,7 +113,8 @@ local redis = {}
 ---@field cookies? table<string, string>
 ---@field body? string
 ---@field timeout? number|string Seconds, or a duration such as "500ms". The default is 10 seconds.
----@field auth? { username?: string, password?: string, user?: string, pass?: string }
+---@field auth? { username?: string, password?: string, user?: string, pass?: string, [string]: lumesh.UnknownField }
+---@field [string] lumesh.UnknownField
 
 ---@class lumesh.HttpResponse
 ---@field status_code integer
@@ -135,6 +142,7 @@ local redis = {}
 ---@field audience? string|string[]
 ---@field algorithms? string[]
 ---@field clock_tolerance? number Allowed clock skew in seconds.
+---@field [string] lumesh.UnknownField
 
 ---Returns the connection of a client on this node and this listener. Without an argument, it returns the connection of the current
 ---callback, for any protocol.
@@ -177,7 +185,7 @@ function conn:claims() end
 
 ---Sets the client's identity on presence channels, including those that it has already joined. `user` has the same effect as
 ---`conn:set_user`, and is unchanged if you omit it. `info` is any JSON value of up to 1 KB, and is cleared if you omit it.
----@param identity { user?: string, info?: any }
+---@param identity { user?: string, info?: any, [string]: lumesh.UnknownField }
 ---@return string? err
 function conn:set_presence(identity) end
 
@@ -218,7 +226,7 @@ function conn:subscribe(channel, ...) end
 ---Acknowledges all messages up to a position for the consumer with which the client has subscribed. Yields.
 ---@param channel string
 ---@param position string
----@param options? { read_ahead?: boolean }
+---@param options? { read_ahead?: boolean, [string]: lumesh.UnknownField }
 ---@return string? err
 ---@return string? code
 function conn:ack(channel, position, options) end
@@ -298,7 +306,7 @@ function mix.mesh.send(client_id, data, type) end
 ---Reads the stored messages of a channel. The options `limit`, `since`, `before` and `reverse` work as in the history API. The result has the
 ---fields `messages`, `position`, `recovered` and `reason`. Each message has `data`, `type` and `position`. Yields.
 ---@param channel string
----@param options? { limit?: integer, since?: string, before?: string, reverse?: boolean }
+---@param options? { limit?: integer, since?: string, before?: string, reverse?: boolean, json?: boolean, [string]: lumesh.UnknownField }
 ---@overload fun(channel: string, options: { json: true, limit?: integer, since?: string, before?: string, reverse?: boolean }): string?, string?, string?
 ---@return lumesh.History? history
 ---@return string? err
@@ -310,7 +318,7 @@ function mix.mesh.history(channel, options) end
 ---@param key string
 ---@param data string
 ---@param type? lumesh.MessageType
----@param options? { only?: "new"|"exists", version?: integer, version_epoch?: string, if_unchanged_since?: string, idempotency_key?: string, as_client?: boolean }
+---@param options? { only?: "new"|"exists", version?: integer, version_epoch?: string, if_unchanged_since?: string, idempotency_key?: string, as_client?: boolean, [string]: lumesh.UnknownField }
 ---@return lumesh.MapWriteResult? result
 ---@return string? err
 ---@return string? code
@@ -320,7 +328,7 @@ function mix.map.set(channel, key, data, type, options) end
 ---Removes a key from a map. Yields.
 ---@param channel string
 ---@param key string
----@param options? { if_unchanged_since?: string, idempotency_key?: string, as_client?: boolean }
+---@param options? { if_unchanged_since?: string, idempotency_key?: string, as_client?: boolean, [string]: lumesh.UnknownField }
 ---@return lumesh.MapWriteResult? result
 ---@return string? err
 ---@return string? code
@@ -340,7 +348,7 @@ function mix.map.update(channel, key, fn) end
 
 ---Removes all keys from a map. Yields.
 ---@param channel string
----@param options? { idempotency_key?: string }
+---@param options? { idempotency_key?: string, [string]: lumesh.UnknownField }
 ---@return lumesh.MapWriteResult? result
 ---@return string? err
 ---@return string? code
@@ -349,7 +357,7 @@ function mix.map.clear(channel, options) end
 
 ---Reads a whole map, or one of its keys. Yields.
 ---@param channel string
----@param options? { key?: string }
+---@param options? { key?: string, [string]: lumesh.UnknownField }
 ---@return { position: string, entries: { key: string, data: string, type: lumesh.MessageType }[] }? map
 ---@return string? err
 ---@return string? code
@@ -358,7 +366,7 @@ function mix.map.get(channel, options) end
 ---Lists the members of a channel. The option `limit` and the result fields `members`, `clients`, `users` and `complete` work as in
 ---the presence API. Yields.
 ---@param channel string
----@param options? { limit?: integer }
+---@param options? { limit?: integer, json?: boolean, [string]: lumesh.UnknownField }
 ---@overload fun(channel: string, options: { json: true, limit?: integer }): string?, string?, string?
 ---@return lumesh.Presence? presence
 ---@return string? err
@@ -443,11 +451,12 @@ function mix.timer.every(seconds, fn) end
 ---@return boolean canceled
 function mix.timer.cancel(id) end
 
----Writes a line to the node's log if the level is enabled, and returns `true`.
+---Writes a line to the node's log if the level is enabled, and returns `true`. Further arguments are appended without a separator.
 ---@param level lumesh.LogLevel
 ---@param message any
+---@param ... any
 ---@return boolean ok
-function mix.log(level, message) end
+function mix.log(level, message, ...) end
 
 ---The log level for debugging output.
 ---@type lumesh.LogLevel
