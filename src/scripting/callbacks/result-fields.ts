@@ -31,7 +31,7 @@ const CHANNEL = table({
 const REFRESH = table({ expire_at: 'number', info: 'any' });
 
 /** The fields that the node reads, by callback. `on_connect` and `on_publish` are those of a Centrifugo listener. */
-export const RESULT_SHAPES: ReadonlyMap<string, Shape> = new Map([
+const RESULT_SHAPES: ReadonlyMap<string, Shape> = new Map([
   ['on_handshake', table({ protocol: 'any' })],
   ['on_sse', table({})],
   ['on_connect', table({ user: 'any', info: 'any', data: 'any', expire_at: 'number', channels: { each: CHANNEL } })],

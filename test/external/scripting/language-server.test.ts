@@ -24,6 +24,7 @@ const CASES: readonly (readonly [code: string, valid: string, misspelled: string
   ['mix.connection():set_presence({ NAME = "ann" })', 'user', 'usr'],
   ['require("access").enforce({ NAME = "script" })', 'login', 'logn'],
   ['require("deadlines")("a", print, { NAME = 1 })', 'concurrency', 'concurency'],
+  ['function on_subscribe() return { NAME = 1 } --[[@as lumesh.OnSubscribeResult]] end', 'expire_at', 'expires_at'],
   [typed('OnHandshakeResult', '{ NAME = "mqtt" }'), 'protocol', 'protocl'],
   [typed('OnConnectResult', '{ NAME = { "a" }, info = { any = 1 } }'), 'channels', 'channel'],
   [typed('OnConnectResult', '{ channels = { a = { NAME = 1 } } }'), 'expire_at', 'expires_at'],
