@@ -251,6 +251,7 @@ export class Callbacks {
     if (!hook.concurrent) state.busy = true;
     const after: OnFinished = (finished, { results, error }) => {
       let values = error === null ? this.hookResults.read(finished.L, results, hook) : null;
+      if (Array.isArray(values) && this.hookResults.needsFieldCheck) this.checkFields(finished, results);
       if (hook.name === 'on_connect' && Array.isArray(values))
         values = this.deps.guard.connectProblem(state, values[0]) ?? values;
       if (typeof values === 'string') this.report(finished, values);
@@ -512,18 +513,21 @@ export class Callbacks {
 
   /** Logs a callback's error, or a problem with its results. A returned failure becomes the outcome's error. */
   review(finished: FinishedCallback, outcome: Outcome, use: ResultUse): Outcome {
-    const { name, owner, L } = finished;
-    const { stack } = this.deps.vm;
+    const { name, owner } = finished;
     // dispatch.lua replaces a table from on_sse with `true`, and has it reviewed separately.
-    if (outcome.results > 0 && (use === 'decision' || use === 'handshake' || name === 'on_sse')) {
-      const at = stack.getTop(L) - outcome.results + 1;
-      warnOfIgnoredFields({ stack, L, at }, this.deps.errors, name, owner?.connection.id);
-    }
-    const problem = checkResults(stack, finished, outcome.results, use);
+    if (use === 'handshake' || name === 'on_sse') this.checkFields(finished, outcome.results);
+    const problem = checkResults(this.deps.vm.stack, finished, outcome.results, use);
     if (problem?.isFailure === false) this.deps.errors.warn(name, problem.text, owner?.connection.id);
     const reviewed = problem?.isFailure ? { results: 0, error: problem.text } : outcome;
     if (reviewed.error !== null) this.report(finished, reviewed.error);
     return reviewed;
+  }
+
+  private checkFields({ name, owner, L }: FinishedCallback, results: number): void {
+    if (results === 0) return;
+    const { vm, errors } = this.deps;
+    const at = vm.stack.getTop(L) - results + 1;
+    warnOfIgnoredFields({ stack: vm.stack, L, at }, errors, name, owner?.connection.id);
   }
 
   private report({ owner, name }: Pick<FinishedCallback, 'owner' | 'name'>, error: string): void {

@@ -8,6 +8,7 @@ import { JsonEncoder } from '../lua-api/data/json-encode.js';
 import { LUA_TYPE, type Stack } from '../vm/stack.js';
 import { pushJson } from '../vm/values.js';
 import { pushHeaders } from './handshake.js';
+import { isPlainField } from './result-fields.js';
 
 export interface HookCall {
   /** The name of a global function that the script defines. */
@@ -48,6 +49,8 @@ export function pushHookCall(stack: Stack, L: number, { name, args, headers }: H
 }
 
 export class HookResultReader {
+  /** True if the last result may have ignored fields. Most results have none, and need not be traversed again. */
+  needsFieldCheck = false;
   private readonly encoder: JsonEncoder;
 
   constructor(private readonly stack: Stack) {
@@ -58,10 +61,11 @@ export class HookResultReader {
   read(L: number, results: number, { name, rawResult = false }: HookCall): HookResult[] | string {
     const first = this.stack.getTop(L) - results + 1;
     const values: HookResult[] = [];
+    this.needsFieldCheck = false;
     try {
       for (let at = first; at < first + results; at++) {
         const isTable = this.stack.type(L, at) === LUA_TYPE.table;
-        values.push(isTable && !rawResult ? this.fields(L, at) : this.plain(L, at));
+        values.push(isTable && !rawResult ? this.fields(L, at, name) : this.plain(L, at));
       }
       return values;
     } catch (problem) {
@@ -88,14 +92,16 @@ export class HookResultReader {
     return Buffer.from(this.encoder.out.subarray(0, this.encoder.length));
   }
 
-  private fields(L: number, at: number): ReadonlyMap<string, PlainValue> {
+  private fields(L: number, at: number, callback: string): ReadonlyMap<string, PlainValue> {
     const { stack } = this;
     const found = new Map<string, PlainValue>();
     stack.checkStack(L, 4);
     stack.pushNil(L);
     while (stack.next(L, at) !== 0) {
       const top = stack.getTop(L);
-      if (stack.type(L, top - 1) === LUA_TYPE.string) found.set(stack.checkText(L, top - 1), this.plain(L, top));
+      const name = stack.type(L, top - 1) === LUA_TYPE.string ? stack.checkText(L, top - 1) : null;
+      if (name !== null) found.set(name, this.plain(L, top));
+      this.needsFieldCheck ||= name === null || !isPlainField(callback, name, stack.type(L, top));
       stack.setTop(L, top - 1);
     }
     return found;

@@ -52,6 +52,13 @@ interface IgnoredField {
   readonly mismatch?: string;
 }
 
+/** Returns true if a field of a callback's result is valid and contains no further fields to check. */
+export function isPlainField(callback: string, name: string, type: number): boolean {
+  const shape = RESULT_SHAPES.get(callback);
+  const field = shape !== undefined && 'fields' in shape ? shape.fields.get(name) : undefined;
+  return field === 'any' || (typeof field === 'string' && type === LUA_TYPE[field]);
+}
+
 /** Checks the value at the absolute index `at`, which `callback` has returned. It runs no metamethods. */
 export function warnOfIgnoredFields(
   { stack, L, at }: { readonly stack: Stack; readonly L: number; readonly at: number },

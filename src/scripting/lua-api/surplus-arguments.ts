@@ -12,7 +12,7 @@ const MAX_LOCATIONS = 20;
 
 /** The checked functions, by their number of parameters. The `self` of a method is not counted. */
 const BY_COUNT: readonly string[] = [
-  'mix.uuid mix.now_ms mix.server.is_local conn:client_id conn:remote_addr conn:user',
+  'mix.uuid mix.now_ms mix.server.is_local',
   `mix.json_encode mix.json_decode mix.base64_encode mix.base64_decode mix.parse_str mix.parse_url mix.url_parse
    mix.bytes_tostring mix.md5 mix.md5_bin mix.sha1 mix.sha1_bin mix.sha256 mix.server.option mix.timer.cancel
    conn:set_user conn:set_presence`,
