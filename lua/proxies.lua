@@ -330,6 +330,14 @@ local function unsupported_field(request, result)
   return is_set(result.key_mode) and "key_mode" or nil
 end
 
+-- The node warns about unknown fields in a result, except those in the set that is the first item of its metatable.
+-- A backend may send fields that only this module or the calling script reads, such as `meta`.
+local function mark_backend_fields(result)
+  local names = {}
+  for name in pairs(result) do names[name] = true end
+  return setmetatable(result, { names })
+end
+
 -- Returns the return values for on_connect, on_subscribe or on_publish.
 local function decide(proxy, request, data)
   local response, code, reason, kind = request_result(proxy, request, data)
@@ -343,7 +351,7 @@ local function decide(proxy, request, data)
   local expire_at = proxy ~= "publish" and result.expire_at or 0
   if expire_at > 0 and expire_at <= os.time() then return false, EXPIRED end
   if proxy == "connect" then keep_meta(result.meta) end
-  return result
+  return mark_backend_fields(result)
 end
 
 -- Returns the return values for on_refresh or on_sub_refresh.

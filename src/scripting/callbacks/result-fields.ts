@@ -81,7 +81,7 @@ export function warnOfIgnoredFields(
 }
 
 function collect(stack: Stack, L: number, at: number, shape: Shape, path: string, ignored: IgnoredField[]): void {
-  if (stack.checkStack(L, 3) === 0) return;
+  if (stack.checkStack(L, 5) === 0) return;
   const key = stack.getTop(L) + 1;
   const value = key + 1;
   stack.pushNil(L);
@@ -89,7 +89,7 @@ function collect(stack: Stack, L: number, at: number, shape: Shape, path: string
     const type = stack.type(L, value);
     if ('each' in shape) {
       if (type === LUA_TYPE.table) collect(stack, L, value, shape.each, `${path}*.`, ignored);
-    } else {
+    } else if (!isFromBackend(stack, L, at, key)) {
       const name = nameAt(stack, L, key);
       const field = shape.fields.get(name);
       if (field === undefined) ignored.push({ path, name, known: [...shape.fields.keys()] });
@@ -101,6 +101,18 @@ function collect(stack: Stack, L: number, at: number, shape: Shape, path: string
     stack.setTop(L, key);
   }
   stack.setTop(L, key - 1);
+}
+
+/** Returns true if lua/proxies.lua has marked the key of the table at `at` as part of a backend's response. */
+function isFromBackend(stack: Stack, L: number, at: number, key: number): boolean {
+  const top = stack.getTop(L);
+  let isMarked = false;
+  if (stack.lua.lua_getmetatable(L, at) !== 0 && stack.rawGetI(L, -1, 1n) === LUA_TYPE.table) {
+    stack.lua.lua_pushvalue(L, key);
+    isMarked = stack.lua.lua_rawget(L, -2) === LUA_TYPE.boolean;
+  }
+  stack.setTop(L, top);
+  return isMarked;
 }
 
 /** `false` counts as absent, because it is the result of an expression such as `is_guest and os.time() + 60`. */

@@ -19,7 +19,8 @@ export function http(config: HttpClientConfig, fake?: HttpFake): ModuleFactory {
      * CONNMIX ignores unknown options and its scripts must run unchanged, so each unknown option only logs one warning.
      */
     const warn = (L: number): void => {
-      const problem = optionsOf(stack, L).unknown(OPTIONS);
+      const options = optionsOf(stack, L);
+      const problem = options.unknown(OPTIONS) ?? options.unknownIn('auth', AUTH_OPTIONS);
       if (problem === null || warned.has(problem) || warned.size >= MAX_WARNINGS) return;
       warned.add(problem);
       log.warn(problem, { script: where(L) });
@@ -50,6 +51,7 @@ export function http(config: HttpClientConfig, fake?: HttpFake): ModuleFactory {
 }
 
 const OPTIONS = ['query', 'cookies', 'headers', 'body', 'timeout', 'auth'];
+const AUTH_OPTIONS = ['username', 'password', 'user', 'pass'];
 /** Maximum number of distinct unknown-option warnings. */
 const MAX_WARNINGS = 100;
 
