@@ -289,7 +289,7 @@ export const METRICS = {
   lua_errors_total: { type: 'counter', help: 'Lua callbacks that raised an error, by name.', label: 'callback' },
   lua_callback_seconds: {
     type: 'histogram',
-    help: 'Run time of Lua callbacks, excluding time spent suspended, in seconds.',
+    help: 'Run time of one Lua callback in 32, excluding time spent suspended, in seconds.',
     buckets: [0.000005, 0.00001, 0.000025, 0.00005, 0.0001, 0.00025, 0.001, 0.005, 0.025, 0.1, 1],
   },
   lua_http_requests_total: {

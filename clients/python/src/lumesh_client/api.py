@@ -1854,6 +1854,38 @@ class ScriptDeadlines:
 
 
 @dataclass(frozen=True, kw_only=True)
+class ScriptSlowLine:
+    callback: str
+    """The callback, such as `on_message`."""
+    line: str | None
+    """The file and line, such as `app.lua:12`. Null if tail calls have removed all lines."""
+    version: str
+    """The version of the script that the callback belongs to."""
+    occurrences: int
+    """Number of slow runs that spent more time on this line than on any other."""
+    max_ms: int
+    """CPU time of the longest of these runs."""
+    total_ms: int
+    """CPU time of all these runs."""
+    at: str
+    """Time of the latest run."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class ScriptWaitingLine:
+    callback: str
+    """The callback, such as `on_message`."""
+    line: str | None
+    """The file and line, such as `app.lua:12`. Null if tail calls have removed all lines."""
+    version: str
+    """The version of the script that the callback belongs to."""
+    age_seconds: int
+    """Time since the oldest of these callbacks first waited."""
+    count: int
+    """Number of callbacks that wait at this line, among the 2,000 oldest."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class ScriptLatestItem:
     at: str
     """Time of the error."""
@@ -1901,6 +1933,10 @@ class Script:
     """Memory limit of the Lua VM (lua.memoryLimitMb)."""
     deadlines: list[ScriptDeadlines] | None = None
     """One item for each map of deadlines. Absent before 0.10.0."""
+    slowest: list[ScriptSlowLine] | None = None
+    """Up to 10 lines of callbacks that used 10% of `lua.cpuLimitMs` without waiting. Those of the running version come first, slowest first. Absent before 0.16.0."""
+    oldest_waiting: list[ScriptWaitingLine] | None = None
+    """Up to 10 lines at which callbacks older than a second are suspended, oldest first. Absent before 0.16.0."""
     latest: list[ScriptLatestItem]
     """Recent errors, newest first."""
 

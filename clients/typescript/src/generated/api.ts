@@ -1469,6 +1469,36 @@ export interface ScriptDeadlines {
   problem: string | null;
 }
 
+export interface ScriptSlowLine {
+  /** The callback, such as `on_message`. */
+  callback: string;
+  /** The file and line, such as `app.lua:12`. Null if tail calls have removed all lines. */
+  line: string | null;
+  /** The version of the script that the callback belongs to. */
+  version: string;
+  /** Number of slow runs that spent more time on this line than on any other. */
+  occurrences: number;
+  /** CPU time of the longest of these runs. */
+  maxMs: number;
+  /** CPU time of all these runs. */
+  totalMs: number;
+  /** Time of the latest run. */
+  at: string;
+}
+
+export interface ScriptWaitingLine {
+  /** The callback, such as `on_message`. */
+  callback: string;
+  /** The file and line, such as `app.lua:12`. Null if tail calls have removed all lines. */
+  line: string | null;
+  /** The version of the script that the callback belongs to. */
+  version: string;
+  /** Time since the oldest of these callbacks first waited. */
+  ageSeconds: number;
+  /** Number of callbacks that wait at this line, among the 2,000 oldest. */
+  count: number;
+}
+
 export interface ScriptLatestItem {
   /** Time of the error. */
   at: string;
@@ -1515,6 +1545,10 @@ export interface Script {
   memoryLimitBytes: number;
   /** One item for each map of deadlines. Absent before 0.10.0. */
   deadlines?: Array<ScriptDeadlines> | undefined;
+  /** Up to 10 lines of callbacks that used 10% of `lua.cpuLimitMs` without waiting. Those of the running version come first, slowest first. Absent before 0.16.0. */
+  slowest?: Array<ScriptSlowLine> | undefined;
+  /** Up to 10 lines at which callbacks older than a second are suspended, oldest first. Absent before 0.16.0. */
+  oldestWaiting?: Array<ScriptWaitingLine> | undefined;
   /** Recent errors, newest first. */
   latest: Array<ScriptLatestItem>;
 }
