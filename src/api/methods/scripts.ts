@@ -64,6 +64,9 @@ const script = z
     timers: count('Number of active timers.'),
     memoryBytes: count('Memory used by the Lua VM.'),
     memoryLimitBytes: count('Memory limit of the Lua VM (lua.memoryLimitMb).'),
+    memoryWarning: text('Names the largest tables if the script retains over half of that limit. Absent before 0.16.0.')
+      .nullable()
+      .optional(),
     deadlines: z.array(deadlines).describe('One item for each map of deadlines. Absent before 0.10.0.').optional(),
     slowest: z
       .array(slowLine)

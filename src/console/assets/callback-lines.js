@@ -10,7 +10,7 @@ export function slowLines(scripts) {
   const columns = [
     ['Longest', 'number'],
     ['Total', 'number'],
-    ['Runs', 'number'],
+    ['Slow runs', 'number'],
     ['Last seen', 'number'],
   ];
   return lineTable('Slowest lines', lines, columns, ({ maxMs, totalMs, occurrences, at }) => [

@@ -45,8 +45,8 @@ function byScript(scripts) {
 
 /** Returns true for a bundled script that needs no attention. */
 function isRoutine({ list, versions, isBundled }) {
-  const isQuiet = ({ refused, latest, deadlines = [], slowest = [] }) =>
-    refused === null && latest.length + deadlines.length + slowest.length === 0;
+  const isQuiet = ({ refused, memoryWarning, latest, deadlines = [], slowest = [] }) =>
+    refused === null && !memoryWarning && latest.length + deadlines.length + slowest.length === 0;
   return isBundled && versions.length === 1 && list.every(isQuiet);
 }
 
@@ -93,7 +93,11 @@ function folded(group) {
 function scriptCard(group) {
   const { name, list, versions } = group;
   const deadlines = deadlinesOf(list);
-  const problems = [...(versions.length > 1 ? [versionProblem(group)] : []), ...deadlines.flatMap(deadlineProblem)];
+  const problems = [
+    ...(versions.length > 1 ? [versionProblem(group)] : []),
+    ...deadlines.flatMap(deadlineProblem),
+    ...list.flatMap(({ node, memoryWarning }) => (memoryWarning ? `On ${node}, ${memoryWarning}.` : [])),
+  ];
   const errors = list.flatMap(({ node, latest }) => latest.map((error) => ({ node, ...error })));
   return card(
     name,

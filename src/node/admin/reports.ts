@@ -181,7 +181,7 @@ function listScripts(
     scripts.map((script, i) => {
       const { listener, server } = scriptSlots({ servers })[i];
       const { callbacks, errors, waiting, connections, timers, reloads, memoryBytes } = script.stats();
-      const { entry, isBundled, version, seconds, refused, latest } = script.about();
+      const { entry, isBundled, version, seconds, refused, memoryWarning, latest } = script.about();
       return {
         node: mesh.nodeId,
         server: listener,
@@ -199,6 +199,7 @@ function listScripts(
         timers,
         memoryBytes,
         memoryLimitBytes: lua.memoryLimitMb * 1024 * 1024,
+        memoryWarning,
         deadlines: script.deadlines(),
         slowest: script.diagnostics.slow.slowest().map((line) => ({ ...line, at: new Date(line.at).toISOString() })),
         oldestWaiting: script.diagnostics.waiting.oldest(),

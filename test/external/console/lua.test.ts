@@ -110,3 +110,23 @@ t.test(
     }
   },
 );
+
+t.test(
+  'Console: names the largest table of a script that fills its memory',
+  { skip: !browserPath && 'Chromium is not installed' },
+  async (t) => {
+    const source = `local seen = {}
+function on_call() for i = 1, 1000 do seen[i] = ("x"):rep(10000) .. i end end`;
+    const node = await startNode('node-1', {
+      lua: { memoryLimitMb: 16 },
+      servers: [{ port: 0, bind: '127.0.0.1', entry: `${t.testdir({ 'app.lua': source })}/app.lua` }],
+    });
+    t.teardown(() => node.close());
+    await post(node, '/v2/scripts.call', { method: 'fill' });
+    const browser = await startBrowser();
+    t.teardown(() => browser.close());
+    const page = await browser.newPage();
+    await page.goto(`http://${node.addresses.api}/#lua`);
+    t.match(await page.locator('#lua .note').innerText(), /^On node-1, .*Largest tables: local seen \(entries: 1000/);
+  },
+);

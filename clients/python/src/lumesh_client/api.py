@@ -1931,6 +1931,8 @@ class Script:
     """Memory used by the Lua VM."""
     memory_limit_bytes: int
     """Memory limit of the Lua VM (lua.memoryLimitMb)."""
+    memory_warning: str | None = None
+    """Names the largest tables if the script retains over half of that limit. Absent before 0.16.0."""
     deadlines: list[ScriptDeadlines] | None = None
     """One item for each map of deadlines. Absent before 0.10.0."""
     slowest: list[ScriptSlowLine] | None = None

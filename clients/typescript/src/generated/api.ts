@@ -1543,6 +1543,8 @@ export interface Script {
   memoryBytes: number;
   /** Memory limit of the Lua VM (lua.memoryLimitMb). */
   memoryLimitBytes: number;
+  /** Names the largest tables if the script retains over half of that limit. Absent before 0.16.0. */
+  memoryWarning?: string | null | undefined;
   /** One item for each map of deadlines. Absent before 0.10.0. */
   deadlines?: Array<ScriptDeadlines> | undefined;
   /** Up to 10 lines of callbacks that used 10% of `lua.cpuLimitMs` without waiting. Those of the running version come first, slowest first. Absent before 0.16.0. */
