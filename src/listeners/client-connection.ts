@@ -9,6 +9,7 @@ import type { Message, SubscriptionEnd } from '../core/message/message.js';
 import { type ChannelView, PLAIN, type SubscriptionRecord } from '../core/message/subscription-record.js';
 import type { PresenceIdentity } from '../core/ports.js';
 import { ClientOutput, type SendLimit } from '../flow-control/client-output.js';
+import { recordTime } from '../runtime/record-time.js';
 import { ClientGaps } from './client-gaps.js';
 import { type CloseReason, causeOfServerClose, requestedClose, SLOW_CONSUMER } from './close-reasons.js';
 import type { ServerScript } from './handlers.js';
@@ -37,7 +38,7 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
   lastActivityTick: number;
   protected closeReason: CloseReason | null = null;
   private readonly connectedAt: number;
-  loginAt = Date.now();
+  loginAt = recordTime();
   /** See `Disconnect.channels`. */
   private lastChannels = '';
   records: ReadonlyMap<string, SubscriptionRecord> | undefined = undefined;
@@ -74,7 +75,7 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
   set user(user: string) {
     if (user !== this.userId) {
       if (this.userId !== '' && this.isOpen) this.shared.observer.loggedOut(this);
-      this.loginAt = Date.now();
+      this.loginAt = recordTime();
     }
     this.shared.users.delete(this.userId, this);
     this.userId = user;

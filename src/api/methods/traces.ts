@@ -37,6 +37,12 @@ const event = z
       'A code for the cause of a refusal, undelivered publish, missed delivery, drop or disconnect. Empty for other events.',
     ),
     text: text('An explanation. It never contains message data.'),
+    guess: z
+      .boolean()
+      .optional()
+      .describe(
+        'True if the event is a [guess](../monitoring.md#guesses), which may not concern the target. Releases up to 0.15.0 omit it.',
+      ),
   })
   .meta({ title: 'TraceEvent' });
 export type TraceEvent = Infer<typeof event>;
@@ -97,6 +103,9 @@ export const TRACE_METHODS = {
     result: z.object({
       events: z.array(event).describe('Oldest first, and up to 250 from each node.'),
       omitted: count('Number of events since the previous read that were dropped because there were too many.'),
+      omittedGuesses: count(
+        'Number of guesses since the start of the trace that were dropped because there were too many.',
+      ).optional(),
       nextCursor: text(
         'The `cursor` of the next read, or null if the trace has ended and has no more events.',
       ).nullable(),
@@ -117,9 +126,10 @@ export const TRACE_METHODS = {
             channel: 'user:1001',
             reason: '',
             text: '12 bytes; sent',
+            guess: false,
           },
         ],
-        ...{ omitted: 0, nextCursor: '0a1b2c3d:1;', remainingSeconds: 42, unconfirmed: [] },
+        ...{ omitted: 0, omittedGuesses: 0, nextCursor: '0a1b2c3d:1;', remainingSeconds: 42, unconfirmed: [] },
       },
     },
   }),

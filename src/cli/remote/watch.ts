@@ -41,18 +41,23 @@ export async function watch(options: WatchOptions, print: Print, note: Print): P
   onSignals({ leave: () => interrupted.abort(), forceExit: () => process.exit(EXIT.done) });
   note(`Tracing ${escapeControlChars(given[0].join(' '))} for ${seconds} s. Press Ctrl+C to stop.`);
   let absent = '';
+  let omittedGuesses = 0;
   for (let after: string | null = ''; after !== null; ) {
     if (interrupted.signal.aborted) await call(options, '/v1/trace/stop', { id });
     const result: TraceResult = await call(options, '/v1/trace/read', { id, after });
     for (const event of result.events) show(event);
     if (result.omitted > 0)
       note(`Omitted ${result.omitted} events, because they occurred faster than a trace can record them.`);
+    // Guesses can be dropped all the time, so only the first loss and the total are reported.
+    if (omittedGuesses === 0 && result.omittedGuesses) note('Some guesses are omitted, because there are too many.');
+    omittedGuesses = Math.max(omittedGuesses, result.omittedGuesses ?? 0);
     const unconfirmed = result.unconfirmed.join(', ');
     if (unconfirmed !== absent && unconfirmed !== '') note(`No data from ${escapeControlChars(unconfirmed)}.`);
     absent = unconfirmed;
     after = result.next;
     if (result.seconds > 0) await delay(READ_INTERVAL_MS);
   }
+  if (omittedGuesses > 0) note(`Omitted guesses: ${omittedGuesses}.`);
   note('The trace has ended.');
 }
 
@@ -65,12 +70,14 @@ async function start(options: WatchOptions, target: object): Promise<StartedTrac
   }
 }
 
-function formatEvent({ at, node, event, client, user, channel, text }: TraceEvent, withDate: boolean): string {
+function formatEvent({ at, node, event, client, user, channel, text, guess }: TraceEvent, withDate: boolean): string {
   const subjects = Object.entries({ user, client, channel })
     .filter(([, value]) => value !== '')
     .map(([name, value]) => `${name}=${value}`);
   const time = withDate ? at : at.slice('2026-01-01T'.length);
   return escapeControlChars(
-    [time, node, event.padEnd('unsubscribe'.length), subjects.join(' '), text].join('  ').trimEnd(),
+    [time, node, event.padEnd('unsubscribe'.length), subjects.join(' '), guess ? `(guess) ${text}` : text]
+      .join('  ')
+      .trimEnd(),
   );
 }

@@ -7,7 +7,7 @@ import { byId, card, dot, draw, element, table } from './dom.js';
 import { age, day, plural, preciseTime } from './format.js';
 import { channelLink } from './links.js';
 
-/** Maximum number of messages, and of other events, on the page. The oldest are removed first. */
+/** Maximum number of messages, of guesses, and of other events on the page. The oldest are removed first. */
 const MAX_EVENTS = 250;
 const READ_INTERVAL_MS = 500;
 const KINDS = { user: 'User', client: 'Client ID', channel: 'Channel' };
@@ -137,22 +137,26 @@ async function read(mine) {
   if (isRunning()) setTimeout(() => read(mine), READ_INTERVAL_MS);
 }
 
-function accept({ events, omitted, nextCursor: next, remainingSeconds: seconds, unconfirmed }) {
+function accept({ events, omitted, omittedGuesses, nextCursor: next, remainingSeconds: seconds, unconfirmed }) {
   current.after = next;
   current.omitted += omitted;
-  const counts = { messages: 0, others: 0 };
-  current.events = [...events.reverse(), ...current.events].filter(
-    (event) => ++counts[event.event === 'publish' || isMessage(event) ? 'messages' : 'others'] <= MAX_EVENTS,
-  );
+  const counts = { messages: 0, guesses: 0, others: 0 };
+  current.events = [...events.reverse(), ...current.events].filter((event) => ++counts[groupOf(event)] <= MAX_EVENTS);
   const notes = [
     next === null ? `The trace of ${current.name} has ended.` : `Tracing ${current.name} for another ${age(seconds)}.`,
     current.omitted > 0
       ? `${plural(current.omitted, 'event')} omitted, because they occurred faster than a trace can record them.`
       : '',
+    omittedGuesses > 0 ? `${plural(omittedGuesses, 'guessed event')} omitted.` : '',
     unconfirmed.length > 0 ? `No data from ${unconfirmed.join(', ')}.` : '',
   ];
   setStatus(notes.join(' ').trim(), unconfirmed.length > 0 ? 'warn-text' : 'quiet');
   if (events.length > 0) drawEvents();
+}
+
+function groupOf(event) {
+  if (event.guess) return 'guesses';
+  return event.event === 'publish' || isMessage(event) ? 'messages' : 'others';
 }
 
 /** Returns true for a publish or a successful delivery. These are far more frequent than the other events. */
@@ -171,11 +175,12 @@ function drawEvents() {
   draw(byId('trace-events'), table(COLUMNS, shown.map(rowOf), all.length > 0 ? 'No other events.' : empty));
 }
 
-function rowOf({ at, node, event, client, user, channel, reason, text }) {
+function rowOf({ at, node, event, client, user, channel, reason, text, guess }) {
   const origin = day(at) === day(Date.now()) ? node : `${day(at)}, ${node}`;
+  const state = element('span', { class: 'state' }, dot(toneOf(event, reason)), event);
   return [
     [element('time', { datetime: at, title: at }, preciseTime(at)), element('small', {}, origin)],
-    element('span', { class: 'state' }, dot(toneOf(event, reason)), event),
+    guess ? [state, element('small', { title: 'This event may not concern the target.' }, 'guess')] : state,
     client === '' && user === '' ? '–' : [element('b', {}, user), element('small', { class: 'mono' }, client)],
     channel === '' ? '–' : channelLink(channel),
     element('span', { class: 'wrap' }, text),

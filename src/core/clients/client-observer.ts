@@ -22,7 +22,7 @@ export interface ObservedClient extends ClientIdentity, Subscriber {
   readonly isOpen: boolean;
   readonly transport: Transport;
   readonly adapter: { readonly protocol: string; readonly clientName?: string } | null;
-  /** The Unix time in milliseconds at which the connection opened or its user last changed. */
+  /** The time at which the connection opened or its user last changed, on the clock of runtime/record-time.ts. */
   readonly loginAt: number;
 }
 

@@ -5,6 +5,7 @@ import type { ClientIdentity, ClientObserver, Disconnect, ObservedClient } from 
 import type { Refusal } from '../../core/clients/client-refusal.js';
 import type { Message } from '../../core/message/message.js';
 import type { Meter } from '../../core/ports.js';
+import { recordTime } from '../../runtime/record-time.js';
 import { hostOf } from '../settings/advertise.js';
 import { safeText } from './client-text.js';
 import { summarizeMiss } from './publish-summary.js';
@@ -45,8 +46,9 @@ export class NodeObserver implements ClientObserver {
     const isBackend = client.id === '' && user === '' && action === 'publish';
     const prefix = isBackend && channel === '' ? POSSIBLY_UNRELATED : '';
     const explanation = { reason, text: `${prefix}${action} refused: ${refusal.text}` };
-    this.records.addFailure(Date.now(), {
+    this.records.addFailure(recordTime(), {
       source: isBackend ? 'backend' : 'client',
+      action,
       client: client.id,
       user,
       host: hostOf(client.remoteAddress),
@@ -79,7 +81,7 @@ export class NodeObserver implements ClientObserver {
   /** Records only the misses of live messages, because one client's replay would overwrite the channel's publishes. */
   deliveredLive(message: Message): void {
     if (this.lastMiss?.message === message)
-      this.records.addPublish(Date.now(), message.channel, summarizeMiss(message, this.lastMiss.miss));
+      this.records.addPublish(recordTime(), message.channel, summarizeMiss(message, this.lastMiss.miss));
     this.lastMiss = null;
   }
 
@@ -87,6 +89,6 @@ export class NodeObserver implements ClientObserver {
     const { id, user, loginAt } = client;
     const { protocol, address, clientName } = detailsOf(client);
     const closed = { client: id, user, loginAt, protocol, address, clientName, reason, text, channels };
-    this.records.addConnection(Date.now(), closed);
+    this.records.addConnection(recordTime(), closed);
   }
 }

@@ -8,6 +8,7 @@ import {
   type PublishReport,
   type RefusedCall,
 } from '../../core/monitoring/publish-observer.js';
+import { recordTime } from '../../runtime/record-time.js';
 import { addressText } from './client-text.js';
 import type { NodeObserver } from './observer.js';
 import { describePublish, messageFlags, summarize } from './publish-summary.js';
@@ -17,7 +18,7 @@ import { POSSIBLY_UNRELATED } from './wording.js';
 
 type Targets = Pick<NodeObserver, 'records' | 'tracer'>;
 
-const BACKEND = { source: 'backend', client: '', user: '', host: '' } as const;
+const BACKEND = { source: 'backend', action: 'publish', client: '', user: '', host: '' } as const;
 
 export class PublishRecorder implements PublishObserver {
   private isInBulk = false;
@@ -39,14 +40,14 @@ export class PublishRecorder implements PublishObserver {
     const text = names.length > 0 ? call : POSSIBLY_UNRELATED + call;
     for (const name of names.length === 0 ? [''] : new Set(names)) {
       const channel = name.slice(0, MAX_REFUSED_NAME_LENGTH);
-      records.addFailure(Date.now(), { ...BACKEND, channel, reason, text });
+      records.addFailure(recordTime(), { ...BACKEND, channel, reason, text });
       tracer?.refusedCall(channel, { reason, text });
     }
   }
 
   /** Reads the clock once for all channels of a broadcast. */
   private beginBulk(): void {
-    this.targets.records.lastBulkAt = Date.now();
+    this.targets.records.lastBulkAt = recordTime();
     this.isInBulk = true;
     queueMicrotask(() => {
       this.isInBulk = false;
@@ -55,7 +56,7 @@ export class PublishRecorder implements PublishObserver {
 }
 
 class Report implements PublishReport {
-  private readonly at = Date.now();
+  private readonly at = recordTime();
   private readonly channel: string;
   private readonly bytes: number;
   private readonly flags: number;

@@ -4,23 +4,30 @@ import type { TraceEvent, TraceTarget } from '../../api/methods/traces.js';
 import { patternOf } from '../../core/channels/pattern.js';
 import type { ClientIdentity, ObservedClient } from '../../core/clients/client-observer.js';
 import { TokenBucket } from '../../core/util/token-bucket.js';
+import { recordTime } from '../../runtime/record-time.js';
 import { safeText } from './client-text.js';
-import { namedAfter } from './user-channels.js';
+import { type Likelihood, namedAfter } from './user-channels.js';
 
-const MAX_EVENTS = 1000;
+/** Guesses have their own limit, so that they cannot displace the other events. */
+const MAX_EVENTS = { facts: 1000, guesses: 250 };
 /** Maximum number of events in one response, which keeps the response far below the frame size limit. */
 const PAGE_EVENTS = 250;
-/** Events that occur once per message are sampled at this rate, so that they do not displace the other events. */
-const MESSAGE_EVENTS_PER_SECOND = 20;
-const MESSAGE_EVENT_BURST = 100;
-/** Refused calls for an unknown channel may not concern the target, so they have their own, lower rate. */
-const UNCERTAIN_EVENTS_PER_SECOND = 0.1;
-const UNCERTAIN_EVENT_BURST = 5;
+/** Events that can occur once per message are sampled. Each kind has its own rate, so that it cannot displace another. */
+const RATES = {
+  message: { perSecond: 20, burst: 100 },
+  likely: { perSecond: 20, burst: 100 },
+  possible: { perSecond: 1, burst: 20 },
+  /** Refused calls for an unknown channel. */
+  uncertain: { perSecond: 0.1, burst: 5 },
+};
 /** Maximum number of connections that a trace follows, because each of them is checked on every delivery. */
 const MAX_CLIENTS = 100;
 
 /** `at` is Unix time in milliseconds. */
 export type RecordedEvent = Omit<TraceEvent, 'node' | 'at'> & { readonly at: number };
+
+/** The reason why an event may concern the target. */
+export type Guess = Likelihood | 'uncertain';
 
 type Details = Pick<RecordedEvent, 'channel' | 'reason' | 'text'>;
 
@@ -30,6 +37,8 @@ export interface TracePage {
   readonly last: number;
   /** The number of covered events that were sampled out or overwritten. */
   readonly omitted: number;
+  /** The number of guesses that were sampled out since the start. Absent from releases up to 0.15.0. */
+  readonly omittedGuesses?: number;
   readonly hasMore: boolean;
 }
 
@@ -44,14 +53,16 @@ export class Trace {
   private readonly events: { readonly number: number; event: RecordedEvent }[] = [];
   private lastNumber = 0;
   private lastReadNumber = 0;
-  /** Unix time in milliseconds. */
-  readonly startedAt = Date.now();
-  readonly isNamedAfterUser: (channel: string) => boolean;
-  private readonly messageRate = new TokenBucket(MESSAGE_EVENTS_PER_SECOND, MESSAGE_EVENT_BURST, performance.now());
-  private readonly uncertainRate = new TokenBucket(
-    UNCERTAIN_EVENTS_PER_SECOND,
-    UNCERTAIN_EVENT_BURST,
-    performance.now(),
+  private readonly retained = { facts: 0, guesses: 0 };
+  private omittedGuesses = 0;
+  /** The time on the clock of the records. */
+  readonly startedAt = recordTime();
+  readonly likelihoodOf: (channel: string) => Likelihood | null;
+  private readonly rates = Object.fromEntries(
+    Object.entries(RATES).map(([kind, { perSecond, burst }]) => [
+      kind,
+      new TokenBucket(perSecond, burst, performance.now()),
+    ]),
   );
 
   constructor(
@@ -59,7 +70,7 @@ export class Trace {
     /** The time at which the trace ends, on the clock of `performance.now`. */
     readonly endsAt: number,
   ) {
-    this.isNamedAfterUser = namedAfter(target.user);
+    this.likelihoodOf = namedAfter(target.user);
   }
 
   matchesClient({ id, user }: ClientIdentity): boolean {
@@ -80,25 +91,36 @@ export class Trace {
     return true;
   }
 
-  /** Returns true if an event may be recorded now. Otherwise it counts as omitted, if it is known to concern the target. */
-  sample(kind: 'message' | 'uncertain' = 'message'): boolean {
-    const rate = kind === 'message' ? this.messageRate : this.uncertainRate;
-    if (rate.take(performance.now()) === 0) return true;
-    if (kind === 'message') this.lastNumber++;
+  /** Returns true if an event may be recorded now. Otherwise it counts as omitted. */
+  sample(): boolean {
+    if (this.rates.message.take(performance.now()) === 0) return true;
+    this.lastNumber++;
     return false;
+  }
+
+  /** Records an event that may not concern the target, unless there are too many of its kind. */
+  recordGuess(kind: Guess, event: RecordedEvent['event'], details: Details): void {
+    if (this.rates[kind].take(performance.now()) === 0) this.record(event, null, { ...details, guess: true });
+    else this.omittedGuesses++;
   }
 
   /** Returns the number of the event. */
   record(
     event: RecordedEvent['event'],
     client: ClientIdentity | null,
-    { channel = '', reason = '', text = '' }: Partial<Details>,
+    { channel = '', reason = '', text = '', guess = false }: Partial<Details & { guess: boolean }>,
   ): number {
     const who = { client: client?.id ?? '', user: safeText(client?.user ?? '') };
     // The internal name of a pattern starts with a space (core/channels/pattern.ts).
     const what = { channel: safeText(channel.trimStart()), reason, text: safeText(text) };
-    this.events.push({ number: ++this.lastNumber, event: { at: Date.now(), event, ...who, ...what } });
-    if (this.events.length > MAX_EVENTS) this.events.shift();
+    this.events.push({ number: ++this.lastNumber, event: { at: Date.now(), event, ...who, ...what, guess } });
+    const group = guess ? 'guesses' : 'facts';
+    if (this.retained[group] < MAX_EVENTS[group]) this.retained[group]++;
+    else
+      this.events.splice(
+        this.events.findIndex((one) => one.event.guess === guess),
+        1,
+      );
     return this.lastNumber;
   }
 
@@ -116,6 +138,7 @@ export class Trace {
     const hasMore = unread.length > page.length;
     const last = hasMore ? page[page.length - 1].number : this.lastNumber;
     this.lastReadNumber = Math.max(this.lastReadNumber, last);
-    return { events: page.map(({ event }) => event), last, omitted: Math.max(0, last - after - page.length), hasMore };
+    const omitted = Math.max(0, last - after - page.length);
+    return { events: page.map(({ event }) => event), last, omitted, omittedGuesses: this.omittedGuesses, hasMore };
   }
 }

@@ -74,8 +74,9 @@ export class Tracer implements ClientTracer {
   /** `channel` is empty if it is unknown. The call may then concern the target of any trace. */
   refusedCall(channel: string, explanation: Explanation): void {
     for (const trace of this.running) {
-      if (channel !== '' && trace.target.channel !== channel && !trace.isNamedAfterUser(channel)) continue;
-      if (trace.sample(channel === '' ? 'uncertain' : 'message'))
+      const guess = channel === '' ? 'uncertain' : trace.likelihoodOf(channel);
+      if (guess !== null) trace.recordGuess(guess, 'refusal', { channel, ...explanation });
+      else if (trace.target.channel === channel && trace.sample())
         trace.record('refusal', null, { channel, ...explanation });
     }
   }
@@ -88,11 +89,13 @@ export class Tracer implements ClientTracer {
         // The event is recorded now, so that it precedes its deliveries.
         const number = trace.record('publish', null, { channel, text: `${counted(bytes, 'byte')}; in progress` });
         recorders.push((event, outcome) => trace.complete(number, event, { channel, ...outcome }));
-      } else if (trace.isNamedAfterUser(channel))
+      }
+      const likelihood = trace.likelihoodOf(channel);
+      if (likelihood !== null)
         recorders.push((event, outcome) => {
           // The trace of a user shows any other publish as a delivery.
           const isUndelivered = outcome.reason !== '' && outcome.reason !== 'failed';
-          if (isUndelivered && trace.sample()) trace.record(event, null, { channel, ...outcome });
+          if (isUndelivered) trace.recordGuess(likelihood, event, { channel, ...outcome });
         });
     }
     if (recorders.length === 0) return null;

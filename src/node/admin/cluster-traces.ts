@@ -106,6 +106,7 @@ function mergePages(
   return {
     events,
     omitted: all.reduce((sum, { omitted }) => sum + omitted, 0),
+    omittedGuesses: all.reduce((sum, { omittedGuesses = 0 }) => sum + omittedGuesses, 0),
     nextCursor: all.some(({ hasMore, remainingMs }) => hasMore || remainingMs > 0) ? formatCursor(next) : null,
     remainingSeconds: Math.ceil(Math.max(...all.map(({ remainingMs }) => remainingMs)) / 1000),
   };

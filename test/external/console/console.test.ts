@@ -327,6 +327,8 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     t.equal(await page.evaluate(CUT_OFF), 0);
     await page.getByLabel('Show messages').uncheck();
     t.notMatch(await page.locator('#trace-events').innerText(), /delivery/);
+    await post(node, '/v1/publish', { channel: 'user.max', data: '1' });
+    await page.locator('#trace-events tr', { hasText: 'user.max' }).getByText('guess').waitFor();
     await page.getByRole('button', { name: 'Stop' }).click();
     await page.getByText('The trace of user max has ended.').waitFor();
     const started = page.waitForResponse(/traces\.start/);

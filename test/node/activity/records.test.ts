@@ -32,8 +32,8 @@ function finish<Result>(steps: Generator<void, Result>): Result {
 }
 const connections = (records: Records, target: object) =>
   finish(findConnections(records, { ...NOBODY, ...target }, { from: 1, to: 1000 }, []));
-const messages = (records: Records, target: object, channels: string[] = [], from = 1) =>
-  finish(findMessages(records, { ...NOBODY, ...target }, { from, to: 1000 }, { channels, hosts: [] }));
+const messages = (records: Records, target: object, channels: string[] = [], from = 1, to = 1000) =>
+  finish(findMessages(records, { ...NOBODY, ...target }, { from, to }, { channels, hosts: [] }));
 
 t.test('Records: a busy channel keeps its latest publishes, reports the loss, and spares other channels', async (t) => {
   const records = new Records(MIB);
@@ -49,6 +49,19 @@ t.test('Records: a busy channel keeps its latest publishes, reports the loss, an
   t.strictSame(found.losses, [{ subject: 'publishes to busy', ageMs: 515 }]);
   t.match(messages(records, { channel: 'busy' }, [], 500), { losses: [], subscribed: [{ at: 500 }] });
   t.match(messages(records, { channel: 'quiet' }), { losses: [], subscribed: [{ at: 1 }] });
+});
+
+t.test("Records: the losses of guessed channels follow those of a user's subscriptions in the note", async (t) => {
+  const [guessed, subscribed] = [new Records(MIB), new Records(MIB)];
+  for (let at = 2; at < 20; at++) {
+    for (let i = 0; i < 10; i++) guessed.addPublish(at, `org:7:user:${i + 10}`, SENT);
+    subscribed.addPublish(at, 'news', SENT);
+  }
+  const found = new Map(
+    [guessed, subscribed].map((records, i) => [`node-${i}`, messages(records, { user: '7' }, ['news'])]),
+  );
+  const rest = { periodMs: 1000, silent: [], outdated: [], departed: [], omitted: 0, lacksChannels: false };
+  t.match(notesOn({ ...rest, connections: new Map(), messages: found }).join(), 'overwritten: publishes to news ');
 });
 
 t.test('Records: a user without events learns that the table was overwritten', async (t) => {
@@ -99,23 +112,23 @@ t.test('Records: long fields are marked as shortened, and never belong to anothe
 
 t.test("Records: a client's refusal is found by the full name of a long channel", async (t) => {
   const records = new Records(MIB);
-  t.intercept(Date, 'now', { value: () => 2 });
   const channel = `eyJ${'a'.repeat(20)}:${'x'.repeat(400)}`;
   const client = { id: '7', user: 'ann', remoteAddress: '10.0.0.1:1' };
   const observer = new NodeObserver({ count() {} }, records, () => []);
   observer.refused(client, { action: 'subscribe', reason: 'rule', text: 'no', channel });
-  t.match(messages(records, { channel }).subscribed, [{ channel: /^\[token\]:x+…$/ }]);
-  t.strictSame(messages(records, { channel: `${channel}y` }).subscribed, []);
+  t.match(messages(records, { channel }, [], 1, Infinity).subscribed, [{ channel: /^\[token\]:x+…$/ }]);
+  t.strictSame(messages(records, { channel: `${channel}y` }, [], 1, Infinity).subscribed, []);
 });
 
 t.test("Records: a user's timeline has the publishes to the user that were refused to other clients", async (t) => {
   const records = new Records(MIB);
   const refusal = { source: 'client', client: '8', user: 'bob', host: '', reason: 'rule' } as const;
-  records.addFailure(2, { ...refusal, channel: 'user:ann', text: 'publish refused: no' });
-  records.addFailure(3, { ...refusal, channel: 'user:ann', text: 'subscribe refused: no' });
-  records.addFailure(4, { ...refusal, channel: 'user:cat', text: 'publish refused: no' });
-  const { own, subscribed } = messages(records, { user: 'ann' });
+  records.addFailure(2, { ...refusal, channel: 'user:ann', action: 'publish', text: 'reworded' });
+  records.addFailure(3, { ...refusal, channel: 'user:ann', action: 'subscribe', text: 'publish refused: no' });
+  records.addFailure(4, { ...refusal, channel: 'user:cat', action: 'publish', text: 'publish refused: no' });
+  const { own, subscribed } = messages(records, { user: 'ann' }, ['user:ann']);
   t.strictSame([own, subscribed.map(({ at, user }) => [at, user])], [[], [[2, 'bob']]]);
+  t.match(messages(records, { user: 'ann' }), { own: [{ user: 'bob', guess: true }], subscribed: [] });
 });
 
 t.test("Records: a channel's note counts the connections whose subscriptions were cut off", async (t) => {
@@ -142,7 +155,7 @@ t.test('Records: keep no token, and are erased after a day', async (t) => {
   records.addPublish(5, 'ann:eyJhbGciOiJIUzI1NiJ9.e30.c2ln', SENT);
   records.addPublish(4, 'ann:old', SENT);
   records.addConnection(4, CLOSED);
-  records.addFailure(4, { ...CLOSED, source: 'client', host: '', channel: '' });
+  records.addFailure(4, { ...CLOSED, source: 'client', action: 'token', host: '', channel: '' });
   t.equal(messages(records, { user: 'ann' }).own.length, 3);
   finish(records.eraseExpired(RETENTION_MS + 5));
   t.match(messages(records, { user: 'ann' }).own, [{ channel: 'ann:[token]' }]);

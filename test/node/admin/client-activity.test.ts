@@ -306,7 +306,7 @@ t.test('Trace: shows duplicates and refused calls, live and afterwards, and the 
   t.strictSame(METHODS['traces.start'].result.parse(result), result);
   t.strictSame(
     result.past.events,
-    traces[0].events.map((event, i) => ({ ...event, at: result.past.events[i].at })),
+    traces[1].events.map((event, i) => ({ ...event, at: result.past.events[i].at })),
   );
   const plain = await api<StartedTrace>('/v1/trace/start', { user: 'lea' });
   await api('/v1/trace/stop', { id: plain.id });

@@ -2,6 +2,7 @@
 import type { TraceTarget } from '../../../api/methods/traces.js';
 import { isInternalChannel } from '../../../core/channels/internal-names.js';
 import type { Mesh } from '../../../core/mesh/mesh.js';
+import { recordTime } from '../../../runtime/record-time.js';
 import { setSharedInterval } from '../../../runtime/timers.js';
 import type { Clients } from '../../admin/connection-list.js';
 import type { Period } from './record-table.js';
@@ -25,7 +26,7 @@ type Done<Found> = (found: Found | null) => void;
 export class LocalTimeline {
   private readonly work = new SlicedWork();
   private readonly stopErasing = setSharedInterval(ERASE_INTERVAL_MS, () =>
-    this.work.run(this.records.eraseExpired(Date.now())),
+    this.work.run(this.records.eraseExpired(recordTime())),
   );
 
   constructor(

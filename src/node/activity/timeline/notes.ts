@@ -12,6 +12,7 @@ export interface Findings {
   readonly outdated: readonly string[];
   readonly departed: readonly { readonly nodeId: string; readonly ageMs: number }[];
   readonly omitted: number;
+  readonly omittedGuesses?: number;
   readonly lacksChannels: boolean;
 }
 
@@ -43,14 +44,24 @@ function nodeGaps({ periodMs, connections, silent, outdated, departed }: Finding
   ];
 }
 
-function recordGaps({ connections, messages, omitted, lacksChannels }: Findings): (string | false)[] {
+function recordGaps({
+  connections,
+  messages,
+  omitted,
+  omittedGuesses = 0,
+  lacksChannels,
+}: Findings): (string | false)[] {
   const all = [...messages.values()];
   const losses = new Map<string, number>();
-  for (const { subject, ageMs } of all.flatMap((found) => found.losses))
-    losses.set(subject, Math.min(ageMs, losses.get(subject) ?? ageMs));
+  // The note lists only the first losses, so those of guessed channels come last.
+  const ordered = all
+    .flatMap((found) => found.losses)
+    .sort((a, b) => Number(a.guess ?? false) - Number(b.guess ?? false));
+  for (const { subject, ageMs } of ordered) losses.set(subject, Math.min(ageMs, losses.get(subject) ?? ageMs));
   const bulkAges = all.flatMap(({ bulkAgeMs }) => bulkAgeMs ?? []);
   const possible = [...connections.values()].reduce((sum, found) => sum + found.possibleSubscribers, 0);
   const anonymous = all.reduce((sum, { anonymousRefusals }) => sum + anonymousRefusals, 0);
+  const shortened = all.reduce((sum, { shortenedNames = 0 }) => sum + shortenedNames, 0);
   return [
     listing(
       'Records that may have been overwritten',
@@ -61,6 +72,9 @@ function recordGaps({ connections, messages, omitted, lacksChannels }: Findings)
     possible > 0 &&
       `The list may lack ${counted(possible, 'closed connection')} with more subscriptions than a record holds.`,
     omitted > 0 && `The list omits ${counted(omitted, 'older event')}.`,
+    omittedGuesses > 0 && `The list omits ${counted(omittedGuesses, 'guessed event')}.`,
+    shortened > 0 &&
+      `The channel name of ${counted(shortened, 'record')} is shortened, and its end may have contained the user ID. Trace such a channel by its full name.`,
     bulkAges.length > 0 &&
       `Broadcasts to over ${MAX_RECORDED_CHANNELS} channels are not listed. The latest was ${duration(Math.min(...bulkAges))} ago.`,
     anonymous > 0 &&

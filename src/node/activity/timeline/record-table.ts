@@ -29,7 +29,7 @@ export function fingerprint(name: string): number {
   return (ring >>> 11) * 2 ** 32 + (check >>> 0);
 }
 
-/** Unix times in milliseconds. Both are included. */
+/** Times on the clock of `recordTime`. Both are included. */
 export interface Period {
   readonly from: number;
   readonly to: number;

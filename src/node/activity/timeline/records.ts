@@ -1,4 +1,6 @@
 /** The tables in which a node remembers its closed connections, publishes and refusals, and the layout of their records. */
+import type { Refusal } from '../../../core/clients/client-refusal.js';
+import { recordTime } from '../../../runtime/record-time.js';
 import type { PublishSummary } from '../publish-summary.js';
 import type { RecordBlock } from './record-block.js';
 import { fingerprint, RecordTable } from './record-table.js';
@@ -33,6 +35,7 @@ export interface ClosedConnection {
 export interface Failure {
   /** `backend` is a publish or API call that no client is known to have made. */
   readonly source: 'client' | 'backend';
+  readonly action: Refusal['action'];
   readonly client: string;
   readonly user: string;
   readonly host: string;
@@ -44,7 +47,7 @@ export interface Failure {
 }
 
 export class Records {
-  readonly startedAt = Date.now();
+  readonly startedAt = recordTime();
   /** The time of the latest broadcast that was not recorded for each channel, or 0. */
   lastBulkAt = 0;
   /** Keyed by channel. */
@@ -73,9 +76,11 @@ export class Records {
     record.writeText(closed.reason, 8).writeText(closed.text, 120).writeText(closed.channels).clearRest();
   }
 
-  addFailure(at: number, { source, client, user, host, channel, fullName = channel, reason, text }: Failure): void {
+  addFailure(at: number, failure: Failure): void {
+    const { source, action, client, user, host, channel, fullName = channel, reason, text } = failure;
     const record = this.failures.add(source === 'client' ? user || host : fullName, at);
-    record.writeText(source, 8).writeText(client, 20).writeText(user, MAX_USER_BYTES).writeText(host, 48);
+    record.writeText(source, 8).writeText(action, 12);
+    record.writeText(client, 20).writeText(user, MAX_USER_BYTES).writeText(host, 48);
     record.writeNumber(fingerprint(fullName)).writeText(channel, 88).writeText(reason, 20).writeText(text).clearRest();
   }
 
@@ -107,6 +112,7 @@ export const readConnection = (record: RecordBlock): ClosedConnection => ({
 
 export const readFailure = (record: RecordBlock): Failure & { readonly channelKey: number } => ({
   source: record.readText() as Failure['source'],
+  action: record.readText() as Failure['action'],
   client: record.readText(),
   user: record.readText(),
   host: record.readText(),

@@ -3,19 +3,22 @@
  * has two rounds: the first finds the target's connections, and the second the publishes to their channels.
  */
 import type { TraceTarget } from '../../../api/methods/traces.js';
-import { type Pattern, patternOf } from '../../../core/channels/pattern.js';
+import { patternOf } from '../../../core/channels/pattern.js';
 import type { ObservedClient } from '../../../core/clients/client-observer.js';
+import { clockStepMs } from '../../../runtime/record-time.js';
 import { hostOf } from '../../settings/advertise.js';
 import { ELLIPSIS, safeText } from '../client-text.js';
 import { describePublish, eventOf } from '../publish-summary.js';
 import type { RecordedEvent } from '../trace.js';
-import { namedAfter } from '../user-channels.js';
 import { describeClient, describeSubscriptions, detailsOf, duration } from '../wording.js';
+import { ChannelFilter } from './channel-filter.js';
 import { fingerprint, type Overwritten, type Period } from './record-table.js';
 import { type ClosedConnection, type Records, readConnection, readFailure, readPublish } from './records.js';
 
 /** Maximum number of events in each list of a result. */
 export const MAX_EVENTS = 100;
+/** Maximum number of guesses whose channel has the user's ID in an unusual place. */
+export const MAX_POSSIBLE_EVENTS = 20;
 /** Maximum number of channels, and of hosts, that the second round searches for. */
 export const MAX_LEADS = 100;
 
@@ -39,16 +42,25 @@ export interface FoundConnections extends Leads {
 export interface Loss {
   readonly subject: string;
   readonly ageMs: number;
+  /** True if the records may not concern the target. */
+  readonly guess?: boolean;
 }
 
 export interface FoundMessages {
-  /** The target's refusals, and the publishes to the channels that are named after the user. */
+  /**
+   * The target's refusals, and the publishes to the channels that are named after the user. The guesses have their own limits,
+   * but are sent in this list, because a node of release 0.15.0 would ignore another one.
+   */
   readonly own: readonly RecordedEvent[];
   /** The publishes to the traced or subscribed channels. They have their own limit, so that they cannot displace the rest. */
   readonly subscribed: readonly RecordedEvent[];
   /** The refusals that may or may not concern the target. */
   readonly uncertain: readonly RecordedEvent[];
   readonly omitted: number;
+  /** Not included in `omitted`. Absent from release 0.15.0, as is the next field. */
+  readonly omittedGuesses?: number;
+  /** The number of records whose shortened channel name may have lost the user's ID. */
+  readonly shortenedNames?: number;
   readonly losses: readonly Loss[];
   /** The state of each table in which the search does not know all keys that may concern the target. */
   readonly overwritten: Readonly<Record<string, Overwritten>>;
@@ -70,7 +82,7 @@ export function* findConnections(
   period: Period,
   open: Iterable<OpenConnection>,
 ): Generator<void, FoundConnections> {
-  const events = new Newest();
+  const events = new Newest(MAX_EVENTS, false);
   const channels = new Set<string>();
   const hosts = new Set<string>();
   let lacksChannels = false;
@@ -87,8 +99,8 @@ export function* findConnections(
     listed.add(client.id);
     follow(client.remoteAddress, names);
     const text = `${describeClient(detailsOf(client))}; still open`;
-    if (client.loginAt <= period.to)
-      events.add({ ...BLANK, at: client.loginAt, event: 'connect', client: client.id, user: client.user, text });
+    const at = client.loginAt;
+    if (at <= period.to) events.add({ ...BLANK, at, event: 'connect', client: client.id, user: client.user, text });
     yield;
   }
   const userKey = fingerprint(target.user);
@@ -126,104 +138,120 @@ export function* findMessages(
   period: Period,
   leads: Leads,
 ): Generator<void, FoundMessages> {
-  const lists = { own: new Newest(), subscribed: new Newest(), uncertain: new Newest() };
+  const lists = {
+    own: new Newest(MAX_EVENTS, false),
+    subscribed: new Newest(MAX_EVENTS, false),
+    likely: new Newest(MAX_EVENTS, true),
+    possible: new Newest(MAX_POSSIBLE_EVENTS, true),
+    uncertain: new Newest(MAX_EVENTS, true),
+  };
   const filter = new ChannelFilter(target, leads.channels);
+  let shortenedNames = 0;
+  const listOf = (channel: string, key: number): keyof typeof lists | null => {
+    const list = filter.listOf(channel, key);
+    if (list === null && target.user !== '' && channel.endsWith(ELLIPSIS)) shortenedNames++;
+    return list;
+  };
   yield* records.publishes.scan(period, (record, at, key) => {
     const publish = readPublish(record);
     const { channel } = publish;
-    const list = filter.listOf(channel, key);
+    const list = listOf(channel, key);
     if (list !== null) lists[list].add({ ...BLANK, at, event: eventOf(publish), channel, ...describePublish(publish) });
   });
   const userKey = fingerprint(target.user);
   let anonymousRefusals = 0;
   yield* records.failures.scan(period, (record, at, key) => {
-    const { source, client, user, host, channel, channelKey, reason, text } = readFailure(record);
+    const { source, action, client, user, host, channel, channelKey, reason, text } = readFailure(record);
     const event = { at, event: 'refusal', client, user, channel, reason, text } as const;
     if (source === 'backend' && channel === '') lists.uncertain.add(event);
     else if (source === 'backend' || target.channel !== '') {
-      const list = filter.listOf(channel, channelKey);
+      const list = listOf(channel, channelKey);
       if (list !== null) lists[list].add(event);
     } else if (target.user === '' ? client === target.client : user !== '' && key === userKey) lists.own.add(event);
-    else if (text.startsWith('publish refused') && filter.listOf(channel, channelKey) !== null)
-      lists.subscribed.add(event);
-    else if (user === '' && target.user !== '') {
-      if (!leads.hosts.includes(host)) anonymousRefusals++;
-      else lists.uncertain.add({ ...event, text: `unidentified client at this user's address ${host}: ${text}` });
+    else {
+      const list = action === 'publish' ? listOf(channel, channelKey) : null;
+      // The refusals of other clients must not displace the target's own events.
+      if (list !== null) lists[list === 'own' ? 'subscribed' : list].add(event);
+      else if (user === '' && target.user !== '') {
+        if (!leads.hosts.includes(host)) anonymousRefusals++;
+        else lists.uncertain.add({ ...event, text: `unidentified client at this user's address ${host}: ${text}` });
+      }
     }
   });
   const overwritten: Record<string, Overwritten> = { refusals: yield* records.failures.overwrittenIn(period) };
   if (target.channel === '') overwritten.publishes = yield* records.publishes.overwrittenIn(period);
   if (target.user === '') overwritten.connections = yield* records.connections.overwrittenIn(period);
   return {
-    own: lists.own.list(),
+    own: [...lists.own.list(), ...lists.likely.list(), ...lists.possible.list()],
     subscribed: lists.subscribed.list(),
     uncertain: lists.uncertain.list(),
-    omitted: lists.own.omitted + lists.subscribed.omitted + lists.uncertain.omitted,
-    losses: lossesOf(records, target.user, filter.known, period),
+    omitted: lists.own.omitted + lists.subscribed.omitted,
+    omittedGuesses: lists.likely.omitted + lists.possible.omitted + lists.uncertain.omitted,
+    shortenedNames,
+    losses: lossesOf(records, target.user, filter, period),
     overwritten,
     anonymousRefusals,
     bulkAgeMs: records.lastBulkAt >= period.from ? period.to - records.lastBulkAt : null,
   };
 }
 
-function lossesOf(records: Records, user: string, channels: ReadonlyMap<number, string>, period: Period): Loss[] {
+function lossesOf(records: Records, user: string, { known, found }: ChannelFilter, period: Period): Loss[] {
   const { connections, publishes, failures } = records;
-  const times = new Map([['possibly unrelated publish calls', failures.completeSince(fingerprint(''))]]);
+  const losses: Loss[] = [];
+  const check = (subject: string, time: number, guess = false): void => {
+    if (time > period.from) losses.push({ subject, ageMs: period.to - time, ...(guess && { guess }) });
+  };
+  const checkChannels = (channels: Iterable<[number, string]>, guess: boolean): void => {
+    for (const [key, name] of channels)
+      check(
+        `publishes to ${safeText(name)}`,
+        Math.max(publishes.completeSince(key), failures.completeSince(key)),
+        guess,
+      );
+  };
   if (user !== '') {
-    times.set('connections', connections.completeSince(fingerprint(user)));
-    times.set('refusals', failures.completeSince(fingerprint(user)));
+    check('connections', connections.completeSince(fingerprint(user)));
+    check('refusals', failures.completeSince(fingerprint(user)));
   }
-  for (const [key, name] of channels)
-    times.set(`publishes to ${safeText(name)}`, Math.max(publishes.completeSince(key), failures.completeSince(key)));
-  return [...times].flatMap(([subject, time]) => (time > period.from ? { subject, ageMs: period.to - time } : []));
+  checkChannels(new Map([...found.own, ...known]), false);
+  check('possibly unrelated publish calls', failures.completeSince(fingerprint('')), true);
+  checkChannels([...found.likely, ...found.possible], true);
+  return losses;
 }
 
-/** Selects the channels whose publishes belong to a timeline. */
-class ChannelFilter {
-  /** The selected channels by fingerprint. It grows as the search finds channels that are named after the user. */
-  readonly known = new Map<number, string>();
-  private readonly patterns: Pattern[] = [];
-  private readonly isNamedAfterUser: (channel: string) => boolean;
-
-  constructor(target: TraceTarget, subscriptions: readonly string[]) {
-    this.isNamedAfterUser = namedAfter(target.user);
-    for (const name of target.channel === '' ? subscriptions : [target.channel]) {
-      const pattern = patternOf(name);
-      if (pattern === null) this.known.set(fingerprint(name), name);
-      else this.patterns.push(pattern);
-    }
-  }
-
-  listOf(channel: string, key: number): 'own' | 'subscribed' | null {
-    if (this.isNamedAfterUser(channel)) {
-      if (this.known.size < 2 * MAX_LEADS) this.known.set(key, channel);
-      return 'own';
-    }
-    return this.known.has(key) || this.patterns.some((pattern) => pattern.matches(channel)) ? 'subscribed' : null;
-  }
-}
-
-/** Keeps the newest MAX_EVENTS events. */
+/** Keeps the newest events, and lists them with their times on the system clock. */
 class Newest {
   private events: RecordedEvent[] = [];
   private total = 0;
 
+  constructor(
+    private readonly limit: number,
+    private readonly guess: boolean,
+  ) {}
+
   get omitted(): number {
-    return Math.max(0, this.total - MAX_EVENTS);
+    return Math.max(0, this.total - this.limit);
   }
 
   add(event: RecordedEvent): void {
     this.total++;
     this.events.push(event);
-    if (this.events.length === 2 * MAX_EVENTS) this.trim();
+    if (this.events.length === 2 * this.limit) this.trim();
   }
 
   list(): RecordedEvent[] {
     this.trim();
-    return this.events.map((event) => ({ ...event, user: safeText(event.user), text: safeText(event.text) }));
+    const stepMs = clockStepMs();
+    return this.events.map((event) => ({
+      ...event,
+      at: Math.floor(event.at + stepMs),
+      user: safeText(event.user),
+      text: safeText(event.text),
+      guess: this.guess,
+    }));
   }
 
   private trim(): void {
-    this.events = this.events.sort((a, b) => a.at - b.at).slice(-MAX_EVENTS);
+    this.events = this.events.sort((a, b) => a.at - b.at).slice(-this.limit);
   }
 }

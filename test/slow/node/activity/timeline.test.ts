@@ -224,11 +224,13 @@ t.test('lumesh watch --since: prints the date of an event from another day', asy
 
 t.test('lumesh watch --since: prints past events as text, and refuses an invalid duration', async (t) => {
   const client = await logIn('ivy');
+  await publish('user.ivy');
   client.socket.close(4000, '\u001b[2J');
   await until(async () => (await past({ user: 'ivy' })).events.some(({ event }) => event === 'disconnect'));
   const args = [MAIN, 'watch', '--api', core.addresses.api, '--user-id', 'ivy', '--seconds', '1', '--since'];
   const { stdout, stderr } = await promisify(execFile)(NODE, [...args, '30m']);
   t.match(stdout, /gateway +disconnect .* closed by the client: 4000 \S+\[2J/);
+  t.match(stdout, /channel=user\.ivy +\(guess\) 13 bytes/);
   t.notOk(stdout.includes('\u001b'));
   t.match(stderr, /cover only the last/);
   await t.rejects(promisify(execFile)(NODE, [...args, '25h']), /expected a duration from 1s to 24h/);
