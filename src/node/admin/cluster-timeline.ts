@@ -3,7 +3,9 @@ import type { Timeline, TraceTarget } from '../../api/methods/traces.js';
 import { TIMELINE } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { ofFeature, type Responses } from '../../core/peers/request.js';
+import { recordTime } from '../../runtime/record-time.js';
 import type { LocalTraces } from '../activity/local-traces.js';
+import { groupMessages } from '../activity/timeline/guesses.js';
 import { type Findings, notesOn } from '../activity/timeline/notes.js';
 import type { Period } from '../activity/timeline/record-table.js';
 import {
@@ -12,6 +14,7 @@ import {
   type Leads,
   MAX_EVENTS,
   MAX_LEADS,
+  MAX_POSSIBLE_EVENTS,
 } from '../activity/timeline/search.js';
 import type { RecordedEvent } from '../activity/trace.js';
 
@@ -34,7 +37,7 @@ const ORDER: readonly RecordedEvent['event'][] = ['connect', 'publish', 'deliver
 /** Registers this node's request handlers and returns a function that searches all nodes. */
 export function searchTimeline({ cluster }: Mesh, local: LocalTraces): Search {
   const periodOf = ({ id, periodMs }: Query): Period => {
-    const to = local.find(id)?.startedAt ?? Date.now();
+    const to = local.find(id)?.startedAt ?? recordTime();
     return { from: to - periodMs, to };
   };
   const findConnections = cluster.defineRequest<Query, FoundConnections | null>(
@@ -67,7 +70,13 @@ export function searchTimeline({ cluster }: Mesh, local: LocalTraces): Search {
       const finish = (second: Responses<FoundMessages | null>): void => {
         const messages = answered(second);
         const absent = [...started.keys()].filter((node) => !connections.has(node) || !messages.has(node));
-        done(merge({ periodMs, connections, messages, lacksChannels, ...absentNodes(periodMs, absent) }));
+        done(
+          merge(
+            { periodMs, connections, messages, lacksChannels, ...absentNodes(periodMs, absent) },
+            query.target.user,
+            leads,
+          ),
+        );
       };
       findMessages.sendToAll({ ...query, ...leads }, finish, responding(first));
     };
@@ -88,27 +97,33 @@ function mergeLeads(all: readonly FoundConnections[]): Leads & Pick<Findings, 'l
   };
 }
 
-function merge(findings: Omit<Findings, 'omitted'>): Timeline {
+function merge(findings: Omit<Findings, 'omitted'>, user: string, leads: Leads): Timeline {
   const { connections, messages } = findings;
   let omitted = [...connections.values(), ...messages.values()].reduce((sum, found) => sum + found.omitted, 0);
+  let omittedGuesses = [...messages.values()].reduce((sum, found) => sum + (found.omittedGuesses ?? 0), 0);
+  const groups = new Map([...messages].map(([node, found]) => [node, groupMessages(found, user, leads.channels)]));
   function newest<List extends string>(
     results: ReadonlyMap<string, Record<NoInfer<List>, readonly RecordedEvent[]>>,
     list: List,
     limit = MAX_EVENTS,
   ): NodeEvent[] {
     const all = [...results].flatMap(([node, found]) => found[list].map((event) => ({ ...event, node })));
-    omitted += Math.max(0, all.length - limit);
-    return all.sort(byTime).slice(-limit);
+    for (const { guess } of all.sort(byTime).slice(0, -limit))
+      if (guess) omittedGuesses++;
+      else omitted++;
+    return all.slice(-limit);
   }
   const events = [
     ...newest(connections, 'events'),
-    ...newest(messages, 'own'),
-    ...newest(messages, 'subscribed'),
-    ...newest(messages, 'uncertain', MAX_UNCERTAIN_EVENTS),
+    ...newest(groups, 'own'),
+    ...newest(groups, 'likely'),
+    ...newest(groups, 'possible', MAX_POSSIBLE_EVENTS),
+    ...newest(groups, 'subscribed'),
+    ...newest(groups, 'uncertain', MAX_UNCERTAIN_EVENTS),
   ];
   return {
     events: events.sort(byTime).map((event) => ({ ...event, at: new Date(event.at).toISOString() })),
-    notes: notesOn({ ...findings, omitted }),
+    notes: notesOn({ ...findings, omitted, omittedGuesses }),
   };
 }
 

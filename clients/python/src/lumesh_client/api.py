@@ -1511,6 +1511,8 @@ class TraceEvent:
     """A code for the cause of a refusal, undelivered publish, missed delivery, drop or disconnect. Empty for other events."""
     text: str
     """An explanation. It never contains message data."""
+    guess: bool | None = None
+    """True if the event is a guess, which may not concern the target. Releases up to 0.15.0 omit it."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1557,6 +1559,8 @@ class TracesReadResult:
     """Oldest first, and up to 250 from each node."""
     omitted: int
     """Number of events since the previous read that were dropped because there were too many."""
+    omitted_guesses: int | None = None
+    """Number of guesses since the start of the trace that were dropped because there were too many."""
     next_cursor: str | None
     """The `cursor` of the next read, or null if the trace has ended and has no more events."""
     remaining_seconds: int

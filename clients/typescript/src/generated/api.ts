@@ -1187,6 +1187,8 @@ export interface TraceEvent {
   reason: string;
   /** An explanation. It never contains message data. */
   text: string;
+  /** True if the event is a guess, which may not concern the target. Releases up to 0.15.0 omit it. */
+  guess?: boolean | undefined;
 }
 
 export interface Timeline {
@@ -1225,6 +1227,8 @@ export interface TracesReadResult {
   events: Array<TraceEvent>;
   /** Number of events since the previous read that were dropped because there were too many. */
   omitted: number;
+  /** Number of guesses since the start of the trace that were dropped because there were too many. */
+  omittedGuesses?: number | undefined;
   /** The `cursor` of the next read, or null if the trace has ended and has no more events. */
   nextCursor: string | null;
   /** Time until the trace ends. */
