@@ -98,7 +98,7 @@ export interface DeadLetter {
 export interface PullResult {
   /** The leased messages, oldest first. */
   readonly messages: readonly PulledMessage[];
-  /** True if retention removed unacknowledged messages. It stays true until a later message is acknowledged. */
+  /** True if retention or a purge removed unacknowledged messages. It stays true until a later message is acknowledged. */
   readonly gap: boolean;
   /** True if this pull has created the consumer. */
   readonly created?: boolean;
@@ -124,7 +124,7 @@ export interface ConsumerInfo {
   readonly pending: number;
   /** Number of the pending messages that wait for the delay of a release. */
   readonly delayed: number;
-  /** Number of messages that retention removed before they were acknowledged, since the creation or the last reset. */
+  /** Number of messages that retention or a purge removed before they were acknowledged, since the creation or the last reset. */
   readonly missed: number;
   /** Age of the oldest retained message that is not acknowledged, or 0. */
   readonly oldestAgeSeconds: number;

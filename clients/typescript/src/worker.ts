@@ -29,7 +29,7 @@ export interface WorkOptions extends Pick<api.ConsumersPullParams, 'start' | 'ma
   readonly signal?: AbortSignal | undefined;
   /** Receives the errors after which the worker continues. Default: `console.error`. */
   readonly onError?: ((error: unknown, job?: Job) => void) | undefined;
-  /** Called when retention has removed jobs that no worker finished. Default: `console.error`. */
+  /** Called when retention or a purge has removed jobs that no worker finished. Default: `console.error`. */
   readonly onGap?: (() => void) | undefined;
 }
 
@@ -149,7 +149,7 @@ export class Worker {
     if (this.options.onGap) this.options.onGap();
     else
       console.error(
-        `lumesh: jobs on ${this.consumer.channel} expired unprocessed; raise size or ttlSeconds in history`,
+        `lumesh: jobs on ${this.consumer.channel} expired unprocessed or were purged; if they expired, raise size or ttlSeconds in history`,
       );
   }
 

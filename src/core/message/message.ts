@@ -115,7 +115,7 @@ export interface ConsumerOptions {
   readonly shared?: boolean;
   /** If false, the subscription starts with live messages, or at `since`, and reports `RecoveryResult.backlog`. */
   readonly replay?: boolean;
-  /** Reports that retention has removed unacknowledged messages, or that the cluster has ended the subscription. */
+  /** Reports that retention or a purge has removed unacknowledged messages, or that the cluster has ended the subscription. */
   notify(event: 'gap' | SubscriptionEnd): void;
   /** Reports that an acknowledgement has moved the consumer's position. */
   onAdvance?(position: Position): void;

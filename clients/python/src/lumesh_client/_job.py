@@ -48,7 +48,7 @@ class WorkOptions:
     on_error: Callable[[Exception, Job | None], object] | None = None
     """Receives the errors after which the worker continues. By default, they go to the logger `lumesh`."""
     on_gap: Callable[[], object] | None = None
-    """Called when retention has removed jobs that no worker finished. By default, the worker logs an error."""
+    """Called when retention or a purge has removed unfinished jobs. By default, the worker logs an error."""
 
     def __post_init__(self) -> None:
         check_duration("lease_seconds", self.lease_seconds)

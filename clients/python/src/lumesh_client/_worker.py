@@ -144,7 +144,10 @@ class Worker:
         if is_new and self._options.on_gap:
             self._options.on_gap()
         elif is_new:
-            log.error("jobs on %s expired unprocessed; raise size or ttlSeconds in history", self._consumer.channel)
+            log.error(
+                "jobs on %s expired unprocessed or were purged; if they expired, raise size or ttlSeconds in history",
+                self._consumer.channel,
+            )
 
     def _start(self, pulled: api.ConsumersPullResult) -> None:
         for message in pulled.messages:

@@ -18,7 +18,7 @@ export interface ConsumerInfo extends ConsumerId {
   /** The number of messages that workers have pulled and not acknowledged, and how many of them wait for a delay. */
   readonly pending: number;
   readonly delayed: number;
-  /** The number of messages that retention removed before they were acknowledged, since the creation or last reset. */
+  /** The number of messages that retention or a purge removed before they were acknowledged, since the creation or last reset. */
   readonly missed: number;
   /** The age of the oldest retained message that is not acknowledged, or 0. */
   readonly oldestAgeMs: number;

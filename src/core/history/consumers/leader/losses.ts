@@ -1,4 +1,4 @@
-/** Accounts for the messages that retention removes before a consumer has acknowledged them, and tells the operator. */
+/** Accounts for the messages that retention or a purge removes before a consumer has acknowledged them, and tells the operator. */
 
 import type { CoreContext } from '../../../context.js';
 import { LogLimiter } from '../../../util/log-limiter.js';
@@ -9,6 +9,18 @@ import type { ConsumerChannel } from './consumer-channel.js';
 
 /** Each warning is repeated for a consumer at most this often. */
 const WARN_EVERY_MS = 60_000;
+
+const RETENTION_ADVICE = "add workers, raise size or ttlSeconds, or set whenFull: refuse in the channel's history rule";
+
+/** The warning for each cause. Only the end of a purge is stored, so its warning does not say what removed each message. */
+const MISSED = {
+  purge: ({ channel, name }: ConsumerId) =>
+    `${channel} was purged before the consumer ${name} had acknowledged all its messages; if that was not intended, find the purge in the channel's timeline with lumesh watch --since`,
+  retention: ({ channel, name }: ConsumerId) =>
+    `retention removed messages of ${channel} before the consumer ${name} acknowledged them; ${RETENTION_ADVICE}`,
+  unknown: ({ channel, name }: ConsumerId) =>
+    `retention or a purge removed messages of ${channel} before the consumer ${name} acknowledged them; if the channel was not purged, ${RETENTION_ADVICE}`,
+};
 
 /** A worker can still finish a removed message while it holds the lease. */
 const isLost = ({ leaseEnd }: Run, now: number): boolean => leaseEnd <= now;
@@ -37,6 +49,7 @@ export class Losses {
     const { beforeOldest } = channel.log;
     const missed = uncountedOf(record, beforeOldest, now);
     if (missed === 0) return;
+    const purged = uncountedOf(record, Math.min(beforeOldest, channel.log.purgedBefore - 1), now);
     record.missed = (record.missed ?? 0) + missed;
     if (record.kind === 'subscription') record.countedUpTo = beforeOldest;
     else {
@@ -50,11 +63,14 @@ export class Losses {
     if (id.user !== '') return;
     this.context.meter.count('consumer_missed_total', missed);
     this.context.meter.count('drops_total', missed, 'consumer_missed');
-    if (this.mayWarn(id, 'missed'))
-      this.context.log.warn(
-        `retention removed messages of ${id.channel} before the consumer ${id.name} acknowledged them; add workers, raise size or ttlSeconds, or set whenFull: refuse in the channel's history rule`,
-        { event: 'consumer_missed', channel: id.channel, consumer: id.name, missed: record.missed },
-      );
+    if (purged > 0) this.warnOfMissed(id, record, 'purge');
+    if (missed > purged) this.warnOfMissed(id, record, channel.log.mayLackPurge ? 'unknown' : 'retention');
+  }
+
+  private warnOfMissed(id: ConsumerId, { missed }: ConsumerRecord, cause: keyof typeof MISSED): void {
+    if (!this.mayWarn(id, cause)) return;
+    const fields = { channel: id.channel, consumer: id.name, missed, cause };
+    this.context.log.warn(MISSED[cause](id), { event: 'consumer_missed', ...fields });
   }
 
   /** Reports that an idle consumer was deleted. */
