@@ -219,7 +219,7 @@ groups:
             or (lumesh_consumer_missed_total > 0 and time() - process_start_time_seconds < 600)
           )
         annotations:
-          summary: "Retention removed messages that a backend consumer had not acknowledged"
+          summary: "Retention or a purge removed messages that a backend consumer had not acknowledged"
       - alert: LumeshForwardingBehind
         expr: max by (job, namespace, lumesh_cluster, target) (lumesh_forward_overdue_seconds) > 60
         for: 5m

@@ -40,6 +40,7 @@ import type { LevelStore } from '../storage/level-store.js';
 import { LocalTraces } from './activity/local-traces.js';
 import { NodeObserver } from './activity/observer.js';
 import { PublishRecorder } from './activity/publish-recorder.js';
+import { recordPurges } from './activity/purges.js';
 import { Records, timelineBytes } from './activity/timeline/records.js';
 import { EventLog } from './admin/event-log.js';
 import type { SelfReport } from './admin/node-list.js';
@@ -306,6 +307,7 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
     admission,
   );
   mesh.publishObserver = new PublishRecorder(observer);
+  mesh.history.onPurge = recordPurges(observer);
   links.attach(mesh);
   cleanup.add(() => mesh.stop());
   const traces = new LocalTraces(mesh, listeners, observer);

@@ -103,7 +103,9 @@ const pulled = z.object({
         .meta({ title: 'PulledMessage' }),
     )
     .describe('The leased messages.'),
-  gap: flag('True if retention removed unacknowledged messages. It stays true until a later message is acknowledged.'),
+  gap: flag(
+    'True if retention or a purge removed unacknowledged messages. It stays true until a later message is acknowledged.',
+  ),
   blockedBy: poolLimit
     .optional()
     .describe('Present on a result without messages if this `consumers` setting holds them back.'),
@@ -130,7 +132,7 @@ const list = z.object({
           pending: count('Number of messages that workers have pulled and not acknowledged.'),
           delayed: count('Number of the pending messages that wait for the delay of a release.'),
           missed: count(
-            'Number of messages that retention removed before they were acknowledged, since the creation or the last reset.',
+            'Number of messages that retention or a purge removed before they were acknowledged, since the creation or the last reset.',
           ),
           oldestAgeSeconds: count('Age of the oldest retained message that is not acknowledged, or 0.'),
           blockedBy: z

@@ -28,7 +28,18 @@ const event = z
     at: time('Time of the event, on the clock of its node.'),
     node: text('The node on which the event occurred.'),
     event: z
-      .enum(['existing', 'connect', 'subscribe', 'unsubscribe', 'refusal', 'publish', 'delivery', 'drop', 'disconnect'])
+      .enum([
+        'existing',
+        'connect',
+        'subscribe',
+        'unsubscribe',
+        'refusal',
+        'publish',
+        'delivery',
+        'drop',
+        'purge',
+        'disconnect',
+      ])
       .describe('The [kind of event](../monitoring.md#live-trace).'),
     client: text('The client ID, or empty.'),
     user: text('The user ID, or empty.'),

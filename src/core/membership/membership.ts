@@ -176,6 +176,10 @@ export class Membership {
   endedWithin(ms: number, limit: number): Ended[] {
     return this.tombstones.ended(this.deps.clock.now() - ms, limit);
   }
+  /** Returns the nodes that had already died or left when this node first received their records, within the last `ms`. */
+  strangersWithin(ms: number): string[] {
+    return this.tombstones.strangers(this.deps.clock.now() - ms, MAX_SENT_TOMBSTONES);
+  }
   /** Returns a description of why the member was removed, or an empty string if it has no tombstone. */
   whyGone(nodeId: string): string {
     return this.tombstones.why(nodeId);

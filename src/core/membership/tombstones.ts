@@ -67,6 +67,15 @@ export class Tombstones {
       .reverse();
   }
 
+  /** Returns up to `limit` nodes that were never known members and whose end was reported after `since`, newest first. */
+  strangers(since: number, limit: number): string[] {
+    return [...this.entries.values()]
+      .filter((tombstone) => !tombstone.known && tombstone.since > since)
+      .slice(-limit)
+      .reverse()
+      .map(({ record }) => record.nodeId);
+  }
+
   why(nodeId: string): string {
     return this.entries.get(nodeId)?.why ?? '';
   }

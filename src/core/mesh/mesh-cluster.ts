@@ -25,6 +25,11 @@ export class MeshCluster {
     return departedMembers(this.parts, withinMs);
   }
 
+  /** Returns the IDs of the nodes that had already died or left when this node recently first received their records. */
+  departedStrangers(withinMs: number): string[] {
+    return this.parts.membership.strangersWithin(withinMs);
+  }
+
   /** Returns true if the member owns no part of the ring because of its `node.role`. */
   isGateway(nodeId: string): boolean {
     return this.parts.peers.view.gateways.has(nodeId);

@@ -6,7 +6,13 @@ import { isAMap } from '../message/map.js';
 import type { HistoryOutcome, NotAnswered, Position } from '../message/message.js';
 import type { MeshComponents } from './components.js';
 
+/** `lastOffset` is the end of the purged messages, or null if the purge was not confirmed. */
+export type PurgeObserver = (channel: string, lastOffset: number | null) => void;
+
 export class MeshHistory {
+  /** Called when a purge that was requested through this node has ended. */
+  onPurge: PurgeObserver | null = null;
+
   constructor(private readonly parts: MeshComponents) {}
 
   /**
@@ -33,9 +39,10 @@ export class MeshHistory {
   remove(channel: string, done: (problem: NotAnswered | null, wasUnused?: boolean) => void): void {
     if (!this.parts.lifecycle.isServing()) return done('not_ready');
     if (!allows(this.parts.subscriptions.kindOf(channel), 'history')) return done('no_history');
-    this.parts.history!.remove(channel, (lastOffset) =>
-      done(lastOffset === null ? 'unavailable' : null, lastOffset === 0),
-    );
+    this.parts.history!.remove(channel, (lastOffset) => {
+      this.onPurge?.(channel, lastOffset);
+      done(lastOffset === null ? 'unavailable' : null, lastOffset === 0);
+    });
   }
 
   /**

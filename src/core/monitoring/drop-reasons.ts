@@ -255,8 +255,8 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     cure: 'Check the endpoint’s availability and latency.',
   },
   consumer_missed: {
-    what: 'Retention removed a message before a backend consumer acknowledged it.',
-    cure: 'Add workers, raise `size` or `ttlSeconds`, or set `whenFull: refuse` in the history rule.',
+    what: 'Retention or a purge removed a message before a backend consumer acknowledged it.',
+    cure: 'Find the cause in `lumesh events`. For retention, add workers, raise `size` or `ttlSeconds`, or set `whenFull: refuse` in the history rule.',
   },
   ack_notices_full: {
     what: 'A shared subscription was not notified of an acknowledgement, because 65,536 such notices were waiting.',

@@ -44,7 +44,7 @@ export const EVENTS = {
   storage_forgotten:
     'An operator declared a disk permanently lost. The event also reports a channel that lost its oldest messages with that disk, and a forgotten disk that returned and whose messages were saved in set-aside/.',
   consumer_expired: 'An idle backend consumer was deleted.',
-  consumer_missed: 'Retention removed messages before a backend consumer acknowledged them.',
+  consumer_missed: 'Retention or a purge removed messages before a backend consumer acknowledged them.',
   consumer_blocked:
     'A worker pool hands out no new messages because it has reached `consumers.maxPending` or `consumers.maxDelayed`.',
   forward_blocked: 'The target of a forwarding rule accepts no messages, or a member is too old to forward them.',

@@ -135,7 +135,7 @@ export const METRICS = {
   consumer_dead_letters_total: { type: 'counter', help: 'Messages that were moved to a dead-letter channel.' },
   consumer_missed_total: {
     type: 'counter',
-    help: 'Messages that retention removed before a backend consumer acknowledged them.',
+    help: 'Messages that retention or a purge removed before a backend consumer acknowledged them.',
   },
   consumers_expired_total: { type: 'counter', help: 'Consumers that were deleted because they were idle.' },
   forwarded_total: { type: 'counter', help: 'Messages that forwarding rules have copied.', label: 'target' },

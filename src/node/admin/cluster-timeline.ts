@@ -6,7 +6,7 @@ import { ofFeature, type Responses } from '../../core/peers/request.js';
 import { recordTime } from '../../runtime/record-time.js';
 import type { LocalTraces } from '../activity/local-traces.js';
 import { groupMessages } from '../activity/timeline/guesses.js';
-import { type Findings, notesOn } from '../activity/timeline/notes.js';
+import { type Findings, listing, notesOn } from '../activity/timeline/notes.js';
 import type { Period } from '../activity/timeline/record-table.js';
 import {
   type FoundConnections,
@@ -17,12 +17,21 @@ import {
   MAX_POSSIBLE_EVENTS,
 } from '../activity/timeline/search.js';
 import type { RecordedEvent } from '../activity/trace.js';
+import { type Departures, departuresAsLosses, localDepartures, mergeDepartures } from './departures.js';
 
 interface Query {
   /** The ID of the trace. The period ends where its live events begin. */
   readonly id: string;
   readonly target: TraceTarget;
   readonly periodMs: number;
+  /** Release 0.15.0 omits this field, and ignores the `departures` in a response. */
+  readonly readsDepartures?: true;
+}
+
+/** Release 0.15.0 omits these fields. */
+interface FirstResponse extends FoundConnections {
+  readonly departures?: Departures;
+  readonly recordsPurges?: true;
 }
 
 /** `started` has the responses to the start of the trace. A node that was silent is not awaited again. */
@@ -32,7 +41,7 @@ type NodeEvent = RecordedEvent & { readonly node: string };
 /** Refusals that may concern someone else must not bury the other events. */
 const MAX_UNCERTAIN_EVENTS = 10;
 /** The order of events within one millisecond. */
-const ORDER: readonly RecordedEvent['event'][] = ['connect', 'publish', 'delivery', 'refusal', 'disconnect'];
+const ORDER: readonly RecordedEvent['event'][] = ['connect', 'publish', 'delivery', 'purge', 'refusal', 'disconnect'];
 
 /** Registers this node's request handlers and returns a function that searches all nodes. */
 export function searchTimeline({ cluster }: Mesh, local: LocalTraces): Search {
@@ -40,47 +49,70 @@ export function searchTimeline({ cluster }: Mesh, local: LocalTraces): Search {
     const to = local.find(id)?.startedAt ?? recordTime();
     return { from: to - periodMs, to };
   };
-  const findConnections = cluster.defineRequest<Query, FoundConnections | null>(
+  const findConnections = cluster.defineRequest<Query, FirstResponse | null>(
     ofFeature(TIMELINE, 'connections'),
-    (query, respond) => local.timeline.connections(query.target, periodOf(query), respond),
+    (query, respond) =>
+      local.timeline.connections(query.target, periodOf(query), (found) =>
+        respond(found && { ...found, departures: localDepartures(cluster, query.periodMs), recordsPurges: true }),
+      ),
   );
   const findMessages = cluster.defineRequest<Query & Leads, FoundMessages | null>(
     ofFeature(TIMELINE, 'messages'),
-    (query, respond) => local.timeline.messages(query.target, periodOf(query), query, respond),
+    (query, respond) =>
+      local.timeline.messages(query.target, periodOf(query), query, (found) => {
+        if (found === null || query.readsDepartures) return respond(found);
+        respond({
+          ...found,
+          losses: [...departuresAsLosses(localDepartures(cluster, query.periodMs)), ...found.losses],
+        });
+      }),
   );
-  const absentNodes = (periodMs: number, nodes: readonly string[]) => {
+  const absentNodes = (nodes: readonly string[]) => {
     const outdated = cluster.membersLacking(TIMELINE);
-    return {
-      outdated,
-      silent: nodes.filter((node) => !outdated.includes(node)),
-      departed: cluster
-        .departedMembers(periodMs)
-        .map(({ member, endedMs }) => ({ nodeId: member.nodeId, ageMs: endedMs })),
-    };
+    return { outdated, silent: nodes.filter((node) => !outdated.includes(node)) };
   };
   // The list includes this node, because a request to no node would never complete.
   const responding = (responses: Responses<unknown>): string[] => [
     ...new Set([cluster.self().nodeId, ...answered(responses).keys()]),
   ];
-  return (query, started, done) => {
+  return (search, started, done) => {
+    const query = { ...search, readsDepartures: true } as const;
     const { periodMs } = query;
-    const secondRound = (first: Responses<FoundConnections | null>): void => {
+    const secondRound = (first: Responses<FirstResponse | null>): void => {
       const connections = answered(first);
       const { lacksChannels, ...leads } = mergeLeads([...connections.values()]);
       const finish = (second: Responses<FoundMessages | null>): void => {
         const messages = answered(second);
         const absent = [...started.keys()].filter((node) => !connections.has(node) || !messages.has(node));
-        done(
-          merge(
-            { periodMs, connections, messages, lacksChannels, ...absentNodes(periodMs, absent) },
-            query.target.user,
-            leads,
-          ),
-        );
+        const gaps = {
+          ...absentNodes(absent),
+          ...reportedGaps(connections, messages, localDepartures(cluster, periodMs), periodMs),
+        };
+        done(merge({ periodMs, connections, messages, lacksChannels, ...gaps }, query.target.user, leads));
       };
       findMessages.sendToAll({ ...query, ...leads }, finish, responding(first));
     };
     findConnections.sendToAll(query, secondRound, responding(started));
+  };
+}
+
+/** `own` is read after the search, so it includes a node that stopped meanwhile, and is there even if this node was too busy to search. */
+function reportedGaps(
+  first: ReadonlyMap<string, FirstResponse>,
+  second: Findings['messages'],
+  own: Departures,
+  periodMs: number,
+): Pick<Findings, 'departed' | 'otherGaps'> {
+  const reports = [...first.values(), { uptimeMs: 0, departures: own }];
+  const { dated, undated, caveat } = mergeDepartures(reports, new Set(second.keys()), periodMs);
+  const withoutPurges = [...first].flatMap(([node, { recordsPurges }]) => (recordsPurges ? [] : node));
+  return {
+    departed: dated,
+    otherGaps: [
+      listing('Nodes that stopped or failed at an unknown time, and whose records may be missing', undated),
+      caveat,
+      listing('Nodes whose release is too old to record purges', withoutPurges),
+    ],
   };
 }
 

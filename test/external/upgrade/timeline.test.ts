@@ -60,3 +60,40 @@ t.test('Upgrade: a timeline has the guesses of both releases, on either node', {
   t.strictSame(await guessesOn(upgraded), ['node-1 true', 'node-2 true']);
   t.strictSame(await guessesOn(cluster.nodes[0]), ['node-1 undefined', 'node-2 true']);
 });
+
+t.test(
+  'Upgrade: a node that started later names a stopped node, in a cluster with release 0.15.0',
+  { skip: baselineMissing },
+  async (t) => {
+    const previous = buildBaseline('0.15.0');
+    const cluster = await Cluster.start(2, [], { direct: true, program: previous });
+    t.teardown(() => cluster.stop());
+    const [old, gone] = cluster.nodes;
+    const join = async (id: string, program: string) => {
+      const node = await cluster.add(id);
+      node.program = program;
+      await node.start();
+      return node;
+    };
+    const notesOf = async ({ addresses }: typeof old): Promise<string> => {
+      const body = JSON.stringify({ channel: 'a', sinceSeconds: 600 });
+      const response = await fetch(`http://${addresses.api}/v2/traces.start`, { method: 'POST', body });
+      return JSON.parse(await response.text()).past.notes.join('\n');
+    };
+
+    await gone.end('SIGTERM');
+    await cluster.agrees([old]);
+    const upgraded = await join('node-3', MAIN);
+    await cluster.agrees([old, upgraded]);
+    const notes = await notesOf(upgraded);
+    t.match(notes, /stopped or failed at an unknown time.*: node-2\./);
+    t.match(notes, /stopped more than .* ago may not be named/);
+    t.match(notes, /too old to record purges: node-1\./);
+
+    await old.end('SIGTERM');
+    await cluster.agrees([upgraded]);
+    const late = await join('node-4', previous);
+    await cluster.agrees([upgraded, late]);
+    t.match(await notesOf(late), /all records of the stopped node node-1/);
+  },
+);

@@ -909,7 +909,7 @@ class ConsumersPullResult:
     messages: list[PulledMessage]
     """The leased messages."""
     gap: bool
-    """True if retention removed unacknowledged messages. It stays true until a later message is acknowledged."""
+    """True if retention or a purge removed unacknowledged messages. It stays true until a later message is acknowledged."""
     blocked_by: Literal["maxPending", "maxDelayed"] | None = None
     """Present on a result without messages if this `consumers` setting holds them back."""
     created: bool | None = None
@@ -1062,7 +1062,7 @@ class Consumer:
     delayed: int
     """Number of the pending messages that wait for the delay of a release."""
     missed: int
-    """Number of messages that retention removed before they were acknowledged, since the creation or the last reset."""
+    """Number of messages that retention or a purge removed before they were acknowledged, since the creation or the last reset."""
     oldest_age_seconds: int
     """Age of the oldest retained message that is not acknowledged, or 0."""
     blocked_by: Literal["maxPending", "maxDelayed"] | None
@@ -1499,7 +1499,7 @@ class TraceEvent:
     """Time of the event, on the clock of its node."""
     node: str
     """The node on which the event occurred."""
-    event: Literal["existing", "connect", "subscribe", "unsubscribe", "refusal", "publish", "delivery", "drop", "disconnect"]
+    event: Literal["existing", "connect", "subscribe", "unsubscribe", "refusal", "publish", "delivery", "drop", "purge", "disconnect"]
     """The kind of event."""
     client: str
     """The client ID, or empty."""

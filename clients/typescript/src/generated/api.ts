@@ -695,7 +695,7 @@ export interface PulledMessage {
 export interface ConsumersPullResult {
   /** The leased messages. */
   messages: Array<PulledMessage>;
-  /** True if retention removed unacknowledged messages. It stays true until a later message is acknowledged. */
+  /** True if retention or a purge removed unacknowledged messages. It stays true until a later message is acknowledged. */
   gap: boolean;
   /** Present on a result without messages if this `consumers` setting holds them back. */
   blockedBy?: "maxPending" | "maxDelayed" | undefined;
@@ -816,7 +816,7 @@ export interface Consumer {
   pending: number;
   /** Number of the pending messages that wait for the delay of a release. */
   delayed: number;
-  /** Number of messages that retention removed before they were acknowledged, since the creation or the last reset. */
+  /** Number of messages that retention or a purge removed before they were acknowledged, since the creation or the last reset. */
   missed: number;
   /** Age of the oldest retained message that is not acknowledged, or 0. */
   oldestAgeSeconds: number;
@@ -1176,7 +1176,7 @@ export interface TraceEvent {
   /** The node on which the event occurred. */
   node: string;
   /** The kind of event. */
-  event: "existing" | "connect" | "subscribe" | "unsubscribe" | "refusal" | "publish" | "delivery" | "drop" | "disconnect";
+  event: "existing" | "connect" | "subscribe" | "unsubscribe" | "refusal" | "publish" | "delivery" | "drop" | "purge" | "disconnect";
   /** The client ID, or empty. */
   client: string;
   /** The user ID, or empty. */

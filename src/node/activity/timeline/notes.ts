@@ -11,6 +11,8 @@ export interface Findings {
   readonly silent: readonly string[];
   readonly outdated: readonly string[];
   readonly departed: readonly { readonly nodeId: string; readonly ageMs: number }[];
+  /** Further notes on nodes. False stands for none. */
+  readonly otherGaps?: readonly (string | false)[];
   readonly omitted: number;
   readonly omittedGuesses?: number;
   readonly lacksChannels: boolean;
@@ -21,7 +23,9 @@ const NEVER_RECORDED =
   'Not recorded: deliveries to each connection, earlier subscriptions of a connection, replays from history, direct sends, resumable streams, long polls, connections of backends, and calls whose method was not recognized.';
 
 export function notesOn(findings: Findings): string[] {
-  const gaps = [...nodeGaps(findings), ...recordGaps(findings)].filter((gap) => gap !== false);
+  const gaps = [...nodeGaps(findings), ...(findings.otherGaps ?? []), ...recordGaps(findings)].filter(
+    (gap) => gap !== false,
+  );
   const longestUptimeMs = Math.max(0, ...[...findings.connections.values()].map(({ uptimeMs }) => uptimeMs));
   const period =
     longestUptimeMs < findings.periodMs
@@ -95,7 +99,7 @@ function tableGap(table: string, messages: Findings['messages']): string | false
 
 const aged = (node: string, ms: number): string => `${node} (${duration(ms)} ago)`;
 
-function listing(heading: string, items: readonly string[]): string | false {
+export function listing(heading: string, items: readonly string[]): string | false {
   const more = items.length > MAX_LISTED ? ` and ${items.length - MAX_LISTED} more` : '';
   return items.length > 0 && `${heading}: ${items.slice(0, MAX_LISTED).join(', ')}${more}.`;
 }

@@ -56,6 +56,8 @@ export class Records {
   readonly connections: RecordTable;
   /** Keyed by user or else by host for a client, and by channel for a backend. */
   readonly failures: RecordTable;
+  /** Keyed by channel. Purges have their own table, so that later publishes do not overwrite them. */
+  readonly purges = new RecordTable(256 * 1024, 128);
 
   constructor(bytes: number) {
     this.publishes = new RecordTable(0.55 * bytes, 128);
@@ -85,7 +87,8 @@ export class Records {
   }
 
   *eraseExpired(now: number): Generator<void> {
-    for (const table of [this.publishes, this.connections, this.failures]) yield* table.eraseBefore(now - RETENTION_MS);
+    for (const table of [this.publishes, this.connections, this.failures, this.purges])
+      yield* table.eraseBefore(now - RETENTION_MS);
   }
 }
 

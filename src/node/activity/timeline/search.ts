@@ -9,6 +9,7 @@ import { clockStepMs } from '../../../runtime/record-time.js';
 import { hostOf } from '../../settings/advertise.js';
 import { ELLIPSIS, safeText } from '../client-text.js';
 import { describePublish, eventOf } from '../publish-summary.js';
+import { readPurge } from '../purges.js';
 import type { RecordedEvent } from '../trace.js';
 import { describeClient, describeSubscriptions, detailsOf, duration } from '../wording.js';
 import { ChannelFilter } from './channel-filter.js';
@@ -158,6 +159,12 @@ export function* findMessages(
     const list = listOf(channel, key);
     if (list !== null) lists[list].add({ ...BLANK, at, event: eventOf(publish), channel, ...describePublish(publish) });
   });
+  yield* records.purges.scan(period, (record, at, key) => {
+    const purge = readPurge(record);
+    const list = listOf(purge.channel, key);
+    // A purge is rare and explains much, so the publishes to subscribed channels must not displace it.
+    if (list !== null) lists[list === 'subscribed' ? 'own' : list].add({ ...BLANK, at, event: 'purge', ...purge });
+  });
   const userKey = fingerprint(target.user);
   let anonymousRefusals = 0;
   yield* records.failures.scan(period, (record, at, key) => {
@@ -196,18 +203,17 @@ export function* findMessages(
 }
 
 function lossesOf(records: Records, user: string, { known, found }: ChannelFilter, period: Period): Loss[] {
-  const { connections, publishes, failures } = records;
+  const { connections, publishes, failures, purges } = records;
   const losses: Loss[] = [];
   const check = (subject: string, time: number, guess = false): void => {
     if (time > period.from) losses.push({ subject, ageMs: period.to - time, ...(guess && { guess }) });
   };
   const checkChannels = (channels: Iterable<[number, string]>, guess: boolean): void => {
-    for (const [key, name] of channels)
-      check(
-        `publishes to ${safeText(name)}`,
-        Math.max(publishes.completeSince(key), failures.completeSince(key)),
-        guess,
-      );
+    for (const [key, name] of channels) {
+      const publishesSince = Math.max(publishes.completeSince(key), failures.completeSince(key));
+      check(`publishes to ${safeText(name)}`, publishesSince, guess);
+      check(`purges of ${safeText(name)}`, purges.completeSince(key), guess);
+    }
   };
   if (user !== '') {
     check('connections', connections.completeSince(fingerprint(user)));

@@ -1,0 +1,29 @@
+/** The records of purges, without a cluster. */
+import t from 'tap';
+import { recordPurges } from '../../../src/node/activity/purges.js';
+import { RETENTION_MS, Records } from '../../../src/node/activity/timeline/records.js';
+import { findMessages } from '../../../src/node/activity/timeline/search.js';
+
+function search(records: Records) {
+  const target = { user: '', client: '', channel: 'jobs' };
+  const steps = findMessages(records, target, { from: 1, to: Number.MAX_SAFE_INTEGER }, { channels: [], hosts: [] });
+  for (;;) {
+    const step = steps.next();
+    if (step.done) return step.value;
+  }
+}
+
+t.test('Purges: an unconfirmed purge is recorded as such, and expires', async (t) => {
+  const records = new Records(0);
+  recordPurges({ records, tracer: null })('jobs', null);
+  t.match(search(records).own, [{ event: 'purge', reason: 'unconfirmed', text: /may have taken effect/ }]);
+  Array.from(records.eraseExpired(Date.now() + 2 * RETENTION_MS));
+  t.strictSame(search(records).own, []);
+});
+
+t.test('Purges: a search reports that older purges were overwritten', async (t) => {
+  const records = new Records(0);
+  const record = recordPurges({ records, tracer: null });
+  for (let offset = 1; offset <= 17; offset++) record('jobs', offset);
+  t.match(search(records).losses, [{ subject: 'purges of jobs' }]);
+});
