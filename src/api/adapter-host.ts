@@ -1,5 +1,7 @@
 /** The API services that a protocol adapter uses: authentication, authorization, rate limits and flow control. */
+
 import type { Socket } from 'node:net';
+import type { AuditLog } from '../core/monitoring/audit-log.js';
 import type { MeshError } from '../errors.js';
 import type { FairScheduler } from '../flow-control/fair-scheduler.js';
 import type { SharedBudget } from '../flow-control/outbound-budget.js';
@@ -13,6 +15,7 @@ export interface AdapterHost {
   readonly scheduler: Pick<FairScheduler, 'wake' | 'forget' | 'recordPartial'>;
   /** The node-wide limit on the total size of send buffers. */
   readonly outbound: SharedBudget;
+  readonly audit: AuditLog;
   /** Reads the PROXY header, if any, sets up TLS, and then calls `taken`. The socket may be paused at that point. */
   accept(raw: Socket, taken: (socket: Socket, client: Endpoint) => void): void;
   /** True if no users are configured, so no authentication is required. */
@@ -61,6 +64,7 @@ export function createAdapterHost(
   return {
     scheduler,
     outbound,
+    audit: guard.audit,
     accept: (raw, taken) => guard.clients.accept(raw, (client) => taken(certificate.secured(raw), client)),
     get open() {
       return guard.access.open;

@@ -4,6 +4,7 @@
  */
 
 import type { AccessConfig, ApiConfig } from '../config/schema.js';
+import type { AuditLog } from '../core/monitoring/audit-log.js';
 import { recordDrop } from '../core/monitoring/drop-reasons.js';
 import type { OutputThrottle } from '../core/ports.js';
 import { FairScheduler } from '../flow-control/fair-scheduler.js';
@@ -86,6 +87,7 @@ export interface Api {
   isReady(): boolean;
   /** Calls a method for a script or a Lua test. It works without `listen`. */
   readonly call: LocalCall;
+  readonly audit: AuditLog;
   reloadAccess(access: AccessConfig): void;
   /** Reloads the certificate for new connections. If the files are invalid, logs the cause and returns false. */
   reloadTls(): boolean;
@@ -144,6 +146,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
     hostFor,
     queue,
     isReady: () => guard.notReadyReasons().length === 0,
+    audit: guard.audit,
     call: createLocalCall(dispatcher, guard),
     async listen(open = (_setting, listen) => listen()) {
       await listener.listen();

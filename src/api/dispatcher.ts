@@ -6,6 +6,7 @@
 import { convertOnce } from '../core/util/shared-value.js';
 import { MeshError, notExecuted } from '../errors.js';
 import { admitRequest } from '../flow-control/admission.js';
+import { auditCall, auditRefusal, type Origin } from './audit.js';
 import { channelsOf } from './auth/authenticator.js';
 import { cutOffError, type RequestGuard } from './auth/request-guard.js';
 import { whileAuthorized } from './auth/waiting-call.js';
@@ -43,6 +44,8 @@ export interface Endpoint {
   readonly method: Method;
   /** The transport refuses callers without one of these roles early. The dispatcher then makes the exact check. */
   readonly roles: Method['roles'];
+  /** Returns the method and the unvalidated parameters that a request stands for. Absent if no such method is audited. */
+  readonly audited?: (request: JsonRequest) => readonly [Method, Fields];
   run(dispatcher: Dispatcher, request: JsonRequest, call: Call, respond: Respond): void;
 }
 
@@ -71,13 +74,15 @@ export class Dispatcher {
     respond: Respond<Response>,
   ): void {
     let isSettled = false;
-    const settle = (outcome: Response | MeshError): void => {
+    const settle = (outcome: Response | MeshError, ending: unknown): void => {
       if (isSettled) return;
       isSettled = true;
+      // The audit line has the handler's own result or error, because a presenter may change it.
+      if (method.audit !== false) auditCall(this.guard.audit, method, fields, call, ending);
       if (outcome instanceof MeshError) respond(outcome, undefined as never);
       else respond(null, outcome);
     };
-    const fail = (error: MeshError): void => settle(presenter.error?.(error) ?? error);
+    const fail = (error: MeshError): void => settle(presenter.error?.(error) ?? error, error);
     const refuse = (error: MeshError): void => {
       this.refused(method, fields, call, error);
       fail(error);
@@ -89,7 +94,7 @@ export class Dispatcher {
       if (refused !== null) return refuse(notExecuted(refused));
       if (this.guard.isCutOff && this.needsCluster(method)) return refuse(cutOffError());
       const params = (presenter.overrides ? { ...parsed, ...presenter.overrides } : parsed) as never;
-      const done = (result: unknown): void => settle(this.present(presenter, result, params));
+      const done = (result: unknown): void => settle(this.present(presenter, result, params), result);
       const recheck = (): MeshError | null => this.guard.callRefusal(call, method, parsed);
       let hasWaited = false;
       const start = (): void => {
@@ -122,6 +127,11 @@ export class Dispatcher {
   /** Reports a call that was refused before its handler ran. */
   refused({ name }: Method, params: Fields, { address }: Call, error: MeshError): void {
     this.guard.refusedCall({ method: name, address, params }, error);
+  }
+
+  /** Logs a request that was refused before it reached `run`, if its method is audited. */
+  auditRefusal({ audited }: Endpoint, request: JsonRequest, origin: Origin, error: MeshError): void {
+    if (audited !== undefined) auditRefusal(this.guard.audit, ...audited(request), origin, error);
   }
 
   /** Returns true if the method would reach only a part of its channel's or user's connections during a partition. */

@@ -8,6 +8,7 @@ import type { PullResult, Results } from '../core/history/consumers/protocol.js'
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { Message as MeshMessage } from '../core/message/message.js';
 import { MeshError } from '../errors.js';
+import type { Audited } from './audit.js';
 import type { ConsumerList, Consumers, PulledMessage } from './consumer-types.js';
 import type { Message } from './types.js';
 
@@ -15,15 +16,16 @@ import type { Message } from './types.js';
 const fieldsOf = (texts: readonly string[]): object =>
   Array.isArray(texts) && String(texts[0]).includes('.') ? { leases: texts } : { positions: texts };
 
-export function createConsumers(mesh: Mesh, toMessage: (message: MeshMessage) => Message): Consumers {
+export function createConsumers(mesh: Mesh, toMessage: (message: MeshMessage) => Message, audited: Audited): Consumers {
   const handlers = { ...consumerHandlers(mesh), 'consumers.pull': pullHandler(mesh) };
-  const call = <Result>(method: keyof typeof CONSUMER_METHODS, fields: object, signal?: AbortSignal): Promise<Result> =>
+  const run = <Result>(method: keyof typeof CONSUMER_METHODS, fields: object, signal?: AbortSignal): Promise<Result> =>
     new Promise((resolve, reject) => {
       const params = parseParams(METHODS[method], { ...fields });
       if (params instanceof MeshError) return reject(params);
       const context = { isCancelled: () => signal?.aborted ?? false, traceparent: () => undefined };
       (handlers[method] as Handler<unknown, Result>)(params, resolve, reject, context);
     });
+  const call: typeof run = (method, fields, signal) => audited(method, fields, run(method, fields, signal));
   return {
     async pull(channel, consumer, { signal, ...options } = {}) {
       const { messages, gap, blockedBy, created } = await call<PullResult>(

@@ -11,6 +11,7 @@ import type { MapState as MeshMapState } from '../core/message/map.js';
 import type { Message } from '../core/message/message.js';
 import type { Subscriber } from '../core/ports.js';
 import { MeshError } from '../errors.js';
+import type { Audited } from './audit.js';
 import type { Backpressure } from './backpressure.js';
 import type { MapListener, MapState, Maps, MapWriteResult } from './map-types.js';
 import { encodePayload, invokeUserCallback, payloadFields, validateCallback } from './values.js';
@@ -18,7 +19,7 @@ import { encodePayload, invokeUserCallback, payloadFields, validateCallback } fr
 const FIRST_RETRY_MS = 100;
 const MAX_RETRY_MS = 5000;
 
-export function createMaps(mesh: Mesh, backpressure: Backpressure, maxBytes: number): Maps {
+export function createMaps(mesh: Mesh, backpressure: Backpressure, maxBytes: number, audited: Audited): Maps {
   const handlers = mapHandlers(mesh);
   const write = (method: 'map.set' | 'map.remove' | 'map.clear', fields: object): Promise<MapWriteResult> =>
     new Promise((resolve, reject) => {
@@ -34,7 +35,7 @@ export function createMaps(mesh: Mesh, backpressure: Backpressure, maxBytes: num
       return write('map.set', { ...options, channel, key, ...payload });
     },
     remove: (channel, key, options) => write('map.remove', { ...options, channel, key }),
-    clear: (channel, options) => write('map.clear', { ...options, channel }),
+    clear: (channel, options) => audited('map.clear', { channel }, write('map.clear', { ...options, channel })),
     get: (channel, options) =>
       new Promise((resolve, reject) => {
         const params = parseParams(

@@ -24,6 +24,7 @@ import { infoOf } from '../core/presence/entry-codec.js';
 import { validateLimit } from '../core/presence/local-presence.js';
 import { MeshError } from '../errors.js';
 import type { RunningNode } from '../node/running-node.js';
+import { createAudited } from './audit.js';
 import { Backpressure } from './backpressure.js';
 import { createConsumers } from './consumers.js';
 import { createMaps } from './maps.js';
@@ -45,6 +46,7 @@ import { encodePayload, invokeUserCallback, payloadFields, validateCallback } fr
 export function createHandle(running: RunningNode, maxBytes: number): LumeshNode {
   const { mesh, router, store } = running;
   const backpressure = new Backpressure(running.admission);
+  const audited = createAudited(running.audit);
   const closed = running.closed.then(() => (store?.failure ? Promise.reject(store.failure) : undefined));
   // The failure is also logged, and applications need not await `closed`.
   closed.catch(() => undefined);
@@ -85,10 +87,10 @@ export function createHandle(running: RunningNode, maxBytes: number): LumeshNode
       }),
     subscribe: (channel, onMessage, options) => subscribe(running, CHANNELS, channel, onMessage, options),
     history: (channel, options) => history(running, backpressure, channel, options),
-    purgeHistory: (channel) => purge(running, backpressure, channel),
+    purgeHistory: (channel) => audited('history.purge', { channel }, purge(running, backpressure, channel)),
     callScript: (method, data, options) => callScript(running, { ...options, method, data }),
-    consumers: createConsumers(mesh, toMessage),
-    map: createMaps(mesh, backpressure, maxBytes),
+    consumers: createConsumers(mesh, toMessage, audited),
+    map: createMaps(mesh, backpressure, maxBytes, audited),
     presence: (channel, options) => presence(running, channel, options),
     watchPresence: (channel, onChange) => watchPresence(running, channel, onChange),
     followPresence: (channel, onChange) => watchPresence(running, channel, onChange),

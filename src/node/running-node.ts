@@ -4,6 +4,7 @@ import type { LocalCall } from '../api/v2/local.js';
 import type { Loaded } from '../config/load.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { Tuning } from '../core/mesh-options.js';
+import type { AuditLog } from '../core/monitoring/audit-log.js';
 import type { EventName } from '../core/monitoring/events.js';
 import type { Clock, Resolver } from '../core/ports.js';
 import type { OccupancyEvent } from '../core/presence/occupancy.js';
@@ -43,6 +44,7 @@ export interface RunningNode {
    * @internal The package omits the declarations of the API.
    */
   readonly call: LocalCall;
+  readonly audit: AuditLog;
   /** Undefined without a data directory. `failure` is set if a failed or stalled write has stopped the node. */
   readonly store: { readonly failure: Error | null } | undefined;
   readonly addresses: Addresses;

@@ -6,7 +6,7 @@ import cluster from 'node:cluster';
 import { constants, fstatSync, openSync, writeSync } from 'node:fs';
 import { isatty } from 'node:tty';
 
-/** Maximum bytes buffered for a slow reader. Further lines are dropped. */
+/** Maximum bytes buffered for a slow reader. Audit lines and other lines each have this limit, so neither displaces the other. */
 const MAX_BUFFERED_BYTES = 1024 * 1024;
 /** Interval between write retries while the reader is slow. */
 const RETRY_MS = 50;
@@ -51,10 +51,17 @@ function writeOut(bytes: Uint8Array): number {
 export type Write = (bytes: Uint8Array) => number;
 
 export interface OutputEvents {
-  /** Called when lines are dropped. `why` is an error code such as ENOSPC. */
-  dropped(lines: number, why: string): void;
+  /** Called when lines are dropped. `why` is an error code such as ENOSPC. `auditLines` is a part of `lines`. */
+  dropped(lines: number, why: string, auditLines: number): void;
   /** Called when writing succeeds again, with the total number of lines dropped. */
   recovered(lines: number, why: string): void;
+}
+
+export type LineKind = 'audit' | 'other';
+
+interface BufferedLine {
+  bytes: Uint8Array;
+  readonly kind: LineKind;
 }
 
 /** Destinations with buffered lines to flush on exit. */
@@ -64,8 +71,8 @@ process.on('exit', () => {
 });
 
 export class LogDestination {
-  private buffered: Uint8Array[] = [];
-  private bytes = 0;
+  private buffered: BufferedLine[] = [];
+  private bytes: Record<LineKind, number> = { audit: 0, other: 0 };
   /** True if the first buffer is the remainder of a partially written line. */
   private midLine = false;
   private lost = 0;
@@ -78,11 +85,11 @@ export class LogDestination {
   ) {}
 
   /** Writes one line, which must include its line break. Never throws. */
-  write(line: string): void {
+  write(line: string, kind: LineKind = 'other'): void {
     const bytes = Buffer.from(line);
-    if (this.bytes + bytes.length > MAX_BUFFERED_BYTES) return this.drop(1, 'EAGAIN');
-    this.buffered.push(bytes);
-    this.bytes += bytes.length;
+    if (this.bytes[kind] + bytes.length > MAX_BUFFERED_BYTES) return this.drop([{ bytes, kind }], 'EAGAIN');
+    this.buffered.push({ bytes, kind });
+    this.bytes[kind] += bytes.length;
     if (this.timer === null) this.flush();
   }
 
@@ -113,28 +120,28 @@ export class LogDestination {
   private writeAll(): boolean {
     try {
       for (let first = this.buffered[0]; first !== undefined; first = this.buffered[0]) {
-        const written = this.writeBytes(first);
-        this.bytes -= written;
-        this.midLine = written < first.length;
-        if (this.midLine) this.buffered[0] = first.subarray(written);
+        const written = this.writeBytes(first.bytes);
+        this.bytes[first.kind] -= written;
+        this.midLine = written < first.bytes.length;
+        if (this.midLine) first.bytes = first.bytes.subarray(written);
         else this.buffered.shift();
       }
       return true;
     } catch (error) {
       const { code = 'unknown' } = error as NodeJS.ErrnoException;
       if (code === 'EAGAIN') return false;
-      const lines = this.buffered.filter((bytes) => bytes !== NEWLINE).length;
+      const lines = this.buffered.filter(({ bytes }) => bytes !== NEWLINE);
       // Terminate a partially written line, so that the next line does not continue it.
-      this.buffered = this.midLine ? [NEWLINE] : [];
-      this.bytes = this.midLine ? 1 : 0;
+      this.buffered = this.midLine ? [{ bytes: NEWLINE, kind: 'other' }] : [];
+      this.bytes = { audit: 0, other: this.midLine ? 1 : 0 };
       this.drop(lines, code);
       return true;
     }
   }
 
-  private drop(lines: number, why: string): void {
-    this.lost += lines;
+  private drop(lines: readonly BufferedLine[], why: string): void {
+    this.lost += lines.length;
     this.lastError = why;
-    this.events.dropped(lines, why);
+    this.events.dropped(lines.length, why, lines.filter(({ kind }) => kind === 'audit').length);
   }
 }

@@ -5,7 +5,7 @@ import type { Config } from '../config/schema.js';
 import type { Log, Meter } from '../core/ports.js';
 import { lazy, lazyPackage } from '../runtime/lazy.js';
 import { escapeControlChars } from './escape-control-chars.js';
-import { LogDestination, type Write } from './log-destination.js';
+import { type LineKind, LogDestination, type Write } from './log-destination.js';
 
 export interface NodeLog extends Log {
   /** Applies a new level and format when the `logging` settings are reloaded. */
@@ -20,6 +20,8 @@ interface LogStream {
 }
 
 const pinoPretty = lazyPackage<typeof import('pino-pretty')>('pino-pretty');
+
+const LINES_LOST = 'log lines could not be written';
 
 /** The start of a Lua traceback or a JavaScript stack trace within a string. */
 const STACK_TRACE = /\n(?=stack traceback:\n| {4}at )/;
@@ -58,7 +60,7 @@ export function prettyFormatter(colorize = process.stdout.isTTY === true): (line
 
 /**
  * Creates the process log. `fields` are added to every line. Lines that cannot be written are dropped and counted, and
- * a warning reports them when writing succeeds again (log-destination.ts).
+ * a warning reports them when writing succeeds again (log-destination.ts). Audit lines are written at every level.
  */
 export function createLog(
   logging: Logging,
@@ -66,29 +68,45 @@ export function createLog(
   meter?: Pick<Meter, 'count'>,
   { isTerminal, write }: LogStream = { isTerminal: process.stdout.isTTY === true },
 ): NodeLog {
+  let lostAuditLines = 0;
   const output: LogDestination = new LogDestination(
     {
-      dropped: (lines) => meter?.count('log_lines_dropped_total', lines),
-      recovered: (lines, why) => logger.warn({ lines, why }, 'log lines could not be written'),
+      dropped(lines, _why, auditLines) {
+        meter?.count('log_lines_dropped_total', lines);
+        if (auditLines > 0) meter?.count('drops_total', auditLines, 'audit_lines');
+        lostAuditLines += auditLines;
+      },
+      recovered(lines, why) {
+        const auditLines = lostAuditLines;
+        lostAuditLines = 0;
+        // A gap in the audit lines is reported at every level, like the lines themselves.
+        if (auditLines > 0) auditLogger.warn({ lines, auditLines, why }, LINES_LOST);
+        else logger.warn({ lines, why }, LINES_LOST);
+      },
     },
     write,
   );
   const formatPretty = lazy(() => prettyFormatter(isTerminal));
-  const createLogger = ({ level, format, levelFormat }: Logging) => {
+  const createLogger = ({ level, format, levelFormat }: Logging, kind: LineKind) => {
     const isPretty = format === 'pretty' || (format === 'auto' && isTerminal);
-    const target = { write: (line: string) => output.write(isPretty ? formatPretty()(line) : line) };
+    const target = { write: (line: string) => output.write(isPretty ? formatPretty()(line) : line, kind) };
     // The pretty format is derived from the number.
     const formatters = levelFormat === 'name' && !isPretty ? { level: (name: string) => ({ level: name }) } : {};
-    return pino({ level, formatters, base: fields, timestamp: pino.stdTimeFunctions.isoTime }, target);
+    return pino(
+      { level: kind === 'audit' ? 'info' : level, formatters, base: fields, timestamp: pino.stdTimeFunctions.isoTime },
+      target,
+    );
   };
-  let logger = createLogger(logging);
+  let logger = createLogger(logging, 'other');
+  let auditLogger = createLogger(logging, 'audit');
   return {
     debug: (message, fields) => logger.debug(fields ?? {}, message),
-    info: (message, fields) => logger.info(fields ?? {}, message),
+    info: (message, fields) => (fields?.audit === true ? auditLogger : logger).info(fields ?? {}, message),
     warn: (message, fields) => logger.warn(fields ?? {}, message),
     error: (message, fields) => logger.error(fields ?? {}, message),
     change(changed) {
-      logger = createLogger(changed);
+      logger = createLogger(changed, 'other');
+      auditLogger = createLogger(changed, 'audit');
     },
   };
 }

@@ -10,6 +10,7 @@ import type { AdapterHost } from '../../api/adapter-host.js';
 import { type Principal, PUBLISHERS, READERS, type Roles } from '../../api/auth/authenticator.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { Refusal } from '../../core/clients/client-refusal.js';
+import type { AuditedCall } from '../../core/monitoring/audit-log.js';
 import { MeshError } from '../../errors.js';
 import { Rejected } from '../../jwt/verification-key.js';
 import type { Exchange } from '../../listeners/exchange.js';
@@ -26,6 +27,15 @@ export interface Caller {
   readonly backend: Principal | null;
   readonly token: VerifiedToken | null;
 }
+
+/** Describes a backend's DELETE request for the audit log. */
+export const deletion = ({ name }: Principal, address: string, stream: string): AuditedCall => ({
+  caller: name,
+  address,
+  via: 'durable-streams',
+  method: 'DELETE',
+  target: { stream },
+});
 
 type Done = (caller: Caller | Refused) => void;
 
@@ -103,6 +113,8 @@ export class StreamAccess {
       const error: MeshError | null = loginError ?? backends.refusal(backend, ip, ROLES[wanted], [name]);
       if (error === null) return done({ backend, token: null });
       backends.failed(error);
+      if (wanted === 'delete' && loginError === null)
+        backends.audit.record(deletion(backend, ip, name), { outcome: 'refused', error: String(error.status) });
       const text = sentence(error.message);
       done(error.status === 401 ? unauthorized(text) : new Refused(error.status, text));
     });

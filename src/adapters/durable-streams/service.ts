@@ -1,10 +1,12 @@
 /** Serves the requests of one Durable Streams listener: it authorizes and parses them, and passes them to the core. */
+
 import type { ServerConfig } from '../../config/schema.js';
 import type { Write, Written } from '../../core/history/streams/requests.js';
+import type { AuditedCall } from '../../core/monitoring/audit-log.js';
 import type { Admit, Exchange, Reply } from '../../listeners/exchange.js';
 import type { Script } from '../../scripting/script.js';
 import type { NodeContext } from '../adapter.js';
-import { type Caller, type Permission, StreamAccess } from './access.js';
+import { type Caller, deletion, type Permission, StreamAccess } from './access.js';
 import { dataEvent } from './events.js';
 import { LiveRead, type LiveReadDeps } from './live-read.js';
 import { PageCache } from './page-cache.js';
@@ -28,6 +30,8 @@ const NEWLINE = Buffer.from('\n');
 export class StreamService {
   private readonly access: StreamAccess;
   private readonly live: LiveReadDeps;
+  /** The authorized DELETE requests, which are logged when they end. */
+  private readonly deletions = new WeakMap<Exchange, AuditedCall>();
 
   constructor(
     private readonly node: NodeContext,
@@ -65,6 +69,8 @@ export class StreamService {
     const query = exchange.query === '' ? NO_QUERY : new URLSearchParams(exchange.query);
     this.access.authorize(exchange, name, wanted, query.get('token'), (caller) => {
       if (caller instanceof Refused) return this.respond(exchange, caller);
+      if (wanted === 'delete' && caller.backend !== null)
+        this.deletions.set(exchange, deletion(caller.backend, exchange.ip, name));
       const done = (reply: Reply): void => this.respond(exchange, reply, caller.backend !== null);
       admit({ channel: name, user: caller.backend?.name }, (body) =>
         wanted === 'read'
@@ -151,11 +157,19 @@ export class StreamService {
   /** Unless `isTrusted`, a response without a body is sometimes replaced by one that shows whether the client reads. */
   private respond(exchange: Exchange, reply: Reply, isTrusted = false): void {
     const { method } = exchange;
+    if (method === 'delete') this.auditDeletion(exchange, reply);
     if (!exchange.isOver) this.count(reply.status);
     if (isTrusted) return exchange.respond(reply);
     const isWritten = method !== 'get' && method !== 'head';
     const status = reply.status === 204 ? 200 : reply.status;
     exchange.respond(reply, isWritten ? { status, headers: reply.headers, body: NEWLINE } : RETRY_READ);
+  }
+
+  private auditDeletion(exchange: Exchange, { status }: Reply): void {
+    const call = this.deletions.get(exchange);
+    if (call === undefined) return;
+    const outcome = status < 500 ? 'refused' : 'failed';
+    this.access.backends.audit.record(call, status < 300 ? { outcome: 'ok' } : { outcome, error: String(status) });
   }
 
   private count(status: number): void {

@@ -1,10 +1,13 @@
 /** Routes and authenticates the requests of Pusher's HTTP API. */
+
 import { unescape as percentDecode } from 'node:querystring';
 import type { HandshakeRequest } from '../../core/clients/connection.js';
+import { AuditLog } from '../../core/monitoring/audit-log.js';
 import { recordInternalError } from '../../core/monitoring/internal-error.js';
 import type { Log, Meter } from '../../core/ports.js';
 import { convertOnce } from '../../core/util/shared-value.js';
 import type { HttpRoute } from '../../listeners/handlers.js';
+import { parseEndpoint } from '../../net/address.js';
 import type { AppService } from './app-service.js';
 import { authenticate } from './http-auth.js';
 import { check, HttpError } from './http-error.js';
@@ -17,6 +20,8 @@ interface Call {
   readonly subject: string;
   readonly query: URLSearchParams;
   readonly body: Uint8Array;
+  readonly remoteAddress: string;
+  readonly audit: AuditLog;
 }
 
 /** Each pattern matches the method and the path after `/apps/{id}`. */
@@ -28,8 +33,23 @@ const ENDPOINTS: readonly (readonly [RegExp, (call: Call) => Promise<object>])[]
   [/^GET \/channels$/, ({ service, query }) => listChannels(service, query)],
   [/^GET \/channels\/([^/]+)$/, ({ service, subject, query }) => getChannel(service, subject, query)],
   [/^GET \/channels\/([^/]+)\/users$/, ({ service, subject }) => listUsers(service, subject)],
-  [/^POST \/users\/(.+)\/terminate_connections$/, ({ service, subject }) => terminateUser(service, subject)],
+  [/^POST \/users\/(.+)\/terminate_connections$/, terminateAndLog],
 ];
+
+async function terminateAndLog({ service, subject, remoteAddress, audit }: Call): Promise<object> {
+  const caller = service.app.config.id;
+  const address = parseEndpoint(remoteAddress)?.ip ?? remoteAddress;
+  const call = { caller, address, via: 'pusher', method: 'connections.close', target: { user: subject } };
+  try {
+    const result = await terminateUser(service, subject);
+    audit.record(call, { outcome: 'ok' });
+    return result;
+  } catch (error) {
+    const status = error instanceof HttpError ? error.status : 500;
+    audit.record(call, { outcome: status < 500 ? 'refused' : 'failed', error: String(status) });
+    throw error;
+  }
+}
 
 /** The message of an error can quote the request, so traces get these texts instead. triggers.ts reports status 503. */
 const REFUSALS: Readonly<Record<number, { readonly reason: string; readonly text: string } | undefined>> = {
@@ -55,6 +75,8 @@ export function apiRoute(
   basePath: string,
   reporter: { readonly log: Log; readonly meter: Meter },
 ): HttpRoute {
+  const audit = new AuditLog(reporter, () => performance.now());
+
   async function handle({ method, requestUri, remoteAddress }: HandshakeRequest, body: Uint8Array): Promise<object> {
     const [path, query] = splitUri(requestUri.slice(basePath.length));
     const [, id = '', rest = ''] = /^\/apps\/([^/]*)(.*)$/.exec(path) ?? [];
@@ -68,7 +90,7 @@ export function apiRoute(
       try {
         check(problem, 401);
         service.count('pusher_requests_total');
-        return await serve({ service, subject: percentDecode(match[1] ?? ''), query, body });
+        return await serve({ service, subject: percentDecode(match[1] ?? ''), query, body, remoteAddress, audit });
       } catch (error) {
         if (method === 'POST' && rest.endsWith('events')) reportRefusal(service, remoteAddress, error);
         throw error;

@@ -18,6 +18,7 @@ import { lazy } from '../../runtime/lazy.js';
 import { packagePath } from '../../runtime/package-path.js';
 import { withTimeout } from '../../runtime/with-timeout.js';
 import { readStrictly } from '../../wire/text-encoding.js';
+import { auditRefusal } from '../audit.js';
 import { type ChannelScope, NO_CHANNELS, type Principal, type Roles } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
 import type { Dispatcher } from '../dispatcher.js';
@@ -328,13 +329,23 @@ export class GrpcApi {
       const { request, metadata } = call;
       const refused = this.refusal(call, method.roles, NO_CHANNELS);
       const fields = refused ?? (request instanceof MeshError ? request : params(request as Fields));
-      if (fields instanceof MeshError) return this.refuseCall(call, callback, fields);
       const context = {
         ...callerOf(this.callers, metadata),
+        via: 'grpc',
         isCancelled: () => call.cancelled,
         isExpired: () => isExpired(call),
         traceparent: () => metadata.get('traceparent')[0],
       };
+      if (fields instanceof MeshError) {
+        auditRefusal(
+          this.deps.guard.audit,
+          method,
+          request instanceof MeshError ? {} : (request as Fields),
+          context,
+          fields,
+        );
+        return this.refuseCall(call, callback, fields);
+      }
       this.deps.dispatcher.run(method, fields, context, presenter, (error, response) => {
         if (error !== null) this.refuse(callback, error);
         else callback(null, limit?.(response as never, request as Fields) ?? response);

@@ -2,10 +2,12 @@
  * One HTTP request and its response. Checks the Host, Origin, credentials and role, reads the body, and adds CORS and
  * error headers.
  */
+
 import { isUtf8 } from 'node:buffer';
 import { MeshError } from '../../errors.js';
 import { matchesOrigin } from '../../net/origins.js';
 import { textOfHead } from '../../wire/text-encoding.js';
+import type { Origin } from '../audit.js';
 import type { ChannelScope, LoginDone, Principal, Roles } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
 import { describeError } from '../methods/error.js';
@@ -17,6 +19,8 @@ export class Exchange {
   readonly address: string;
   /** Set when the dispatcher takes over the request, and with it the reporting of a refusal. */
   isDispatched = false;
+  /** Receives the error if the request is refused before the dispatcher takes it over. */
+  onRefused: ((error: MeshError) => void) | null = null;
   private readonly authorization: string;
   /** The value for Access-Control-Allow-Origin, or empty if the request is not from an allowed origin. */
   private readonly origin: string;
@@ -58,6 +62,7 @@ export class Exchange {
   /** Sends an error. Pass `status` if HTTP has a more specific code than the error's own, such as 405, 421 or 426. */
   refuse(error: MeshError, status: number = error.status, headers: Record<string, string> = {}): void {
     if (this.isFinished) return;
+    if (!this.isDispatched) this.onRefused?.(error);
     this.guard.failed(error);
     if (!this.isDispatched) this.guard.refusedCall({ method: this.request.path, address: this.address }, error);
     this.respond(errorReply(this.request.path, error, status, headers));
@@ -80,6 +85,10 @@ export class Exchange {
       if (refused !== null) this.refuse(refused);
       else admitted(caller);
     });
+  }
+
+  originOf(caller: Principal): Origin {
+    return { caller, address: this.address, via: 'http' };
   }
 
   /** Authenticates and reads the body concurrently, and calls `done` when both have finished. */

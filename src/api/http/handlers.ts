@@ -35,6 +35,10 @@ class HttpCall implements Call {
     this.address = exchange.address;
   }
 
+  get via(): string {
+    return 'http';
+  }
+
   isCancelled(): boolean {
     return this.exchange.request.isAbandoned;
   }
@@ -46,23 +50,34 @@ class HttpCall implements Call {
 
 /** PHP encodes an empty object as `[]`, and Go encodes omitted parameters as `null`. */
 const EMPTY_BODIES = ['', '[]', 'null'];
+const UNREAD: JsonRequest = { params: {}, source: () => '{}' };
 
 /** Returns the handler of a route that takes its parameters as a JSON object in the body. */
 export function servePost(deps: HttpDeps, endpoint: Endpoint, options: RouteOptions): Serve {
   const run = runner(deps, endpoint, options);
+  const parse = (body: string): JsonRequest | MeshError => {
+    const params = options.allowsEmptyBody && EMPTY_BODIES.includes(body.trim()) ? {} : parseObject(body);
+    if (params === null)
+      return new MeshError('invalid_argument', objectProblem(body, 'the body must be a JSON object'));
+    // Trimming removes a byte order mark.
+    return { params, source: () => body.trimStart() };
+  };
+  if (endpoint.audited !== undefined)
+    return (exchange) => {
+      // The role is checked after the body has arrived, so that the audit line of a refusal names the target.
+      const identify = (known: (caller: Principal) => void): void =>
+        exchange.login((caller) => {
+          exchange.onRefused = (error) =>
+            deps.dispatcher.auditRefusal(endpoint, UNREAD, exchange.originOf(caller), error);
+          known(caller);
+        });
+      exchange.receive(deps.maxBodyBytes, identify, (caller, body) => run.checked(exchange, caller, parse(body)));
+    };
   return (exchange) =>
     exchange.receive(
       deps.maxBodyBytes,
       (known) => exchange.admit(endpoint.roles, known, NO_CHANNELS),
-      (caller, body) => {
-        const params = options.allowsEmptyBody && EMPTY_BODIES.includes(body.trim()) ? {} : parseObject(body);
-        if (params === null)
-          return exchange.refuse(
-            new MeshError('invalid_argument', objectProblem(body, 'the body must be a JSON object')),
-          );
-        // Trimming removes a byte order mark.
-        run(exchange, caller, { params, source: () => body.trimStart() });
-      },
+      (caller, body) => run.admitted(exchange, caller, parse(body)),
     );
 }
 
@@ -74,18 +89,19 @@ export function serveGet(
   options: RouteOptions = {},
 ): Serve {
   const run = runner(deps, endpoint, options);
-  return (exchange) => {
-    const admitted = (caller: Principal): void => {
-      const params = paramsOf(exchange.request);
-      if (params instanceof MeshError) exchange.refuse(params);
-      else run(exchange, caller, { params, source: () => JSON.stringify(params) });
-    };
-    exchange.admit(endpoint.roles, admitted, NO_CHANNELS);
+  const parse = ({ request }: Exchange): JsonRequest | MeshError => {
+    const params = paramsOf(request);
+    return params instanceof MeshError ? params : { params, source: () => JSON.stringify(params) };
   };
+  if (endpoint.audited !== undefined)
+    return (exchange) => exchange.login((caller) => run.checked(exchange, caller, parse(exchange)));
+  return (exchange) =>
+    exchange.admit(endpoint.roles, (caller) => run.admitted(exchange, caller, parse(exchange)), NO_CHANNELS);
 }
 
 function runner({ dispatcher, guard }: HttpDeps, endpoint: Endpoint, { wrap }: RouteOptions) {
-  return (exchange: Exchange, caller: Principal, request: JsonRequest): void => {
+  const admitted = (exchange: Exchange, caller: Principal, request: JsonRequest | MeshError): void => {
+    if (request instanceof MeshError) return exchange.refuse(request);
     exchange.isDispatched = true;
     try {
       endpoint.run(dispatcher, request, new HttpCall(caller, exchange), (error, json) => {
@@ -96,6 +112,13 @@ function runner({ dispatcher, guard }: HttpDeps, endpoint: Endpoint, { wrap }: R
       exchange.refuse(guard.bug(error));
     }
   };
+  /** First applies the role and rate limits, and logs a refusal. */
+  const checked = (exchange: Exchange, caller: Principal, request: JsonRequest | MeshError): void => {
+    const attempted = request instanceof MeshError ? UNREAD : request;
+    exchange.onRefused = (error) => dispatcher.auditRefusal(endpoint, attempted, exchange.originOf(caller), error);
+    admitted(exchange, caller, guard.refusal('http', caller, exchange.address, endpoint.roles, NO_CHANNELS) ?? request);
+  };
+  return { admitted, checked };
 }
 
 /** The JSON Schema of each method's parameters, built on first use. */

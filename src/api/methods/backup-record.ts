@@ -23,6 +23,7 @@ export const BACKUP_RECORD_METHODS = {
     summary: 'Records the time of a complete backup, which the alert `LumeshBackupOld` monitors.',
     details:
       'The call changes nothing if a newer backup is recorded. See [Monitor backups](../monitoring.md#monitor-backups).',
+    audit: { target: ['time'] },
     params: z.strictObject({
       time: utcTime.describe('The time at which the backup was taken, in UTC.'),
       clusterId: shortText
@@ -42,6 +43,7 @@ export const BACKUP_RECORD_METHODS = {
   'storage.backup.clearRecord': method({
     ...changing,
     summary: 'Removes the recorded time of the last backup, for a cluster that is no longer backed up.',
+    audit: { target: [] },
     params: noParams,
     result: z.object({ unconfirmed }),
     errors: { not_ready: NOT_SAVED },

@@ -78,6 +78,7 @@ export const CHANNEL_METHODS = {
     allowsScripts: true,
     channels: ({ prefix, match }) => [match === '' ? `${prefix}*` : match],
     kind: 'read',
+    audit: false,
     params: z.strictObject({
       prefix: textFilter('Matches names that begin with this text, such as `user:`.'),
       match: patternFilter('Matches names by a pattern, such as `*1001*`.'),
@@ -113,6 +114,7 @@ export const CHANNEL_METHODS = {
     allowsScripts: true,
     channels: ({ channel }) => [channel],
     kind: 'read',
+    audit: false,
     params: z.strictObject({ channel: channelName }),
     result: report,
     onPrimary: true,
@@ -131,6 +133,7 @@ export const CHANNEL_METHODS = {
     roles: ['read'],
     allowsScripts: true,
     kind: 'read',
+    audit: false,
     params: z.strictObject(pageByIndex),
     result: z.object({
       channels: z

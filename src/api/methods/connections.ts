@@ -106,6 +106,7 @@ export const CLIENT_METHODS = {
     allowsScripts: true,
     kind: 'write',
     effect: 'send',
+    audit: false,
     params: z
       .strictObject({ client: clientId, ...payloadParams })
       .check(onePayload)
@@ -119,6 +120,7 @@ export const CLIENT_METHODS = {
     ...subscribing,
     summary: 'Subscribes a client to channels.',
     channels: ({ channels }) => channels,
+    audit: false,
     params: z.strictObject({ client: clientId, channels: channelNames.describe('The channel names.') }),
     example: { params: { client, channels: ['news'] }, result: {} },
   }),
@@ -126,6 +128,7 @@ export const CLIENT_METHODS = {
     ...change,
     summary: 'Unsubscribes a client from channels.',
     channels: ({ channels }) => channels ?? null,
+    audit: { target: ['client', 'channels'] },
     params: z.strictObject({
       client: clientId,
       channels: channelNames.optional().describe('The channel names. The default is all.'),
@@ -136,6 +139,7 @@ export const CLIENT_METHODS = {
     ...subscribing,
     summary: 'Subscribes a client to [patterns](#subscribepatterns).',
     channels: ({ patterns }) => patterns,
+    audit: false,
     params: z.strictObject({ client: clientId, patterns: patterns.describe('The patterns.') }),
     example: { params: { client, patterns: ['room.*'] }, result: {} },
   }),
@@ -143,6 +147,7 @@ export const CLIENT_METHODS = {
     ...change,
     summary: 'Unsubscribes a client from patterns.',
     channels: ({ patterns }) => patterns ?? null,
+    audit: { target: ['client', 'patterns'] },
     params: z.strictObject({
       client: clientId,
       patterns: patterns.optional().describe('The patterns. The default is all.'),
@@ -152,6 +157,7 @@ export const CLIENT_METHODS = {
   'connections.setContext': method({
     ...settingContext,
     summary: "Replaces the context of a client's connection.",
+    audit: false,
     params: z.strictObject({
       client: clientId,
       context: checked<Record<string, unknown>>(
@@ -165,6 +171,7 @@ export const CLIENT_METHODS = {
   'connections.setContextValue': method({
     ...settingContext,
     summary: 'Sets one context value, and resumes a script that waits for it in `conn:wait_context_value`.',
+    audit: false,
     params: z.strictObject({
       client: clientId,
       key: checked<string>((key) => (typeof key === 'string' ? validateContext(key) : 'the key must be a string'), {
@@ -183,6 +190,7 @@ export const CLIENT_METHODS = {
     roles: ['write', 'sessions'],
     allowsScripts: true,
     kind: 'write',
+    audit: { target: ['client'] },
     params: z.strictObject({ client: clientId, ...closing }),
     example: { params: { client, code: 4001, reason: 'please reload' }, result: {} },
   }),
@@ -194,6 +202,7 @@ export const CONNECTION_METHODS = {
     roles: ['read', 'sessions'],
     allowsScripts: true,
     kind: 'read',
+    audit: false,
     params: z.strictObject({ ...filter, cursor: cursorOf(/^[0-9]{0,20}$/), limit }),
     result: z.object({
       connections: z.array(connection).describe('Sorted by client ID.'),
@@ -236,6 +245,7 @@ export const CONNECTION_METHODS = {
     kind: 'write',
     effect: 'change',
     // A filter by node alone would close too many connections.
+    audit: { target: ['client', 'node', 'user', 'channel', 'address'], result: ['closed', 'unconfirmed'] },
     params: z
       .strictObject({ ...filter, ...closing })
       .refine(

@@ -194,6 +194,7 @@ export const CONSUMER_METHODS = {
       deadLetterChannel || maxAttempts ? deadLetterChannelOf(channel, { deadLetterChannel }) : channel,
     ],
     kind: 'write',
+    audit: false,
     params: z.strictObject({
       ...backendConsumer,
       max: integer(1, MAX_BATCH).default(1).describe('Maximum number of messages.'),
@@ -226,6 +227,7 @@ export const CONSUMER_METHODS = {
       'An acknowledgement counts even if its lease has ended. With `user`, the call requires the role `write`, because the device will not receive the acknowledged messages.',
     extraRoles: ({ user }) => (user === '' ? null : ['write']),
     kind: 'idempotent',
+    audit: false,
     params: z
       .strictObject({
         ...anyConsumer,
@@ -244,6 +246,7 @@ export const CONSUMER_METHODS = {
     ...working,
     summary: 'Ends the leases of pulled messages, so that they are delivered again.',
     kind: 'write',
+    audit: false,
     params: z
       .strictObject({
         ...backendConsumer,
@@ -270,6 +273,7 @@ export const CONSUMER_METHODS = {
     ...working,
     summary: 'Renews the leases of pulled messages.',
     kind: 'idempotent',
+    audit: false,
     params: z
       .strictObject({
         ...backendConsumer,
@@ -289,6 +293,7 @@ export const CONSUMER_METHODS = {
     allowsScripts: true,
     channels: ofChannel,
     kind: 'read',
+    audit: false,
     params: z.strictObject({ ...anyConsumer, position: position.describe('The position of the message.') }),
     result: z.object({ acknowledged: flag('False also if the consumer does not exist or started after the message.') }),
     errors: { invalid_argument: NO_POSITION },
@@ -303,6 +308,7 @@ export const CONSUMER_METHODS = {
     allowsScripts: true,
     channels: ({ channel, prefix }) => (channel !== '' ? [channel] : prefix !== '' ? [`${prefix}*`] : null),
     kind: 'read',
+    audit: false,
     params: z.strictObject({
       channel: channelFilter('Matches the consumers of this channel.'),
       prefix: channelFilter(
@@ -354,6 +360,7 @@ export const CONSUMER_METHODS = {
     summary: "Gives a worker pool's dead letters back to its workers.",
     details:
       "Each is published to the pool's channel again, with `retryOf` and a new set of attempts. Other pools and forwarding rules skip it. A dead letter is retried once, so a call that failed can be repeated. The call stops when the next one would push an unacknowledged message out of the channel.",
+    audit: { target: ['channel', 'consumer'], result: ['retried'] },
     params: z.strictObject({
       ...backendConsumer,
       max: integer(1, 1_000_000_000)
@@ -375,6 +382,7 @@ export const CONSUMER_METHODS = {
     summary: 'Creates the consumer of a subscription before its first subscribe.',
     details:
       'Use it to start the [badge](../consumers.md#badges) of a new member at zero. An existing consumer keeps its position.',
+    audit: false,
     params: z.strictObject({ ...anyConsumer, start: consumerStart }),
     result: z.object({ created: flag('False if the consumer already existed.') }),
     errors: {
@@ -387,6 +395,7 @@ export const CONSUMER_METHODS = {
     ...managing,
     summary: 'Moves a consumer backward or forward.',
     details: 'Its leases, attempt counts and subscription end.',
+    audit: { target: ['channel', 'consumer', 'user', 'position'], result: ['position'] },
     params: z.strictObject({
       ...anyConsumer,
       position: z
@@ -402,6 +411,7 @@ export const CONSUMER_METHODS = {
     ...managing,
     summary: 'Deletes a consumer, and ends its leases and its subscription.',
     details: 'A later pull or subscribe creates the consumer again.',
+    audit: { target: ['channel', 'consumer', 'user'], result: ['deleted'] },
     params: z.strictObject(anyConsumer),
     result: z.object({ deleted: flag('False if the consumer did not exist.') }),
     example: { params: example, result: { deleted: true } },

@@ -8,6 +8,15 @@ export type Effect = 'publish' | 'send' | 'change';
 
 export type Fields = Readonly<Record<string, unknown>>;
 
+/** What the audit line of a method contains. Never name a field that holds a payload or free text. */
+export interface Audit<Param = string, ResultField = string> {
+  /** The parameters that identify what the call affects. */
+  readonly target: readonly Param[];
+  readonly result?: readonly ResultField[];
+  /** The method reads its target in many calls, which share a line. */
+  readonly readsPart?: true;
+}
+
 export interface Declaration<Params extends z.ZodObject = z.ZodObject, Result extends z.ZodObject = z.ZodObject> {
   /** One sentence. */
   readonly summary: string;
@@ -17,6 +26,11 @@ export interface Declaration<Params extends z.ZodObject = z.ZodObject, Result ex
   readonly roles: readonly Role[];
   /** Whether Lua may call the method. Scripts have every role, so this is false if the method administers the cluster. */
   readonly allowsScripts: boolean;
+  /**
+   * A method is logged if it deletes data, ends access, reads a whole store or other users' traffic, or changes the cluster.
+   * docs/security.md lists these methods.
+   */
+  readonly audit: Audit<NoInfer<keyof Params['shape'] & string>, NoInfer<keyof Result['shape'] & string>> | false;
   /** Returns the roles of which the caller needs one more for these parameters, or null. */
   extraRoles?(params: z.output<Params>): readonly Role[] | null;
   /**

@@ -22,6 +22,7 @@ export const EVENT_METHODS = {
     roles: ['read'],
     allowsScripts: false,
     kind: 'read',
+    audit: false,
     params: z.strictObject(pageByIndex),
     result: z.object({ events: z.array(event).describe('Newest first.'), nextCursor }),
     example: {

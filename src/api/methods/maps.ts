@@ -85,6 +85,7 @@ export const MAP_METHODS = {
   'map.set': method({
     ...writing,
     summary: 'Sets the value of a key in a [map](../maps.md).',
+    audit: false,
     params: z
       .strictObject({
         channel: channelName,
@@ -118,12 +119,14 @@ export const MAP_METHODS = {
   'map.remove': method({
     ...writing,
     summary: 'Removes a key from a map.',
+    audit: false,
     params: z.strictObject({ channel: channelName, key, ifUnchangedSince, idempotencyKey }),
     example: { params: { channel: 'orders:1001', key: '17' }, result: applied },
   }),
   'map.clear': method({
     ...writing,
     summary: 'Removes all keys from a map.',
+    audit: { target: ['channel'], result: ['duplicate'] },
     params: z.strictObject({ channel: channelName, idempotencyKey }),
     example: { params: { channel: 'orders:1001' }, result: applied },
   }),
@@ -135,6 +138,7 @@ export const MAP_METHODS = {
     channels,
     kind: 'idempotent',
     effect: 'change',
+    audit: { target: ['channel'] },
     params: z.strictObject({ channel: channelName }),
     result: noResult,
     errors: { invalid_argument: NOT_A_MAP, not_ready: 'The map is temporarily unavailable.' },
@@ -146,6 +150,7 @@ export const MAP_METHODS = {
     allowsScripts: true,
     channels,
     kind: 'read',
+    audit: false,
     params: z.strictObject({
       channel: channelName,
       key: key.optional().describe('Returns only this key. `entries` is empty if the map does not have it.'),
@@ -182,6 +187,7 @@ export const MAP_ADMIN_METHODS = {
     allowsScripts: true,
     channels: ({ prefix, match }) => [match === '' ? `${prefix}*` : match],
     kind: 'read',
+    audit: false,
     params: z.strictObject({
       prefix: textFilter('Matches names that begin with this text, such as `board:`.'),
       match: patternFilter('Matches names by a pattern, such as `*1001*`.'),

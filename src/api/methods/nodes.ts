@@ -91,6 +91,7 @@ export const NODE_METHODS = {
     roles: ['read'],
     allowsScripts: false,
     kind: 'read',
+    audit: false,
     params: z.strictObject({
       gone: option.default(false).describe('Includes nodes that died or left within the last hour.'),
       ...pageByIndex,
@@ -132,6 +133,7 @@ export const NODE_METHODS = {
     roles: ['read'],
     allowsScripts: false,
     kind: 'read',
+    audit: false,
     params: z.strictObject(pageByIndex),
     result: z.object({
       links: z.array(link).describe('Each link appears twice, once as seen from each end.'),
@@ -151,6 +153,7 @@ export const NODE_METHODS = {
     allowsScripts: false,
     channels: () => [],
     kind: 'read',
+    audit: false,
     params: noParams,
     result: z.object({
       version: text('The lumesh version.'),

@@ -172,6 +172,7 @@ export const PUBLISH_METHODS = {
     summary: 'Publishes a message to a channel.',
     details: '[Guarantees](../guarantees.md) explains what the counts mean and when a message can be lost.',
     channels: ({ channel }) => [channel],
+    audit: false,
     params: publication,
     extraRoles: ({ erases }) => (erases ? ERASERS : null),
     keepSource: withTypedData,
@@ -191,6 +192,7 @@ export const PUBLISH_METHODS = {
     details:
       'A client that subscribes to two of the channels receives the message twice. The idempotency key applies to each channel separately, so a retry reaches only the channels that failed. If a parameter is invalid, nothing is published.',
     channels: ({ channels }) => channels,
+    audit: false,
     params: z
       .strictObject({
         channels: channelNames.describe('The channel names. A repeated name counts once.'),
@@ -213,6 +215,7 @@ export const PUBLISH_METHODS = {
       'A batch is not atomic: one publish can fail while the others succeed. Messages to the same channel keep their order, but a retry of a failed one follows the later ones, unless you set `ordered`. If a parameter is invalid, nothing is published.',
     extraRoles: ({ publishes }) => (publishes.some(({ erases }) => erases) ? ERASERS : null),
     channels: ({ publishes }) => publishes.map(({ channel }) => channel),
+    audit: false,
     params: z.strictObject({
       publishes: z
         .array(publication, expected(`a list of 1 to ${MAX_NAMES_PER_CALL} publishes`))
@@ -251,6 +254,7 @@ export const PUBLISH_METHODS = {
     details:
       "Current subscribers receive the message, but it is never stored. On a channel with history, a real publish goes to the channel's leader first, and takes this route from there.",
     channels: ({ channel }) => [channel],
+    audit: false,
     params: z.strictObject({ channel: channelName, data: payloadParams.data.unwrap().default('{"lumesh":"trace"}') }),
     keepSource: withDataAsText,
     result: receipt.extend({ steps: z.array(step).describe('Oldest first.') }),

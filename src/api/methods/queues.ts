@@ -29,6 +29,7 @@ export const QUEUE_READER_METHODS = {
     summary: "Starts reading topics of this node's queue.",
     details:
       'The connection first receives the queued values as `queues.value` events, and then new ones. If a topic has several readers, they receive values in turn. Without `maxUnacknowledged`, a value is lost if the reader crashes after the node has sent it. With it, unacknowledged values go to another reader when the connection closes, so each value is processed at least once while the node is running.',
+    audit: false,
     params: z.strictObject({
       topics: z
         .array(checked<string>(validateTopic, { type: 'string', minLength: 1 }), expected('a list of topics'))
@@ -47,6 +48,7 @@ export const QUEUE_READER_METHODS = {
   'queues.ack': method({
     ...common,
     summary: 'Acknowledges values that you have processed.',
+    audit: false,
     params: z.strictObject({
       sequences: z
         .array(z.int(expected('the sequence number that a value arrived with')), expected('a list of sequence numbers'))
@@ -59,6 +61,7 @@ export const QUEUE_READER_METHODS = {
     ...common,
     summary: 'Stops reading the queue.',
     details: 'Values that are already in flight still arrive, and you can still acknowledge them.',
+    audit: false,
     params: z.strictObject({}),
     errors: { cancel_failed: 'The connection is not reading.' },
     example: { params: {}, result: {} },
@@ -71,6 +74,7 @@ export const QUEUE_METHODS = {
     roles: ['read'],
     allowsScripts: true,
     kind: 'read',
+    audit: false,
     params: z.strictObject(pageByIndex),
     result: z.object({ queues: z.array(queue).describe('One item for each node and topic.'), nextCursor }),
     example: {

@@ -66,6 +66,7 @@ export const READ_METHODS = {
     allowsScripts: true,
     channels: ({ channel }) => [channel],
     kind: 'read',
+    audit: false,
     params: z
       .strictObject({
         channel: channelName,
@@ -112,6 +113,7 @@ export const READ_METHODS = {
     channels: ({ channel }) => [channel],
     kind: 'write',
     effect: 'change',
+    audit: { target: ['channel'] },
     params: z.strictObject({ channel: channelName }),
     result: noResult,
     errors: {
@@ -127,6 +129,7 @@ export const READ_METHODS = {
     allowsScripts: true,
     channels: ({ channel }) => [channel],
     kind: 'read',
+    audit: false,
     params: z.strictObject({
       channel: channelName,
       limit: z

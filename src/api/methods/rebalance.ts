@@ -38,6 +38,7 @@ export const REBALANCE_METHODS = {
     allowsScripts: false,
     kind: 'write',
     effect: 'change',
+    audit: { target: ['nodes'] },
     params: z.strictObject({
       nodes: z
         .array(shortText.min(1), expected('a list of node IDs'))
@@ -66,6 +67,7 @@ export const REBALANCE_METHODS = {
     roles: ['read'],
     allowsScripts: true,
     kind: 'read',
+    audit: false,
     params: noParams,
     result: status,
     example: { params: {}, result: { rebalance: started, unconfirmed: [] } },
@@ -76,6 +78,7 @@ export const REBALANCE_METHODS = {
     allowsScripts: false,
     kind: 'idempotent',
     effect: 'change',
+    audit: { target: [], result: ['unconfirmed'] },
     params: noParams,
     result: status,
     example: {

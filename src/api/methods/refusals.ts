@@ -39,6 +39,7 @@ export const REFUSAL_METHODS = {
     roles: ['read'],
     allowsScripts: true,
     kind: 'read',
+    audit: false,
     params: z.strictObject({
       user: textFilter('Matches the refusals of this user.'),
       channel: channelFilter('Matches the refusals on this channel.'),

@@ -28,6 +28,7 @@ export const listSamples = method({
   roles: ['read'],
   allowsScripts: false,
   kind: 'read',
+  audit: false,
   params: z.strictObject(pageByIndex),
   result: z.object({ nodes: z.array(nodeSamples).describe('The nodes, sorted by name.'), nextCursor }),
   example: { params: {}, result: { nodes: [{ node: 'node-1', samples: [example] }], nextCursor: null } },

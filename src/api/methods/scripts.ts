@@ -101,6 +101,7 @@ export const SCRIPT_METHODS = {
     roles: ['write', 'call'],
     allowsScripts: true,
     kind: 'write',
+    audit: false,
     params: z.strictObject({
       method: shortText
         .min(1, expected('a name that is not empty'))
@@ -130,6 +131,7 @@ export const SCRIPT_METHODS = {
     roles: ['read'],
     allowsScripts: false,
     kind: 'read',
+    audit: false,
     params: z.strictObject(pageByIndex),
     result: z.object({ scripts: z.array(script).describe('One item for each node and script.'), nextCursor }),
     example: {

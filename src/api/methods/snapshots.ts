@@ -24,6 +24,8 @@ const common = {
 
 /** The parameters of the HTTP route that returns the bytes of a file, which JSON would have to encode. */
 export const SNAPSHOT_READ = {
+  name: 'storage.snapshot.read',
+  audit: { target: ['node', 'id'], readsPart: true },
   path: '/v2/storage.snapshot.read',
   roles: ['read', 'backup'],
   params: z.strictObject({ ...session, path: z.string().max(4096), offset: z.coerce.number().int().nonnegative() }),
@@ -37,6 +39,7 @@ export const SNAPSHOT_METHODS = {
     summary: "Prepares a snapshot of a node's files.",
     details:
       'This method and the next two are the steps of [`lumesh storage backup --cluster`](../backups.md), and other programs should run that command instead. A node has one such snapshot at a time, and releases it when another one is prepared, or after 60 seconds without a call.',
+    audit: { target: ['node', 'id'], result: ['id'] },
     params: z.strictObject({
       node,
       id: shortText.optional().describe('Continues the preparation with this ID, instead of beginning a new one.'),
@@ -60,6 +63,7 @@ export const SNAPSHOT_METHODS = {
     summary: 'Takes a prepared snapshot, and lists its files.',
     details:
       'The files can then be read over HTTP, with the role `read` or `backup`. [Backup internals](../internals/backups.md#the-transport) describes that route.',
+    audit: { target: ['node', 'id'] },
     params: z.strictObject(session),
     result: z.object({
       term,
@@ -78,6 +82,7 @@ export const SNAPSHOT_METHODS = {
   'storage.snapshot.release': method({
     ...common,
     summary: 'Releases a snapshot, so that the node can delete replaced files and erase messages again.',
+    audit: { target: ['node', 'id'] },
     params: z.strictObject(session),
     result: noResult,
     example: { params: { node: 'node-1', id: EXAMPLE_ID }, result: {} },

@@ -113,6 +113,7 @@ export const STORAGE_METHODS = {
     roles: ['read', 'backup'],
     allowsScripts: false,
     kind: 'read',
+    audit: false,
     params: z.strictObject(pageByIndex),
     result: z.object({ nodes: z.array(report).describe('One item for each member.'), nextCursor }),
     example: {
@@ -126,6 +127,7 @@ export const STORAGE_METHODS = {
     roles: ['read'],
     allowsScripts: false,
     kind: 'read',
+    audit: false,
     params: z.strictObject(pageByName),
     result: channelList,
     example: {
@@ -148,6 +150,7 @@ export const STORAGE_METHODS = {
     allowsScripts: false,
     kind: 'write',
     effect: 'change',
+    audit: { target: ['node'], result: ['node', 'id'] },
     params: z.strictObject({ node: textFilter('The name of any node. The default is the responding node.') }),
     result: backup,
     errors: {
@@ -163,6 +166,7 @@ export const STORAGE_METHODS = {
     allowsScripts: false,
     kind: 'write',
     effect: 'change',
+    audit: { target: ['node', 'id'], readsPart: true },
     params: z.strictObject({
       node: shortText.describe('The `node` of the snapshot.'),
       id: shortText.describe('Its `id`.'),
@@ -182,6 +186,7 @@ export const STORAGE_METHODS = {
     allowsScripts: false,
     kind: 'write',
     effect: 'change',
+    audit: { target: ['node'] },
     params: z.strictObject({
       node: shortText.min(1, expected('a node name')).describe('A node that the warning node_away lists.'),
     }),
@@ -197,6 +202,7 @@ export const STORAGE_METHODS = {
     allowsScripts: false,
     kind: 'write',
     effect: 'change',
+    audit: { target: ['node'] },
     params: z.strictObject({
       node: shortText
         .min(1, expected('a node name'))

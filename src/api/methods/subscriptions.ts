@@ -57,6 +57,7 @@ export const SUBSCRIPTION_METHODS = {
       'After the response, the subscription is in effect for publishes on every node, and the connection counts as a subscriber. Replayed messages arrive before the response. If one channel fails, the call adds no subscriptions, but those of other calls remain.',
     extraRoles: ({ consumer }) => (consumer === undefined ? null : CONSUMER_ROLES),
     channels: ({ channels }) => channels,
+    audit: false,
     params: z.strictObject({
       channels: channelNames.describe('The channel names.'),
       since: checked<Record<string, string>>(validateSince, { type: 'object', additionalProperties: SINCE })
@@ -107,6 +108,7 @@ export const SUBSCRIPTION_METHODS = {
     ...ending,
     summary: 'Removes channel subscriptions of the connection.',
     details: 'Pattern subscriptions remain, and channels that are not subscribed are ignored.',
+    audit: false,
     params: z.strictObject({ channels: channelNames.optional().describe('The channel names. The default is all.') }),
     example: { params: { channels: ['room.1'] }, result: {} },
   }),
@@ -116,6 +118,7 @@ export const SUBSCRIPTION_METHODS = {
     details:
       'In a pattern, `*` matches zero or more characters. No other character is special. A message is delivered and counted once for each matching subscription, so you receive it twice if you subscribe to both a channel and a pattern that matches it.',
     channels: ({ patterns }) => patterns,
+    audit: false,
     params: z.strictObject({ patterns: patterns.describe('The patterns.') }),
     result: noResult,
     errors: {
@@ -128,6 +131,7 @@ export const SUBSCRIPTION_METHODS = {
   unsubscribePatterns: method({
     ...ending,
     summary: 'Removes pattern subscriptions of the connection.',
+    audit: false,
     params: z.strictObject({
       patterns: patterns.optional().describe('The patterns, exactly as you subscribed to them. The default is all.'),
     }),
@@ -139,6 +143,7 @@ export const SUBSCRIPTION_METHODS = {
     summary: "Returns a channel's member list, and then sends a `presence.change` event for every change.",
     details: 'Events pause while the channel has more than `presence.maxMembersForEvents` members.',
     channels: ({ channel }) => [channel],
+    audit: false,
     params: z.strictObject({ channel: channelName }),
     errors: { ...memberList.errors, overloaded: 'The connection already follows 1,000 channels.' },
   }),
@@ -146,6 +151,7 @@ export const SUBSCRIPTION_METHODS = {
     ...ending,
     summary: 'Stops the presence events of a channel.',
     details: 'The call succeeds even if the connection did not follow the channel.',
+    audit: false,
     params: z.strictObject({ channel: channelName }),
     example: { params: { channel: 'room.1' }, result: {} },
   }),

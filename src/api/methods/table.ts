@@ -84,6 +84,8 @@ export interface CallContext {
 export interface Call extends CallContext {
   readonly caller: Principal;
   readonly address: string;
+  /** Names the interface in the audit log. */
+  readonly via: string;
   /** Returns true once the caller's deadline has passed. Only gRPC calls have one. */
   readonly isExpired?: () => boolean;
   /** Present on a WebSocket connection. */

@@ -66,6 +66,7 @@ export const TOKEN_METHODS = {
       "Closes a user's connections, and refuses the user's tokens that were issued until now or have no `iat` claim. With `sid` or `jti`, it does so for one session or token.",
     details:
       'Repeating the call also revokes the tokens that were issued in between. It never shortens a revocation that is in effect. The revocation is in effect on every member, and saved on those with a data directory, only if `unconfirmed` and `unsupported` are empty. [Logging a user out](../authentication.md#logging-a-user-out) explains what a revocation covers.',
+    audit: { target: ['user', 'sid', 'jti'], result: ['expiresAt', 'closed', 'unconfirmed', 'unsupported'] },
     params: z
       .strictObject({
         ...target,
@@ -92,6 +93,7 @@ export const TOKEN_METHODS = {
     summary:
       'Undoes the revocation that was made with the same `user`, `sid` and `jti`, so that its tokens are accepted again.',
     details: 'If only a node in `unconfirmed` has a newer revocation, that revocation stays in effect.',
+    audit: { target: ['user', 'sid', 'jti'], result: ['restored', 'unconfirmed', 'unsupported'] },
     params: z.strictObject(target).meta(oneTarget),
     result: restored,
     errors: { not_ready: JOINING },
@@ -102,6 +104,7 @@ export const TOKEN_METHODS = {
     roles: ['read', 'sessions'],
     allowsScripts: true,
     kind: 'read',
+    audit: false,
     params: z.strictObject({ user: textFilter('Matches the revocations of this user.'), ...pageByName }),
     result: list,
     example: { params: { user: '1001' }, result: { revocations: [example], nextCursor: null } },

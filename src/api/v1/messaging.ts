@@ -119,12 +119,15 @@ function connectionCall(): Version1Method {
       result: () => SUCCESS,
     }),
   );
+  const translationOf = ({ params }: JsonRequest): Version1Method | undefined =>
+    translations[CONNECTION_CALLS.indexOf(params.f as ConnectionCall)];
   return {
     ...translations[0],
+    audited: (request) => translationOf(request)?.audited?.(request) ?? [translations[0].method, {}],
     roles: [...new Set(translations.flatMap(({ roles }) => roles))],
     run(dispatcher, request, call, respond) {
       const { f } = request.params;
-      const translation = translations[CONNECTION_CALLS.indexOf(f as ConnectionCall)];
+      const translation = translationOf(request);
       if (translation !== undefined) return translation.run(dispatcher, request, call, respond);
       const text = `the field f must be one of ${CONNECTION_CALLS.join(', ')}, not ${excerpt(f)}`;
       respond(new MeshError('invalid_argument', text), '');

@@ -7,7 +7,7 @@ import { mayBeRounded } from '../json.js';
 import type { Fields } from '../methods/declaration.js';
 import { ParameterError } from '../methods/parse.js';
 import type { Payload } from '../methods/payload.js';
-import { METHODS, type MethodName, type ParamsOf, type ResultOf } from '../methods/table.js';
+import { METHODS, type Method, type MethodName, type ParamsOf, type ResultOf } from '../methods/table.js';
 
 export interface Version1Method extends Endpoint {
   /** The name on the WebSocket API. */
@@ -31,20 +31,27 @@ export function translate<Name extends MethodName>(to: Name, translation: Transl
   const method = METHODS[to];
   const { name, route, query, params, result, error = withoutFieldName, overrides } = translation;
   const presenter = { result, error, overrides };
-  return {
+  const audited = (request: JsonRequest): readonly [Method, Fields] => {
+    const fields = params(request);
+    return [method, typeof fields === 'string' ? request.params : fields];
+  };
+  const endpoint: Version1Method = {
     name,
     route,
     query,
     method,
     roles: method.roles,
+    audited: method.audit === false ? undefined : audited,
     run(dispatcher, request, call, respond) {
       const fields = params(request);
       if (typeof fields !== 'string') return dispatcher.run(method, fields, call, presenter, respond);
       const invalid = new MeshError('invalid_argument', fields);
       dispatcher.refused(method, request.params, call, invalid);
+      dispatcher.auditRefusal(endpoint, request, call, invalid);
       respond(invalid, '');
     },
   };
+  return endpoint;
 }
 
 /** The table's name for a field would confuse a caller who sent a single letter. */

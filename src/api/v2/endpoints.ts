@@ -10,6 +10,7 @@ function endpointOf(method: Method): Endpoint {
   return {
     method,
     roles: method.roles,
+    audited: method.audit === false ? undefined : ({ params }) => [method, params],
     run: (dispatcher, { params, source }, call, respond) =>
       dispatcher.run(method, method.keepSource?.(params, source) ?? params, call, presenter, respond),
   };

@@ -1,9 +1,11 @@
 /** Version 2 for callers inside the process: `mix.api.call` in scripts, `t:call` in Lua tests, and the library. */
+
 import { MeshError } from '../../errors.js';
 import { type RequestGuard, SCRIPT } from '../auth/request-guard.js';
-import type { Dispatcher, Endpoint, Respond } from '../dispatcher.js';
+import type { Dispatcher, Respond } from '../dispatcher.js';
 import { tooLarge } from '../http/exchange.js';
 import { excerpt, invalid, parseObject } from '../json.js';
+import type { Method } from '../methods/table.js';
 import { ENDPOINTS, noSuchMethod } from './endpoints.js';
 
 /**
@@ -23,22 +25,26 @@ export function createLocalCall(dispatcher: Dispatcher, { access, limits: { maxB
     const caller = user === undefined ? SCRIPT : access.principalOf(user);
     if (caller === undefined)
       return respond(new MeshError('not_authorised', `access.users has no user ${excerpt(user)}`), '');
-    const endpoint = findEndpoint(name);
-    if (endpoint instanceof MeshError) return respond(endpoint, '');
-    if (Buffer.byteLength(json) > maxBodyBytes) return respond(tooLarge(maxBodyBytes), '');
-    const params = parseObject(json);
-    if (params === null) return respond(invalid(`the parameters of ${name} must be a table with named fields`), '');
-    const call = { caller, address: '', isCancelled, traceparent: () => undefined };
-    endpoint.run(dispatcher, { params, source: () => json }, call, respond);
+    const endpoint = ENDPOINTS.get(name);
+    if (endpoint === undefined) return respond(noSuchMethod(name), '');
+    const isTooLarge = Buffer.byteLength(json) > maxBodyBytes;
+    const params = isTooLarge ? null : parseObject(json);
+    const request = { params: params ?? {}, source: () => json };
+    const call = { caller, address: '', via: 'lua', isCancelled, traceparent: () => undefined };
+    const refused =
+      scriptRefusal(endpoint.method) ??
+      (isTooLarge ? tooLarge(maxBodyBytes) : null) ??
+      (params === null ? invalid(`the parameters of ${name} must be a table with named fields`) : null);
+    if (refused === null) return endpoint.run(dispatcher, request, call, respond);
+    dispatcher.auditRefusal(endpoint, request, call, refused);
+    respond(refused, '');
   };
 }
 
-function findEndpoint(name: string): Endpoint | MeshError {
-  const endpoint = ENDPOINTS.get(name);
-  if (endpoint === undefined) return noSuchMethod(name);
-  if (endpoint.method.needsConnection)
+function scriptRefusal({ name, needsConnection, allowsScripts }: Method): MeshError | null {
+  if (needsConnection)
     return new MeshError('no_such_method', `Lua cannot call ${name}, which needs a connection to the WebSocket API`);
-  if (!endpoint.method.allowsScripts)
+  if (!allowsScripts)
     return new MeshError('forbidden', `Lua cannot call ${name}, which administers the cluster; use the HTTP API`);
-  return endpoint;
+  return null;
 }

@@ -192,11 +192,13 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
   }
 
   /** Queues a call behind earlier ones, and pauses reading if too many are queued. */
-  private enqueue(effect: Effect, bytes: number, id: RequestId, run: () => void): void {
+  private enqueue(effect: Effect, bytes: number, id: RequestId, run: () => void, request?: ParsedRequest): void {
     const reservation = this.deps.requestBudget.reserve(this.queuedBytes + bytes < SMALL_REQUEST_BYTES ? 0 : bytes);
     if (reservation === null) {
       this.inFlight--;
-      return this.refuse(notExecuted(new MeshError('overloaded', REQUESTS_FULL, 1)), id);
+      const error = notExecuted(new MeshError('overloaded', REQUESTS_FULL, 1));
+      if (request !== undefined) this.auditRefusal(request, error);
+      return this.refuse(error, id);
     }
     this.queuedBytes += bytes;
     this.order.enqueue(effect, () => {
@@ -228,13 +230,13 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
     const { endpoint, id } = request;
     const { effect } = endpoint.method;
     const refused = this.refusal(endpoint.roles, NO_CHANNELS);
-    if (refused !== null) return this.refuseCall(endpoint.method.name, request.params, refused, id);
+    if (refused !== null) return this.refuseRequest(request, refused);
     if (this.mode === 'independent') return this.runIndependently(request, text);
     this.inFlight++;
     if (effect === undefined) return this.run(request);
     const run = (): void => this.run(request, () => this.order.done(effect));
     if (this.order.begin(effect)) run();
-    else this.enqueue(effect, heapBytesOf([text, request.envelope]), id, run);
+    else this.enqueue(effect, heapBytesOf([text, request.envelope]), id, run, request);
   }
 
   /** The node keeps reading while such calls wait, so they count toward a node-wide memory limit. */
@@ -245,7 +247,7 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
     if (reservation === null) {
       this.recordDrop('request_memory');
       const error = new ConnectionRefusal('overloaded', NO_MEMORY, 1);
-      return this.refuseCall(endpoint.method.name, request.params, error, id);
+      return this.refuseRequest(request, error);
     }
     this.inFlight++;
     this.run(request, () => reservation.release());
@@ -266,6 +268,7 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
     const call = {
       caller: this.caller,
       address: this.address,
+      via: 'websocket',
       // The dispatcher passes a call without these handlers through the admission queue.
       connectionHandlers: this.mode === 'ordered' ? this.connectionHandlers : undefined,
       isCancelled: () => this.isClosing || this.isSlow,
@@ -298,6 +301,16 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
   private refuseCall(method: string, params: ParsedRequest['params'], error: MeshError, id: RequestId): void {
     this.deps.guard.refusedCall({ method, params, address: this.address }, error);
     this.refuse(error, id);
+  }
+
+  private refuseRequest(request: ParsedRequest, error: MeshError): void {
+    this.auditRefusal(request, error);
+    this.refuseCall(request.endpoint.method.name, request.params, error, request.id);
+  }
+
+  private auditRefusal(request: ParsedRequest, error: MeshError): void {
+    const origin = { caller: this.caller, address: this.address, via: 'websocket' };
+    this.deps.dispatcher.auditRefusal(request.endpoint, request, origin, error);
   }
 
   /** Refuses a message without parsing it as a request. */

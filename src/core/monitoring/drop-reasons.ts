@@ -87,6 +87,14 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     what: 'API calls were rejected because they exceeded `api.requestsPerSecond` or `api.connectionRequestsPerSecond`.',
     cure: 'Raise the limit, or reduce the backend’s request rate.',
   },
+  audit_refusals: {
+    what: 'Refused administrative calls were left out of the audit log because one caller repeated them too often.',
+    cure: 'Find the caller in the audit lines with the outcome `refused`, and correct its calls or its roles.',
+  },
+  audit_lines: {
+    what: 'Audit lines were lost because standard output was blocked or could not be written.',
+    cure: 'Check the log collector and the free disk space.',
+  },
   slow_back_end: {
     what: 'A backend was disconnected because it read its responses or messages too slowly.',
     cure: 'Make the backend read faster, or raise `api.maxBackpressureBytes`.',

@@ -38,12 +38,12 @@ function startMonitoring(components: NodeComponents, cleanup: CleanupStack): voi
 
 /** Starts joining the cluster and returns the node's handle. */
 export function run(components: NodeComponents, cleanup: CleanupStack, options: NodeOptions = {}): RunningNode {
-  const { config, log, mesh, listeners, router, store } = components;
+  const { config, log, mesh, listeners, router, store, api } = components;
   startMonitoring(components, cleanup);
   cleanup.add(guardDescriptors(components, options));
   cleanup.add(guardMemory(components, options));
   cleanup.add(() => listeners.close());
-  listeners.isReady = components.api.isReady;
+  listeners.isReady = api.isReady;
   const hooks = startHooks(components, cleanup, options);
   reportGaps(components);
   if (store !== undefined) mesh.consumers.forwarding.isOverloaded = () => components.admission.isOverloaded;
@@ -104,7 +104,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   const addresses = addressesOf(components, clients);
   const reasons = (): string[] => notReadyReasons(components);
   const crashed = guardCrashes(components);
-  const parts = { log, mesh, admission: components.admission, router, store, call: components.api.call };
+  const parts = { log, mesh, admission: components.admission, router, store, call: api.call, audit: api.audit };
   return { ...parts, addresses, ready, closed, notReadyReasons: reasons, crashed, reload, close };
 }
 

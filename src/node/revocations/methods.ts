@@ -124,7 +124,7 @@ export class RevocationMethods {
         `the revocation did not reach the nodes that were recently declared dead (${dead.join(', ')}); any that are still running accept the tokens until they rejoin`,
       );
     const result = { ...describe(list, record), ...nodes, warnings };
-    log[warnings.length === 0 ? 'info' : 'warn']('tokens revoked', result);
+    if (warnings.length > 0) log.warn('tokens revoked', { user: result.user, warnings });
     done(result);
   };
 
@@ -171,7 +171,6 @@ export class RevocationMethods {
     const record = list.undoOf(key);
     const { unconfirmed, unsupported } = record === undefined ? collected : await replication.distribute(record);
     const result = { restored, unconfirmed: union(collected.unconfirmed, unconfirmed), unsupported };
-    if (restored) this.deps.log.info('token revocation undone', { ...target, ...result });
     done(result);
   };
 

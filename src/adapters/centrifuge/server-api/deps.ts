@@ -1,6 +1,7 @@
 /** The node operations that the server API needs. index.ts implements them. */
 
 import type { Mesh } from '../../../core/mesh/mesh.js';
+import type { AuditLog } from '../../../core/monitoring/audit-log.js';
 import type { Admission } from '../../../flow-control/admission.js';
 import type { HeapBudget } from '../../../flow-control/heap-budget.js';
 import type { ControlCommand } from './control-commands.js';
@@ -25,6 +26,7 @@ interface ChannelPage {
 export interface ServerDeps extends Pick<Mesh, 'publish' | 'rules' | 'history' | 'maps' | 'presence' | 'cluster'> {
   readonly admission?: Admission;
   readonly requestBudget: HeapBudget;
+  readonly audit: AuditLog;
   readonly failures: Pick<FailureReporter, 'report'>;
   /** The value of `api.centrifugoBroadcastChannels`. */
   readonly maxBroadcastChannels: number;

@@ -10,7 +10,7 @@ import { type Fields, Malformed, type Shape } from '../wire/frames.js';
 import type { ServerDeps } from './deps.js';
 import type { Failure } from './failure-reporter.js';
 import { BATCH_SIZE, SERVER_METHODS } from './methods.js';
-import { type Done, type Request, unsupportedField } from './request.js';
+import { type Done, type Request, type ServerMethod, unsupportedField } from './request.js';
 
 export interface Call {
   readonly method: string;
@@ -38,7 +38,10 @@ export class MethodDispatcher {
     }
     const request = decode(read, definition.shape);
     const isMalformed = request instanceof Malformed;
+    let hasStarted = false;
     const done: Done = (error, result) => {
+      if (definition.auditedAs !== false)
+        this.audit(definition, isMalformed ? null : request, authorize, error, hasStarted);
       if (error !== null)
         this.mesh.failures.report(authorize, { method, error, channel: isMalformed ? '' : request.channel });
       else if (method === 'broadcast' && !isMalformed) {
@@ -57,9 +60,28 @@ export class MethodDispatcher {
       user: authorize.user,
       channels: () => channelsOf(definition.channels?.(request)),
       isExpired: authorize.isExpired,
-      start: () => definition.run(this.mesh, request, done, authorize.clientScope),
+      start: () => {
+        hasStarted = true;
+        definition.run(this.mesh, request, done, authorize.clientScope);
+      },
       refuse: (error) => done(refusalOf(error), {}),
     });
+  }
+
+  /** Logs a call that has ended, if it is audited. `request` is null if it has not been decoded. */
+  private audit(
+    { auditedAs: method, isAudited }: ServerMethod,
+    request: Request | null,
+    { user: caller = '', address = '' }: Authorize,
+    error: ErrorCode | null,
+    hasStarted: boolean,
+  ): void {
+    if (method === false || (request !== null && isAudited?.(request) === false)) return;
+    const target = { channel: request?.channel, user: request?.user, client: request?.client };
+    this.mesh.audit.record(
+      { caller, address, via: 'centrifugo', method, target },
+      error === null ? { outcome: 'ok' } : { outcome: hasStarted ? 'failed' : 'refused', error: String(error.code) },
+    );
   }
 
   /** Runs the calls in order unless `parallel` is set, so that a call can rely on an earlier subscribe. */
@@ -73,6 +95,8 @@ export class MethodDispatcher {
     const refuseAll = (cause: string): void => {
       const error = limitExceeded(cause);
       this.mesh.failures.report(authorize, { method: 'batch', error });
+      for (const method of new Set(calls.map((call) => call.method)))
+        if (Object.hasOwn(SERVER_METHODS, method)) this.audit(SERVER_METHODS[method], null, authorize, error, false);
       done(Array<CallResult>(calls.length).fill([error, {}]));
     };
     if (calls.length > MAX_BATCH) return refuseAll(`a batch may have at most ${MAX_BATCH} calls`);

@@ -1,8 +1,9 @@
 /** Connects Centrifugo's server API to the mesh, and applies control commands from any node to local connections. */
-import { withFormerNames } from '../../../api/former-names.js';
 
+import { withFormerNames } from '../../../api/former-names.js';
 import type { Connection } from '../../../core/clients/connection.js';
 import type { RpcFailure } from '../../../core/message/message.js';
+import { AuditLog } from '../../../core/monitoring/audit-log.js';
 import type { Responses } from '../../../core/peers/request.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import type { NodeContext } from '../../adapter.js';
@@ -27,6 +28,7 @@ export function createServerApi({
   observer,
   clock,
   log,
+  meter,
 }: NodeContext): ServerApi {
   const commands = mesh.cluster.defineRequest<ControlCommand, ControlResult>({ op: 'centrifuge' }, (order, respond) => {
     let problem: string | null = null;
@@ -55,6 +57,7 @@ export function createServerApi({
     cluster: mesh.cluster,
     admission: backplane.admission,
     requestBudget: budgets.requests,
+    audit: new AuditLog({ log, meter }, () => clock.now()),
     failures: new FailureReporter({ observer, clock, log }),
     maxBroadcastChannels: config.api.centrifugoBroadcastChannels,
     channels: (match, limit, done) =>

@@ -25,6 +25,7 @@ const reading = { roles: READERS, channels: ofChannel };
 export const MAP_METHODS: Readonly<Record<string, ServerMethod>> = {
   map_publish: {
     ...writing,
+    auditedAs: false,
     shape: {
       channel: 'text',
       key: 'text',
@@ -47,16 +48,19 @@ export const MAP_METHODS: Readonly<Record<string, ServerMethod>> = {
   },
   map_remove: {
     ...writing,
+    auditedAs: false,
     shape: { channel: 'text', key: 'text', idempotency_key: 'text', if_unchanged_since: 'position' },
     run: (mesh, request, done) => write(mesh, request.channel, { op: 'remove', ...keyFields(request) }, done),
   },
   map_clear: {
     ...writing,
+    auditedAs: 'map.clear',
     shape: { channel: 'text' },
     run: (mesh, { channel }, done) => write(mesh, channel, { op: 'clear' }, (error) => done(error, {})),
   },
   map_read_state: {
     ...reading,
+    auditedAs: false,
     shape: {
       channel: 'text',
       key: 'text',
@@ -76,12 +80,14 @@ export const MAP_METHODS: Readonly<Record<string, ServerMethod>> = {
   },
   map_stats: {
     ...reading,
+    auditedAs: false,
     shape: { channel: 'text' },
     run: (mesh, { channel }, done) =>
       read(mesh, channel, { countOnly: true }, done, ({ state }) => ({ num_keys: state.keys })),
   },
   map_read_stream: {
     ...reading,
+    auditedAs: false,
     shape: { channel: 'text' },
     run: (_mesh, _request, done) => done(notAvailable('map_read_stream; subscribe to receive the changes'), {}),
   },

@@ -40,16 +40,24 @@ const MAX_CHANNELS = 10_000;
 const reading = { roles: READERS, channels: ofChannel };
 
 export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
-  publish: { roles: PUBLISHERS, channels: ofChannel, shape: { channel: 'text', ...PUBLICATION }, run: publish },
+  publish: {
+    roles: PUBLISHERS,
+    channels: ofChannel,
+    auditedAs: false,
+    shape: { channel: 'text', ...PUBLICATION },
+    run: publish,
+  },
   broadcast: {
     roles: PUBLISHERS,
     channels: (request) => request.channels,
+    auditedAs: false,
     shape: { channels: 'list', ...PUBLICATION },
     run: broadcast,
   },
   subscribe: {
     roles: ['write'],
     channels: ofChannel,
+    auditedAs: false,
     shape: {
       ...TARGET,
       channel: 'text',
@@ -66,6 +74,7 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
   unsubscribe: {
     roles: ['write'],
     channels: ({ channel }) => (channel === '' ? null : [channel]),
+    auditedAs: 'connections.unsubscribe',
     shape: { ...TARGET, channel: 'text' },
     run(mesh, { channel, user, client, session }, done) {
       const problem = channel === '' ? null : validateChannelName(channel);
@@ -75,11 +84,14 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
   },
   disconnect: {
     roles: ['write', 'sessions'],
+    auditedAs: 'connections.close',
     shape: { ...TARGET, whitelist: 'list', disconnect: 'payload' },
     run: disconnect,
   },
   refresh: {
     roles: ['write'],
+    auditedAs: 'connections.close',
+    isAudited: ({ expired, expire_at }) => expired || (expire_at > 0 && expire_at * 1000 <= Date.now()),
     shape: { ...TARGET, expired: 'flag', expire_at: 'number', info: 'payload' },
     run(mesh, { expired, expire_at, info, user, client, session }, done) {
       if (info !== null && info.json !== 'null') return done(notAvailable('info'), {});
@@ -91,19 +103,27 @@ export const SERVER_METHODS: Readonly<Record<string, ServerMethod>> = {
   },
   history: {
     ...reading,
+    auditedAs: false,
     shape: { channel: 'text', limit: 'number', since: 'position', reverse: 'flag' },
     run: unlessMap(readHistory, 'use map_read_state'),
   },
   history_remove: {
     roles: ['write'],
     channels: ofChannel,
+    auditedAs: 'history.purge',
     shape: { channel: 'text' },
     run: unlessMap(removeHistory, 'use map_clear'),
   },
-  presence: { ...reading, shape: { channel: 'text' }, run: readPresence },
-  presence_stats: { ...reading, shape: { channel: 'text' }, run: readPresenceStats },
-  channels: { roles: ['read'], channels: ({ pattern }) => [pattern || '*'], shape: { pattern: 'text' }, run: channels },
-  info: { roles: ['read'], shape: {}, run: info },
+  presence: { ...reading, auditedAs: false, shape: { channel: 'text' }, run: readPresence },
+  presence_stats: { ...reading, auditedAs: false, shape: { channel: 'text' }, run: readPresenceStats },
+  channels: {
+    roles: ['read'],
+    channels: ({ pattern }) => [pattern || '*'],
+    auditedAs: false,
+    shape: { pattern: 'text' },
+    run: channels,
+  },
+  info: { roles: ['read'], auditedAs: false, shape: {}, run: info },
   ...MAP_METHODS,
 };
 

@@ -1,6 +1,8 @@
 /** The requests of the server API's methods. Unsupported request fields are refused, never ignored. */
+
 import type { ClientScope } from '../../../access/client-scope.js';
 import type { Role } from '../../../api/auth/authenticator.js';
+import type { MethodName } from '../../../api/methods/table.js';
 import { validateKey } from '../../../core/history/client/query.js';
 import { isBase64 } from '../../../wire/text-encoding.js';
 import { badRequest, type ErrorCode } from '../codes.js';
@@ -21,6 +23,10 @@ export interface ServerMethod {
   readonly roles: readonly Role[];
   /** Returns the channels of a request. If it is omitted or returns null, users with channel patterns are refused. */
   channels?(request: Request): readonly string[] | null;
+  /** The equivalent method of version 2, under which a call is logged, or false if calls are not logged. */
+  readonly auditedAs: MethodName | false;
+  /** Limits the audit log to some of the requests. */
+  isAudited?(request: Request): boolean;
   readonly shape: Shape;
   /** The fields that are refused with error 108, if they differ from UNSUPPORTED. */
   readonly unsupported?: readonly string[];

@@ -115,19 +115,35 @@ function list(client: CommandClient, args: readonly string[]): Reply {
 
 /** Handles `CLIENT KILL ip:port`, and the filter form, which replies with the number of closed clients. */
 function kill(client: CommandClient, args: readonly string[]): Reply {
-  const refused = refusal(client, 'write');
-  if (refused !== null) return refused;
+  const { context, caller, ip } = client;
+  const call = {
+    caller: caller?.name ?? '',
+    address: ip,
+    via: 'redis',
+    method: 'CLIENT KILL',
+    target: { filter: args },
+  };
+  const refuse = (error: string, text: string): Line => {
+    context.host.audit.record(call, { outcome: 'refused', error });
+    return failure(text);
+  };
+  const close = (clients: readonly CommandClient[]): void => {
+    for (const one of clients) end(one, client);
+    context.host.audit.record(call, { outcome: 'ok', result: { closed: clients.length } });
+  };
+  const refused = context.host.refusal(caller ?? ANONYMOUS, ip, 'write');
+  if (refused !== null) return refuse(refused.kind, `NOPERM ${refused.message}`);
   if (args.length === 1) {
-    const named = [...client.context.clients.values()].find(({ address }) => address === args[0]);
-    if (named === undefined) return failure('ERR No such client');
-    end(named, client);
+    const named = [...context.clients.values()].find(({ address }) => address === args[0]);
+    if (named === undefined) return refuse('invalid_argument', 'ERR No such client');
+    close([named]);
     return OK;
   }
   const skipsItself = !/(^| )skipme no( |$)/i.test(args.join(' '));
   const chosen = filtered(client, args);
-  if (typeof chosen === 'string') return failure(chosen);
+  if (typeof chosen === 'string') return refuse('invalid_argument', chosen);
   const killed = chosen.filter((one) => one !== client || !skipsItself);
-  for (const one of killed) end(one, client);
+  close(killed);
   return killed.length;
 }
 

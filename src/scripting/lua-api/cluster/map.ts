@@ -14,6 +14,7 @@ import {
   notAMap,
 } from '../../../core/message/map.js';
 import type { Position } from '../../../core/message/message.js';
+import { AuditLog } from '../../../core/monitoring/audit-log.js';
 import type { ScriptConnection, ScriptHost } from '../../host.js';
 import { ScriptError, type Stack } from '../../vm/stack.js';
 import { isBinary } from '../clients/connection.js';
@@ -68,6 +69,7 @@ function writing(
   access: ClientAccess,
   read: (stack: Stack, L: number) => WriteArguments,
 ): HostFunction {
+  const audit = new AuditLog(host, () => performance.now());
   return (L) => {
     const channel = stack.checkText(L, 1);
     const args = channelProblem(stack, L) ?? read(stack, L);
@@ -77,8 +79,19 @@ function writing(
     const { maps } = host;
     if (maps === undefined) return pushFailure(stack, L, notAMap(channel));
     const send = writerFor(maps, access, client);
-    return wait(L, (resume) => send(channel, write, (outcome) => resume((L) => pushOutcome(stack, L, outcome))));
+    return wait(L, (resume) =>
+      send(channel, write, (outcome) => {
+        if (write.op === 'clear') auditClear(audit, channel, outcome);
+        resume((L) => pushOutcome(stack, L, outcome));
+      }),
+    );
   };
+}
+
+function auditClear(audit: AuditLog, channel: string, written: MapWriteOutcome): void {
+  const call = { caller: '', address: '', via: 'lua', method: 'map.clear', target: { channel } };
+  if (written.ok) audit.record(call, { outcome: 'ok' });
+  else audit.record(call, { outcome: written.kind === 'refused' ? 'refused' : 'failed', error: written.reason });
 }
 
 /** Returns the current connection if the option `as_client` is set. */
