@@ -394,10 +394,10 @@ export const schema = z.strictObject({
   }),
   logging: z
     .strictObject({
-      level: z
-        .enum(['debug', 'info', 'warn', 'error'])
-        .default('info')
-        .meta({ doc: 'Minimum level of messages to log.', live: true }),
+      level: z.enum(['debug', 'info', 'warn', 'error']).default('info').meta({
+        doc: 'Minimum level of messages to log. [Audit lines](../security.md#audit-log) are written at every level.',
+        live: true,
+      }),
       format: z
         .enum(['auto', 'json', 'pretty'])
         .default('auto')

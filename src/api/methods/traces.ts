@@ -76,6 +76,7 @@ export const TRACE_METHODS = {
     ...common,
     summary: 'Starts a [live trace](../monitoring.md#live-trace) of one user, client or channel on all nodes.',
     kind: 'write',
+    audit: { target: ['user', 'client', 'channel'], result: ['id'] },
     params: target
       .extend({
         durationSeconds: integer(1, MAX_SECONDS).default(DEFAULT_SECONDS).describe('Time until the trace ends.'),
@@ -106,6 +107,7 @@ export const TRACE_METHODS = {
     details:
       'Repeat the call, on any node, until `nextCursor` is null. A node keeps its 16 most recent traces, so a trace stays readable after it ends.',
     kind: 'read',
+    audit: { target: ['id'], readsPart: true },
     params: z.strictObject({
       id,
       // PHP and Go cannot compile that many repetitions, so the published pattern omits the limit.
@@ -149,6 +151,7 @@ export const TRACE_METHODS = {
     summary: 'Ends a trace early.',
     details: 'Its events stay readable. The nodes in `unconfirmed` end the trace at its original time.',
     kind: 'idempotent',
+    audit: { target: ['id'] },
     params: z.strictObject({ id }),
     result: z.object({ unconfirmed }),
     example: { params: { id: EXAMPLE_ID }, result: { unconfirmed: [] } },
