@@ -2,7 +2,7 @@
  * Finds the line of the user's own code that a Lua thread is executing or waiting in. It only reads the thread's call
  * stack, so it also works on a suspended thread and in a VM that has no memory left.
  */
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { packagePath } from '../../runtime/package-path.js';
 import type { Stack } from '../vm/stack.js';
@@ -23,7 +23,6 @@ const MAX_FRAMES = 200;
 const MAX_NAME_BYTES = 300;
 
 const BUNDLED_FOLDER = packagePath('lua');
-let bundledNames: ReadonlySet<string> | undefined;
 
 export class ScriptLines {
   private readonly record: number;
@@ -69,10 +68,12 @@ export class ScriptLines {
     }
   }
 
-  /** A file in the script's folder takes precedence over a bundled module with the same name, as in `require`. */
+  /**
+   * A file in the script's folder takes precedence over a bundled module with the same name, as in `require`. An
+   * exception would abort the sampled callback, so this uses only `existsSync`, which also needs no file descriptor.
+   */
   private isBundled(file: string): boolean {
-    bundledNames ??= new Set(readdirSync(BUNDLED_FOLDER, { recursive: true, encoding: 'utf8' }));
-    if (!bundledNames.has(file) || file === basename(this.entry)) return false;
+    if (file === basename(this.entry) || !existsSync(join(BUNDLED_FOLDER, file))) return false;
     return this.folder === BUNDLED_FOLDER || !existsSync(join(this.folder, file));
   }
 }
