@@ -1,11 +1,28 @@
 /** Logging from scripts: `mix.log`, its levels, `print` and `io`. */
 import type { Log } from '../../core/ports.js';
-import { ScriptError, type Stack } from '../vm/stack.js';
+import { LUA_TYPE, ScriptError, type Stack } from '../vm/stack.js';
 import type { HostFunction, ModuleFactory } from './module.js';
 
 const LEVELS: readonly (keyof Log)[] = ['debug', 'info', 'warn', 'error'];
 /** Longer log lines are truncated before they are copied out of the VM. */
 const MAX_LINE_BYTES = 8192;
+
+/**
+ * Replaces the value at `at` with the result of its __tostring metamethod, if it has one. A failure is not raised,
+ * because earlier releases ignored the arguments after the message, so they could not fail a callback.
+ */
+function applyToString(stack: Stack, L: number, at: number): void {
+  const { lua } = stack;
+  if (lua.luaL_getmetafield(L, at, stack.cString('__tostring')) === LUA_TYPE.nil) return;
+  stack.pushValue(L, at);
+  const type = lua.lua_pcallk(L, 1, 1, 0, 0, 0) === 0 ? stack.type(L, -1) : LUA_TYPE.nil;
+  if (type !== LUA_TYPE.string && type !== LUA_TYPE.number) {
+    stack.setTop(L, -2);
+    stack.pushText(L, '<__tostring failed>');
+  }
+  lua.lua_copy(L, -1, at);
+  stack.setTop(L, -2);
+}
 
 /** Converts the arguments from index `first` on to one log line, without separators. */
 function toLogLine(stack: Stack, L: number, first: number): string {
@@ -13,6 +30,7 @@ function toLogLine(stack: Stack, L: number, first: number): string {
   let text = '';
   let remaining = MAX_LINE_BYTES;
   for (let at = first; at <= last && remaining >= 0; at++) {
+    if (at > first) applyToString(stack, L, at);
     const pointer = stack.lua.luaL_tolstring(L, at, 0);
     const length = stack.rawLength(L, -1);
     text += stack.decode(pointer, Math.min(length, remaining));

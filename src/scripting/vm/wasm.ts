@@ -66,6 +66,7 @@ export interface LuaExports {
   lua_concat(L: number, count: number): void;
   lua_tothread(L: number, at: number): number;
   lua_pcallk(L: number, args: number, results: number, handler: number, context: number, continuation: number): number;
+  lua_copy(L: number, from: number, to: number): void;
   lua_gethookcount(L: number): number;
   lua_getupvalue(L: number, at: number, n: number): number;
   lua_setupvalue(L: number, at: number, n: number): number;
@@ -77,6 +78,7 @@ export interface LuaExports {
   luaL_checkinteger(L: number, at: number): bigint;
   luaL_checknumber(L: number, at: number): number;
   luaL_checktype(L: number, at: number, type: number): void;
+  luaL_getmetafield(L: number, at: number, name: number): number;
   luaL_tolstring(L: number, at: number, length: number): number;
   luaL_loadbufferx(L: number, pointer: number, length: number, name: number, mode: number): number;
   luaL_requiref(L: number, name: number, open: number, global: number): void;

@@ -21,6 +21,15 @@ t.test('mix.log: appends further arguments, up to the limit of a line', async (t
   t.strictSame(logOf('local s = ("x"):rep(4096) mix.log(mix.ERROR, s, s, s, s)'), [`${half}${half}…`]);
 });
 
+t.test('mix.log: a further argument whose __tostring fails does not fail the call', async (t) => {
+  const logWith = (body: string): string[] =>
+    logOf(`mix.log(mix.ERROR, "a ", setmetatable({ id = 7 }, { __tostring = function(self) ${body} end }), " b")`);
+  t.strictSame(logWith('return "user " .. self.id'), ['a user 7 b']);
+  t.strictSame(logWith('return self.id'), ['a 7 b']);
+  for (const body of ['return "user " .. self.name', 'error(self)', 'return {}'])
+    t.strictSame(logWith(body), ['a <__tostring failed> b'], body);
+});
+
 t.test('mix.http.request: warns about an unknown name in auth', async (t) => {
   t.strictSame(logOf('mix.http.request("GET", "no URL", { auth = { user = "ann", passwrd = "x" } })'), [
     'mix.http.request: auth: unknown option "passwrd"; did you mean "password"?',
