@@ -244,7 +244,8 @@ export class Scheduler<Owner> {
     else this.activateVersion(outer);
   }
 
-  private activateVersion({ generation }: Thread<Owner>): void {
+  /** Makes a script version's `string` table provide the string methods. */
+  activateVersion({ generation }: { readonly generation: number }): void {
     if (generation === this.activeGeneration) return;
     this.activeGeneration = generation;
     this.activate(generation);

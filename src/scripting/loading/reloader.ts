@@ -27,6 +27,8 @@ const MEMORY_CHECK_MS = 1000;
  * too large, and a restart would fail too.
  */
 const NEARLY_EMPTY = 1 / 8;
+/** Above this fraction of the limit, allocator overhead may leave no memory for a new version. */
+const CROWDED = 3 / 4;
 
 export class Reloader {
   reloads = 0;
@@ -132,21 +134,33 @@ export class Reloader {
     this.stopMemoryChecks?.();
   }
 
-  /** Loads a new version beside the running one, whose data may have filled the VM. Returns the load error, or null. */
+  /**
+   * Loads a new version beside the running one, whose data may have filled the VM. Returns the load error, or null.
+   * Making room blocks the node for two garbage collections, so a VM that is not crowded first tries without it.
+   */
   private replace(known: Stamps): string | null {
-    const { vm, environments } = this.deps;
-    const { memory } = vm;
-    let problem = null as string | null;
+    const { memory, memoryBytes } = this.deps.vm;
+    this.isRefusedForMemory = false;
+    let outcome = memoryBytes > memory.limitBytes * CROWDED ? null : this.loadBeside(known);
+    if (outcome !== null && !outcome.ranOutOfMemory) return outcome.problem;
     memory.withRoomForReload(() => {
-      const { refusals, retainedBytes } = memory;
-      problem = this.load(known);
-      const ranOut = problem !== null && (memory.refusals > refusals || problem.includes('not enough memory'));
-      this.isRefusedForMemory = ranOut && retainedBytes > memory.limitBytes * NEARLY_EMPTY;
-      // The string methods of a failed version would keep its data alive.
-      if (problem !== null) environments.activate(this.running.generation);
-      return problem === null;
+      const { retainedBytes } = memory;
+      outcome = this.loadBeside(known);
+      this.isRefusedForMemory = outcome.ranOutOfMemory && retainedBytes > memory.limitBytes * NEARLY_EMPTY;
+      return outcome.problem === null;
     });
-    return problem;
+    return outcome!.problem;
+  }
+
+  private loadBeside(known: Stamps): { readonly problem: string | null; readonly ranOutOfMemory: boolean } {
+    const { vm, scheduler } = this.deps;
+    const { refusals } = vm.memory;
+    const problem = this.load(known);
+    if (problem === null) return { problem, ranOutOfMemory: false };
+    const ranOutOfMemory = vm.memory.refusals > refusals || problem.includes('not enough memory');
+    // The string methods of a failed version would keep its data alive.
+    vm.wasm.withSpare(() => scheduler.activateVersion(this.running));
+    return { problem, ranOutOfMemory };
   }
 
   /**

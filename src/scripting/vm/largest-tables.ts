@@ -109,7 +109,8 @@ class Search {
       sampled++;
       sampledBytes += this.measure(key, depth + 1) + this.measure(value, depth + 1);
     });
-    const entries = Math.max(counted, Number(stack.lua.lua_rawlen(L, at)));
+    // The length of a table with gaps can far exceed its number of entries, so it only replaces an incomplete count.
+    const entries = this.steps < this.maxSteps ? counted : Math.max(counted, Number(stack.lua.lua_rawlen(L, at)));
     return { entries, bytes: OBJECT_BYTES + entries * (ENTRY_BYTES + sampledBytes / Math.max(1, sampled)) };
   }
 

@@ -350,3 +350,22 @@ t.test('Reloader: repeated reloads do not leak memory', async (t) => {
   }
   t.ok(script.stats().memoryBytes < 6_000_000, `${script.stats().memoryBytes} bytes`);
 });
+
+t.test('Reloader: a failed reload leaves a suspended callback with the string methods of its version', async (t) => {
+  const source = (name: string): string => `
+    function string.version() return "${name}" end
+    function on_message()
+      for i = 1, 2 do mix.mesh.publish("c", "x") end
+      mix.websocket():send((""):version())
+    end`;
+  const { host, script, write, connect, sendText } = await loadScript(t, source('old'));
+  host.immediate = false;
+  const connection = connect();
+  sendText(connection, 'start');
+  for (const text of [source('new'), 'this is not Lua']) {
+    write('entry.lua', text);
+    script.reload();
+    host.release();
+  }
+  t.strictSame(connection.texts, ['old']);
+});

@@ -123,6 +123,17 @@ t.test('Reloader: versions that stay suspended take at most twice the limit', as
   t.equal(harness.run('return 1 + 1'), '2');
 });
 
+t.test('Reloader: does not block the node for a collection if both versions fit', async (t) => {
+  const harness = await loadScript(t, `${LEAKING} grow(4.5)`, LIMITS);
+  const { memory } = depsOf(harness.script).vm;
+  const collections = t.capture(memory, 'collect', memory.collect);
+  t.match(reload(harness, 'this is not Lua'), /syntax error/);
+  t.equal(reload(harness, LEAKING), null);
+  t.equal(collections.calls.length, 0);
+  t.strictSame(watch(harness).check(10), []);
+  t.ok(harness.script.stats().memoryBytes < MB);
+});
+
 t.test('Reloader: logs the version as its hash', async (t) => {
   const harness = await loadScript(t, RUN_ENTRY);
   reload(harness, LEAKING);
@@ -157,6 +168,7 @@ t.test('MemoryWarning: names the variable that holds the data', async (t) => {
   const cases: [entry: string, expected: RegExp][] = [
     [`users = {} users.self = users ${fill('users')}`, /tables: global users \(entries: 5001, about 4\.\d MB\)\./],
     [`rooms = { a = { log = {} } } ${fill('rooms.a.log')}`, /tables: global rooms \(entries: 1, about 4\.\d MB\)\./],
+    [`flags = {} for i = 30, 0, -1 do flags[1 << i] = i end big = {} ${fill('big')}`, /tables: global big [^)]+\)\./],
     ['require "module"', /tables: local cached \(entries: 5000,/],
     [`local due = {} mix.timer.every(3600, function() return due end) ${fill('due')}`, /tables: local due /],
     ['text = string.rep("x", 2200000) other = text .. "y"', /No large table was found/],
