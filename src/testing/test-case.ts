@@ -39,7 +39,7 @@ const servesCentrifuge = ({ protocol, centrifuge }: ServerConfig): boolean => pr
 export class TestCase {
   /** The latest lines that the nodes logged while the test ran. */
   readonly logLines: string[] = [];
-  /** The warnings about lines of the application's scripts, which are shown even if the test passes. */
+  /** The warnings about the application's scripts, which are shown even if the test passes. */
   readonly warnings = new Set<string>();
   /** The first error that a script of the application or the function of `t:fake_http` raised. */
   scriptError: string | null = null;
@@ -389,6 +389,7 @@ export class TestCase {
       if (fields.event === 'script_failed' && !DEADLINE_RETRY.test(String(fields.error)))
         this.fail(`script error in ${fields.callback}: ${fields.error}`);
       if (fields.scriptLine !== undefined) this.warnings.add(`${fields.scriptLine}: ${message}`);
+      else if (message === 'script warning') this.warnings.add(String(fields.error));
       if (this.state !== 'running') return;
       this.logLines.push(`${nodeId}: ${message}${fields.error === undefined ? '' : `: ${fields.error}`}`);
       if (this.logLines.length > MAX_LOG_LINES) this.logLines.shift();

@@ -155,6 +155,17 @@ t.test("lumesh test: the cache in docs/scripting.md follows the test's clock", a
   t.match(lumesh(directory, 'test', '--timeout', '30'), { status: 0, stdout: '# 2 passed' });
 });
 
+t.test('lumesh test: shows the warning about an ignored field, although the test passes', async (t) => {
+  const directory = t.testdir({
+    'lumesh.yaml': 'servers: [{ port: 6790, entry: app.lua }]',
+    'app.lua': 'function on_handshake() return { protocl = "chat" } end',
+    test: { 'app_test.lua': 'require("lumesh.test")("connects", function(t) t:connect() end)' },
+  });
+  const { status, stdout } = lumesh(directory, 'test', '--timeout', '30');
+  t.equal(status, 0);
+  t.match(stdout, /^# warning: on_handshake returned the field "protocl"/m);
+});
+
 t.test("lumesh test: shows the warning about a client's timer once, although the tests pass", async (t) => {
   const directory = t.testdir({
     'lumesh.yaml': 'servers: [{ port: 6790, entry: app.lua }]',
