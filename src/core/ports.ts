@@ -2,6 +2,7 @@
  * The interfaces through which the core performs all I/O. A real process supplies sockets, gRPC and the system clock.
  * The simulator supplies a virtual clock, a seeded random source and an in-memory network.
  */
+
 import type { Refusal } from './clients/client-refusal.js';
 import type { Frame } from './frames/index.js';
 import type { Store } from './history/durable/model/store.js';
@@ -9,6 +10,7 @@ import type { Message, PresenceIdentity, SubscriptionEnd } from './message/messa
 import type { SubscriptionRecord } from './message/subscription-record.js';
 import type { EventName } from './monitoring/events.js';
 import type { CounterName, HistogramName } from './monitoring/metrics.js';
+import type { UsageCounter } from './monitoring/usage-counter.js';
 
 /** The core's only source of time and timers. */
 export interface Clock {
@@ -236,6 +238,8 @@ export interface Ports {
   readonly sockets: LocalDelivery;
   readonly log: Log;
   readonly meter: Meter;
+  /** Absent if traffic is never counted by channel group. */
+  readonly usage?: UsageCounter;
   /** Absent if the node has no data directory. */
   readonly store?: Store;
   /** Absent if the node has no admission control. */

@@ -59,6 +59,7 @@ import { recordSamples, type SampleRecorder } from './monitoring/samples.js';
 import { scriptWarnings } from './monitoring/script-health.js';
 import { collectStats, logStall, type StatsCollector } from './monitoring/stats.js';
 import { traced, tracedScripts } from './monitoring/tracing.js';
+import { ChannelUsage } from './monitoring/usage/channel-usage.js';
 import { type RevocationService, startRevocations } from './revocations/service.js';
 import type { NodeOptions } from './running-node.js';
 import { clientSubscribeOptions, createScriptHost, loadScripts } from './scripts.js';
@@ -85,6 +86,7 @@ interface MeshComponents {
   readonly log: NodeLog;
   readonly events: EventLog;
   readonly metrics: Metrics;
+  readonly usage: ChannelUsage;
   readonly clock: Clock;
   readonly unfinished: InboundBudget;
   readonly budgets: HeapBudgets;
@@ -298,12 +300,13 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   const zone = config.node.zone || defaultZone();
   const names = options.names ?? createResolver();
   const address = await advertiseAddress(config, links.address(), { ...options, names, log }, cleanup);
+  const usage = startUsage(config, clock, cleanup);
   const mesh: MeteredMesh = new MeteredMesh(
     {
       node: { nodeId, address, api: '', version, zone, role: config.node.role },
       ...meshSettings(config, limits, options.tuning),
     },
-    { clock, random, links, names, sockets: listeners.sockets, log, meter: metrics, store },
+    { clock, random, links, names, sockets: listeners.sockets, log, meter: metrics, usage, store },
     admission,
   );
   mesh.publishObserver = new PublishRecorder(observer);
@@ -313,7 +316,14 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   const traces = new LocalTraces(mesh, listeners, observer);
   cleanup.add(() => traces.close());
   const resources = { clock, unfinished, budgets, admission, limits, store };
-  return { config, log, events, metrics, ...resources, links, listeners, observer, traces, mesh };
+  return { config, log, events, metrics, usage, ...resources, links, listeners, observer, traces, mesh };
+}
+
+function startUsage({ channelGroups }: Config, clock: Clock, cleanup: CleanupStack): ChannelUsage {
+  const usage = new ChannelUsage(clock);
+  usage.configure(channelGroups);
+  cleanup.add(() => usage.configure([]));
+  return usage;
 }
 
 async function openLinks(

@@ -8,6 +8,7 @@ import { DISCONNECT_CAUSES } from '../core/clients/disconnect-cause.js';
 import type { RecoveryFailure } from '../core/message/message.js';
 import { DROPS } from '../core/monitoring/drop-reasons.js';
 import {
+  type CollectedCounterName,
   type CounterName,
   type GaugeName,
   type HistogramName,
@@ -65,6 +66,8 @@ export type Reading = number | ReadonlyMap<string, number> | null;
 export interface Metrics extends Meter {
   /** Registers a gauge whose value is read on each scrape. */
   gauge(name: GaugeName, read: () => Reading): void;
+  /** Registers a counter whose totals by label value are read on each scrape. The caller limits the label values. */
+  collect(name: CollectedCounterName, read: () => ReadonlyMap<string, number>): void;
   /** Returns a counter's totals by label value. A counter without a label uses the key ''. */
   sums(name: CounterName): ReadonlyMap<string, number>;
   totals(name: HistogramName): ReturnType<FastHistogram['totals']>;
@@ -106,7 +109,7 @@ export function createMetrics(): Metrics {
   const sums = new Map<string, Map<string, number>>();
   const histograms = new Map<string, FastHistogram>();
   for (const [name, row] of Object.entries(ROWS)) {
-    if (row.type === 'counter') sums.set(name, counter(registry, name));
+    if (row.type === 'counter' && !row.isCollected) sums.set(name, counter(registry, name));
     if (row.type === 'histogram') histograms.set(name, histogram(registry, name));
   }
   return {
@@ -133,6 +136,7 @@ export function createMetrics(): Metrics {
         },
       });
     },
+    collect: (name, read) => registerCounter(registry, name, read),
     sums: (name) => sums.get(name) as ReadonlyMap<string, number>,
     totals: (name) => histograms.get(name)!.totals(),
     text: () => registry.metrics(),
@@ -144,15 +148,19 @@ export function createMetrics(): Metrics {
 /** Registers a counter and returns the map of totals by label value that backs it. */
 function counter(registry: Registry, name: string): Map<string, number> {
   const sums = new Map<string, number>(ROWS[name].label ? [] : [['', 0]]);
+  registerCounter(registry, name, () => sums);
+  return sums;
+}
+
+function registerCounter(registry: Registry, name: string, read: () => ReadonlyMap<string, number>): void {
   new Counter({
     ...metricOptions(registry, name),
     collect() {
       this.reset();
       for (const value of INITIAL_LABELS[name] ?? []) this.inc(labels(name, value), 0);
-      for (const [value, sum] of sums) this.inc(labels(name, value), sum);
+      for (const [value, sum] of read()) this.inc(labels(name, value), sum);
     },
   });
-  return sums;
 }
 
 function histogram(registry: Registry, name: string): FastHistogram {

@@ -131,10 +131,10 @@ export class MeshComponents implements HistoryHost {
       subscribeTimeoutMs: subscribeTimeoutOf(PROFILES[profile]),
       ...options.tuning,
     };
-    const { clock, log, meter } = ports;
+    const { clock, log, meter, usage } = ports;
     const timeouts = { ...timeoutsOf(tuning, PROFILES[profile]), ...tuning.timeouts };
     this.tuning = tuning;
-    this.context = { selfId: options.node.nodeId, boot: mesh.boot, tuning, timeouts, clock, log, meter };
+    this.context = { selfId: options.node.nodeId, boot: mesh.boot, tuning, timeouts, clock, log, meter, usage };
     this.lifecycle = new NodeLifecycle(this, ports);
     this.channels = new ChannelTable();
     this.membership = this.createMembership();

@@ -1,4 +1,5 @@
 /** Reads and writes maps on behalf of backends, scripts and subscribers. To subscribe, use `SubscribeOptions.map`. */
+
 import { MAP_VALUE_CONDITION, MAP_WRITE_OPTIONS } from '../features.js';
 import { validateKey } from '../history/client/query.js';
 import { validateMapCondition } from '../history/log/condition.js';
@@ -20,6 +21,7 @@ import { encodeMapWrite, type MapMark } from '../message/map-headers.js';
 import { type Message, READ_ERRORS } from '../message/message.js';
 import { NO_COUNTS, type PublishResult, refusedResult, type WriteFailure } from '../message/outcome.js';
 import type { PublishRefusal } from '../message/publish-refusal.js';
+import { countingResult } from '../monitoring/usage-counter.js';
 import type { Subscriber } from '../ports.js';
 import { convertOnce } from '../util/shared-value.js';
 import type { MeshComponents } from './components.js';
@@ -177,7 +179,8 @@ export class MeshMaps {
       const rule = history!.ruleFor(channel);
       // The rule can be removed while a write waits for its idempotency key.
       if (!rule?.map) return { reason: 'invalid_argument', text: notAMap(channel).problem };
-      if (write.op === 'clear' || write.supersededAt === undefined) return history!.publish(message, rule, key, sent);
+      if (write.op === 'clear' || write.supersededAt === undefined)
+        return history!.publish(message, rule, key, countingResult(ports.usage, channel, message.data.length, sent));
       sent?.({ ...NO_COUNTS, position: write.supersededAt });
       return null;
     };

@@ -13,6 +13,7 @@ import type { Metadata } from '../message/metadata.js';
 import { type PublishResult, refusedResult } from '../message/outcome.js';
 import { notReady, type PublishRefusal } from '../message/publish-refusal.js';
 import type { PublishReport } from '../monitoring/publish-observer.js';
+import { countingResult } from '../monitoring/usage-counter.js';
 import type { FoundRoute } from '../routing/channel-state.js';
 import type { RouteOptions } from '../routing/router.js';
 import type { MeshComponents } from './components.js';
@@ -138,7 +139,7 @@ function needsNoReservation(
 }
 
 function send(
-  { history, router, peers, earlySubscribes }: MeshComponents,
+  { history, router, peers, earlySubscribes, ports: { usage } }: MeshComponents,
   message: Message,
   policy: HistoryRule | null,
   options: PublishOptions,
@@ -160,14 +161,19 @@ function send(
   if (!rule && ifPosition) return conditionRefusal(message.channel, false, peers);
   if (skipHistory && policy?.durable) earlySubscribes.unstored.published(message.channel);
   // A batch lookup does not follow rule D20, so its route does not apply to a channel that has since become durable.
-  if (!rule)
-    return router.publish(message, done, { steps, allNodes, cancellation, onRouted, route: policy ? null : route });
+  if (!rule) {
+    const routing = { steps, allNodes, cancellation, onRouted, route: policy ? null : route };
+    const routerRefusal = router.publish(message, done, routing);
+    if (routerRefusal === null) usage?.published(message.channel, message.data.length);
+    return routerRefusal;
+  }
   router.entered();
   const sent = ifPosition
     ? { ...message, headers: encodeCondition(formatPosition(ifPosition), message.headers) }
     : message;
   const appended = erases ? { ...sent, headers: encodeErasure(erases, sent.headers) } : sent;
-  const historyRefusal = history!.publish(appended, rule, key, done, cancellation);
+  const counted = countingResult(usage, message.channel, message.data.length, done);
+  const historyRefusal = history!.publish(appended, rule, key, counted, cancellation);
   // `onRouted` is set here only if the channel has gained a history while the publish waited for its key.
   if (historyRefusal === null) onRouted?.(null);
   return historyRefusal;

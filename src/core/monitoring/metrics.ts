@@ -8,6 +8,8 @@ export interface MetricRow {
   readonly help: string;
   /** The name of the metric's label, if it has one. */
   readonly label?: string;
+  /** The counter is kept by its component and read at scrape time, like a gauge. */
+  readonly isCollected?: boolean;
   /** Upper bounds of a histogram's buckets, in the metric's unit. */
   readonly buckets?: readonly number[];
 }
@@ -44,6 +46,24 @@ export const METRICS = {
   messages_received_total: { type: 'counter', help: 'Messages received from clients.', label: 'protocol' },
   publishes_total: { type: 'counter', help: 'Publishes that entered the cluster at this node.' },
   deliveries_total: { type: 'counter', help: 'Messages delivered to local subscribers.' },
+  channel_group_publishes_total: {
+    type: 'counter',
+    help: 'Publishes, map writes and stream writes that entered the cluster at this node, by channel group.',
+    label: 'group',
+    isCollected: true,
+  },
+  channel_group_published_bytes_total: {
+    type: 'counter',
+    help: 'Payload bytes that entered the cluster at this node, by channel group.',
+    label: 'group',
+    isCollected: true,
+  },
+  channel_group_deliveries_total: {
+    type: 'counter',
+    help: 'Messages delivered to local subscribers, by channel group.',
+    label: 'group',
+    isCollected: true,
+  },
   latest_only_skipped_total: {
     type: 'counter',
     help: 'Messages that a client skipped because a later one replaced them (clients.latestOnly).',
@@ -370,6 +390,9 @@ export type MetricName = keyof typeof METRICS;
 type OfType<T extends MetricRow['type']> = {
   [K in MetricName]: (typeof METRICS)[K]['type'] extends T ? K : never;
 }[MetricName];
-export type CounterName = OfType<'counter'>;
+export type CollectedCounterName = {
+  [K in MetricName]: (typeof METRICS)[K] extends { isCollected: true } ? K : never;
+}[MetricName];
+export type CounterName = Exclude<OfType<'counter'>, CollectedCounterName>;
 export type GaugeName = OfType<'gauge'>;
 export type HistogramName = OfType<'histogram'>;

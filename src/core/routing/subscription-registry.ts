@@ -7,7 +7,7 @@ import type { Tuning } from '../mesh-options.js';
 import { decodeExclusion } from '../message/exclusion.js';
 import type { HoldOptions, Message, SubscribeOptions, SubscribeOutcome } from '../message/message.js';
 import { recordDrop } from '../monitoring/drop-reasons.js';
-import type { Clock, Delivered, LocalDelivery, Log, Meter, PresenceIdentity, Subscriber } from '../ports.js';
+import type { Clock, Delivered, LocalDelivery, Meter, Ports, PresenceIdentity, Subscriber } from '../ports.js';
 import { SmallSet } from '../util/small-set.js';
 import { timeoutAfterIo } from '../util/timeout.js';
 import { CHANNEL_BYTES, type ChannelState, LocalSubscribers, type PendingSubscribe } from './channel-state.js';
@@ -63,7 +63,7 @@ export class SubscriptionRegistry {
     private readonly registrar: Registrar,
     private readonly sockets: LocalDelivery,
     private readonly clock: Clock,
-    private readonly ports: { readonly log: Log; readonly meter: Pick<Meter, 'count'> },
+    private readonly ports: Pick<Ports, 'log' | 'usage'> & { readonly meter: Pick<Meter, 'count'> },
     private readonly limits: Pick<Tuning, 'subscribeTimeoutMs' | 'subscriptionBytes' | 'maxPatterns'>,
   ) {}
 
@@ -369,12 +369,12 @@ export class SubscriptionRegistry {
 
   private deliverTo(localSubscribers: LocalSubscribers, message: Message): Delivered {
     if (message.isErased) return NOBODY;
-    if (localSubscribers.held === null) return this.sockets.deliver(localSubscribers, message);
     // Hold the message first, because a subscriber's callback may publish the next one.
-    const held = localSubscribers.held.deliver(message);
+    const held = localSubscribers.held?.deliver(message) ?? NOBODY;
     if (held.success > 0) this.ports.meter.count('deliveries_total', held.success);
     const live = this.sockets.deliver(localSubscribers, message);
-    return { success: held.success + live.success, fail: held.fail + live.fail };
+    this.ports.usage?.delivered(message.channel, held.success + live.success);
+    return held === NOBODY ? live : { success: held.success + live.success, fail: held.fail + live.fail };
   }
 
   /** Delivers to pattern subscribers and adds their counts to `before`. */

@@ -3,12 +3,15 @@ import type { NodeComponents } from '../build.js';
 import { initializeScriptCounters, registerScriptGauges } from './script-health.js';
 
 export function registerGauges(components: NodeComponents): void {
-  const { metrics, mesh, listeners, scripts, api, budgets } = components;
+  const { metrics, mesh, listeners, scripts, api, budgets, usage } = components;
   if (components.store !== undefined) registerStorageGauges(components, components.store);
   metrics.gauge('connections', () => listeners.counts());
   metrics.gauge('subscriptions', () => mesh.counts().subscriptions);
   metrics.gauge('channels', () => mesh.counts().channels);
   metrics.gauge('patterns', () => mesh.counts().patterns);
+  metrics.collect('channel_group_publishes_total', () => usage.scrape('publishes'));
+  metrics.collect('channel_group_published_bytes_total', () => usage.scrape('bytes'));
+  metrics.collect('channel_group_deliveries_total', () => usage.scrape('deliveries'));
   metrics.gauge('peers', () => {
     const states = new Map(['alive', 'suspect', 'detour'].map((state) => [state, 0]));
     for (const { state, relayedBy } of mesh.cluster.members()) {

@@ -19,13 +19,23 @@ const VALUES = jsonCodec((value) => (typeof value === 'object' && value !== null
 const hashOf = (value: unknown): string =>
   `a value with the hash ${createHash('sha256').update(JSON.stringify(value)).digest('hex').slice(0, 8)}`;
 
-function valuesOf({ cluster, clients, streams, consumers, occupancy, servers, storage }: Config): Values {
+function valuesOf({
+  cluster,
+  clients,
+  streams,
+  consumers,
+  occupancy,
+  servers,
+  storage,
+  channelGroups,
+}: Config): Values {
   const { maxPerChannel, maxClientsPerChannel, maxPerUserAndChannel, maxPerUser } = consumers;
   const apps = servers.flatMap((server) => server.apps);
   return {
     'cluster.maxFrameBytes': cluster.maxFrameBytes,
     'clients.revocations.ttlSeconds': clients.revocations.ttlSeconds,
     'occupancy.channels': hashOf(occupancy.channels.toSorted()),
+    channelGroups: hashOf(channelGroups.toSorted()),
     // Only the leaders of durable channels apply these limits.
     ...(storage.directory && {
       'streams.defaultTtlSeconds': streams.defaultTtlSeconds,

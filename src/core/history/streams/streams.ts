@@ -37,8 +37,11 @@ export class Streams {
   write(name: string, action: Write, data: Uint8Array, done: (result: Written | Failure) => void): void {
     const write = { startedAt: this.context.clock.now() };
     this.writes.add(write);
+    const bytes = data.length;
     this.send(name, action, data, (result) => {
       this.writes.delete(write);
+      const mayBeStored = result.outcome === 'written' || result.outcome === 'unavailable';
+      if (mayBeStored && bytes > 0) this.context.usage?.published(resumableChannelOf(name), bytes);
       done(result as Written | Failure);
     });
   }

@@ -1,0 +1,92 @@
+/**
+ * Decides which channel groups have their own label. Clients can invent names, so the number of labels is limited. A group
+ * gets a free label at once. If none is free, it is counted in OTHER_GROUPS until it replaces a much less busy group.
+ */
+import { createHash } from 'node:crypto';
+import { Candidates, detached } from './candidates.js';
+import { GroupSeries } from './group-series.js';
+
+export const MAX_GROUPS = 1000;
+/** Limits the rate at which invented names create series in Prometheus. */
+export const MAX_REPLACED = 20;
+/** A group must be this many times as busy as the one that it replaces, so that similar groups do not alternate. */
+const REPLACE_FACTOR = 2;
+/** This many published bytes add as much to a group's load as one publish or delivery. */
+const BYTES_PER_LOAD = 1024;
+const MAX_LABEL_CHARACTERS = 64;
+
+// These labels contain a space, which no channel name does.
+export const NO_GROUP = '(no group)';
+export const OTHER_GROUPS = '(other groups)';
+
+interface Group {
+  readonly series: GroupSeries;
+  /** The load of the current period. */
+  load: number;
+  /** The highest load of the earlier periods, halved for each period since. */
+  peak: number;
+}
+
+export class GroupTable {
+  private readonly groups = new Map<string, Group>();
+  private readonly candidates = new Candidates();
+  private readonly ungrouped = new GroupSeries(NO_GROUP);
+  private readonly others = new GroupSeries(OTHER_GROUPS);
+
+  /** `name` is null for a channel without a group. */
+  add(name: string | null, publishes: number, bytes: number, deliveries: number): void {
+    if (name === null) {
+      this.ungrouped.add(publishes, bytes, deliveries);
+      return;
+    }
+    const load = publishes + deliveries + bytes / BYTES_PER_LOAD;
+    const group = this.groups.get(name) ?? (this.groups.size < MAX_GROUPS ? this.admit(name, 0) : null);
+    if (group === null) this.candidates.add(name, load);
+    else group.load += load;
+    (group?.series ?? this.others).add(publishes, bytes, deliveries);
+  }
+
+  series(): GroupSeries[] {
+    return [this.ungrouped, this.others, ...[...this.groups.values()].map(({ series }) => series)];
+  }
+
+  /** Gives the labels of the least busy groups to the busiest groups that had none in this period. */
+  endPeriod(): void {
+    for (const group of this.groups.values()) {
+      group.peak = Math.max(group.load, group.peak / 2);
+      group.load = 0;
+    }
+    const busiest = this.candidates.take().slice(0, MAX_REPLACED);
+    if (busiest.length === 0) return;
+    const quietest = [...this.groups].sort(([, a], [, b]) => a.peak - b.peak);
+    for (const [i, { name, load }] of busiest.entries()) {
+      const [replaced, { peak, series }] = quietest[i];
+      if (load <= peak * REPLACE_FACTOR) return;
+      this.others.inherit(series);
+      this.groups.delete(replaced);
+      this.admit(name, load);
+    }
+  }
+
+  /** Frees all labels. */
+  clear(): void {
+    for (const { series } of this.groups.values()) this.others.inherit(series);
+    this.groups.clear();
+    this.candidates.take();
+  }
+
+  private admit(slicedName: string, peak: number): Group {
+    const name = detached(slicedName);
+    const group = { series: new GroupSeries(labelOf(name)), load: 0, peak };
+    this.groups.set(name, group);
+    return group;
+  }
+}
+
+/** Shortens a long name. The hash keeps names with the same beginning apart, and is the same on all nodes. */
+function labelOf(name: string): string {
+  const characters = [...name];
+  if (characters.length <= MAX_LABEL_CHARACTERS) return name;
+  const suffix = ` ${createHash('sha256').update(name).digest('hex').slice(0, 15)}`;
+  return characters.slice(0, MAX_LABEL_CHARACTERS - suffix.length).join('') + suffix;
+}
