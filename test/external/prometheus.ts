@@ -31,7 +31,9 @@ const START_TIME = 'process_start_time_seconds';
 const BACKUP_TIME = 'lumesh_storage_last_backup_timestamp_seconds';
 
 export type Labels = Record<string, string>;
-type Sample = { metric: Labels; value: [time: number, value: string] };
+type Point = [time: number, value: string];
+/** The result of a range selector has `values` instead of `value`. */
+type Sample = { metric: Labels; value: Point; values?: Point[] };
 type Situation = Record<'down' | 'removed' | 'impaired', readonly string[]>;
 type LabeledTarget = { address: string; labels: Labels };
 /** The address of a node's API port, and the labels that service discovery adds to it. An address may be listed with several sets of labels. */
@@ -198,7 +200,7 @@ export class Prometheus {
     );
   }
 
-  private async query(query: string): Promise<Sample[]> {
+  async query(query: string): Promise<Sample[]> {
     const response = await fetch(`${this.url}/api/v1/query`, { method: 'POST', body: new URLSearchParams({ query }) });
     const { data, error } = JSON.parse(await response.text());
     if (error !== undefined) throw new Error(`the query ${query} failed: ${error}`);
