@@ -12,6 +12,7 @@ import { backendConnections } from './backend-connections.mjs';
 import { BACKUPS } from './backup.mjs';
 import { CAMPAIGNS } from './campaign.mjs';
 import { CAPACITY } from './capacity.mjs';
+import { CHANNEL_GROUPS } from './channel-groups.mjs';
 import { compression } from './compression.mjs';
 import { CONNECTIONS } from './connections.mjs';
 import { consumers } from './consumers.mjs';
@@ -49,6 +50,7 @@ export const SCENARIOS = {
   'gateway-messages': gatewayMessages,
   ...CAMPAIGNS,
   ...DELIVERY,
+  ...CHANNEL_GROUPS,
   ...LIVE_ROOM,
   ...CONNECTIONS,
   compression,

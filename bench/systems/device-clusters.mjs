@@ -96,6 +96,7 @@ export async function startLumeshCluster(variant) {
     clients: { token: { hmacSecret: SECRET }, subscribe: ['user:{user}', 'room:*', 'hall:*', 'board:*'] },
     storage: hasDisks ? { directory: join(folder, String(node)), bootstrap: NODES.length } : undefined,
     history: historyRules(variant),
+    channelGroups: variant.channelGroups,
     logging: { level: process.env.BENCH_LOG ? 'info' : 'warn' },
   });
   const servers = [];
