@@ -33,7 +33,7 @@ t.test('Metrics: exports error counters as 0 before the first error', async (t) 
   t.equal(counted('api_errors_total'), Object.keys(ERRORS).length);
   t.equal(counted('history_roots_total'), 3);
   // The label values of these counters depend on the configuration, or they increase from the start.
-  const exempt = /^(pusher_|lua_|peer_|forwarded_|messages_received_|api_requests_|stream_responses_)/;
+  const exempt = /^(channel_group_|pusher_|lua_|peer_|forwarded_|messages_received_|api_requests_|stream_responses_)/;
   const counters = Object.keys(METRICS).filter((name) => name.endsWith('_total') && !exempt.test(name));
   t.strictSame(
     counters.filter((name) => !new RegExp(`^lumesh_${name}\\b.* 0$`, 'm').test(text)),

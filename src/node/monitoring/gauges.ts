@@ -3,15 +3,17 @@ import type { NodeComponents } from '../build.js';
 import { initializeScriptCounters, registerScriptGauges } from './script-health.js';
 
 export function registerGauges(components: NodeComponents): void {
-  const { metrics, mesh, listeners, scripts, api, budgets, usage } = components;
+  registerNodeGauges(components);
   if (components.store !== undefined) registerStorageGauges(components, components.store);
+  registerUsageCounters(components);
+}
+
+function registerNodeGauges(components: NodeComponents): void {
+  const { metrics, mesh, listeners, scripts, api, budgets } = components;
   metrics.gauge('connections', () => listeners.counts());
   metrics.gauge('subscriptions', () => mesh.counts().subscriptions);
   metrics.gauge('channels', () => mesh.counts().channels);
   metrics.gauge('patterns', () => mesh.counts().patterns);
-  metrics.collect('channel_group_publishes_total', () => usage.scrape('publishes'));
-  metrics.collect('channel_group_published_bytes_total', () => usage.scrape('bytes'));
-  metrics.collect('channel_group_deliveries_total', () => usage.scrape('deliveries'));
   metrics.gauge('peers', () => {
     const states = new Map(['alive', 'suspect', 'detour'].map((state) => [state, 0]));
     for (const { state, relayedBy } of mesh.cluster.members()) {
@@ -74,6 +76,12 @@ export function registerGauges(components: NodeComponents): void {
   metrics.gauge('queue_unacknowledged', () => api.queue.unacknowledged());
   metrics.gauge('queue_bytes', () => api.queue.heldBytes);
   metrics.gauge('queue_age_seconds', () => api.queue.ages());
+}
+
+function registerUsageCounters({ metrics, usage }: NodeComponents): void {
+  metrics.collect('channel_group_publishes_total', () => usage.scrape('publishes'));
+  metrics.collect('channel_group_published_bytes_total', () => usage.scrape('bytes'));
+  metrics.collect('channel_group_deliveries_total', () => usage.scrape('deliveries'));
 }
 
 /** Registers the gauges of durable history, which only a node with a data directory exports. */

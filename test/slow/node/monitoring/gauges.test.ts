@@ -47,7 +47,8 @@ const FAILURE_METRICS = [
 ];
 
 /** Metrics of features that this workload does not use. The tests of those features read them. */
-const FEATURE_METRICS = /^(latest_only|storage_|consumer|forward|stream|pusher_|webhook_|refusals_|lua_deadline)/;
+const FEATURE_METRICS =
+  /^(channel_group_|latest_only|storage_|consumer|forward|stream|pusher_|webhook_|refusals_|lua_deadline)/;
 
 /** Channels with and without history, with owners on both nodes, and one invalid name. */
 const CHANNELS = ['stored.a', 'plain', 'p1', 'p2', 'p3', 'a b'];
