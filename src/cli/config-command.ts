@@ -159,6 +159,15 @@ export async function checkConfig(
   { needsCodes = false } = {},
 ): Promise<void> {
   const loaded = loadConfig(origins);
+  if (origins.file === undefined && origins.settings === undefined) {
+    const noFile = `there is no lumesh.yaml in ${loaded.folder}`;
+    if (loaded.sources.size === 0)
+      throw new CommandError(
+        EXIT.usage,
+        `nothing to check: ${noFile}, and no variable or flag sets a setting; name a file`,
+      );
+    warn(`warning: ${noFile}, so only variables and flags are checked`);
+  }
   const { checkScripts } = await import('../node/checks/check-script.js');
   const { checkTlsFiles } = await import('../node/checks/check-tls.js');
   const { problems: scriptProblems, warnings, callable } = await checkScripts(loaded, { needsCodes });
@@ -187,7 +196,7 @@ export async function checkConfig(
   if (problems.length > 0) throw new ConfigError(problems, loaded.files);
   for (const { entry, setting } of callable)
     print(`${entry} (${setting}) defines on_call, which ${callersOf(loaded.config)} can run with scripts.call`);
-  print(`${origins.file} is valid`);
+  print(origins.file ? `${origins.file} is valid` : 'the settings from variables and flags are valid');
 }
 
 export async function checkConfigWithCodes(origins: Origins, print: Print, warn: Print): Promise<void> {

@@ -537,8 +537,8 @@ function configuration(root: Command): void {
     .addOption(new Option('--codes', 'print a code with each error, for the Helm chart').hideHelp())
     .action(async (given, options) => {
       const file = configFile(given, options.config);
-      if (file === undefined)
-        throw new CommandError(EXIT.usage, 'no configuration file to check: name one, or create ./lumesh.yaml');
+      if (file === undefined && (given ?? options.config) === '')
+        throw new CommandError(EXIT.usage, 'the file name is empty; name a file, or omit the argument');
       const check = options.codes ? checkConfigWithCodes : checkConfig;
       await check({ file, env: process.env, flags: options.set }, print, printError);
     });

@@ -133,7 +133,7 @@ export function nearest(word: string, known: readonly string[]): string | null {
 }
 
 /** Computes the Levenshtein distance, one row at a time. */
-function distance(a: string, b: string): number {
+export function distance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, i) => i);
   for (let i = 1; i <= a.length; i++) {
     const next = [i];

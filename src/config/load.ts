@@ -13,13 +13,14 @@ import { defaultItems, isArray, metaOf, schemaAt, schemaPath } from './reference
 import { type Stamps, stampOf } from './reload/file-poller.js';
 import { type Config, schema } from './schema.js';
 import { CHANNEL_OPTIONS } from './sections/centrifugo.js';
-import { PREFIX, pathOfVariable, unknownVariable } from './sources/environment.js';
+import { PREFIX, pathOfVariable } from './sources/environment.js';
 import { fromText, isTree, type NormalizeContext, normalize, type Tree } from './sources/normalize.js';
 import type { Settings } from './sources/renamed.js';
 import { parseBoolean } from './sources/scalars.js';
 import { readSecretFiles } from './sources/secret-files.js';
 import { isLinkVariable } from './sources/service-env-vars.js';
 import { decodeText } from './sources/text-file.js';
+import { misspellingProblem, type UnknownVariable, unknownVariable } from './sources/unknown-variables.js';
 import {
   type Environment,
   expandVariables,
@@ -34,6 +35,7 @@ import { metricsWarnings } from './validation/metrics-warning.js';
 import { originWarnings } from './validation/origin-warnings.js';
 import { quoteWarnings } from './validation/quote-warnings.js';
 import { checkTokenKeys, hasTokenKey, isTokenKey } from './validation/token-keys.js';
+import { protectionProblem } from './validation/variable-guards.js';
 
 export type { DeepPartial } from './sources/renamed.js';
 
@@ -107,6 +109,8 @@ export function loadConfig(origins: Origins): Loaded {
   const report = (parts: readonly string[], text: string) =>
     void problems.push({ path: parts.join('.'), source: sourceOf(parts.join('.')), text });
   const folder = file === undefined ? resolve('.') : dirname(file);
+  const unknown = layers.unknownVariables();
+  problems.push(...unknown.flatMap(misspellingProblem));
   layers.checkUnexpanded(report);
   if (isTree(tree.clients) && isTree(tree.clients.token)) checkTokenKeys(tree.clients.token, sourceOf, report);
   readSecretFiles(tree, [], { folder, watch, report });
@@ -121,11 +125,15 @@ export function loadConfig(origins: Origins): Loaded {
     ? crossValidate(parsed.data, (path) => sources.has(path)).map((rule) => ({ ...rule, source: sourceOf(rule.path) }))
     : fromZod(parsed.error.issues, tree, sourceOf, secretPaths);
   problems.push(...found.filter(({ path }) => !reported.has(path)));
+  // After another error, a protection may be missing only because its setting could not be read.
+  if (parsed.success && problems.length === 0)
+    problems.push(...unknown.flatMap((variable) => protectionProblem(variable, parsed.data)));
   if (!parsed.success || problems.length > 0) throw new ConfigError(problems, files);
   certificateFiles(parsed.data).forEach(watch);
   const quoted = quoteWarnings(origins, [...sources.values(), ...layers.referenced]);
   const warnings = [
     ...layers.warnings,
+    ...unknown.map(({ name }) => `${name} is not a setting and is ignored`),
     ...quoted,
     ...metricsWarnings(parsed.data, sources),
     ...originWarnings(parsed.data),
@@ -142,6 +150,8 @@ class Layers {
   readonly secretPaths = new Set<string>();
   /** Variables that values refer to. They need not be settings, even if their names begin with LUMESH_. */
   readonly referenced = new Set<string>();
+  /** The values of the LUMESH_ variables that are not settings, by name. */
+  private readonly unknown = new Map<string, string>();
   /** How each path was spelled in the flags, to detect a setting that is given under both of its names. */
   private readonly flagSpellings = new Map<string, string>();
   /** Values that look like a variable reference but were not expanded. */
@@ -199,8 +209,7 @@ class Layers {
     const seen = new Map<string, string>();
     for (const { name, value, path } of variables) {
       if (path === null) {
-        if (value !== '' && !this.referenced.has(name))
-          this.problems.push({ path: name, source: 'environment', text: unknownVariable(name) });
+        if (value !== '') this.unknown.set(name, value);
       } else if (value !== '' || this.keepsEmpty(path)) {
         const dotted = path.join('.');
         const other = seen.get(dotted);
@@ -213,6 +222,13 @@ class Layers {
           `${name} is empty, so it counts as unset and restricts nothing; set it to [] for an empty list`,
         );
     }
+  }
+
+  /** Returns the variables that are not settings, except those that a value refers to. */
+  unknownVariables(): UnknownVariable[] {
+    return [...this.unknown].flatMap(([name, value]) =>
+      this.referenced.has(name) ? [] : unknownVariable(name, value),
+    );
   }
 
   addFlag(flag: string): void {

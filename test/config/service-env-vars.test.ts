@@ -39,6 +39,12 @@ t.test('loadConfig: ignores Docker link variables', async (t) => {
     LUMESH_ENV_LUMESH_CLUSTER_SECRET: 'x',
   };
   t.equal(loadConfig({ env }).config.cluster.secret, '');
+  t.strictSame(loadConfig({ env }).warnings, []);
+});
+
+t.test('loadConfig: warns about variables that resemble neither a setting nor a Service variable', async (t) => {
+  const env = { LUMESH_SERVICE_HOST: 'a b', LUMESH_SERVICE_PORT: 'many', LUMESH_ENV_X: 'y' };
+  t.equal(loadConfig({ env }).warnings.length, 3);
 });
 
 t.test('loadConfig: rejects misspelled or invalid variables that only resemble Service variables', async (t) => {
@@ -46,10 +52,7 @@ t.test('loadConfig: rejects misspelled or invalid variables that only resemble S
     ['LUMESH_CLUSTER_PROT', '6788'],
     ['LUMESH_PORT', '6788'],
     ['LUMESH_PORT', 'http://10.0.0.1:80'],
-    ['LUMESH_SERVICE_HOST', 'a b'],
-    ['LUMESH_SERVICE_PORT', 'many'],
     ['LUMESH_NAME', 'node-1'],
-    ['LUMESH_ENV_X', 'y'],
     ['LUMESH_CLUSTER_PORT', 'tcp://10.0.0.1'],
     ['LUMESH_SERVERS_0_PORT', 'seven'],
   ] as const) {

@@ -26,6 +26,7 @@ servers:
 - Durations may have a unit (\`10s\`, \`5m\`, \`1h\`), and so may sizes (\`64MB\`, \`2MiB\`; both are powers of 1024).
 - A variable's name is the setting's path in upper case, such as \`LUMESH_CLUSTER_SEEDS=a:6788,b:6788\` or \`LUMESH_DRAIN_SECONDS=5\`. An empty
   variable counts as unset, unless that would leave \`clients.token\` without a key. An index selects a list item, or an item of the default list: \`LUMESH_SERVERS_0_PORT=7000\`.
+- A \`LUMESH_*\` variable that is not a setting causes [a warning or an error](cli.md#unknown-variables).
 - If \`servers\` is not set, the node opens two listeners: WebSocket on port 6790 and Centrifugo on port 6791. Setting only a listener's \`bind\` neither adds nor enables it.
 - A flag sets one setting by its path: \`--set cluster.seeds=a:6788,b:6788 --set servers.0.port=7000\`.
 - [\`lumesh config print\`](cli.md#config-print) shows the effective settings, and [\`lumesh config check\`](cli.md#config-check) validates them.

@@ -36,23 +36,31 @@ function* keysAtStart(node: z.ZodObject, words: readonly string[]): Generator<[s
   }
 }
 
-/** Explains an unknown variable, with the nearest known name if there is one. */
-export function unknownVariable(name: string): string {
-  const words = name.slice(PREFIX.length).split('_');
-  const variable = (parts: readonly string[]) => PREFIX + parts.join('_').toUpperCase();
-  let known: string[] = [];
-  // Tries the longest known prefix first, and replaces one or more of the words that follow it.
-  for (let start = words.length - 1; start >= 0; start--) {
-    const path = match(schema, words.slice(0, start));
-    const group = path === null ? null : schemaAt(path).node;
-    if (path === null || group === null || !isObject(group)) continue;
-    const keys = documentedNames(group);
-    if (known.length === 0) known = keys.map((key) => variable([...path, key]));
-    for (let end = words.length; end > start; end--) {
-      const near = nearest(words.slice(start, end).join(''), keys);
-      const meant = near && variable([...path, near, ...words.slice(end)]);
-      if (meant && pathOfVariable(meant) !== null) return `unknown variable; did you mean ${meant}?`;
+export const variableOf = (parts: readonly string[]): string => PREFIX + parts.join('_').toUpperCase();
+
+/** Yields each group that the first words name, innermost first, with the number of those words. */
+function* groupsAtStart(words: readonly string[]): Generator<{ path: string[]; keys: string[]; count: number }> {
+  for (let count = words.length - 1; count >= 0; count--) {
+    const path = match(schema, words.slice(0, count));
+    const group = path && schemaAt(path).node;
+    if (path && group && isObject(group)) yield { path, keys: documentedNames(group), count };
+  }
+}
+
+/** Returns the variable that results from correcting one key in an unknown name. */
+export function nearestVariable(words: readonly string[]): string | undefined {
+  for (const { path, keys, count } of groupsAtStart(words)) {
+    for (let end = words.length; end > count; end--) {
+      const near = nearest(words.slice(count, end).join(''), keys);
+      const meant = near && variableOf([...path, near, ...words.slice(end)]);
+      if (meant && pathOfVariable(meant) !== null) return meant;
     }
   }
-  return `unknown variable; known: ${known.join(', ')}`;
+  return undefined;
+}
+
+/** Returns the variables of the innermost group that an unknown name begins with. */
+export function knownVariables(words: readonly string[]): string[] {
+  const [{ path, keys }] = groupsAtStart(words);
+  return keys.map((key) => variableOf([...path, key]));
 }

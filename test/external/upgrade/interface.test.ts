@@ -105,8 +105,7 @@ testReleases('settings', async (t, { main }) => {
 /** An invalid value is reported under the path of its setting, and an unknown variable under its own name. */
 const isRecognized = memoized((name) => {
   try {
-    loadConfig({ env: { [name]: '1' } });
-    return true;
+    return !loadConfig({ env: { [name]: '1' } }).warnings.includes(`${name} is not a setting and is ignored`);
   } catch (error) {
     return (error as Library.ConfigError).problems.every(({ path }) => path !== name);
   }
