@@ -3,6 +3,8 @@
 /** Longer than the listener's `longPollSeconds`, so that it expires only if the network has failed silently. */
 const TIMEOUT_MS = 30_000;
 const MAX_FAILURES = 120;
+/** Discards the text before it on the same line. JSON never contains this control character unescaped. */
+export const CANCEL_LINE = '\x18';
 
 /**
  * Yields the JSON value of each line until the stream is closed. After any failure, it continues at the last offset.
@@ -19,7 +21,7 @@ export async function* readLines(url, renewUrl, signal) {
       // A response can end in the middle of a line, or of a character.
       const lines = (rest + decoder.decode(bytes, { stream: true })).split('\n');
       rest = lines.pop();
-      for (const line of lines) if (line !== '') yield JSON.parse(line);
+      for (const line of lines) if (line !== '') yield JSON.parse(line.split(CANCEL_LINE).at(-1));
       if (headers.has('stream-closed')) return;
       continue;
     }

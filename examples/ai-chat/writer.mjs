@@ -7,6 +7,8 @@ const APPEND_BYTES = 256 * 1024;
 const HEARTBEAT_MS = 3000;
 const MAX_ATTEMPTS = 120;
 
+class StreamClosed extends Error {}
+
 export class AnswerWriter {
   #seq = 0;
   #node = 0;
@@ -24,7 +26,14 @@ export class AnswerWriter {
     return this.#send('PUT', {});
   }
 
-  /** Writes all chunks and closes the stream. Rejects if the answer is incomplete. */
+  /** Appends `text` and closes the stream in one step, unless it is already closed. Any process can call this. */
+  async close(text) {
+    await this.#send('POST', { 'stream-closed': 'true' }, text).catch((error) => {
+      if (!(error instanceof StreamClosed)) throw error;
+    });
+  }
+
+  /** Writes the chunks and closes the stream. Rejects if a write fails, unless someone else has closed the stream. */
   async writeAll(chunks) {
     const heartbeat = setInterval(() => this.#write('\n'), HEARTBEAT_MS);
     try {
@@ -35,9 +44,9 @@ export class AnswerWriter {
     } finally {
       clearInterval(heartbeat);
       await this.#flushed;
-      await this.#send('POST', { 'stream-closed': 'true' });
+      await this.close();
     }
-    if (this.#failure) throw this.#failure;
+    if (this.#failure && !(this.#failure instanceof StreamClosed)) throw this.#failure;
   }
 
   /** The text that arrives during one request is sent together in the next. */
@@ -59,12 +68,14 @@ export class AnswerWriter {
     const headers = { ...this.login, 'content-type': 'application/x-ndjson', ...more };
     for (let attempt = 1; ; attempt++, this.#node++) {
       const url = this.urls[this.#node % this.urls.length];
-      const [status, text] = await fetch(url, { method, headers, body, signal: AbortSignal.timeout(30_000) })
-        .then(async (response) => [response.status, await response.text()])
+      const [status, text, isClosed] = await fetch(url, { method, headers, body, signal: AbortSignal.timeout(30_000) })
+        .then(async (response) => [response.status, await response.text(), response.headers.has('stream-closed')])
         .catch(({ message }) => [0, message]);
       if (status >= 200 && status < 300) return;
+      if (status === 409 && isClosed) throw new StreamClosed(text);
       const isTemporary = status === 0 || status === 429 || status >= 500;
-      if (!isTemporary || attempt === MAX_ATTEMPTS) throw new Error(`Cannot write the answer: ${text}`);
+      if (!isTemporary || attempt === MAX_ATTEMPTS)
+        throw Object.assign(new Error(`Cannot write the answer: ${text}`), { status });
       await delay(500);
     }
   }
