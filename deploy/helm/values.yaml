@@ -101,7 +101,8 @@ backup:
   schedule: "0 2 * * *"
   # The time zone of the schedule, such as Europe/Berlin. The default is that of the Kubernetes controller manager.
   timeZone: ""
-  suspend: false
+  # If this is not set, an upgrade does not resume a CronJob that you have suspended with kubectl.
+  # suspend: true
   # A container that uploads the directory /backup, such as restic or rclone. It also gets a writable /tmp, and by default the
   # `resources` below and the security context of a node. The backup counts as complete when this container exits with 0.
   upload: {}
@@ -148,7 +149,8 @@ gateways:
   replicas: 2
   # The `node.role` of these pods. With `full`, they also hold a share of the in-memory history and presence.
   role: gateway
-  # Set this to true if an autoscaler sets the number of gateways. An upgrade then keeps the current number.
+  # Set this to true if an autoscaler sets the number of gateways. Set it together with `enabled`, so that Helm never sets
+  # that number. If you set it later, each upgrade applies the number that it found when it began.
   autoscaled: false
   # If true, the Services for clients and backends route to the gateways instead of the nodes. To add gateways to a
   # running release, set it to false until they are ready.

@@ -198,6 +198,13 @@ scenario('a release gets volumes and gateways', SMALL, async (t, { sh, documente
   await sh('kubectl scale deployment lumesh-gateway --replicas 1');
   await upgrade('--set gateways.receiveTraffic=false');
   t.equal(await replicas(), '1', "a later upgrade keeps the autoscaler's number");
+
+  await upgrade('--set gateways.enabled=false');
+  await upgrade('--set gateways.enabled=true,gateways.autoscaled=true');
+  await sh('kubectl scale deployment lumesh-gateway --replicas 2');
+  await upgrade('--set gateways.receiveTraffic=true');
+  t.equal(await replicas(), '2', 'an upgrade leaves a Deployment that was created for an autoscaler alone');
+  t.notMatch(await sh('helm get manifest lumesh'), /^ {2}replicas: 2$/m);
 });
 
 const WITH_GATEWAY = { ...DURABLE, gateways: { enabled: true, replicas: 1 } };

@@ -14,6 +14,9 @@ const MANIFEST = 'lumesh-backup.json';
 const [source, data, name, port, ...peers] = process.argv.slice(2);
 const addresses = new Map(peers.map((peer) => peer.split('=')));
 
+// SIGUSR1 would open the debugger of Node.js.
+process.on('SIGUSR1', () => undefined);
+
 function fail(message) {
   console.error(`error: ${message}`);
   process.exit(1);

@@ -22,7 +22,9 @@ spec:
   {{- with $backup.timeZone }}
   timeZone: {{ . | quote }}
   {{- end }}
-  suspend: {{ $backup.suspend | default false }}
+  {{- if kindIs "bool" $backup.suspend }}
+  suspend: {{ $backup.suspend }}
+  {{- end }}
   concurrencyPolicy: Forbid
   successfulJobsHistoryLimit: 1
   failedJobsHistoryLimit: 1

@@ -10,20 +10,24 @@ data:
     {{- include "lumesh.gatewaySettings" . | nindent 4 }}
 {{- /* A gateway must not outlive the nodes in a restore, because it remembers their later state. */}}
 {{- if not (include "lumesh.isRestoring" .) }}
+{{- /*
+A number that Helm sets can be outdated by the time it is applied, so an autoscaled Deployment has none. However, removing the field
+resets it to 1. A label therefore marks a Deployment that was created without it, and any other one keeps its current number.
+*/}}
+{{- $installed := dict }}
+{{- if .Values.gateways.autoscaled }}{{ $installed = lookup "apps/v1" "Deployment" .Release.Namespace $name }}{{ end }}
+{{- $omitsReplicas := and .Values.gateways.autoscaled (or (empty $installed) (eq (dig "metadata" "labels" "lumesh/replicas" "" $installed) "omitted")) }}
 ---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ $name }}
-  labels: { app: {{ $name }} }
+  labels: { app: {{ $name }}{{ if $omitsReplicas }}, lumesh/replicas: omitted{{ end }} }
 spec:
   {{- if not .Values.gateways.autoscaled }}
   replicas: {{ .Values.gateways.replicas | default 2 }}
-  {{- else }}
-  {{- /* Removing the field from an installed Deployment would reset it to 1, so an upgrade repeats the current value. */}}
-  {{- with lookup "apps/v1" "Deployment" .Release.Namespace $name }}
-  replicas: {{ .spec.replicas }}
-  {{- end }}
+  {{- else if not $omitsReplicas }}
+  replicas: {{ $installed.spec.replicas }}
   {{- end }}
   selector:
     matchLabels: { app: {{ $name }} }

@@ -34,7 +34,7 @@ const stepsOf = ({ initContainers = [], containers }: Record<string, { name: str
 
 t.test('Helm backup: the job records a backup only after the upload', { skip }, async (t) => {
   const { spec } = withBackup({ schedule: '@daily', timeZone: 'Etc/UTC', retries: 0 })('CronJob x-backup');
-  t.has(spec, { schedule: '@daily', timeZone: 'Etc/UTC', concurrencyPolicy: 'Forbid', suspend: false });
+  t.has(spec, { schedule: '@daily', timeZone: 'Etc/UTC', concurrencyPolicy: 'Forbid' });
   t.has(spec.jobTemplate.spec, { backoffLimit: 0, activeDeadlineSeconds: 21600 });
   const pod = spec.jobTemplate.spec.template.spec;
   t.strictSame(stepsOf(pod), [
