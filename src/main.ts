@@ -3,6 +3,7 @@
  * code.
  */
 import { constants } from 'node:os';
+import { closeUnwantedDebugger, ignoreDebugSignal } from './cli/start/debug-signal.js';
 import { exitSoon } from './cli/start/force-exit.js';
 import { limitIdleGc, stopYoungGenerationGrowth } from './cli/start/gc-tuning.js';
 import { listenForSignals } from './cli/start/signals.js';
@@ -25,6 +26,7 @@ if (isLongRunning || process.pid === 1) {
 // Ignore SIGHUP during startup. Its default action would end the process, and the configuration is about to be read
 // anyway.
 if (process.argv[2] === 'start') process.on('SIGHUP', () => undefined);
+ignoreDebugSignal();
 
 // Set the flag early, because V8 11 (Node.js 20) crashes if it changes between two idle collections.
 if (isLongRunning) limitIdleGc();
@@ -35,6 +37,7 @@ if (process.argv[2] === 'start') {
 
 const { handleOutputErrors, run } = await import('./cli/program.js');
 handleOutputErrors();
+await closeUnwantedDebugger();
 const code = await run(process.argv.slice(2));
 process.exitCode = code;
 if (process.argv[2] === 'start') exitSoon(code);
