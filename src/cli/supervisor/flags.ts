@@ -23,15 +23,16 @@ export function keepAdvertise(flags: readonly string[], workerIndex: number): re
  */
 export function flagsOf(slot: WorkerSlot, slots: readonly WorkerSlot[], config: Config, apiPort: number): string[] {
   const first = slots[0].addresses;
-  const api = `api.port=${apiPort}`;
-  if (first === null) return [api];
+  // A worker must check its access rules against the address on which the supervisor listens, even if the file has changed.
+  const api = [`api.bind=${config.api.bind}`, `api.port=${apiPort}`];
+  if (first === null) return api;
   const up = slots.filter(({ state, addresses }) => state === 'ready' && addresses !== null);
   const joins = up.map(({ addresses }) => (addresses as Addresses).peers);
   // Pin only the ports that were chosen automatically, because the file's list of servers may have changed.
   const chosen = config.servers.flatMap(({ port }, k) =>
     port === 0 && k < first.clients.length ? [`servers.${k}.port=${portOf(first.clients[k])}`] : [],
   );
-  const shared = [api, ...chosen];
+  const shared = [...api, ...chosen];
   if (slot.index === 1) {
     return [
       ...shared,

@@ -7,9 +7,8 @@
  * the machine never forms two clusters.
  */
 import type { ChildProcess } from 'node:child_process';
-import type { Config } from '../../config/schema.js';
+import type { Loaded, Origins } from '../../config/load.js';
 import { MeshError } from '../../errors.js';
-import { openHealthPort } from '../../node/health-port.js';
 import { openSharedPort, type SharedPort } from '../../node/workers/shared-port.js';
 import { createLog, type NodeLog } from '../../observability/log.js';
 import { packagePath } from '../../runtime/package-path.js';
@@ -20,6 +19,8 @@ import { onHangup, onSignals, requestShutdown } from '../start/signals.js';
 import { MAX_CRASHES } from './backoff.js';
 import { flagsOf } from './flags.js';
 import { type Report, SHARING, WORKER_INDEX, type WorkerMessage } from './ipc-messages.js';
+import { SupervisorConfig } from './supervisor-config.js';
+import { SupervisorHealthPort } from './supervisor-health.js';
 import { forkWithSharedLog } from './worker-output.js';
 import { WorkerSlot } from './worker-slot.js';
 
@@ -36,8 +37,9 @@ export interface SupervisorOptions {
 }
 
 /** Runs until all workers have exited. Throws if a worker cannot start or crashes repeatedly. */
-export async function supervise(options: SupervisorOptions, config: Config): Promise<void> {
-  const log = createLog(config.logging, { supervisor: true });
+export async function supervise(options: SupervisorOptions, origins: Origins, loaded: Loaded): Promise<void> {
+  const log = createLog(loaded.config.logging, { supervisor: true });
+  const config = new SupervisorConfig(origins, loaded, log);
   const supervisor = new Supervisor(options, config, log);
   onSignals({
     leave: () => supervisor.leave(),
@@ -51,6 +53,7 @@ export async function supervise(options: SupervisorOptions, config: Config): Pro
   try {
     await supervisor.run();
   } finally {
+    config.watcher.stop();
     releaseParentChannel();
   }
 }
@@ -61,29 +64,34 @@ class Supervisor {
   private failure: CommandError | null = null;
   private allReady = false;
   private api: SharedPort | null = null;
+  private readonly healthPort: SupervisorHealthPort;
   private end: () => void = () => undefined;
 
   private nextIndex = 0;
 
   constructor(
     private readonly options: SupervisorOptions,
-    private readonly config: Config,
+    private readonly config: SupervisorConfig,
     private readonly log: NodeLog,
   ) {
-    const name = (i: number) => (i === 1 ? config.node.id || 'node 1' : `${config.node.id || 'node'}.${i}`);
+    const { node, api } = config.initial;
+    const name = (i: number) => (i === 1 ? node.id || 'node 1' : `${node.id || 'node'}.${i}`);
     this.slots = Array.from({ length: options.workers }, (_, i) => new WorkerSlot(i + 1, name(i + 1)));
+    const isReady = (): boolean => !this.leaving && this.slots.every((slot) => slot.problems().length === 0);
+    this.healthPort = new SupervisorHealthPort(api, { isReady, log });
   }
 
   async run(): Promise<void> {
     const ended = new Promise<void>((resolve) => {
       this.end = resolve;
     });
-    const closePorts = await this.openPorts();
+    await this.openPorts();
     const timer = setInterval(() => this.checkWorkers(), CHECK_INTERVAL_MS);
     this.startWaiting();
     await ended;
     clearInterval(timer);
-    closePorts();
+    this.api?.close();
+    await this.healthPort.close();
     if (this.failure !== null) throw this.failure;
   }
 
@@ -101,10 +109,11 @@ class Supervisor {
   }
 
   /**
-   * Forwards SIGHUP. Skips workers that are still starting: the signal could kill them, and they read the new files
-   * anyway.
+   * Reloads the configuration and forwards SIGHUP. Skips workers that are still starting: the signal could kill them,
+   * and they read the new files anyway.
    */
   reload(): void {
+    this.config.watcher.reload();
     for (const { child, reportedState: said } of this.slots) if (said !== null) child?.kill('SIGHUP');
   }
 
@@ -123,17 +132,12 @@ class Supervisor {
     this.broadcastState();
   }
 
-  /** Opens the API port and the health port, and returns a function that closes them. */
-  private async openPorts(): Promise<() => void> {
-    const { api } = this.config;
-    const isReady = (): boolean => !this.leaving && this.slots.every((slot) => slot.problems().length === 0);
+  /** Opens the API port and the health port. */
+  private async openPorts(): Promise<void> {
+    const { api } = this.config.initial;
     try {
       this.api = await openSharedPort(api.bind, api.port, () => this.nextForApi());
-      const closeHealthPort = await openHealthPort(api, { isReady, log: this.log });
-      return () => {
-        this.api?.close();
-        closeHealthPort();
-      };
+      await this.healthPort.open();
     } catch (error) {
       this.api?.close();
       if (error instanceof MeshError) throw startFailure(error);
@@ -164,8 +168,11 @@ class Supervisor {
   }
 
   private launch(slot: WorkerSlot): void {
+    // The new worker reads the current files, so the health port must follow them too.
+    this.config.watcher.reload();
+    this.healthPort.moveTo(this.config.latest.api.healthPort);
     const { config, set } = this.options;
-    const flags = [...set, ...flagsOf(slot, this.slots, this.config, this.api?.port ?? 0)].flatMap((flag) => [
+    const flags = [...set, ...flagsOf(slot, this.slots, this.config.initial, this.api?.port ?? 0)].flatMap((flag) => [
       '--set',
       flag,
     ]);
