@@ -7,7 +7,7 @@ import { SNAPSHOT_READ } from '../../src/api/methods/snapshots.js';
 import { METHODS } from '../../src/api/methods/table.js';
 import { deferred } from '../support/deferred.js';
 import { until } from '../support/until.js';
-import { live } from './live.js';
+import { live, raw } from './live.js';
 
 const users = [
   { username: 'ops', password: 'secret' },
@@ -76,6 +76,36 @@ t.test('Audit log: names the target of calls that a transport refuses before the
     ['viewer', 'websocket', 'connections.close', { user: 'ann' }, 'forbidden'],
     ['ops', 'websocket', 'connections.close', { user: 'ann' }, 'ok'],
   ]);
+});
+
+t.test(
+  'Audit log: a refused caller gets its error without sending a large body, and whatever the body is',
+  async (t) => {
+    const { take, url } = await start(t);
+    const chunk = (text: string) => `transfer-encoding: chunked\r\n\r\n${text.length.toString(16)}\r\n${text}\r\n`;
+    const requests = [
+      ['expect: 100-continue\r\ncontent-length: 20\r\n\r\n', {}],
+      ['content-length: 70000\r\n\r\n', {}],
+      ['content-length: 1\r\n\r\n\xff', {}],
+      [`${chunk('{"channel":"orders"}')}0\r\n\r\n`, { channel: 'orders' }],
+      ['content-length: 60000\r\n\r\n', {}],
+      [chunk('x'.repeat(20_000)), {}],
+    ] as const;
+    const head = 'POST /v2/history.purge HTTP/1.1\r\nhost: localhost\r\nauthorization: Bearer viewer:secret\r\n';
+    for (const [rest, target] of requests) {
+      const response = await raw(Number(new URL(url).port), Buffer.from(head + rest, 'latin1'), /\r\n\r\n/);
+      if (!t.match(response, /^HTTP\/1.1 403 /, rest.slice(0, 30))) return;
+      t.strictSame(take(), [['viewer', 'http', 'history.purge', target, 'forbidden']]);
+    }
+  },
+);
+
+t.test('Audit log: a call counts once toward the rate limit, even if its body is refused', async (t) => {
+  const { post } = await live(t, { users, api: { requestsPerSecond: 2, maxBodyBytes: 65536 }, now: () => 0 });
+  const statuses = [];
+  for (const channel of ['x'.repeat(70_000), 'orders', 'orders'])
+    statuses.push((await post('/v2/connections.close', { channel }, as('ops'))).status);
+  t.strictSame(statuses, [413, 200, 429]);
 });
 
 t.test('Audit log: omits secrets and free text, and bounds the target', async (t) => {

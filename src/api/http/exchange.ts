@@ -21,6 +21,8 @@ export class Exchange {
   isDispatched = false;
   /** Receives the error if the request is refused before the dispatcher takes it over. */
   onRefused: ((error: MeshError) => void) | null = null;
+  /** The error with which the request will be refused when its body has arrived. */
+  private postponed: MeshError | null = null;
   private readonly authorization: string;
   /** The value for Access-Control-Allow-Origin, or empty if the request is not from an allowed origin. */
   private readonly origin: string;
@@ -87,6 +89,16 @@ export class Exchange {
     });
   }
 
+  /**
+   * Returns true if the refusal can wait for the body. It then takes the place of any error about the body. A caller that
+   * will be refused is not made to send a large body, or one for which it awaits `100 Continue`.
+   */
+  postponeRefusal(error: MeshError): boolean {
+    if (this.request.expectsContinue || (this.request.bodyLength ?? 0) > MAX_REFUSED_BODY_BYTES) return false;
+    this.postponed = error;
+    return true;
+  }
+
   originOf(caller: Principal): Origin {
     return { caller, address: this.address, via: 'http' };
   }
@@ -118,23 +130,25 @@ export class Exchange {
    */
   readText(max: number, done: (text: string) => void): void {
     if (this.isFinished) return;
-    if ((this.request.bodyLength ?? 0) > max) return this.refuse(tooLarge(max));
+    if ((this.request.bodyLength ?? 0) > max) return this.refuse(this.postponed ?? tooLarge(max));
     const parts: Buffer[] = [];
     let size = 0;
     this.request.read((part, last) => {
       size += part.length;
-      if (size > max) return this.refuse(tooLarge(max));
+      if (this.postponed !== null && size > MAX_REFUSED_BODY_BYTES) return this.refuse(this.postponed);
+      if (size > max) return this.refuse(this.postponed ?? tooLarge(max));
       if (part.length > 0) parts.push(part);
       if (!last) return;
       const body = parts.length === 1 ? parts[0] : Buffer.concat(parts);
       if (isUtf8(body)) done(body.toString());
-      else this.refuse(new MeshError('invalid_argument', 'the body must be UTF-8 encoded JSON'));
+      else this.refuse(this.postponed ?? new MeshError('invalid_argument', 'the body must be UTF-8 encoded JSON'));
     });
   }
 }
 
 const JSON_TYPE = 'application/json';
 const MISDIRECTED = 421;
+const MAX_REFUSED_BODY_BYTES = 16 * 1024;
 
 /** Builds an error response in the format of the API version that `path` belongs to. */
 export function errorReply(

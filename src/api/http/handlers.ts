@@ -64,14 +64,17 @@ export function servePost(deps: HttpDeps, endpoint: Endpoint, options: RouteOpti
   };
   if (endpoint.audited !== undefined)
     return (exchange) => {
-      // The role is checked after the body has arrived, so that the audit line of a refusal names the target.
+      let refused: MeshError | null = null;
       const identify = (known: (caller: Principal) => void): void =>
         exchange.login((caller) => {
-          exchange.onRefused = (error) =>
-            deps.dispatcher.auditRefusal(endpoint, UNREAD, exchange.originOf(caller), error);
-          known(caller);
+          refused = run.check(exchange, caller);
+          // A refusal waits for a small body, so that its audit line names the target.
+          if (refused === null || exchange.postponeRefusal(refused)) known(caller);
+          else exchange.refuse(refused);
         });
-      exchange.receive(deps.maxBodyBytes, identify, (caller, body) => run.checked(exchange, caller, parse(body)));
+      exchange.receive(deps.maxBodyBytes, identify, (caller, body) =>
+        run.audited(exchange, caller, parse(body), refused),
+      );
     };
   return (exchange) =>
     exchange.receive(
@@ -94,7 +97,8 @@ export function serveGet(
     return params instanceof MeshError ? params : { params, source: () => JSON.stringify(params) };
   };
   if (endpoint.audited !== undefined)
-    return (exchange) => exchange.login((caller) => run.checked(exchange, caller, parse(exchange)));
+    return (exchange) =>
+      exchange.login((caller) => run.audited(exchange, caller, parse(exchange), run.check(exchange, caller)));
   return (exchange) =>
     exchange.admit(endpoint.roles, (caller) => run.admitted(exchange, caller, parse(exchange)), NO_CHANNELS);
 }
@@ -112,13 +116,25 @@ function runner({ dispatcher, guard }: HttpDeps, endpoint: Endpoint, { wrap }: R
       exchange.refuse(guard.bug(error));
     }
   };
-  /** First applies the role and rate limits, and logs a refusal. */
-  const checked = (exchange: Exchange, caller: Principal, request: JsonRequest | MeshError): void => {
-    const attempted = request instanceof MeshError ? UNREAD : request;
-    exchange.onRefused = (error) => dispatcher.auditRefusal(endpoint, attempted, exchange.originOf(caller), error);
-    admitted(exchange, caller, guard.refusal('http', caller, exchange.address, endpoint.roles, NO_CHANNELS) ?? request);
+  const auditRefusalAs = (exchange: Exchange, caller: Principal, request: JsonRequest): void => {
+    exchange.onRefused = (error) => dispatcher.auditRefusal(endpoint, request, exchange.originOf(caller), error);
   };
-  return { admitted, checked };
+  /** Applies the role and rate limits to an audited call. From now on, any refusal of the request is logged. */
+  const check = (exchange: Exchange, caller: Principal): MeshError | null => {
+    auditRefusalAs(exchange, caller, UNREAD);
+    return guard.refusal('http', caller, exchange.address, endpoint.roles, NO_CHANNELS);
+  };
+  /** Runs or refuses an audited call. `refused` is the result of `check`. */
+  const audited = (
+    exchange: Exchange,
+    caller: Principal,
+    request: JsonRequest | MeshError,
+    refused: MeshError | null,
+  ): void => {
+    if (!(request instanceof MeshError)) auditRefusalAs(exchange, caller, request);
+    admitted(exchange, caller, refused ?? request);
+  };
+  return { admitted, check, audited };
 }
 
 /** The JSON Schema of each method's parameters, built on first use. */
