@@ -15,6 +15,7 @@ import {
   MAX_EVENTS,
   MAX_LEADS,
   MAX_POSSIBLE_EVENTS,
+  MAX_PURGES,
 } from '../activity/timeline/search.js';
 import type { RecordedEvent } from '../activity/trace.js';
 import { type Departures, departuresAsLosses, localDepartures, mergeDepartures } from './departures.js';
@@ -148,6 +149,7 @@ function merge(findings: Omit<Findings, 'omitted'>, user: string, leads: Leads):
   const events = [
     ...newest(connections, 'events'),
     ...newest(groups, 'own'),
+    ...newest(groups, 'purges', MAX_PURGES),
     ...newest(groups, 'likely'),
     ...newest(groups, 'possible', MAX_POSSIBLE_EVENTS),
     ...newest(groups, 'subscribed'),

@@ -149,3 +149,14 @@ t.test('Timeline: finds a user ID that a record has cut, and reports names that 
   t.match(events, [{ channel: `tenant:${tenant}:user:${user.slice(0, -1)}…`, guess: true }]);
   t.match(notes.join(), 'The channel name of 2 records is shortened');
 });
+
+t.test("Timeline: the purges of a subscribed channel do not displace the user's own events", async (t) => {
+  const client = await logIn('tidy');
+  t.teardown(() => client.close());
+  const channel = 'org:3:user:tidy';
+  await publish(channel);
+  for (const node of nodes) for (let i = 0; i < 110; i++) node.mesh.history.onPurge!(channel, 1);
+  const { events } = await past('tidy');
+  const count = (kind: string) => events.filter(({ event }) => event === kind).length;
+  t.strictSame([count('publish'), count('purge')], [1, 20]);
+});

@@ -4,9 +4,8 @@ import { recordPurges } from '../../../src/node/activity/purges.js';
 import { RETENTION_MS, Records } from '../../../src/node/activity/timeline/records.js';
 import { findMessages } from '../../../src/node/activity/timeline/search.js';
 
-function search(records: Records) {
-  const target = { user: '', client: '', channel: 'jobs' };
-  const steps = findMessages(records, target, { from: 1, to: Number.MAX_SAFE_INTEGER }, { channels: [], hosts: [] });
+function search(records: Records, target = { user: '', client: '', channel: 'jobs' }, channels: string[] = []) {
+  const steps = findMessages(records, target, { from: 1, to: Number.MAX_SAFE_INTEGER }, { channels, hosts: [] });
   for (;;) {
     const step = steps.next();
     if (step.done) return step.value;
@@ -25,5 +24,16 @@ t.test('Purges: a search reports that older purges were overwritten', async (t) 
   const records = new Records(0);
   const record = recordPurges({ records, tracer: null });
   for (let offset = 1; offset <= 17; offset++) record('jobs', offset);
-  t.match(search(records).losses, [{ subject: 'purges of jobs' }]);
+  t.match(search(records).losses, [{ subject: 'purges' }]);
+});
+
+t.test('Purges: overwritten purges take one place in the note, however many channels a user has', async (t) => {
+  const records = new Records(0);
+  const record = recordPurges({ records, tracer: null });
+  for (let user = 0; user < 10_000; user++) record(`user:${user}`, 1);
+  const { losses } = search(records, { user: 'ann', client: '', channel: '' }, ['a', 'b', 'c']);
+  t.strictSame(
+    losses.map(({ subject }) => subject),
+    ['purges'],
+  );
 });

@@ -20,6 +20,8 @@ import { type ClosedConnection, type Records, readConnection, readFailure, readP
 export const MAX_EVENTS = 100;
 /** Maximum number of guesses whose channel has the user's ID in an unusual place. */
 export const MAX_POSSIBLE_EVENTS = 20;
+/** Maximum number of purges. They have their own limit, because some backends purge as often as they publish. */
+export const MAX_PURGES = 20;
 /** Maximum number of channels, and of hosts, that the second round searches for. */
 export const MAX_LEADS = 100;
 
@@ -49,8 +51,8 @@ export interface Loss {
 
 export interface FoundMessages {
   /**
-   * The target's refusals, and the publishes to the channels that are named after the user. The guesses have their own limits,
-   * but are sent in this list, because a node of release 0.15.0 would ignore another one.
+   * The target's refusals, and the publishes to the channels that are named after the user. Purges and guesses have their own
+   * limits, but are sent in this list, because a node of release 0.15.0 would ignore another one.
    */
   readonly own: readonly RecordedEvent[];
   /** The publishes to the traced or subscribed channels. They have their own limit, so that they cannot displace the rest. */
@@ -142,6 +144,7 @@ export function* findMessages(
   const lists = {
     own: new Newest(MAX_EVENTS, false),
     subscribed: new Newest(MAX_EVENTS, false),
+    purges: new Newest(MAX_PURGES, false),
     likely: new Newest(MAX_EVENTS, true),
     possible: new Newest(MAX_POSSIBLE_EVENTS, true),
     uncertain: new Newest(MAX_EVENTS, true),
@@ -162,8 +165,8 @@ export function* findMessages(
   yield* records.purges.scan(period, (record, at, key) => {
     const purge = readPurge(record);
     const list = listOf(purge.channel, key);
-    // A purge is rare and explains much, so the publishes to subscribed channels must not displace it.
-    if (list !== null) lists[list === 'subscribed' ? 'own' : list].add({ ...BLANK, at, event: 'purge', ...purge });
+    if (list !== null)
+      lists[list === 'subscribed' || list === 'own' ? 'purges' : list].add({ ...BLANK, at, event: 'purge', ...purge });
   });
   const userKey = fingerprint(target.user);
   let anonymousRefusals = 0;
@@ -189,10 +192,10 @@ export function* findMessages(
   if (target.channel === '') overwritten.publishes = yield* records.publishes.overwrittenIn(period);
   if (target.user === '') overwritten.connections = yield* records.connections.overwrittenIn(period);
   return {
-    own: [...lists.own.list(), ...lists.likely.list(), ...lists.possible.list()],
+    own: [...lists.own.list(), ...lists.purges.list(), ...lists.likely.list(), ...lists.possible.list()],
     subscribed: lists.subscribed.list(),
     uncertain: lists.uncertain.list(),
-    omitted: lists.own.omitted + lists.subscribed.omitted,
+    omitted: lists.own.omitted + lists.purges.omitted + lists.subscribed.omitted,
     omittedGuesses: lists.likely.omitted + lists.possible.omitted + lists.uncertain.omitted,
     shortenedNames,
     losses: lossesOf(records, target.user, filter, period),
@@ -212,14 +215,16 @@ function lossesOf(records: Records, user: string, { known, found }: ChannelFilte
     for (const [key, name] of channels) {
       const publishesSince = Math.max(publishes.completeSince(key), failures.completeSince(key));
       check(`publishes to ${safeText(name)}`, publishesSince, guess);
-      check(`purges of ${safeText(name)}`, purges.completeSince(key), guess);
     }
   };
   if (user !== '') {
     check('connections', connections.completeSince(fingerprint(user)));
     check('refusals', failures.completeSince(fingerprint(user)));
   }
-  checkChannels(new Map([...found.own, ...known]), false);
+  const channels = new Map([...found.own, ...known]);
+  checkChannels(channels, false);
+  // The note lists few losses, and a backend that purges for each user overwrites the purges of all channels.
+  check('purges', Math.max(...[...channels.keys()].map((key) => purges.completeSince(key))));
   check('possibly unrelated publish calls', failures.completeSince(fingerprint('')), true);
   checkChannels([...found.likely, ...found.possible], true);
   return losses;
