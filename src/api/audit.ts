@@ -9,6 +9,7 @@ export interface Origin {
   readonly caller: { readonly name: string };
   readonly address: string;
   readonly via: string;
+  readonly entry?: string;
 }
 
 export interface AuditedMethod {
@@ -24,9 +25,17 @@ const DIGEST_LENGTH = 16;
 export function auditCall(log: AuditLog, method: AuditedMethod, params: Fields, origin: Origin, ending: unknown): void {
   const { name, audit } = method;
   if (audit === false) return;
-  const { caller, address, via } = origin;
+  const { caller, address, via, entry } = origin;
   const target = pick(params, audit.target);
-  const call: AuditedCall = { caller: caller.name, address, via, method: name, target, readsPart: audit.readsPart };
+  const call: AuditedCall = {
+    caller: caller.name,
+    address,
+    via,
+    entry,
+    method: name,
+    target,
+    readsPart: audit.readsPart,
+  };
   log.record(call, outcomeOf(ending, audit));
 }
 

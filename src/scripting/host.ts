@@ -41,6 +41,7 @@ export interface ScriptApi {
     params: string,
     respond: (error: MeshError | null, result: string) => void,
     isCancelled: () => boolean,
+    origin: { readonly entry: string },
   ): void;
 }
 

@@ -182,7 +182,7 @@ export class TestCase {
         this.wake();
       },
       () => this.state === 'stopped',
-      user,
+      { user },
     );
     return this.response(() => outcome);
   }

@@ -86,6 +86,8 @@ export interface Call extends CallContext {
   readonly address: string;
   /** Names the interface in the audit log. */
   readonly via: string;
+  /** The entry file of the calling script, for the audit log. */
+  readonly entry?: string;
   /** Returns true once the caller's deadline has passed. Only gRPC calls have one. */
   readonly isExpired?: () => boolean;
   /** Present on a WebSocket connection. */

@@ -10,18 +10,18 @@ import { ENDPOINTS, noSuchMethod } from './endpoints.js';
 
 /**
  * The parameters and the result are JSON text. `respond` is called once, possibly synchronously. The call has every role,
- * unless `user` names an API user to act as.
+ * unless `user` names an API user to act as. `entry` names the calling script in the audit log.
  */
 export type LocalCall = (
   method: string,
   params: string,
   respond: Respond,
   isCancelled: () => boolean,
-  user?: string,
+  origin?: { readonly user?: string; readonly entry?: string },
 ) => void;
 
 export function createLocalCall(dispatcher: Dispatcher, { access, limits: { maxBodyBytes } }: RequestGuard): LocalCall {
-  return (name, json, respond, isCancelled, user) => {
+  return (name, json, respond, isCancelled, { user, entry } = {}) => {
     const caller = user === undefined ? SCRIPT : access.principalOf(user);
     if (caller === undefined)
       return respond(new MeshError('not_authorised', `access.users has no user ${excerpt(user)}`), '');
@@ -30,7 +30,7 @@ export function createLocalCall(dispatcher: Dispatcher, { access, limits: { maxB
     const isTooLarge = Buffer.byteLength(json) > maxBodyBytes;
     const params = isTooLarge ? null : parseObject(json);
     const request = { params: params ?? {}, source: () => json };
-    const call = { caller, address: '', via: 'lua', isCancelled, traceparent: () => undefined };
+    const call = { caller, address: '', via: 'lua', entry, isCancelled, traceparent: () => undefined };
     const refused =
       scriptRefusal(endpoint.method) ??
       (isTooLarge ? tooLarge(maxBodyBytes) : null) ??

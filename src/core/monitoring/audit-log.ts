@@ -14,6 +14,8 @@ export interface AuditedCall {
   readonly address: string;
   /** The interface that received the call, such as `grpc`. */
   readonly via: string;
+  /** The entry file of the script that made the call. */
+  readonly entry?: string;
   /** The name in version 2 of the API, if that has an equivalent method. */
   readonly method: string;
   /** Identifies what the call affects. The values may be unvalidated, but must not be payloads or secrets. */
@@ -50,20 +52,20 @@ export class AuditLog {
 
   /** Logs a call that has ended. The line has no `event` field, which keeps it out of the event list. */
   record(call: AuditedCall, ending: AuditOutcome): void {
-    const { caller, address, via, method, readsPart } = call;
+    const { caller, address, via, entry, method, readsPart } = call;
     const isLimited = ending.outcome === 'refused' || (ending.outcome === 'failed' && readsPart);
     if (isLimited && !this.allowsRefusal(call))
       return recordDrop(this.output, 'audit_refusals', { user: caller, address, method });
     const target = bounded(call.target, isLimited ? MAX_REFUSED_TEXT_LENGTH : MAX_TEXT_LENGTH);
-    const line = { audit: true, caller, address, via, method, target };
+    const line = { audit: true, caller, address, via, ...(entry && { entry }), method, target };
     if (ending.outcome === 'ok' && readsPart && !this.parts.allows(this.now(), JSON.stringify(line))) return;
     const details =
       ending.outcome === 'ok' ? { result: bounded(ending.result ?? {}, MAX_TEXT_LENGTH) } : { error: ending.error };
     this.output.log.info('administrative call', { ...line, outcome: ending.outcome, ...details });
   }
 
-  private allowsRefusal({ caller, address, method }: AuditedCall): boolean {
-    const key = `${method} ${caller || address}`;
+  private allowsRefusal({ caller, address, entry = '', method }: AuditedCall): boolean {
+    const key = `${method} ${caller || address || entry}`;
     let bucket = this.refusals.get(key);
     if (bucket === undefined) {
       bucket = new TokenBucket(REFUSALS_PER_SECOND, REFUSAL_BURST, this.now());

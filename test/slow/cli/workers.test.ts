@@ -395,3 +395,17 @@ t.test('--workers: a timeline has the publishes of every worker', async (t) => {
   const { past } = JSON.parse(await (await fetch(`http://${api}/v2/traces.start`, { method: 'POST', body })).text());
   t.equal(new Set(past.events.map(({ node }) => node)).size, 2);
 });
+
+t.test('workers: an administrative call has one audit line, which names the worker', async (t) => {
+  const { running, api } = await machine(t, []);
+  for (const user of ['ann', 'bob'])
+    await fetch(`http://${api}/v2/connections.close`, { method: 'POST', body: JSON.stringify({ user }) });
+  const audited = () => running.lines().filter((line) => line.audit === true);
+  await until(() => audited().length >= 2);
+  const line = { node: /^w/, address: '127.0.0.1', method: 'connections.close', outcome: 'ok' };
+  t.match(audited(), [line, line]);
+  t.strictSame(
+    audited().map(({ target }) => target),
+    [{ user: 'ann' }, { user: 'bob' }],
+  );
+});

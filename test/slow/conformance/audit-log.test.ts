@@ -15,11 +15,13 @@ const SCRIPT = `
   function on_message(msg)
     mix.map.set("board", "a", "private")
     mix.map.clear("board")
+    mix.map.clear("two words")
     mix.api.call("history.purge", { channel = "orders" })
     mix.api.call("storage.forget", { node = "node-2" })
     mix.connection():send("done")
   end`;
 
+const entry = join(t.testdir({ 'entry.lua': SCRIPT }), 'entry.lua');
 const logged = [];
 const [node] = await startStreamNodes(t, {
   storing: 1,
@@ -35,10 +37,7 @@ const [node] = await startStreamNodes(t, {
       { channels: ['orders'], durable: true },
       { channels: ['board'], map: {} },
     ],
-    servers: [
-      listener(APP),
-      { port: 0, bind: '127.0.0.1', entry: join(t.testdir({ 'entry.lua': SCRIPT }), 'entry.lua') },
-    ],
+    servers: [listener(APP), { port: 0, bind: '127.0.0.1', entry }],
   },
 });
 const { api, grpc, redis, clients } = node.addresses;
@@ -113,8 +112,11 @@ t.test('Audit log: covers Lua and the library', async (t) => {
   await library.consumers.create('orders', 'billing');
   await library.consumers.delete('orders', 'billing');
   await t.rejects(library.purgeHistory('board'), /is a map/);
+  const entries = logged.filter(({ fields }) => fields?.audit).map(({ fields }) => fields.entry);
+  t.strictSame(entries, [...Array(4).fill(entry), ...Array(4).fill(undefined)]);
   t.strictSame(take(), [
     ['@ lua map.clear ok', { channel: 'board' }],
+    ['@ lua map.clear refused', { channel: 'two words' }],
     ['@ lua history.purge ok', orders],
     ['@ lua storage.forget refused', { node: 'node-2' }],
     ['@ library history.purge ok', orders],

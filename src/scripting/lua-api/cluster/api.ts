@@ -3,7 +3,7 @@ import { MeshError, notExecuted } from '../../../errors.js';
 import type { ScriptHost } from '../../host.js';
 import type { ModuleFactory } from '../module.js';
 
-export function api(host: Pick<ScriptHost, 'api'>): ModuleFactory {
+export function api(host: Pick<ScriptHost, 'api'>, entry: string): ModuleFactory {
   return ({ stack, wait }) => {
     // A callback continues after its client has disconnected, so only the end of the script cancels a call.
     let isClosed = false;
@@ -31,7 +31,7 @@ export function api(host: Pick<ScriptHost, 'api'>): ModuleFactory {
             if (target === undefined)
               return respond(notExecuted(new MeshError('not_ready', 'this node is still starting')), '');
             // A method can run code in this VM, as `connections.setContext` does, so the callback must suspend first.
-            setImmediate(() => isClosed || target.call(method, params, respond, () => isClosed));
+            setImmediate(() => isClosed || target.call(method, params, respond, () => isClosed, { entry }));
           });
         },
       },

@@ -27,21 +27,26 @@ import { acceptsText, NOT_UTF8 } from '../utf8.js';
 export type WriteArguments<Write = MapWrite> = readonly [Write, Options] | string;
 
 export type KeyWrite = Exclude<MapWrite, { op: 'clear' }>;
+/** Receives the outcome of a write, even if its arguments are invalid. */
+type OnEnd = (channel: string, outcome: MapWriteOutcome) => void;
 type Maps = NonNullable<ScriptHost['maps']>;
 
 export const KEY_NOT_UTF8 = 'a key must be UTF-8';
 
-export function map(host: ScriptHost, access: ClientAccess): ModuleFactory {
+export function map(host: ScriptHost, access: ClientAccess, entry: string): ModuleFactory {
+  const audit = new AuditLog(host, () => performance.now());
+  const auditClear: OnEnd = (channel, written) => {
+    const call = { caller: '', address: '', via: 'lua', entry, method: 'map.clear', target: { channel } };
+    if (written.ok) audit.record(call, { outcome: 'ok' });
+    else audit.record(call, { outcome: written.kind === 'refused' ? 'refused' : 'failed', error: written.reason });
+  };
   return (module) => {
     const { stack, wait } = module;
     return {
       functions: {
         'mix.map.set': writing(module, host, access, readSet),
         'mix.map.remove': writing(module, host, access, readRemove),
-        'mix.map.clear': writing(module, host, access, (stack, L) => {
-          const options = new Options(stack, L, 2, 'mix.map.clear').only('idempotency_key');
-          return [{ op: 'clear', idempotencyKey: options.utf8('idempotency_key') }, options];
-        }),
+        'mix.map.clear': writing(module, host, access, readClear, auditClear),
         'mix.map.get'(L) {
           const key = new Options(stack, L, 2, 'mix.map.get').only('key').utf8('key');
           const channel = stack.checkText(L, 1);
@@ -68,12 +73,15 @@ function writing(
   host: ScriptHost,
   access: ClientAccess,
   read: (stack: Stack, L: number) => WriteArguments,
+  onEnd?: OnEnd,
 ): HostFunction {
-  const audit = new AuditLog(host, () => performance.now());
   return (L) => {
     const channel = stack.checkText(L, 1);
     const args = channelProblem(stack, L) ?? read(stack, L);
-    if (typeof args === 'string') return stack.pushFailure(L, args);
+    if (typeof args === 'string') {
+      onEnd?.(channel, { ok: false, kind: 'refused', reason: 'invalid', problem: args });
+      return stack.pushFailure(L, args);
+    }
     const [write, options] = args;
     const client = clientOf(options, connection);
     const { maps } = host;
@@ -81,17 +89,11 @@ function writing(
     const send = writerFor(maps, access, client);
     return wait(L, (resume) =>
       send(channel, write, (outcome) => {
-        if (write.op === 'clear') auditClear(audit, channel, outcome);
+        onEnd?.(channel, outcome);
         resume((L) => pushOutcome(stack, L, outcome));
       }),
     );
   };
-}
-
-function auditClear(audit: AuditLog, channel: string, written: MapWriteOutcome): void {
-  const call = { caller: '', address: '', via: 'lua', method: 'map.clear', target: { channel } };
-  if (written.ok) audit.record(call, { outcome: 'ok' });
-  else audit.record(call, { outcome: written.kind === 'refused' ? 'refused' : 'failed', error: written.reason });
 }
 
 /** Returns the current connection if the option `as_client` is set. */
@@ -153,6 +155,12 @@ export function readRemove(stack: Stack, L: number): WriteArguments<KeyWrite> {
   const ifUnchangedSince = options.utf8('if_unchanged_since');
   const idempotencyKey = options.utf8('idempotency_key');
   return [{ op: 'remove', key: stack.checkText(L, 2), ifUnchangedSince, idempotencyKey }, options];
+}
+
+/** Reads the arguments (channel [, options]). */
+function readClear(stack: Stack, L: number): WriteArguments {
+  const options = new Options(stack, L, 2, 'mix.map.clear').only('idempotency_key');
+  return [{ op: 'clear', idempotencyKey: options.utf8('idempotency_key') }, options];
 }
 
 const pushFailure = (stack: Stack, L: number, { reason, problem }: MapFailure): number =>
