@@ -90,7 +90,7 @@ export class Exchange {
   }
 
   /**
-   * Returns true if the refusal can wait for the body. It then takes the place of any error about the body. A caller that
+   * Returns true if the refusal can wait for the body. It then replaces any error about the body. A caller that
    * will be refused is not made to send a large body, or one for which it awaits `100 Continue`.
    */
   postponeRefusal(error: MeshError): boolean {
