@@ -1,5 +1,5 @@
 /** File operations that survive a power loss, and small text files with a checksum. */
-import { unlinkSync } from 'node:fs';
+import { type StatsFs, unlinkSync } from 'node:fs';
 import {
   type FileHandle,
   mkdir,
@@ -42,14 +42,21 @@ export async function sizeOfFiles(directory: string, limit = Number.POSITIVE_INF
   return bytes;
 }
 
+/** Returns the free bytes of a directory's file system, or null if it reports no size, as some network file systems do. */
+export async function freeBytesIn(directory: string): Promise<number | null> {
+  const disk: StatsFs & { frsize?: number } = await statfs(directory);
+  // Blocks are counted in `frsize`, which older versions of Node.js lack. `bsize` is the preferred size of a transfer, and
+  // is 256 times larger on Docker Desktop's bind mounts.
+  return disk.blocks > 0 ? disk.bavail * (disk.frsize || disk.bsize) : null;
+}
+
 /** Throws a StorageError if the file system of a directory has less than `bytes` free. */
 export async function checkRoom(directory: string, bytes: number, purpose: string): Promise<void> {
-  const { bavail, bsize, blocks } = await statfs(directory);
+  const freeBytes = await freeBytesIn(directory);
   const mebibytes = (count: number): string => `${Math.ceil(count / 1_048_576)} MiB`;
-  // Some network file systems do not report their size.
-  if (blocks > 0 && bavail * bsize < bytes)
+  if (freeBytes !== null && freeBytes < bytes)
     throw new StorageError(
-      `No space left for ${purpose}, which needs ${mebibytes(bytes)} while ${mebibytes(bavail * bsize)} are free`,
+      `No space left for ${purpose}, which needs ${mebibytes(bytes)} while ${mebibytes(freeBytes)} are free`,
     );
 }
 

@@ -1,7 +1,7 @@
 /** Tracks the free space of a data directory's file system, so that publishes are refused before a write fails. */
-import { statfs } from 'node:fs/promises';
 import type { Log } from '../../core/ports.js';
 import { orIfFailed } from '../files/errors.js';
+import { freeBytesIn } from '../files/files.js';
 
 /** The disk is no longer nearly full once it has this multiple of its reserve free. */
 const RESUME_FACTOR = 1.25;
@@ -55,10 +55,9 @@ export class FreeSpace {
     if (this.measuring !== null) return this.measuring;
     this.usedWhenMeasured = this.used - this.unwritten;
     // After an error, the estimate remains in effect. If the disk has failed, the next write reports it.
-    this.measuring = orIfFailed(statfs(this.directory), null)
-      .then((disk) => {
-        // Some network file systems do not report their size.
-        if (disk?.blocks) this.update(disk.bavail * disk.bsize - (this.used - this.usedWhenMeasured));
+    this.measuring = orIfFailed(freeBytesIn(this.directory), null)
+      .then((freeBytes) => {
+        if (freeBytes !== null) this.update(freeBytes - (this.used - this.usedWhenMeasured));
       })
       .finally(() => {
         this.measuring = null;
