@@ -82,3 +82,35 @@ t.test('Container memory: uses the limit of an ancestor, and is absent without a
   t.equal(openContainerMemory(1, proc), null);
   t.equal(openContainerMemory(1, join(proc, 'missing')), null);
 });
+
+t.test('Container memory: uses the limit of an ancestor that cgroup v1 hides', async (t) => {
+  const proc = system(t, V1, '/task/abc', {
+    cgroup: '4:memory:/task/abc',
+    '../meminfo': 'SwapFree:  1024000 kB',
+    'fs/memory.limit_in_bytes': 512 * MIB,
+    'fs/memory.memsw.limit_in_bytes': 1024 * MIB,
+    'fs/memory.stat': stat({ hierarchical_memory_limit: 256, hierarchical_memsw_limit: 300, total_inactive_anon: 40 }),
+  });
+  t.equal(openContainerMemory(1, proc)!.read(0)?.limitBytes, 300 * MIB);
+  rmSync(join(proc, '../meminfo'));
+  t.equal(openContainerMemory(1, proc)!.read(0)?.limitBytes, 256 * MIB);
+});
+
+t.test('Container memory: uses memory.high if it is below the hard limit', async (t) => {
+  const files = { cgroup: '0::/', 'fs/memory.max': 512 * MIB, 'fs/memory.high': 256 * MIB, 'fs/memory.stat': V2_STAT };
+  t.equal(openContainerMemory(1, system(t, V2, '/', files))!.read(0)?.limitBytes, 256 * MIB);
+});
+
+t.test('Container memory: reports an ancestor with a higher limit once other programs fill it', async (t) => {
+  const proc = system(t, V2, '/', {
+    cgroup: '0::/slice/service',
+    'fs/slice/service/memory.max': 256 * MIB,
+    'fs/slice/service/memory.stat': stat({ active_anon: 40 }),
+    'fs/slice/memory.max': 512 * MIB,
+    'fs/slice/memory.stat': stat({ active_anon: 100 }),
+  });
+  const memory = openContainerMemory(1, proc)!;
+  t.strictSame(memory.read(0), { limitBytes: 256 * MIB, usedBytes: 40 * MIB, foreignBytes: 0 });
+  writeFileSync(join(proc, 'fs/slice/memory.stat'), stat({ active_anon: 500 }));
+  t.strictSame(memory.read(0), { limitBytes: 512 * MIB, usedBytes: 500 * MIB, foreignBytes: 460 * MIB });
+});
