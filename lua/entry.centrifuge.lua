@@ -2,7 +2,7 @@
 -- of the `clients` section before it calls these functions.
 --
 --   Connecting        requires a token if a key such as token_hmac_secret is configured
---   news#42,43        only users 42 and 43 may subscribe
+--   news#42,43        only users 42 and 43 may subscribe, unless the option user_limited_channels excludes the channel
 --   $secrets          requires a subscription token
 --   Publishing        requires a publish rule, a publish proxy or the option client_publish
 --   Writing to a map  requires map.clients in the history rule, and the approval of the publish proxy if there is one
@@ -15,6 +15,9 @@
 
 local client_publish = mix.server.option("client_publish")
 local proxies = require "proxies"
+local limits_users = require("option_patterns")("user_limited_channels")
+-- An application may have its own copy of proxies.lua from before `handles` existed.
+local has_proxy_for = proxies.handles or proxies.has
 
 for _, proxy in ipairs({ "map_publish", "map_remove" }) do
   if proxies.has(proxy) then
@@ -45,10 +48,11 @@ end
 -- true if a subscription token allows the channel. The result may set info, data and expire_at.
 function on_subscribe(request)
   if request.granted then return end
-  if request.channel:sub(1, 1) == "$" or is_listed(request.channel, request.user) == false then
-    return false, 103, "permission denied"
-  end
-  if proxies.has("subscribe") and not request.channel:find("#", 1, true) then
+  if request.channel:sub(1, 1) == "$" then return false, 103, "permission denied" end
+  local listed = is_listed(request.channel, request.user)
+  if listed ~= nil and limits_users(request.channel) then
+    if not listed then return false, 103, "permission denied" end
+  elseif has_proxy_for("subscribe", request.channel) then
     return proxies.decide("subscribe", { user = request.user, channel = request.channel }, request.data)
   end
 end
@@ -56,7 +60,7 @@ end
 -- Authorizes a publish. The request has the fields channel, user, data, subscribed and remote_addr. The result may set
 -- data, tags, skip_history and idempotency_key. A write to a map also has the fields key and removed.
 function on_publish(request)
-  local has_proxy, is_map = proxies.has("publish"), request.key ~= nil
+  local has_proxy, is_map = has_proxy_for("publish", request.channel), request.key ~= nil
   if is_map and client_publish == false then return false, 103, "permission denied" end
   if not is_map and client_publish ~= true and not has_proxy then return false, 103, "permission denied" end
   if has_proxy then

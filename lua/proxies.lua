@@ -8,10 +8,14 @@
 --   proxy_allow_empty_response     true lets the response `{}` allow a subscribe, publish or RPC, as Centrifugo does
 --   proxy_refresh_grace            seconds to extend an expiry while a refresh proxy is unavailable (default 0; Centrifugo uses 60)
 -- The options for headers, meta and the timeout also exist for each proxy. For example, rpc_proxy_timeout replaces proxy_timeout.
+-- subscribe_proxy_channels, sub_refresh_proxy_channels, publish_proxy_channels and rpc_proxy_methods limit a proxy (see option_patterns.lua).
+-- Further proxies of those kinds are numbered from 2, as in rpc_2_proxy and rpc_2_proxy_methods. The first match is called.
 -- A failed request or a malformed response refuses the client's command. Payloads are passed on as JSON text and never re-encoded.
 
 local option = mix.server.option
+local read_scope = require "option_patterns"
 local KINDS = { "connect", "refresh", "subscribe", "sub_refresh", "publish", "rpc" }
+local SCOPE_OPTIONS = { subscribe = "channels", sub_refresh = "channels", publish = "channels", rpc = "methods" }
 local INTERNAL, NOT_AVAILABLE, EXPIRED, BAD_REQUEST = 100, 108, 110, 3501
 -- Keys in the connection's context.
 local HEADERS, TRANSPORT, META = "proxy_http_headers", "proxy_transport", "proxy_meta"
@@ -74,17 +78,10 @@ local function read_settings(proxy)
   }
 end
 
-local shared, own_settings = read_settings(nil), {}
+local shared = read_settings(nil)
 local keeps_meta = shared.include_meta
 -- The settings that select the headers to forward, by the key under which a connection stores those headers.
 local header_lists = { [HEADERS] = shared }
-for _, proxy in ipairs(KINDS) do
-  if has(proxy) then
-    local settings = read_settings(proxy)
-    own_settings[proxy], header_lists[settings.headers_key] = settings, settings
-    keeps_meta = keeps_meta or settings.include_meta
-  end
-end
 
 local function is_http_url(text)
   local authority = text:lower():match("^%s*https?://([^/?#]*)")
@@ -92,12 +89,34 @@ local function is_http_url(text)
   return host and host:sub(1, 1) ~= ":" and mix.parse_url("//" .. host)
 end
 
-for _, proxy in ipairs(KINDS) do
-  -- The error does not quote the value, which may contain a password.
-  if has(proxy) and not is_http_url(tostring(option(proxy .. "_proxy"))) then
-    error("option " .. proxy .. "_proxy: expected an http or https URL, such as http://backend:3000/" .. proxy)
+-- The settings of the proxies of each kind, in the order of their numbers.
+local routes = {}
+for _, kind in ipairs(KINDS) do
+  local list, proxy, scope = {}, kind, SCOPE_OPTIONS[kind]
+  routes[kind] = list
+  while has(proxy) do
+    local settings = read_settings(proxy)
+    -- The error does not quote the value, which may contain a password.
+    if not is_http_url(tostring(option(proxy .. "_proxy"))) then
+      error("option " .. proxy .. "_proxy: expected an http or https URL, such as http://backend:3000/" .. kind)
+    end
+    settings.name, settings.selects = proxy, scope and read_scope(proxy .. "_proxy_" .. scope)
+    list[#list + 1], header_lists[settings.headers_key] = settings, settings
+    keeps_meta = keeps_meta or settings.include_meta
+    if not scope then break end
+    proxy = kind .. "_" .. (#list + 1)
   end
 end
+
+-- Returns the settings of the proxy for a channel or method, or nil if it has none. A script can also call a kind of its own.
+local function route(kind, name)
+  if not routes[kind] then return has(kind) and shared or nil end
+  for _, settings in ipairs(routes[kind]) do
+    if not settings.selects or settings.selects(name or "") then return settings end
+  end
+end
+
+local function handles(kind, name) return route(kind, name) ~= nil end
 
 local function has_any()
   for _, proxy in ipairs(KINDS) do
@@ -261,7 +280,10 @@ local function warn(proxy, cause) mix.log(mix.WARN, proxy .. "_proxy failed: " .
 
 -- Returns the response as read_response does. After a failure it returns nil, and true if the backend was unavailable.
 local function call(proxy, request, data)
-  local conn, settings = mix.connection(), own_settings[proxy] or shared
+  local conn, settings = mix.connection(), route(proxy, proxy == "rpc" and request.method or request.channel)
+  if not settings and has(proxy) then return { refusal = { NOT_AVAILABLE, "not available", "error" } } end
+  settings = settings or shared
+  local proxy_name = settings.name or proxy
   request.client = conn:client_id()
   for name, value in pairs(conn:context_value(TRANSPORT) or {}) do request[name] = value end
   local meta = settings.include_meta and proxy ~= "connect" and conn:context_value(META)
@@ -271,16 +293,16 @@ local function call(proxy, request, data)
   for name, value in pairs(settings.static_headers) do headers[name] = value end
   for name, value in pairs(conn:context_value(settings.headers_key) or {}) do headers[name:lower()] = value end
   headers["content-type"] = "application/json"
-  local url = option(proxy .. "_proxy")
+  local url = option(proxy_name .. "_proxy")
   local resp, err = mix.http.request("POST", url, { headers = headers, body = body, timeout = settings.timeout })
   if err or resp.status_code ~= 200 then
-    warn(proxy, err and tostring(err) or "expected status 200, got " .. resp.status_code)
+    warn(proxy_name, err and tostring(err) or "expected status 200, got " .. resp.status_code)
     return nil, err ~= nil or resp.status_code >= 500 or resp.status_code == 429
   end
   local ok, response = pcall(read_response, resp.body)
   if ok then return response end
   if type(response) ~= "table" then error(response, 0) end
-  warn(proxy, "malformed response: " .. response.malformed)
+  warn(proxy_name, "malformed response: " .. response.malformed)
   return nil, false
 end
 
@@ -394,6 +416,7 @@ end
 return {
   has = has,
   has_any = has_any,
+  handles = handles,
   ask = ask,
   decide = decide,
   renew = renew,

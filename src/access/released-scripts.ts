@@ -19,7 +19,8 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   '644da68e8ac818aa', // access.lua
   '4b6c0337ee7e9933', // entry.centrifuge.lua, 0.1.0
   '0e118eb217d15a20', // entry.centrifuge.lua, 0.2.0
-  'd2421adec4752422', // entry.centrifuge.lua
+  'd2421adec4752422', // entry.centrifuge.lua, 0.15.0
+  '7fe020fec5444ad3', // entry.centrifuge.lua
   '91955c954561fd5b', // entry.jsonrpc.lua, 0.1.0
   '69e22c78e091d94a', // entry.jsonrpc.lua, 0.6.0
   '0734c7cae57d76f6', // entry.jsonrpc.lua, 0.11.0

@@ -73,7 +73,14 @@ export function findUnenforcedSettings(
   const omissions = [
     ...SECURITY_OPTIONS.flatMap((name) => unenforcedOption(script, name) ?? []),
     ...misspelledOptions(script),
-    ...(protocol === 'centrifuge' ? [...unaskedProxies(script), ...unreadProxySettings(script)] : []),
+    ...(protocol === 'centrifuge'
+      ? [
+          ...unaskedProxies(script),
+          ...unreadProxySettings(script),
+          ...unreadProxyScopes(script),
+          ...unreadUserLimit(script),
+        ]
+      : []),
     ...publishingGuests(script),
     ...missingEnforce(script),
     ...unreadCookie(script),
@@ -200,6 +207,27 @@ function unreadProxySettings({ options, usage: { sources, optionsRead }, code }:
       text: `option ${name} has no effect. Set the URL of its proxy, or delete your outdated copy of proxies.lua`,
       opensAccess: false,
     }));
+}
+
+/** The options that select a proxy for each channel or method, and the URLs of numbered proxies such as `rpc_2_proxy`. */
+const PROXY_SCOPE = /^(subscribe|sub_refresh|publish|rpc)(_\d+_proxy|(_\d+)?_proxy_(channels|methods))$/;
+
+/** If such an option is ignored, a request reaches the wrong proxy or none. */
+function unreadProxyScopes({ options, usage: { optionsRead }, code }: CheckedScript): Omission[] {
+  return [...options.keys()]
+    .filter((name) => PROXY_SCOPE.test(name) && !optionsRead.has(name) && !code.includes(name))
+    .map((name) => ({
+      text: `option ${name} has no effect. Set the URL of its proxy, number the proxies without gaps, and update your copies of entry.centrifuge.lua and proxies.lua`,
+      opensAccess: true,
+    }));
+}
+
+/** Without the option, "#" limits every channel to the listed users, and the subscribe proxy is not asked about them. */
+function unreadUserLimit({ options, usage: { optionsRead }, code }: CheckedScript): Omission[] {
+  const name = 'user_limited_channels';
+  if (!options.has(name) || optionsRead.has(name) || code.includes(name)) return [];
+  const text = `option ${name} has no effect. Copy its use from the bundled entry.centrifuge.lua, or remove the option`;
+  return [{ text, opensAccess: Boolean(options.get('subscribe_proxy')?.value) }];
 }
 
 /** `access.sse` counts as a use of the keys, but it does not authenticate the WebSocket clients that `on_message` serves. */

@@ -44,6 +44,20 @@ t.test('Centrifugo script: warns of the settings that an outdated proxies.lua ig
   t.notMatch(await logOf(t, 'centrifuge', RPC_ONLY, options), 'has no effect');
 });
 
+t.test('Centrifugo script: is refused if it ignores an option that selects a proxy', async (t) => {
+  const outdated = { 'entry.lua': RPC_ONLY, 'proxies.lua': 'mix.server.option("rpc_proxy")' };
+  const subscribes = `${RPC_ONLY} function on_subscribe() end`;
+  for (const [files, name, options] of [
+    [outdated, 'rpc_proxy_methods', { rpc_proxy: PROXY, rpc_proxy_methods: 'shop:*' }],
+    [RPC_ONLY, 'rpc_3_proxy', { rpc_proxy: PROXY, rpc_3_proxy: PROXY }],
+    [subscribes, 'user_limited_channels', { subscribe_proxy: PROXY, user_limited_channels: false }],
+  ] as const)
+    await t.rejects(logOf(t, 'centrifuge', files, options), { message: `option ${name} has no effect` });
+  await t.rejects(logOf(t, 'centrifuge', RPC_ONLY, { rpc_proxy: PROXY, rpc_proxy_methods: '' }), {
+    message: 'option rpc_proxy_methods: expected true, false or patterns',
+  });
+});
+
 t.test('SSE script: loads with one warning, and its on_message can respond but reaches no data', async (t) => {
   const options = [{ name: 'token_hmac_secret', value: KEY.token_hmac_secret }];
   const lua = `${SSE} ${RUN_ENTRY} function on_close() mix.mesh.publish("left", "") end`;

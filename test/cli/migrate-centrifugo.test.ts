@@ -72,6 +72,11 @@ t.test('Migrate: converts Centrifugo tokens, namespaces and proxies, and lists t
     allow_anonymous_connect_without_token: true,
     allow_subscribe_for_anonymous: false,
     allow_publish_for_anonymous: false,
+    user_limited_channels: 'me:* $me:*',
+    allow_history_for_subscriber: false,
+    allow_presence_for_subscriber: false,
+    force_recovery: false,
+    join_leave: false,
   });
   t.match(settings.servers, [
     { port: 9000, bind: '0.0.0.0', origins: ['https://app.example.com', 'https://*.example.com'] },
@@ -89,7 +94,14 @@ t.test('Migrate: does not grant a permission that it cannot express', async (t) 
       client: { token, insecure: 'false' },
       channel: { without_namespace: { allow_subscribe_for_client: 'false' } },
     },
-    'a closed namespace': { client: { token }, channel: { without_namespace: open, namespaces: [{ name: 'closed' }] } },
+    'a proxy without an endpoint': {
+      client: { token, insecure: true },
+      channel: { without_namespace: { ...open, subscribe_proxy_enabled: true, subscribe_proxy_name: 'missing' } },
+    },
+    'a shared poll': {
+      client: { token },
+      channel: { without_namespace: { ...open, subscription_type: 'shared_poll' } },
+    },
     'a gRPC proxy': {
       client: { token },
       channel: {
@@ -102,7 +114,7 @@ t.test('Migrate: does not grant a permission that it cannot express', async (t) 
     await t.test(name, async (t) => t.strictSame((await convert(t, config)).settings.clients.subscribe, []));
 });
 
-t.test('Migrate: keeps the permissions of users beside guests, unless guests would gain them', async (t) => {
+t.test('Migrate: keeps the permissions of users beside guests', async (t) => {
   const client = { token, allow_anonymous_connect_without_token: true };
   const room = { name: 'room', allow_subscribe_for_client: true, allow_publish_for_client: true };
   const board = {
@@ -117,9 +129,7 @@ t.test('Migrate: keeps the permissions of users beside guests, unless guests wou
 
   const lobby = { ...room, name: 'lobby', allow_subscribe_for_anonymous: true, allow_publish_for_anonymous: true };
   const mixed = await convert(t, { client, channel: { namespaces: [room, lobby] } });
-  t.equal(mixed.options.allow_publish_for_anonymous, true);
-  t.has(mixed.settings.clients, { subscribe: ['lobby:*'], publish: ['lobby:*', '$lobby:*'] });
-  t.match(mixed.report, '0.allow_publish_for_client: the rule would also apply to anonymous clients');
+  t.has(mixed.options, { allow_publish_for_anonymous: true, anonymous_publish_channels: 'lobby:* $lobby:*' });
 });
 
 t.test('Migrate: allows every origin only if Centrifugo did', async (t) => {
@@ -181,7 +191,7 @@ t.test('Migrate: history is durable if Centrifugo kept it in a database', async 
   for (const [config, isDurable] of cases) {
     const { settings, report } = await convert(t, { ...config, channel });
     t.strictSame(
-      [settings.history[0].durable, settings.storage, report.includes('history rules are durable')],
+      [settings.history.at(-1).durable, settings.storage, report.includes('history rules are durable')],
       isDurable ? [true, { directory: 'data', bootstrap: 1 }, true] : [undefined, undefined, false],
       JSON.stringify(config),
     );
@@ -298,23 +308,21 @@ t.test('Migrate: converts map namespaces of all modes, and reports what it narro
     { size: 100, map: { clients: ['set', 'remove'] } },
     { size: 100, map: {} },
   ]);
-  t.match(proxied.report, /publish proxy also receives clients' writes to maps/);
+  t.notMatch(proxied.report, /publish proxy also receives clients' writes to maps/);
 
   const anonymous = await convert(t, {
     client: { token, allow_anonymous_connect_without_token: true },
     channel: {
       namespaces: [namespace('board', { mode: 'persistent', ...writable, allow_remove_for_anonymous: true })],
-      without_namespace: { subscription_type: 'map', map: { mode: 'persistent' } },
     },
   });
   t.strictSame(rulesOf(anonymous.settings), [{ size: 100, map: { clients: ['remove'] } }]);
   t.match(anonymous.report, /allow_publish_for_client.*anonymous/);
-  t.match(anonymous.report, /without_namespace\.subscription_type.*also match the namespaces/);
 });
 
 t.test('Migrate: converts the log level, and the permissions of an insecure configuration', async (t) => {
   const channel = { without_namespace: { allow_subscribe_for_client: true } };
-  for (const [level, expected] of Object.entries({ WARN: 'warn', trace: 'debug', none: 'error' })) {
+  for (const [level, expected] of Object.entries({ WARN: 'warn', trace: 'debug', none: 'error', warning: 'info' })) {
     const { settings, report } = await convert(t, { log: { level }, client: { insecure: true }, channel });
     t.strictSame([settings.logging, settings.clients.subscribe], [{ level: expected }, ['*']]);
     t.notMatch(report, 'Not converted');
@@ -341,10 +349,9 @@ t.test('Migrate: fails for a key URL with a placeholder', async (t) => {
 });
 
 t.test('Migrate: reports a disabled feature that lumesh cannot disable', async (t) => {
-  const namespaces = [{ name: 'chat', history_size: 10, history_ttl: '60s', force_recovery: false }];
+  const namespaces = [{ name: 'chat', history_size: 10, history_ttl: '60s', allow_tags_filter: false }];
   const { report } = await convert(t, { client: { token }, channel: { namespaces } });
-  t.match(report, /force_recovery.*always enabled/);
-  t.match(report, /Clients recover missed publications on every channel with history/);
+  t.match(report, /allow_tags_filter.*always enabled/);
 });
 
 t.test('Migrate: every piece of advice has a scenario, and a note gives no advice', async (t) => {
@@ -368,7 +375,7 @@ t.test('Migrate: raises the limits that Centrifugo does not have, and reports th
   t.match(report, /centrifugoBroadcastChannels.*maxMembersForEvents.*so the output raises them/);
 });
 
-t.test('Migrate: reports a value that it changes, and a permission that it narrows', async (t) => {
+t.test('Migrate: reports a value that it changes', async (t) => {
   const map = (name: string, stream_size: number) => ({ name, subscription_type: 'map', map: { stream_size } });
   const { report } = await convert(t, {
     client: { token },
@@ -382,7 +389,6 @@ t.test('Migrate: reports a value that it changes, and a permission that it narro
   });
   t.match(report, '0.map.stream_size: 2 becomes 100, which is the minimum');
   t.match(report, '1.map.stream_size: 100001 becomes 100000, which is the maximum');
-  t.match(report, '1.allow_subscribe_for_anonymous: it would also apply');
   t.notMatch(report, 'namespaces.2.');
 });
 

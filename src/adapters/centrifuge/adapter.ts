@@ -57,16 +57,16 @@ export class CentrifugeAdapter {
       idleTimeoutSeconds > 0 ? Math.min(PING_SECONDS, Math.max(1, Math.floor(idleTimeoutSeconds / 2.2))) : PING_SECONDS;
     const option = (optionName: string): string =>
       String(options.findLast(({ name }) => name === optionName)?.value ?? '');
-    const hasProxy = (kind: string): (() => boolean) =>
-      option(`${kind}_proxy`) === '' ? () => false : () => deps.script.defines(`on_${kind}`);
+    const channelOptions = readChannelOptions(options);
     this.context = {
       ...deps,
-      tokens: new Tokens(access, deps.logins),
+      tokens: new Tokens(access, deps.logins, channelOptions),
       timers: new TimerWheel(deps.clock),
-      channelOptions: readChannelOptions(options),
+      channelOptions,
       pingSeconds,
-      hasRefreshProxy: hasProxy('refresh'),
-      hasSubRefreshProxy: hasProxy('sub_refresh'),
+      hasRefreshProxy: option('refresh_proxy') === '' ? () => false : () => deps.script.defines('on_refresh'),
+      hasSubRefreshProxy: (channel) =>
+        channelOptions.hasProxy('sub_refresh', channel) && deps.script.defines('on_sub_refresh'),
       version,
       allowsAllSubscriptions: isLoopback,
       schedule: (client) => expiry.schedule(client),

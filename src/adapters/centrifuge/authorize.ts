@@ -6,6 +6,7 @@ import { centrifugoDenial, conventionDenial } from '../../access/centrifugo-rule
 import type { ChannelAction, RuleName } from '../../access/client-access.js';
 import { booleanOption } from '../../access/listener-options.js';
 import { Rejected } from '../../jwt/verification-key.js';
+import type { Query } from './channel-options.js';
 import type { Client } from './client.js';
 import { ERRORS, type ErrorCode } from './codes.js';
 import type { AdapterContext } from './context.js';
@@ -57,12 +58,15 @@ export function authorizeChannels(
 }
 
 /** Returns the error for a publish that the listener's rules deny, or null if the script may decide. */
-export function publishError(context: AdapterContext, { user, socket }: Client, channel: string): ErrorCode | null {
-  const { tokens, mesh } = context;
+export function publishError(context: AdapterContext, client: Client, channel: string): ErrorCode | null {
+  const { tokens, mesh, channelOptions } = context;
+  const { user, socket } = client;
   const rule = mesh.rules.allows(channel, 'publish') ? 'publish' : 'map_write';
   if (tokens.allows(rule, channel, socket) === false) return refuseByRule(tokens, rule, channel, socket);
+  if (rule === 'publish' && channelOptions.publish_requires_subscription(channel) && !client.subscriptions.has(channel))
+    return refuse(socket, rule, channel, 'the client is not subscribed, and publish_requires_subscription is set');
   // After `access.enforce`, `on_publish` alone cannot allow a publish.
-  if (rule === 'publish' && tokens.access.isEnforced && !tokens.access.options.get('publish_proxy')?.value) {
+  if (rule === 'publish' && tokens.access.isEnforced && !channelOptions.hasProxy('publish', channel)) {
     const denial = centrifugoDenial(tokens.access, rule, channel, socket, context.allowsAllSubscriptions);
     if (denial !== null) return refuse(socket, rule, channel, denial);
   }
@@ -88,12 +92,15 @@ export function connectGrants(
   });
 }
 
-type Query = 'history' | 'presence';
-
-/** Returns the error for a query that the client may not make, or null. A subscriber may make every query. */
+/** Returns the error for a query that the client may not make, or null. */
 export function queryError(context: AdapterContext, client: Client, query: Query, channel: string): ErrorCode | null {
-  if (client.subscriptions.has(channel)) return null;
   const { user, socket } = client;
+  if (query === 'presence' && !context.channelOptions.presence(channel)) return ERRORS.notAvailable;
+  if (client.subscriptions.has(channel)) {
+    if (context.channelOptions.subscriberMayRead(query, channel, user)) return null;
+    const who = user === '' ? 'anonymous' : 'subscriber';
+    return refuse(socket, 'subscribe', channel, `cannot read ${query}; see the option allow_${query}_for_${who}`);
+  }
   const denied = (text: string): ErrorCode =>
     refuse(socket, 'subscribe', channel, `cannot read ${query} without a subscription: ${text}`);
   for (const who of user === '' ? (['client', 'anonymous'] as const) : (['client'] as const)) {

@@ -61,7 +61,7 @@ export class Commands {
     const { channel, token, recover, flag, join_leave: presence } = request;
     const subscription = new Subscription(channel, true);
     subscription.refreshes =
-      token !== '' && this.context.tokens.verifiesSubscriptions && !this.context.hasSubRefreshProxy();
+      token !== '' && this.context.tokens.verifiesSubscriptions && !this.context.hasSubRefreshProxy(channel);
     const since = recover ? sinceOf(request) : undefined;
     const reply = (commandId: number, { joined, after }: ReturnType<CommitSubscribe>): void => {
       subscription.pages = null;

@@ -14,8 +14,8 @@ export interface AdapterContext extends AdapterDeps {
   readonly pingSeconds: number;
   /** The `refresh_proxy` option is set and the script handles it, so the server refreshes connections instead of the client. */
   hasRefreshProxy(): boolean;
-  /** The same for `sub_refresh_proxy` and subscriptions. */
-  hasSubRefreshProxy(): boolean;
+  /** The same for `sub_refresh_proxy` and a subscription to the channel. */
+  hasSubRefreshProxy(channel: string): boolean;
   /** The server version in the connect reply. */
   readonly version: string;
   /** Subscriptions need no channel rule if the script does not define `on_subscribe`. */

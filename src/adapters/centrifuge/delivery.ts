@@ -3,7 +3,7 @@
 import type { Message, RecoveryResult, Since, SubscribeOutcome } from '../../core/message/message.js';
 import type { ChannelView } from '../../core/message/subscription-record.js';
 import { heapBytesOf } from '../../flow-control/heap-budget.js';
-import type { ChannelOptions } from './channel-options.js';
+import { type ChannelOptions, mayAskForRecovery } from './channel-options.js';
 import { badRequest, type ErrorCode, notAvailable } from './codes.js';
 import type { Mesh } from './deps.js';
 import { mapRequestError, mapResult } from './maps.js';
@@ -43,14 +43,21 @@ export function planDelivery(
   format: ProtocolCodec,
   channel: string,
   { grant: { override }, since: requested, presence, request }: SubscribeParams,
-  { hasConsumer, isLatestOnly }: { readonly hasConsumer: boolean; readonly isLatestOnly: boolean },
+  {
+    user,
+    hasConsumer,
+    isLatestOnly,
+  }: { readonly user: string; readonly hasConsumer: boolean; readonly isLatestOnly: boolean },
 ): Delivery | ErrorCode {
   const problem = overrideProblem(mesh.rules, channel, override);
   if (problem !== null) return notAvailable(problem);
   const filter = request?.tf ? compileTagsFilter(request.tf) : null;
   if (typeof filter === 'string') return badRequest(filter);
+  const wantsEvents =
+    (presence === true && options.subscriberMayRead('presence', channel, user)) ||
+    (override?.force_push_join_leave ?? options.force_push_join_leave(channel));
   const filtered = {
-    joinLeave: presence === true || (override?.force_push_join_leave ?? options.force_push_join_leave(channel)),
+    joinLeave: wantsEvents && (override?.join_leave ?? options.join_leave(channel)),
     filter,
     filterBytes: filter === null ? 0 : FILTER_OVERHEAD * heapBytesOf(request?.tf),
     view: filter === null ? null : filteredView(filter, format),
@@ -66,7 +73,9 @@ export function planDelivery(
   // Delta is negotiated: without `delta` in the result, the client expects full payloads.
   const delta = wantsDelta && options.delta(channel) ? new DeltaEncoder(format) : null;
 
-  const recovers = override?.force_recovery !== false || request?.recoverable === true;
+  const recovers =
+    (override?.force_recovery ?? options.force_recovery(channel)) ||
+    (request?.recoverable === true && mayAskForRecovery(options, channel, user));
   const isPositioned = recovers || override?.force_positioning !== false || request?.positioned === true;
   const automatic = options.auto_cache_recover(channel);
   const cacheMode =

@@ -34,7 +34,7 @@ export class RefreshHandler {
     if (!this.context.tokens.verifiesSubscriptions) return client.fail(id, ERRORS.notAvailable);
     const subscription = client.subscriptions.get(channel);
     if (subscription === undefined) return client.fail(id, ERRORS.permissionDenied);
-    if (this.context.hasSubRefreshProxy())
+    if (this.context.hasSubRefreshProxy(channel))
       return client.refuse('a client cannot send sub_refresh while sub_refresh_proxy is set');
     const granted = this.context.tokens.subscribe(token, channel, client.tokenSubject, client.socket);
     this.renew(client, id, 'sub_refresh', subscription, granted, { channel, token });

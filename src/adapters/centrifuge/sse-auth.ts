@@ -5,6 +5,7 @@
  */
 import { Rejected } from '../../jwt/verification-key.js';
 import { authorizeChannels, connectGrants, type Requester } from './authorize.js';
+import { mayAskForRecovery } from './channel-options.js';
 import { DISCONNECTS, ERRORS, errorOf, MIN_DISCONNECT_CODE } from './codes.js';
 import type { AdapterContext } from './context.js';
 import type { Socket } from './deps.js';
@@ -126,9 +127,12 @@ export class SseAuthorizer {
       const requests = requested.map((channel) => ({ channel, token: '', data: null }));
       authorizeChannels(this.context, client, requests, (grants, refused) => {
         if (refused !== null) return decide(refused);
+        const resumes = hasPosition(request);
         for (const channel of channels) {
           const error = presenceError(this.context, channel, socket, info, null);
           if (error !== null) return decide(deny(error, error.message));
+          if (resumes && !this.mayResume(channel, socket.user))
+            return decide(deny(ERRORS.permissionDenied, `the listener's options do not allow recovery on ${channel}`));
         }
         const ends = channels.map((channel) => (granted.get(channel) ?? grants.get(channel))?.expireAt ?? 0);
         ends.push(this.context.tokens.expiry(decision?.expireAt, claims?.expireAt));
@@ -137,6 +141,19 @@ export class SseAuthorizer {
       });
     });
   }
+
+  private mayResume(channel: string, user: string): boolean {
+    const { mesh, channelOptions } = this.context;
+    const isMap = !mesh.rules.allows(channel, 'publish');
+    if (isMap || !mesh.rules.hasHistory(channel)) return true;
+    return channelOptions.force_recovery(channel) || mayAskForRecovery(channelOptions, channel, user);
+  }
+}
+
+/** Returns true if the request asks for messages that were published before it. */
+function hasPosition({ requestUri, headers }: Request): boolean {
+  const query = new URLSearchParams(requestUri.slice(requestUri.indexOf('?') + 1));
+  return query.has('since') || query.has('lastEventId') || headers.some(([name]) => name === 'last-event-id');
 }
 
 /** Returns the token from the query string, which browsers must use, or from the Authorization header. */

@@ -97,6 +97,7 @@ export class Subscriptions {
     const { grant } = params;
     const consumer = consumerOf(client, channel, params, (code) => this.take(client, channel, code));
     const delivery = planDelivery(this.context.mesh, this.options, client.format, channel, params, {
+      user: client.user,
       hasConsumer: !!consumer,
       isLatestOnly: client.socket.isLatestOnly?.(channel) ?? false,
     });

@@ -2,11 +2,13 @@
  * Interprets the claims of Centrifugo's connection and subscription tokens (https://centrifugal.dev/docs/server/authentication). The
  * listener's ClientAccess verifies the tokens and holds the channel rules.
  */
+
 import { allowsAnonymous, anonymousDenial } from '../../access/centrifugo-rules.js';
 import type { ChannelAction, ClientAccess, RuleName } from '../../access/client-access.js';
 import { booleanOption } from '../../access/listener-options.js';
 import type { VerifiedToken } from '../../access/token-verifier.js';
 import { Rejected } from '../../jwt/verification-key.js';
+import type { ChannelOptions } from './channel-options.js';
 import type { Headers, Logins, Socket } from './deps.js';
 import { type Claims, type Grant, grantOf, grantsOf, type Warn } from './grant.js';
 
@@ -31,6 +33,7 @@ export class Tokens {
   constructor(
     readonly access: ClientAccess,
     private readonly logins: Logins,
+    private readonly channelOptions: ChannelOptions,
   ) {
     this.none = !access.policy.tokens.enabled;
     this.optional = booleanOption(access.options, 'allow_anonymous_connect_without_token') ?? false;
@@ -45,7 +48,16 @@ export class Tokens {
   /** Applies the channel rules and the restriction on anonymous users. Returns null if neither decides. */
   allows(rule: RuleName, channel: string, socket: Socket): boolean | null {
     if (socket.user === '' && !allowsAnonymous(this.access, actionOf(rule))) return false;
+    if (this.excludingOption(rule, channel, socket) !== null) return false;
     return this.access.allows(rule, channel, socket);
+  }
+
+  /** Returns the name of a listener option that excludes the channel from the rule, or null. */
+  private excludingOption(rule: RuleName, channel: string, { user }: Socket): string | null {
+    const forAnonymous = `anonymous_${actionOf(rule)}_channels` as const;
+    if (user === '' && !this.channelOptions[forAnonymous](channel)) return forAnonymous;
+    if (rule === 'map_write') return null;
+    return this.channelOptions[`${rule}_channels`](channel) ? null : `${rule}_channels`;
   }
 
   /** Explains to operators why `allows` returned false. */
@@ -54,6 +66,8 @@ export class Tokens {
     if (this.access.isSuspended())
       return 'this default listener is disabled, because it would bypass the script or access settings of servers.0';
     if (socket.user === '' && !allowsAnonymous(this.access, action)) return anonymousDenial(action);
+    const option = this.excludingOption(rule, channel, socket);
+    if (option !== null) return `the option ${option} does not include the channel`;
     return this.access.explain(rule, channel, socket);
   }
 

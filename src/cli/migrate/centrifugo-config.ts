@@ -54,10 +54,14 @@ const LIMITS = {
 
 /** Features that need no setting, because they are available wherever the channel's history rule allows them. */
 const ALWAYS_ON =
-  /^(sse|http_stream|uni_sse|uni_http_stream|uni_websocket|prometheus|health)\.enabled$|\.(allow_tags_filter|delta_publish|(force|allow)_(recovery|positioning)|allow_(history|presence)_for_subscriber)$/;
+  /^(sse|http_stream|uni_sse|uni_http_stream|uni_websocket|prometheus|health)\.enabled$|\.(allow_tags_filter|delta_publish|(force|allow)_positioning)$/;
 
 const LOG_LEVELS: ReadonlyMap<string, string> = new Map([
   ['trace', 'debug'],
+  ['debug', 'debug'],
+  ['info', 'info'],
+  ['warn', 'warn'],
+  ['error', 'error'],
   ['fatal', 'error'],
   ['none', 'error'],
 ]);
@@ -71,14 +75,14 @@ export function convertCentrifugoConfig(values: Values): Conversion {
   checkValues(source);
   const token = tokens(source);
   source.option('concurrency', source.take('client.concurrency'));
-  convertProxies(source);
+  const proxied = convertProxies(source);
   convertConsumers(source);
   const hasKey = ['hmacSecret', 'rsaPublicKey', 'ecdsaPublicKey', 'jwksUrl'].some((name) => name in token);
   if (hasKey) Object.assign(token, claimPlaceholders(source));
   const anonymous = [source.take('client.allow_anonymous_connect_without_token'), source.take('client.insecure')];
   const isTokenOptional = anonymous.includes(true) || source.options.has('connect_proxy');
   source.option('allow_anonymous_connect_without_token', hasKey && isTokenOptional);
-  const permissions = convertPermissions(source, !hasKey || isTokenOptional);
+  const permissions = convertPermissions(source, proxied, !hasKey || isTokenOptional);
   // In Centrifugo, 0 means no limit.
   const maxConnectionsPerUser = source.take('client.user_connection_limit');
   const clients = { token, ...permissions, ...(maxConnectionsPerUser ? { maxConnectionsPerUser } : {}) };
@@ -154,9 +158,10 @@ function advisePing(source: Source): void {
 function logging(source: Source): Record<string, unknown> {
   const given = source.take('log.level')?.toString().toLowerCase();
   if (given === undefined) return {};
-  const level = LOG_LEVELS.get(given) ?? given;
-  if (level !== given) source.warn(message('logLevel', given, level));
-  return { logging: { level } };
+  const level = LOG_LEVELS.get(given);
+  if (level === undefined) source.warn(message('unknownLogLevel'));
+  else if (level !== given) source.warn(message('logLevel', given, level));
+  return { logging: { level: level ?? 'info' } };
 }
 
 /** `admitsClients` is false if the file has no way for a client to connect. */

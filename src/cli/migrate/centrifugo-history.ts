@@ -9,43 +9,48 @@ type Rule = { readonly channels: readonly string[] } & Readonly<Record<string, u
 /** Centrifugo's default of `channel.history_meta_ttl`, which is much longer than that of lumesh. */
 const DEFAULT_META_TTL_SECONDS = 2_592_000;
 
-/** Returns the settings `history`, `historyMetaTtlSeconds` and `storage`. Must run after the proxies are converted. */
+/** Returns the settings `history`, `historyMetaTtlSeconds` and `storage`. */
 export function convertHistory(source: Source): Record<string, unknown> {
   const isCache = (path: string): boolean =>
     source.oneOf(`${path}force_recovery_mode`, ['stream', 'cache']) === 'cache';
   const hasDelta = (path: string): boolean => source.list(`${path}allowed_delta_types`).includes('fossil');
   const isAutomatic = (path: string): unknown => source.take(`${path}auto_cache_recover`) && isCache(path);
-  source.patternOption('delta', 'allowed_delta_types', hasDelta);
-  source.patternOption('cache_recovery', 'force_recovery_mode', isCache);
-  source.patternOption('auto_cache_recover', 'auto_cache_recover', isAutomatic);
+  source.patternOption('delta', hasDelta);
+  source.patternOption('cache_recovery', isCache);
+  source.patternOption('auto_cache_recover', isAutomatic);
   source.patternOption('force_push_join_leave');
+  limitFeatures(source);
   const rules = source.namespaces.flatMap((namespace) => ruleOf(source, namespace) ?? []);
-  if (rules.at(-1)?.channels[0] === '*' && rules.length < source.namespaces.length) source.warn(message('defaultRule'));
-  if (source.options.has('publish_proxy') && rules.some(({ map }) => 'clients' in Object(map)))
-    source.warn(message('proxyForMaps'));
-  if (rules.length > 0) source.warn(message('subscribersRead'));
+  // The first matching rule applies, so this one keeps the rule for "*" from applying to any namespace.
+  if (rules.at(-1)?.channels[0] === '*')
+    rules.splice(-1, 0, { channels: [`*${source.namespaceBoundary()}*`], size: 0, presence: false });
   return { history: rules, ...metaTtl(source), ...(rules.some(({ durable }) => durable) ? storage(source) : {}) };
+}
+
+/** A history rule enables recovery with history, and both the member list and its events with presence. */
+function limitFeatures(source: Source): void {
+  const has = (setting: string) => (path: string) => source.take(path + setting);
+  source.limitOption('force_recovery', has('history_size'), has('force_recovery'));
+  source.patternOption('allow_recovery');
+  source.limitOption('presence', has('join_leave'), has('presence'));
+  source.limitOption('join_leave', has('presence'), has('join_leave'));
 }
 
 function ruleOf(source: Source, namespace: Namespace): Rule | null {
   const { path } = namespace;
   const presence = [source.take(`${path}presence`), source.take(`${path}join_leave`)].includes(true);
   const channels = patternsOf(namespace);
-  if (isMap(source, namespace)) return { channels, ...convertMap(source, path), presence };
+  if (isMap(source, path)) return { channels, ...convertMap(source, path), presence };
   const size = source.take(`${path}history_size`) ?? 0;
-  if (size && !source.peek(`${path}force_recovery`)) source.warn(message('recovery'));
   const ttlSeconds = source.seconds(`${path}history_ttl`);
   const durable = size && storesHistory(source) ? { durable: true } : {};
   return size || presence ? { channels, size, ...(ttlSeconds ? { ttlSeconds } : {}), ...durable, presence } : null;
 }
 
-function isMap(source: Source, { path, name }: Namespace): boolean {
+function isMap(source: Source, path: string): boolean {
   const setting = `${path}subscription_type`;
   if (source.peek(setting) === 'stream') source.take(setting);
-  if (source.peek(setting) !== 'map') return false;
-  if (name !== null || source.namespaces.length === 1) return true;
-  source.drop(setting, message('mapWithoutNamespace'));
-  return false;
+  return source.peek(setting) === 'map';
 }
 
 /** Returns true if Centrifugo kept history in a database, so that it survived a restart of all nodes. */

@@ -2,6 +2,7 @@
 import { MAX_MEMORY_SIZE } from '../../config/sections/history.js';
 import { MIN_MAP_SIZE } from '../../config/validation/map-validation.js';
 import { message } from './centrifugo-messages.js';
+import { allowsAnonymous } from './centrifugo-permissions.js';
 import type { Source } from './centrifugo-source.js';
 
 const CLIENT_KEYS: Readonly<Record<string, string>> = { client_id: 'client', user_id: 'user' };
@@ -23,7 +24,8 @@ export function convertMap(source: Source, path: string): { size: number; durabl
   const isKeyKnown = givenKey === undefined || clientKey !== undefined;
   if (!isKeyKnown)
     source.reject(`${at}client_key`, message('invalid', 'client_id or user_id, so clients cannot write'));
-  const clients = isKeyKnown ? clientWrites(source, at) : [];
+  const clients = isKeyKnown ? clientWrites(source, path) : [];
+  if (clients.length > 0 && source.peek(`${path}publish_proxy_enabled`)) source.warn(message('proxyForMaps'));
   const leaves = source.take(`${at}remove_client_on_unsubscribe`);
   const removeOnLeave = leaves && keyTtlSeconds && clientKey !== 'user';
   if (leaves && !removeOnLeave) source.drop(`${at}remove_client_on_unsubscribe`, message('mapRemoval'));
@@ -37,14 +39,14 @@ export function convertMap(source: Source, path: string): { size: number; durabl
   return { size, ...(isDurable ? { durable: true } : {}), map };
 }
 
-function clientWrites(source: Source, at: string): string[] {
+function clientWrites(source: Source, namespacePath: string): string[] {
+  const at = `${namespacePath}map.`;
   const proxies = ['publish', 'remove']
     .map((action) => `${at}${action}_proxy_enabled`)
     .filter((path) => source.peek(path));
   for (const path of proxies) source.drop(path, message('mapProxy'));
   const guestsCanWrite =
-    source.peek('client.allow_anonymous_connect_without_token') &&
-    source.options.get('allow_publish_for_anonymous') !== false;
+    source.peek('client.allow_anonymous_connect_without_token') && allowsAnonymous(source, namespacePath, 'publish');
   const isAllowed = (action: string): boolean => {
     const [forClient, forSubscriber, forAnonymous] = ['client', 'subscriber', 'anonymous'].map(
       (who) => `${at}allow_${action}_for_${who}`,

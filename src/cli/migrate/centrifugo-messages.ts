@@ -29,15 +29,11 @@ const ADVICE = {
   noOrigin: () =>
     'Browsers and other clients that send an Origin header are refused until you list their origins in servers.0.origins.',
   severalUsers: () => 'For a user-limited channel that lists several users, give each of them a subscription token.',
-  withoutNamespace: (setting: string, target: string) =>
-    `${setting} (or its proxy) is not converted for channels without a namespace, because "*" would also match the namespaces. Add patterns for those channels to ${target}.`,
   script: (bundled: string) =>
     `To add the Lua code for the settings above, copy \`${bundled}\` and set servers.0.entry to the copy.`,
   personalChannel: (code: string) => `add \`${code}\` to the script`,
   personalChannelWithProxy: (prefix: string) =>
     `list \`${prefix}\` followed by the user ID in \`channels\`, in each connection token and each result of the connect proxy`,
-  publishForSubscriber: (patterns: string, code: string) =>
-    `add ${patterns} to clients.publish, and begin on_publish with \`${code}\``,
   channelRegex: (code: string) =>
     `begin on_subscribe and on_publish with \`${code}\`, and replace PATTERN with an equivalent Lua pattern for the whole channel name`,
   dataFormat: (code: string) => `begin on_publish with \`${code}\`; publishes through the API are not checked`,
@@ -47,8 +43,6 @@ const ADVICE = {
   bootstrap: () =>
     'storage.bootstrap is 1, which suits a single node. Before you start a cluster, set it to the number of nodes.',
   mapPresence: () => 'set presence: true in the history rule instead, and read the members with a presence call',
-  mapWithoutNamespace: () =>
-    'a rule for "*" would also match the namespaces; add a history rule with `map: {}` and patterns for these maps',
   mapProxy: () =>
     'map proxies are not supported, so clients cannot write; set map.clients, and check the writes in the publish proxy or in on_publish',
 } satisfies Catalog;
@@ -62,6 +56,7 @@ const NOTES = {
     `${given} becomes ${converted}, which is the ${limit} in lumesh`,
   logLevel: (given: string, level: string) =>
     `log.level ${given} becomes ${level}, which is the nearest level in lumesh.`,
+  unknownLogLevel: () => 'log.level is not a level of Centrifugo, which uses info instead. The output does the same.',
   logFile: () => 'lumesh does not write log files',
   pingTiming: () => 'lumesh sends a ping at least every 25 seconds, and servers.0.idleTimeoutSeconds is the timeout',
   compressionLevel: () => 'the compression level is fixed',
@@ -74,21 +69,14 @@ const NOTES = {
   userLimitedSyntax: () => 'lumesh limits a channel to certain users only if "#" and commas introduce them',
   limits: (raised: string) =>
     `Centrifugo has no equivalent of ${raised}, so the output raises them. Other limits remain, such as servers.0.maxConnections and historyBytes (docs/reference/limits.md).`,
-  namedProxy: () => 'named proxies are not supported',
   proxyDisabled: () => 'this proxy is not enabled in the Centrifugo configuration',
+  noEndpoint: () => 'the proxy has no endpoint in this file, so its requests are refused',
   grpcProxy: () => 'only HTTP proxies are supported',
-  proxyScope: () =>
-    'Proxies apply to all namespaces, except that the subscribe proxy is not called for user-limited (#) channels.',
   proxyForMaps: () =>
     "Unlike in Centrifugo, the publish proxy also receives clients' writes to maps, and must approve them.",
   widerForAnonymous: () => 'the rule would also apply to anonymous clients',
-  anonymousEverywhere: () => 'it would also apply to the namespaces that do not allow anonymous clients',
-  emptyUser: (rule: string) => `${rule} also applies to authenticated clients with an empty user ID.`,
   readRules: () =>
     'A client can read history or presence without a subscription only if clients.subscribe allows the channel, and "$" and "#" do not exclude the client.',
-  subscribersRead: () => 'Every subscriber of a channel can read its history and presence.',
-  recovery: () => 'Clients recover missed publications on every channel with history, as with force_recovery.',
-  defaultRule: () => 'The history rule for "*" also applies to namespaces that had neither history nor presence.',
   metaTtl: (seconds: number) => `history_meta_ttl becomes ${seconds} seconds for all channels.`,
   subscriptionType: () => 'only the types stream and map are supported',
   mapPageSize: () => 'the page size follows the speed of each client',

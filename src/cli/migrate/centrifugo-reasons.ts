@@ -13,7 +13,6 @@ const REASONS: readonly (readonly [RegExp, Message])[] = [
   [/decompressed_message_size_limit$/, message('decompressedSize')],
   [/^uni_websocket\.compression/, message('sharedCompression')],
   [/^(http_server|grpc_api)\.\w*tls/, message('tls')],
-  [/^proxies\.|_proxy_name$/, message('namedProxy')],
   [/^client\.pong_timeout$/, message('pingTiming')],
   [/^client\.token\.issuer_regex$/, message('claimRegex', 'iss')],
   [/^client\.token\.audience_regex$/, message('claimRegex', 'aud')],
@@ -29,7 +28,7 @@ const REASONS: readonly (readonly [RegExp, Message])[] = [
 
 /** The remaining settings of Centrifugo, by group. Each name also stands for the settings below it. */
 const OTHER_SETTINGS: Readonly<Record<string, string>> = {
-  '': `shared_poll sse http_stream webtransport uni_sse uni_http_stream uni_websocket uni_grpc emulation prometheus health
+  '': `proxies shared_poll sse http_stream webtransport uni_sse uni_http_stream uni_websocket uni_grpc emulation prometheus health
     swagger debug init opentelemetry graphite usage_stats node pid_file enable_unreleased_features`,
   'http_server.': 'http3 h2c_external',
   'http_api.': 'disabled error_mode external insecure handler_prefix',
@@ -44,7 +43,7 @@ const OTHER_SETTINGS: Readonly<Record<string, string>> = {
   'client.token.': 'hmac_previous_secret_key_valid_until insecure_skip_jwks_endpoint_safety_check',
   'channel.': 'proxy max_length namespace_boundary',
   'channel.without_namespace.': `history_size history_ttl map shared_poll subscribe_proxy_enabled publish_proxy_enabled
-    sub_refresh_proxy_enabled subscribe_stream_proxy_enabled subscribe_stream_proxy_bidirectional`,
+    sub_refresh_proxy_enabled subscribe_stream_proxy_enabled subscribe_stream_proxy_name subscribe_stream_proxy_bidirectional`,
 };
 const OTHER_PREFIXES = Object.entries(OTHER_SETTINGS).flatMap(([group, names]) =>
   names.split(/\s+/).map((name) => `${group}${name}.`),

@@ -2,7 +2,7 @@
 import { packagePath } from '../../runtime/package-path.js';
 import { type Message, message } from './centrifugo-messages.js';
 import { hasProxy } from './centrifugo-proxies.js';
-import { type Namespace, patternsOf, type Source } from './centrifugo-source.js';
+import type { Namespace, Source } from './centrifugo-source.js';
 
 const PERSONAL = 'client.subscribe_to_user_personal_channel.';
 const INVALID_JSON = 'select(2, mix.json_decode(request.data))';
@@ -11,7 +11,6 @@ const INVALID_DATA: Readonly<Record<string, string>> = {
   json_object: `request.data and (${INVALID_JSON} or not request.data:find("^%s*{"))`,
 };
 const NEEDS_SCRIPT: readonly Message['name'][] = [
-  'publishForSubscriber',
   'channelRegex',
   'dataFormat',
   'privatePrefix',
@@ -30,20 +29,6 @@ export function adviseScript(source: Source): void {
     const { path } = namespace;
     const refuse = (condition: string, code: number): string =>
       `if ${conditionFor(source, namespace)}${condition} then return false, ${code} end`;
-    if (needsSubscriberCheck(source, path)) {
-      const isAnonymousAllowed = source.peek(`${path}allow_publish_for_anonymous`);
-      const code = refuse(
-        isAnonymousAllowed ? 'not request.subscribed' : '(not request.subscribed or request.user == "")',
-        103,
-      );
-      const patterns =
-        namespace.name === null && source.namespaces.length > 1
-          ? 'patterns for the channels without a namespace'
-          : patternsOf(namespace)
-              .map((pattern) => `\`${pattern}\``)
-              .join(' and ');
-      advice.set(`${path}allow_publish_for_subscriber`, message('publishForSubscriber', patterns, code));
-    }
     if (source.peek(`${path}channel_regex`))
       advice.set(`${path}channel_regex`, message('channelRegex', refuse('not request.channel:find(PATTERN)', 107)));
     const isInvalid = INVALID_DATA[dataFormat(source, path) ?? defaultFormat ?? ''];
@@ -71,13 +56,6 @@ function conditionFor(source: Source, { name }: Namespace): string {
 
 const dataFormat = (source: Source, path: string): string | undefined =>
   source.oneOf(`${path}publication_data_format`, ['json', 'json_object', 'binary']);
-
-/** The setting has no effect in Centrifugo if a proxy decides, or if the same clients may publish without a subscription. */
-function needsSubscriberCheck(source: Source, path: string): boolean {
-  const overriding = ['client.insecure', `${path}publish_proxy_enabled`, `${path}allow_publish_for_client`];
-  const isOverridden = overriding.some((one) => source.peek(one) && !source.reasons.has(one));
-  return Boolean(source.take(`${path}allow_publish_for_subscriber`)) && !isOverridden;
-}
 
 function personalChannel(source: Source): Message | null {
   const namespace = source.take(`${PERSONAL}personal_channel_namespace`);

@@ -15,7 +15,7 @@ export interface Namespace {
 const TRUE = /^(true|t|1)$/i;
 export const FALSE = /^(false|f|0|)$/i;
 export const FLAG =
-  /[._](enabled|insecure|presence|join_leave|compression|auto_cache_recover|include_connection_meta|allow_\w+)$/;
+  /[._](enabled|insecure|force_recovery|presence|join_leave|compression|auto_cache_recover|include_connection_meta|allow_\w+)$/;
 
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 
@@ -29,6 +29,12 @@ export function parseDuration(text: unknown): number | undefined {
 /** Returns the patterns for all channels of a namespace. A private channel has "$" before its namespace. */
 export const patternsOf = ({ name }: Namespace): string[] => (name === null ? ['*'] : [`${name}*`, `$${name}*`]);
 
+/** Returns the patterns of a listener option. Names without a namespace are those that lack the `boundary`. */
+export function scopeOf(namespaces: readonly Namespace[], boundary: string, patterns = patternsOf): string {
+  const named = namespaces.filter(({ name }) => name !== null);
+  return [...(named.length < namespaces.length ? ['*', `!*${boundary}*`] : []), ...named.flatMap(patterns)].join(' ');
+}
+
 /** `peek` only reads a setting. The other methods that read one also mark it as converted. */
 export class Source {
   readonly used = new Set<string>();
@@ -39,34 +45,41 @@ export class Source {
   /** The options of the converted listener. */
   readonly options = new Map<string, unknown>();
   /** The last item stands for the channels without a namespace. */
-  readonly namespaces: Namespace[] = [];
+  readonly namespaces: readonly Namespace[];
 
   constructor(readonly values: Values) {
-    for (let i = 0; values.has(`channel.namespaces.${i}.name`); i++) {
-      const path = `channel.namespaces.${i}.`;
-      this.namespaces.push({ path, name: `${this.take(`${path}name`)}${this.namespaceBoundary()}` });
+    this.namespaces = this.readNamespaces('channel', this.namespaceBoundary());
+  }
+
+  readNamespaces(section: 'channel' | 'rpc', boundary: string): Namespace[] {
+    const namespaces: Namespace[] = [];
+    for (let i = 0; this.values.has(`${section}.namespaces.${i}.name`); i++) {
+      const path = `${section}.namespaces.${i}.`;
+      namespaces.push({ path, name: `${this.take(`${path}name`)}${boundary}` });
     }
-    this.namespaces.push({ path: 'channel.without_namespace.', name: null });
+    return [...namespaces, { path: `${section}.without_namespace.`, name: null }];
   }
 
   namespaceBoundary(): string {
     return String(this.take('channel.namespace_boundary') ?? ':');
   }
 
-  /**
-   * Returns channel patterns for the namespaces that pass `test`. Channels without a namespace are covered only if every
-   * namespace passes, because a pattern cannot select just those channels. `target` names the lumesh setting.
-   */
-  patterns(setting: string, target: string, test: (path: string) => unknown): string[] {
-    const matching = this.namespaces.filter(({ path }) => test(path));
-    if (matching.length === this.namespaces.length) return ['*'];
-    if (matching.at(-1)?.name === null) this.warn(message('withoutNamespace', setting, target));
-    return matching.filter(({ name }) => name !== null).flatMap(patternsOf);
+  /** Returns the value of a listener option that selects exactly the channels of these namespaces. */
+  scope(namespaces: readonly Namespace[], patterns = patternsOf): string {
+    return scopeOf(namespaces, this.namespaceBoundary(), patterns);
   }
 
-  /** Sets a listener option to the patterns of the namespaces that pass `test`, or that enable `setting`. */
-  patternOption(name: string, setting = name, test = (path: string): unknown => this.take(path + setting)): void {
-    this.option(name, this.patterns(setting, `the listener option ${name}`, test).join(' '));
+  /** Sets a listener option that is off by default to the namespaces that pass `test`, or that enable the setting `name`. */
+  patternOption(name: string, test = (path: string): unknown => this.take(path + name)): void {
+    const matching = this.namespaces.filter(({ path }) => test(path));
+    this.option(name, matching.length === this.namespaces.length ? '*' : this.scope(matching));
+  }
+
+  /** Limits a listener option that is on by default to the namespaces that pass `test`, if one that it `affects` does not. */
+  limitOption(name: string, affects: (path: string) => unknown, test: (path: string) => unknown): void {
+    const matching = this.namespaces.filter(({ path }) => test(path));
+    if (this.namespaces.some((namespace) => affects(namespace.path) && !matching.includes(namespace)))
+      this.options.set(name, this.scope(matching) || false);
   }
 
   option(name: string, value: unknown): void {

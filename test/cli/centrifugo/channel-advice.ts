@@ -46,25 +46,6 @@ const personalChannel = {
   expected: [['#ann', 'news'], [], [DENIED, DENIED, DENIED, OK, OK]],
 } satisfies Scenario;
 
-const publishForSubscriber = {
-  config: withNamespaces(
-    { name: 'chat-eu', ...OPEN, allow_publish_for_subscriber: true },
-    { name: 'wall', ...WRITABLE },
-    { name: 'news', ...OPEN },
-  ),
-  follow(m) {
-    m.set('clients.publish', [...m.settings.clients.publish, ...m.quoted.slice(0, -1)]);
-    m.begin('on_publish', m.quoted[m.quoted.length - 1]);
-  },
-  async run(server) {
-    const client = await server.login('ann', { channels: ['$chat-eu:a'] });
-    await outcomes(client, 'subscribe', ['chat-eu:a', 'news:a']);
-    const channels = ['chat-eu:a', 'chat-eu:b', '$chat-eu:a', '$chat-eu:b', 'wall:a', 'news:a'];
-    return outcomes(client, 'publish', channels, { data: {} });
-  },
-  expected: [OK, DENIED, OK, DENIED, OK, DENIED],
-} satisfies Scenario;
-
 export const CHANNEL_ADVICE = {
   personalChannel,
   'personalChannel, in a script without other callbacks': {
@@ -90,28 +71,6 @@ export const CHANNEL_ADVICE = {
       await serverSideChannels(server, { token: await sign({ sub: 'ann', channels: ['me:#ann'] }) }),
     ],
     expected: [['me:#bob'], ['me:#ann']],
-  },
-  publishForSubscriber,
-  'publishForSubscriber, without namespaces': {
-    config: withKeys({
-      client: { allow_anonymous_connect_without_token: true },
-      channel: {
-        without_namespace: { ...OPEN, allow_subscribe_for_anonymous: true, allow_publish_for_subscriber: true },
-      },
-    }),
-    follow: publishForSubscriber.follow,
-    run: (server) =>
-      Promise.all(
-        ['ann', ''].map(async (user) => {
-          const client = await server.login(user);
-          const subscribed = await client.outcome('subscribe', { channel: 'a' });
-          return [subscribed, ...(await outcomes(client, 'publish', ['a', 'b'], { data: {} }))];
-        }),
-      ),
-    expected: [
-      [OK, OK, DENIED],
-      [OK, DENIED, DENIED],
-    ],
   },
   channelRegex: {
     config: withNamespaces({ name: 'room', ...WRITABLE, channel_regex: '^\\d+$' }, { name: 'news', ...WRITABLE }),
@@ -169,12 +128,6 @@ export const CHANNEL_ADVICE = {
     ],
     expected: [OK, DENIED],
   },
-  withoutNamespace: {
-    config: withKeys({ channel: { without_namespace: OPEN, namespaces: [{ name: 'staff' }] } }),
-    follow: (m) => m.set('clients.subscribe', ['news']),
-    run: async (server) => outcomes(await server.login('ann'), 'subscribe', ['news', 'staff:a']),
-    expected: [OK, DENIED],
-  },
   mapPresence: {
     config: withNamespaces(
       { name: 'board', ...MAP, map_clients_presence_channel_prefix: 'clients:' },
@@ -192,18 +145,6 @@ export const CHANNEL_ADVICE = {
     expected: 1,
     // Centrifugo lists the members in the other channel instead.
     onCentrifugo: 'error 108',
-  },
-  mapWithoutNamespace: {
-    config: withKeys({ channel: { without_namespace: MAP, namespaces: [{ name: 'chat', ...OPEN }] } }),
-    follow(m) {
-      m.requireMention('`map: {}`');
-      m.settings.history.push({ channels: ['board'], map: {} });
-    },
-    run: async (server) => [
-      (await subscribeToMap(server, 'board')).state,
-      await (await server.login('ann')).outcome('subscribe', { channel: 'chat:a' }),
-    ],
-    expected: ['subscribed', OK],
   },
   mapProxy: {
     async config(t) {

@@ -7,6 +7,7 @@ import { ADVICE_SCENARIOS, adviceOf } from '../../cli/centrifugo/advice.js';
 import { CONVERSIONS } from '../../cli/centrifugo/conversions.js';
 import { startCentrifugo, startLumesh } from '../../cli/centrifugo/deployment.js';
 import { type AdviceName, Migration } from '../../cli/centrifugo/migration.js';
+import { NAMESPACES } from '../../cli/centrifugo/namespaces.js';
 import { configOf, type Scenario } from '../../cli/centrifugo/scenario.js';
 
 const { CENTRIFUGO } = process.env;
@@ -27,5 +28,5 @@ async function check(t: Test, scenario: Scenario, advice?: AdviceName): Promise<
 for (const [key, scenario] of Object.entries(ADVICE_SCENARIOS))
   t.test(`Migrate: the advice works: ${key}`, (t) => check(t, scenario, adviceOf(key)));
 
-for (const [name, scenario] of Object.entries(CONVERSIONS))
+for (const [name, scenario] of Object.entries({ ...CONVERSIONS, ...NAMESPACES }))
   t.test(`Migrate: the converted file preserves ${name}`, (t) => check(t, scenario));
