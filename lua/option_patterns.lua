@@ -2,7 +2,7 @@
 -- In a pattern, "*" matches any text. In a list that starts with "*", a leading "!" excludes a pattern, and the last
 -- match decides. For example, "* !*:* chat:*" selects the names without a colon and those that start with "chat:".
 
--- `pieces` are the texts around each "*". Taking the first occurrence of each one needs no backtracking.
+-- `pieces` are the strings around each "*". Taking the first occurrence of each one needs no backtracking.
 local function matches(pieces, name)
   local first, last = pieces[1], pieces[#pieces]
   if #pieces == 1 then return name == first end

@@ -8,8 +8,9 @@
 --   proxy_allow_empty_response     true lets the response `{}` allow a subscribe, publish or RPC, as Centrifugo does
 --   proxy_refresh_grace            seconds to extend an expiry while a refresh proxy is unavailable (default 0; Centrifugo uses 60)
 -- The options for headers, meta and the timeout also exist for each proxy. For example, rpc_proxy_timeout replaces proxy_timeout.
--- subscribe_proxy_channels, sub_refresh_proxy_channels, publish_proxy_channels and rpc_proxy_methods limit a proxy (see option_patterns.lua).
--- Further proxies of those kinds are numbered from 2, as in rpc_2_proxy and rpc_2_proxy_methods. The first match is called.
+-- subscribe_proxy_channels, sub_refresh_proxy_channels, publish_proxy_channels and rpc_proxy_methods limit a proxy to the
+-- patterns of option_patterns.lua. Further proxies of those kinds are numbered from 2, as in rpc_2_proxy and
+-- rpc_2_proxy_methods. The first proxy that matches is called.
 -- A failed request or a malformed response refuses the client's command. Payloads are passed on as JSON text and never re-encoded.
 
 local option = mix.server.option
@@ -108,7 +109,7 @@ for _, kind in ipairs(KINDS) do
   end
 end
 
--- Returns the settings of the proxy for a channel or method, or nil if it has none. A script can also call a kind of its own.
+-- Returns the settings of the proxy for a channel or method, or nil if it has none. A script can also define other kinds.
 local function route(kind, name)
   if not routes[kind] then return has(kind) and shared or nil end
   for _, settings in ipairs(routes[kind]) do

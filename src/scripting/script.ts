@@ -46,7 +46,7 @@ const COUNT_MS = 1000;
  * The version of the unmodified lua/entry.centrifuge.lua with its modules. That script reads claims only from a new token,
  * so its connections need not store them. A test fails if this value is outdated, which would only cost memory.
  */
-export const DEFAULT_CENTRIFUGE_VERSION = '8d8c6f18';
+export const DEFAULT_CENTRIFUGE_VERSION = 'b7814824';
 
 /**
  * Loads the entry file. Throws a MeshError with the file and line if it is missing, does not parse or fails at its top

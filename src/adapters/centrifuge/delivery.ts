@@ -36,6 +36,12 @@ export interface Delivery {
   result(outcome: Extract<SubscribeOutcome, { ok: true }>): Fields;
 }
 
+interface Subscriber {
+  readonly user: string;
+  readonly hasConsumer: boolean;
+  readonly isLatestOnly: boolean;
+}
+
 /** Returns an error if the request or the grant asks for something that cannot be honored. */
 export function planDelivery(
   mesh: Pick<Mesh, 'rules'>,
@@ -43,11 +49,7 @@ export function planDelivery(
   format: ProtocolCodec,
   channel: string,
   { grant: { override }, since: requested, presence, request }: SubscribeParams,
-  {
-    user,
-    hasConsumer,
-    isLatestOnly,
-  }: { readonly user: string; readonly hasConsumer: boolean; readonly isLatestOnly: boolean },
+  { user, hasConsumer, isLatestOnly }: Subscriber,
 ): Delivery | ErrorCode {
   const problem = overrideProblem(mesh.rules, channel, override);
   if (problem !== null) return notAvailable(problem);

@@ -162,6 +162,27 @@ export const NAMESPACES = {
     ],
     expected: [...Array(2).fill([OK, OK]), ...Array(2).fill([DENIED, OK])],
   },
+  'a map that anonymous clients cannot write beside a namespace in which they publish': {
+    config: withNamespaces(
+      { name: 'lobby', ...WRITABLE, allow_publish_for_anonymous: true },
+      {
+        name: 'board',
+        ...OPEN,
+        allow_subscribe_for_anonymous: true,
+        subscription_type: 'map',
+        map: { mode: 'recoverable', key_ttl: '1m', allow_publish_for_client: true },
+      },
+    ),
+    async run(server) {
+      for (const user of ['', 'ann']) {
+        const map = await subscribeToMap(server, 'board:a', user);
+        await map.publish(`by ${user}`, {}).catch(() => undefined);
+      }
+      const { result } = await server.call('map_read_state', { channel: 'board:a', limit: -1 });
+      return result.entries.map(({ key }) => key);
+    },
+    expected: ['by ann'],
+  },
   'the namespaces in which only subscribers publish': {
     config: withNamespaces(
       { name: 'chat', ...OPEN, allow_publish_for_subscriber: true },

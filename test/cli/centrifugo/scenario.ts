@@ -57,8 +57,8 @@ export async function serverSideChannels(server: Server, request: object): Promi
   return Object.keys(connect.subs ?? {}).sort();
 }
 
-export async function subscribeToMap(server: Server, channel: string) {
-  const map = connect(server.t, server.url, { token: await sign({ sub: 'ann' }) }).newMapSubscription(channel);
+export async function subscribeToMap(server: Server, channel: string, user = 'ann') {
+  const map = connect(server.t, server.url, { token: await sign({ sub: user }) }).newMapSubscription(channel);
   const settled = Promise.race([next(map, 'subscribed'), next(map, 'unsubscribed')]);
   map.subscribe();
   await settled;
