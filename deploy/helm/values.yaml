@@ -46,7 +46,7 @@ secrets:
   # The HMAC secret of client tokens, for every listener. To use another kind of key, or a key in an existing Secret, set
   # `config.clients.token` instead, for example { hmacSecretFile: /etc/lumesh-secret/client-token-secret }.
   clientToken: ""
-  # A second secret that is accepted while `clientToken` is being rotated (docs/deployment.md).
+  # A second secret that is accepted while `clientToken` is being rotated (docs/kubernetes.md).
   previousClientToken: ""
   # The name of an existing Secret to use instead. It must have the keys cluster-secret, previous-cluster-secret and
   # api-password. Every key is mounted as /etc/lumesh-secret/KEY, so you can refer to additional keys in `tls` or in the
@@ -84,7 +84,7 @@ config:
 
 # A persistent volume for each node, which history rules with `durable: true` need (docs/durability.md). The chart then
 # sets storage.directory, and sets storage.bootstrap to `replicas`. Kubernetes rejects changes
-# to these values on an installed release; docs/deployment.md describes how to apply them.
+# to these values on an installed release; docs/kubernetes.md describes how to apply them.
 # An empty `storageClass` selects the cluster's default class.
 persistence:
   enabled: false
@@ -94,7 +94,7 @@ persistence:
   labels: {}
   annotations: {}
 
-# A CronJob that backs up the cluster (docs/deployment.md). It needs `persistence` and `secrets.backup`, and either `upload` or a
+# A CronJob that backs up the cluster (docs/kubernetes.md). It needs `persistence` and `secrets.backup`, and either `upload` or a
 # persistent `volume`.
 backup:
   enabled: false
@@ -131,7 +131,7 @@ backup:
   podAnnotations: {}
 
 # Restores all volumes from a backup. While it is enabled, no node, gateway or backup job runs. You must delete the StatefulSet to
-# change `enabled`, so follow the procedure in docs/deployment.md.
+# change `enabled`, so follow the procedure in docs/kubernetes.md.
 restore:
   enabled: false
   # A container that downloads the backup to /backup, in the format of `backup.upload`.
@@ -181,7 +181,7 @@ resources:
 
 # An Ingress for one client listener. `hosts` is required if it is enabled. `port` defaults to the first listener, and
 # `tls` has the format of the Ingress field. Most controllers need an annotation that raises their read timeout
-# (docs/proxies.md). Those of AWS and GKE also need a health check (docs/deployment.md).
+# (docs/proxies.md). Those of AWS and GKE also need a health check (docs/kubernetes.md).
 ingress:
   enabled: false
   className: ""
@@ -217,7 +217,7 @@ podAnnotations: {}
 pod: {}
 
 # Before each upgrade, a Job runs `lumesh config check` from the new image on the new settings and scripts. If it fails, the
-# upgrade changes nothing (docs/deployment.md).
+# upgrade changes nothing (docs/kubernetes.md).
 configCheck:
   enabled: true
   # The time limit, which includes scheduling the pod and pulling the image.

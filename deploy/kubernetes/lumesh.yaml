@@ -4,7 +4,7 @@
 # apply -f lumesh.yaml`.
 #
 # The nodes run in a StatefulSet so that they keep their IDs across restarts. They have no persistent volumes. For
-# durable channels, generate a manifest with `helm template --set persistence.enabled=true` (docs/deployment.md).
+# durable channels, generate a manifest with `helm template --set persistence.enabled=true` (docs/kubernetes.md).
 apiVersion: v1
 kind: Secret
 metadata:

@@ -48,8 +48,8 @@ export default {
     sidebar: [
       section('From installation to production', ['installation', 'concepts', 'guides/backend', 'guides/notifications', 'guides/offline-inbox', 'guides/first-script', 'production', 'proxies', 'security', 'failures']),
       section('Guides', inDirectory('guides', ['chat', 'mobile', 'background-jobs', 'resumable-answers', 'live-state', 'live-rooms', 'auction', 'tenants', 'kafka', 'other-languages', 'grpc', 'html'])),
-      section('Features', ['clients', 'authentication', 'history', 'durability', 'consumers', 'webhooks', 'outbox', 'presence', 'maps', 'scripting', 'testing-scripts', 'library']),
-      section('Running in production', ['deployment', 'clustering', 'api-proxies', 'rotation', 'monitoring', 'sizing', 'upgrading', 'upgrade-notes', 'troubleshooting', 'storage-recovery', 'backups', 'restore', 'export']),
+      section('Features', ['clients', 'sse', 'latest-only', 'authentication', 'history', 'durability', 'consumers', 'webhooks', 'outbox', 'presence', 'maps', 'scripting', 'testing-scripts', 'library']),
+      section('Running in production', ['deployment', 'kubernetes', 'clustering', 'api-proxies', 'rotation', 'monitoring', 'sizing', 'upgrading', 'upgrade-notes', 'troubleshooting', 'storage-recovery', 'backups', 'restore', 'export']),
       {
         text: 'Reference',
         items: [

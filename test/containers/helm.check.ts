@@ -59,7 +59,7 @@ async function prepare(t: Test, values: object) {
   const project = await openNamespace(t, context);
   writeFileSync(project.path('values.json'), JSON.stringify(values));
   const sh = (script: string) => project.sh(script);
-  const documented = (heading: string) => project.documented('docs/deployment.md', heading);
+  const documented = (heading: string) => project.documented('docs/kubernetes.md', heading);
   /** Returns a field of each node's pod. */
   const ofPods = async (path: string) =>
     (await sh(`kubectl get pods --selector app=lumesh -o jsonpath='{.items[*]${path}}'`)).split(' ');
@@ -149,8 +149,8 @@ scenario('a downgrade replaces one pod per step, and a rollback undoes it', DURA
   await sh(`helm install lumesh deploy/helm --values values.json ${WAIT}`);
   await settled();
   const load = await startLoad(t, project, LOAD);
-  const [, values] = /^```yaml helm\n(# downgrade\.yaml.*?)^```/ms.exec(project.read('docs/deployment.md'))!;
-  writeFileSync(project.path('downgrade.yaml'), values.replace('0.9.0', PREVIOUS).replace(/\S+:CURRENT/, IMAGE));
+  const [, values] = /^```yaml helm\n(# downgrade\.yaml.*?)^```/ms.exec(project.read('docs/kubernetes.md'))!;
+  writeFileSync(project.path('downgrade.yaml'), values.replace('EARLIER', PREVIOUS).replace(/\S+:CURRENT/, IMAGE));
   const [pause, step] = documented('Roll back to an earlier storage format');
   await sh(pause);
   for (const partition of [2, 1, 0]) {
@@ -185,7 +185,7 @@ scenario('an overload restarts no pod and loses no confirmed message', THROTTLED
 });
 
 scenario('a release gets volumes and gateways', SMALL, async (t, { sh, documented, ofPods, upgrade, settled }) => {
-  await sh(documented('Helm')[0].replace(/--set image\S+/, `--values values.json ${WAIT}`));
+  await sh(documented('Install the chart')[0].replace(/--set image\S+/, `--values values.json ${WAIT}`));
   await sh(documented('Add volumes to a release')[0]);
   await settled();
   const claims = await ofPods('.spec.volumes[*].persistentVolumeClaim.claimName');
@@ -233,11 +233,11 @@ scenario(
     await sh(`kubectl apply -f claim.yaml && helm install lumesh deploy/helm --values values.json ${WAIT}`);
     await settled();
     await lumesh('publish orders.1 before');
-    await sh(documented('Back up on Kubernetes')[1]);
+    await sh(documented('Back up')[1]);
     await lumesh('publish orders.1 after');
     await t.rejects(upgrade('--values restore.yaml'), /restore\.enabled cannot change/, 'running nodes are protected');
 
-    const [removeJob, enter, logs, deleteVolumes, leave] = documented('Restore on Kubernetes');
+    const [removeJob, enter, logs, deleteVolumes, leave] = documented('Restore');
     await sh(removeJob.replace(/^ *restic .*/m, '') + enter);
     const refusals = async () => (await sh(logs).catch(() => '')).match(/The backup is intact/g)?.length;
     await until(async () => (await refusals()) === 3, 'every pod verifies the backup and keeps its data');

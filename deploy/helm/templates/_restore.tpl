@@ -11,7 +11,7 @@ to enter or leave the restore mode. A restore therefore never runs beside a node
 {{- $fullname := include "lumesh.fullname" . }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $fullname }}
   {{- if ne (hasKey .spec.selector.matchLabels "lumesh/mode") (include "lumesh.isRestoring" $ | empty | not) }}
-    {{- fail (printf "restore.enabled cannot change while the StatefulSet %s exists: follow \"Restore on Kubernetes\" in docs/deployment.md" $fullname) }}
+    {{- fail (printf "restore.enabled cannot change while the StatefulSet %s exists: follow \"Restore\" in docs/kubernetes.md" $fullname) }}
   {{- end }}
 {{- end }}
 {{- end }}

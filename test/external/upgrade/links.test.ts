@@ -19,7 +19,12 @@ const TOPICS: Record<string, readonly string[]> = {
   'compatibility/redis.md': ['Laravel'],
   'configuration.md': ['(reference/configuration.md)'],
   'consumers.md': ['user ID'],
-  'deployment.md': ['# Rotate the token secret', '# Add volumes', '# The check before an upgrade', '(production.md)'],
+  'deployment.md': [
+    '(kubernetes.md#rotate-the-token-secret)',
+    '(kubernetes.md#add-volumes-to-a-release)',
+    '(kubernetes.md#the-check-before-an-upgrade)',
+    '(production.md)',
+  ],
   'durability.md': ['# Worker processes', 'storage.directory'],
   'failures.md': ['cluster.witnessUrl'],
   'guides/live-state.md': ['# State in your database'],
