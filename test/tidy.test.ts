@@ -485,7 +485,7 @@ t.test('Source: has no TODO markers, focused tests, machine-specific paths or #p
 const DOCUMENTS = [
   'README.md',
   'CHANGELOG.md',
-  ...existing('CONTRIBUTING.md', 'bench/README.md', 'bench/aims.md', 'bench/results.md'),
+  ...existing('CONTRIBUTING.md', 'bench/README.md', 'bench/aims.md', 'bench/results.md', 'bench/sizing.md'),
   ...folder('docs'),
 ];
 

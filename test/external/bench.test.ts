@@ -183,7 +183,7 @@ t.test('bench report: every row of the README names a published metric', async (
 t.test('bench: a page names every scenario that is not published', async (t) => {
   const { PUBLISHED, SCENARIOS } = await load('bench/scenarios/index.mjs');
   const manual = readdirSync('docs', { recursive: true, encoding: 'utf8' }).filter((path) => path.endsWith('.md'));
-  const text = read('bench/README.md') + manual.map((path) => read('docs', path)).join('');
+  const text = read('bench/README.md') + read('bench/sizing.md') + manual.map((path) => read('docs', path)).join('');
   const uncited = Object.keys(SCENARIOS).filter((name) => !(name in PUBLISHED) && !text.includes(`\`${name}\``));
   t.strictSame(uncited, []);
 });
