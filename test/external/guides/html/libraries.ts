@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { codeBlock } from '../../net/manual.js';
 
-/** The file that the guide's reader copies from docs/clients.md. */
-export const FOLLOW_JS = codeBlock('clients.md', 'js', 'function follow');
+/** The file that the guide's reader copies from docs/sse.md. */
+export const FOLLOW_JS = codeBlock('sse.md', 'js', 'function follow');
 
 export const LIBRARIES = fileURLToPath(new URL('../../../../node_modules/.cache/html-guide', import.meta.url));
 const DATASTAR = 'python/starhtml/static/js/datastar-core.js';

@@ -22,7 +22,7 @@ function page(name: string, source: string, channel = 'news', data = item) {
 
 const SAMPLE = `<!doctype html><script src="follow.js"></script><ul id="news"></ul><script>
   const show = (data) => news.insertAdjacentHTML('beforeend', data);
-  ${codeBlock('clients.md', 'js', 'sse?channel=room.1')}</script>`;
+  ${codeBlock('sse.md', 'js', 'sse?channel=room.1')}</script>`;
 const turboItem = (text: string): string =>
   `<turbo-stream action=append target=news><template>${item(text)}</template></turbo-stream>`;
 

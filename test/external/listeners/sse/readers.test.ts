@@ -114,13 +114,13 @@ t.test('SSE in Chromium', { skip: browserPath === null && 'Chromium is not insta
       await page.addScriptTag({ content: script(url) });
     };
 
-  const docs = readFileSync(new URL('../../../../docs/clients.md', import.meta.url), 'utf8');
+  const docs = readFileSync(new URL('../../../../docs/sse.md', import.meta.url), 'utf8');
   const snippet = (url: string): string => `
     window.EventSource = class extends EventSource {
       constructor(url) { super(url); this.addEventListener('ready', () => show('ready')); }
     };
-    ${codeBlock('clients.md', 'js', 'function follow')}
-    ${codeBlock('clients.md', 'js', 'sse?channel=room.1').replace('https://chat.example.com', new URL(url).origin)}`;
+    ${codeBlock('sse.md', 'js', 'function follow')}
+    ${codeBlock('sse.md', 'js', 'sse?channel=room.1').replace('https://chat.example.com', new URL(url).origin)}`;
   await t.test('the documented snippet resumes before its first message', (t) => checkResume(t, inPage(t, snippet)));
   await t.test('the documented snippet resumes after a 502', (t) => checkResume(t, inPage(t, snippet), 1));
 

@@ -17,10 +17,15 @@ export interface Subscription {
   onSubscribed(): void;
 }
 
-/** Runs a sample of docs/clients.md. `globals` are the names that a page would define. */
-function runSample(parts: readonly string[], { host, channel, progress }: Subscription, globals: object): void {
+/** Runs a sample of a document in docs/. `globals` are the names that a page would define. */
+function runSample(
+  document: string,
+  parts: readonly string[],
+  { host, channel, progress }: Subscription,
+  globals: object,
+): void {
   const sample = parts
-    .map((part) => codeBlock('clients.md', 'js', part))
+    .map((part) => codeBlock(document, 'js', part))
     .join('')
     .replace(/^import .*$/gm, '');
   const code = replaced(replaced(sample, 's://chat.example.com', `://${host}`), 'room.1', channel);
@@ -31,7 +36,7 @@ function runSample(parts: readonly string[], { host, channel, progress }: Subscr
 function centrifugeJs(subscription: Subscription): () => void {
   let client: Centrifuge;
   let isFirst = true;
-  runSample(['new Centrifuge'], subscription, {
+  runSample('clients.md', ['new Centrifuge'], subscription, {
     UnauthorizedError,
     Centrifuge: class extends Centrifuge {
       constructor(url, options) {
@@ -54,7 +59,7 @@ function sse(subscription: Subscription): () => void {
   let source: EventSource;
   let isStopped = false;
   const page = { addEventListener() {} };
-  runSample(['function follow', 'sse?channel=room.1'], subscription, {
+  runSample('sse.md', ['function follow', 'sse?channel=room.1'], subscription, {
     ...page,
     window: page,
     EventSource: class extends EventSource {
