@@ -1,4 +1,4 @@
-/** The rules of `clients.latestOnly` (docs/clients.md). */
+/** The rules of `clients.latestOnly` (docs/latest-only.md). */
 import * as z from 'zod';
 import { integer } from './fields.js';
 import { channelPattern } from './history.js';
