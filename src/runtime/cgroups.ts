@@ -65,11 +65,16 @@ export function readLimit(cgroup: Cgroup, file: string): number {
 const inheritedLimit = ({ directory }: Cgroup, resource: 'memory' | 'memsw'): number =>
   sumOf(readOptional(`${directory}/memory.stat`), `hierarchical_${resource}_limit`) || Number.POSITIVE_INFINITY;
 
-/** Returns the size above which the kernel kills the cgroup's processes or, at `memory.high`, nearly stops them. */
-export function limitOf(cgroup: Cgroup): number {
+/** Returns the size above which the kernel kills the cgroup's processes. */
+export function hardLimitOf(cgroup: Cgroup): number {
   if (cgroup.hasHiddenLimit) return inheritedLimit(cgroup, 'memory');
-  const files = cgroup.version === 2 ? ['memory.max', 'memory.high'] : ['memory.limit_in_bytes'];
-  return Math.min(...files.map((file) => readLimit(cgroup, file) || Number.POSITIVE_INFINITY));
+  return readLimit(cgroup, cgroup.version === 2 ? 'memory.max' : 'memory.limit_in_bytes') || Number.POSITIVE_INFINITY;
+}
+
+/** Returns the hard limit, or `memory.high` if that is lower. Above it, the kernel slows the cgroup's processes down. */
+export function limitOf(cgroup: Cgroup): number {
+  const high = cgroup.version === 2 && readLimit(cgroup, 'memory.high');
+  return Math.min(hardLimitOf(cgroup), high || Number.POSITIVE_INFINITY);
 }
 
 /** Returns the limit of version 1 for the sum of memory and swap. */

@@ -1,6 +1,15 @@
 /** Reads how much memory is in use and free in the Linux control groups (cgroups) that limit this process. */
 import { totalmem } from 'node:os';
-import { type Cgroup, findCgroups, limitOf, limitWithSwapOf, readLimit, readOptional, sumOf } from './cgroups.js';
+import {
+  type Cgroup,
+  findCgroups,
+  hardLimitOf,
+  limitOf,
+  limitWithSwapOf,
+  readLimit,
+  readOptional,
+  sumOf,
+} from './cgroups.js';
 
 export interface MemoryReading {
   /** The memory limit, plus the swap space that the container can still use. */
@@ -69,15 +78,18 @@ export function openContainerMemory(processes: number, proc = '/proc/self'): Con
   const limited = all.filter((one) => limitOf(one) < machineBytes);
   if (limited.length === 0) return null;
   const readCgroup = (cgroup: Cgroup, sockets: number): MemoryReading | null => {
-    // The limit of a running container can change.
-    const limitBytes = limitOf(cgroup);
     const { userBytes, kernelBytes } = usageOf(cgroup, sockets * processes);
-    if (limitBytes >= machineBytes || userBytes === 0) return null;
     const ownBytes = 1024 * sumOf(readOptional(`${proc}/status`), 'RssAnon:') * processes;
+    const foreignBytes = Math.max(0, userBytes - ownBytes);
+    // Other programs can stay above an ancestor's `memory.high` indefinitely, and refusing all clients would not end that.
+    const isShared = cgroup !== all[0] && foreignBytes > ownBytes;
+    // The limit of a running container can change.
+    const limitBytes = isShared ? hardLimitOf(cgroup) : limitOf(cgroup);
+    if (limitBytes >= machineBytes || userBytes === 0) return null;
     return {
       limitBytes: limitBytes + freeSwapBytes(proc, cgroup, all),
       usedBytes: userBytes + kernelBytes,
-      foreignBytes: Math.max(0, userBytes - ownBytes),
+      foreignBytes,
     };
   };
   return {

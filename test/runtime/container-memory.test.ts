@@ -114,3 +114,16 @@ t.test('Container memory: reports an ancestor with a higher limit once other pro
   writeFileSync(join(proc, 'fs/slice/memory.stat'), stat({ active_anon: 500 }));
   t.strictSame(memory.read(0), { limitBytes: 512 * MIB, usedBytes: 500 * MIB, foreignBytes: 460 * MIB });
 });
+
+t.test('Container memory: ignores memory.high of an ancestor that other programs fill', async (t) => {
+  const proc = system(t, V2, '/', {
+    cgroup: '0::/slice/service',
+    'fs/slice/memory.high': 256 * MIB,
+    'fs/slice/memory.max': 512 * MIB,
+    'fs/slice/memory.stat': stat({ active_anon: 50 }),
+  });
+  const memory = openContainerMemory(1, proc)!;
+  t.equal(memory.read(0)?.limitBytes, 256 * MIB);
+  writeFileSync(join(proc, 'fs/slice/memory.stat'), stat({ active_anon: 260 }));
+  t.equal(memory.read(0)?.limitBytes, 512 * MIB);
+});
