@@ -56,6 +56,18 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   'fbcb70cfab2083b5', // rate.lua
 ]);
 
+/**
+ * Fingerprints of entry.centrifuge.lua and its modules. A test fails if the current ones are missing, which would only
+ * cost memory.
+ */
+export const DEFAULT_CENTRIFUGE_FILES: ReadonlySet<string> = new Set([
+  'd2421adec4752422', // entry.centrifuge.lua, 0.15.0
+  '7fe020fec5444ad3', // entry.centrifuge.lua
+  'bdca60b5dfaae817', // proxies.lua, 0.15.0
+  'a63f24bca85c88c7', // proxies.lua
+  '4d03e24f2e60eac3', // option_patterns.lua
+]);
+
 /** Returns a hash of Lua source that ignores comments and whitespace. */
 export function fingerprint(lua: string): string {
   return createHash('sha256').update(withoutComments(lua).replace(/\s+/g, '')).digest('hex').slice(0, 16);
@@ -70,6 +82,10 @@ export const isReleased = (lua: string): boolean => RELEASED_SCRIPTS.has(fingerp
 
 /** Returns true if the script or one of its modules differs from the bundled ones. */
 export const isCustomScript = ({ sources }: ScriptSources): boolean => ![...sources.values()].every(isReleased);
+
+/** Returns true for the default Centrifugo script, in any mix of bundled files and unmodified copies. */
+export const isDefaultCentrifugeScript = ({ sources }: ScriptSources): boolean =>
+  [...sources.values()].every((lua) => DEFAULT_CENTRIFUGE_FILES.has(fingerprint(lua)));
 
 /** Like `isCustomScript`, but ignores the modules that only frame the packets of a TCP listener. */
 export const hasCustomChecks = ({ sources }: ScriptSources): boolean =>

@@ -43,12 +43,6 @@ import { Vm } from './vm/vm.js';
 const COUNT_MS = 1000;
 
 /**
- * The version of the unmodified lua/entry.centrifuge.lua with its modules. That script reads claims only from a new token,
- * so its connections need not store them. A test fails if this value is outdated, which would only cost memory.
- */
-export const DEFAULT_CENTRIFUGE_VERSION = 'b7814824';
-
-/**
  * Loads the entry file. Throws a MeshError with the file and line if it is missing, does not parse or fails at its top
  * level.
  */
@@ -183,7 +177,7 @@ export class Script extends Callbacks {
 
   /** True if the script's callbacks get the claims of a connection's token with each request. */
   get readsClaims(): boolean {
-    return this.deps.options.protocol === 'centrifuge' && this.deps.reloader.digest !== DEFAULT_CENTRIFUGE_VERSION;
+    return this.deps.options.protocol === 'centrifuge' && !this.access.isDefaultCentrifuge;
   }
 
   override handshake(...args: Parameters<Callbacks['handshake']>): void {

@@ -4,7 +4,7 @@ import type { ClientAccess } from '../../access/client-access.js';
 import type { Enforcement, LoginMode, TimerMode } from '../../access/enforcement-mode.js';
 import type { ListenerOptions } from '../../access/listener-options.js';
 import { withoutComments } from '../../access/lua-source.js';
-import { isCustomScript, isReleased } from '../../access/released-scripts.js';
+import { isCustomScript, isDefaultCentrifugeScript, isReleased } from '../../access/released-scripts.js';
 import { identityClaimsOf, readClaims } from '../../access/token-verifier.js';
 import { findUnenforcedSettings, type ScriptUsage } from '../../access/unenforced-settings.js';
 import type { ServerConfig } from '../../config/schema.js';
@@ -38,6 +38,8 @@ export class ScriptAccess {
   timers: TimerMode | null = null;
   /** True if the script or one of its modules differs from the bundled ones. */
   isCustom = true;
+  /** The default Centrifugo script reads claims only from a new token, so its connections need not store them. */
+  isDefaultCentrifuge = false;
   /** True if the script's access.lua differs from the bundled one, so that it may allow more than the rules do. */
   hasEditedModule = false;
   /** Runs when a new version has been accepted. */
@@ -77,6 +79,7 @@ export class ScriptAccess {
     for (const warning of warnings) this.log.warn(warning);
     this.usage = usage;
     this.isCustom = isCustomScript(usage);
+    this.isDefaultCentrifuge = isDefaultCentrifugeScript(usage);
     this.callsClaims = [...usage.sources.values()].some((text) => /:\s*claims\s*\(/.test(withoutComments(text)));
     const accessModule = usage.sources.get('access.lua');
     this.hasEditedModule = accessModule !== undefined && !isReleased(accessModule);

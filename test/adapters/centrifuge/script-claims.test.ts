@@ -1,9 +1,9 @@
 /** The claims of the connection token in the callbacks that follow `on_connect`. */
-import { copyFileSync, writeFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { DEFAULT_CENTRIFUGE_VERSION } from '../../../src/scripting/script.js';
-import { luaFolder, post, quietLog, startNode } from '../../node/cluster.js';
+import { DEFAULT_CENTRIFUGE_FILES, fingerprint } from '../../../src/access/released-scripts.js';
+import { luaFolder, quietLog, startNode } from '../../node/cluster.js';
 import { temporaryDirectory } from '../../support/directories.js';
 import { until } from '../../support/until.js';
 import { RawClient } from './proxy-backend.js';
@@ -23,7 +23,6 @@ const servers = [
   { port: 0, bind: '127.0.0.1', protocol: 'centrifuge' as const, entry: copy, options },
   scripted(t, SCRIPT),
   scripted(t, 'function on_rpc(request) return request[request.method] end', { options }),
-  { port: 0, bind: '127.0.0.1', protocol: 'centrifuge' as const, entry: DEFAULT_ENTRY },
 ];
 const lines: { level: string; message: string }[] = [];
 const node = await startNode('node-1', { servers, lua: { dialect: 'lua54', reloadSeconds: 0.1 } }, quietLog(lines));
@@ -47,10 +46,11 @@ t.test('Centrifugo callbacks: receive the claims even if the source does not nam
   t.strictSame((await client.rpc('claims', {})).data, claims);
 });
 
-t.test('Centrifugo callbacks: the default script is recognized by its contents, in any folder', async (t) => {
-  const { scripts } = JSON.parse(await post(node, '/v2/scripts.list', {}));
-  for (const server of [1, 4])
-    t.equal(scripts[server].version, DEFAULT_CENTRIFUGE_VERSION, 'update the constant after a change of the script');
+t.test('Centrifugo callbacks: the fingerprints match the default script and its modules', async (t) => {
+  for (const name of ['entry.centrifuge.lua', 'proxies.lua', 'option_patterns.lua']) {
+    const current = fingerprint(readFileSync(luaFolder + name, 'utf8'));
+    t.ok(DEFAULT_CENTRIFUGE_FILES.has(current), `DEFAULT_CENTRIFUGE_FILES must contain ${current} for ${name}`);
+  }
 });
 
 t.test('Centrifugo callbacks: receive no claims for a client without a token', async (t) => {
