@@ -2,6 +2,12 @@
 -- In a pattern, "*" matches any text. In a list that starts with "*", a leading "!" excludes a pattern, and the last
 -- match decides. For example, "* !*:* chat:*" selects the names without a colon and those that start with "chat:".
 
+-- The spellings that the configuration accepts for a boolean.
+local BOOLEANS = {
+  ["true"] = true, yes = true, on = true, ["1"] = true,
+  ["false"] = false, no = false, off = false, ["0"] = false,
+}
+
 -- `pieces` are the strings around each "*". Taking the first occurrence of each one needs no backtracking.
 local function matches(pieces, name)
   local first, last = pieces[1], pieces[#pieces]
@@ -21,8 +27,9 @@ end
 return function(option_name)
   local value = mix.server.option(option_name)
   local text = value == nil and "true" or tostring(value):match("^%s*(.-)%s*$")
-  if text == "true" or text == "false" then
-    return function() return text == "true" end
+  local selects_all = BOOLEANS[text:lower()]
+  if selects_all ~= nil then
+    return function() return selects_all end
   end
   if text == "" or type(value) == "table" then
     error("option " .. option_name .. ": expected true, false or patterns that are separated by spaces")

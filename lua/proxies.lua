@@ -282,7 +282,12 @@ local function warn(proxy, cause) mix.log(mix.WARN, proxy .. "_proxy failed: " .
 -- Returns the response as read_response does. After a failure it returns nil, and true if the backend was unavailable.
 local function call(proxy, request, data)
   local conn, settings = mix.connection(), route(proxy, proxy == "rpc" and request.method or request.channel)
-  if not settings and has(proxy) then return { refusal = { NOT_AVAILABLE, "not available", "error" } } end
+  if not settings and has(proxy) then
+    if proxy == "subscribe" or proxy == "publish" then
+      warn(proxy, proxy .. "_proxy_channels does not include the channel; check proxies.handles first, as the bundled entry.centrifuge.lua does")
+    end
+    return { refusal = { NOT_AVAILABLE, "not available", "error" } }
+  end
   settings = settings or shared
   local proxy_name = settings.name or proxy
   request.client = conn:client_id()

@@ -269,6 +269,10 @@ function unreadCookie({ protocol, options, usage, code }: CheckedScript): Omissi
 /** Matches code that reads the option. */
 const lookupOf = (name: string): RegExp => new RegExp(`\\boption\\s*\\(?\\s*["']${name}["']`);
 
+/** Returns true if the script reads the option while it loads, or has code that reads it later. */
+export const readsOption = (usage: ScriptUsage, name: string): boolean =>
+  usage.optionsRead.has(name) || ownSources(usage).some((text) => lookupOf(name).test(withoutComments(text)));
+
 /** `news,chat` is one pattern. Centrifugo's user channels, such as `dialog#1,2`, need their comma. */
 function commaWarnings(options: ListenerOptions): string[] {
   return CHANNEL_RULES.flatMap((name) => {

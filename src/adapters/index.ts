@@ -15,7 +15,7 @@ const scripted: Adapter = {
       listen(node, server, script, centrifugeScript) {
         if (centrifugeScript === undefined) return node.listeners.listenWebSocket(server, script);
         const path = String(server.options.find(({ name }) => name === 'path')?.value ?? '/');
-        const handler = combineHandlers(path, script, centrifugeHandler(node, server, centrifugeScript));
+        const handler = combineHandlers(path, script, centrifugeHandler(node, server, centrifugeScript, [script]));
         return node.listeners.listenWebSocket(server, handler);
       },
     },

@@ -58,6 +58,9 @@ export type HandshakeOutcome =
   /** `drop` is the drop reason to count if the rejection did not come from the script. */
   | { readonly accept: false; readonly status: number; readonly body: string; readonly drop?: string };
 
+/** `withoutReplay` lists the channels of an accepted SSE request whose history the client must not read. */
+export type EventsOutcome = HandshakeOutcome & { readonly withoutReplay?: readonly string[] };
+
 /** The handler methods that every listener needs. */
 export interface ServerScript extends ContextStore {
   /** Runs `on_publish` for a message. Returns null if the script fails, and `skipped` if it returns nothing. */
@@ -114,7 +117,7 @@ export interface WebSocketHandler extends ServerScript {
     connection: FramedConnection,
     request: HandshakeRequest,
     channels: readonly string[],
-    done: (decision: HandshakeOutcome) => void,
+    done: (decision: EventsOutcome) => void,
   ): void;
   /** Returns false if SSE clients must not receive maps. A handler that omits it allows them. */
   allowsSseMaps?(): boolean;

@@ -1,6 +1,7 @@
 /** Listener options that enable a feature, either for all channels (`true`) or for a list of channel patterns. */
 import type { ServerConfig } from '../../config/schema.js';
 import { CHANNEL_OPTIONS } from '../../config/sections/centrifugo.js';
+import { parseBoolean } from '../../config/sources/scalars.js';
 import { Pattern, validatePattern } from '../../core/channels/pattern.js';
 import { MeshError } from '../../errors.js';
 
@@ -17,7 +18,16 @@ const LIMITING_OPTIONS = [
   'presence',
   'join_leave',
 ] as const;
-const ENABLING_OPTIONS = [...CHANNEL_OPTIONS, 'allow_recovery', 'publish_requires_subscription'] as const;
+const NEWER_ENABLING_OPTIONS = ['allow_recovery', 'publish_requires_subscription'] as const;
+const ENABLING_OPTIONS = [...CHANNEL_OPTIONS, ...NEWER_ENABLING_OPTIONS] as const;
+
+/** Up to 0.15.0, the node passed these names only to scripts, which may therefore use them with another meaning. */
+export const NEWER_OPTIONS: readonly string[] = [
+  ...LIMITING_OPTIONS,
+  ...NEWER_ENABLING_OPTIONS,
+  'allow_history_for_subscriber',
+  'allow_presence_for_subscriber',
+];
 
 export type ChannelOptions = Readonly<
   Record<(typeof LIMITING_OPTIONS | typeof ENABLING_OPTIONS)[number], Matcher> & {
@@ -45,7 +55,7 @@ export function readChannelOptions(options: ServerConfig['options']): ChannelOpt
   };
   const scopesOf = (kind: string): Matcher[] =>
     [...values]
-      .filter(([name, url]) => url !== '' && new RegExp(`^${kind}(_\\d+)?_proxy$`).test(name))
+      .filter(([name, url]) => url !== '' && url !== 'false' && new RegExp(`^${kind}(_\\d+)?_proxy$`).test(name))
       .map(([name]) => read(`${name}_channels`, true));
   const readers = { history: readersOf('history'), presence: readersOf('presence') };
   const proxies = { publish: scopesOf('publish'), sub_refresh: scopesOf('sub_refresh') };
@@ -61,7 +71,8 @@ export const mayAskForRecovery = (options: ChannelOptions, channel: string, user
 
 /** In a list that starts with `*`, a leading `!` excludes a pattern, and the last match decides. lua/option_patterns.lua does the same. */
 function channelMatcher(name: string, value: string): Matcher {
-  if (value === 'true' || value === 'false') return () => value === 'true';
+  const selectsAll = parseBoolean(value);
+  if (selectsAll !== undefined) return () => selectsAll;
   const invalid = (cause: string): MeshError =>
     new MeshError(
       'invalid_argument',

@@ -1,5 +1,6 @@
 /** Connects Centrifugo's client protocol and server API to a node. */
 import { booleanOption, KEY_OPTIONS } from '../../access/listener-options.js';
+import { readsOption } from '../../access/unenforced-settings.js';
 import type { ServerConfig } from '../../config/schema.js';
 import { isLoopback } from '../../config/validation/cross-validation.js';
 import type { FramedConnection } from '../../core/clients/connection.js';
@@ -9,7 +10,7 @@ import { version } from '../../runtime/version.js';
 import type { Script } from '../../scripting/script.js';
 import type { AccessMode, Adapter, NodeContext } from '../adapter.js';
 import { CentrifugeAdapter } from './adapter.js';
-import { readChannelOptions } from './channel-options.js';
+import { NEWER_OPTIONS, readChannelOptions } from './channel-options.js';
 import type { Logins, Script as ScriptHooks } from './deps.js';
 import { Emulation } from './emulation.js';
 import { createServerApi } from './server-api/index.js';
@@ -21,7 +22,7 @@ export const centrifuge: Adapter = {
       listen: (node, server, script) => node.listeners.listenWebSocket(server, centrifugeHandler(node, server, script)),
       accessMode,
       validate(server, script) {
-        readChannelOptions(server.options);
+        readChannelOptions(server.options.filter(({ name }) => !belongsToScript(name, [script])));
         // Reading the policy parses the keys and channel rules.
         void script.access.listener.policy;
       },
@@ -30,13 +31,33 @@ export const centrifuge: Adapter = {
   httpApi: createServerApi,
 };
 
-export function centrifugeHandler(node: NodeContext, server: ServerConfig, script: Script): WebSocketHandler {
+const belongsToScript = (option: string, scripts: readonly Script[]): boolean =>
+  NEWER_OPTIONS.includes(option) && scripts.some(({ access }) => readsOption(access.usage, option));
+
+/** `others` are the scripts that serve another protocol on the same listener, and therefore share its options. */
+export function centrifugeHandler(
+  node: NodeContext,
+  server: ServerConfig,
+  script: Script,
+  others: readonly Script[] = [],
+): WebSocketHandler {
   const { listeners, mesh, budgets, clock, log, meter } = node;
+  const options = server.options.filter(({ name }) => !belongsToScript(name, [script, ...others]));
+  for (const { name } of server.options.filter((option) => !options.includes(option)))
+    log.warn(
+      `the listener does not apply the option ${name}, because its script reads it; rename the script's option and restart the node`,
+    );
   // The adapter passes the script only connections that it received from the listener.
   const hooks: ScriptHooks<FramedConnection> = script;
   const logins: Logins<FramedConnection> = script.access.logins;
   const adapter = new CentrifugeAdapter(
-    { ...server, access: script.access.listener, version: `lumesh ${version}`, isLoopback: isLoopback(server.bind) },
+    {
+      ...server,
+      options,
+      access: script.access.listener,
+      version: `lumesh ${version}`,
+      isLoopback: isLoopback(server.bind),
+    },
     {
       mesh,
       budgets,

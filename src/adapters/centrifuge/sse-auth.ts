@@ -18,7 +18,7 @@ import type { ConnectClaims } from './tokens.js';
 import type { Request } from './wire/transports.js';
 
 type SseDecision =
-  | { readonly accept: true }
+  | { readonly accept: true; readonly withoutReplay: readonly string[] }
   | { readonly accept: false; readonly status: number; readonly body: string };
 
 const UNAUTHORIZED: ReadonlySet<number> = new Set([
@@ -75,7 +75,8 @@ export class SseAuthorizer {
     const { script, tokens } = this.context;
     const client = new SseClient(socket, this.context);
     const decide = (denial: Deny | null, expireAt = Number.POSITIVE_INFINITY): void => {
-      done(denial === null ? { accept: true } : { accept: false, ...responseOf(denial) });
+      if (denial !== null) done({ accept: false, ...responseOf(denial) });
+      else done({ accept: true, withoutReplay: channels.filter((channel) => !this.mayResume(channel, socket.user)) });
       // The client was refused or disconnected during authorization. The listener will not report its close to the
       // script.
       if (!socket.isOpen) script.closed(socket, null);
@@ -127,12 +128,9 @@ export class SseAuthorizer {
       const requests = requested.map((channel) => ({ channel, token: '', data: null }));
       authorizeChannels(this.context, client, requests, (grants, refused) => {
         if (refused !== null) return decide(refused);
-        const resumes = hasPosition(request);
         for (const channel of channels) {
           const error = presenceError(this.context, channel, socket, info, null);
           if (error !== null) return decide(deny(error, error.message));
-          if (resumes && !this.mayResume(channel, socket.user))
-            return decide(deny(ERRORS.permissionDenied, `the listener's options do not allow recovery on ${channel}`));
         }
         const ends = channels.map((channel) => (granted.get(channel) ?? grants.get(channel))?.expireAt ?? 0);
         ends.push(this.context.tokens.expiry(decision?.expireAt, claims?.expireAt));
@@ -148,12 +146,6 @@ export class SseAuthorizer {
     if (isMap || !mesh.rules.hasHistory(channel)) return true;
     return channelOptions.force_recovery(channel) || mayAskForRecovery(channelOptions, channel, user);
   }
-}
-
-/** Returns true if the request asks for messages that were published before it. */
-function hasPosition({ requestUri, headers }: Request): boolean {
-  const query = new URLSearchParams(requestUri.slice(requestUri.indexOf('?') + 1));
-  return query.has('since') || query.has('lastEventId') || headers.some(([name]) => name === 'last-event-id');
 }
 
 /** Returns the token from the query string, which browsers must use, or from the Authorization header. */

@@ -48,8 +48,11 @@ export function adviseScript(source: Source): void {
 }
 
 /** Returns the start of a Lua condition that selects the channels of a namespace. */
-function conditionFor(source: Source, { name }: Namespace): string {
-  if (name !== null) return `request.channel:find(${luaString(`^%$?${escapePattern(name)}`)}) and `;
+function conditionFor(source: Source, { name, privateName }: Namespace): string {
+  const find = (pattern: string): string => `request.channel:find(${luaString(`^${pattern}`)})`;
+  if (name !== null && privateName !== undefined && privateName !== `$${name}`)
+    return `(${find(escapePattern(name))} or ${find(escapePattern(privateName))}) and `;
+  if (name !== null) return `${find(`%$?${escapePattern(name)}`)} and `;
   if (source.namespaces.length === 1) return '';
   return `not request.channel:find(${luaString(escapePattern(source.namespaceBoundary()))}) and `;
 }

@@ -9,6 +9,8 @@ export interface Namespace {
   readonly path: string;
   /** The namespace's channel prefix, such as "chat:". Null for channels without a namespace. */
   readonly name: string | null;
+  /** The prefix of the namespace's private channels, such as "$chat:". Absent if a pattern cannot express it. */
+  readonly privateName?: string;
 }
 
 /** Centrifugo also reads quoted booleans. */
@@ -26,8 +28,9 @@ export function parseDuration(text: unknown): number | undefined {
   return parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNIT_MS[unit], 0) / 1000;
 }
 
-/** Returns the patterns for all channels of a namespace. A private channel has "$" before its namespace. */
-export const patternsOf = ({ name }: Namespace): string[] => (name === null ? ['*'] : [`${name}*`, `$${name}*`]);
+/** Returns the patterns for all channels of a namespace, including the private ones. */
+export const patternsOf = ({ name, privateName }: Namespace): string[] =>
+  privateName === undefined ? [`${name ?? ''}*`] : [`${name}*`, `${privateName}*`];
 
 /** Returns the patterns of a listener option. Names without a namespace are those that lack the `boundary`. */
 export function scopeOf(namespaces: readonly Namespace[], boundary: string, patterns = patternsOf): string {
@@ -53,9 +56,12 @@ export class Source {
 
   readNamespaces(section: 'channel' | 'rpc', boundary: string): Namespace[] {
     const namespaces: Namespace[] = [];
+    const prefix = String(this.peek('channel.private_prefix') ?? '$');
+    const isLiteral = !/^!|[\s*{}]/.test(prefix);
     for (let i = 0; this.values.has(`${section}.namespaces.${i}.name`); i++) {
       const path = `${section}.namespaces.${i}.`;
-      namespaces.push({ path, name: `${this.take(`${path}name`)}${boundary}` });
+      const name = `${this.take(`${path}name`)}${boundary}`;
+      namespaces.push({ path, name, privateName: isLiteral ? prefix + name : undefined });
     }
     return [...namespaces, { path: `${section}.without_namespace.`, name: null }];
   }

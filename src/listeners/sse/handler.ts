@@ -4,7 +4,7 @@ import { SUBSCRIBE_ERRORS } from '../../core/clients/subscription-kind.js';
 import type { SubscribeOutcome } from '../../core/message/message.js';
 import { endpointText } from '../../net/address.js';
 import type { HttpRequest, HttpResponse } from '../engine/types.js';
-import type { HandshakeOutcome, WebSocketHandler } from '../handlers.js';
+import type { EventsOutcome, WebSocketHandler } from '../handlers.js';
 import { corsHeaders, type HeaderList, preflightHeaders, STREAM_HEADERS } from '../http/response-headers.js';
 import { FULL_OR_DRAINING, isEventSource, retryStream } from '../http/retry-later.js';
 import { remover } from '../http/stream-connection.js';
@@ -73,9 +73,9 @@ export class SseHandler {
     );
     this.connections.set(id, stream);
     const stopsAfterError = isEventSource(req);
-    const decide = (decision: HandshakeOutcome): void => {
+    const decide = (decision: EventsOutcome): void => {
       if (!stream.isPending) return;
-      if (decision.accept) return this.subscribe(stream, cors, res);
+      if (decision.accept) return this.subscribe(stream, cors, res, decision);
       this.shared.refused(stream.remoteAddress, decision, stream);
       // The response has started if a replay that the script requested did not fit in the buffer.
       if (stream.hasStarted) return stream.close(1008, 'refused by on_sse');
@@ -88,7 +88,12 @@ export class SseHandler {
     );
   }
 
-  private subscribe(stream: SseConnection, cors: HeaderList, res: HttpResponse): void {
+  private subscribe(
+    stream: SseConnection,
+    cors: HeaderList,
+    res: HttpResponse,
+    { withoutReplay }: EventsOutcome,
+  ): void {
     stream.accepted();
     const { channels } = stream.request;
     let waiting = channels.length;
@@ -102,8 +107,12 @@ export class SseHandler {
       if (!outcome.ok) return stream.cut(`Cannot subscribe: ${SUBSCRIBE_ERRORS[outcome.reason]}.`);
       if (--waiting === 0) stream.begin(RETRY_MS + Math.floor(this.options.random.fraction() * RETRY_MS));
     };
-    for (const i of channels.keys())
-      if (stream.isOpen) new ChannelOpening(stream, i, this.options.subscribe, this.mapValues, ended).start();
+    for (const [i, channel] of channels.entries()) {
+      if (!stream.isOpen) return;
+      const opening = new ChannelOpening(stream, i, this.options.subscribe, this.mapValues, ended);
+      if (withoutReplay?.includes(channel)) opening.discardPosition();
+      opening.start();
+    }
   }
 
   /** Sends `reset` to the channel's subscribers after an unrecoverable gap. */

@@ -17,9 +17,9 @@ type Done = (outcome: SubscribeOutcome | string) => void;
 
 export class ChannelOpening {
   private readonly channel: string;
-  private readonly places: EventRequest['places'];
+  private places: EventRequest['places'];
   /** The position from the event ID or, without one, from the URL. */
-  private readonly since: Position | undefined;
+  private since: Position | undefined;
   private hasSentReset = false;
 
   constructor(
@@ -36,6 +36,13 @@ export class ChannelOpening {
     const isReplaced = hasEventId && stream.isLatestOnly(this.channel) && (since?.offset ?? 0) >= 0;
     this.places = isReplaced ? null : places;
     this.since = isReplaced ? undefined : since;
+  }
+
+  /** Starts without a replay, and tells a client that asked for one. An HTTP error would stop an EventSource permanently. */
+  discardPosition(): void {
+    if (this.since !== undefined || typeof this.places === 'string') this.reset('no_history');
+    this.places = null;
+    this.since = undefined;
   }
 
   /** Subscribes to messages first, because the request does not say which channels are maps. */

@@ -262,20 +262,42 @@ export const NAMESPACES = {
     config: withNamespaces({ name: 'forced', ...HISTORY, force_recovery: true }, { name: 'hidden', ...HISTORY }),
     async run(server) {
       const token = await sign({ sub: 'ann' });
-      const statusOf = async (query: string, headers = {}) => {
+      await server.call('broadcast', { channels: ['forced:a', 'hidden:a'], data: 'earlier' });
+      /** Returns the replayed messages and the resets that precede the `ready` event, or the status of an error. */
+      const startOf = async (query: string, headers = {}) => {
         const response = await fetch(`http://${server.address}/sse?token=${token}&channel=${query}`, { headers });
-        await response.body?.cancel();
-        return response.status;
+        let text = '';
+        for await (const chunk of response.body!) {
+          text += Buffer.from(chunk);
+          if (/event: ?ready/.test(text)) break;
+        }
+        return response.ok ? [...(text.match(/earlier|no_history/g) ?? [])].sort().join() : response.status;
       };
       return Promise.all([
         ...['forced:a&lastEventId=-5', 'hidden:a', 'hidden:a&lastEventId=-5', 'hidden:a&since=-5'].map((query) =>
-          statusOf(query),
+          startOf(query),
         ),
-        statusOf('hidden:a', { 'last-event-id': '-5' }),
+        startOf('hidden:a', { 'last-event-id': '-5' }),
+        startOf('hidden:a&since=-5', { 'last-event-id': 'malformed' }),
+        startOf('hidden:a&channel=forced:a', { 'last-event-id': '-5,-5' }),
       ]);
     },
-    expected: [200, 200, 403, 403, 403],
-    onCentrifugo: Array(5).fill(404),
+    expected: ['earlier', '', ...Array(4).fill('no_history'), 'earlier,no_history'],
+    onCentrifugo: Array(7).fill(404),
+  },
+  'the namespace of a channel with a custom private prefix': {
+    config: withKeys({
+      channel: { private_prefix: 'private-', namespaces: [{ name: 'chat', ...WRITABLE, ...HISTORY, ...READABLE }] },
+    }),
+    async run(server) {
+      const client = await server.login('ann', { channels: ['private-chat:a'] });
+      return [
+        await client.outcome('history', { channel: 'private-chat:a' }),
+        ...(await outcomes(client, 'publish', ['private-chat:a', '$chat:a'], { data: {} })),
+      ];
+    },
+    expected: [OK, OK, DENIED],
+    onCentrifugo: [OK, OK, UNKNOWN_CHANNEL],
   },
   'the join events of each namespace': {
     config: withNamespaces(
