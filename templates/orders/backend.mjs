@@ -121,7 +121,8 @@ async function handle(request, response) {
     const [name, type] = FILES[pathname];
     return [type, read(`public/${name}`)];
   }
-  if (request.method !== 'POST' || !Object.hasOwn(ACTIONS, pathname)) throw new HttpError(404, 'There is no such page.');
+  if (request.method !== 'POST' || !Object.hasOwn(ACTIONS, pathname))
+    throw new HttpError(404, 'There is no such page.');
   if ((request.headers['sec-fetch-site'] ?? 'same-origin') !== 'same-origin')
     throw new HttpError(403, 'Other sites cannot send this request.');
   const result = await ACTIONS[pathname](userOf(request, response), Object.fromEntries(searchParams));
@@ -129,7 +130,8 @@ async function handle(request, response) {
 }
 
 const server = createServer(async (request, response) => {
-  const send = (status, type, body) => response.writeHead(status, { 'content-type': `${type}; charset=utf-8` }).end(body);
+  const send = (status, type, body) =>
+    response.writeHead(status, { 'content-type': `${type}; charset=utf-8` }).end(body);
   try {
     send(200, ...(await handle(request, response)));
   } catch (error) {

@@ -81,5 +81,7 @@ if (isEmpty || (await restore())) {
 } else {
   state = 'occupied';
   if (!(await storage('verify', backup))) fail(`${offer} is damaged; choose another one, and keep the volumes`);
-  console.log(`The backup is intact, but the volume of ${name} has data. To restore ${offer}, delete the volumes of all pods.`);
+  console.log(
+    `The backup is intact, but the volume of ${name} has data. To restore ${offer}, delete the volumes of all pods.`,
+  );
 }

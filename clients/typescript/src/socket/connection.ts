@@ -35,7 +35,12 @@ interface RpcResponse {
   readonly error?: { readonly code: number; readonly data?: ErrorDetails };
 }
 
-const errorResponse = (error?: ErrorDetails): HttpResponse => ({ status: 400, retryAfter: null, text: '', json: { error } });
+const errorResponse = (error?: ErrorDetails): HttpResponse => ({
+  status: 400,
+  retryAfter: null,
+  text: '',
+  json: { error },
+});
 
 /**
  * Makes the client retry on its next address, without the delay that the node suggests. An HTTP request to the same node could

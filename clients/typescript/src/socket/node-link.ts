@@ -35,7 +35,10 @@ export function openInNode(url: URL, headers: HeaderValues): Link {
     });
     request.on('upgrade', (response, upgraded, unread) => {
       // An error also closes the socket, which the WebSocket reports.
-      socket = upgraded.setTimeout(0).setNoDelay().on('error', () => {});
+      socket = upgraded
+        .setTimeout(0)
+        .setNoDelay()
+        .on('error', () => {});
       if (unread.length > 0) socket.unshift(unread);
       const rawHeaders = response.rawHeaders.map((text) => Buffer.from(text, 'latin1'));
       if (handler.onUpgrade) handler.onUpgrade(101, rawHeaders, socket);

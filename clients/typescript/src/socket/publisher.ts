@@ -85,7 +85,10 @@ class SocketPublisher {
     const onFailure = (refusalStatus?: number): void => {
       this.backoffMs = withJitter(Math.min(FIRST_BACKOFF_MS * 2 ** ++this.failures, MAX_BACKOFF_MS));
       if (this.current) return;
-      trigger.response.then(({ status }) => status === 200 && this.reportFailure(refusalStatus), () => {});
+      trigger.response.then(
+        ({ status }) => status === 200 && this.reportFailure(refusalStatus),
+        () => {},
+      );
     };
     this.backoffMs = FIRST_BACKOFF_MS;
     let link: Link;
