@@ -11,6 +11,7 @@ import { createHash } from 'node:crypto';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { selectFiles } from '../test/suites.mjs';
 import { checkNames, namesFrom, writeNames } from './release-names.mjs';
 
 /** @type {[file: string, pattern: RegExp][]} */
@@ -41,6 +42,17 @@ function run([program, ...args], { stdout = 'inherit' } = {}) {
   return result.stdout;
 }
 
+/**
+ * The test runner starts the longest files first, so a file without a recorded duration can delay the end of a run.
+ * @type {() => string[]}
+ */
+function checkDurations() {
+  const durations = JSON.parse(readFileSync('test/durations.json', 'utf8'));
+  const missing = selectFiles([], ['main', 'slow', 'external']).filter((file) => durations[file] === undefined);
+  if (missing.length === 0) return [];
+  return [`test/durations.json lacks some test files; run: node test/run.mjs --record-durations ${missing.join(' ')}`];
+}
+
 /** @type {(version: string, tag?: string) => void} */
 function checkCheckout(version, tag) {
   const problems = VERSION_PATTERNS.flatMap(([file, pattern]) => {
@@ -48,7 +60,7 @@ function checkCheckout(version, tag) {
     return found === version ? [] : [`${file} has version ${found}, but package.json has ${version}`];
   });
   if (tag !== undefined && tag !== `v${version}`) problems.push(`the tag is ${tag}, but must be v${version}`);
-  problems.push(...checkNames(names));
+  problems.push(...checkNames(names), ...checkDurations());
   if (run(['git', 'status', '--porcelain'], { stdout: 'pipe' }) !== '')
     problems.push('the checkout has uncommitted changes, which the release would lack; commit or remove them');
   if (problems.length > 0) fail(problems.join('\n'));

@@ -5,8 +5,6 @@ import { suiteOf } from '../suites.mjs';
 const DURATIONS_FILE = 'test/durations.json';
 /** The seconds that each file took in an earlier run. */
 const DURATIONS = JSON.parse(readFileSync(DURATIONS_FILE, 'utf8'));
-/** Shorter files of the main suite are not recorded. All files of the other suites are. */
-const MIN_RECORDED_SECONDS = 2;
 /** Returns the estimate for a file that is not recorded. A new file of another suite starts early, because it may be long. */
 const defaultSecondsOf = (file) => (suiteOf(file) === 'main' ? 0.5 : 30);
 
@@ -55,11 +53,12 @@ export function planStages(files, options) {
   return [groupFiles(others, options), ...last.map((file) => [[file]])];
 }
 
+/** Most files of the main suite take less than a second, so short durations keep one decimal. */
+const rounded = (seconds) => (seconds < 2 ? Math.ceil(seconds * 10) / 10 : Math.round(seconds));
+
 export function recordDurations(results) {
   const seconds = { ...DURATIONS };
-  for (const result of results) if (result.failures.length === 0) seconds[result.file] = Math.round(result.seconds);
-  const rows = Object.entries(seconds).filter(
-    ([file, value]) => (value >= MIN_RECORDED_SECONDS || suiteOf(file) !== 'main') && existsSync(file),
-  );
+  for (const result of results) if (result.failures.length === 0) seconds[result.file] = rounded(result.seconds);
+  const rows = Object.entries(seconds).filter(([file]) => existsSync(file));
   writeFileSync(DURATIONS_FILE, `${JSON.stringify(Object.fromEntries(rows.sort()), null, 2)}\n`);
 }

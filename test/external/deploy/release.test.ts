@@ -8,7 +8,7 @@ import { missing } from '../../support/missing.js';
 
 const { checkNames, namesFrom, writeNames } = await import(pathToFileURL('scripts/release-names.mjs').href);
 
-t.test('release: refuses versions that differ, another tag, an invalid image and uncommitted changes', async (t) => {
+t.test('release: reports every problem with the versions, tag, image, test durations and checkout', async (t) => {
   const cwd = t.testdir({
     'package.json': '{ "version": "1.2.0" }',
     'package-lock.json': '"version": "1.2.0"\n"name": "lumesh-client",\n"version": "1.2.0"',
@@ -18,6 +18,14 @@ t.test('release: refuses versions that differ, another tag, an invalid image and
       python: { 'pyproject.toml': 'version = "1.1.0"' },
     },
     deploy: { helm: { 'Chart.yaml': 'version: 1.2.0\nappVersion: 1.0.0' } },
+    test: {
+      'durations.json': '{ "test/recorded.test.ts": 0 }',
+      'recorded.test.ts': '',
+      'new.test.ts': '',
+      'helper.ts': '',
+      slow: { 'new.test.ts': '' },
+      external: { 'new.test.ts': '' },
+    },
   });
   execFileSync('git', ['init', '--quiet'], { cwd });
   const args = [resolve('scripts/release.mjs'), 'v1.3.0'];
@@ -30,6 +38,7 @@ t.test('release: refuses versions that differ, another tag, an invalid image and
     'CHANGELOG.md has version Unreleased, but package.json has 1.2.0',
     'the tag is v1.3.0, but must be v1.2.0',
     'IMAGE_REPOSITORY is "", but must be HOST/OWNER/NAME in lower case and without a tag',
+    'test/durations.json lacks some test files; run: node test/run.mjs --record-durations test/external/new.test.ts test/new.test.ts test/slow/new.test.ts',
     'the checkout has uncommitted changes, which the release would lack; commit or remove them',
   ]);
 });
