@@ -280,7 +280,8 @@ t.test('Admission: a few expired requests do not turn a steady queue into an ove
   const { counts, pass, request } = setup(1000);
   request(2000);
   for (let step = 0; step < 100; step++) {
-    if (step % 10 === 0) request(1, { isExpired: () => true, isCancelled: () => true, refuse: ignore });
+    // Without the decay of their share, 53 expiries would count as an overload.
+    request(1, { isExpired: () => true, isCancelled: () => true, refuse: ignore });
     request(100);
     pass(100);
   }

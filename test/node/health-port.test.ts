@@ -106,3 +106,12 @@ t.test('Health port: only one of two simultaneous starts gets the port of a host
   const results = await Promise.allSettled([open(), open()]);
   t.match(results.map(({ reason }) => reason?.message ?? 'opened').sort(), [/already in use/, /^opened$/]);
 });
+
+t.test('Health port: closed connections do not count toward the limit', async (t) => {
+  const [healthPort] = await claimPorts(1);
+  const drops: string[] = [];
+  const log = { debug: (message: string) => drops.push(message) };
+  t.teardown(await openHealthPort({ bind: '127.0.0.1', healthPort }, { isReady: () => true, log }));
+  for (let i = 0; i <= MAX_HEALTH_CONNECTIONS; i++) await send(healthPort, REQUEST);
+  t.strictSame(drops, []);
+});

@@ -149,3 +149,12 @@ t.test('Backup: fails and leaves nothing behind if a page is lost or altered on 
   }
   t.equal(store.failure, null);
 });
+
+t.test('Backup: deletes what an interrupted command has left, also that of an earlier release', async (t) => {
+  const target = temporaryDirectory(t);
+  for (const folder of ['unfinished-backup-files', 'unfinished-backup/result/old', 'moved'])
+    mkdirSync(join(target, folder), { recursive: true });
+  writeFileSync(join(target, 'unfinished-backup/moving'), 'moved');
+  await writeBackupGroup(target, async (result) => void mkdirSync(join(result, 'new'), { recursive: true }));
+  t.strictSame(readdirSync(target), ['new']);
+});

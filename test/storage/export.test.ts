@@ -13,6 +13,7 @@ import { encodeMapHeaders } from '../../src/core/message/map-headers.js';
 import { writeManifest } from '../../src/storage/offline/cluster-backup/manifest.js';
 import { exportChannels } from '../../src/storage/offline/export/export-channels.js';
 import { headKey } from '../../src/storage/records/keys.js';
+import { Scan } from '../../src/storage/records/records.js';
 import { temporaryDirectory } from '../support/directories.js';
 import { flipIn, nodeWith, Scenario } from './repair/scenario.js';
 import { entry, fingerprint } from './stores.js';
@@ -283,4 +284,13 @@ t.test('Export: writes a large channel in small pieces, one at a time', async (t
   t.strictSame(totals, { lines: 1000, channels: 1 });
   t.hasStrict(seen, { mostActive: 1, lines: 1000 });
   t.ok(seen.longest < 70_000);
+});
+
+t.test('Export: closes the scan of each pattern', async (t) => {
+  const directory = await store(t, temporaryDirectory(t), { a: [{ 1: 'text' }] });
+  const closes = t.capture(Scan.prototype, 'close', Scan.prototype.close);
+  await exported(t, directory, ['x']);
+  const { length } = closes();
+  await exported(t, directory, ['x', 'y', 'z']);
+  t.equal(closes().length, length + 2);
 });

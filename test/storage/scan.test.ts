@@ -106,3 +106,16 @@ t.test(
     t.match(store.failure.message, /^cannot read from .*IO error/);
   },
 );
+
+t.test('Scan: closing it does not seek after a check, or while a page is being read', async (t) => {
+  const { database } = await withTables(t, ...THREE_TABLES);
+  for (const step of ['check', 'nextUnchecked']) {
+    const scan = new Scan(database, {}, { ...PAGE, records: 100 });
+    await scan.nextUnchecked();
+    const running = scan[step]();
+    if (step === 'check') await running;
+    const seeks = t.capture(scan.iterator, 'seek');
+    await Promise.all([running, scan.close()]);
+    t.equal(seeks().length, 0, step);
+  }
+});

@@ -37,3 +37,14 @@ t.test('Purges: overwritten purges take one place in the note, however many chan
     ['purges'],
   );
 });
+
+t.test('Purges: a record keeps no part of the longer one that it overwrites', async (t) => {
+  const records = new Records(0);
+  const record = recordPurges({ records, tracer: null });
+  for (let i = 0; i < 4000; i++) record(`${i}:a-long-and-private-name`, 1);
+  for (let i = 0; i < 10_000; i++) record(`${i}`, 1);
+  t.strictSame(
+    records.purges.memory.blocks.map(({ bytes }) => bytes.includes('private')),
+    [false],
+  );
+});

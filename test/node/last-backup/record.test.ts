@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { status } from '../../../src/cli/storage/commands.js';
 import { recordBackup, recordBackupCommand } from '../../../src/cli/storage/record-backup.js';
+import { LocalRecord } from '../../../src/node/last-backup/local-record.js';
 import { writeBackupRecord } from '../../../src/storage/files/backup-record-file.js';
 import { MANIFEST, type Manifest, writeManifest } from '../../../src/storage/offline/cluster-backup/manifest.js';
 import { temporaryDirectory } from '../../support/directories.js';
@@ -81,6 +82,15 @@ t.test('Last backup: a call fails if no node can save the time, and its retry sa
   t.strictSame(await nodes.record('a', MONDAY), { lastBackupAt: MONDAY, unconfirmed: [] });
   await restart(nodes);
   t.equal(await nodes.gauge('a'), MONDAY);
+});
+
+t.test('Last backup: a node that has stopped no longer writes to its directory', async (t) => {
+  const merges = t.capture(LocalRecord.prototype, 'merge', LocalRecord.prototype.merge);
+  const nodes = await Nodes.start(t, 'a');
+  await nodes.record('a', MONDAY);
+  const local = merges.calls[0].receiver;
+  await nodes.stopAll();
+  t.equal(await local.merge({ ...local.current, time: Date.parse(TUESDAY) }), false);
 });
 
 t.test('Last backup: a cluster without data directories refuses both calls', async (t) => {

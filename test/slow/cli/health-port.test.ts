@@ -1,4 +1,5 @@
 /** `api.healthPort` with worker processes. */
+import { join } from 'node:path';
 import t from 'tap';
 import { ALONE, childrenOf, run, status } from '../../cli/running.js';
 import { claimPorts } from '../../support/ports.js';
@@ -31,4 +32,20 @@ t.test('Health port: the supervisor reports whether all workers are ready', asyn
   await becomes(200, 'the worker is replaced');
   running.signal('SIGTERM');
   await becomes(503, 'all workers drain');
+});
+
+t.test('Supervisor: closes its ports and its file watcher, so that its exit is not forced', async (t) => {
+  const [healthPort, port] = await claimPorts(2);
+  const config = join(t.testdir({ 'lumesh.yaml': '{}' }), 'lumesh.yaml');
+  // Node.js emits this event only if nothing keeps the process running.
+  const preload = `data:text/javascript,process.once('beforeExit', () => process.stderr.write('idle ' + process.pid + ';'))`;
+  const running = run(t, [...ALONE, `api.healthPort=${healthPort}`, `api.port=${port}`], {
+    args: ['--config', config, '--workers', '2'],
+    execArgv: ['--import', preload],
+    group: true,
+  });
+  await running.line(({ msg }) => msg.includes('worker processes share'));
+  running.signal('SIGTERM');
+  t.equal(await running.ended, 0);
+  t.match(running.output, `idle ${running.child.pid};`);
 });

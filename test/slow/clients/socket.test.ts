@@ -137,6 +137,23 @@ test('a refused upgrade causes one warning, and is retried with backoff', async 
   await open(client);
 });
 
+test('the backoff starts over once a socket has opened', async (t, { client, relay, pass, open }) => {
+  const refuseHandshakeAfter = async (ms: number): Promise<void> => {
+    const { length } = relay.upgrades;
+    relay.onUpgrade = (socket) => socket.end('HTTP/1.1 503 Service Unavailable\r\n\r\n');
+    pass(ms);
+    await until(() => client.publish('news', 1).then(() => relay.upgrades[length]?.closed), 'the client has retried');
+    relay.onUpgrade = undefined;
+  };
+  for (let i = 0; i < 3; i++) await refuseHandshakeAfter(10_000);
+  pass(10_000);
+  await open(client);
+  await refuseHandshakeAfter(10_000);
+  // The backoff is at most one second after a first failure, and at least four seconds after a fourth.
+  await refuseHandshakeAfter(1000);
+  t.equal(relay.upgrades.length, 6);
+});
+
 test('status 503, as from a draining node, causes a warning only if it persists', async (t, context) => {
   const { client, relay, pass, warnings } = context;
   relay.onUpgrade = (socket) => socket.end('HTTP/1.1 503 Service Unavailable\r\n\r\n');

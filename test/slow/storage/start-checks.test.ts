@@ -188,7 +188,9 @@ t.test('Start: a verification checks the tables again if it crashes without prog
   const { restore } = t.capture(Scan.prototype, 'next', () => Promise.reject(new Error('crashed')));
   await t.rejects(open(directory, [], LARGE), /crashed/);
   restore();
-  t.match((await startAndKill(directory)).lines.at(-1), { reason: /the table \d+\.ldb has a bad checksum/ });
+  const { lines } = await startAndKill(directory);
+  t.match(lines.at(-1), { reason: /the table \d+\.ldb has a bad checksum/ });
+  t.notMatch(JSON.stringify(lines), /verifying the records|repeats it/, 'LevelDB does not read the damaged table');
 });
 
 t.test('Start: the scrub follows a continued verification, because its earlier part can be out of date', async (t) => {

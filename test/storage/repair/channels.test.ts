@@ -1,9 +1,11 @@
 /** Checks what a repair keeps of a channel after each kind of damage to its records. */
 import t from 'tap';
 import { cursorsIn } from '../../../src/core/history/consumers/forwarding/cursors.js';
-import { decodeRecord } from '../../../src/core/history/consumers/record.js';
+import { Pending } from '../../../src/core/history/consumers/pools/pending.js';
+import { decodeRecord, encodeRecord } from '../../../src/core/history/consumers/record.js';
 import { decodeState, encodeState, type StreamState } from '../../../src/core/history/streams/state.js';
 import { encodeMapHeaders, type MapMark } from '../../../src/core/message/map-headers.js';
+import { alignConsumers } from '../../../src/storage/offline/repair/application-state.js';
 import { attachmentsKey, chunkKey, headKey } from '../../../src/storage/records/keys.js';
 import { holdsText } from '../stores.js';
 import { repair, Scenario } from './scenario.js';
@@ -86,6 +88,18 @@ t.test('Repair: moves a consumer that is beyond the log back to its end', async 
   t.equal(decodeRecord(of('a').attachments[0][1]).offset, 1);
 });
 
+t.test('Repair: removes the lost messages from those that a consumer has pending', async (t) => {
+  const pending = new Pending([{ from: 1, to: 5, attempts: 1, leaseEnd: 100 }]);
+  const record = { kind: 'pull', offset: 5, epoch: 'abc-50000001', start: 0, resetAt: 0, usedAt: 1, pending } as const;
+  const attachments = new Map([['consumer/workers/', encodeRecord(record)]]);
+  alignConsumers(attachments, 4, [{ from: 2, to: 2 }]);
+  const left = decodeRecord(attachments.get('consumer/workers/')).pending;
+  t.strictSame(
+    [1, 2, 3, 4, 5].filter((offset) => left.find(offset)),
+    [1, 3, 4],
+  );
+});
+
 t.test('Repair: removes the forwarding cursors that are beyond the log, and keeps the others', async (t) => {
   const scenario = await Scenario.start(t);
   const [waiting, beyond] = [0, 3].map((offset) => ({ to: `target-${offset}`, offset, since: 0 }));
@@ -139,4 +153,26 @@ t.test('Repair: updates the older state of a stream, and removes a stream with a
   t.equal(decodeState(new Map(of('stream old').attachments))!.tail, 3);
   t.match(of('stream gap'), { entries: [], attachments: [] });
   t.ok(holdsText(`${target}/set-aside`, '"text":"stream gap part 3"'));
+});
+
+t.test('Repair: the size of a stream omits the data of an earlier stream with its name', async (t) => {
+  const scenario = await Scenario.start(t);
+  const data = Buffer.from('data');
+  for (const [channel, earlier] of Object.entries({
+    'stream new': [],
+    'stream again': [{ headers: 'create' }, { data }],
+  })) {
+    const start = earlier.length + 1;
+    const value = encodeState({ start, tail: start, bytes: 0, closed: false, producers: [] } as unknown as StreamState);
+    await scenario.append(
+      channel,
+      [...earlier, { headers: 'create' }, { data }],
+      [{ kind: 'attach', name: 'state', value }],
+    );
+  }
+  await scenario.store.close();
+  const { of } = await repair(t, scenario.directory);
+  const bytesOf = (channel: string): number => decodeState(new Map(of(channel).attachments))!.bytes;
+  t.ok(bytesOf('stream new') > 0);
+  t.equal(bytesOf('stream again'), bytesOf('stream new'));
 });
