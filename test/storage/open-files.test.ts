@@ -1,5 +1,5 @@
 /** Checks that reads, scrubs, backups and repairs close their files and iterators, and delete their working files. */
-import { cpSync, existsSync, readdirSync, readlinkSync, realpathSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, readlinkSync, realpathSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
@@ -48,8 +48,11 @@ function databaseSession(store) {
 const skip = withoutProc;
 
 t.test('LevelStore: a scrub, a lookup in a table and a snapshot close their files', { skip }, async (t) => {
-  const { root, store } = await start(t);
+  const { root, directory, store } = await start(t);
   const { database, maintenance } = store;
+  // A snapshot opens this file for each read.
+  mkdirSync(join(directory, 'set-aside'));
+  writeFileSync(join(directory, 'set-aside/1.jsonl'), 'a line');
   const before = openFilesIn(root);
   for (const [name, run] of Object.entries({
     scrub: () => maintenance.scrubber.checkTables(),
@@ -73,7 +76,7 @@ t.test('LevelStore: a snapshot that fails closes its files', { skip }, async (t)
 
 t.test('LevelStore: a read and a list close their iterators, so replaced tables are deleted', async (t) => {
   const { directory, store, model } = await start(t);
-  await read(store, store.open('orders'), { from: 1, to: 1 }, 1e6);
+  await read(store, store.open('orders'), { from: 1, to: 100 }, 1e6);
   await list(store, '', 10);
   await model.append(store, [entry(2)]);
   await store.database.compact(FIRST_KEY, LAST_KEY);

@@ -34,7 +34,7 @@ t.test('Health port: the supervisor reports whether all workers are ready', asyn
   await becomes(503, 'all workers drain');
 });
 
-t.test('Supervisor: closes its ports and its file watcher, so that its exit is not forced', async (t) => {
+t.test('Supervisor: closes its ports, so that its exit is not forced', async (t) => {
   const [healthPort, port] = await claimPorts(2);
   const config = join(t.testdir({ 'lumesh.yaml': '{}' }), 'lumesh.yaml');
   // Node.js emits this event only if nothing keeps the process running.
