@@ -21,7 +21,7 @@ export interface Table {
   readonly name: string;
   readonly level: number;
   readonly bytes: number;
-  /** The table's first key. It is wrong if the key has text that looks like one of LevelDB's escape sequences. */
+  /** The table's first key. It can be wrong if a key looks like the syntax of LevelDB's list (maintenance/first-keys.ts). */
   readonly firstKey: Buffer;
 }
 
@@ -81,12 +81,13 @@ export function tablesOf(database: Database): Table[] {
     .split(/^--- level \d ---$/m)
     .slice(1);
   return levels.flatMap((text, level) =>
-    [...text.matchAll(/^ (\d+):(\d+)\['(.*?)' @ \d+ : \d \.\. /gm)].map(([, number, bytes, key]) => ({
+    [...text.matchAll(/^ (\d+):(\d+)\['(.*)' @ \d+ : \d \.\. /gm)].map(([, number, bytes, key]) => ({
       name: fileName(Number(number), 'ldb'),
       level,
       bytes: Number(bytes),
+      // LevelDB escapes only the bytes that are not printable ASCII.
       firstKey: Buffer.from(
-        key.replace(/\\x([\da-f]{2})/g, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16))),
+        key.replace(/\\x([0189a-f][\da-f]|7f)/g, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16))),
         'latin1',
       ),
     })),

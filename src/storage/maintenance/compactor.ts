@@ -9,6 +9,7 @@ import type { Log } from '../../core/ports.js';
 import { type Database, levelsOf, tablesOf } from '../files/database.js';
 import { namesIn, unlessMissing } from '../files/files.js';
 import { FIRST_KEY, type KeySpan } from '../records/keys.js';
+import { withExactFirstKeys } from './first-keys.js';
 import type { FreeSpace } from './free-space.js';
 import { type Slice, slicesOf, WHOLE_STORE } from './slices.js';
 
@@ -152,7 +153,8 @@ export class Compactor {
     // This range is empty, so the call only converts the log to a table.
     await this.inTurn(() => this.database.compact(FIRST_KEY, FIRST_KEY));
     // A table that LevelDB writes after this listing holds no record together with its removal.
-    for (const slice of slicesOf(tablesOf(this.database), spans)) {
+    const tables = await withExactFirstKeys(this.database.location, tablesOf(this.database));
+    for (const slice of slicesOf(tables, spans)) {
       for (let ms = 0; ms < CATCH_UP_MS && this.isBehind() && !isStopped(); ms += POLL_MS) await sleep(POLL_MS);
       if (isStopped()) break;
       await this.inTurn(() => this.compactSlice(slice, spans === WHOLE_STORE ? 1 : 2));

@@ -86,6 +86,14 @@ export const channelOf = (key: Buffer): string => key.toString('utf8', 1);
 export const logIdOf = (key: Buffer): number => readNumber(key, 0);
 export const lastOffsetOf = (key: Buffer): number => readNumber(key, PREFIX_BYTES);
 
+/** Returns the part of a key that follows its kind and its numbers, or null if the key is too short to have them. */
+export function textPartOf(key: Buffer): Buffer | null {
+  let start = 1;
+  if (isKind(key, 'log')) start = key[PREFIX_BYTES] === INDEX ? PREFIX_BYTES + 1 : 2 * PREFIX_BYTES;
+  else if (isKind(key, 'dropped') || isKind(key, 'totals')) start = PREFIX_BYTES;
+  return key.length < start ? null : key.subarray(start);
+}
+
 /** Returns the keys of one kind, or those of them that follow `after`. */
 export function rangeOf(kind: Kind, after: Buffer = Buffer.from(KINDS[kind])): KeyRange {
   return { gt: after, lt: Buffer.of(KINDS[kind].charCodeAt(0) + 1) };
