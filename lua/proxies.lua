@@ -284,7 +284,8 @@ local function call(proxy, request, data)
   local conn, settings = mix.connection(), route(proxy, proxy == "rpc" and request.method or request.channel)
   if not settings and has(proxy) then
     if proxy == "subscribe" or proxy == "publish" then
-      warn(proxy, proxy .. "_proxy_channels does not include the channel; check proxies.handles first, as the bundled entry.centrifuge.lua does")
+      warn(proxy,
+        proxy .. "_proxy_channels does not include the channel; check proxies.handles first, as the bundled entry.centrifuge.lua does")
     end
     return { refusal = { NOT_AVAILABLE, "not available", "error" } }
   end
