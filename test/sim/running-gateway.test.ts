@@ -1,9 +1,11 @@
 /** A gateway that keeps running during a restore must not rely on the positions and keys of the lost run. */
 import t from 'tap';
 import { LEADER_KEYS } from '../../src/core/features.js';
+import { toRanges } from '../../src/core/history/consumers/protocol.js';
 import type { Position, SubscribeOutcome } from '../../src/core/message/message.js';
 import type { PublishResult } from '../../src/core/message/outcome.js';
 import type { DurableSite } from '../../src/sim/durable/site.js';
+import { Workers } from '../../src/sim/durable/workloads/workers.js';
 import { override } from '../../src/sim/world/override.js';
 import { BackupStage } from './stages/backup-stage.js';
 
@@ -83,6 +85,73 @@ t.test('Running gateway: a recovery completes if the restore has kept the positi
   stage.restore({ keepsGateways: true });
   t.match(stage.subscribe(stage.kept), { history: { recovered: true, replay: [], position: stage.kept } });
 });
+
+/**
+ * A worker's release is pending on the gateway during a restore, and a second worker leases the message before the
+ * release arrives. The returned `pull` returns the number of deliveries so far.
+ */
+function releaseDuringRestore({ usesTokens = false, keepsGateways = true, timesOut = false }) {
+  const stage = new GatewayStage();
+  const { sim, site, gateway } = stage;
+  const workers = new Workers(sim.consumers.clients, sim.consumers.addModel('workers', stage.model));
+  Object.assign(workers, { usesTokens });
+  const jobs = [];
+  override(workers, 'work', () => (pulled) => jobs.push(...pulled));
+  // Each pull takes the oldest message for a minute, and does not wait.
+  Object.assign(sim.consumers.clients.random, { chance: () => false, between: () => 60_000, pick: ([first]) => first });
+  const pull = (): number => {
+    stage.turn(site, () => workers.pull(site.node!));
+    stage.run(100);
+    return jobs.length;
+  };
+  stage.backUp(site);
+  pull();
+  if (timesOut) stage.crash(site);
+  const sender = gateway.node!;
+  const withheld: (() => void)[] = [];
+  if (!timesOut)
+    override(
+      sender.mesh.consumers.client,
+      'send',
+      (send) => (request, done) => withheld.push(() => send(request, done)),
+    );
+  stage.turn(gateway, () => workers.release(sender, jobs));
+  if (timesOut) stage.run();
+  stage.restore({ keepsGateways });
+  pull();
+  for (const send of withheld) sim.time.turn(sender, send);
+  stage.run(300);
+  return {
+    pull,
+    /** Ends the current lease without the oracle's knowledge, as a faulty leader would. */
+    loseLease(): void {
+      const request = { op: 'release', id: workers.id, ranges: toRanges([stage.kept]), ms: 0 } as const;
+      stage.turn(site, () => site.node!.mesh.consumers.request<'release'>(request, () => {}));
+      stage.run(100);
+    },
+    violations: (): string[] => sim.violations.map(({ invariant }) => invariant),
+  };
+}
+
+t.test('Running gateway: a pending release by position ends a lease of the restored cluster', async (t) => {
+  const { pull, violations } = releaseDuringRestore({});
+  t.equal(pull(), 3, 'a third worker receives the message');
+  t.strictSame(violations(), []);
+});
+
+t.test(
+  'Running gateway: a release ends no lease after a restore if it has a token or is no longer pending',
+  async (t) => {
+    for (const options of [{ usesTokens: true }, { keepsGateways: false }, { timesOut: true }]) {
+      const { pull, loseLease, violations } = releaseDuringRestore(options);
+      t.equal(pull(), 2, 'the second worker keeps the message');
+      t.strictSame(violations(), []);
+      loseLease();
+      pull();
+      t.strictSame(violations(), ['a leased message has one worker']);
+    }
+  },
+);
 
 // The following tests reserve keys, as maps and clusters with a release before 0.7.0 do.
 

@@ -91,6 +91,27 @@ t.test('Consumer oracle: a release ends only its own lease, unless it is late an
   }
 });
 
+t.test(
+  'Consumer oracle: a release outlasts a restore only if it is pending and the backup has its message',
+  async (t) => {
+    for (const [isPending, lastOffset, expected] of [
+      [true, 2, []],
+      [false, 2, TWO_WORKERS],
+      [true, 1, TWO_WORKERS],
+    ]) {
+      const { state, model, violations } = setUp();
+      const rollBack = model.checkpoint();
+      model.release([model.leased(at(2), 1000)], false, () => isPending);
+      state.now = 10;
+      rollBack(lastOffset);
+      state.now = 20;
+      model.leased(at(2), 1000);
+      model.leased(at(2), 1000);
+      t.strictSame(violations, expected);
+    }
+  },
+);
+
 t.test('Consumer oracle: a gap covers only the messages that retention had removed', async (t) => {
   const { model, publish } = setUp();
   model.delivered(message(1), 0);

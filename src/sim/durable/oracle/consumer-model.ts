@@ -23,6 +23,8 @@ export interface Lease {
   until: number;
   /** The latest time at which the worker's release can end the lease of another worker, or null without a release. */
   releasedAt: number | null;
+  /** Set by a release. Returns true while a running node can still send that release to a leader. */
+  isReleasePending?: () => boolean;
 }
 
 /** What the consumer has done in one history of its channel. */
@@ -96,8 +98,11 @@ export class ConsumerModel {
   }
 
   /** Records a release. Call the returned function if it is confirmed. */
-  release(leases: readonly Lease[], hasTokens = false): () => void {
-    for (const lease of leases) lease.releasedAt = hasTokens ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
+  release(leases: readonly Lease[], hasTokens = false, isPending?: () => boolean): () => void {
+    for (const lease of leases) {
+      lease.releasedAt = hasTokens ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
+      lease.isReleasePending = isPending;
+    }
     return () => {
       for (const lease of leases) lease.releasedAt = Math.min(lease.releasedAt!, this.deps.now());
     };
@@ -160,11 +165,23 @@ export class ConsumerModel {
         for (const offset of progress.sent)
           if (offset > lastOffset || !progress.backedUp.has(offset)) progress.sent.delete(offset);
         for (const [offset, at] of progress.confirmedAt) if (at >= takenAt) progress.confirmedAt.delete(offset);
-        progress.leases.clear();
+        this.endLeases(progress, lastOffset);
         // The backup may be older than the consumer.
         progress.lowestDelivered = Number.POSITIVE_INFINITY;
       }
     };
+  }
+
+  /**
+   * Ends the leases at a restore. A gateway that keeps running sends its pending releases to the restored cluster, so
+   * they are remembered as late releases, unless the restore has lost their message.
+   */
+  private endLeases({ leases }: Progress, lastOffset: number): void {
+    for (const [offset, all] of leases) {
+      const releasing = all.filter((lease) => offset <= lastOffset && lease.isReleasePending?.());
+      for (const lease of releasing) lease.until = Math.min(lease.until, this.deps.now());
+      leases.set(offset, releasing);
+    }
   }
 
   /** A restore undoes every later acknowledgement, so those messages must be delivered again. */

@@ -113,7 +113,8 @@ export class Workers {
     // A late release by position ends the checks of its message, so most workers do not send one.
     if (!this.usesTokens && jobs[0].lease.until < clients.now + 500 && clients.random.chance(0.9)) return;
     const leases = jobs.map(({ lease }) => lease);
-    const confirm = model.release(leases, this.usesTokens);
+    let hasOutcome = false;
+    const confirm = model.release(leases, this.usesTokens, () => node.alive && !hasOutcome);
     const request = {
       op: 'release',
       id,
@@ -123,6 +124,7 @@ export class Workers {
     } as const;
     clients.note(node, model, () => `releases [${offsetsOf(jobs)}]`);
     node.mesh.consumers.request<'release'>(request, (outcome) => {
+      hasOutcome = true;
       clients.note(node, model, () => `has released [${offsetsOf(jobs)}]: ${JSON.stringify(outcome)}`);
       if (!outcome.ok) return;
       confirm();
