@@ -1,7 +1,7 @@
 /** A gateway that keeps running during a restore must not rely on the positions and keys of the lost run. */
 import t from 'tap';
 import { LEADER_KEYS } from '../../src/core/features.js';
-import { toRanges } from '../../src/core/history/consumers/protocol.js';
+import { type ConsumerId, toRanges } from '../../src/core/history/consumers/protocol.js';
 import type { Position, SubscribeOutcome } from '../../src/core/message/message.js';
 import type { PublishResult } from '../../src/core/message/outcome.js';
 import type { DurableSite } from '../../src/sim/durable/site.js';
@@ -10,6 +10,7 @@ import { override } from '../../src/sim/world/override.js';
 import { BackupStage } from './stages/backup-stage.js';
 
 const CHANNEL = 'orders';
+const PHONE: ConsumerId = { channel: CHANNEL, user: 'u1', name: 'phone' };
 
 /** One node with a disk and one gateway. The backup has the first message. */
 class GatewayStage extends BackupStage {
@@ -39,9 +40,25 @@ class GatewayStage extends BackupStage {
     return this.call((done) => this.gateway.node!.mesh.publish(message, { key: 'once' }, done));
   }
 
-  private call<T>(act: (done: (result: T) => void) => void): T | undefined {
+  /** Subscribes with the consumer. `acknowledge` acknowledges the first message and returns whether that succeeded. */
+  openTab(shared = false, site = this.gateway) {
+    const { subscriptions } = site.node!.mesh;
+    const subscriber = { id: `tab ${this.sim.time.now}`, onMessage: () => true, replay: () => {} };
+    const events: string[] = [];
+    const consumer = { ...PHONE, shared, notify: (event: string) => void events.push(event) };
+    this.call((done) => subscriptions.subscribe(subscriber, CHANNEL, done, { consumer }), site);
+    const acknowledge = () =>
+      this.call<{ ok: boolean }>((done) => subscriptions.acknowledge(subscriber, CHANNEL, this.kept, done), site)?.ok;
+    return { events, acknowledge };
+  }
+
+  changeConsumer(op: 'delete' | 'reset'): void {
+    this.call((done) => this.site.node!.mesh.consumers.request({ op, id: PHONE, to: 'oldest' }, done), this.site);
+  }
+
+  private call<T>(act: (done: (result: T) => void) => void, site = this.gateway): T | undefined {
     const results: T[] = [];
-    this.turn(this.gateway, () => act((result) => results.push(result)));
+    this.turn(site, () => act((result) => results.push(result)));
     this.run(300);
     return results[0];
   }
@@ -152,6 +169,52 @@ t.test(
     }
   },
 );
+
+/** The states of a consumer in which it does not belong to a subscription, by the reason that the leader gives. */
+const CONSUMER_CHANGES: Record<string, (stage: GatewayStage) => void> = {
+  deleted: (stage) => stage.changeConsumer('delete'),
+  reset: (stage) => stage.changeConsumer('reset'),
+  replaced: (stage) => void stage.openTab(false, stage.site),
+};
+
+for (const [reason, change] of Object.entries(CONSUMER_CHANGES)) {
+  t.test(`Running gateway: a subscription that the backup lacks ends as interrupted, not as ${reason}`, async (t) => {
+    const stage = new GatewayStage();
+    stage.openTab(false, stage.site);
+    change(stage);
+    stage.backUp(stage.site);
+    // The first restore ends the first run of the cluster, whose ID is empty.
+    for (const shared of [true, false]) {
+      const tab = stage.openTab(shared);
+      stage.restore({ keepsGateways: true }).run(1000);
+      t.equal(tab.acknowledge(), false);
+      t.strictSame(tab.events, ['interrupted']);
+    }
+    t.equal(stage.openTab().acknowledge(), true);
+  });
+
+  t.test(`Running gateway: a subscription that began after a restore still ends as ${reason}`, async (t) => {
+    const stage = new GatewayStage();
+    stage.restore({ keepsGateways: true }).run(1000);
+    const tab = stage.openTab();
+    // The gateway misses the leader's notice, and learns the reason from the response to its acknowledgement.
+    override(stage.site.node!.mesh.components.history.consumers, 'endSubscription', () => () => {});
+    change(stage);
+    t.strictSame(tab.events, []);
+    t.equal(tab.acknowledge(), false);
+    t.strictSame(tab.events, [reason]);
+  });
+
+  t.test(`Running gateway: a subscription that the backup has continues until it is ${reason}`, async (t) => {
+    const stage = new GatewayStage();
+    const tab = stage.openTab();
+    stage.backUp(stage.site);
+    stage.restore({ keepsGateways: true }).run(1000);
+    t.equal(tab.acknowledge(), true);
+    change(stage);
+    t.strictSame(tab.events, [reason]);
+  });
+}
 
 // The following tests reserve keys, as maps and clusters with a release before 0.7.0 do.
 

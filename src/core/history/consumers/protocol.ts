@@ -118,6 +118,8 @@ export interface Results {
     readonly created?: true;
     /** The committed end of the log, with its last epochs. A leader before 0.8.0 omits it. */
     readonly end?: LogRange;
+    /** The run (log/runs.ts) of the leader, unless its ID is empty. A leader before 0.16.0 omits it. */
+    readonly run?: string;
   };
   readonly create: { readonly created: boolean };
   readonly keepAlive: { readonly since?: Position };
@@ -156,6 +158,8 @@ export interface Failure {
   readonly text: string;
   /** Set if the request came from a subscription that no longer holds its consumer. */
   readonly ended?: ConsumerEnd;
+  /** With `ended`, the leader's run (log/runs.ts), unless its ID is empty. */
+  readonly run?: string;
 }
 
 export type Outcome<Op extends Operation = Operation> = ({ readonly ok: true } & Results[Op]) | Failure;

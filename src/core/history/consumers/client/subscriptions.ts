@@ -53,6 +53,8 @@ export interface ConsumerSubscription {
   readonly id: ConsumerId;
   /** The subscription's own ID until the leader has named the holder of the shared ones. */
   holder: string;
+  /** The run (log/runs.ts) in which the leader accepted the subscription, unless its ID is empty. */
+  run?: string;
   readonly acknowledger: Acknowledger;
   readonly consumer: ConsumerOptions;
   cancelKeepAlive: Cancel;
@@ -134,6 +136,7 @@ export class ConsumerSubscriptions {
     const opened = (outcome: Outcome<'open'>): void => {
       if (!outcome.ok) return done(refused(outcome));
       this.hold(subscription, outcome.holder ?? holder);
+      subscription.run = outcome.run;
       this.keepAlive(subscription);
       target.accept();
       this.reportAdvance(subscription, outcome.since);
@@ -281,8 +284,14 @@ export class ConsumerSubscriptions {
     });
   }
 
+  /**
+   * A gateway can outlive a restore, which returns the consumer to its state before the subscription began. The leader's
+   * reason is then wrong, and `deleted` or `replaced` would keep the client from subscribing again.
+   */
   private endIfOutdated(holder: string, outcome: Outcome): void {
-    if (!outcome.ok && outcome.ended !== undefined) this.end(holder, outcome.ended);
+    if (outcome.ok || outcome.ended === undefined) return;
+    const { ended, run } = outcome;
+    this.endEach(holder, (subscription) => (subscription.run === run ? ended : 'interrupted'));
   }
 
   /** Tells this holder's subscriptions on this node that the consumer's position has advanced. Returns false if none needs it. */
@@ -305,8 +314,13 @@ export class ConsumerSubscriptions {
 
   /** Ends the subscriptions on this node that have this holder. */
   end(holder: string, why: ConsumerEnd): void {
+    this.endEach(holder, () => why);
+  }
+
+  private endEach(holder: string, reasonFor: (subscription: ConsumerSubscription) => ConsumerEnd): void {
     for (const subscription of [...(this.byHolder.get(holder) ?? [])])
-      if (this.byHolder.get(holder)?.has(subscription)) subscription.owner.consumerEnded(subscription, why);
+      if (this.byHolder.get(holder)?.has(subscription))
+        subscription.owner.consumerEnded(subscription, reasonFor(subscription));
   }
 
   /** Releases the consumer of a subscription that is ending. Its pending acknowledgements are still stored. */

@@ -73,6 +73,12 @@ const withEnd =
   (outcome) =>
     respond(outcome?.ok ? { ...outcome, end: log.end } : outcome);
 
+/** Adds the run to the responses that begin or end a subscription, so that its node can tell if a restore lies between them. */
+function withLeaderRun(outcome: Outcome, { op }: Request, run: string | undefined): Outcome {
+  const isNeeded = outcome.ok ? op === 'open' : outcome.ended !== undefined;
+  return isNeeded ? { ...outcome, run } : outcome;
+}
+
 type CreatingRequest = Request<'open' | 'create' | 'pull'>;
 
 /** Returns the same text for all attempts of a request. */
@@ -143,7 +149,10 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
       if (request.op === 'pull') return this.pull(served, request, respond);
       const outcome = this.apply(channel, request);
       if (outcome === null) return respond(null);
-      channel.confirm(outcome, request.op === 'open' ? withEnd(log, respond) : respond);
+      channel.confirm(
+        withLeaderRun(outcome, request, channels.run),
+        request.op === 'open' ? withEnd(log, respond) : respond,
+      );
       if (id.user !== '') return;
       if (request.op === 'release' && request.unseenBefore !== undefined)
         dispatchers.get(id.name)?.waiting.refuseAttemptsBefore(request.unseenBefore);

@@ -40,6 +40,11 @@ export class LedChannels {
     return this.runningTime - this.term.retention.measureRetryWindow(ms);
   }
 
+  /** The ID of the current run (log/runs.ts), or undefined if it is empty. A restore always starts another run. */
+  get run(): string | undefined {
+    return this.term.definition.run || undefined;
+  }
+
   get hasEnded(): boolean {
     return this.term.hasEnded;
   }
