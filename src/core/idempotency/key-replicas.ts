@@ -96,6 +96,8 @@ export class KeyReplicas {
   private readonly bootLists = new WeakMap<readonly string[], { digest: string; boots: readonly number[] }>();
   /** The number of reserved keys whose messages are being routed, and how many of them are from an earlier generation. */
   private readonly expected = { total: 0, earlier: 0 };
+  /** The number of commit requests that are waiting for a response. */
+  private commitsInFlight = 0;
   private transferring = false;
   /** True if the replicas may have changed or a transfer failed, so the stored keys must be scanned again. */
   private stale = false;
@@ -145,6 +147,14 @@ export class KeyReplicas {
   /** True if no key is waiting to be sent to a replica. */
   get idle(): boolean {
     return !this.transferring && this.commits.isEmpty && this.expected.earlier === 0;
+  }
+
+  /**
+   * True if the replicas have also confirmed every commit. A node must wait for this before it leaves, because its departure
+   * ends its reservations, and no other node knows which replica has missed a commit.
+   */
+  get isConfirmed(): boolean {
+    return this.idle && this.commitsInFlight === 0;
   }
 
   /** Returns the node IDs of a channel's replicas. Members that do not support idempotency keys are skipped. */
@@ -286,13 +296,16 @@ export class KeyReplicas {
   }
 
   private sendCommit(nodeId: string, batch: Commit, request = this.commitRequest): void {
+    this.commitsInFlight++;
     request.send(nodeId, batch, (response, failure) => {
+      this.commitsInFlight--;
       if (response !== null) return;
       this.keepUnconfirmed(batch);
       // A retry key is checked on just a majority, so it must reach one. A lost connection starts a transfer when it is
       // restored, but nothing else would start one after a full queue.
-      if (failure?.reason === 'queue_full' && batch.some(({ key }) => isRetryKey(key)))
-        this.transferAfter(TRANSFER_RETRY_MS);
+      const hasRefusedRetryKey = failure?.reason === 'queue_full' && batch.some(({ key }) => isRetryKey(key));
+      // A pending transfer keeps a leaving node from exiting before the connection is restored.
+      if (hasRefusedRetryKey || this.host.isLeaving()) this.transferAfter(TRANSFER_RETRY_MS);
     });
   }
 

@@ -46,7 +46,7 @@ export interface GracefulLeaveDeps {
   readonly history: History | null;
   readonly presence: Pick<Presence, 'corrections'> | null;
   readonly deduplicator: Pick<Deduplicator, 'queued'>;
-  readonly keyReplicas: Pick<KeyReplicas, 'idle'>;
+  readonly keyReplicas: Pick<KeyReplicas, 'isConfirmed'>;
 }
 
 export class GracefulLeave {
@@ -139,7 +139,7 @@ export class GracefulLeave {
         this.otherTransfers === 0 &&
         interests.quiet() &&
         lookups.queued + deduplicator.queued === 0 &&
-        keyReplicas.idle &&
+        keyReplicas.isConfirmed &&
         !presence?.corrections.outstanding &&
         (history?.handedOver() ?? true),
       () => this.sayGoodbye(),
