@@ -2,7 +2,7 @@
 import t from 'tap';
 import { LEADER_KEYS } from '../../src/core/features.js';
 import { type ConsumerId, toRanges } from '../../src/core/history/consumers/protocol.js';
-import type { Position, SubscribeOutcome } from '../../src/core/message/message.js';
+import type { ConsumerOptions, Position, SubscribeOutcome } from '../../src/core/message/message.js';
 import type { PublishResult } from '../../src/core/message/outcome.js';
 import type { DurableSite } from '../../src/sim/durable/site.js';
 import { Workers } from '../../src/sim/durable/workloads/workers.js';
@@ -41,11 +41,11 @@ class GatewayStage extends BackupStage {
   }
 
   /** Subscribes with the consumer. `acknowledge` acknowledges the first message and returns whether that succeeded. */
-  openTab(shared = false, site = this.gateway) {
+  openTab(shared = false, site = this.gateway, options: Partial<ConsumerOptions> = {}) {
     const { subscriptions } = site.node!.mesh;
     const subscriber = { id: `tab ${this.sim.time.now}`, onMessage: () => true, replay: () => {} };
     const events: string[] = [];
-    const consumer = { ...PHONE, shared, notify: (event: string) => void events.push(event) };
+    const consumer = { ...PHONE, ...options, shared, notify: (event: string) => void events.push(event) };
     this.call((done) => subscriptions.subscribe(subscriber, CHANNEL, done, { consumer }), site);
     const acknowledge = () =>
       this.call<{ ok: boolean }>((done) => subscriptions.acknowledge(subscriber, CHANNEL, this.kept, done), site)?.ok;
@@ -215,6 +215,78 @@ for (const [reason, change] of Object.entries(CONSUMER_CHANGES)) {
     t.strictSame(tab.events, [reason]);
   });
 }
+
+/** The options that ask for notices, and the value that each reports once the only message is acknowledged. */
+const NOTICES: Record<string, { listen(values: number[]): Partial<ConsumerOptions>; acknowledged: number }> = {
+  acks: { listen: (values) => ({ onAdvance: ({ offset }) => void values.push(offset) }), acknowledged: 1 },
+  badge: { listen: (values) => ({ onBadge: (count) => void values.push(count) }), acknowledged: 0 },
+};
+
+for (const [option, { listen, acknowledged }] of Object.entries(NOTICES)) {
+  /** The backup has the holder of the shared subscriptions, but does not list the gateway as a watcher. */
+  const watchAfterBackup = () => {
+    const stage = new GatewayStage();
+    stage.openTab(true, stage.site);
+    stage.backUp(stage.site);
+    const values: number[] = [];
+    return { stage, values, tab: stage.openTab(true, stage.gateway, listen(values)) };
+  };
+
+  t.test(`Running gateway: a subscription with ${option} receives notices after a restore`, async (t) => {
+    // The acknowledgement precedes or follows the gateway's registration.
+    for (const waitMs of [0, 5000]) {
+      const { stage, values, tab } = watchAfterBackup();
+      stage.restore({ keepsGateways: true }).run(waitMs);
+      t.equal(stage.openTab(true, stage.site).acknowledge(), true);
+      stage.run(5000);
+      t.strictSame(values, [acknowledged]);
+      t.strictSame(tab.events, []);
+    }
+  });
+
+  t.test(`Running gateway: a subscription with ${option} ends if a restore undoes a reported position`, async (t) => {
+    const { stage, values, tab } = watchAfterBackup();
+    t.equal(tab.acknowledge(), true);
+    stage.run(1000).restore({ keepsGateways: true }).run(5000);
+    t.strictSame(values, [acknowledged]);
+    t.strictSame(tab.events, ['interrupted']);
+  });
+}
+
+t.test('Running gateway: a restart of all nodes with disks costs one request per subscription with acks', async (t) => {
+  const stage = new GatewayStage();
+  const tabs = [stage.openTab(true), stage.openTab(true, stage.gateway, { onAdvance: () => {} })];
+  t.equal(tabs[0].acknowledge(), true);
+  const sent: string[] = [];
+  override(stage.gateway.node!.mesh.consumers.client, 'send', (send) => (request, done) => {
+    sent.push(request.op);
+    return send(request, done);
+  });
+  stage.crash(stage.site).run(5000).boot(stage.site).run(10_000);
+  t.strictSame(sent, ['keepAlive']);
+  t.strictSame([...tabs[0].events, ...tabs[1].events], []);
+  stage.turn(stage.gateway, () => stage.gateway.node!.mesh.components.history.retryRequests());
+  stage.run(5000);
+  t.strictSame(sent, ['keepAlive'], 'a change of leaders within the run sends no request');
+});
+
+t.test('Running gateway: a subscribe that is in progress when the run changes is not interrupted', async (t) => {
+  const stage = new GatewayStage();
+  const withheld: (() => void)[] = [];
+  override(stage.gateway.node!.mesh.consumers.client, 'send', (send) => (request, done) => {
+    if (request.op !== 'open') return send(request, done);
+    withheld.push(() => send(request, done));
+    return () => {};
+  });
+  const offsets: number[] = [];
+  const tab = stage.openTab(true, stage.gateway, NOTICES.acks.listen(offsets));
+  stage.restore({ keepsGateways: true }).run(3000);
+  stage.turn(stage.gateway, withheld[0]);
+  stage.run(300);
+  t.equal(tab.acknowledge(), true);
+  t.strictSame(offsets, [1]);
+  t.strictSame(tab.events, []);
+});
 
 // The following tests reserve keys, as maps and clusters with a release before 0.7.0 do.
 

@@ -239,6 +239,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
   }
 
   retryRequests(): void {
+    this.consumers.subscriptions.followRun(this.durable.cluster.lastPlacement?.definition.run || undefined);
     this.producer.retry();
     this.reader.retry(null);
   }

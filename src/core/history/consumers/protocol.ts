@@ -53,8 +53,13 @@ export interface Requests {
   };
   /** Creates the consumer of a subscription, unless it exists. */
   readonly create: { readonly start?: 'oldest' | 'new' };
-  /** With `isQuery`, the request only checks the holder and returns the position. */
-  readonly keepAlive: { readonly holder: string; readonly isQuery?: boolean };
+  readonly keepAlive: {
+    readonly holder: string;
+    /** Checks the holder and returns the position without postponing the consumer's expiry. */
+    readonly isQuery?: boolean;
+    /** Registers the node again, as in `open`. A leader before 0.16.0 ignores it. */
+    readonly watcher?: number;
+  };
   /** Acknowledges all messages up to a position. With `holder`, the epoch may be empty. `isQuiet` allows a delay. */
   readonly advance: { readonly position: Position; readonly holder?: string; readonly isQuiet?: boolean };
   /** `lease` is the ID for the leases. Those of the same pull's earlier attempts end and do not count. */

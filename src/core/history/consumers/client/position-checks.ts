@@ -1,4 +1,7 @@
-/** Repeats a query for many subscriptions in the background, because a failed leader may not have sent its last notices. */
+/**
+ * Repeats a query for many subscriptions in the background, because a failed leader may not have sent its last notices,
+ * and a restored leader may not know that this node wants them.
+ */
 
 import type { Clock } from '../../../ports.js';
 

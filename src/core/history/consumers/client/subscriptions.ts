@@ -55,6 +55,8 @@ export interface ConsumerSubscription {
   holder: string;
   /** The run (log/runs.ts) in which the leader accepted the subscription, unless its ID is empty. */
   run?: string;
+  /** True once the leader has accepted the subscription. */
+  isAccepted?: boolean;
   readonly acknowledger: Acknowledger;
   readonly consumer: ConsumerOptions;
   cancelKeepAlive: Cancel;
@@ -72,6 +74,8 @@ export class ConsumerSubscriptions {
   private readonly badges: Badges;
   private readonly checks: PositionChecks<ConsumerSubscription>;
   private lastId = 0;
+  /** The latest run that this node knows, unless its ID is empty. */
+  private run: string | undefined;
 
   constructor(
     private readonly context: CoreContext,
@@ -137,6 +141,7 @@ export class ConsumerSubscriptions {
       if (!outcome.ok) return done(refused(outcome));
       this.hold(subscription, outcome.holder ?? holder);
       subscription.run = outcome.run;
+      subscription.isAccepted = true;
       this.keepAlive(subscription);
       target.accept();
       this.reportAdvance(subscription, outcome.since);
@@ -273,14 +278,27 @@ export class ConsumerSubscriptions {
       for (const one of subscriptions) if (one.badge) this.checks.add(one);
   }
 
+  /** Registers this node for notices again in a new run, because a restored record may not list it. */
+  followRun(run: string | undefined): void {
+    if (run === this.run) return;
+    this.run = run;
+    for (const subscriptions of this.byHolder.values())
+      for (const one of subscriptions) if (one.isAccepted && wantsNotices(one)) this.checks.add(one);
+  }
+
   private checkPosition(subscription: ConsumerSubscription, done: () => void): void {
-    const { id, holder } = subscription;
-    this.leader.send<'keepAlive'>({ op: 'keepAlive', id, holder, isQuery: true }, (outcome) => {
+    const { id, holder, advancedTo = 0 } = subscription;
+    const watcher = this.context.boot;
+    this.leader.send<'keepAlive'>({ op: 'keepAlive', id, holder, isQuery: true, watcher }, (outcome) => {
       done();
       this.endIfOutdated(holder, outcome);
-      if (subscription.badge === undefined) return;
-      if (outcome.ok && outcome.since) this.reportAdvance(subscription, outcome.since);
+      if (!this.byHolder.get(holder)?.has(subscription)) return;
       if (!outcome.ok && outcome.reason === 'unavailable') this.checks.add(subscription);
+      if (!outcome.ok || outcome.since === undefined) return;
+      // Notices only move forward, so they cannot report that a restore has undone acknowledgements.
+      const isUndone = subscription.run !== this.run && outcome.since.offset < advancedTo;
+      if (isUndone) subscription.owner.consumerEnded(subscription, 'interrupted');
+      else this.reportAdvance(subscription, outcome.since);
     });
   }
 

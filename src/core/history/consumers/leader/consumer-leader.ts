@@ -193,7 +193,11 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     this.forgetResults(record, request);
     if (!hasRoomForResult(record, stamp)) return null;
     const outcome = this.change(channel, record, request);
-    if (!outcome.ok || (request.op === 'keepAlive' && request.isQuery)) return outcome;
+    if (!outcome.ok) return outcome;
+    if (request.op === 'keepAlive') {
+      this.addWatcher(channel, record, request);
+      if (request.isQuery) return outcome;
+    }
     finishCancelled(channel, record);
     keepResult(record, stamp, channel.now, outcome);
     // A client that has further messages or acknowledges often may be waiting for the response before it continues.
@@ -363,12 +367,17 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     this.losses.count(channel, id, record);
     if (isUnchanged) this.deps.monitor.watch(id, true);
     else this.saveUsed(channel, id, record);
-    if (request.watcher !== undefined && this.deps.notices.watch(record, request.watcher)) channel.save(id, record);
+    this.addWatcher(channel, record, request);
     // This subscriber may be returning from a leader that stored its acknowledgement and failed before the notices.
     if (record.watchers?.some((boot) => boot !== request.watcher)) this.notifyWatchers(channel, id, record);
     const since = channel.sinceOf(record);
     const created = record.createdBy === originOf(request) || undefined;
     return { ok: true, since, gap: since.offset > record.offset || record.gapAt !== undefined, holder, created };
+  }
+
+  private addWatcher(channel: ConsumerChannel, record: ConsumerRecord, request: Request<'open' | 'keepAlive'>): void {
+    const { id, watcher } = request;
+    if (watcher !== undefined && this.deps.notices.watch(record, watcher)) channel.save(id, record);
   }
 
   private notifyWatchers(channel: ConsumerChannel, id: ConsumerId, { watchers, holder, offset }: ConsumerRecord): void {
