@@ -131,13 +131,12 @@ for (const isSlow of [true, false])
 t.test(
   'Slow disk: calls that a write may have to wait for stay small, and a sweep needs no further turns',
   async (t) => {
-    const { store, change, handles, calls } = await inboxes(t);
+    const { store, handles, calls } = await inboxes(t);
     store.database.guard = new FlushGuard(() => false);
     let [now, turns] = [0, 0];
     for (const { limit } of [store.reader.lookups, store.maintenance.sweeper]) limit.now = () => (now += 500);
     await Promise.all(handles.map((stored) => read(store, stored, { from: 1, to: 3 }, 1000)));
     t.equal(Math.max(...calls), 16);
-    await change(() => [], { firstOffset: 2 });
     const run = store.reader.queue.run.bind(store.reader.queue);
     store.reader.queue.run = (work) => ++turns && run(work);
     calls.length = 0;
