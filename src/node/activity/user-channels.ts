@@ -1,4 +1,4 @@
-/** Guesses from a channel's name whether it belongs to a user, which finds a misspelled one such as `user.1001`. */
+/** Guesses from a channel's name whether it belongs to a user. A trace can then show a misspelled channel, such as `user.1001`. */
 import { ELLIPSIS } from './client-text.js';
 
 /** `likely` if the ID follows a word such as "user" or ends the name, and `possible` if it occurs elsewhere. */

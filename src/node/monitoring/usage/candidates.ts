@@ -2,6 +2,7 @@
  * Finds the busiest of any number of groups in bounded memory, with a variant of the Misra-Gries algorithm. A load is never
  * overestimated, and is underestimated by at most 2 / MAX_CANDIDATES of the total.
  */
+import { retainedText } from '../../../runtime/retained.js';
 
 export const MAX_CANDIDATES = 2048;
 
@@ -9,9 +10,6 @@ export interface Candidate {
   readonly name: string;
   load: number;
 }
-
-/** Copies a name, because V8 keeps the whole original of a sliced string in memory. Shorter slices are already copies. */
-export const detached = (name: string): string => (name.length < 13 ? name : Buffer.from(name).toString());
 
 export class Candidates {
   private readonly byName = new Map<string, Candidate>();
@@ -23,7 +21,7 @@ export class Candidates {
       return;
     }
     if (this.byName.size >= MAX_CANDIDATES) this.subtractMedian();
-    const candidate = { name: detached(name), load };
+    const candidate = { name: retainedText(name), load };
     this.byName.set(candidate.name, candidate);
   }
 

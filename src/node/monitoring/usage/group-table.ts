@@ -3,7 +3,8 @@
  * gets a free label at once. If none is free, it is counted in OTHER_GROUPS until it replaces a much less busy group.
  */
 import { createHash } from 'node:crypto';
-import { Candidates, detached } from './candidates.js';
+import { retainedText } from '../../../runtime/retained.js';
+import { Candidates } from './candidates.js';
 import { GroupSeries } from './group-series.js';
 
 export const MAX_GROUPS = 1000;
@@ -76,7 +77,7 @@ export class GroupTable {
   }
 
   private admit(slicedName: string, peak: number): Group {
-    const name = detached(slicedName);
+    const name = retainedText(slicedName);
     const group = { series: new GroupSeries(labelOf(name)), load: 0, peak };
     this.groups.set(name, group);
     return group;
