@@ -7,7 +7,7 @@ import { type Handler, METHODS, type ResultOf } from '../api/methods/table.js';
 import type { PullResult, Results } from '../core/history/consumers/protocol.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { Message as MeshMessage } from '../core/message/message.js';
-import { MeshError } from '../errors.js';
+import { MeshError, notExecuted } from '../errors.js';
 import type { Audited } from './audit.js';
 import type { ConsumerList, Consumers, PulledMessage } from './consumer-types.js';
 import type { Message } from './types.js';
@@ -21,7 +21,7 @@ export function createConsumers(mesh: Mesh, toMessage: (message: MeshMessage) =>
   const run = <Result>(method: keyof typeof CONSUMER_METHODS, fields: object, signal?: AbortSignal): Promise<Result> =>
     new Promise((resolve, reject) => {
       const params = parseParams(METHODS[method], { ...fields });
-      if (params instanceof MeshError) return reject(params);
+      if (params instanceof MeshError) return reject(notExecuted(params));
       const context = { isCancelled: () => signal?.aborted ?? false, traceparent: () => undefined };
       (handlers[method] as Handler<unknown, Result>)(params, resolve, reject, context);
     });

@@ -10,7 +10,7 @@ import type { Mesh } from '../core/mesh/mesh.js';
 import type { MapState as MeshMapState } from '../core/message/map.js';
 import type { Message } from '../core/message/message.js';
 import type { Subscriber } from '../core/ports.js';
-import { MeshError } from '../errors.js';
+import { MeshError, notExecuted } from '../errors.js';
 import type { Audited } from './audit.js';
 import type { Backpressure } from './backpressure.js';
 import type { MapListener, MapState, Maps, MapWriteResult } from './map-types.js';
@@ -25,7 +25,7 @@ export function createMaps(mesh: Mesh, backpressure: Backpressure, maxBytes: num
     new Promise((resolve, reject) => {
       const handler = handlers[method] as Handler<unknown, MapWriteResult>;
       const params = parseParams(METHODS[method], { ...fields });
-      if (params instanceof MeshError) reject(params);
+      if (params instanceof MeshError) reject(notExecuted(params));
       else backpressure.admit(params.channel, params, reject, () => handler(params, resolve, reject));
     });
   return {

@@ -22,7 +22,7 @@ import { READ_ERRORS } from '../core/message/message.js';
 import { backendView } from '../core/message/views.js';
 import { infoOf } from '../core/presence/entry-codec.js';
 import { validateLimit } from '../core/presence/local-presence.js';
-import { MeshError } from '../errors.js';
+import { MeshError, notExecuted } from '../errors.js';
 import type { RunningNode } from '../node/running-node.js';
 import { createAudited } from './audit.js';
 import { Backpressure } from './backpressure.js';
@@ -253,7 +253,7 @@ function purge({ mesh }: RunningNode, backpressure: Backpressure, channel: strin
   return new Promise((resolve, reject) => {
     const problem = validateChannelName(channel);
     if (problem === null) backpressure.admit(channel, null, reject, () => purgeHistory(mesh, channel, resolve, reject));
-    else reject(new MeshError('invalid_argument', problem));
+    else reject(notExecuted(new MeshError('invalid_argument', problem)));
   });
 }
 

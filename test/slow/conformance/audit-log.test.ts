@@ -126,6 +126,19 @@ t.test('Audit log: covers Lua and the library', async (t) => {
   ]);
 });
 
+t.test('Audit log: reports a library call with an invalid argument as refused', async (t) => {
+  const library = createHandle(node, 1024);
+  const refusal = { kind: 'invalid_argument', executed: false };
+  await t.rejects(library.purgeHistory(''), refusal);
+  await t.rejects(library.map.clear(''), refusal);
+  await t.rejects(library.consumers.delete('', 'billing'), refusal);
+  t.strictSame(take(), [
+    ['@ library history.purge refused', {}],
+    ['@ library map.clear refused', {}],
+    ['@ library consumers.delete refused', { consumer: 'billing' }],
+  ]);
+});
+
 t.test('Audit log: is the only record of a revocation, and stays out of the event list', async (t) => {
   const body = '{"sid":"private"}';
   for (const method of ['revoke', 'restore'])
