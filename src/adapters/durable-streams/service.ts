@@ -2,7 +2,7 @@
 
 import type { ServerConfig } from '../../config/schema.js';
 import type { Write, Written } from '../../core/history/streams/requests.js';
-import type { AuditedCall } from '../../core/monitoring/audit-log.js';
+import { type AuditedCall, outcomeOfStatus } from '../../core/monitoring/audit-log.js';
 import type { Admit, Exchange, Reply } from '../../listeners/exchange.js';
 import type { Script } from '../../scripting/script.js';
 import type { NodeContext } from '../adapter.js';
@@ -167,9 +167,7 @@ export class StreamService {
 
   private auditDeletion(exchange: Exchange, { status }: Reply): void {
     const call = this.deletions.get(exchange);
-    if (call === undefined) return;
-    const outcome = status < 500 ? 'refused' : 'failed';
-    this.access.backends.audit.record(call, status < 300 ? { outcome: 'ok' } : { outcome, error: String(status) });
+    if (call !== undefined) this.access.backends.audit.record(call, outcomeOfStatus(status));
   }
 
   private count(status: number): void {

@@ -2,7 +2,7 @@
 
 import { unescape as percentDecode } from 'node:querystring';
 import type { HandshakeRequest } from '../../core/clients/connection.js';
-import { AuditLog } from '../../core/monitoring/audit-log.js';
+import { AuditLog, outcomeOfStatus } from '../../core/monitoring/audit-log.js';
 import { recordInternalError } from '../../core/monitoring/internal-error.js';
 import type { Log, Meter } from '../../core/ports.js';
 import { convertOnce } from '../../core/util/shared-value.js';
@@ -45,13 +45,12 @@ async function terminateAndLog({ service, subject, remoteAddress, audit }: Call)
     audit.record(call, { outcome: 'ok' });
     return result;
   } catch (error) {
-    const status = error instanceof HttpError ? error.status : 500;
-    audit.record(call, { outcome: status < 500 ? 'refused' : 'failed', error: String(status) });
+    audit.record(call, outcomeOfStatus(error instanceof HttpError ? error.status : 500));
     throw error;
   }
 }
 
-/** The message of an error can quote the request, so traces get these texts instead. triggers.ts reports status 503. */
+/** The message of an error can quote the request, so traces get these fixed messages instead. triggers.ts reports status 503. */
 const REFUSALS: Readonly<Record<number, { readonly reason: string; readonly text: string } | undefined>> = {
   400: { reason: 'invalid_argument', text: 'the Pusher request is malformed or has an invalid field' },
   401: { reason: 'not_authorised', text: 'the key, timestamp or signature of the Pusher request is wrong' },

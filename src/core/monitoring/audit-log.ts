@@ -29,6 +29,12 @@ export type AuditOutcome =
   | { readonly outcome: 'ok'; readonly result?: Values }
   | { readonly outcome: 'refused' | 'failed'; readonly error: string };
 
+/** Returns the outcome of a call in a protocol that reports errors as HTTP statuses. */
+export function outcomeOfStatus(status: number): AuditOutcome {
+  if (status < 300) return { outcome: 'ok' };
+  return { outcome: status < 500 ? 'refused' : 'failed', error: String(status) };
+}
+
 /** The longest valid channel name fits. */
 const MAX_TEXT_LENGTH = 1024;
 /** Refused calls need no permission, so their lines get less of the log's buffer. */
