@@ -10,7 +10,7 @@ import type { MeshComponents } from './components.js';
 export type PurgeObserver = (channel: string, lastOffset: number | null) => void;
 
 export class MeshHistory {
-  /** Called when a purge that was requested through this node has ended. */
+  /** Called on the node that received a purge request, when the purge succeeds or fails. */
   onPurge: PurgeObserver | null = null;
 
   constructor(private readonly parts: MeshComponents) {}
