@@ -28,7 +28,7 @@ const LOOP = `function on_message(msg)
   end
 end`;
 
-t.test('Waiting callbacks: a loop of short waits has the age of its callback', async (t) => {
+t.test('Waiting callbacks: the age is measured from the start of the callback, not from its latest wait', async (t) => {
   const { run, host, script, advance, oldest } = await load(t, LOOP);
   run('4');
   t.strictSame(oldest(), []);
@@ -45,10 +45,12 @@ t.test('Waiting callbacks: a loop of short waits has the age of its callback', a
   t.match(oldest(), [{ ageSeconds: 1 }], 'the next callback on the same thread has its own age');
 });
 
-t.test('Waiting callbacks: are grouped by line, oldest first, also inside wrappers and coroutines', async (t) => {
-  const { run, advance, oldest } = await load(
-    t,
-    `local function inner()
+t.test(
+  'Waiting callbacks: the list groups callbacks by line, oldest first, even if they wait in a wrapper or coroutine',
+  async (t) => {
+    const { run, advance, oldest } = await load(
+      t,
+      `local function inner()
       mix.mesh.publish("a", "b")
     end
     function on_message(msg)
@@ -57,45 +59,49 @@ t.test('Waiting callbacks: are grouped by line, oldest first, also inside wrappe
       if msg.data == "tail call" then return mix.websocket():wait_context_value("key") end
       coroutine.wrap(inner)()
     end`,
-  );
-  for (const text of ['inner', 'context', 'wrapped', 'context', 'tail call']) {
-    run(text);
+    );
+    for (const text of ['inner', 'context', 'wrapped', 'context', 'tail call']) {
+      run(text);
+      advance(1);
+    }
+    t.strictSame(
+      oldest().map(({ line, ageSeconds, count }) => [line, ageSeconds, count]),
+      [
+        ['entry.lua:2', 5, 1],
+        ['entry.lua:5', 4, 2],
+        ['entry.lua:6', 3, 1],
+        [null, 1, 1],
+      ],
+    );
+  },
+);
+
+t.test(
+  'Waiting callbacks: a callback that still waits a minute after a reload is logged once and keeps running',
+  async (t) => {
+    const { run, write, host, script, advance, oldest, logged } = await load(t, LOOP);
+    const { version } = script.about();
+    run('100');
+    run('100');
+    advance(100);
+    write('entry.lua', `\n${LOOP}`);
+    script.reload();
+    run('100');
+    advance(59);
+    t.strictSame(logged(), []);
+    host.release();
     advance(1);
-  }
-  t.strictSame(
-    oldest().map(({ line, ageSeconds, count }) => [line, ageSeconds, count]),
-    [
-      ['entry.lua:2', 5, 1],
-      ['entry.lua:5', 4, 2],
-      ['entry.lua:6', 3, 1],
-      [null, 1, 1],
-    ],
-  );
-});
+    advance(100);
+    const fields = { callback: 'on_message', line: 'entry.lua:3', version, ageSeconds: 160, count: 2 };
+    t.match(logged(), [{ level: 'warn', message: `version ${version} is still waiting at entry.lua:3`, fields }]);
+    t.match(oldest(), [
+      { version, count: 2 },
+      { version: script.about().version, line: 'entry.lua:4' },
+    ]);
+  },
+);
 
-t.test('Waiting callbacks: one that outlives its version by a minute is logged once, and continues', async (t) => {
-  const { run, write, host, script, advance, oldest, logged } = await load(t, LOOP);
-  const { version } = script.about();
-  run('100');
-  run('100');
-  advance(100);
-  write('entry.lua', `\n${LOOP}`);
-  script.reload();
-  run('100');
-  advance(59);
-  t.strictSame(logged(), []);
-  host.release();
-  advance(1);
-  advance(100);
-  const fields = { callback: 'on_message', line: 'entry.lua:3', version, ageSeconds: 160, count: 2 };
-  t.match(logged(), [{ level: 'warn', message: `version ${version} is still waiting at entry.lua:3`, fields }]);
-  t.match(oldest(), [
-    { version, count: 2 },
-    { version: script.about().version, line: 'entry.lua:4' },
-  ]);
-});
-
-t.test('Waiting callbacks: the script runs the periodic check by itself', async (t) => {
+t.test('Waiting callbacks: the periodic check runs automatically', async (t) => {
   const { run, script, clock, oldest, logged } = await load(t, LOOP);
   run('1');
   script.reload();
