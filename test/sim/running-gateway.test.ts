@@ -2,6 +2,7 @@
 import t from 'tap';
 import { LEADER_KEYS } from '../../src/core/features.js';
 import { type ConsumerId, toRanges } from '../../src/core/history/consumers/protocol.js';
+import { RunContinuity } from '../../src/core/history/durable/roster/run-continuity.js';
 import type { ConsumerOptions, Position, SubscribeOutcome } from '../../src/core/message/message.js';
 import type { PublishResult } from '../../src/core/message/outcome.js';
 import type { DurableSite } from '../../src/sim/durable/site.js';
@@ -101,6 +102,38 @@ t.test('Running gateway: a recovery completes if the restore has kept the positi
   stage.withoutChecks();
   stage.restore({ keepsGateways: true });
   t.match(stage.subscribe(stage.kept), { history: { recovered: true, replay: [], position: stage.kept } });
+});
+
+t.test('Running gateway: only a report of another run marks the positions as unverified', async (t) => {
+  let marks = 0;
+  const continuity = new RunContinuity(() => marks++);
+  const marksAfter = (run: string): number => {
+    continuity.confirm(run, ['node-1']);
+    return marks;
+  };
+  t.strictSame(['first', 'first', 'second', 'second'].map(marksAfter), [0, 0, 1, 1]);
+});
+
+t.test('Running gateway: a restore cancels the pending restart of a node with a disk', async (t) => {
+  const stage = new GatewayStage();
+  stage.crash(stage.site).backups.timers.startAfter(stage.site, 10);
+  stage.backups.restore(() => {}, { keepsGateways: true });
+  t.equal(stage.run(50).cluster.isUp(stage.site), false);
+});
+
+t.test('Running gateway: a restore discards the frames that the stopped nodes have sent', async (t) => {
+  const stage = new GatewayStage();
+  const { cluster, site, gateway } = stage;
+  const pipes = [...cluster.place(gateway).endpoint.simLinks].flatMap((link) => link.pipes);
+  const inFlight = () => pipes.flatMap(({ from, frames }) => (from.place === cluster.place(site) ? frames : []));
+  stage.subscribe();
+  cluster.hold(site, gateway);
+  for (let i = 0; i < 10; i++) stage.publish(site);
+  stage.backups.restore(() => {}, { keepsGateways: true });
+  t.not(inFlight().length, 0);
+  // The restore replaces the disks and releases the route at the end of this time.
+  stage.run(100);
+  t.strictSame(inFlight(), []);
 });
 
 /**

@@ -112,6 +112,15 @@ t.test(
   },
 );
 
+t.test('Consumer oracle: a restore ends the leases that have no release', async (t) => {
+  const { model, violations } = setUp();
+  const rollBack = model.checkpoint();
+  model.leased(at(2), 1000);
+  rollBack(2);
+  model.leased(at(2), 1000);
+  t.strictSame(violations, []);
+});
+
 t.test('Consumer oracle: a gap covers only the messages that retention had removed', async (t) => {
   const { model, publish } = setUp();
   model.delivered(message(1), 0);
@@ -194,6 +203,19 @@ t.test(
     }
   },
 );
+
+t.test('Consumer oracle: a restore may not lose the dead letters from during an earlier backup', async (t) => {
+  for (const isShared of [false, true]) {
+    const { consumers } = new DurableStage({ nodes: 1 }).sim;
+    consumers.checkpoint();
+    consumers.deadLetters.onSynced(message(1).data);
+    consumers.backupEnded(false);
+    const rollBack = consumers.checkpoint();
+    consumers.backupEnded(isShared);
+    rollBack();
+    t.equal(consumers.deadLetters.has(1), false);
+  }
+});
 
 t.test('Consumer oracle: a consumer may start again only after its channel has moved to release 0.4.0', async (t) => {
   for (const [feature, newTerms, expected] of [

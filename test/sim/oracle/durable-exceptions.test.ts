@@ -1,5 +1,6 @@
 /** Each exception in the oracle of durable history, with a nearby case that must still be reported. */
 import t from 'tap';
+import { ForwardModel } from '../../../src/sim/durable/oracle/forward-model.js';
 import { LogModel } from '../../../src/sim/durable/oracle/log-model.js';
 import { DurableStage } from '../stages/durable-stage.js';
 
@@ -290,4 +291,20 @@ t.test('Durable oracle: a position counts as lost only if it followed the backup
   t.strictSame([model.mayBeLost(at(2)), model.mayBeLost(at(4))], [false, true]);
   model.seeMessage(third, at(3));
   t.equal(model.mayBeLost(at(3)), false);
+});
+
+t.test('Durable oracle: a restore may lose a forwarded copy only from during a backup of several stores', async (t) => {
+  for (const [isShared, required] of [
+    [false, 0],
+    [true, 1],
+  ] as const) {
+    const deps = { now: () => 0, report() {}, mayHaveLost: () => false };
+    const model = new ForwardModel(new Map([['target', { size: 10 }]]), deps);
+    const { id, stored } = model.publish('source', ['target']);
+    stored(1);
+    model.backupBegan();
+    model.copySynced(id, 'target');
+    model.backupEnded(isShared)();
+    t.equal(model.missing().length, required);
+  }
 });

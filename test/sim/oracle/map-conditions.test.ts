@@ -3,8 +3,8 @@ import { MapModel } from '../../../src/sim/maps/model.js';
 
 const at = (offset: number) => ({ epoch: 'a-1', offset });
 
-/** Two keys are set. A client reads at `readAt`, and a leader at `leaderAt` reports the first key as changed. */
-function failures({ readAt, leaderAt, isPartitioned }): string[] {
+/** Returns the model of a map in which two keys are set, and the violations that it reports. */
+function setUp(isPartitioned: boolean) {
   const reported: string[] = [];
   const oracle = {
     tuning: { historyMetaTtlMs: 60_000 },
@@ -21,6 +21,12 @@ function failures({ readAt, leaderAt, isPartitioned }): string[] {
     const entry = { key: '', by: 1, seq: id + 1, data, headers: JSON.stringify({ map: ['set', key] }) };
     model.appended({ previous: at(id), position: at(id + 1), entry, retained: id });
   }
+  return { model, reported };
+}
+
+/** A client reads at `readAt`, and a leader at `leaderAt` reports the first key as changed. */
+function failures({ readAt, leaderAt, isPartitioned }): string[] {
+  const { model, reported } = setUp(isPartitioned);
   model.see(at(readAt));
   const write = { op: 'remove', key: 'k0', ifUnchangedSince: `a-1:${readAt}` };
   model.checkWrite(write, model.baseline(), { ok: true, suppressed: 'key_changed', position: at(leaderAt) }, false);
@@ -109,4 +115,15 @@ t.test('Simulator: a crashed attempt does not excuse a key that another node had
   t.strictSame(failuresWith({ crashedAt: 280 }), APPLIED, 'a crash after the key was recorded');
   for (const change of [{ crashedAt: 260 }, { endedAt: 660 }, { isApplied: false }])
     t.strictSame(failuresWith(change), [], JSON.stringify(change));
+});
+
+t.test('Simulator: a map may return to the revision of a backup only after a restore', async (t) => {
+  for (const isRestored of [false, true]) {
+    const { model, reported } = setUp(false);
+    const backedUp = model.see(at(1));
+    model.see(at(2));
+    if (isRestored) model.rollBack(backedUp);
+    model.see(at(1), model.baseline());
+    t.strictSame(reported, isRestored ? [] : ['results are current']);
+  }
 });
