@@ -53,7 +53,6 @@ export async function supervise(options: SupervisorOptions, origins: Origins, lo
   try {
     await supervisor.run();
   } finally {
-    config.watcher.stop();
     releaseParentChannel();
   }
 }
