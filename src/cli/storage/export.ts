@@ -1,5 +1,5 @@
 /** `lumesh storage export`: writes chosen channels of a backup or a stopped node to standard output as JSON lines. */
-import { rmSync } from 'node:fs';
+import { fstatSync, rmSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { resolve } from 'node:path';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
@@ -35,7 +35,7 @@ export async function exportStorage(
     channels,
     streams,
     scratch: await scratchUntilExit(),
-    write,
+    write: fstatSync(process.stdout.fd).isFile() ? writeToFile : write,
     onProgress: verificationPrinter(warn),
     onNotice,
     onProblem: (text) => {
@@ -55,6 +55,15 @@ const counted = (count: number, noun: string): string => `${count} ${noun}${coun
 /** Resolves when the text has left the process. If the write fails, `handleOutputErrors` ends the process instead. */
 function write(text: string): Promise<void> {
   return new Promise((done) => process.stdout.write(text, (error) => error || done()));
+}
+
+/** If only a part of the text fits on the disk, `process.stdout` drops the rest without an error. */
+async function writeToFile(text: string): Promise<void> {
+  try {
+    writeFileSync(process.stdout.fd, text);
+  } catch (error) {
+    throw new CommandError(EXIT.refused, `cannot write to standard output: ${(error as Error).message}`);
+  }
 }
 
 /** The working copies contain recent messages, so they are also removed if a closed pipe or a signal ends the process. */

@@ -226,3 +226,16 @@ t.test(
     t.match(await mounted('exec "$0" "$@" > /dev/full'), { code: 1, stderr: /cannot write to standard output/ });
   },
 );
+
+t.test('storage export: fails if only a part of its last line fits on the disk', { skip }, async (t) => {
+  const scenario = await Scenario.start(t);
+  await scenario.publish('a', 1, { padding: 200_000 });
+  await scenario.store.close();
+  const exportTo = (size: string) => {
+    const script = `mount -t tmpfs -o size=${size} tmpfs "$OUT" && "$0" "$@" > "$OUT/lines" && cat "$OUT/lines"`;
+    const command = storage('export', scenario.directory, '--channel', 'a');
+    return execute(['unshare', ...UNSHARE, 'sh', '-c', script, ...command], { OUT: temporaryDirectory(t) });
+  };
+  t.match(await exportTo('64k'), { code: 1, stderr: /^lumesh: cannot write to standard output: ENOSPC/ });
+  t.match(linesOf((await exportTo('1m')).stdout), [{ channel: 'a', offset: 1 }]);
+});
