@@ -1,7 +1,7 @@
 /** Copies the files of a data directory that are not part of its store, for a repair or a restore. */
 import { chmod, copyFile, lchown, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { orIfFailed } from '../files/errors.js';
+import { orIfFailed, StorageError } from '../files/errors.js';
 import { createDirectory, sync } from '../files/files.js';
 
 /** Copies the files and folders in `from` whose names match, with all their contents, and syncs them. */
@@ -9,6 +9,9 @@ export async function copyFiles(from: string, to: string, isIncluded = (_name: s
   for (const entry of await readdir(from, { withFileTypes: true })) {
     if (!isIncluded(entry.name)) continue;
     const [original, copy] = [join(from, entry.name), join(to, entry.name)];
+    // Following a link would let root copy any file and give it to the node's user. Skipping it could lose the revocations.
+    if (entry.isSymbolicLink())
+      throw new StorageError(`${original} is a symbolic link; replace it with a copy of its target`);
     if (entry.isDirectory()) await createDirectory(copy).then(() => copyFiles(original, copy));
     else if (entry.isFile()) await copyWritable(original, copy);
   }

@@ -2,7 +2,8 @@
 import { basename, join } from 'node:path';
 import type { Disk } from '../../../core/history/durable/model/roster.js';
 import { StorageError } from '../../files/errors.js';
-import { holdsStore } from '../../files/layout.js';
+import { namesIn } from '../../files/files.js';
+import { holdsStore, NAMES } from '../../files/layout.js';
 import { mismatchOf } from '../cluster-backup/checks.js';
 import type { ClusterBackup } from '../cluster-backup/manifest.js';
 import { type StoreSummary, storesIn } from '../verify.js';
@@ -53,6 +54,7 @@ export async function planMachineRestore(directory: string, machine: string): Pr
   if (!isMachine)
     throw new StorageError("it holds the copies of several nodes; name the directory of this node's copy");
   if (!(await holdsStore(sources[0]))) throw new StorageError('it does not exist or holds no backup');
+  if (sources[0] !== directory) await checkWorkers(directory, sources);
   return sources.map((source) => {
     const folder = source === directory ? '' : basename(source);
     const worker = WORKER_FOLDER.exec(folder)?.[1] ?? '1';
@@ -63,4 +65,13 @@ export async function planMachineRestore(directory: string, machine: string): Pr
         : `it is a copy of ${JSON.stringify(nodeId)} and not of ${JSON.stringify(expected)}; only a backup that was taken with --cluster can restore other nodes`;
     return { source, setAsideSource: source, folder, disk: null, time: null, refusal };
   });
+}
+
+/** `storesIn` skips a folder without a format file and a marker, which an interrupted copy or download can leave. */
+async function checkWorkers(directory: string, sources: readonly string[]): Promise<void> {
+  for (const name of (await namesIn(directory)).filter((one) => WORKER_FOLDER.test(one))) {
+    const path = join(directory, name);
+    if (!sources.includes(path) && (await namesIn(path)).includes(NAMES.database))
+      throw new StorageError(`${name} holds no complete store; copy the backup again, or use an older backup`);
+  }
 }

@@ -213,6 +213,24 @@ async function reopenAndWrite(directory: string): Promise<void> {
   await store.close();
 }
 
+t.test('Restore: refuses a symbolic link instead of leaving out the revocations', async (t) => {
+  const [copy, target, path] = [copyOfBackup(t), temporaryDirectory(t), 'member-1/revocations.json'];
+  rmSync(join(copy, path));
+  symlinkSync(join(original, path), join(copy, path));
+  await t.rejects(restoreInto(target, copy), /revocations.json is a symbolic link/);
+  t.strictSame(readdirSync(target), []);
+});
+
+t.test("Restore: refuses a machine's copy in which the store of a worker is incomplete", async (t) => {
+  const [source, target] = [temporaryDirectory(t), temporaryDirectory(t)];
+  await backUpMachine(as('job'), join(source, 'worker-1'), quiet, quiet);
+  cpSync(join(source, 'worker-1/db'), join(source, 'worker-2/db'), { recursive: true });
+  await t.rejects(restoreInto(target, source), /worker-2 holds no complete store/);
+  t.strictSame(readdirSync(target), []);
+  rmSync(join(source, 'worker-2'), { recursive: true });
+  t.match(await restoreInto(target, source), { outcome: 'restored' });
+});
+
 t.test('Restore: never falls back to an older backup if the newest one is incomplete', async (t) => {
   const directory = temporaryDirectory(t);
   cpSync(backups, directory, { recursive: true });

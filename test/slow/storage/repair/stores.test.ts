@@ -7,6 +7,7 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
   truncateSync,
   writeFileSync,
 } from 'node:fs';
@@ -16,6 +17,7 @@ import t, { type Test } from 'tap';
 import { ChannelHandle, HeadSource } from '../../../../src/storage/log/channel-handle.js';
 import { ChannelUpdate } from '../../../../src/storage/log/channel-update.js';
 import { repairDirectory } from '../../../../src/storage/offline/repair/repair-directory.js';
+import { isEmptyStore } from '../../../../src/storage/offline/repair/successor.js';
 import { storesIn, verifyStore } from '../../../../src/storage/offline/verify.js';
 import { checkBatches } from '../../../../src/storage/records/checks.js';
 import { attachmentsKey, chunkKey, epochsKey, headKey, NODE_KEY } from '../../../../src/storage/records/keys.js';
@@ -271,3 +273,20 @@ t.test(
     await t.rejects(repairDirectory(directory, interrupted, {}), /holds a repair that is running or was interrupted/);
   },
 );
+
+t.test('Repair: refuses a symbolic link instead of leaving out the saved messages', async (t) => {
+  const { directory, store } = await twoChannels(t);
+  await store.close();
+  const target = temporaryDirectory(t);
+  symlinkSync(temporaryDirectory(t), join(directory, 'set-aside'));
+  await t.rejects(repairDirectory(directory, target, {}), /set-aside is a symbolic link/);
+  t.strictSame(readdirSync(target), []);
+});
+
+t.test("Repair: frees the space of the newer store's working copy before it writes the result", async (t) => {
+  const { directory, store } = await twoChannels(t);
+  await store.close();
+  const scratch = temporaryDirectory(t);
+  t.equal(await isEmptyStore(directory, join(scratch, 'db')), false);
+  t.strictSame(readdirSync(scratch), []);
+});
