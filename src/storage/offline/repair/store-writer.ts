@@ -63,7 +63,6 @@ export class StoreWriter {
     const times = { firstTime: open.firstTime, lastTime, touchedAt: Math.max(head.touchedAt, lastTime) };
     if (attachments.size > 0) open.update.attach(attachments);
     open.update.finish(report.isReset ? { ...head, ...times } : head);
-    this.open = null;
     if (this.batch.bytes >= BATCH_BYTES) await this.writeBatch();
     return times.touchedAt;
   }

@@ -1,6 +1,7 @@
 /** A cluster backup releases each snapshot as early as it can, because a node erases nothing while it holds one. */
 import t from 'tap';
 import { backUpCluster } from '../../../../src/cli/storage/cluster-backup.js';
+import { NodeSnapshot } from '../../../../src/cli/storage/remote-snapshot.js';
 import { LocalSnapshots } from '../../../../src/node/admin/local-snapshots.js';
 import { SnapshotSession } from '../../../../src/storage/maintenance/snapshot-session.js';
 import { Nodes } from '../../../node/last-backup/nodes.js';
@@ -19,4 +20,20 @@ t.test('Cluster backup: releases the finished nodes during a download, and the l
   });
   await t.rejects(backUpCluster({ api: nodes.apiOf('a') }, temporaryDirectory(t), quiet, quiet), /has 0 bytes instead/);
   t.equal(releases.length, 3);
+});
+
+t.test('Cluster backup: stops its requests to the other nodes once one node has failed', async (t) => {
+  const nodes = await Nodes.start(t, 'a', 'b', 'c');
+  const { take } = NodeSnapshot.prototype;
+  t.capture(NodeSnapshot.prototype, 'take', async function (this: NodeSnapshot) {
+    if (this.node === 'b') throw new Error('b has failed');
+    const isRefused = () =>
+      take.call(this).then(
+        () => false,
+        () => true,
+      );
+    await until(isRefused, 'the command sends no further request');
+    return take.call(this);
+  });
+  await t.rejects(backUpCluster({ api: nodes.apiOf('a') }, temporaryDirectory(t), quiet, quiet), /b has failed/);
 });
