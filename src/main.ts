@@ -35,7 +35,8 @@ if (process.argv[2] === 'start') {
   limitBufferPool();
 }
 
-const { handleOutputErrors, run } = await import('./cli/program.js');
+const { run } = await import('./cli/program.js');
+const { handleOutputErrors } = await import('./cli/output/stdout.js');
 handleOutputErrors();
 await closeUnwantedDebugger();
 const code = await run(process.argv.slice(2));

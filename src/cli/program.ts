@@ -9,8 +9,9 @@ import { version } from '../runtime/version.js';
 import { checkConfig, checkConfigWithCodes, hashPassword, printConfig, readPassword } from './config-command.js';
 import { configFile, fileArgument } from './config-file.js';
 import { CommandError, EXIT } from './exit.js';
+import { writeStdout } from './output/stdout.js';
 
-const print = (text: string) => void process.stdout.write(`${text}\n`);
+const print = (text: string) => writeStdout(`${text}\n`);
 
 const printError = (text: string) => void process.stderr.write(`${text}\n`);
 
@@ -48,22 +49,6 @@ export async function run(args: readonly string[]): Promise<number> {
   } catch (error) {
     return reportError(error);
   }
-}
-
-/** Handles write errors on standard output and standard error. Call it once per process. */
-export function handleOutputErrors(): void {
-  process.stdout.on('error', onStdoutError);
-  process.stderr.on('error', () => undefined);
-}
-
-/**
- * Exits quietly if the reader closed the pipe, as in `lumesh config print | head`. Other write errors, such as a full
- * disk, are failures.
- */
-function onStdoutError(error: NodeJS.ErrnoException): void {
-  if (error.code === 'EPIPE') process.exit(EXIT.done);
-  process.stderr.write(`lumesh: cannot write to standard output: ${error.message}\n`);
-  process.exit(EXIT.refused);
 }
 
 /** Prints an error to standard error and returns the exit code. */
@@ -545,7 +530,7 @@ function configuration(root: Command): void {
   config
     .command('docs', { hidden: true })
     .description('print the configuration reference as Markdown')
-    .action(() => void process.stdout.write(configurationDoc()));
+    .action(() => writeStdout(configurationDoc()));
   config
     .command('schema')
     .description('print the JSON Schema of the configuration file, for editors')

@@ -1,5 +1,5 @@
 /** `lumesh storage export`: writes chosen channels of a backup or a stopped node to standard output as JSON lines. */
-import { fstatSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { constants } from 'node:os';
 import { resolve } from 'node:path';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
@@ -7,6 +7,7 @@ import { orIfFailed, StorageError } from '../../storage/files/errors.js';
 import { createScratchDirectory } from '../../storage/files/files.js';
 import { exportChannels, validatePattern } from '../../storage/offline/export/export-channels.js';
 import { CommandError, EXIT } from '../exit.js';
+import { writeStdout } from '../output/stdout.js';
 import { verificationPrinter } from './progress.js';
 
 export interface ExportCommandOptions {
@@ -35,7 +36,7 @@ export async function exportStorage(
     channels,
     streams,
     scratch: await scratchUntilExit(),
-    write: fstatSync(process.stdout.fd).isFile() ? writeToFile : write,
+    write: (text) => new Promise((done) => writeStdout(text, done)),
     onProgress: verificationPrinter(warn),
     onNotice,
     onProblem: (text) => {
@@ -51,20 +52,6 @@ export async function exportStorage(
 }
 
 const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
-
-/** Resolves when the text has left the process. If the write fails, `handleOutputErrors` ends the process instead. */
-function write(text: string): Promise<void> {
-  return new Promise((done) => process.stdout.write(text, (error) => error || done()));
-}
-
-/** If only a part of the text fits on the disk, `process.stdout` drops the rest without an error. */
-async function writeToFile(text: string): Promise<void> {
-  try {
-    writeFileSync(process.stdout.fd, text);
-  } catch (error) {
-    throw new CommandError(EXIT.refused, `cannot write to standard output: ${(error as Error).message}`);
-  }
-}
 
 /** The working copies contain recent messages, so they are also removed if a closed pipe or a signal ends the process. */
 async function scratchUntilExit(): Promise<string> {

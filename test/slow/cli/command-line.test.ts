@@ -310,6 +310,17 @@ t.test(
   },
 );
 
+t.test('CLI: fails if only a part of its output fits into a file', async (t) => {
+  const file = join(folder, 'schema.json');
+  const printWithLimit = (blocks: string) =>
+    spawnSync('sh', ['-c', `ulimit -f ${blocks} && exec "$@" > "$0"`, file, NODE, MAIN, 'config', 'schema'], {
+      encoding: 'utf8',
+    });
+  t.match(printWithLimit('1'), { status: 1, stderr: /^lumesh: cannot write to standard output: EFBIG/ });
+  t.equal(printWithLimit('unlimited').status, 0);
+  t.equal(readFileSync(file, 'utf8'), lumesh('config', 'schema').out);
+});
+
 t.test('start: shuts down when its terminal is closed', { skip: noTerminal() }, async (t) => {
   const api = await claimPort();
   const flags = [...ALONE, `api.port=${api}`].map((flag) => `--set '${flag}'`).join(' ');
