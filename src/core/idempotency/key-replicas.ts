@@ -57,6 +57,8 @@ export const allOf = (nodes: readonly string[]): Quorum => ({
 export interface KeyReplicasHost {
   readonly validity: KeyValidity;
   isLeaving(): boolean;
+  /** Called on a leaving node when `isConfirmed` has become true, so that its shutdown continues at once. */
+  commitsConfirmed(): void;
   /** Adds the keys that this node has not received yet to its results for a claim (initial-copy.ts). */
   completeResults(claim: Claim, own: ClaimResult[], respond: (results: ClaimResult[]) => void): void;
 }
@@ -299,7 +301,7 @@ export class KeyReplicas {
     this.commitsInFlight++;
     request.send(nodeId, batch, (response, failure) => {
       this.commitsInFlight--;
-      if (response !== null) return;
+      if (response !== null) return this.reportIfConfirmed();
       this.keepUnconfirmed(batch);
       // A retry key is checked on just a majority, so it must reach one. A lost connection starts a transfer when it is
       // restored, but nothing else would start one after a full queue.
@@ -307,6 +309,10 @@ export class KeyReplicas {
       // A pending transfer keeps a leaving node from exiting before the connection is restored.
       if (hasRefusedRetryKey || this.host.isLeaving()) this.transferAfter(TRANSFER_RETRY_MS);
     });
+  }
+
+  private reportIfConfirmed(): void {
+    if (this.host.isLeaving() && this.isConfirmed) this.host.commitsConfirmed();
   }
 
   /** Makes the next transfer send these keys to all replicas. */
@@ -358,7 +364,10 @@ export class KeyReplicas {
       if (--pending > 0) return;
       if (!finished) clock.after(0, () => this.transfer(keys));
       else if (this.stale) clock.after(TRANSFER_RETRY_MS, () => this.startTransfer());
-      else this.transferring = false;
+      else {
+        this.transferring = false;
+        this.reportIfConfirmed();
+      }
     };
     for (const [nodeId, batch] of batches) {
       const boot = this.bootOf(nodeId);

@@ -346,6 +346,7 @@ export class MeshComponents implements HistoryHost {
     return new KeyReplicas(mesh.boot, this.peers, this.rpc, ports, tuning, {
       validity: (channel, position) => (position && this.history?.keyValidity(channel, position.epoch)) ?? 'valid',
       isLeaving: () => this.phase !== 'ready',
+      commitsConfirmed: () => this.flusher.checkSoon(),
       completeResults: (claim, own, respond) => this.initialKeyCopy.completeResults(claim, own, respond),
     });
   }
