@@ -140,7 +140,7 @@ export class ConsumerSubscriptions {
     const opened = (outcome: Outcome<'open'>): void => {
       if (!outcome.ok) return done(refused(outcome));
       this.hold(subscription, outcome.holder ?? holder);
-      subscription.run = outcome.run;
+      subscription.run = this.runOf(outcome);
       subscription.isAccepted = true;
       this.keepAlive(subscription);
       target.accept();
@@ -308,8 +308,14 @@ export class ConsumerSubscriptions {
    */
   private endIfOutdated(holder: string, outcome: Outcome): void {
     if (outcome.ok || outcome.ended === undefined) return;
-    const { ended, run } = outcome;
+    const { ended } = outcome;
+    const run = this.runOf(outcome);
     this.endEach(holder, (subscription) => (subscription.run === run ? ended : 'interrupted'));
+  }
+
+  /** A leader before 0.16.0 does not name its run, so this node assumes the latest one that it knows. */
+  private runOf(response: { readonly run?: string }): string | undefined {
+    return response.run ?? this.run;
   }
 
   /** Tells this holder's subscriptions on this node that the consumer's position has advanced. Returns false if none needs it. */
