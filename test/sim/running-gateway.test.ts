@@ -1,7 +1,7 @@
 /** A gateway that keeps running during a restore must not rely on the positions and keys of the lost run. */
 import t from 'tap';
 import { LEADER_KEYS } from '../../src/core/features.js';
-import { type ConsumerId, toRanges } from '../../src/core/history/consumers/protocol.js';
+import { type ConsumerId, failure, toRanges } from '../../src/core/history/consumers/protocol.js';
 import { RunContinuity } from '../../src/core/history/durable/roster/run-continuity.js';
 import type { ConsumerOptions, Position, SubscribeOutcome } from '../../src/core/message/message.js';
 import type { PublishResult } from '../../src/core/message/outcome.js';
@@ -50,7 +50,8 @@ class GatewayStage extends BackupStage {
     this.call((done) => subscriptions.subscribe(subscriber, CHANNEL, done, { consumer }), site);
     const acknowledge = () =>
       this.call<{ ok: boolean }>((done) => subscriptions.acknowledge(subscriber, CHANNEL, this.kept, done), site)?.ok;
-    return { events, acknowledge };
+    const close = () => this.turn(site, () => subscriptions.unsubscribe(subscriber, CHANNEL));
+    return { events, acknowledge, close };
   }
 
   changeConsumer(op: 'delete' | 'reset'): void {
@@ -325,6 +326,24 @@ t.test('Running gateway: a restart of all nodes with disks costs one request per
   stage.turn(stage.gateway, () => stage.gateway.node!.mesh.components.history.retryRequests());
   stage.run(5000);
   t.strictSame(sent, ['keepAlive'], 'a change of leaders within the run sends no request');
+});
+
+t.test('Running gateway: a failed registration is repeated only while its subscription exists', async (t) => {
+  const stage = new GatewayStage();
+  const tab = stage.openTab(true, stage.gateway, { onAdvance: () => {} });
+  const failQuery: (() => void)[] = [];
+  override(stage.gateway.node!.mesh.consumers.client, 'send', () => (_request, done) => {
+    failQuery.push(() => done(failure('unavailable', 'no leader')));
+    return () => {};
+  });
+  stage.crash(stage.site).run(5000).boot(stage.site).run(10_000);
+  stage.turn(stage.gateway, failQuery[0]);
+  stage.run(5000);
+  t.equal(failQuery.length, 2);
+  tab.close();
+  stage.turn(stage.gateway, failQuery[1]);
+  stage.run(5000);
+  t.equal(failQuery.length, 2);
 });
 
 t.test('Running gateway: a subscribe that is in progress when the run changes is not interrupted', async (t) => {

@@ -112,10 +112,11 @@ t.test(
   },
 );
 
-t.test('Consumer oracle: a restore ends the leases that have no release', async (t) => {
-  const { model, violations } = setUp();
+t.test('Consumer oracle: a restore ends a lease that has no pending release', async (t) => {
+  const { state, model, violations } = setUp();
   const rollBack = model.checkpoint();
   model.leased(at(2), 1000);
+  state.now = 10;
   rollBack(2);
   model.leased(at(2), 1000);
   t.strictSame(violations, []);
