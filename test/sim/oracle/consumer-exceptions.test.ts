@@ -122,6 +122,24 @@ t.test('Consumer oracle: a restore ends a lease that has no pending release', as
   t.strictSame(violations, []);
 });
 
+t.test('Consumer oracle: a subscription whose consumer a restore has lost does not bind the next one', async (t) => {
+  const skipped = ['messages are delivered until acknowledged'];
+  for (const [hasConsumer, subscribedAt, expected] of [
+    [false, 5, []],
+    [false, 15, skipped],
+    [true, 5, skipped],
+  ]) {
+    const { state, model, violations } = setUp();
+    const rollBack = model.checkpoint();
+    state.now = 10;
+    rollBack(2, hasConsumer);
+    state.now = 20;
+    model.delivered(message(1), subscribedAt, subscribedAt);
+    model.checkContinues(null, at(2));
+    t.strictSame(violations, expected);
+  }
+});
+
 t.test('Consumer oracle: a gap covers only the messages that retention had removed', async (t) => {
   const { model, publish } = setUp();
   model.delivered(message(1), 0);

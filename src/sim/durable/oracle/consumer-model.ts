@@ -42,6 +42,8 @@ class Progress {
 
 export class ConsumerModel {
   private readonly histories = new Map<ReferenceLog, Progress>();
+  /** The time of the last restore, if its backup did not have the consumer. */
+  private lostAt = Number.NEGATIVE_INFINITY;
 
   constructor(
     readonly name: string,
@@ -68,8 +70,12 @@ export class ConsumerModel {
     return this.progressIn(this.log.seePosition(position));
   }
 
-  /** Checks a message that a pull or a subscription has received. `requestedAt` is when that request began. */
-  delivered({ data, position }: Message, requestedAt: number): void {
+  /**
+   * Checks a message that a pull or a subscription has received. `requestedAt` is when that request began. A subscription
+   * also passes `subscribedAt`, because it can outlive a restore that loses its consumer. Its messages then do not show
+   * where the next consumer starts.
+   */
+  delivered({ data, position }: Message, requestedAt: number, subscribedAt = this.lostAt): void {
     const { offset } = position!;
     const progress = this.progressAt(position!);
     const known = this.log.logOf(position!).messages.get(offset);
@@ -77,7 +83,7 @@ export class ConsumerModel {
       this.report('message integrity', `received another message than #${known.id} at offset ${offset}`);
     if ((progress.confirmedAt.get(offset) ?? requestedAt) < requestedAt)
       this.report('confirmed acknowledgements are final', `received offset ${offset} again`);
-    progress.lowestDelivered = Math.min(progress.lowestDelivered, offset);
+    if (subscribedAt >= this.lostAt) progress.lowestDelivered = Math.min(progress.lowestDelivered, offset);
   }
 
   /** Checks that no other worker holds the message, and records the time until which this one certainly does. */
@@ -156,11 +162,12 @@ export class ConsumerModel {
 
   /**
    * Call it when a backup begins. The returned function forgets what the consumer has done since then, and takes the
-   * highest offset of the channel in the backup.
+   * highest offset of the channel in the backup, and whether the backup has the consumer.
    */
-  checkpoint(): (lastOffset: number) => void {
+  checkpoint(): (lastOffset: number, hasConsumer?: boolean) => void {
     const takenAt = this.deps.now();
-    return (lastOffset) => {
+    return (lastOffset, hasConsumer = true) => {
+      this.lostAt = hasConsumer ? Number.NEGATIVE_INFINITY : this.deps.now();
       for (const progress of this.histories.values()) {
         for (const offset of progress.sent)
           if (offset > lastOffset || !progress.backedUp.has(offset)) progress.sent.delete(offset);

@@ -4,6 +4,7 @@
  */
 
 import { DURABLE_INCREMENTAL } from '../../../core/features.js';
+import { consumersIn } from '../../../core/history/consumers/record.js';
 import type { StoreBatch } from '../../../core/history/durable/model/store.js';
 import { ConsumerModel } from '../oracle/consumer-model.js';
 import { DEAD_LETTERS, DeadLetters } from '../oracle/dead-letters.js';
@@ -78,9 +79,12 @@ export class ConsumerWorkload {
       this.clients.restores++;
       this.deadLetters.rollBack();
       for (const device of this.devices) device.restored();
-      for (const [i, { log }] of this.models.entries()) {
-        const { sites } = this.stage.cluster;
-        rollbacks[i](Math.max(...sites.map(({ disk }) => disk.logs.get(log.channel.name)?.head.lastOffset ?? 0)));
+      for (const [i, { name, log }] of this.models.entries()) {
+        const channel = log.channel.name;
+        const copies = this.stage.cluster.sites.flatMap(({ disk }) => disk.logs.get(channel) ?? []);
+        const ids = copies.flatMap(({ attachments }) => consumersIn(channel, attachments));
+        const hasConsumer = ids.some((id) => id.name === name);
+        rollbacks[i](Math.max(0, ...copies.map(({ head }) => head.lastOffset)), hasConsumer);
       }
     };
   }

@@ -75,7 +75,7 @@ export class Device {
       if (!isAfterGap) model.checkContinues(previous, position);
       if (!isAfterGap && previous === null) this.checkResumes(since, position.offset - 1);
       const isMissed = since !== undefined && position.offset > since.offset;
-      model.delivered(message, isMissed ? Number.NEGATIVE_INFINITY : requestedAt);
+      model.delivered(message, isMissed ? Number.NEGATIVE_INFINITY : requestedAt, requestedAt);
       if (isAfterGap) model.sawGap();
       previous = position.offset;
       this.received = position;
