@@ -185,7 +185,7 @@ export class History implements GroupOwner, ClientParts, ConsumerHost, MapHost {
     new PagedRead(this.reader, request, query, this.context.tuning.historyHeldBytes, ended).start();
   }
 
-  /** Purges all committed messages of the channel. `done` receives the last offset, or null unless all replicas confirm in time. */
+  /** Purges all confirmed messages of the channel. `done` receives the last offset, or null unless all replicas confirm in time. */
   remove(channel: string, done: (lastOffset: number | null) => void): void {
     if (!this.hasReplicas) return done(null);
     const request = this.reader.requestFor(channel, null);

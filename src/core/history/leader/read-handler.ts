@@ -142,11 +142,21 @@ export class ReadHandler {
     else last.join(({ outcome }) => reply(outcome === 'refused' ? READ_REFUSED : response), true);
   }
 
+  /**
+   * Purges every message whose publish may have been confirmed. In memory, that includes the uncommitted entries, because
+   * another leader can have committed them while this node was falsely declared dead.
+   */
   private remove(channelLog: AnyChannelLog, leaderState: LeaderState, reply: (response: ReadReply) => void): void {
-    const lastOffset = leaderState.committed;
-    this.protocol.leader.remove(channelLog, leaderState, lastOffset, (purged) =>
-      reply(purged ? withoutEntries('ok', channelLog, lastOffset) : READ_REFUSED),
-    );
+    const { leader, isDurable } = this.protocol;
+    const lastOffset = isDurable ? leaderState.committed : channelLog.lastOffset;
+    const purge = (isCommitted: boolean): void => {
+      if (!isCommitted || channelLog.leaderState !== leaderState) return reply(READ_REFUSED);
+      leader.remove(channelLog, leaderState, lastOffset, (purged) =>
+        reply(purged ? withoutEntries('ok', channelLog, lastOffset) : READ_REFUSED),
+      );
+    };
+    if (lastOffset > leaderState.committed) leader.whenCommitted(leaderState, purge);
+    else purge(true);
   }
 
   private serve(

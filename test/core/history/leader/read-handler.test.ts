@@ -1,4 +1,5 @@
 import t from 'tap';
+import { Leader } from '../../../../src/core/history/leader/leader.js';
 import { ReadHandler, type ReadReply, type ReadRequest } from '../../../../src/core/history/leader/read-handler.js';
 import { LeaderState, UncommittedEntry } from '../../../../src/core/history/log/leader-state.js';
 import { epoch, stub, testContext, testPages, testStore } from '../fixtures.js';
@@ -7,7 +8,7 @@ const REFUSED = { outcome: 'refused', epoch: '', offset: 0, success: 0, fail: 0,
 const entry = { key: '', by: 0, seq: 0, binary: false, data: new Uint8Array(1), ageMs: 0, headers: '' };
 
 /** Creates the leader of `c`, with seven entries of which six are committed. Epoch `b-1` starts at offset 4. */
-function setup() {
+function setup(isDurable = false) {
   const time = { now: 0 };
   const state = {
     mine: true,
@@ -37,10 +38,12 @@ function setup() {
     stub({
       logs,
       pages,
+      isDurable,
       leadership: { leaderStateOf: (one) => (state.leads ? one.leaderState : null), isAssigned: () => state.mine },
       leader: {
         park: (_stream, then, full) => void parked.push({ then, full }),
         remove: (_stream, _lead, _upTo, done) => void removals.push(done!),
+        whenCommitted: Leader.prototype.whenCommitted,
       },
       replicator: { confirmLeadership: () => void state.confirmations++ },
       rulesDiffer: ({ isInternal }) => state.differs && !isInternal,
@@ -154,11 +157,25 @@ t.test('ReadHandler: returns the member list only after the last change is commi
   t.equal(read('members'), 'refused');
 });
 
-t.test('ReadHandler: returns the position after a purge, or refuses if the purge fails', async (t) => {
-  const { removals, read, responses } = setup();
+t.test('ReadHandler: returns the position after a durable purge, or refuses if the purge fails', async (t) => {
+  const { removals, read, responses } = setup(true);
   t.strictSame([read('remove'), read('remove')], ['', '']);
   for (const [i, done] of removals.entries()) done(i === 0);
   t.equal(responses(), '7 to 6 of 6,refused');
+});
+
+t.test('ReadHandler: a purge in memory waits for the uncommitted entries, and includes them', async (t) => {
+  const purge = (outcome: string, stepsDown = false): string => {
+    const { channelLog, removals, read, responses } = setup();
+    read('remove');
+    t.strictSame(removals, []);
+    const last = channelLog.leaderState!.uncommitted.last()!;
+    if (stepsDown) channelLog.leaderState = null;
+    last.respondToDuplicates(stub({ outcome }));
+    for (const done of removals) done(true);
+    return responses();
+  };
+  t.strictSame([purge('known'), purge('refused'), purge('known', true)], ['8 to 7 of 7', 'refused', 'refused']);
 });
 
 t.test('ReadHandler: rechecks its leadership and the retained offsets when a page arrives late', async (t) => {

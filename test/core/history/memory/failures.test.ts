@@ -194,3 +194,30 @@ t.test('History: keeps its messages and positions through any number of leader c
   t.equal(read(position).reason, 'too_old');
   t.equal(read({ epoch: 'other-1', offset: texts.length }).reason, 'unknown_epoch');
 });
+
+t.test('History: a purge covers a message that was confirmed while its leader was falsely declared dead', async (t) => {
+  const stage = new HistoryStage({ nodes: 3 }).ready();
+  const { cluster, time } = stage.sim;
+  const [leader, near, far] = stage
+    .node(0)
+    .mesh.replicasOf('h')
+    .map((id) => cluster.sites.findIndex(({ nodeId }) => nodeId === id));
+  const node = stage.node(near);
+  const results = [];
+  stage.publishTexts(near, 'h', 'old').partition([leader], [far]);
+  const message = { channel: 'h', data: bytes('private'), binary: false };
+  time.turn(node, () => node.mesh.publish(message, {}, ({ kind }) => results.push(kind)));
+  stage.until('one replica has the entry', () => node.mesh.history.explain('h').copy.top === 2);
+  stage.partition([leader], [near]);
+  for (const index of [near, far]) cluster.accuse(stage.site(index), stage.site(leader));
+  stage.until('the other nodes confirm the publish', () => results.length === 1);
+  stage.release(leader, near).release(near, leader);
+  stage.until('the leader is back', () => node.mesh.replicasOf('h').length === 3).run(100);
+  t.equal(stage.node(leader).mesh.peekLog('h').leaderState.committed, 1, 'the leader has not committed the entry');
+
+  time.turn(node, () => node.mesh.history.remove('h', (problem) => results.push(problem)));
+  stage.run(100).heal();
+  stage.until('the purge completes', () => results.length === 2);
+  t.strictSame(results, ['accepted', null]);
+  t.strictSame(stage.call(near, (mesh, done) => mesh.history.read('h', { limit: 10 }, done)).messages, []);
+});
