@@ -143,20 +143,23 @@ export class ReadHandler {
   }
 
   /**
-   * Purges every message whose publish may have been confirmed. In memory, that includes the uncommitted entries, because
-   * another leader can have committed them while this node was falsely declared dead.
+   * Purges the committed entries, and then the uncommitted ones that another leader may have confirmed (`inDoubtOffset`).
+   * Those are known only once every replica has responded. Other uncommitted entries remain, because a publish that a
+   * backend sends right after a purge can reach the leader first.
    */
   private remove(channelLog: AnyChannelLog, leaderState: LeaderState, reply: (response: ReadReply) => void): void {
-    const { leader, isDurable } = this.protocol;
-    const lastOffset = isDurable ? leaderState.committed : channelLog.lastOffset;
-    const purge = (isCommitted: boolean): void => {
-      if (!isCommitted || channelLog.leaderState !== leaderState) return reply(READ_REFUSED);
-      leader.remove(channelLog, leaderState, lastOffset, (purged) =>
-        reply(purged ? withoutEntries('ok', channelLog, lastOffset) : READ_REFUSED),
-      );
-    };
-    if (lastOffset > leaderState.committed) leader.whenCommitted(leaderState, purge);
-    else purge(true);
+    const { leader } = this.protocol;
+    const { lastOffset } = channelLog;
+    const purge = (upTo: number): void =>
+      leader.remove(channelLog, leaderState, upTo, (isPurged) => {
+        if (!isPurged) return reply(READ_REFUSED);
+        const inDoubtOffset = Math.min(leaderState.inDoubtOffset, lastOffset);
+        if (inDoubtOffset <= upTo) return reply(withoutEntries('ok', channelLog, upTo));
+        leader.whenCommitted(leaderState, (isCommitted) =>
+          isCommitted && channelLog.leaderState === leaderState ? purge(inDoubtOffset) : reply(READ_REFUSED),
+        );
+      });
+    purge(leaderState.committed);
   }
 
   private serve(

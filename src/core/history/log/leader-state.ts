@@ -85,6 +85,11 @@ export class LeaderState {
    */
   replicaIds: readonly string[] = [];
   progress: readonly ReplicaProgress[] = [];
+  /**
+   * The last offset sent to a replica whose progress was later discarded, or 0. That replica may have declared this node
+   * dead, and another leader may have committed the entries. Only logs in memory use it.
+   */
+  inDoubtOffset = 0;
   /** The IDs of the nodes that must drop their log. */
   pendingDrops = NO_DROPS;
   /** Counts the removals from `replicaIds`. */
@@ -112,6 +117,12 @@ export class LeaderState {
     readonly begin: number,
   ) {
     this.committed = begin;
+  }
+
+  /** Discards the progress of the matching replicas. */
+  discardProgress(matches: (replica: ReplicaProgress) => boolean): void {
+    for (const { sent } of this.progress.filter(matches)) this.inDoubtOffset = Math.max(this.inDoubtOffset, sent);
+    this.progress = this.progress.filter((replica) => !matches(replica));
   }
 
   addPendingDrop(nodeId: string): void {

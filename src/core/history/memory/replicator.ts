@@ -66,8 +66,8 @@ export class Replicator {
     const former = leaderState.replicaIds.filter((nodeId) => !others.includes(nodeId));
     leaderState.removedReplicas += former.length;
     leaderState.replicaIds = others;
-    leaderState.progress = leaderState.progress.filter(
-      ({ peer }) => others.includes(peer.nodeId) && this.group.peers.find(peer.nodeId) === peer,
+    leaderState.discardProgress(
+      ({ peer }) => !others.includes(peer.nodeId) || this.group.peers.find(peer.nodeId) !== peer,
     );
     for (const nodeId of leaderState.pendingDrops) {
       if (others.includes(nodeId) || !this.group.peers.find(nodeId)?.inView) leaderState.completeDrop(nodeId);
@@ -123,13 +123,13 @@ export class Replicator {
   }
 
   scheduleFullSync(channelLog: ChannelLog, leaderState: LeaderState, nodeId: string): void {
-    leaderState.progress = leaderState.progress.filter(({ peer }) => peer.nodeId !== nodeId);
+    leaderState.discardProgress(({ peer }) => peer.nodeId === nodeId);
     this.schedule(channelLog, nodeId);
   }
 
   /** Tells a node that is not a replica to drop any log it has. */
   dropReplica(channelLog: ChannelLog, leaderState: LeaderState, nodeId: string): void {
-    leaderState.progress = leaderState.progress.filter(({ peer }) => peer.nodeId !== nodeId);
+    leaderState.discardProgress(({ peer }) => peer.nodeId === nodeId);
     if (!this.group.peers.find(nodeId)?.inView) return;
     leaderState.addPendingDrop(nodeId);
     this.schedule(channelLog, nodeId);

@@ -8,7 +8,7 @@ const REFUSED = { outcome: 'refused', epoch: '', offset: 0, success: 0, fail: 0,
 const entry = { key: '', by: 0, seq: 0, binary: false, data: new Uint8Array(1), ageMs: 0, headers: '' };
 
 /** Creates the leader of `c`, with seven entries of which six are committed. Epoch `b-1` starts at offset 4. */
-function setup(isDurable = false) {
+function setup() {
   const time = { now: 0 };
   const state = {
     mine: true,
@@ -38,7 +38,6 @@ function setup(isDurable = false) {
     stub({
       logs,
       pages,
-      isDurable,
       leadership: { leaderStateOf: (one) => (state.leads ? one.leaderState : null), isAssigned: () => state.mine },
       leader: {
         park: (_stream, then, full) => void parked.push({ then, full }),
@@ -157,18 +156,20 @@ t.test('ReadHandler: returns the member list only after the last change is commi
   t.equal(read('members'), 'refused');
 });
 
-t.test('ReadHandler: returns the position after a durable purge, or refuses if the purge fails', async (t) => {
-  const { removals, read, responses } = setup(true);
+t.test('ReadHandler: returns the position after a purge, or refuses if the purge fails', async (t) => {
+  const { removals, read, responses } = setup();
   t.strictSame([read('remove'), read('remove')], ['', '']);
   for (const [i, done] of removals.entries()) done(i === 0);
   t.equal(responses(), '7 to 6 of 6,refused');
 });
 
-t.test('ReadHandler: a purge in memory waits for the uncommitted entries, and includes them', async (t) => {
+t.test('ReadHandler: a purge waits for the uncommitted entries that are in doubt, and includes them', async (t) => {
   const purge = (outcome: string, stepsDown = false): string => {
     const { channelLog, removals, read, responses } = setup();
     read('remove');
-    t.strictSame(removals, []);
+    channelLog.leaderState!.inDoubtOffset = 8;
+    removals.pop()!(true);
+    t.strictSame([removals, responses()], [[], '']);
     const last = channelLog.leaderState!.uncommitted.last()!;
     if (stepsDown) channelLog.leaderState = null;
     last.respondToDuplicates(stub({ outcome }));

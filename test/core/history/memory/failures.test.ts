@@ -221,3 +221,20 @@ t.test('History: a purge covers a message that was confirmed while its leader wa
   t.strictSame(results, ['accepted', null]);
   t.strictSame(stage.call(near, (mesh, done) => mesh.history.read('h', { limit: 10 }, done)).messages, []);
 });
+
+t.test('History: a purge keeps a message that is published right after it', async (t) => {
+  const stage = new HistoryStage({ nodes: 3 }).ready();
+  for (const index of [0, 1, 2]) {
+    const node = stage.node(index);
+    const results = [];
+    stage.sim.time.turn(node, () => {
+      node.mesh.history.remove('h', (problem) => results.push(problem));
+      node.mesh.publish({ channel: 'h', data: bytes(`new ${index}`), binary: false }, {}, (result) =>
+        results.push(result),
+      );
+    });
+    stage.until('both requests complete', () => results.length === 2);
+    const { messages } = stage.call(index, (mesh, done) => mesh.history.read('h', { limit: 10 }, done));
+    t.strictSame(messages.map(textOf), [`new ${index}`]);
+  }
+});
