@@ -5,11 +5,12 @@
 
 import type { CoreContext } from '../../context.js';
 import type { Read, ReadAnswer } from '../../frames/history.js';
+import { isTombstone } from '../../message/erasure.js';
 import { decodeExclusion } from '../../message/exclusion.js';
 import { withoutSnapshotData } from '../../message/map-headers.js';
 import type { Message } from '../../message/message.js';
 import type { AnyChannelLog } from '../log/channel-log.js';
-import { NO_DEDUP_KEY } from '../log/entry-log.js';
+import { type Entry, NO_DEDUP_KEY } from '../log/entry-log.js';
 import type { LeaderState } from '../log/leader-state.js';
 import { endOf, epochIndex, positionAt, precedesEpochs, withoutOldEpochs } from '../log/position.js';
 import { CHUNK_BYTES, chunks, toWireEntries } from '../log/wire-entries.js';
@@ -187,6 +188,7 @@ export class ReadHandler {
         return reply(withoutEntries('too_old', channelLog, leaderState.committed));
       if (page.first > from && page.entries.length === 0) return reply(READ_REFUSED);
       const visible = channelLog.log.withoutErased?.(page.entries, leaderState.committed) ?? page.entries;
+      if (hasErasureInDoubt(channelLog, leaderState, visible)) return reply(READ_REFUSED);
       const [entries] = chunks(toWireEntries(visible.map(withoutSnapshotData), this.context.clock.now()), maxBytes);
       const { epochHistory } = channelLog;
       reply({ outcome: 'ok', epochHistory, lastOffset: leaderState.committed, firstOffset: page.first, entries });
@@ -214,4 +216,11 @@ export class ReadHandler {
     if (offset < epochHistory[at].from - 1) return 'unknown_epoch';
     return offset + 1 < channelLog.firstOffset ? 'too_old' : null;
   }
+}
+
+/** Returns true if an uncommitted entry that another leader may have confirmed erases one of these messages. */
+function hasErasureInDoubt({ log }: AnyChannelLog, state: LeaderState, visible: readonly Entry[]): boolean {
+  if (state.inDoubtOffset <= state.committed) return false;
+  const later = log.withoutErased?.(visible, state.inDoubtOffset) ?? visible;
+  return later.some((entry, i) => isTombstone(entry) && !isTombstone(visible[i]));
 }

@@ -1,6 +1,7 @@
 /** Simulates each row of the failure table in docs/history.md and checks the documented recovery result. */
 import { readFileSync } from 'node:fs';
 import t from 'tap';
+import { formatPosition } from '../../../../src/core/history/log/position.js';
 import type { Tuning } from '../../../../src/core/mesh-options.js';
 import type { Position } from '../../../../src/core/message/message.js';
 import type { ZoneShape } from '../../../../src/sim/scenario/zones.js';
@@ -195,7 +196,11 @@ t.test('History: keeps its messages and positions through any number of leader c
   t.equal(read({ epoch: 'other-1', offset: texts.length }).reason, 'unknown_epoch');
 });
 
-t.test('History: a purge covers a message that was confirmed while its leader was falsely declared dead', async (t) => {
+/**
+ * Publishes `old`, and then `new` with the options for that position. Another leader confirms `new` while the first one is
+ * falsely declared dead. The first leader then returns, but cannot reach all replicas until the stage heals.
+ */
+function confirmDuringAccusation(t, optionsFor = (_position) => ({})) {
   const stage = new HistoryStage({ nodes: 3 }).ready();
   const { cluster, time } = stage.sim;
   const [leader, near, far] = stage
@@ -205,8 +210,9 @@ t.test('History: a purge covers a message that was confirmed while its leader wa
   const node = stage.node(near);
   const results = [];
   stage.publishTexts(near, 'h', 'old').partition([leader], [far]);
-  const message = { channel: 'h', data: bytes('private'), binary: false };
-  time.turn(node, () => node.mesh.publish(message, {}, ({ kind }) => results.push(kind)));
+  const options = optionsFor(formatPosition(node.mesh.history.explain('h').position));
+  const message = { channel: 'h', data: bytes('new'), binary: false };
+  time.turn(node, () => node.mesh.publish(message, options, ({ kind }) => results.push(kind)));
   stage.until('one replica has the entry', () => node.mesh.history.explain('h').copy.top === 2);
   stage.partition([leader], [near]);
   for (const index of [near, far]) cluster.accuse(stage.site(index), stage.site(leader));
@@ -214,12 +220,28 @@ t.test('History: a purge covers a message that was confirmed while its leader wa
   stage.release(leader, near).release(near, leader);
   stage.until('the leader is back', () => node.mesh.replicasOf('h').length === 3).run(100);
   t.equal(stage.node(leader).mesh.peekLog('h').leaderState.committed, 1, 'the leader has not committed the entry');
+  t.strictSame(results, ['accepted']);
+  /** Sends a request before the stage heals, and returns its result. */
+  const request = (act) =>
+    stage.call(near, (mesh, done) => {
+      act(mesh, done);
+      time.at(time.now + 100, node, () => stage.heal());
+    });
+  const read = () => request((mesh, done) => mesh.history.read('h', { limit: 10 }, done)).messages.map(textOf);
+  return { request, read };
+}
 
-  time.turn(node, () => node.mesh.history.remove('h', (problem) => results.push(problem)));
-  stage.run(100).heal();
-  stage.until('the purge completes', () => results.length === 2);
-  t.strictSame(results, ['accepted', null]);
-  t.strictSame(stage.call(near, (mesh, done) => mesh.history.read('h', { limit: 10 }, done)).messages, []);
+t.test('History: a purge covers a message that was confirmed while its leader was falsely declared dead', async (t) => {
+  const { request, read } = confirmDuringAccusation(t);
+  t.equal(
+    request((mesh, done) => mesh.history.remove('h', done)),
+    null,
+  );
+  t.strictSame(read(), []);
+});
+
+t.test('History: a read omits a message that was erased while its leader was falsely declared dead', async (t) => {
+  t.strictSame(confirmDuringAccusation(t, (position) => ({ erases: [position] })).read(), ['new']);
 });
 
 t.test('History: a purge keeps a message that is published right after it', async (t) => {
