@@ -226,7 +226,7 @@ export class SessionManager {
         'the process was declared dead, or a newer one has used its node ID',
         nodeId,
       );
-    const peer = this.events.adopt(hello.self);
+    const peer = this.adopt(hello.self);
     const number = this.nextNumber(nodeId < this.peers.selfId);
     this.ports.links.send(handshake.link, 'control', [{ kind: 'accept', ...this.handshakeFields(number, peer) }]);
     this.establish(peer, handshake, { ...hello, session: number }, this.membership.changeCount());
@@ -280,7 +280,7 @@ export class SessionManager {
       );
       return;
     }
-    this.establish(this.events.adopt(accept.self), handshake, accept, sentChangeCount);
+    this.establish(this.adopt(accept.self), handshake, accept, sentChangeCount);
     this.events.dialEnded(handshake.dialed!, 'open', '');
   }
 
@@ -322,6 +322,11 @@ export class SessionManager {
   private isMember(record: MemberRecord): boolean {
     const known = this.membership.member(record.nodeId);
     return known !== undefined && isLive(known) && sameIdentity(known, record);
+  }
+
+  /** Uses the merged record of a member, because gossip can overtake a handshake, whose record then has an outdated role. */
+  private adopt({ nodeId }: MemberRecord): Peer {
+    return this.events.adopt(this.membership.member(nodeId)!);
   }
 
   /**

@@ -4,6 +4,7 @@
  * the newer session.
  */
 import t from 'tap';
+import { intercept } from '../../sim/stages/intercept.js';
 import { Stage } from '../../sim/stages/stage.js';
 
 const TUNING = { profile: 'local', relayAfterMs: 500, handshakeMs: 20_000, resumeMs: 20_000 } as const;
@@ -151,4 +152,25 @@ t.test('Stale handshake: the dialer sends the member records that it learned aft
   stage.release(0, 2).until('n1 and n3 are connected', () => connected(stage));
   stage.run(5);
   t.equal(generationOfN2(2), generationOfN2(0));
+});
+
+t.test('Stale handshake: the HELLO of a joining node does not hide that it has become an owner', async (t) => {
+  const stage = new Stage({ nodes: 3, tuning: TUNING }).ready();
+  const { cluster } = stage.sim;
+  const seesOwner = (index: number) =>
+    stage.node(index).mesh.components.peers.view.members.some(({ nodeId, role }) => nodeId === 'n4' && role === 'full');
+  const hello = intercept(stage.partition([1], [0, 2]), 1, 'hello');
+  const { mesh } = cluster.start(cluster.addSite(), [stage.site(0)]);
+  stage.until('n4 sends HELLO to n2', hello.hasFrames).hold(1, 3);
+  // n4 becomes an owner while n2 is considered dead, but cannot become ready without n3.
+  for (const index of [0, 2, 3]) cluster.accuse(stage.site(index), stage.site(1));
+  stage.until('n4 is an owner', () => seesOwner(3)).hold(2, 3);
+  cluster.reset(stage.site(0), stage.site(1));
+  stage.release(0, 1).release(1, 0);
+  stage.until('n2 is back', () => seesOwner(1) && mesh.cluster.members().length === 3).run(50);
+  hello.release();
+  stage.heal().until('n4 is ready', () => mesh.phase === 'ready');
+  stage.run(50).subscribed(3, 'c0');
+  t.match(stage.published(1, 'c0'), { success: 1 });
+  t.strictSame(stage.end(), []);
 });

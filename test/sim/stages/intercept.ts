@@ -12,7 +12,7 @@ export function intercept(stage: Stage, index: number, kind: FrameKind) {
   override(node.mesh, 'received', (received) => (link, lane, frames) => {
     for (const frame of frames.filter(isWithheld)) withheld.push(() => received(link, lane, [frame]));
     const others = frames.filter((frame) => !isWithheld(frame));
-    received(link, lane, others);
+    if (others.length > 0) received(link, lane, others);
   });
   const end = (): (() => void)[] => {
     if (withheld.length === 0) throw new Error(`the scenario sent no ${kind} frame to ${node.nodeId}`);
