@@ -4,6 +4,7 @@ import type { PublishResult } from '../../../src/core/message/outcome.js';
 import type { Swarm } from '../../../src/sim/scenario/swarm.js';
 import { SeededRandom } from '../../../src/sim/world/random.js';
 import { bytes, HistoryStage } from '../../sim/stages/history-stage.js';
+import { intercept } from '../../sim/stages/intercept.js';
 
 /** Starts a mesh with one subscriber of `channel` on its first node. */
 function setUp(channel: string, overrides: Partial<Swarm> = {}) {
@@ -207,3 +208,28 @@ t.test('Idempotency: a new leader looks keys up on the replicas until they have 
   t.equal(repeatOnNewLeader(true).kind, 'duplicate');
   t.equal(repeatOnNewLeader(false).kind, 'accepted', 'without the lookup, the message is published twice');
 });
+
+for (const [removal, remove] of [
+  ['purges', (stage, index) => stage.call(index, (mesh, done) => mesh.history.remove('h1', done))],
+  ['displaces', (stage, index) => stage.publishTexts(index, 'h1', ...Array(101).fill('filler'))],
+] as const)
+  t.test(`Idempotency: a retry is a duplicate if a new leader ${removal} the inherited message first`, async (t) => {
+    const { stage, start } = setUp('h1');
+    const { cluster } = stage.sim;
+    const replicas = stage.node(0).mesh.replicasOf('h1');
+    const [leader, successor] = replicas.map((id) => cluster.sites.findIndex(({ nodeId }) => nodeId === id));
+    const publisher = cluster.sites.findIndex(({ nodeId }) => !replicas.includes(nodeId));
+    const results: PublishResult[] = [];
+    stage.publishTexts(publisher, 'h1', 'earlier');
+    const response = intercept(stage, publisher, 'appended');
+    start(publisher, 'first', { key: 'k' }, (result) => results.push(result));
+    stage.until('the leader has responded', response.hasFrames);
+    const retry = intercept(stage, successor, 'append');
+    cluster.crash(stage.site(leader), false);
+    response.discard();
+    stage.until('the publisher retries', retry.hasFrames);
+    remove(stage, successor);
+    retry.release();
+    stage.until('the publish has a result', () => results.length > 0);
+    t.equal(results[0].position?.offset, 2);
+  });

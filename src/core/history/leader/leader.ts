@@ -9,8 +9,10 @@ import { isInternalChannel } from '../../channels/internal-names.js';
 import type { CoreContext } from '../../context.js';
 import { ERASE } from '../../features.js';
 import type { Append, StoredEntry } from '../../frames/history.js';
+import { RECENT_MS } from '../../idempotency/recent-keys.js';
 import { withTargets } from '../../message/erasure.js';
 import { withoutSnapshotData } from '../../message/map-headers.js';
+import type { Position } from '../../message/message.js';
 import { bytesOf } from '../../message/message.js';
 import type { DeliveryCounts } from '../../message/outcome.js';
 import type { Peer } from '../../peers/peer.js';
@@ -370,6 +372,7 @@ export class Leader {
     // Another leader may have acknowledged the inherited entries, so waiting requests must find them committed.
     const hasInherited = leaderState.committed < leaderState.begin;
     if (!hasInherited) this.unparkIfConfirmed(channelLog, leaderState);
+    if (leaderState.uncommitted.length > 0) this.rememberInheritedKeys(channelLog, leaderState);
     leaderState.delivering = true;
     const before = leaderState.committed;
     while (
@@ -412,10 +415,7 @@ export class Leader {
     leaderState.committed = offset;
     const position = positionAt(channelLog.epochHistory, offset);
     const { epoch } = position;
-    if (entry.key !== '' && !isInternalChannel(channelLog.name)) {
-      const isMap = this.owner.ruleFor(channelLog.name)?.map !== undefined;
-      this.owner.host.leaderKeys.committed(channelLog.name, entry.key, position, isMap);
-    }
+    this.rememberKey(channelLog, entry.key, position);
     if (entry.key !== '') leaderState.unansweredKeys++;
     const respond = ({ success, fail, unconfirmed }: DeliveryCounts): void => {
       if (entry.key !== '') leaderState.unansweredKeys--;
@@ -434,6 +434,24 @@ export class Leader {
       respond({ success: 0, fail: 1, unconfirmed: [this.context.selfId] });
   }
 
+  private rememberKey({ name }: AnyChannelLog, key: string, position: Position): void {
+    if (key === '' || isInternalChannel(name)) return;
+    this.owner.host.leaderKeys.committed(name, key, position, this.owner.ruleFor(name)?.map !== undefined);
+  }
+
+  /**
+   * Remembers the keys of the previous leader's latest entries before any of them can be removed, because their publishers
+   * may still be waiting for a result. A log in memory is scanned at most once per leadership.
+   */
+  private rememberInheritedKeys(channelLog: AnyChannelLog, leaderState: LeaderState): void {
+    if (leaderState.hasScannedKeys || !leaderState.ready) return;
+    leaderState.hasScannedKeys = true;
+    const since = this.context.clock.now() - RECENT_MS;
+    for (const { key, offset, at } of channelLog.log.entriesWithoutData?.() ?? [])
+      if (at > since && offset <= leaderState.committed)
+        this.rememberKey(channelLog, key, positionAt(channelLog.epochHistory, offset));
+  }
+
   // ── purge ──
 
   /** Purges the entries up to `upTo`. Uncommitted entries and offset numbering are not affected. */
@@ -448,6 +466,7 @@ export class Leader {
     leaderState.pendingPurges = [...leaderState.pendingPurges, { upTo, done }];
     // Read the sequence numbers before the entries are deleted, so that retries are still recognized.
     leaderState.lastSeqs ??= channelLog.log.lastSeqByPublisher();
+    this.rememberInheritedKeys(channelLog, leaderState);
     this.owner.host.leaderKeys.removing(channelLog.name, upTo);
     this.logs.remove(channelLog, upTo, cause);
     this.protocol.replicator.removed(channelLog, leaderState);

@@ -90,6 +90,8 @@ export class LeaderState {
    * dead, and another leader may have committed the entries. Only logs in memory use it.
    */
   inDoubtOffset = 0;
+  /** True once the idempotency keys of the inherited entries are remembered. */
+  hasScannedKeys = false;
   /** The IDs of the nodes that must drop their log. */
   pendingDrops = NO_DROPS;
   /** Counts the removals from `replicaIds`. */

@@ -10,6 +10,7 @@ function setup(historyQueueBytes = 1e9) {
   const logs = testStore();
   const all = { acked: 0 as number | null, mine: true, started: 0, appends: 0, during: () => {} };
   const delivered: string[] = [];
+  const keys: string[] = [];
   const current: { leaderState: LeaderState | null } = { leaderState: null };
   const channelLog = logs.get('c');
   const leader = new Leader(
@@ -24,7 +25,12 @@ function setup(historyQueueBytes = 1e9) {
             return null;
           },
         },
-        leaderKeys: { mustLookUp: () => false, find: () => undefined, committed: () => {}, removing: () => {} },
+        leaderKeys: {
+          mustLookUp: () => false,
+          find: () => undefined,
+          committed: (_channel, key) => void keys.push(key),
+          removing: () => {},
+        },
         logConsumer: { committed: () => true },
         peers: { view: { members: [{ boot: 1 }, { boot: 2 }] } },
       },
@@ -82,7 +88,7 @@ function setup(historyQueueBytes = 1e9) {
     return delivered.splice(0);
   };
   const responses = (): string[] => results.splice(0);
-  return { leader, logs, channelLog, all, current, append, becomeLeader, ack, responses };
+  return { leader, logs, channelLog, all, current, append, becomeLeader, ack, responses, keys };
 }
 
 t.test('Leader: delivers entries in order once all replicas have them and returns their positions', async (t) => {
@@ -103,6 +109,16 @@ t.test('Leader: delivers entries in order once all replicas have them and return
   current.leaderState!.completeDrop('x');
   t.strictSame([ack(3), responses()], [['3: 3'], ['3 accepted 3 3']]);
   t.equal(channelLog.lastOffset, 3);
+});
+
+t.test('Leader: remembers each committed key once', async (t) => {
+  const { append, becomeLeader, ack, keys } = setup();
+  becomeLeader();
+  for (const seq of [1, 2]) {
+    append(seq, { key: `k${seq}` });
+    ack(seq);
+  }
+  t.strictSame(keys, ['k1', 'k2']);
 });
 
 t.test('Leader: detects duplicates by idempotency key, or else by publisher and sequence number', async (t) => {
