@@ -77,6 +77,8 @@ export interface RememberedKeys {
   suppressed(channel: string, key: string, write: SuppressedWrite): void;
   /** Called when the entries up to this offset may leave the logs. The replicas then need their keys to detect duplicates. */
   removing(channel: string, upTo: number): void;
+  /** The time after a commit in which the publisher may not have sent its key to the replicas yet. */
+  readonly recentMs: number;
   /** Sends those keys, so that they precede the frames that remove their entries. */
   flush(): void;
 }

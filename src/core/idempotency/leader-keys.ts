@@ -19,7 +19,7 @@ import type { CopyBarrier } from './copy-barrier.js';
 import { allOf, type KeyReplicas } from './key-replicas.js';
 import { type KeyResult, suppressedResult } from './key-result.js';
 import type { ClaimResult } from './key-store.js';
-import { RecentKeys } from './recent-keys.js';
+import { RECENT_MS, RecentKeys } from './recent-keys.js';
 
 interface KeyedPublish {
   readonly channel: string;
@@ -43,6 +43,7 @@ const RETRY_MS = 200;
 const MAX_RETRIES = 25;
 
 export class LeaderKeys {
+  readonly recentMs = RECENT_MS;
   private readonly lookups = new Map<string, Lookup>();
   private readonly results = new WeakMap<KeyedPublish, ClaimResult>();
   /** Each list has a size limit. Maps use a separate list, so that a busy map cannot evict the keys of other channels. */

@@ -9,7 +9,6 @@ import { isInternalChannel } from '../../channels/internal-names.js';
 import type { CoreContext } from '../../context.js';
 import { ERASE } from '../../features.js';
 import type { Append, StoredEntry } from '../../frames/history.js';
-import { RECENT_MS } from '../../idempotency/recent-keys.js';
 import { withTargets } from '../../message/erasure.js';
 import { withoutSnapshotData } from '../../message/map-headers.js';
 import type { Position } from '../../message/message.js';
@@ -446,7 +445,7 @@ export class Leader {
   private rememberInheritedKeys(channelLog: AnyChannelLog, leaderState: LeaderState): void {
     if (leaderState.hasScannedKeys || !leaderState.ready) return;
     leaderState.hasScannedKeys = true;
-    const since = this.context.clock.now() - RECENT_MS;
+    const since = this.context.clock.now() - this.owner.host.leaderKeys.recentMs;
     for (const { key, offset, at } of channelLog.log.entriesWithoutData?.() ?? [])
       if (at > since && offset <= leaderState.committed)
         this.rememberKey(channelLog, key, positionAt(channelLog.epochHistory, offset));

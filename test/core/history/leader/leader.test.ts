@@ -26,6 +26,7 @@ function setup(historyQueueBytes = 1e9) {
           },
         },
         leaderKeys: {
+          recentMs: 2500,
           mustLookUp: () => false,
           find: () => undefined,
           committed: (_channel, key) => void keys.push(key),
