@@ -166,7 +166,7 @@ scenario('a downgrade replaces one pod per step, and a rollback undoes it', DURA
   await checkLoad(t, load);
 });
 
-const THROTTLED = { ...DURABLE, resources: { ...SMALL.resources, limits: { cpu: '200m', memory: '512Mi' } } };
+const THROTTLED = { ...DURABLE, resources: { ...SMALL.resources, limits: { cpu: '100m', memory: '512Mi' } } };
 
 scenario('an overload restarts no pod and loses no confirmed message', THROTTLED, async (t, release) => {
   const { project, sh, ofPods } = release;
