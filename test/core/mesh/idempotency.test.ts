@@ -1,4 +1,5 @@
 import t from 'tap';
+import { EntryLog } from '../../../src/core/history/log/entry-log.js';
 import type { PublishOptions } from '../../../src/core/message/message.js';
 import type { PublishResult } from '../../../src/core/message/outcome.js';
 import type { Swarm } from '../../../src/sim/scenario/swarm.js';
@@ -233,3 +234,10 @@ for (const [removal, remove] of [
     stage.until('the publish has a result', () => results.length > 0);
     t.equal(results[0].position?.offset, 2);
   });
+
+t.test('Idempotency: a publish to an idle log does not scan it for inherited keys again', async (t) => {
+  const stage = new HistoryStage({ nodes: 3 }).ready().publishTexts(0, 'h1', 'first').run(15_000);
+  const scans = t.capture(EntryLog.prototype, 'entriesWithoutData', EntryLog.prototype.entriesWithoutData);
+  stage.publishTexts(0, 'h1', 'second');
+  t.equal(scans().length, 0);
+});

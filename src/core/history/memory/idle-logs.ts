@@ -25,6 +25,9 @@ interface ReplicaSet {
   packedLogs: number;
 }
 
+/** The part of the leader state that differs between packed logs. */
+type OwnState = Pick<LeaderState, 'lastSeqs' | 'hasScannedKeys'>;
+
 export class IdleLogPacker {
   private readonly replicaSets = new Map<number, ReplicaSet>();
   /**
@@ -69,7 +72,7 @@ export class IdleLogPacker {
   pack(channelLog: ChannelLog, wakeAt: number): number {
     const { name, leaderState } = channelLog;
     const replicaSet = leaderState === null ? 0 : this.replicaSetOf(name, leaderState).number;
-    return this.write(channelLog, wakeAt, replicaSet, leaderState?.lastSeqs ?? null);
+    return this.write(channelLog, wakeAt, replicaSet, leaderState);
   }
 
   /**
@@ -79,18 +82,13 @@ export class IdleLogPacker {
   repack(blank: ChannelLog, address: number, change: (channelLog: ChannelLog) => void): number {
     const { wakeAt } = this.peek(address);
     const replicaSet = this.read(blank, address);
-    const lastSeqs = replicaSet === 0 ? null : readLast(this.cursor);
+    const own = replicaSet === 0 ? null : readOwnState(this.cursor);
     blank.log.open(address);
     change(blank);
-    return this.write(blank, wakeAt, replicaSet, lastSeqs);
+    return this.write(blank, wakeAt, replicaSet, own);
   }
 
-  private write(
-    channelLog: ChannelLog,
-    wakeAt: number,
-    replicaSet: number,
-    lastSeqs: Map<number, number> | null,
-  ): number {
+  private write(channelLog: ChannelLog, wakeAt: number, replicaSet: number, own: OwnState | null): number {
     const { epochHistory, log } = channelLog;
     const cursor = log.end();
     const { address } = cursor;
@@ -109,7 +107,7 @@ export class IdleLogPacker {
       cursor.writeText(epoch);
       cursor.writeNumber(2 * from + (unverified ? 1 : 0));
     }
-    if (replicaSet !== 0) writeLast(cursor, lastSeqs);
+    if (own !== null) writeOwnState(cursor, own);
     // Clear the log object's state, in case a stale reference to it remains.
     channelLog.leaderState = null;
     channelLog.replicaReports = null;
@@ -134,7 +132,7 @@ export class IdleLogPacker {
 
   unpack(channelLog: ChannelLog, address: number): void {
     const replicaSet = this.replicaSets.get(this.read(channelLog, address));
-    if (replicaSet !== undefined) this.resume(channelLog, replicaSet, readLast(this.cursor));
+    if (replicaSet !== undefined) this.resume(channelLog, replicaSet, readOwnState(this.cursor));
     channelLog.log.open(address);
   }
 
@@ -162,11 +160,12 @@ export class IdleLogPacker {
     return replicaSetNumber;
   }
 
-  private resume(channelLog: ChannelLog, replicaSet: ReplicaSet, last: Map<number, number> | null): void {
+  private resume(channelLog: ChannelLog, replicaSet: ReplicaSet, own: OwnState): void {
     const { epochHistory, lastOffset, purgedOffset } = channelLog;
     const leaderState = new LeaderState(epochHistory[epochHistory.length - 1].epoch, lastOffset);
     leaderState.ready = true;
-    leaderState.lastSeqs = last;
+    leaderState.lastSeqs = own.lastSeqs;
+    leaderState.hasScannedKeys = own.hasScannedKeys;
     leaderState.replicaIds = replicaSet.others;
     leaderState.progress = replicaSet.progress.map(({ peer, session }) => ({
       peer,
@@ -212,20 +211,22 @@ export class IdleLogPacker {
   }
 }
 
-function writeLast(cursor: BlockCursor, last: Map<number, number> | null): void {
-  cursor.writeNumber(last === null ? 0 : last.size + 1);
-  for (const [by, seq] of last ?? []) {
+function writeOwnState(cursor: BlockCursor, { lastSeqs, hasScannedKeys }: OwnState): void {
+  cursor.writeNumber(2 * (lastSeqs === null ? 0 : lastSeqs.size + 1) + (hasScannedKeys ? 1 : 0));
+  for (const [by, seq] of lastSeqs ?? []) {
     cursor.writeNumber(by);
     cursor.writeNumber(seq);
   }
 }
-function readLast(cursor: BlockCursor): Map<number, number> | null {
-  const count = cursor.readNumber();
-  if (count === 0) return null;
-  const last = new Map<number, number>();
+function readOwnState(cursor: BlockCursor): OwnState {
+  const header = cursor.readNumber();
+  const count = Math.floor(header / 2);
+  const hasScannedKeys = header % 2 === 1;
+  if (count === 0) return { lastSeqs: null, hasScannedKeys };
+  const lastSeqs = new Map<number, number>();
   for (let left = count - 1; left > 0; left--) {
     const by = cursor.readNumber();
-    last.set(by, cursor.readNumber());
+    lastSeqs.set(by, cursor.readNumber());
   }
-  return last;
+  return { lastSeqs, hasScannedKeys };
 }
