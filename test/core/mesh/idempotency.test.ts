@@ -1,11 +1,13 @@
 import t from 'tap';
 import { EntryLog } from '../../../src/core/history/log/entry-log.js';
+import { DEFAULTS } from '../../../src/core/mesh-options.js';
 import type { PublishOptions } from '../../../src/core/message/message.js';
 import type { PublishResult } from '../../../src/core/message/outcome.js';
 import type { Swarm } from '../../../src/sim/scenario/swarm.js';
 import { SeededRandom } from '../../../src/sim/world/random.js';
+import { DurableStage } from '../../sim/stages/durable-stage.js';
 import { bytes, HistoryStage } from '../../sim/stages/history-stage.js';
-import { intercept } from '../../sim/stages/intercept.js';
+import { intercept, interceptAt } from '../../sim/stages/intercept.js';
 
 /** Starts a mesh with one subscriber of `channel` on its first node. */
 function setUp(channel: string, overrides: Partial<Swarm> = {}) {
@@ -240,4 +242,39 @@ t.test('Idempotency: a publish to an idle log does not scan it for inherited key
   const scans = t.capture(EntryLog.prototype, 'entriesWithoutData', EntryLog.prototype.entriesWithoutData);
   stage.publishTexts(0, 'h1', 'second');
   t.equal(scans().length, 0);
+});
+
+t.test('Idempotency: a retry is a duplicate if a new leader purges the inherited durable message first', async (t) => {
+  const stage = new DurableStage({ tuning: DEFAULTS });
+  const { cluster, sim } = stage;
+  const [gateway] = cluster.gateways;
+  cluster.start(gateway, cluster.sites);
+  stage.run(2000).publish(gateway);
+  // The oracle knows only the workload's own operations.
+  for (const { disk } of cluster.sites) Object.assign(disk, { onWrite: () => {}, onSynced: () => {} });
+  const until = (goal: string, isReached: () => boolean): void => {
+    for (let ms = 0; !isReached(); ms++, stage.run(1)) if (ms > 5000) throw new Error(`timeout until ${goal}`);
+  };
+  const [leader, ...others] = stage.replicas;
+  const offsets: (number | undefined)[] = [];
+  const response = interceptAt(sim.time, gateway.node, 'appended');
+  const message = { channel: 'orders', data: bytes('text'), binary: false };
+  for (const key of ['a', 'b', 'c', 'd'])
+    stage.turn(gateway, () =>
+      gateway.node.mesh.publish(message, { key }, ({ position }) => offsets.push(position?.offset)),
+    );
+  until('the leader has responded', response.hasFrames);
+  stage.run(50);
+  const retries = others.map(({ node }) => interceptAt(sim.time, node, 'append'));
+  cluster.crash(leader, false);
+  response.discard();
+  until('the publisher retries', () => retries.some(({ hasFrames }) => hasFrames()));
+  const index = retries.findIndex(({ hasFrames }) => hasFrames());
+  const purges: unknown[] = [];
+  stage.turn(others[index], () => others[index].node.mesh.history.remove('orders', (failure) => purges.push(failure)));
+  until('the purge has a result', () => purges.length > 0);
+  retries[index].release();
+  until('the publishes have results', () => offsets.length === 4);
+  t.strictSame(purges, [null]);
+  t.strictSame(offsets, [2, 3, 4, 5]);
 });

@@ -5,7 +5,11 @@ import type { Stage } from './stage.js';
 
 /** Withholds the frames of one kind that arrive at a node. `release` passes them on, and `discard` loses them. Both end the interception. */
 export function intercept(stage: Stage, index: number, kind: FrameKind) {
-  const node = stage.node(index);
+  return interceptAt(stage.sim.time, stage.node(index), kind);
+}
+
+/** Like `intercept`, for a node of any stage. */
+export function interceptAt(time: Stage['sim']['time'], node: ReturnType<Stage['node']>, kind: FrameKind) {
   const withheld: (() => void)[] = [];
   let isActive = true;
   const isWithheld = (frame: Frame): boolean => isActive && frame.kind === kind;
@@ -23,7 +27,7 @@ export function intercept(stage: Stage, index: number, kind: FrameKind) {
     hasFrames: (): boolean => withheld.length > 0,
     discard: (): void => void end(),
     release(): void {
-      for (const deliver of end()) stage.sim.time.turn(node, deliver);
+      for (const deliver of end()) time.turn(node, deliver);
     },
   };
 }

@@ -21,6 +21,7 @@ import { DelayedWrites } from './replication/delayed-writes.js';
 import { DuplicateFinder } from './replication/duplicate-finder.js';
 import { stateOf } from './replication/durable-leader-state.js';
 import { DurableReplicator } from './replication/durable-replicator.js';
+import { readInheritedKeys } from './replication/inherited-keys.js';
 import { KeyPrefetcher } from './replication/key-prefetcher.js';
 import { LeaderCheck } from './replication/leader-check.js';
 import { ReplicaReader } from './replication/replica-reader.js';
@@ -74,6 +75,7 @@ export class Term extends TermScope {
       replicator: this.replicator,
       mustLookUp: (replica: ChannelReplica, publish) =>
         duplicates.mustLookUp(replica, publish) || this.keys.mustWait(replica, publish.key),
+      preparePurge: (replica: ChannelReplica, done) => readInheritedKeys(this, replica, done),
       admits: ({ name, lastOffset, maxEntries }, headers) => lastOffset < maxEntries || owner.admits(name, headers),
       admitsErasure: (replica: ChannelReplica) => {
         const { sources, erasedDuringCopy } = stateOf(replica)!;

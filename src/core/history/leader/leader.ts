@@ -433,7 +433,7 @@ export class Leader {
       respond({ success: 0, fail: 1, unconfirmed: [this.context.selfId] });
   }
 
-  private rememberKey({ name }: AnyChannelLog, key: string, position: Position): void {
+  rememberKey({ name }: AnyChannelLog, key: string, position: Position): void {
     if (key === '' || isInternalChannel(name)) return;
     this.owner.host.leaderKeys.committed(name, key, position, this.owner.ruleFor(name)?.map !== undefined);
   }

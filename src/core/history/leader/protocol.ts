@@ -54,6 +54,8 @@ export interface ReplicationProtocol {
    * block for the disk. The protocol unparks the log when they can continue.
    */
   mustLookUp?(channelLog: AnyChannelLog, publish: DedupKey): boolean;
+  /** Calls `done` when a purge can begin, or with false if this node has stopped leading the log. */
+  preparePurge?(channelLog: AnyChannelLog, done: (isLeader: boolean) => void): void;
   /** Returns false if the channel is full and must not lose its oldest message. */
   admits?(channelLog: AnyChannelLog, headers: string): boolean;
   /** Returns false if too many of the log's erasures are unfinished to accept another. */

@@ -160,7 +160,9 @@ export class ReadHandler {
           isCommitted && channelLog.leaderState === leaderState ? purge(inDoubtOffset) : reply(READ_REFUSED),
         );
       });
-    purge(leaderState.committed);
+    const { committed } = leaderState;
+    if (this.protocol.preparePurge === undefined) purge(committed);
+    else this.protocol.preparePurge(channelLog, (isLeader) => (isLeader ? purge(committed) : reply(READ_REFUSED)));
   }
 
   private serve(
