@@ -73,6 +73,8 @@ export interface RememberedKeys {
     publish: KeyedPublish,
   ): { readonly position: Position | null; readonly suppressed?: SuppressedWrite } | undefined;
   committed(channel: string, key: string, position: Position, isMap: boolean): void;
+  /** Notes the key of a previous leader's entry, so that `removing` stores it. */
+  inherited(channel: string, key: string, position: Position, isMap: boolean): void;
   /** Records the suppression if the key is automatic. */
   suppressed(channel: string, key: string, write: SuppressedWrite): void;
   /** Called when the entries up to this offset may leave the logs. The replicas then need their keys to detect duplicates. */

@@ -79,6 +79,15 @@ export class LeaderKeys {
     if (this.peers.inView.length > 0) recent.add(channel, key, position);
   }
 
+  /**
+   * Notes the key of a previous leader's entry. It is stored only when the entry is about to be removed, because until then
+   * the log has it, and a retry must be accepted if the log is discarded after a partition.
+   */
+  inherited(channel: string, key: string, position: Position, isMap: boolean): void {
+    if (!this.isSupported || (isMap && !isAutomaticKey(key))) return;
+    (isMap ? this.recent.inMaps : this.recent.inHistories).add(channel, key, position);
+  }
+
   suppressed(channel: string, key: string, write: SuppressedWrite): void {
     const result = suppressedResult(key, write);
     if (this.isSupported && result !== null) this.replicas.keep({ channel, key, ...result });

@@ -278,3 +278,24 @@ t.test('Idempotency: a retry is a duplicate if a new leader purges the inherited
   t.strictSame(purges, [null]);
   t.strictSame(offsets, [2, 3, 4, 5]);
 });
+
+t.test('Idempotency: a retry is stored if the inherited message is discarded after a partition', async (t) => {
+  const { stage, start, publish } = setUp('h1', { nodes: 6 });
+  const { cluster } = stage.sim;
+  const replicas = stage.node(0).mesh.replicasOf('h1');
+  const [leader, winner, loser] = replicas.map((id) => cluster.sites.findIndex(({ nodeId }) => nodeId === id));
+  const [publisher, ...others] = [0, 1, 2, 3, 4, 5].filter((index) => ![leader, winner, loser].includes(index));
+  const sides = [
+    [loser, others[0]],
+    [winner, others[1]],
+  ];
+  stage.publishTexts(publisher, 'h1', 'earlier').hold(leader, winner);
+  start(publisher, 'first', { key: 'k' }, () => {});
+  stage.until('one replica has the entry', () => stage.node(loser).mesh.history.explain('h1').copy.top === 2);
+  stage.partition(sides[0], sides[1]);
+  for (const index of [leader, publisher]) cluster.crash(stage.site(index), false);
+  for (const [own, other] of [sides, sides.toReversed()])
+    for (const from of own) for (const to of other) cluster.accuse(stage.site(from), stage.site(to));
+  stage.run(300).publishTexts(loser, 'h1', 'lost').publishTexts(winner, 'h1', 'kept').heal().run(15_000);
+  t.equal(publish(winner, 'first', { key: 'k' }).kind, 'accepted');
+});

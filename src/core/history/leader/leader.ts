@@ -446,9 +446,12 @@ export class Leader {
     if (leaderState.hasScannedKeys || !leaderState.ready) return;
     leaderState.hasScannedKeys = true;
     const since = this.context.clock.now() - this.owner.host.leaderKeys.recentMs;
-    for (const { key, offset, at } of channelLog.log.entriesWithoutData?.() ?? [])
-      if (at > since && offset <= leaderState.committed)
-        this.rememberKey(channelLog, key, positionAt(channelLog.epochHistory, offset));
+    const { name, log, epochHistory } = channelLog;
+    if (isInternalChannel(name)) return;
+    const isMap = this.owner.ruleFor(name)?.map !== undefined;
+    for (const { key, offset, at } of log.entriesWithoutData?.() ?? [])
+      if (key !== '' && at > since && offset <= leaderState.committed)
+        this.owner.host.leaderKeys.inherited(name, key, positionAt(epochHistory, offset), isMap);
   }
 
   // ── purge ──

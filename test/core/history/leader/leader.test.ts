@@ -30,6 +30,7 @@ function setup(historyQueueBytes = 1e9) {
           mustLookUp: () => false,
           find: () => undefined,
           committed: (_channel, key) => void keys.push(key),
+          inherited: (_channel, key) => void keys.push(key),
           removing: () => {},
         },
         logConsumer: { committed: () => true },
