@@ -11,7 +11,7 @@ interface RecentKey {
 /** A publishing node waits up to two seconds for the delivery counts, and then batches its commits. */
 export const RECENT_MS = 2500;
 /** The keys are kept in two generations of this size, so that the oldest can be dropped without a timer. */
-export const GENERATION_KEYS = 4096;
+const GENERATION_KEYS = 4096;
 const NO_KEYS: readonly RecentKey[] = [];
 
 export class RecentKeys {

@@ -75,7 +75,7 @@ export class Term extends TermScope {
       replicator: this.replicator,
       mustLookUp: (replica: ChannelReplica, publish) =>
         duplicates.mustLookUp(replica, publish) || this.keys.mustWait(replica, publish.key),
-      preparePurge: (replica: ChannelReplica, done) => readInheritedKeys(this, replica, done),
+      preparePurge: (replica: ChannelReplica, done) => readInheritedKeys(this, this.reader, replica, done),
       admits: ({ name, lastOffset, maxEntries }, headers) => lastOffset < maxEntries || owner.admits(name, headers),
       admitsErasure: (replica: ChannelReplica) => {
         const { sources, erasedDuringCopy } = stateOf(replica)!;

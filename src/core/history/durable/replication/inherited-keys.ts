@@ -3,36 +3,45 @@
  * publishers may still retry. The keys are only on disk, so a takeover does not read them in advance.
  */
 
-import { GENERATION_KEYS, RECENT_MS } from '../../../idempotency/recent-keys.js';
 import { positionAt } from '../../log/position.js';
 import { CHUNK_BYTES } from '../../log/wire-entries.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
-import type { Term } from '../term.js';
 import { stateOf } from './durable-leader-state.js';
+import type { ReplicaReader } from './replica-reader.js';
+import type { TermScope } from './term-scope.js';
+
+/** A leader remembers only this many recent keys ("Duplicates" in docs/guarantees.md). */
+const MAX_KEYS = 4096;
 
 /**
  * Reads backward in steps that double, until an entry is too old. `done` receives false if this node has stopped leading.
  * It is called synchronously if the channel is quiet or has no inherited entries.
  */
-export function readInheritedKeys(term: Term, replica: ChannelReplica, done: (isLeader: boolean) => void): void {
+export function readInheritedKeys(
+  term: TermScope,
+  reader: ReplicaReader,
+  replica: ChannelReplica,
+  done: (isLeader: boolean) => void,
+): void {
   const state = stateOf(replica)!;
+  const { leaderKeys } = term.owner.host;
   let keys = 0;
   const readBefore = (end: number, count: number): void => {
     const first = Math.max(replica.firstOffset, end - count);
-    if (first >= end || keys >= GENERATION_KEYS) return done(true);
+    if (first >= end || keys >= MAX_KEYS) return done(true);
     let isLastStep = false;
     const readFrom = (from: number): void =>
-      term.reader.read(replica, { from, to: end - 1 }, CHUNK_BYTES, (page) => {
+      reader.read(replica, { from, to: end - 1 }, CHUNK_BYTES, (page) => {
         if (term.hasEnded || replica.leaderState !== state) return done(false);
         // A purge must succeed even if no present node holds the entries.
         if (page === null || page.length === 0) return done(true);
         for (const [i, { key, ageMs }] of page.entries()) {
-          if (ageMs >= RECENT_MS) isLastStep = true;
+          if (ageMs >= leaderKeys.recentMs) isLastStep = true;
           else if (key !== '') {
             keys++;
             term.leader.rememberKey(replica, key, positionAt(replica.epochHistory, from + i));
             // Send the key at once, so that older keys cannot push it out of the list of recent keys.
-            term.owner.host.leaderKeys.removing(replica.name, state.committed);
+            leaderKeys.removing(replica.name, state.committed);
           }
         }
         if (from + page.length < end) readFrom(from + page.length);
@@ -41,6 +50,6 @@ export function readInheritedKeys(term: Term, replica: ChannelReplica, done: (is
       });
     readFrom(first);
   };
-  if (term.retention.ageOf(replica.lastTime) >= RECENT_MS) done(true);
+  if (term.retention.ageOf(replica.lastTime) >= leaderKeys.recentMs) done(true);
   else readBefore(state.begin + 1, 1);
 }
