@@ -105,6 +105,9 @@ export class KeyChecker {
     const hasCrashed = (one: SimNode): boolean => one.mesh.phase !== 'left' && this.views.endOf(one) < second.at;
     if (lostAllReplicas(first, second, key, hasCrashed) || lostAllReplicas(earlier, later, key, hasCrashed))
       return 'all replicas were replaced or unreachable';
+    // A new process can respond under the node ID of a crashed replica, so a response does not show that the replica survived.
+    if (first.replicas.every((one) => hasCrashed(one) && views.endOf(one) < second.publication.at))
+      return 'all replicas had crashed';
     const unrecordedOn = this.unrecordedOn.get(first) ?? [];
     if (!hasCrashed(node) || unrecordedOn.length === 0) return null;
     // The crash does not excuse a duplicate if a majority should have the key, and the second attempt could reach one of them.

@@ -76,6 +76,11 @@ t.test('KeyChecker: the crash of the only replica excuses a duplicate before the
   t.equal(keys.checker.exceptionFor(onOne, repeat()), 'all replicas were replaced or unreachable');
   t.equal(keys.checker.exceptionFor(onOne, beforeCrash), null, 'the replica was only silent');
   t.equal(keys.checker.exceptionFor(onTwo, repeat()), null, 'another replica has the key');
+  const onSuccessor = send([a, b], { n1: true, n2: true });
+  t.equal(keys.checker.exceptionFor(onOne, onSuccessor), 'all replicas had crashed');
+  t.equal(keys.checker.exceptionFor(onTwo, onSuccessor), null, 'a successor does not excuse the other replica');
+  const afterResponse = { ...onSuccessor, publication: beforeCrash.publication };
+  t.equal(keys.checker.exceptionFor(onOne, afterResponse), null, 'the replica can have responded before its crash');
 });
 
 const ONCE = 'a key is published once';
