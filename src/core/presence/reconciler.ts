@@ -102,6 +102,8 @@ export class PresenceReconciler {
 
   private handleUpdate(boot: number, report: NodeDigest, update: MemberUpdate): void {
     if (!this.reports.isCurrent(boot, report) || this.skipIfPaused(update.channel)) return;
+    // The session of a node that has left stays open briefly, so its update can follow the removal of its members.
+    if (!this.deps.isAlive(boot)) this.schedule(update.channel);
     const presenceLog = this.logOf(update.channel);
     if (presenceLog === null)
       this.deps.logs.acquire(presenceLogOf(update.channel), () => this.handleUpdate(boot, report, update));

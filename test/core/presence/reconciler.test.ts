@@ -327,6 +327,19 @@ t.test('PresenceReconciler: the grace period ends without an event if the new co
   t.strictSame(run(200), []);
 });
 
+t.test('PresenceReconciler: removes a member whose update is applied after its node has left', async (t) => {
+  const { reconciler, state, acquisitions, update, run, list } = setup();
+  state.leads = false;
+  update(1, [a]);
+  state.living = [2];
+  reconciler.viewChanged();
+  run();
+  state.leads = true;
+  acquisitions[0]();
+  t.strictSame(run(), ['join 1.1', 'leave 1.1']);
+  t.match(list(), { clients: 0 });
+});
+
 t.test('PresenceReconciler: serves no list while it waits for the members of a connected node', async (t) => {
   const { reconciler, update, sendDigest, list } = setup();
   sendDigest(1, { c: sumOf([a]) });
