@@ -11,7 +11,7 @@ export function handleOutputErrors(): void {
   process.stderr.on('error', () => undefined);
 }
 
-/** Calls `done` when the text has left the process. */
+/** Writes to standard output, and calls `done` when the write has succeeded. */
 export function writeStdout(text: string, done?: () => void): void {
   if (!isFile) return void process.stdout.write(text, (error) => error || done?.());
   // If only a part of the text fits on the disk, `process.stdout` drops the rest without an error.

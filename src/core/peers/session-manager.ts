@@ -324,7 +324,10 @@ export class SessionManager {
     return known !== undefined && isLive(known) && sameIdentity(known, record);
   }
 
-  /** Uses the merged record of a member, because gossip can overtake a handshake, whose record then has an outdated role. */
+  /**
+   * Returns the peer, updated with the newest record that this node knows. The record in a delayed handshake can be older
+   * than one from gossip, and would restore an outdated role.
+   */
   private adopt({ nodeId }: MemberRecord): Peer {
     return this.events.adopt(this.membership.member(nodeId)!);
   }

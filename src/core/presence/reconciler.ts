@@ -102,7 +102,8 @@ export class PresenceReconciler {
 
   private handleUpdate(boot: number, report: NodeDigest, update: MemberUpdate): void {
     if (!this.reports.isCurrent(boot, report) || this.skipIfPaused(update.channel)) return;
-    // The session of a node that has left stays open briefly, so its update can follow the removal of its members.
+    // An update can arrive after its node has left and that node's members were removed. Reconcile the channel again,
+    // so that the members in this update are removed too.
     if (!this.deps.isAlive(boot)) this.schedule(update.channel);
     const presenceLog = this.logOf(update.channel);
     if (presenceLog === null)

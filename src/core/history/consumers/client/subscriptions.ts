@@ -313,7 +313,7 @@ export class ConsumerSubscriptions {
     this.endEach(holder, (subscription) => (subscription.run === run ? ended : 'interrupted'));
   }
 
-  /** A leader before 0.16.0 does not name its run, so this node assumes the latest one that it knows. */
+  /** Returns the response's run (log/runs.ts). Releases before 0.16.0 omit it, so the latest known run is the default. */
   private runOf(response: { readonly run?: string }): string | undefined {
     return response.run ?? this.run;
   }
