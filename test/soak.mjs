@@ -4,9 +4,8 @@ import { spawnSync } from 'node:child_process';
 const SOAKS = {
   history: 'slow/processes/recovery.soak.js',
   durable: 'slow/processes/durable.test.js',
-  upgrade: 'external/upgrade/rolling.soak.js',
   failover: 'external/net/failover/failover.soak.js',
-  zones: 'external/upgrade/zones.soak.js',
+  zones: 'slow/processes/zones.soak.js',
 };
 
 const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(SOAKS);

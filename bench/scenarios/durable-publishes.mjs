@@ -61,8 +61,6 @@ async function busyChannels(starts) {
 }
 
 const CURRENT = { ...LUMESH, start: () => startDurableLumesh(RETAINED) };
-/** Runs only with `--against=0.4.0`. */
-const PREVIOUS = { name: 'lumesh 0.4.0' };
 const ONE_STREAM = { ...NATS, start: () => startJetStream(RETAINED, 1) };
 const MANY_STREAMS = { ...NATS, name: 'NATS, 12 streams', start: () => startJetStream(RETAINED, BUSY_CHANNELS) };
 const BARE = { name: 'Bare cluster', start: startBareDurable };
@@ -81,12 +79,12 @@ export const DURABLE_PUBLISHES = {
       manyRate: higher('Publishes per second, 256 in flight', {
         aim: aim(1, MANY_STREAMS),
       }),
-      manyCpu: lower('CPU µs per publish, 256 in flight', { aim: aim(0.6, PREVIOUS) }),
+      manyCpu: lower('CPU µs per publish, 256 in flight'),
       manyP99: lower('p99 ms, 256 in flight'),
       oneRate: higher('Publishes per second, 1 in flight', {
         aim: aim(0.9, ONE_STREAM),
       }),
-      oneCpu: lower('CPU µs per publish, 1 in flight', { aim: aim(0.85, PREVIOUS) }),
+      oneCpu: lower('CPU µs per publish, 1 in flight'),
       oneP99: lower('p99 ms, 1 in flight'),
       singleRate: higher('Publishes per second to one channel, 256 in flight', { aim: aim(0.6, ONE_STREAM) }),
     },

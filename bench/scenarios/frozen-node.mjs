@@ -6,7 +6,6 @@ import { higher, lower, quick } from '../lib/measure.mjs';
 import { freezeFor } from '../lib/process.mjs';
 import { using } from '../lib/workloads.mjs';
 import { LUMESH } from '../systems/index.mjs';
-import { buildRelease, selectedMain } from '../systems/release.mjs';
 import { equalChannels, scaled, startStored } from '../systems/stored.mjs';
 
 const WARM_UP_MS = quick ? 500 : 12_000;
@@ -26,10 +25,6 @@ const CLUSTERS = {
   },
   'five nodes': () => startStored({ nodes: 5 }),
   'wan profile': () => startStored({ settings: { 'cluster.profile': 'wan' } }),
-  'one node of 0.8.0': async () => {
-    const mains = [selectedMain(), await buildRelease('0.8.0'), selectedMain()];
-    return startStored({ settings: (node) => ({ main: mains[node] }) });
-  },
 };
 
 async function timeSubscribe(system, client) {

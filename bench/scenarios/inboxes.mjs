@@ -17,8 +17,6 @@ const UNLIMITED = 100_000;
 const DEFAULT_HISTORY_BYTES = 0;
 
 const CURRENT = { ...LUMESH, start: () => startDurableLumesh(UNLIMITED, DEFAULT_HISTORY_BYTES) };
-/** Runs only with `--against=0.5.1`. */
-const PREVIOUS = { name: 'lumesh 0.5.1' };
 const stored = (size) => ({ ...LUMESH, start: () => startStored({ size }) });
 const jetStream = (size) => ({ ...NATS, start: () => startJetStream(size, 1) });
 
@@ -195,11 +193,9 @@ export const INBOXES = {
     caveat: SETUP,
     systems: [CURRENT, jetStream(UNLIMITED)],
     metrics: {
-      cpu: lower('CPU µs per publish, existing channels', {
-        aim: { limit: 0.8, of: PREVIOUS.name },
-      }),
-      bytes: lower('Bytes written per publish, existing channels', { aim: { limit: 0.5, of: PREVIOUS.name } }),
-      newCpu: lower('CPU µs per publish, new channels', { aim: { limit: 1, of: PREVIOUS.name } }),
+      cpu: lower('CPU µs per publish, existing channels'),
+      bytes: lower('Bytes written per publish, existing channels'),
+      newCpu: lower('CPU µs per publish, new channels'),
       memory: { ...MEMORY, aim: { limit: 300 } },
     },
     runTogether: together(newAndExisting),

@@ -19,7 +19,6 @@ const WARM_UP_MS = 1000;
 const MIN_OBSERVATION_MS = quick ? 1000 : 6000;
 const TIMEOUT_MS = 60_000;
 const PAUSE_MS = 1000;
-const aimAt = (limit) => ({ aim: { limit, of: 'lumesh 0.8.0' } });
 
 const FAULTS = {
   kill: (server) => server.stop('SIGKILL'),
@@ -111,10 +110,10 @@ export const publishPauses = {
   metrics: {
     killLeader: lower('Pause in ms, killed leader'),
     killFollower: lower('Pause in ms, killed follower'),
-    freezeLeader: lower('Pause in ms, frozen leader', aimAt(0.2)),
-    freezeFollower: lower('Pause in ms, frozen follower', aimAt(0.2)),
-    pauseLeader: lower('Pause in ms, leader frozen for 1 s', aimAt(0.5)),
-    pauseFollower: lower('Pause in ms, follower frozen for 1 s', aimAt(0.5)),
+    freezeLeader: lower('Pause in ms, frozen leader'),
+    freezeFollower: lower('Pause in ms, frozen follower'),
+    pauseLeader: lower('Pause in ms, leader frozen for 1 s'),
+    pauseFollower: lower('Pause in ms, follower frozen for 1 s'),
     stopLeader: lower('Pause in ms, stopped leader'),
     stopFollower: lower('Pause in ms, stopped follower'),
   },

@@ -161,8 +161,6 @@ async function runRounds(starts, rounds) {
   return results;
 }
 
-const aim = (limit) => ({ limit, of: 'lumesh 0.11.0' });
-
 export const userMessages = {
   title: 'Messages to users through lumesh-client',
   description:
@@ -174,15 +172,9 @@ export const userMessages = {
     { ...CENTRIFUGO, start: startCentrifugoCluster },
   ],
   metrics: {
-    offline: lower('CPU µs per publish, 90% of the users offline', {
-      aim: aim(0.5),
-    }),
-    broadcast: lower('CPU µs per broadcast to 1,000 users, 90% offline', {
-      aim: aim(0.5),
-    }),
-    online: lower('CPU µs per publish to an online user', {
-      aim: aim(0.6),
-    }),
+    offline: lower('CPU µs per publish, 90% of the users offline'),
+    broadcast: lower('CPU µs per broadcast to 1,000 users, 90% offline'),
+    online: lower('CPU µs per publish to an online user'),
     keyless: lower('CPU µs per publish to an online user, without a key'),
     saturated: lower('CPU µs per publish to an online user, without a key, 64 in flight'),
     busyHttp: lower('CPU µs per publish from a busy backend over HTTP'),

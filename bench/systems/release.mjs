@@ -1,4 +1,4 @@
-/** Selects the build of lumesh to measure. Earlier releases are built from the git history, with the code of the upgrade tests. */
+/** Selects the build of lumesh to measure. The previous release is built from the git history, with the code of the upgrade tests. */
 import { execFileSync } from 'node:child_process';
 import { statSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -13,14 +13,13 @@ let selected = process.env.BENCH_MAIN ?? `${ROOT}dist/main.js`;
 export const selectedMain = () => selected;
 
 /** Resolves with the path of the release's `main.js`. The first call takes a few seconds, and the result is cached. */
-export async function buildRelease(release) {
-  // A build from an earlier commit does not list the latest releases.
+async function buildRelease(release) {
+  // A build from an earlier commit may name another baseline.
   const builtAt = statSync(BUILDER, { throwIfNoEntry: false })?.mtimeMs ?? 0;
   if (builtAt < statSync(BUILDER_SOURCE).mtimeMs) execFileSync(process.execPath, ['test/build.mjs'], { cwd: ROOT });
-  const { buildBaseline, RELEASES } = await import(BUILDER);
-  if (!RELEASES.includes(release))
-    throw new Error(`unknown release ${release}; expected one of ${RELEASES.join(', ')}`);
-  return buildBaseline(release);
+  const { BASELINE, buildBaseline } = await import(BUILDER);
+  if (release !== BASELINE.version) throw new Error(`unknown release ${release}; expected ${BASELINE.version}`);
+  return buildBaseline();
 }
 
 /** Makes the clusters that `action` starts use an earlier release, unless `release` is undefined. Calls must not overlap. */

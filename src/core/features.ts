@@ -62,7 +62,7 @@ export const ZONES = 'zones';
  * The features, by the release that introduced them. If a release required a minimum version of its peers, it could remove the
  * checks for the features of that version and of all earlier ones, except `durable`, which also depends on the node's settings.
  */
-export const FEATURES_BY_RELEASE: Readonly<Record<string, readonly string[]>> = {
+const FEATURES_BY_RELEASE: Readonly<Record<string, readonly string[]>> = {
   '0.2.0': [
     'centrifuge-override', // A subscribe command from Centrifugo's server API can carry `override`.
     EXCLUDE, // The headers of a message can name a connection that must not receive it.

@@ -2,13 +2,12 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import t, { type Test } from 'tap';
-import { CHECKOUT, COMMITS } from '../external/upgrade/baseline.js';
+import { BASELINE, CHECKOUT } from '../external/upgrade/baseline.js';
 import { until } from '../support/until.js';
 import { startLoad } from './load.js';
 import { openNamespace } from './namespace.js';
 
-/** The last release whose chart has no hooks. With --reuse-values, an upgrade from it lacks all newer values. */
-const PREVIOUS = '0.12.0';
+const PREVIOUS = BASELINE.version;
 const { version } = JSON.parse(readFileSync(`${CHECKOUT}/package.json`, 'utf8'));
 const { context, repository, tag, grep } = parseArgs({
   options: {
@@ -22,7 +21,7 @@ if (context === '' || tag === PREVIOUS) {
   console.error(`usage: npm run test:kubernetes -- --context NAME [--repository lumesh] [--tag ${version}] [--grep TEXT]
 
 NAME is a context of your kubeconfig, such as kind-kind. Its cluster needs a default storage class and two images with
-different tags: REPOSITORY:TAG from this checkout, and REPOSITORY:${PREVIOUS} from commit ${COMMITS[PREVIOUS]}.`);
+different tags: REPOSITORY:TAG from this checkout, and REPOSITORY:${PREVIOUS} from commit ${BASELINE.commit}.`);
   process.exit(2);
 }
 
@@ -130,7 +129,7 @@ t.setTimeout(0);
 scenario('an upgrade, two mistakes and a rotation lose no message', DURABLE, async (t, release) => {
   const { project, sh, upgrade, images, settled } = release;
   await sh(`
-    git -C '${CHECKOUT}' archive --prefix previous/ ${COMMITS[PREVIOUS]}:deploy/helm | tar -x
+    git -C '${CHECKOUT}' archive --prefix previous/ ${BASELINE.commit}:deploy/helm | tar -x
     helm install lumesh ./previous --values values.json --set image.tag=${PREVIOUS} ${WAIT}`);
   await settled();
   const load = await startLoad(t, project, LOAD);

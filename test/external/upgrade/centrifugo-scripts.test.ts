@@ -1,5 +1,4 @@
 /** Runs copies of the released Centrifugo script and its proxy module, together and with their current counterparts. */
-import { execFileSync } from 'node:child_process';
 import { copyFileSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -8,20 +7,18 @@ import { shipped, urlOf } from '../../adapters/centrifuge/servers.js';
 import { startNode } from '../../node/cluster.js';
 import { load } from '../../scripting/permissions/harness.js';
 import { temporaryDirectory } from '../../support/directories.js';
-import { baselineMissing, CHECKOUT, COMMITS } from './baseline.js';
-
-const released = (name: string): string =>
-  execFileSync('git', ['-C', CHECKOUT, 'show', `${COMMITS['0.15.0']}:lua/${name}`], { encoding: 'utf8' });
+import { baselineFile, baselineMissing, CHECKOUT } from './baseline.js';
 
 for (const copies of [['entry.centrifuge.lua'], ['proxies.lua'], ['entry.centrifuge.lua', 'proxies.lua']])
-  t.test(`Upgrade: a copy of ${copies.join(' and ')} from 0.15.0 works`, { skip: baselineMissing }, async (t) => {
+  t.test(`Upgrade: the released ${copies.join(' with ')} works`, { skip: baselineMissing }, async (t) => {
     const backend = await new ProxyBackend().listen();
     t.teardown(() => backend.close());
     const proxies = { ...backend.options('subscribe'), ...backend.options('publish'), ...backend.options('rpc') };
     const folder = temporaryDirectory(t);
     const entry = join(folder, 'entry.lua');
     copyFileSync(`${CHECKOUT}/lua/entry.centrifuge.lua`, entry);
-    for (const name of copies) writeFileSync(join(folder, name.replace('.centrifuge', '')), released(name));
+    for (const name of copies)
+      writeFileSync(join(folder, name.replace('.centrifuge', '')), baselineFile(`lua/${name}`));
     const node = await startNode('node-1', { servers: [shipped(proxies, { entry })] });
     t.teardown(() => node.close());
     const client = await RawClient.open(urlOf(node));

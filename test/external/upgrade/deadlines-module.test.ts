@@ -1,11 +1,10 @@
-/** An application keeps its own copy of the deadlines.lua of release 0.11.0. */
-import { execFileSync } from 'node:child_process';
+/** An application keeps its own copy of the deadlines.lua of the previous release. */
 import t from 'tap';
 import { startRemote } from '../../scripting/deadlines/harness.js';
-import { baselineMissing, CHECKOUT, COMMITS } from './baseline.js';
+import { baselineFile, baselineMissing } from './baseline.js';
 
-t.test('Upgrade: the deadlines.lua of 0.11.0 keeps changes in order', { skip: baselineMissing }, async (t) => {
-  const source = execFileSync('git', ['-C', CHECKOUT, 'show', `${COMMITS['0.11.0']}:lua/deadlines.lua`]);
+t.test('Upgrade: the released deadlines.lua keeps changes in order', { skip: baselineMissing }, async (t) => {
+  const source = baselineFile('lua/deadlines.lua');
   const { lua, together } = await startRemote(t);
   await lua(`deadlines = assert(load([==[${source}]==]))()("board", function() end)`);
 

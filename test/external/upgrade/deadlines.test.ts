@@ -1,11 +1,10 @@
-/** Nodes of releases 0.9.0 and 0.10.0 and a current node poll one durable map of deadlines. */
+/** Two nodes of the previous release and a current node poll one durable map of deadlines. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { Client } from '../../node/cluster.js';
 import { DurableCluster } from '../../processes/durable-cluster.js';
 import { temporaryDirectory } from '../../support/directories.js';
-import { MAIN } from '../../support/program.js';
 import { until } from '../../support/until.js';
 import { baselineMissing, buildBaseline } from './baseline.js';
 
@@ -18,7 +17,7 @@ deadlines = require("deadlines")("deadlines", function(name, data, key)
 end)
 function on_message(msg) mix.connection():send(mix.json_encode { (assert(load(msg.data))()) }) end`;
 
-t.test('Upgrade: 0.9.0, 0.10.0 and current nodes run each other’s deadlines', { skip: baselineMissing }, async (t) => {
+t.test('Upgrade: nodes of both releases run each other’s deadlines', { skip: baselineMissing }, async (t) => {
   const entry = join(temporaryDirectory(t), 'app.lua');
   writeFileSync(entry, SCRIPT);
   const cluster = new DurableCluster(t, [
@@ -27,8 +26,7 @@ t.test('Upgrade: 0.9.0, 0.10.0 and current nodes run each other’s deadlines', 
     `servers=[{port: 0, bind: 127.0.0.1, entry: ${JSON.stringify(entry)}}]`,
   ]);
   const nodes = await cluster.add(3);
-  const programs = [MAIN, buildBaseline('0.9.0'), buildBaseline('0.10.0')];
-  for (const [i, node] of nodes.entries()) node.program = programs[i];
+  for (const node of nodes.slice(1)) node.program = buildBaseline();
   await cluster.start();
   await cluster.settled();
   const clients = await Promise.all(nodes.map(({ addresses }) => Client.open(addresses.clients[0])));
@@ -36,7 +34,7 @@ t.test('Upgrade: 0.9.0, 0.10.0 and current nodes run each other’s deadlines', 
   const entriesOf = (map: string) => lua(0, `local map = mix.map.get("${map}") return map and map.entries`);
   await until(async () => (await entriesOf('deadlines')) && (await entriesOf('runs')), 'the maps are available');
 
-  // The times are spread over two polls, so that the nodes of all releases claim some of them.
+  // The times are spread over two polls, so that the nodes of both releases claim some of them.
   const expected: string[] = [];
   for (let i = 0; i < 60; i++) {
     const data = i % 4 === 0 ? 'retried' : 'once';
@@ -53,7 +51,7 @@ t.test('Upgrade: 0.9.0, 0.10.0 and current nodes run each other’s deadlines', 
   await until(async () => (await entriesOf('deadlines'))?.length === 2, 'the due deadlines have finished');
   t.strictSame((await entriesOf('runs')).map(({ data }) => data).sort(), expected.sort());
 
-  // After a rollback, the older releases run what the current one has stored.
+  // After a rollback, the baseline runs what the current one has stored.
   await lua(0, 'assert(deadlines.set("rollback", 2, "retried"))');
   await nodes[0].end('SIGTERM');
   await until(() => lua(2, 'local deadline, err = deadlines.get("rollback") return not deadline and not err'));

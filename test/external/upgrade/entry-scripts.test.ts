@@ -1,17 +1,16 @@
-/** Runs the entry scripts and the access module of every release, together and with their current counterparts. */
-import { execFileSync } from 'node:child_process';
+/** Runs the entry scripts and the access module of the baseline, together and with their current counterparts. */
 import { readFileSync } from 'node:fs';
 import t, { type Test } from 'tap';
 import { fingerprint } from '../../../src/access/released-scripts.js';
 import { tokenOf } from '../../node/tokens.js';
 import { GUARDED, load } from '../../scripting/permissions/harness.js';
 import { until } from '../../support/until.js';
-import { baselineMissing, CHECKOUT, COMMITS, RELEASES } from './baseline.js';
+import { baselineFile, baselineMissing, CHECKOUT } from './baseline.js';
 
-const read = (release: string, name: string): string =>
-  release === 'current'
-    ? readFileSync(`${CHECKOUT}/lua/${name}`, 'utf8')
-    : execFileSync('git', ['-C', CHECKOUT, 'show', `${COMMITS[release]}:lua/${name}`], { encoding: 'utf8' });
+const versionsOf = (name: string): [string, string][] => [
+  ['released', baselineFile(`lua/${name}`)],
+  ['current', readFileSync(`${CHECKOUT}/lua/${name}`, 'utf8')],
+];
 
 const TOKEN = await tokenOf('ann');
 const REQUESTS = [
@@ -61,22 +60,14 @@ async function check(t: Test, entry: string, files: Record<string, string>) {
 
 t.test('Entry scripts: apply the key and the rules with each access module', { skip: baselineMissing }, async (t) => {
   const tested = new Set<string>();
-  for (const release of RELEASES) {
-    const modules = { [release]: read(release, 'access.lua'), current: read('current', 'access.lua') };
-    for (const entry of ['websocket', ...Object.keys(PACKETS)]) {
-      const entries = {
-        [release]: read(release, `entry.${entry}.lua`),
-        current: read('current', `entry.${entry}.lua`),
-      };
-      for (const [entryRelease, entryText] of Object.entries(entries))
-        for (const [moduleRelease, moduleText] of Object.entries(modules)) {
-          const key = fingerprint(entryText + moduleText);
-          if (tested.has(key)) continue;
-          tested.add(key);
-          await t.test(`entry.${entry}.lua of ${entryRelease} with access.lua of ${moduleRelease}`, (t) =>
-            check(t, entry, { 'entry.lua': entryText, 'access.lua': moduleText }),
-          );
-        }
-    }
-  }
+  for (const entry of ['websocket', ...Object.keys(PACKETS)])
+    for (const [entryVersion, entryText] of versionsOf(`entry.${entry}.lua`))
+      for (const [moduleVersion, moduleText] of versionsOf('access.lua')) {
+        const key = fingerprint(entryText + moduleText);
+        if (tested.has(key)) continue;
+        tested.add(key);
+        await t.test(`the ${entryVersion} entry.${entry}.lua with the ${moduleVersion} access.lua`, (t) =>
+          check(t, entry, { 'entry.lua': entryText, 'access.lua': moduleText }),
+        );
+      }
 });

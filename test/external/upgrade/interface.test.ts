@@ -1,4 +1,4 @@
-/** Checks that the public names of every release still exist. Every list comes from that release's build. */
+/** Checks that the public names of the baseline still exist. Every list comes from that release's build. */
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -11,54 +11,36 @@ import { loadConfig } from '../../../src/config/load.js';
 import type * as Library from '../../../src/index.js';
 import { Cluster } from '../../processes/cluster.js';
 import { MAIN, NODE, RELEASED_MAIN } from '../../support/program.js';
-import { baselineMissing, buildBaseline, CHECKOUT, luaReferenceOf, RELEASES, type Release } from './baseline.js';
+import { baselineMissing, buildBaseline, CHECKOUT } from './baseline.js';
 
-// Each build that this process imports adds an exit listener.
-process.setMaxListeners(process.getMaxListeners() + RELEASES.length);
-// Node.js would parse and keep the source maps of all those builds.
+// Node.js would parse and keep the source maps of the imported builds.
 process.setSourceMapsEnabled(false);
 
 interface Baseline {
-  readonly release: Release;
   readonly main: string;
   readonly root: string;
 }
 
-/** Declares one test for each release. `subject` is the kind of names that it checks. */
-function testReleases(subject: string, check: (t: Test, baseline: Baseline) => Promise<void>): void {
-  for (const release of RELEASES)
-    t.test(`Compatibility: the ${subject} of ${release} exist`, { skip: baselineMissing }, (t) => {
-      const main = buildBaseline(release);
-      return check(t, { release, main, root: join(main, '../..') });
-    });
+/** `subject` is the kind of names that the test checks. */
+function testNames(subject: string, check: (t: Test, baseline: Baseline) => Promise<void>): void {
+  t.test(`Compatibility: the ${subject} of the baseline exist`, { skip: baselineMissing }, (t) => {
+    const main = buildBaseline();
+    return check(t, { main, root: join(main, '../..') });
+  });
 }
 
 const matches = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map((match) => match[1]);
 const read = (root: string, path: string): string => readFileSync(join(root, path), 'utf8');
 
-/** The releases have most names in common, so each name is checked only once. */
-function memoized(check: (name: string) => boolean): (name: string) => boolean {
-  const results = new Map<string, boolean>();
-  return (name) => {
-    if (!results.has(name)) results.set(name, check(name));
-    return results.get(name)!;
-  };
-}
-
-/** Runs a command of a build and returns its output. It runs in this process, because the tests need about 150 commands. */
+/** Runs a command of a build and returns its output. It runs in this process, because the tests need many commands. */
 async function run(t: Test, main: string, ...args: string[]): Promise<string> {
   const parts = join(main, '../parts');
   const file = readdirSync(parts).find((name) => /^program-\w+\.js$/.test(name))!;
   const program: typeof Program = await import(pathToFileURL(join(parts, file)).href);
   const written = t.capture(process.stdout, 'write', () => true);
-  const streams = [process.stdout, process.stderr];
-  const listeners = new Set(streams.flatMap((stream) => stream.listeners('error')));
   const code = await program.run(args);
   const output = written().map(({ args: [text] }) => String(text));
   written.restore();
-  // Releases before 0.10.0 add error listeners in each run.
-  for (const stream of streams)
-    for (const listener of stream.listeners('error')) if (!listeners.has(listener)) stream.off('error', listener);
   if (code !== 0) throw new Error(`lumesh ${args.join(' ')} exited with ${code}`);
   return output.join('');
 }
@@ -80,7 +62,7 @@ async function settingsOf(t: Test, main: string): Promise<string[]> {
 }
 
 /** A recognized setting can still have an invalid value, so only a problem that calls the name unknown counts. */
-const isSetting = memoized((path) => {
+function isSetting(path: string): boolean {
   try {
     loadConfig({ flags: [`${path}=1`] });
     return true;
@@ -89,9 +71,9 @@ const isSetting = memoized((path) => {
       /unknown|no such setting|not a setting/i.test(text),
     );
   }
-});
+}
 
-testReleases('settings', async (t, { main }) => {
+testNames('settings', async (t, { main }) => {
   const settings = await settingsOf(t, main);
   t.notOk(isSetting('cluster.noSuchSetting'));
   assertKept(t, settings, settings.filter(isSetting), 'cluster.seeds');
@@ -103,15 +85,15 @@ testReleases('settings', async (t, { main }) => {
 });
 
 /** An invalid value is reported under the path of its setting, and an unknown variable under its own name. */
-const isRecognized = memoized((name) => {
+function isRecognized(name: string): boolean {
   try {
     return !loadConfig({ env: { [name]: '1' } }).warnings.includes(`${name} is not a setting and is ignored`);
   } catch (error) {
     return (error as Library.ConfigError).problems.every(({ path }) => path !== name);
   }
-});
+}
 
-testReleases('environment variables', async (t, { main, root }) => {
+testNames('environment variables', async (t, { main, root }) => {
   const variables = (await settingsOf(t, main)).map(
     (path) => `LUMESH_${path.replace(/[A-Z]/g, '_$&').replaceAll('.', '_').toUpperCase()}`,
   );
@@ -135,26 +117,23 @@ async function commandLine(t: Test, main: string, command: readonly string[] = [
 }
 
 /** Detects a flag that the help no longer lists. The parser reports the first unknown option and does not run the command. */
-const isHiddenFlag = memoized((entry) => {
+function isHiddenFlag(entry: string): boolean {
   const args = [RELEASED_MAIN, ...entry.split(' '), '1', '--no-such-flag'];
   const { stderr } = spawnSync(NODE, args, { encoding: 'utf8', env: {} });
   return /(^| )-/.test(entry) && stderr.includes("unknown option '--no-such-flag'");
-});
+}
 
-let currentCommandLine: Promise<string[]> | undefined;
-
-testReleases('commands and flags', async (t, { release, main }) => {
-  currentCommandLine ??= commandLine(t, RELEASED_MAIN);
-  const listed = await currentCommandLine;
+testNames('commands and flags', async (t, { main }) => {
+  const listed = await commandLine(t, RELEASED_MAIN);
   const before = await commandLine(t, main);
-  if (release === RELEASES[0]) t.notOk(isHiddenFlag('top --never-existed'));
+  t.notOk(isHiddenFlag('top --never-existed'));
   const accepted = before.filter((entry) => listed.includes(entry) || isHiddenFlag(entry));
   assertKept(t, before, accepted, 'config print --set');
 });
 
 /** A script that answers with the global names, and with those of the documented names and modules that resolve. */
-function luaProbe({ release, root }: Baseline): string {
-  const documented = matches(read(root, luaReferenceOf(release)), /^#### ((?:conn:)?[\w.]+)$/gm);
+function luaProbe({ root }: Baseline): string {
+  const documented = matches(read(root, 'docs/reference/lua.md'), /^#### ((?:conn:)?[\w.]+)$/gm);
   const modules = readdirSync(join(root, 'lua'), { recursive: true, encoding: 'utf8' })
     .filter((path) => path.endsWith('.lua') && !/^(entry\.|meta\/)/.test(path))
     .map((path) => path.slice(0, -'.lua'.length).replaceAll('/', '.'));
@@ -201,7 +180,7 @@ async function inspectNode(t: Test, program: string, script: string) {
   };
 }
 
-testReleases('routes, metrics and Lua names', async (t, baseline) => {
+testNames('routes, metrics and Lua names', async (t, baseline) => {
   const script = join(t.testdir({ 'probe.lua': luaProbe(baseline) }), 'probe.lua');
   const [before, now] = await Promise.all([inspectNode(t, baseline.main, script), inspectNode(t, MAIN, script)]);
   assertKept(t, before.routes, now.routes, 'post /v1/mesh/publish');
@@ -210,7 +189,7 @@ testReleases('routes, metrics and Lua names', async (t, baseline) => {
   t.ok(before.lua.includes('require protocols.websocket.input'), 'the Lua names include those of modules');
 });
 
-testReleases('gRPC methods', async (t, baseline) => {
+testNames('gRPC methods', async (t, baseline) => {
   const methods = (root: string): string[] =>
     readdirSync(join(baseline.root, 'proto'), { recursive: true, encoding: 'utf8' })
       .filter((file) => file.endsWith('.proto'))
@@ -234,9 +213,6 @@ async function libraryNames(root: string): Promise<string[]> {
   ];
 }
 
-let currentLibraryNames: string[] | undefined;
-
-testReleases('library exports, types and node methods', async (t, { root }) => {
-  currentLibraryNames ??= await libraryNames(CHECKOUT);
-  assertKept(t, await libraryNames(root), currentLibraryNames, 'node.publish');
+testNames('library exports, types and node methods', async (t, { root }) => {
+  assertKept(t, await libraryNames(root), await libraryNames(CHECKOUT), 'node.publish');
 });

@@ -1,47 +1,44 @@
-/** Checks the references to the manual in the messages, alerts, scripts, templates and charts of every release. */
+/** Checks the references to the manual in the messages, alerts, scripts, templates and charts of the baseline. */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { baselineMissing, CHECKOUT, COMMITS } from './baseline.js';
+import { BASELINE, baselineMissing, CHECKOUT } from './baseline.js';
 
 const SHIPPED = ['src', 'lua', 'deploy', 'templates', 'docker-compose.yml'];
 const SOURCE_COMMENT = /^\s*(\/\/|\/?\*)/;
 
-/** The topics for which releases cite a page. The page must cover each one, or link to the page that does. */
+/** The topics for which the baseline cites a page. The page must cover each one, or link to the page that does. */
 const TOPICS: Record<string, readonly string[]> = {
   'authentication.md': ['clients.publish', '# Client tokens'],
-  'centrifugo.md': ['(compatibility/centrifugo.md)'],
   'clients.md': ['# WebSocket', '# Errors'],
   'clustering.md': ['# Zones'],
-  'compatibility/centrifugo.md': ['Centrifugo'],
   'compatibility/pusher.md': ['apps'],
   'compatibility/redis.md': ['Laravel'],
-  'configuration.md': ['(reference/configuration.md)'],
   'consumers.md': ['user ID'],
-  'deployment.md': [
-    '(kubernetes.md#rotate-the-token-secret)',
-    '(kubernetes.md#add-volumes-to-a-release)',
-    '(kubernetes.md#the-check-before-an-upgrade)',
-    '(production.md)',
-  ],
+  'deployment.md': ['# Back up with Compose', '# Back up with systemd'],
   'durability.md': ['# Worker processes', 'storage.directory'],
   'failures.md': ['cluster.witnessUrl'],
   'guides/live-state.md': ['# State in your database'],
-  'history.md': ['# Positions', '(presence.md)'],
+  'kubernetes.md': [
+    '# Cloud load balancers',
+    '# Volumes',
+    '# Add volumes to a release',
+    '# Back up',
+    '# Restore',
+    '# The check before an upgrade',
+    '# Rotate the token secret',
+  ],
   'maps.md': ['# Maps'],
   'monitoring.md': ['# Alerts', '# Refusals'],
-  'operations.md': ['(monitoring.md)', '(sizing.md)', '(reference/metrics.md#events)'],
   'outbox.md': ['LUMESH_OUTBOX_DATABASE', '# Monitoring'],
   'production.md': ['systemd'],
   'proxies.md': ['trustedProxies', 'proxy_read_timeout'],
-  'redis.md': ['(compatibility/redis.md)'],
   'reference/configuration.md': ['cluster.seeds'],
   'reference/limits.md': ['historyBytes'],
-  'reference/lua.md': ['# The deadlines module'],
+  'reference/lua.md': ['# The cache module', '# The deadlines module'],
   'rotation.md': ['# Rotating the cluster secret'],
   'scripting.md': ['timers = "client"', '(testing-scripts.md)'],
-  'security.md': ['# Secrets', '(rotation.md)', '(authentication.md)', 'NODE_EXTRA_CA_CERTS'],
   'sizing.md': ['MALLOC_MMAP_THRESHOLD_', '# Durable history'],
   'testing-scripts.md': ['lumesh test'],
 };
@@ -58,8 +55,8 @@ t.test('Released links: every cited page still leads to its topics', async (t) =
   }
 });
 
-t.test('Released links: TOPICS lists every page that a release cites', { skip: baselineMissing }, async (t) => {
-  const args = ['grep', '-hI', 'docs/', ...Object.values(COMMITS), '--', ...SHIPPED];
+t.test('Released links: TOPICS lists every page that the baseline cites', { skip: baselineMissing }, async (t) => {
+  const args = ['grep', '-hI', 'docs/', BASELINE.commit, '--', ...SHIPPED];
   const pages = execFileSync('git', args, { cwd: CHECKOUT, encoding: 'utf8' })
     .split('\n')
     .filter((line) => !SOURCE_COMMENT.test(line))

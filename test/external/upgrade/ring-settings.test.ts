@@ -1,4 +1,4 @@
-/** The documented change of `cluster.ring`, combined with an upgrade from a release that cannot adapt to other values. */
+/** The documented change of `cluster.ring`, combined with an upgrade. */
 import t from 'tap';
 import { DurableCluster, storageOf } from '../../processes/durable-cluster.js';
 import { MAIN } from '../../support/program.js';
@@ -19,7 +19,7 @@ t.test(
         return stores.reduce((sum, store) => sum + store?.channels, 0) === replicas * channels;
       }, `each channel has ${replicas} replicas`);
     };
-    for (const node of nodes) node.program = buildBaseline('0.13.0');
+    for (const node of nodes) node.program = buildBaseline();
     await cluster.start();
     await cluster.settled();
 

@@ -1,11 +1,8 @@
-/** Token revocations across partitions, restarts and releases, on real processes. */
-import { execFileSync } from 'node:child_process';
+/** Token revocations across partitions and restarts, on real processes. */
 import { join } from 'node:path';
 import t from 'tap';
-import { baselineMissing, buildBaseline } from '../../external/upgrade/baseline.js';
 import { accepts, callTokens, openWith, TOKEN_SECRET, tokenOf, unixSeconds } from '../../node/tokens.js';
 import { Cluster, SHORT_TIMEOUTS } from '../../processes/cluster.js';
-import { MAIN, NODE } from '../../support/program.js';
 import { until } from '../../support/until.js';
 
 // This folder outlives the tests, because a test's own folder would be removed while its nodes still write to it.
@@ -56,37 +53,6 @@ t.test('Revocation: changes on both sides of a partition converge, and survive a
     t.strictSame(await Promise.all(users.map((user) => accepts(node, user))), [false, false, true, true], node.id);
   }
 });
-
-t.test(
-  'Revocation: names a 0.4.0 node, and survives its upgrade and a rollback',
-  { skip: baselineMissing },
-  async (t) => {
-    const older = buildBaseline('0.4.0');
-    const folder = join(root, 'upgrade');
-    const cluster = await Cluster.start(2, settingsIn(folder), { direct: true, program: older });
-    t.teardown(() => cluster.stop());
-    const [one, two] = cluster.nodes;
-    const restart = async (node: typeof one, program: string): Promise<void> => {
-      t.equal(await node.end('SIGTERM'), 0);
-      if (program === older) execFileSync(NODE, [MAIN, 'storage', 'downgrade', join(folder, node.id)]);
-      node.program = program;
-      await node.start();
-      await cluster.agrees();
-    };
-    await restart(one, MAIN);
-    const { unsupported, unconfirmed } = await callTokens(one, 'revoke', { user: 'ann' });
-    t.strictSame({ unsupported, unconfirmed }, { unsupported: ['node-2'], unconfirmed: [] });
-    t.strictSame([await accepts(one, 'ann'), await accepts(two, 'ann')], [false, true]);
-
-    await restart(one, older);
-    t.ok(await accepts(one, 'ann'), '0.4.0 opens the directory and ignores the revocations');
-    t.strictSame(one.logged('"event":"storage_damaged"'), []);
-    await restart(one, MAIN);
-    t.notOk(await accepts(one, 'ann'), 'the rollback left the file intact');
-    await restart(two, MAIN);
-    t.notOk(await accepts(two, 'ann'));
-  },
-);
 
 t.test(
   'Revocation: a diskless node that starts while its seeds are down admits no client without the list',

@@ -1,4 +1,4 @@
-/** Kills all processes of one zone at once. test/external/upgrade/zones.soak.ts does the same under traffic and after an upgrade. */
+/** Kills all processes of one zone at once. zones.soak.ts does the same under traffic. */
 import t from 'tap';
 import { DEFAULTS } from '../../../src/core/mesh-options.js';
 import { Ring } from '../../../src/core/peers/ring.js';

@@ -1,10 +1,10 @@
 /** Checks the conversion from format 1 and the downgrade to it, also if the process is killed at any step. */
-import { execFile, spawnSync } from 'node:child_process';
-import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { cpSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import files from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
-import { isDeepStrictEqual, promisify } from 'node:util';
+import { isDeepStrictEqual } from 'node:util';
 import t, { type Test } from 'tap';
 import { type Roster, ringOf } from '../../../src/core/history/durable/model/roster.js';
 import type { Head, LogOperation } from '../../../src/core/history/durable/model/store.js';
@@ -12,12 +12,10 @@ import { UNLIMITED_RULE } from '../../../src/core/history/log/policy.js';
 import { readFormat } from '../../../src/storage/files/layout.js';
 import { downgradeStore } from '../../../src/storage/offline/format-1/downgrade.js';
 import { verifyStore } from '../../../src/storage/offline/verify.js';
-import { baselineMissing } from '../../external/upgrade/baseline.js';
 import { Model } from '../../storage/model.js';
-import { callApi, historiesOf, publishSamples, withRelease } from '../../storage/release-node.js';
 import { entry, fingerprint, type LogLine, NODE_RECORD, open, reopen, write } from '../../storage/stores.js';
 import { temporaryDirectory } from '../../support/directories.js';
-import { MAIN, NODE } from '../../support/program.js';
+import { NODE } from '../../support/program.js';
 
 const FIXTURE = new URL('../../fixtures/storage-format-1-0.4.0/data', import.meta.url);
 const USUAL_NAMES = ['db', 'lumesh.erasures', 'lumesh.format', 'lumesh.lock', 'lumesh.marker'];
@@ -221,27 +219,4 @@ t.test('Downgrade: explains what format 1 cannot hold, and changes nothing', asy
   const bypassed = copyOf(t, converted);
   writeFileSync(join(bypassed, 'lumesh.bypassed'), '');
   await t.rejects(downgrade(bypassed), /has run without this directory/);
-});
-
-t.test('storage downgrade: release 0.4.0 serves what both releases wrote', { skip: baselineMissing }, async (t) => {
-  const directory = temporaryDirectory(t);
-  const { keyed, histories } = await withRelease(directory, async (api) => ({
-    keyed: await publishSamples(api),
-    histories: await historiesOf(api),
-  }));
-  const store = await open(directory);
-  const stored = store.open('orders');
-  const added = { ...entry(4, '{"text":"fourth"}'), time: stored.head!.lastTime };
-  const operations = [{ kind: 'add', from: 4, entries: [added] }] as const;
-  await write(store, { changes: [{ stored, operations, head: { ...stored.head!, lastOffset: 4 } }] });
-  await store.close();
-  const { stdout } = await promisify(execFile)(NODE, [MAIN, 'storage', 'downgrade', directory]);
-  t.match(stdout, /now has storage format 1 \(channels: 3, messages: 5\)/);
-  t.match(readFileSync(join(directory, 'lumesh.format'), 'utf8'), /format 1\n/);
-  await withRelease(directory, async (api) => {
-    const [orders, ...others] = histories as { publications: object[] }[];
-    const publications = [...orders.publications, { data: { text: 'fourth' }, offset: 4 }];
-    t.strictSame(await historiesOf(api), [{ ...orders, publications, offset: 4 }, ...others]);
-    for (const { request, result } of keyed) t.strictSame(await callApi(api, 'publish', request), result);
-  });
 });
