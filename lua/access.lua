@@ -1,21 +1,22 @@
 -- Applies the `clients` section and the listener's `options` (docs/authentication.md) to connections:
 --   clients.token.*              token_hmac_secret, …    clients must present a JSON Web Token
---   clients.subscribe            subscribe               channels that clients may subscribe to; default: all
+--   clients.subscribe            subscribe               channels that clients may subscribe to; default: all, for this machine only
 --   clients.publish              publish                 channels that clients may publish to; default: none, except that a listener
---                                                        on loopback allows all to programs and local web pages
+--                                                        on loopback without a key or subscribe rule allows all
 --   clients.publishesPerSecond   publishes_per_second    limit for one user, or for one anonymous connection
--- To use it in your own script, start with `local access = require("access").enforce { timers = "client" }`.
+-- To use it in your own script, start with `local access = require("access").enforce()`.
 
 local access = {}
 
-local needs_token, has_publish_rule = mix.access.setup()
-local is_local = mix.server.is_local()
-if not has_publish_rule and not is_local then
+local needs_token, has_publish_rule, has_rule = mix.access.setup()
+if not has_publish_rule and not mix.server.is_local() then
   mix.log(mix.INFO, "clients cannot publish on this listener; set clients.publish to allow it")
 end
 
 -- True if a token key is set.
 access.needs_token = needs_token
+-- True if a key or rule applies to the listener, in which case the script must call access.enforce.
+access.is_restricted = needs_token or has_rule
 local is_enforced, admits_guests = false, false
 
 -- Makes the node check the login, the channel rules and the rate limit at each call that a client's callback makes.
@@ -51,11 +52,7 @@ end
 -- Returns the reason and an error code if the client may not connect. The token comes from the URL (?token=…), from the
 -- `Authorization: Bearer …` header, or from the cookie.
 local function authenticate(conn, headers, uri)
-  if not needs_token then
-    if is_local and headers["Origin"] then mix.access.set_origin(headers["Origin"]) end
-    return
-  end
-  if mix.access.is_authenticated() then return end
+  if not needs_token or mix.access.is_authenticated() then return end
   local token = query_parameter(uri, "token") or (headers["Authorization"] or ""):match("^[Bb]earer +(%S+)$")
   if type(token) ~= "string" or (token == "" and admits_guests) then token = nil end
   local err, code = access.login(conn, token, headers)

@@ -2,13 +2,17 @@
 import type { Subject } from './claims.js';
 import type { ChannelAction, ClientAccess } from './client-access.js';
 import { booleanOption } from './listener-options.js';
+import { authenticatesClients, hasUnscopedProxy } from './listener-state.js';
 
 /** Returns whether clients without a user ID may perform the action. Throws a MeshError for an invalid option. */
 export function allowsAnonymous({ options, policy, login }: ClientAccess, action: ChannelAction): boolean {
-  const isTokenOptional = !policy.tokens.enabled || booleanOption(options, 'allow_anonymous_connect_without_token');
-  const hasProxy = Boolean(options.get(`${action}_proxy`)?.value);
+  const admitsGuests = !policy.tokens.enabled || booleanOption(options, 'allow_anonymous_connect_without_token');
+  const isAllowed =
+    action === 'subscribe'
+      ? admitsGuests || Boolean(options.get('subscribe_proxy')?.value)
+      : !authenticatesClients('centrifuge', options) || hasUnscopedProxy(options, 'publish');
   // If the script has its own login, a client without a user ID has not logged in.
-  const byDefault = login !== 'script' && (isTokenOptional || hasProxy);
+  const byDefault = login !== 'script' && isAllowed;
   return booleanOption(options, `allow_${action}_for_anonymous`) ?? byDefault;
 }
 
@@ -32,7 +36,6 @@ export function centrifugoDenial(
   action: ChannelAction,
   channel: string,
   client: Subject,
-  isLoopback: boolean,
 ): string | null {
   if (client.user === '' && !allowsAnonymous(access, action)) return anonymousDenial(action);
   const allowed = access.allows(action, channel, client);
@@ -41,7 +44,8 @@ export function centrifugoDenial(
     if (booleanOption(access.options, 'client_publish')) return null;
     return allowed ? 'the option client_publish is off' : 'clients.publish is not set';
   }
-  // Without a rule, a public listener allows only the channels that name the user.
-  if (allowed === null && !isLoopback && !channel.includes('#')) return 'clients.subscribe is not set';
+  // Without a rule, only a local trial allows channels that do not name the user.
+  if (allowed === null && access.state !== 'local trial' && !channel.includes('#'))
+    return 'clients.subscribe is not set';
   return conventionDenial(channel, client.user);
 }

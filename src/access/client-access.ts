@@ -14,7 +14,8 @@ import { RejectionLog } from '../jwt/rejection-log.js';
 import { ChannelRules, isClaim, partsOf, patternsOf } from './channel-rules.js';
 import { type Claims, isDiscarded, type Subject, trimClaims } from './claims.js';
 import type { LoginMode } from './enforcement-mode.js';
-import { CHANNEL_RULES, invalidOption, KEY_OPTIONS, type ListenerOptions, TOKEN_COOKIE } from './listener-options.js';
+import { CHANNEL_RULES, hasTokenKey, invalidOption, type ListenerOptions, TOKEN_COOKIE } from './listener-options.js';
+import type { ListenerState } from './listener-state.js';
 import { ruleError } from './rule-mistakes.js';
 import { TokenCookie } from './token-cookie.js';
 import { TokenVerifier } from './token-verifier.js';
@@ -34,6 +35,8 @@ export class ClientAccess {
   readonly rejections: RejectionLog;
   /** While this returns true, every subscribe and publish is denied. */
   isSuspended: () => boolean = () => false;
+  /** Follows the options and the running version of the listener's script. */
+  state: ListenerState = 'local trial';
   /** Null unless the running version of the listener's script has called `access.enforce`. */
   login: LoginMode | null = null;
   /** Returns true if the listener's script may read any claim of a connection. */
@@ -74,8 +77,7 @@ export class ClientAccess {
     const next = this.compiled === null ? null : this.compile(options);
     // Existing connections were admitted under the old mode, and a truncated configuration file must not turn
     // authentication off.
-    const hasKey = (given: ListenerOptions): boolean => KEY_OPTIONS.some((name) => given.get(name)?.value);
-    if (hasKey(options) !== hasKey(this.options))
+    if (hasTokenKey(options) !== hasTokenKey(this.options))
       throw new MeshError('invalid_argument', 'turning token authentication on or off requires a restart');
     return () => {
       this.options = options;

@@ -14,12 +14,6 @@ export interface Denial {
 
 export const NOT_LOGGED_IN: Denial = { text: 'log in first', code: 'token_missing', reason: 'unauthenticated' };
 
-const CROSS_SITE: Denial = {
-  text: 'pages of other sites may not publish: set clients.publish to allow it (docs/authentication.md)',
-  code: 'forbidden',
-  reason: 'origin',
-};
-
 export function forbidden(action: ChannelAction, channel: string, cause: string | null = null): Denial {
   const because = cause === null ? '' : `, because ${cause}`;
   const text = `clients may not ${action} to ${channel}${because} (docs/authentication.md)`;
@@ -29,15 +23,6 @@ export function forbidden(action: ChannelAction, channel: string, cause: string 
 /** Returns the cause of a denial if it is a claim or a forwarding rule, and otherwise null. */
 export function causeOf(access: ClientAccess, action: ChannelAction, channel: string, client: Subject): string | null {
   return access.isBackendOnly(channel) ? BACKEND_ONLY : (access.policy[action]?.explain(channel, client) ?? null);
-}
-
-/** Matches the Origin header of a page that is served from this machine. */
-const LOCAL_ORIGIN = /^[A-Za-z]+:\/\/((localhost|[^/:]*\.localhost|127\.[\d.]+)([/:]|$)|\[::1\])|^file:\/\/$/;
-
-/** Without a publish rule, only a listener on loopback allows publishing, to programs and to local web pages. */
-export function defaultPublishDenial(channel: string, isLoopback: boolean, origin: string | undefined): Denial | null {
-  if (!isLoopback) return forbidden('publish', channel);
-  return origin === undefined || LOCAL_ORIGIN.test(origin) ? null : CROSS_SITE;
 }
 
 /** Counts one publish, and returns a denial if it exceeds the rate limit. */

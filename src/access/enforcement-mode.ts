@@ -6,13 +6,10 @@ export type LoginMode = 'handshake' | 'optional' | 'message' | 'script';
 /** The option `timers` of `access.enforce`, which says whose permissions the timers of a client's callback have. */
 export type TimerMode = 'client' | 'server';
 
-/**
- * How the node checks the calls of a script. `sse only` is for a script without `access.enforce` that authenticates only its
- * SSE clients. The node denies the calls of its `on_message`, which serves anonymous clients.
- */
-export type Enforcement = LoginMode | 'sse only' | 'off';
+/** How the node checks the calls of a script. */
+export type Enforcement = LoginMode | 'off';
 
-export const isEnforced = (mode: Enforcement): mode is LoginMode => mode !== 'off' && mode !== 'sse only';
+export const isEnforced = (mode: Enforcement): mode is LoginMode => mode !== 'off';
 
 /** Returns true if the node verifies a client's token before any callback runs. */
 export const checksHandshake = (mode: Enforcement | null): boolean => mode === 'handshake' || mode === 'optional';

@@ -52,6 +52,8 @@ export const ACCESS_OPTIONS = [
   ...SUBSCRIPTION_CLAIMS,
 ];
 
+export const hasTokenKey = (options: ListenerOptions): boolean => KEY_OPTIONS.some((name) => options.get(name)?.value);
+
 export function mergeOptions(
   { options, protocol }: Pick<ServerConfig, 'options' | 'protocol'>,
   clients?: ClientsConfig,

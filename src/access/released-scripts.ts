@@ -16,7 +16,8 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   'bc6651b9c59f5fc3', // access.lua, 0.10.0
   'c5da81ca47fd670a', // access.lua, 0.11.0
   '0ee735b8369c879c', // access.lua, 0.12.0
-  '644da68e8ac818aa', // access.lua
+  '644da68e8ac818aa', // access.lua, 0.16.0
+  '3a02259c642056ca', // access.lua
   '4b6c0337ee7e9933', // entry.centrifuge.lua, 0.1.0
   '0e118eb217d15a20', // entry.centrifuge.lua, 0.2.0
   'd2421adec4752422', // entry.centrifuge.lua, 0.15.0
@@ -25,21 +26,25 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   '69e22c78e091d94a', // entry.jsonrpc.lua, 0.6.0
   '0734c7cae57d76f6', // entry.jsonrpc.lua, 0.11.0
   '003e609d96a0fd09', // entry.jsonrpc.lua, 0.12.0
-  'ce49853efc198deb', // entry.jsonrpc.lua
+  'ce49853efc198deb', // entry.jsonrpc.lua, 0.16.0
+  '5707934202781068', // entry.jsonrpc.lua
   '98f18b83e5f12bc6', // entry.length.lua, 0.1.0
   '9c87fbb06758747a', // entry.length.lua, 0.6.0
   '37a3930a87ae315f', // entry.length.lua, 0.11.0
   '29e8ea70be9e40ee', // entry.length.lua, 0.12.0
-  'fad4ee6695faa22e', // entry.length.lua
+  'fad4ee6695faa22e', // entry.length.lua, 0.16.0
+  'e7e7ba05405aeb9d', // entry.length.lua
   '4fe2e7b1657c7e6e', // entry.socket.lua, 0.1.0
   '11a1587d1c29b24e', // entry.socket.lua, 0.6.0
   'b4c43dc26de5c1e1', // entry.socket.lua, 0.11.0
   'de3773572352e57c', // entry.socket.lua, 0.12.0
-  '93dc7cdefd1c5b08', // entry.socket.lua
+  '93dc7cdefd1c5b08', // entry.socket.lua, 0.16.0
+  '8649ef4ac0dec360', // entry.socket.lua
   '40bbba137ce3abb9', // entry.websocket-in-lua.lua, 0.6.0
   'dc438f68585f9721', // entry.websocket-in-lua.lua, 0.11.0
   '55ab0251b4d61554', // entry.websocket-in-lua.lua, 0.12.0
-  '0bf4ec1050850dd4', // entry.websocket-in-lua.lua
+  '0bf4ec1050850dd4', // entry.websocket-in-lua.lua, 0.16.0
+  '89e25fa478688423', // entry.websocket-in-lua.lua
   '9266f78a6341ca90', // entry.websocket.lua, 0.1.0
   '0f5b1c696b035607', // entry.websocket.lua, 0.2.0
   '78bd1c18e5b7258c', // entry.websocket.lua, 0.3.0
@@ -51,7 +56,8 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   'aaa64e8c066f8429', // entry.websocket.lua, 0.9.0
   'da129066862b412e', // entry.websocket.lua, 0.11.0
   '4ba1e7ede44e62ac', // entry.websocket.lua, 0.12.0
-  'bc524f832a2c24cc', // entry.websocket.lua
+  'bc524f832a2c24cc', // entry.websocket.lua, 0.16.0
+  '0b4b34089e7266b8', // entry.websocket.lua
   'cb3c0ea25bfb3dfb', // rate.lua, 0.1.0
   'fbcb70cfab2083b5', // rate.lua
 ]);
@@ -79,6 +85,9 @@ interface ScriptSources {
 }
 
 export const isReleased = (lua: string): boolean => RELEASED_SCRIPTS.has(fingerprint(lua));
+
+/** Also recognizes the modules of the Centrifugo script. */
+export const isBundled = (lua: string): boolean => isReleased(lua) || DEFAULT_CENTRIFUGE_FILES.has(fingerprint(lua));
 
 /** Returns true if the script or one of its modules differs from the bundled ones. */
 export const isCustomScript = ({ sources }: ScriptSources): boolean => ![...sources.values()].every(isReleased);

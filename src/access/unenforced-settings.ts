@@ -1,37 +1,24 @@
 /**
- * Finds security settings that neither a listener nor its script enforces. The check looks at the options that a script reads while it
- * loads and at its source text. It catches a script that ignores a setting; it cannot prove that a script applies one correctly.
- * Only `access.enforce` guarantees that, by checking each call at run time (scripting/permissions).
+ * Finds security settings that neither a listener nor its script enforces. `access.enforce` makes the node apply the keys and
+ * rules to each call (scripting/permissions). For the other options, the check sees only whether a script reads them.
  */
 import { nearest } from '../config/errors.js';
-import type { ServerConfig } from '../config/schema.js';
 import { patternsOf } from './channel-rules.js';
-import { checksHandshake, type Enforcement, type LoginMode } from './enforcement-mode.js';
+import { checksHandshake } from './enforcement-mode.js';
 import {
   ACCESS_OPTIONS,
   CHANNEL_RULES,
   CLAIM_OPTIONS,
+  hasTokenKey,
   KEY_OPTIONS,
   type ListenerOption,
   type ListenerOptions,
   RULE_OPTIONS,
   TOKEN_COOKIE,
 } from './listener-options.js';
-import { withoutComments } from './lua-source.js';
-import { hasCustomChecks } from './released-scripts.js';
-
-/** What one version of a script did while it loaded. */
-export interface ScriptUsage {
-  /** Source text by file name. The entry file is first. */
-  readonly sources: ReadonlyMap<string, string>;
-  readonly optionsRead: ReadonlySet<string>;
-  /** Whether the script loaded the current version of lua/access.lua. */
-  readonly usesAccessModule: boolean;
-  /** Null unless the script called `access.enforce`. */
-  readonly login: LoginMode | null;
-  /** The names of the callbacks that the script defined. */
-  readonly callbacks: readonly string[];
-}
+import { allowsAllChannels, type ListenerFacts, listenerState } from './listener-state.js';
+import { hasCustomChecks, isDefaultCentrifugeScript } from './released-scripts.js';
+import { hasComputedNames, ownCode, readsOption, type ScriptUsage } from './script-usage.js';
 
 const SHARED_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, ...RULE_OPTIONS];
 const STREAM_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, 'publishes_per_second'];
@@ -43,16 +30,13 @@ const ANONYMOUS_OPTIONS = [
 ];
 const SECURITY_OPTIONS = [...ACCESS_OPTIONS, ...PROXY_OPTIONS, ...ANONYMOUS_OPTIONS, 'client_publish'];
 
-/** Returns the text of a script's files, except the module access.lua. */
-const ownSources = ({ sources }: ScriptUsage): string[] =>
-  [...sources].filter(([name], index) => index === 0 || name !== 'access.lua').map(([, text]) => text);
+const DECIDING_CALLBACKS = ['on_connect', 'on_subscribe', 'on_publish'];
 
 /** A listener and the version of its script that is being checked. */
-interface CheckedScript {
-  readonly protocol: ServerConfig['protocol'];
+interface CheckedScript extends ListenerFacts {
   readonly options: ListenerOptions;
   readonly usage: ScriptUsage;
-  /** The script's own source text, without comments. */
+  /** The source text of the user's own files, without comments. */
   readonly code: string;
 }
 
@@ -65,15 +49,16 @@ interface Omission {
 const warning = (text: string): Omission => ({ text, opensAccess: false });
 
 export function findUnenforcedSettings(
-  protocol: ServerConfig['protocol'],
+  facts: ListenerFacts,
   options: ListenerOptions,
   usage: ScriptUsage,
-): { readonly errors: string[]; readonly warnings: string[]; readonly enforcement: Enforcement } {
-  const script = { protocol, options, usage, code: ownSources(usage).map(withoutComments).join('\n') };
+): { readonly errors: string[]; readonly warnings: string[] } {
+  const script = { ...facts, options, usage, code: ownCode(usage) };
   const omissions = [
+    ...missingEnforce(script),
     ...SECURITY_OPTIONS.flatMap((name) => unenforcedOption(script, name) ?? []),
     ...misspelledOptions(script),
-    ...(protocol === 'centrifuge'
+    ...(facts.protocol === 'centrifuge'
       ? [
           ...unaskedProxies(script),
           ...unreadProxySettings(script),
@@ -81,15 +66,13 @@ export function findUnenforcedSettings(
           ...unreadUserLimit(script),
         ]
       : []),
-    ...publishingGuests(script),
-    ...missingEnforce(script),
+    ...bypassedScript(script),
     ...unreadCookie(script),
     ...commaWarnings(options).map(warning),
   ];
   return {
     errors: omissions.filter(({ opensAccess }) => opensAccess).map(({ text }) => text),
     warnings: omissions.filter(({ opensAccess }) => !opensAccess).map(({ text }) => text),
-    enforcement: usage.login ?? (authenticatesOnlySse(script) ? 'sse only' : 'off'),
   };
 }
 
@@ -99,22 +82,23 @@ function activeOption(options: ListenerOptions, name: string): ListenerOption | 
   return option?.value === '' && !RULE_OPTIONS.includes(name) ? undefined : option;
 }
 
-const hasComputedNames = (code: string): boolean => /\boption\s*\(\s*[^\s"']/.test(code);
-
 function unenforcedOption(script: CheckedScript, name: string): Omission | null {
   const { protocol, options, usage, code } = script;
   const option = activeOption(options, name);
   if (option === undefined || (name === 'map_write' && option.inherited)) return null;
-  if (protocol === 'pusher') return { text: describeForPusher(option), opensAccess: !option.inherited };
+  if (protocol === 'pusher') {
+    if (option.inherited) return null;
+    const text = `${option.label} is not enforced with protocol pusher, where anyone with the app key can subscribe to public channels. Remove the option`;
+    return { text, opensAccess: true };
+  }
   if (protocol === 'durable-streams') {
     // The channel rules of the `clients` section do not concern streams.
     if (option.inherited || STREAM_OPTIONS.includes(name)) return null;
     const text = `${option.label} does not apply to streams; use the listener's read, write and anonymous settings`;
     return { text, opensAccess: true };
   }
-  if (isAppliedByNode(script, name) || isAppliedByScript(script, name)) return null;
-  if (usage.login === 'script' && SHARED_OPTIONS.includes(name))
-    return warning(`${option.label} has no effect, because the script has its own login and never calls access.login`);
+  if (isAppliedByNode(script, name) || readsOption(usage, name)) return null;
+  if (protocol === 'centrifuge' && hasComputedNames(code)) return null;
   const onlyPermits = ANONYMOUS_OPTIONS.includes(name) || (name === 'client_publish' && option.value === true);
   const isUncertain = hasComputedNames(code) && !option.inherited;
   return { text: describe(name, option), opensAccess: !onlyPermits && !isUncertain };
@@ -127,17 +111,7 @@ function isAppliedByNode({ protocol, options, usage, code }: CheckedScript, name
   if (name === 'client_publish') return options.get(name)?.label === options.get('publish')?.label;
   // The node reads the session of every token that `mix.jwt_verify` accepts.
   if (name === 'token_session_claim' && code.includes('jwt_verify')) return true;
-  return usage.login !== null && (usage.login === 'script' ? RULE_OPTIONS : SHARED_OPTIONS).includes(name);
-}
-
-function isAppliedByScript({ protocol, usage, code }: CheckedScript, name: string): boolean {
-  const lookup = lookupOf(name);
-  if (lookup.test(code) || (protocol === 'centrifuge' && hasComputedNames(code))) return true;
-  const moduleCode = withoutComments(usage.sources.get('access.lua') ?? '');
-  const isShared = SHARED_OPTIONS.includes(name);
-  const isLoaded = usage.optionsRead.has(name) || lookup.test(moduleCode) || (isShared && usage.usesAccessModule);
-  // Loading access.lua, or a copy of it, reads the options but enforces nothing until the script calls it.
-  return isLoaded && (!isShared || moduleCode === '' || accessCall(name).test(code));
+  return usage.usesAccessModule && SHARED_OPTIONS.includes(name);
 }
 
 function misspelledOptions({ protocol, options, usage, code }: CheckedScript): Omission[] {
@@ -163,7 +137,7 @@ function unaskedProxies({ options, usage: { callbacks, optionsRead }, code }: Ch
   const isRead = (kind: string): boolean => optionsRead.has(`${kind}_proxy`) || code.includes(kind);
   const opensAccessByKind = {
     // The connect proxy decides only about clients without a token.
-    connect: !KEY_OPTIONS.some(isSet) || isSet('allow_anonymous_connect_without_token'),
+    connect: !hasTokenKey(options) || isSet('allow_anonymous_connect_without_token'),
     subscribe: options.get('subscribe')?.value !== '',
     // Without these proxies, a connection or subscription ends when it expires.
     refresh: false,
@@ -182,17 +156,6 @@ function unaskedProxies({ options, usage: { callbacks, optionsRead }, code }: Ch
       opensAccess: true,
     }));
   return [...unasked, ...unsupported];
-}
-
-/** Unlike in Centrifugo, admitting guests also lets them publish. Existing applications may rely on that default. */
-function publishingGuests({ protocol, options, usage }: CheckedScript): Omission[] {
-  if (protocol !== 'centrifuge' || usage.login === 'script' || options.has('allow_publish_for_anonymous')) return [];
-  if (!options.get('allow_anonymous_connect_without_token')?.value) return [];
-  return [
-    warning(
-      'with the option allow_anonymous_connect_without_token, any permission to publish or to write to a map also applies to clients without a token, so a banned user only has to log out. Set the option allow_publish_for_anonymous to false, or to true if that is intended',
-    ),
-  ];
 }
 
 /** The proxy settings that a copy of proxies.lua from 0.10.0 or earlier does not read. */
@@ -230,34 +193,38 @@ function unreadUserLimit({ options, usage: { optionsRead }, code }: CheckedScrip
   return [{ text, opensAccess: Boolean(options.get('subscribe_proxy')?.value) }];
 }
 
-/** `access.sse` counts as a use of the keys, but it does not authenticate the WebSocket clients that `on_message` serves. */
-function authenticatesOnlySse({ protocol, options, usage: { callbacks }, code }: CheckedScript): boolean {
-  const key = KEY_OPTIONS.find((name) => options.get(name)?.value);
-  const servesAnyone = callbacks.includes('on_message') && !callbacks.includes('on_handshake');
-  const checksOnlySse = /\.\s*sse\b/.test(code) && !/\.\s*(login|refusal|map_refusal|verify|jwt_verify)\b/.test(code);
-  return protocol === 'websocket' && key !== undefined && servesAnyone && checksOnlySse && !lookupOf(key).test(code);
-}
-
-/** Warns if a key or rule depends on the checks of a user's script. */
-function missingEnforce(script: CheckedScript): Omission[] {
-  const { protocol, options, usage } = script;
+/** The node cannot tell whether a user's script checks every call, so it must make the checks itself. */
+function missingEnforce({ protocol, options, usage }: CheckedScript): Omission[] {
   if (usage.login !== null || (protocol !== 'websocket' && protocol !== 'socket')) return [];
   const [option] = [...KEY_OPTIONS, ...RULE_OPTIONS].flatMap((name) => activeOption(options, name) ?? []);
   if (option === undefined || !hasCustomChecks(usage)) return [];
-  const problem = authenticatesOnlySse(script)
-    ? 'is enforced only for server-sent events, so WebSocket clients need no token, and on_message cannot use channels or backends'
-    : 'applies only to the calls that the script checks itself';
-  return [
-    warning(
-      `${option.label} ${problem}. Call access.enforce(), so that the node checks every call (docs/scripting.md)`,
-    ),
-  ];
+  const text = `${option.label} applies to this listener, so the script must call require("access").enforce() at its top level (docs/scripting.md). If the script makes all checks itself, ${exemption(option)}`;
+  return [{ text, opensAccess: true }];
+}
+
+const exemption = ({ inherited }: ListenerOption): string =>
+  inherited ? 'set the listener option inherit_clients to false' : 'remove or rename the option';
+
+/** With `centrifuge: true`, a port has a script for each protocol, and a client chooses which of them it reaches. */
+function bypassedScript(script: CheckedScript): Omission[] {
+  const { protocol, options, usage, hasDefaultSibling } = script;
+  if (!hasDefaultSibling || listenerState(script, options, usage) === 'local trial') return [];
+  const isCentrifuge = protocol === 'centrifuge';
+  const hasChecks = isCentrifuge
+    ? !isDefaultCentrifugeScript(usage) && DECIDING_CALLBACKS.some((name) => usage.callbacks.includes(name))
+    : hasCustomChecks(usage);
+  if (!hasChecks) return [];
+  const [clients, setting, bundled] = isCentrifuge
+    ? ['plain WebSocket and SSE', 'entry', 'websocket']
+    : ['Centrifugo', 'centrifugeEntry', 'centrifuge'];
+  const text = `${clients} clients of this port skip the checks of this script; set ${setting} to a script that repeats them, or to lua/entry.${bundled}.lua if the token keys and channel rules are sufficient`;
+  return [{ text, opensAccess: !hasTokenKey(options) || allowsAllChannels(options) }];
 }
 
 /** The cookie needs a version of access.lua that passes the request's headers to the token check. */
-function unreadCookie({ protocol, options, usage, code }: CheckedScript): Omission[] {
+function unreadCookie({ protocol, options, usage }: CheckedScript): Omission[] {
   if (protocol !== 'websocket' || !options.has(TOKEN_COOKIE)) return [];
-  const readsHeaders = checksHandshake(usage.login) || /\.\s*(handshake|sse)\b/.test(code);
+  const readsHeaders = checksHandshake(usage.login) || usage.usesAccessModule;
   if (readsHeaders && /\.verify\(.*\bheaders\b/.test(usage.sources.get('access.lua') ?? '')) return [];
   return [
     warning(
@@ -265,13 +232,6 @@ function unreadCookie({ protocol, options, usage, code }: CheckedScript): Omissi
     ),
   ];
 }
-
-/** Matches code that reads the option. */
-const lookupOf = (name: string): RegExp => new RegExp(`\\boption\\s*\\(?\\s*["']${name}["']`);
-
-/** Returns true if the script reads the option while it loads, or has code that reads it later. */
-export const readsOption = (usage: ScriptUsage, name: string): boolean =>
-  usage.optionsRead.has(name) || ownSources(usage).some((text) => lookupOf(name).test(withoutComments(text)));
 
 /** `news,chat` is one pattern. Centrifugo's user channels, such as `dialog#1,2`, need their comma. */
 function commaWarnings(options: ListenerOptions): string[] {
@@ -300,23 +260,9 @@ function intendedOption(name: string): string | null {
   return meant !== null && (key !== undefined || Math.abs(name.length - meant.length) <= 2) ? meant : null;
 }
 
-/** A script cannot enforce anything on a Pusher listener, because its callbacks for single connections are not called. */
-function describeForPusher({ label, inherited }: ListenerOption): string {
-  const remove = inherited
-    ? 'Give each app a channelPrefix, and set the listener option inherit_clients to false to silence this warning'
-    : 'Remove the option';
-  return `${label} is not enforced with protocol pusher, where anyone with the app key can subscribe to public channels. ${remove}`;
-}
-
-function accessCall(name: string): RegExp {
-  if (name === 'subscribe') return /\.\s*(refusal|sse)\b/;
-  return RULE_OPTIONS.includes(name) ? /\.\s*refusal\b/ : /\.\s*(handshake|login|sse|refusal)\b/;
-}
-
-function describe(name: string, { label, inherited }: ListenerOption): string {
+function describe(name: string, option: ListenerOption): string {
   const enforce = SHARED_OPTIONS.includes(name)
     ? 'Call access.enforce() of the bundled access.lua (delete an outdated copy of it)'
     : 'Use protocol centrifuge with the bundled script';
-  const remove = inherited ? 'set the listener option inherit_clients to false' : 'remove the option';
-  return `${label} is not enforced on this listener. ${enforce}, check mix.server.option("${name}") in the script, or ${remove}`;
+  return `${option.label} is not enforced on this listener. ${enforce}, or ${exemption(option)}`;
 }

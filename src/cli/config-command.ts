@@ -23,6 +23,8 @@ type Print = (text: string) => void;
 type ScriptOption = Config['servers'][number]['options'][number];
 
 const SECRET = '(secret)';
+/** A file that sets one of these makes a choice (node/checks/missing-settings.ts), so their defaults are not printed. */
+const CHOICES = /^(access\.metrics|servers\.\d+\.(bind|apps\.\d+\.channelPrefix))$/;
 
 /**
  * Prints every setting as JSON or as a loadable YAML file, with comments that give the description, unit, range and
@@ -34,10 +36,10 @@ export function printConfig(origins: Origins, json: boolean, print: Print): void
   const documented = rows.map((row) => ({ ...row, path: documentedPath(row.path) }));
   if (json) return print(JSON.stringify(documented));
   const document = new Document(loaded.config, { aliasDuplicateObjects: false });
-  for (const { path, value } of rows) {
+  for (const { path, value, source } of rows) {
     const parts = path.split('.');
     // Secrets are left out rather than masked, so that a copy of this output never uses the mask as a secret.
-    if (value === SECRET) document.deleteIn(parts);
+    if (value === SECRET || (source === 'default' && CHOICES.test(path))) document.deleteIn(parts);
     else if (typeof value === 'string') document.setIn(parts, value);
     else if (Array.isArray(value) && optionAt(parts, loaded.config)) document.setIn(parts, document.createNode(value));
     if (documentedPath(path) !== path) renameKey(document, parts, documentedPath(path).replace(/^.*\./, ''));

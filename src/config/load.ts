@@ -31,7 +31,6 @@ import {
 import { parseYaml, YamlError } from './sources/yaml.js';
 import { allowsAllIfUnset } from './validation/blank-settings.js';
 import { crossValidate } from './validation/cross-validation.js';
-import { metricsWarnings } from './validation/metrics-warning.js';
 import { originWarnings } from './validation/origin-warnings.js';
 import { quoteWarnings } from './validation/quote-warnings.js';
 import { checkTokenKeys, hasTokenKey, isTokenKey } from './validation/token-keys.js';
@@ -135,7 +134,6 @@ export function loadConfig(origins: Origins): Loaded {
     ...layers.warnings,
     ...unknown.map(({ name }) => `${name} is not a setting and is ignored`),
     ...quoted,
-    ...metricsWarnings(parsed.data, sources),
     ...originWarnings(parsed.data),
   ];
   return { config: parsed.data, sources, folder, files, file, secretPaths, warnings };

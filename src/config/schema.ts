@@ -117,7 +117,10 @@ const option = z.strictObject({
 
 const server = z.strictObject({
   port: port('Port on which to listen for clients.', { default: 6790 }),
-  bind: text('Address on which to listen for clients.', { default: '0.0.0.0' }),
+  bind: text(
+    'Address on which to listen for clients. A listener without a subscribe rule may still [serve only this machine](../authentication.md#who-a-listener-serves).',
+    { default: '0.0.0.0' },
+  ),
   protocol: z
     .enum(['websocket', 'socket', 'centrifuge', 'pusher', 'durable-streams'])
     .default('websocket')

@@ -8,17 +8,25 @@ export interface ScriptSlot {
   readonly setting: string;
   /** The listener's settings, with the protocol and entry of this script. */
   readonly server: ServerConfig;
+  /** True if the listener has two scripts, and the configuration does not name the other one. */
+  readonly hasDefaultSibling: boolean;
 }
 
 /** The second scripts come last, so that a listener's index is also the index of its first script. */
 export function scriptSlots({ servers }: Pick<Config, 'servers'>): ScriptSlot[] {
-  const first = servers.map((server, listener) => ({ listener, setting: `servers.${listener}.entry`, server }));
+  const first = servers.map((server, listener) => ({
+    listener,
+    setting: `servers.${listener}.entry`,
+    server,
+    hasDefaultSibling: server.centrifuge && server.centrifugeEntry === '',
+  }));
   const second = first
     .filter(({ server }) => server.centrifuge)
     .map(({ listener, server }) => ({
       listener,
       setting: `servers.${listener}.centrifugeEntry`,
       server: { ...server, protocol: 'centrifuge' as const, entry: server.centrifugeEntry },
+      hasDefaultSibling: server.entry === '',
     }));
   return [...first, ...second];
 }

@@ -6,6 +6,7 @@ import type { Settings } from '../config/sources/renamed.js';
 import { largestPayload } from '../config/validation/cross-validation.js';
 import { MeshError } from '../errors.js';
 import { createNodeFrom } from '../node/index.js';
+import { logRefusedReload } from '../node/lifecycle/reload.js';
 import type { NodeEvent, NodeOptions, RunningNode } from '../node/running-node.js';
 import { prepareEngine } from '../node/settings/engine.js';
 import { createHandle } from './node-handle.js';
@@ -43,11 +44,7 @@ export async function createNode(
     origins,
     loaded,
     (changed) => running.reload(changed),
-    ({ problems }) =>
-      running.log.error('configuration reload failed; the current configuration remains in effect', {
-        event: 'settings_refused',
-        problems,
-      }),
+    ({ problems }) => logRefusedReload(running.log, problems),
     running.log,
   );
   void running.closed.then(() => watcher.stop());

@@ -129,6 +129,8 @@ export interface WebSocketHandler extends ServerScript {
 
 /** The script behind a TCP listener, which is responsible for framing and buffering. */
 export interface TcpHandler extends ServerScript {
+  /** Returns the reason to close a connection, or null. It is asked before `connected`, and before the first `received`. */
+  socketRefusal?(remoteAddress: string, firstBytes?: Uint8Array): string | null;
   connected(connection: Connection): void;
   /** `chunk` is valid only during the call. */
   received(connection: Connection, chunk: Uint8Array): void;

@@ -41,7 +41,11 @@ const BODY_TOO_LARGE = {
 };
 
 /** The refusal reason for each drop reason of a rejected request. Any other rejected request is a `bad_request`. */
-const REFUSAL_REASONS: Readonly<Record<string, Refusal['reason']>> = { origin: 'origin', connection_limit: 'limit' };
+const REFUSAL_REASONS: Readonly<Record<string, Refusal['reason']>> = {
+  origin: 'origin',
+  local_trial: 'rule',
+  connection_limit: 'limit',
+};
 
 /** A listener's configuration and dependencies. */
 export interface ServerOptions<Script> {

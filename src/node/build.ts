@@ -167,7 +167,7 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
     revocations: revoked,
     userConnections: new UserConnections(() => config.clients.maxConnectionsPerUser),
   });
-  const scripts = await loadScripts(config, loaded.folder, host, cleanup);
+  const scripts = await loadScripts(loaded, host, cleanup);
   const revocations = await startRevocations(loaded, { config, mesh, revoked, scripts, log, meter: metrics }, cleanup);
   const figures = collectStats(metrics, limits, (worst) => {
     mesh.loopDelay(worst.lateMs);

@@ -2,35 +2,52 @@
 
 import { existsSync } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';
-import type { Config, ServerConfig } from '../config/schema.js';
-import { scriptSlots } from '../config/script-slots.js';
+import { ConfigError, type Problem } from '../config/errors.js';
+import type { Loaded } from '../config/load.js';
+import type { ServerConfig } from '../config/schema.js';
+import { type ScriptSlot, scriptSlots } from '../config/script-slots.js';
 import type { Mesh } from '../core/mesh/mesh.js';
 import type { ClientSubscribeOptions, SubscribeOptions } from '../core/message/message.js';
+import { MeshError } from '../errors.js';
 import { packagePath } from '../runtime/package-path.js';
 import { firstMessages as defaultFirstMessages } from '../scripting/connections/map-state.js';
 import { Declarations } from '../scripting/deadlines/declarations.js';
 import type { ScriptHost } from '../scripting/host.js';
 import { createScript, type Script } from '../scripting/script.js';
+import type { ScriptOptions } from '../scripting/script-options.js';
+import { startProblems } from './checks/missing-settings.js';
 import { namedChannelsOf, reachesBackendOnly } from './clients/client-permissions.js';
 import type { ClientRouter } from './clients/client-router.js';
 import type { SubscriptionDispatch } from './clients/subscription-dispatch.js';
 import { ClusterClock } from './cluster-clock.js';
 import type { CleanupStack } from './lifecycle/cleanup-stack.js';
 
-/** Returns the scripts in the order of `scriptSlots`. Throws a MeshError if a script is missing or invalid. */
-export async function loadScripts(
-  { lua, servers, clients }: Config,
-  folder: string,
-  host: ScriptHost,
-  cleanup: CleanupStack,
-): Promise<Script[]> {
-  const scripts: Script[] = [];
-  for (const { server } of scriptSlots({ servers })) {
-    const script = await createScript({ ...lua, ...server, clients, entry: entryFile(server, folder) }, host);
-    cleanup.add(() => script.close());
-    scripts.push(script);
+/**
+ * Returns the scripts in the order of `scriptSlots`. Throws a ConfigError with every problem if a setting is missing, and
+ * otherwise a MeshError if a script is missing or invalid.
+ */
+export async function loadScripts(loaded: Loaded, host: ScriptHost, cleanup: CleanupStack): Promise<Script[]> {
+  const scripts: (Script | null)[] = [];
+  const failures: Problem[] = [];
+  for (const slot of scriptSlots(loaded.config)) {
+    try {
+      const script = await createScript(scriptOptions(loaded, slot), host);
+      cleanup.add(() => script.close());
+      scripts.push(script);
+    } catch (error) {
+      if (!(error instanceof MeshError)) throw error;
+      scripts.push(null);
+      failures.push({ path: slot.setting, source: loaded.file ?? 'default', text: error.message });
+    }
   }
-  return scripts;
+  const missing = startProblems(loaded, scripts);
+  if (missing.length > 0) throw new ConfigError([...failures, ...missing], loaded.files);
+  if (failures.length > 0) throw new MeshError('invalid_argument', failures.map(({ text }) => text).join('\n'));
+  return scripts.filter((script) => script !== null);
+}
+
+export function scriptOptions({ config, folder }: Loaded, { server, hasDefaultSibling }: ScriptSlot): ScriptOptions {
+  return { ...config.lua, ...server, clients: config.clients, hasDefaultSibling, entry: entryFile(server, folder) };
 }
 
 /** Returns a script's path as the configuration has it, or the default path. */

@@ -24,6 +24,8 @@ export type ScriptOptions = Pick<ServerConfig, 'protocol' | 'bind' | 'entry' | '
   > & {
     /** The listener inherits these settings unless its `options` override them. */
     readonly clients?: ClientsConfig;
+    /** See `ScriptSlot`. */
+    readonly hasDefaultSibling?: boolean;
     /**
      * Overrides the callback throttle, for tests and benchmarks that send many messages in one event-loop iteration.
      */

@@ -5,9 +5,8 @@
 
 import { CALLBACKS_WITH_CLAIMS } from '../access/claims.js';
 import { ClientAccess } from '../access/client-access.js';
-import { booleanOption, KEY_OPTIONS, mergeOptions } from '../access/listener-options.js';
+import { booleanOption, hasTokenKey, mergeOptions } from '../access/listener-options.js';
 import { isLoopback } from '../config/validation/cross-validation.js';
-import type { HandshakeRequest } from '../core/clients/connection.js';
 import { MeshError } from '../errors.js';
 import { setSharedInterval } from '../runtime/timers.js';
 import { BackendCalls } from './callbacks/backend-calls.js';
@@ -64,7 +63,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
     connection: () => current()?.connection ?? null,
   };
   const connections = new Connections(stack, L);
-  const permissions = new Permissions(access, host, isLoopback(options.bind), () => scheduler.acting!);
+  const permissions = new Permissions(access, host, () => scheduler.acting!);
   const guard = new Guard(moduleHost, connections, permissions, access);
   const methods = makeMethods({ vm, connections, host, options, guard }, moduleHost, access);
   const timers = new Timers(
@@ -101,9 +100,19 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
   };
   const reloader: Reloader = new Reloader(options, host.log, versionDeps, timers, access);
   scheduler.version = () => reloader.digest;
-  const hasTokenKey = (): boolean => KEY_OPTIONS.some((name) => access.listener.options.get(name)?.value);
   const script = new Script(
-    { vm, scheduler, connections, host, options, reloader, errors, logins: access.logins, guard, hasTokenKey },
+    {
+      vm,
+      scheduler,
+      connections,
+      host,
+      options,
+      reloader,
+      errors,
+      logins: access.logins,
+      guard,
+      hasTokenKey: () => hasTokenKey(access.listener.options),
+    },
     { timers, modules, methods, access, deadlines },
   );
   connections.onConsumerEvent = (...args) => script.consumerEvent(...args);
@@ -134,7 +143,15 @@ function createAccess(options: ScriptOptions, host: ScriptHost): ScriptAccess {
     expiredCode: options.protocol === 'centrifuge' ? 3005 : 4401,
     isLimited: booleanOption(listener.options, 'inherit_clients') !== false,
   });
-  return new ScriptAccess(listener, logins, options.protocol, host.log);
+  const { protocol, bind, hasDefaultSibling = false } = options;
+  const access = new ScriptAccess(
+    listener,
+    logins,
+    { protocol, isLoopback: isLoopback(bind), hasDefaultSibling },
+    host.log,
+  );
+  access.isInsecure = options.clients?.insecure ?? false;
+  return access;
 }
 
 interface ScriptComponents {
@@ -180,21 +197,20 @@ export class Script extends Callbacks {
     return this.deps.options.protocol === 'centrifuge' && !this.access.isDefaultCentrifuge;
   }
 
-  override handshake(...args: Parameters<Callbacks['handshake']>): void {
-    this.recordOrigin(args[0], args[1]);
-    super.handshake(...args);
+  override handshake(...[connection, request, done]: Parameters<Callbacks['handshake']>): void {
+    const refusal = this.access.requestRefusal(request);
+    if (refusal === null) super.handshake(connection, request, done);
+    else done(refusal);
   }
 
-  override events(...args: Parameters<Callbacks['events']>): void {
-    this.recordOrigin(args[0], args[1]);
-    super.events(...args);
+  override events(...[connection, request, channels, done]: Parameters<Callbacks['events']>): void {
+    const refusal = this.access.requestRefusal(request);
+    if (refusal === null) super.events(connection, request, channels, done);
+    else done(refusal);
   }
 
-  /** A loopback listener without a key allows publishes without a rule, except from pages of other sites. */
-  private recordOrigin(connection: ScriptConnection, { headers }: HandshakeRequest): void {
-    if (!isLoopback(this.deps.options.bind) || this.deps.hasTokenKey()) return;
-    const origin = headers.find(([name]) => name === 'origin');
-    if (origin !== undefined) this.access.origins.set(connection, origin[1]);
+  socketRefusal(remoteAddress: string, firstBytes?: Uint8Array): string | null {
+    return this.access.socketRefusal(remoteAddress, firstBytes);
   }
 
   /** Returns true if the connection is a client of this script's listener and protocol. */

@@ -388,8 +388,7 @@ export class TestCase {
     const write = (message: string, fields: Readonly<Record<string, unknown>> = {}): void => {
       if (fields.event === 'script_failed' && !DEADLINE_RETRY.test(String(fields.error)))
         this.fail(`script error in ${fields.callback}: ${fields.error}`);
-      if (fields.scriptLine !== undefined) this.warnings.add(`${fields.scriptLine}: ${message}`);
-      else if (message === 'script warning') this.warnings.add(String(fields.error));
+      if (message === 'script warning') this.warnings.add(String(fields.error));
       if (this.state !== 'running') return;
       this.logLines.push(`${nodeId}: ${message}${fields.error === undefined ? '' : `: ${fields.error}`}`);
       if (this.logLines.length > MAX_LOG_LINES) this.logLines.shift();

@@ -41,8 +41,6 @@ type HandshakeResult =
 export interface CentrifugeSettings extends Pick<ServerConfig, 'options' | 'idleTimeoutSeconds'> {
   readonly access: ClientAccess;
   readonly version: string;
-  /** Only local clients can connect, so subscriptions are allowed by default. */
-  readonly isLoopback: boolean;
 }
 
 export class CentrifugeAdapter {
@@ -51,7 +49,7 @@ export class CentrifugeAdapter {
   private readonly eventClients: SseAuthorizer;
 
   /** Throws a MeshError if an option is invalid. */
-  constructor({ options, access, idleTimeoutSeconds, version, isLoopback }: CentrifugeSettings, deps: AdapterDeps) {
+  constructor({ options, access, idleTimeoutSeconds, version }: CentrifugeSettings, deps: AdapterDeps) {
     // Ping at least twice per idle timeout, so that a responsive client never times out.
     const pingSeconds =
       idleTimeoutSeconds > 0 ? Math.min(PING_SECONDS, Math.max(1, Math.floor(idleTimeoutSeconds / 2.2))) : PING_SECONDS;
@@ -68,7 +66,6 @@ export class CentrifugeAdapter {
       hasSubRefreshProxy: (channel) =>
         channelOptions.hasProxy('sub_refresh', channel) && deps.script.defines('on_sub_refresh'),
       version,
-      allowsAllSubscriptions: isLoopback,
       schedule: (client) => expiry.schedule(client),
     };
     this.eventClients = new SseAuthorizer(this.context);

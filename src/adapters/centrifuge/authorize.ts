@@ -67,7 +67,7 @@ export function publishError(context: AdapterContext, client: Client, channel: s
     return refuse(socket, rule, channel, 'the client is not subscribed, and publish_requires_subscription is set');
   // After `access.enforce`, `on_publish` alone cannot allow a publish.
   if (rule === 'publish' && tokens.access.isEnforced && !channelOptions.hasProxy('publish', channel)) {
-    const denial = centrifugoDenial(tokens.access, rule, channel, socket, context.allowsAllSubscriptions);
+    const denial = centrifugoDenial(tokens.access, rule, channel, socket);
     if (denial !== null) return refuse(socket, rule, channel, denial);
   }
   if (!tokens.access.exceedsRate(user, socket.id)) return null;
@@ -77,7 +77,7 @@ export function publishError(context: AdapterContext, client: Client, channel: s
 
 /** Returns the channels in the result of `on_connect`. After `access.enforce`, those that the rules deny are skipped. */
 export function connectGrants(
-  { tokens: { access }, allowsAllSubscriptions }: AdapterContext,
+  { tokens: { access } }: AdapterContext,
   socket: Socket,
   approval: Allow | null,
 ): [string, Grant][] {
@@ -86,7 +86,7 @@ export function connectGrants(
     [];
   if (!access.isEnforced) return grants;
   return grants.filter(([channel]) => {
-    const denial = centrifugoDenial(access, 'subscribe', channel, socket, allowsAllSubscriptions);
+    const denial = centrifugoDenial(access, 'subscribe', channel, socket);
     if (denial !== null) refuse(socket, 'subscribe', channel, `on_connect: ${denial}`);
     return denial === null;
   });
@@ -152,7 +152,7 @@ export function authorizeSubscribe(
 }
 
 function runSubscribeHook(
-  { allowsAllSubscriptions: open, tokens }: AdapterContext,
+  { tokens }: AdapterContext,
   client: Requester,
   { channel, token, data }: ChannelRequest,
   granted: Grant | null,
@@ -175,7 +175,8 @@ function runSubscribeHook(
     if (allowed === false) return denyByRule();
     if (decision === null) {
       if (granted !== null) return done(granted);
-      const denial = conventionDenial(channel, event.user) ?? (open || allowed ? null : NO_RULE);
+      const isTrial = tokens.access.state === 'local trial';
+      const denial = conventionDenial(channel, event.user) ?? (isTrial || allowed ? null : NO_RULE);
       return done(denial === null ? PLAIN : denied(denial));
     }
     if (!decision.yes) return done(decision);

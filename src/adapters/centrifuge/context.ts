@@ -18,8 +18,6 @@ export interface AdapterContext extends AdapterDeps {
   hasSubRefreshProxy(channel: string): boolean;
   /** The server version in the connect reply. */
   readonly version: string;
-  /** Subscriptions need no channel rule if the script does not define `on_subscribe`. */
-  readonly allowsAllSubscriptions: boolean;
   /** Reschedules a client's timer after it connects or one of its expiry times changes. */
   schedule(client: Client): void;
 }

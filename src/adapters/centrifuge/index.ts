@@ -1,9 +1,9 @@
 /** Connects Centrifugo's client protocol and server API to a node. */
-import { booleanOption, KEY_OPTIONS } from '../../access/listener-options.js';
-import { readsOption } from '../../access/unenforced-settings.js';
+import { booleanOption, hasTokenKey } from '../../access/listener-options.js';
+import { mayReadOption, readsOption } from '../../access/script-usage.js';
 import type { ServerConfig } from '../../config/schema.js';
-import { isLoopback } from '../../config/validation/cross-validation.js';
 import type { FramedConnection } from '../../core/clients/connection.js';
+import { MeshError } from '../../errors.js';
 import type { WebSocketHandler } from '../../listeners/handlers.js';
 import { createRandom } from '../../runtime/clock.js';
 import { version } from '../../runtime/version.js';
@@ -31,8 +31,16 @@ export const centrifuge: Adapter = {
   httpApi: createServerApi,
 };
 
-const belongsToScript = (option: string, scripts: readonly Script[]): boolean =>
-  NEWER_OPTIONS.includes(option) && scripts.some(({ access }) => readsOption(access.usage, option));
+/** Throws a MeshError if it is unclear whether the option is meant for a script or for the listener. */
+function belongsToScript(option: string, scripts: readonly Script[]): boolean {
+  if (!NEWER_OPTIONS.includes(option)) return false;
+  if (scripts.some(({ access }) => readsOption(access.usage, option))) return true;
+  if (!scripts.some(({ access }) => mayReadOption(access.usage, option))) return false;
+  throw new MeshError(
+    'invalid_argument',
+    `option ${option} is an option of Centrifugo listeners, but the script may read it through a helper function. If it is the script's own option, rename it; otherwise, call mix.server.option only with literal names`,
+  );
+}
 
 /** `others` are the scripts that serve another protocol on the same listener, and therefore share its options. */
 export function centrifugeHandler(
@@ -56,7 +64,6 @@ export function centrifugeHandler(
       options,
       access: script.access.listener,
       version: `lumesh ${version}`,
-      isLoopback: isLoopback(server.bind),
     },
     {
       mesh,
@@ -79,8 +86,14 @@ export function centrifugeHandler(
       routes: [{ path: emulationPath(prefix), methods: ['post'], serve: (...request) => emulation.serve(...request) }],
     }),
     missed: (channel) => adapter.missed(channel, mesh.subscriptions.subscribersTo(channel)),
-    handshake: (socket, request, done) => adapter.handshake(socket, request, done),
-    events: (...asked) => adapter.events(...asked),
+    handshake(socket, request, done) {
+      const refusal = script.access.requestRefusal(request);
+      return refusal === null ? adapter.handshake(socket, request, done) : done(refusal);
+    },
+    events(socket, request, channels, done) {
+      const refusal = script.access.requestRefusal(request);
+      return refusal === null ? adapter.events(socket, request, channels, done) : done(refusal);
+    },
     message: (socket, data) => adapter.message(socket, data),
     closed: (socket, error) => adapter.closed(socket, error),
     publication: (message) => adapter.publication(message),
@@ -93,7 +106,7 @@ function accessMode(script: Script): AccessMode {
   const { listener, usage } = script.access;
   const isSet = (name: string): boolean => Boolean(listener.options.get(name)?.value);
   const isOptional = booleanOption(listener.options, 'allow_anonymous_connect_without_token');
-  if (KEY_OPTIONS.some(isSet)) return isOptional ? 'token or anonymous' : 'token';
+  if (hasTokenKey(listener.options)) return isOptional ? 'token or anonymous' : 'token';
   if (isSet('connect_proxy')) return 'connect proxy';
   // The bundled script defines on_connect for any proxy, but only to collect headers.
   return script.defines('on_connect') && !usage.sources.has('proxies.lua') ? 'script' : 'anonymous';

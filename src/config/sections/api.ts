@@ -175,7 +175,7 @@ export const access = z.strictObject({
     .default([])
     .meta({ doc: 'Users who may call the API. If empty, the API requires no authentication.', live: true }),
   metrics: z.enum(['open', 'users']).default('open').meta({
-    doc: 'Whether `/metrics` is public (`open`) or requires the role `metrics` or `read` (`users`). Metrics contain the names of channels that have consumers.',
+    doc: 'Whether `/metrics` is public (`open`) or requires the role `metrics` or `read` (`users`). Metrics contain the names of channels that have consumers, so you must set this if the API has users and is not on loopback, or if a user is limited to certain channels.',
     live: true,
   }),
   health: z.enum(['open', 'users']).optional().meta({

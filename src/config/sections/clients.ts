@@ -1,6 +1,6 @@
 /** The `clients` section: authentication and channel rules for every client listener. */
 import * as z from 'zod';
-import { integer, liveFile, SECRET_FILE, secret, textOrList } from './fields.js';
+import { flag, integer, liveFile, SECRET_FILE, secret, textOrList } from './fields.js';
 import { latestOnly } from './latest-only.js';
 
 /** An empty key is refused rather than treated as unset, because that would turn authentication off. */
@@ -83,10 +83,10 @@ export const clients = z
   .strictObject({
     token: token.prefault({}),
     subscribe: patterns(
-      'Channels that clients may subscribe to. `*` matches any characters, `{user}` is the user ID, and `{claims.NAME}` is a claim of the token. Unset: all channels.',
+      'Channels that clients may subscribe to. `*` matches any characters, `{user}` is the user ID, and `{claims.NAME}` is a claim of the token. Required with a token key or a connect proxy. Unset: your script decides, and the bundled scripts serve only this machine.',
     ),
     publish: patterns(
-      'Channels that clients may publish to, written like `subscribe`. Unset: none, except on a WebSocket or TCP listener that is bound to loopback.',
+      'Channels that clients may publish to, written like `subscribe`. Unset: none, except on a WebSocket or TCP listener without a key or subscribe rule whose `bind` is loopback.',
     ),
     mapWrite: patterns(
       'Maps that clients may write to, written like `subscribe`. The client must also be subscribed, and `history[].map.clients` must allow the write. Unset: all such maps.',
@@ -99,6 +99,10 @@ export const clients = z
       doc: 'Maximum number of connections of one user on all listeners of this node. Further connections are rejected. Anonymous clients and Pusher clients are not counted. Unset: no limit.',
       unit: 'connections',
     }),
+    insecure: flag(
+      'Let a listener without a key or subscribe rule accept clients from any address, as a container must. Any program that reaches the port can then read every channel, so publish it only on loopback. Pages of other sites and forwarded requests are still refused.',
+      { default: false },
+    ),
     latestOnly,
     revocations: revocations.prefault({}),
   })

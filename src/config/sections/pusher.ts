@@ -104,7 +104,9 @@ const app = z.strictObject({
     .string()
     .regex(/^[\w=@,.;:-]{0,100}$/, 'up to 100 letters, digits or characters of _-=@,.;:')
     .default('')
-    .meta({ doc: 'Prefix of the app’s channels in the cluster, which the app never sees. Every app needs its own.' }),
+    .meta({
+      doc: 'Prefix of the app’s channels in the cluster, which the app never sees. Every app needs its own. Required if other listeners protect their channels.',
+    }),
   clientEvents: flag('Allow clients to send `client-*` events on private and presence channels.', { default: false }),
   activityTimeoutSeconds: integer('Period of inactivity after which a client sends a ping.', {
     default: 30,

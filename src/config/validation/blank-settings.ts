@@ -13,7 +13,7 @@ const ERRORS: ReadonlyMap<string, string> = new Map([
   ['access.users[].roles', `${LIST} to grant read and write`],
   ['access.users[].channels', `${LIST} to allow all channels`],
   ['access.users[].host', wouldAllow('logins from any address')],
-  ['clients', wouldAllow('anyone to subscribe to any channel')],
+  ['clients', wouldAllow('clients without a token')],
   ['clients.token', wouldAllow('clients without a token')],
   ['clients.token.issuer', wouldAllow('tokens of any issuer')],
   ['clients.token.audience', wouldAllow('tokens for any audience')],

@@ -182,6 +182,10 @@ export const DROPS: Readonly<Record<string, Drop>> = {
     what: 'A connection was rejected because its origin is not in `origins`.',
     cure: 'Add the origin to `origins` if you trust it.',
   },
+  local_trial: {
+    what: 'A client was rejected because a listener without a subscribe rule serves only this machine.',
+    cure: 'Set `clients.subscribe` to the channels that clients may read.',
+  },
   head_too_large: {
     what: 'An upgrade request was rejected because its headers exceeded `maxHeaderBytes`.',
     cure: 'Raise `maxHeaderBytes`; large cookies are the usual cause.',

@@ -44,6 +44,7 @@ export class TcpListener {
       if (this.connections.size + this.pending.size >= config.maxConnections || !options.hasMemory(this.pending.size))
         return this.refuse(socket, 'connection_limit');
       const peer = remoteEndpoint(socket);
+      if (this.refusesClient(socket, endpointText(peer))) return;
       if (proxies.trusts(peer.ip)) this.readProxyHeader(socket, peer);
       else this.begin(socket, peer);
     });
@@ -108,6 +109,15 @@ export class TcpListener {
     socket.destroy();
   }
 
+  /** Closes the socket and returns true if the handler does not serve the client. */
+  private refusesClient(socket: Socket, address: string, firstBytes?: Uint8Array): boolean {
+    const body = this.shared.script.socketRefusal?.(address, firstBytes) ?? null;
+    if (body === null) return false;
+    this.shared.refused(address, { status: 403, body, drop: 'local_trial' });
+    socket.destroy();
+    return true;
+  }
+
   private admit(socket: Socket, client: Endpoint): void {
     const settle = this.trackPending(socket);
     this.shared.admit(null, {
@@ -137,7 +147,12 @@ export class TcpListener {
     connection.reportConnect();
     this.shared.script.connected(connection);
     // Reading a PROXY header pauses the socket. Data events start in a later tick.
-    socket.on('data', (chunk) => connection.received(chunk)).resume();
+    socket.once('data', (firstBytes) => {
+      if (this.refusesClient(socket, connection.remoteAddress, firstBytes)) return;
+      socket.on('data', (chunk) => connection.received(chunk));
+      connection.received(firstBytes);
+    });
+    socket.resume();
   }
 
   /** Reloads the certificate for new connections. */

@@ -1,12 +1,11 @@
 /** Checks a script without starting a node: whether it loads, and whether it uses Lua API names that do not exist. */
 import { resolve } from 'node:path';
-import { KEY_OPTIONS, mergeOptions } from '../../access/listener-options.js';
+import { hasTokenKey, mergeOptions } from '../../access/listener-options.js';
 import { clientProtocol } from '../../adapters/index.js';
 import type { Problem } from '../../config/errors.js';
 import type { Loaded } from '../../config/load.js';
 import type { Config, LuaConfig, ServerConfig } from '../../config/schema.js';
 import { scriptSlots } from '../../config/script-slots.js';
-import type { ClientsConfig } from '../../config/sections/clients.js';
 import { MeshError } from '../../errors.js';
 import { packagePath } from '../../runtime/package-path.js';
 import { callbacksOf, hasConnectionCallbacks } from '../../scripting/callbacks/callback-names.js';
@@ -14,11 +13,13 @@ import type { ScriptHost } from '../../scripting/host.js';
 import { usedNames } from '../../scripting/loading/api-usage-scanner.js';
 import { ScriptFiles } from '../../scripting/loading/script-files.js';
 import { createScript, type Script } from '../../scripting/script.js';
+import type { ScriptOptions } from '../../scripting/script-options.js';
 import { type CallableScript, callableScripts } from '../script-calls.js';
-import { entryFile } from '../scripts.js';
+import { scriptOptions } from '../scripts.js';
 import { guardImplicitListener } from '../settings/implicit-listener.js';
 import { deadlineProblems } from './deadline-rules.js';
 import { listenerWarnings } from './listener-log.js';
+import { startProblems } from './missing-settings.js';
 
 const NO_NODE = 'the script is only being checked, so no node is running';
 const PLACEHOLDER_KEY = { name: 'token_hmac_secret', value: 'a-placeholder-that-verifies-no-token', valueFile: '' };
@@ -35,7 +36,7 @@ const DYNAMIC_NAMES = /^package\.(loaded|preload)\./;
 
 /** Checks the script at the path `entry`. Its top-level code runs against a no-op host. */
 export async function checkScript(lua: LuaConfig, server: ServerConfig, entry: string): Promise<ScriptCheck> {
-  const script = await tryLoad(lua, server, entry);
+  const script = await tryLoad({ ...lua, ...server, entry }, server);
   return { problem: typeof script === 'string' ? script : null, missing: await findMissingNames(lua, server, entry) };
 }
 
@@ -49,26 +50,27 @@ export async function checkScripts(
   /** The scripts that backends can call. The list is empty if any script has a problem. */
   readonly callable: readonly CallableScript[];
 }> {
-  const { config, folder, file, sources } = loaded;
-  const scripts: Script[] = [];
+  const { config, file, sources } = loaded;
+  const results: (Script | null)[] = [];
   const problems: Problem[] = [];
   const warnings: string[] = [];
-  for (const { setting: path, server } of scriptSlots(config)) {
-    const entry = entryFile(server, folder);
+  for (const slot of scriptSlots(config)) {
+    const { setting: path, server } = slot;
+    const options = scriptOptions(loaded, slot);
+    const { entry } = options;
     const warn = (message: string) => void warnings.push(`${entry}: ${message}`);
-    const script = await tryLoad(config.lua, { ...server, clients: config.clients }, entry, {
-      ...NULL_HOST,
-      log: { ...NULL_HOST.log, warn },
-    });
+    const script = await tryLoad(options, server, { ...NULL_HOST, log: { ...NULL_HOST.log, warn } });
+    results.push(typeof script === 'string' ? null : script);
     const origin = { path, source: sources.get(path) ?? file ?? 'default' };
     if (typeof script === 'string') {
-      const text = needsCodes ? await errorWithTokenKey(config, server, entry) : null;
+      const text = needsCodes ? await errorWithTokenKey(config, server, options) : null;
       problems.push(text === null ? { ...origin, text: script } : { ...origin, text, code: 'script_error' });
       continue;
     }
-    scripts.push(script);
     for (const text of deadlineProblems(script, config)) problems.push({ ...origin, text });
   }
+  problems.push(...startProblems(loaded, results));
+  const scripts = results.filter((script) => script !== null);
   if (problems.length === 0)
     warnings.push(...listenerWarnings(config, scripts, guardImplicitListener(loaded, scripts)));
   return { problems, warnings, callable: problems.length === 0 ? callableScripts({ config, scripts }) : [] };
@@ -76,15 +78,14 @@ export async function checkScripts(
 
 /** Loads a script again, with a placeholder if its listener has no token key. Returns the load error, or null. */
 async function errorWithTokenKey(
-  { lua, clients }: Config,
+  { clients }: Config,
   server: ServerConfig,
-  entry: string,
+  given: ScriptOptions,
 ): Promise<string | null> {
-  const merged = mergeOptions(server, clients);
-  const hasKey = KEY_OPTIONS.some((name) => merged.get(name)?.value);
+  const hasKey = hasTokenKey(mergeOptions(server, clients));
   const options = hasKey ? server.options : [...server.options, PLACEHOLDER_KEY];
   try {
-    (await createScript({ ...lua, ...server, clients, options, reloadSeconds: 0, entry }, NULL_HOST)).close();
+    (await createScript({ ...given, options, reloadSeconds: 0 }, NULL_HOST)).close();
     return null;
   } catch (error) {
     if (error instanceof MeshError) return error.message;
@@ -93,14 +94,9 @@ async function errorWithTokenKey(
 }
 
 /** Returns the script, which is closed again, or the reason why it cannot be used. */
-async function tryLoad(
-  lua: LuaConfig,
-  server: ServerConfig & { readonly clients?: ClientsConfig },
-  entry: string,
-  host = NULL_HOST,
-): Promise<Script | string> {
+async function tryLoad(options: ScriptOptions, server: ServerConfig, host = NULL_HOST): Promise<Script | string> {
   try {
-    const script = await createScript({ ...lua, ...server, reloadSeconds: 0, entry }, host);
+    const script = await createScript({ ...options, reloadSeconds: 0 }, host);
     const callbacks = callbacksOf(server.protocol);
     if (hasConnectionCallbacks(server.protocol) && !callbacks.some((name) => script.defines(name)))
       host.log.warn(`the script defines no callback; expected a global function named one of ${callbacks.join(', ')}`);

@@ -1,25 +1,23 @@
 /**
- * Finds channels that one listener protects and another exposes. All listeners share the cluster's channels, so the most permissive
+ * Finds channels that one listener protects and an explicit rule of another exposes. All listeners share the cluster's channels, so the most permissive
  * one decides who can read a channel.
  */
 import { isIPv6 } from 'node:net';
 import { ChannelRules, isPlaceholder, PLACEHOLDERS, partsOf, patternsOf } from '../../access/channel-rules.js';
-import { KEY_OPTIONS, type ListenerOptions } from '../../access/listener-options.js';
-import { isCustomScript } from '../../access/released-scripts.js';
+import { hasTokenKey, type ListenerOptions } from '../../access/listener-options.js';
+import type { ListenerState } from '../../access/listener-state.js';
 import type { AccessMode } from '../../adapters/adapter.js';
 import { clientProtocol } from '../../adapters/index.js';
 import type { ServerConfig } from '../../config/schema.js';
 import { isLoopback } from '../../config/validation/cross-validation.js';
 import type { Script } from '../../scripting/script.js';
-import { isBundledCentrifugeScript } from '../settings/implicit-listener.js';
 
 export interface ListenerAccess {
   readonly server: ServerConfig;
   readonly address: string;
   readonly access: AccessMode;
   readonly options: ListenerOptions;
-  /** True if the script is not one of the bundled ones, so that it may have its own checks. */
-  readonly isCustom: boolean;
+  readonly state: ListenerState;
   /** The patterns of the `subscribe` rule, or null without a rule. */
   readonly rule: readonly string[] | null;
   /** The patterns that clients can subscribe to, as far as the settings decide that. */
@@ -34,28 +32,22 @@ export interface Exposure {
 
 /** The beginnings of the Pusher channels that need a signature. */
 const SIGNED_CHANNELS = ['private-', 'presence-', '#server-to-user-'];
-const DECIDING_CALLBACKS = ['on_connect', 'on_subscribe', 'on_publish'];
 
 export function describeAccess(server: ServerConfig, script: Script, port = server.port): ListenerAccess {
-  const { options } = script.access.listener;
+  const { options, state } = script.access.listener;
   const access = (clientProtocol(server).accessMode ?? scriptAccessMode)(script);
   const subscribe = server.protocol === 'pusher' ? undefined : options.get('subscribe');
   const rule = subscribe === undefined ? null : patternsOf(String(subscribe.value));
   const isDecidedElsewhere = ['script', 'app signature'].includes(access) || options.get('subscribe_proxy')?.value;
   const address = `${isIPv6(server.bind) ? `[${server.bind}]` : server.bind}:${port}`;
-  const { usage } = script.access;
-  const isCustom =
-    server.protocol === 'centrifuge'
-      ? !isBundledCentrifugeScript(usage) && DECIDING_CALLBACKS.some((name) => script.defines(name))
-      : isCustomScript(usage);
-  return { server, address, access, options, isCustom, rule, readable: isDecidedElsewhere ? [] : (rule ?? ['*']) };
+  return { server, address, access, options, state, rule, readable: isDecidedElsewhere ? [] : (rule ?? []) };
 }
 
 function scriptAccessMode({ access: { listener, usage } }: Script): AccessMode {
   if (usage.login === 'script') return 'script';
   if (usage.login === 'optional') return 'token or anonymous';
-  if (KEY_OPTIONS.some((name) => listener.options.get(name)?.value)) return 'token';
-  return usage.usesAccessModule || usage.sources.has('access.lua') ? 'anonymous' : 'script';
+  if (hasTokenKey(listener.options)) return 'token';
+  return listener.state === 'script' ? 'script' : 'anonymous';
 }
 
 /** Returns at most one finding for each listener. */
@@ -70,11 +62,9 @@ export function findExposures(all: readonly ListenerAccess[]): Exposure[] {
 
 function exposure(open: ListenerAccess, other: ListenerAccess): string | null {
   if (open.access === 'app signature') return other.access === 'app signature' ? null : throughApp(open, other);
-  const bypass = scriptBypass(open, other);
-  if (bypass !== null) return bypass;
   const isProtected = (!isAnonymous(other) && other.access !== 'script') || other.rule?.includes('*') === false;
   if (isAnonymous(open) && open.readable.includes('*') && !isLoopback(open.server.bind) && isProtected)
-    return `anyone can subscribe to any channel on ${open.address}, including channels that ${other.address} protects; set clients.token or clients.subscribe to protect every listener`;
+    return `anyone can subscribe to any channel on ${open.address}, including channels that ${other.address} protects; narrow its subscribe rule`;
   const signed = other.server.apps.flatMap((app) => SIGNED_CHANNELS.map((kind) => app.channelPrefix + kind));
   const prefix = signed.find((one) => open.readable.some((pattern) => reaches(pattern, one)));
   const exposed = prefix === undefined ? perUserPatterns(other).find((one) => sharesWithAll(open, one)) : `${prefix}*`;
@@ -83,21 +73,6 @@ function exposure(open: ListenerAccess, other: ListenerAccess): string | null {
 }
 
 const isAnonymous = ({ access }: ListenerAccess): boolean => access.endsWith('anonymous');
-
-/** With `centrifuge: true`, a port has a script for each protocol, and a client chooses which of them it reaches. */
-function scriptBypass(open: ListenerAccess, other: ListenerAccess): string | null {
-  const { server, address } = open;
-  const isSamePort = server.centrifuge && other.server.centrifuge && address === other.address;
-  if (!isSamePort || server.protocol === other.server.protocol || !other.isCustom) return null;
-  if (server.protocol !== 'centrifuge')
-    return open.isCustom
-      ? null
-      : `plain WebSocket and SSE clients of ${address} bypass the checks of your centrifugeEntry script; express the checks as channel rules, repeat them in an entry script, or use protocol: centrifuge`;
-  if (isAnonymous(open))
-    return `anyone can connect to ${address} as a Centrifugo client, without the checks of your script; set clients.token, define on_connect in a centrifugeEntry script, or remove centrifuge: true`;
-  if (open.isCustom || server.centrifugeEntry !== '') return null;
-  return `Centrifugo clients of ${address} bypass any checks in your entry script; repeat them in a centrifugeEntry script, or set centrifugeEntry to lua/entry.centrifuge.lua if the channel rules are sufficient`;
-}
 
 /** Anyone who has an app's public key can subscribe to the channels under its prefix, except those that need a signature. */
 function throughApp(open: ListenerAccess, other: ListenerAccess): string | null {

@@ -1,4 +1,5 @@
-/** Logs the address and access mode of each client listener, and warns about channels that one listener exposes for another. */
+/** Logs the address, state and access mode of each client listener, and warns about channels that one listener exposes for another. */
+import { TRIAL_REMEDY } from '../../access/local-trial.js';
 import { clientProtocol } from '../../adapters/index.js';
 import type { Config, ServerConfig } from '../../config/schema.js';
 import { scriptSlots } from '../../config/script-slots.js';
@@ -14,15 +15,17 @@ export interface OpenListener {
 }
 
 /** Logs the listeners and returns the addresses that they are bound to. */
-export function logListeners(listeners: readonly OpenListener[], { history }: Config, log: Log): string[] {
+export function logListeners(listeners: readonly OpenListener[], { history, clients }: Config, log: Log): string[] {
   const described = listeners.map(({ server, port, script }) => describeAccess(server, script, port));
-  for (const [i, { address, server, access }] of described.entries()) {
+  for (const [i, { address, server, state, access }] of described.entries()) {
     const { options } = listeners[i].script.access.listener;
     const rules =
       access === 'stream rules'
         ? { read: server.read, write: server.write, anonymous: server.anonymous }
         : { subscribe: options.get('subscribe')?.value, publish: options.get('publish')?.value };
-    log.info('listening for clients', { address, protocol: server.protocol, access, ...rules });
+    log.info('listening for clients', { address, protocol: server.protocol, state, access, ...rules });
+    if (state === 'local trial' && !clients.insecure)
+      log.info(`this listener is a local trial, which serves only this machine; ${TRIAL_REMEDY}`, { address });
     for (const warning of clientProtocol(server).warnings?.(server) ?? []) log.warn(warning, { address });
   }
   for (const { address, message } of findExposures(described)) log.warn(message, { address });

@@ -2,10 +2,12 @@
 import { isDeepStrictEqual } from 'node:util';
 import { ACCESS_OPTIONS, mergeOptions } from '../../access/listener-options.js';
 import { ADAPTERS } from '../../adapters/index.js';
+import type { Problem } from '../../config/errors.js';
 import { applyReloadable, differences, settingsNeedingRestart } from '../../config/reload/hot-reload.js';
 import type { Config, ServerConfig } from '../../config/schema.js';
 import { scriptSlots } from '../../config/script-slots.js';
 import { cookieOriginsProblem } from '../../config/validation/token-cookie.js';
+import type { Log } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';
 import type { Script } from '../../scripting/script.js';
 import type { NodeComponents } from '../build.js';
@@ -48,6 +50,13 @@ export function applyConfig(components: NodeComponents, requested: Config): void
   });
 }
 
+export function logRefusedReload(log: Pick<Log, 'error'>, problems: readonly Problem[]): void {
+  log.error('configuration reload failed; keeping the current configuration', {
+    event: 'settings_refused',
+    problems,
+  });
+}
+
 /** Applies changed `apps`, and the history rules and occupancy patterns that reloadable settings imply. */
 function reloadApps({ config, mesh, adapterContext }: NodeComponents, before: Config): void {
   const hasChanged = (read: (config: Config) => unknown): boolean => !isDeepStrictEqual(read(config), read(before));
@@ -86,6 +95,7 @@ function reloadAccess({ config, scripts, log }: NodeComponents, requested: Confi
     }
   }
   for (const update of updates) update();
+  for (const { access } of scripts) access.isInsecure = requested.clients.insecure;
   return true;
 }
 
@@ -109,10 +119,8 @@ function prepare(server: ServerConfig, script: Script, options: Options, { clien
   const unprotected = clients.token.cookie !== '' && !listener.isSuspended() && cookieOriginsProblem(server);
   if (unprotected)
     throw new MeshError('invalid_argument', `origins ${unprotected}; a change of origins needs a restart`);
-  const problem = script.access.problemWith(after);
-  if (problem !== null) throw new MeshError('invalid_argument', problem);
   const needsReload = changed.some((name) => usage.optionsRead.has(name));
-  const apply = listener.prepareUpdate(after);
+  const apply = script.access.prepareUpdate(after);
   return () => {
     apply();
     server.options = options;

@@ -5,13 +5,13 @@
 import { readFileSync } from 'node:fs';
 import { KEY_OPTIONS } from '../../access/listener-options.js';
 import { fingerprint, isCustomScript, RELEASED_SCRIPTS } from '../../access/released-scripts.js';
-import type { ScriptUsage } from '../../access/unenforced-settings.js';
+import type { ScriptUsage } from '../../access/script-usage.js';
 import { IMPLICIT_INDEX, isSecondListenerExplicit } from '../../config/implicit-port.js';
 import type { Loaded } from '../../config/load.js';
 import { packagePath } from '../../runtime/package-path.js';
 import type { Script } from '../../scripting/script.js';
 
-export function isBundledCentrifugeScript({ sources }: ScriptUsage): boolean {
+function isBundledCentrifugeScript({ sources }: ScriptUsage): boolean {
   const [entry] = sources.values();
   const bundled = fingerprint(readFileSync(packagePath('lua/entry.centrifuge.lua'), 'utf8'));
   return fingerprint(entry) === bundled || RELEASED_SCRIPTS.has(fingerprint(entry));

@@ -126,7 +126,6 @@ export class Callbacks {
     done: (decision: HandshakeDecision) => void,
   ): void {
     const state = this.deps.connections.add(connection);
-    state.isCheckedByOnSse = true;
     if (this.defines('on_sse')) {
       state.acceptEarly = () => connection.openEarly?.();
       return this.runHandshake(state, request, channels, (decision) => {

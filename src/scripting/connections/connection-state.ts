@@ -67,8 +67,6 @@ export class ConnectionState implements InboundSource {
    * `guest` is not logged in, but `login = "optional"` has admitted it.
    */
   login: 'none' | 'guest' | 'token' | 'script' = 'none';
-  /** True if `on_sse` authorizes the client. The transport does not show this, because adapters have SSE clients too. */
-  isCheckedByOnSse = false;
   /** A valid token whose login is incomplete. An edited access.lua may still refuse it before it sets the user. */
   verifiedToken: { readonly user: string; readonly expiresAt: number | null } | null = null;
 

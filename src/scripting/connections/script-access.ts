@@ -1,22 +1,33 @@
 /** Connects a script to its listener's access policy, and records which security settings each version of the script uses. */
 
-import type { ClientAccess } from '../../access/client-access.js';
+import type { ChannelAction, ClientAccess } from '../../access/client-access.js';
 import type { Enforcement, LoginMode, TimerMode } from '../../access/enforcement-mode.js';
 import type { ListenerOptions } from '../../access/listener-options.js';
+import { hasSubscribeRule, type ListenerFacts, listenerState } from '../../access/listener-state.js';
+import { firstBytesRefusal, type TrialRequest, trialRefusal } from '../../access/local-trial.js';
 import { withoutComments } from '../../access/lua-source.js';
 import { isCustomScript, isDefaultCentrifugeScript, isReleased } from '../../access/released-scripts.js';
+import type { ScriptUsage } from '../../access/script-usage.js';
 import { identityClaimsOf, readClaims } from '../../access/token-verifier.js';
-import { findUnenforcedSettings, type ScriptUsage } from '../../access/unenforced-settings.js';
+import { findUnenforcedSettings } from '../../access/unenforced-settings.js';
 import type { ServerConfig } from '../../config/schema.js';
 import type { Log } from '../../core/ports.js';
+import { MeshError } from '../../errors.js';
 import { Rejected } from '../../jwt/verification-key.js';
 import type { ScriptConnection } from '../host.js';
 import type { ScriptLogins } from './script-logins.js';
 
 /** Limits the warnings of one version, because a script may take the action from a client's request. */
 const MAX_UNKNOWN_ACTIONS = 10;
-/** Limits the warnings about call sites, because `load` can create any number of those. */
-const MAX_WARNED_LOCATIONS = 100;
+const BECOMES_TRIAL =
+  'this version leaves the decision about channels to clients.subscribe, which is not set; set it, or restart the node to serve only this machine';
+
+interface TrialResponse {
+  readonly accept: false;
+  readonly status: number;
+  readonly body: string;
+  readonly drop: string;
+}
 
 interface LoadingVersion {
   readonly optionsRead: Set<string>;
@@ -50,17 +61,41 @@ export class ScriptAccess {
   onForbidden: (clientId: string, channel: string) => void = () => {};
   /** True if the running version uses `conn:claims`. */
   callsClaims = false;
-  /** The Origin headers of the clients of a loopback listener without a key. */
-  readonly origins = new WeakMap<ScriptConnection, string>();
+  /** The value of `clients.insecure`. */
+  isInsecure = false;
   private readonly unknownActions = new Set<string>();
-  private readonly warnedLocations = new Set<string>();
 
   constructor(
     readonly listener: ClientAccess,
     readonly logins: ScriptLogins,
-    readonly protocol: ServerConfig['protocol'],
+    private readonly facts: ListenerFacts,
     private readonly log: Log,
   ) {}
+
+  get protocol(): ServerConfig['protocol'] {
+    return this.facts.protocol;
+  }
+
+  /**
+   * Returns true if clients may perform an action that has no rule. A proxy can hide that a request is forwarded, so
+   * publishing also requires that the operator has bound the listener to loopback.
+   */
+  allowsByDefault(action: ChannelAction): boolean {
+    return this.listener.state === 'local trial' && (action === 'subscribe' || this.facts.isLoopback);
+  }
+
+  /** Returns the response if the listener is a local trial that does not serve the client, and otherwise null. */
+  requestRefusal(request: TrialRequest): TrialResponse | null {
+    const text = this.listener.state === 'local trial' ? trialRefusal(request, this.isInsecure) : null;
+    return text === null ? null : { accept: false, status: 403, body: `${text}\n`, drop: 'local_trial' };
+  }
+
+  /** Returns the reason if a local trial does not serve a TCP client. It is asked again when the first bytes arrive. */
+  socketRefusal(remoteAddress: string, firstBytes?: Uint8Array): string | null {
+    if (this.listener.state !== 'local trial') return null;
+    if (firstBytes !== undefined) return firstBytesRefusal(remoteAddress, firstBytes, this.isInsecure);
+    return trialRefusal({ remoteAddress, host: '', headers: [] }, this.isInsecure);
+  }
 
   beginLoad(): void {
     this.loading = { optionsRead: new Set(), usesAccessModule: false, login: null, timers: null };
@@ -74,9 +109,13 @@ export class ScriptAccess {
     this.loading = null;
     if (loading === null || version === null) return null;
     const usage = { ...loading, ...version };
-    const { errors, warnings, enforcement } = findUnenforcedSettings(this.protocol, this.listener.options, usage);
+    const { errors, warnings } = findUnenforcedSettings(this.facts, this.listener.options, usage);
     if (errors.length > 0) return errors[0];
+    const state = listenerState(this.facts, this.listener.options, usage);
+    // The clients that the previous version admitted from other machines could otherwise read every channel.
+    if (state === 'local trial' && this.listener.state === 'script') return BECOMES_TRIAL;
     for (const warning of warnings) this.log.warn(warning);
+    this.listener.state = state;
     this.usage = usage;
     this.isCustom = isCustomScript(usage);
     this.isDefaultCentrifuge = isDefaultCentrifugeScript(usage);
@@ -85,9 +124,8 @@ export class ScriptAccess {
     this.hasEditedModule = accessModule !== undefined && !isReleased(accessModule);
     this.listener.login = usage.login;
     this.timers = loading.timers;
-    this.warnedLocations.clear();
     this.unknownActions.clear();
-    this.onLoaded(enforcement);
+    this.onLoaded(usage.login ?? 'off');
     return null;
   }
 
@@ -100,13 +138,6 @@ export class ScriptAccess {
     );
   }
 
-  /** Warns once for each line of a version. `lumesh test` prints the warnings that have a `scriptLine`. */
-  warnAt(location: string, text: string): void {
-    if (this.warnedLocations.has(location) || this.warnedLocations.size >= MAX_WARNED_LOCATIONS) return;
-    this.warnedLocations.add(location);
-    this.log.warn(text, { scriptLine: location });
-  }
-
   /** Applies revocations to a token that the script verified with its own key. `claims` is the token's JSON payload. */
   checkOwnToken(claims: Buffer, connection: ScriptConnection | null): Rejected | null {
     const token = readClaims(claims, identityClaimsOf(this.listener.options));
@@ -114,8 +145,20 @@ export class ScriptAccess {
     return token instanceof Rejected ? null : this.logins.checkToken(token, connection);
   }
 
-  /** Returns why the running version cannot enforce `options`, or null. */
-  problemWith(options: ListenerOptions): string | null {
-    return findUnenforcedSettings(this.protocol, options, this.usage).errors[0] ?? null;
+  /** Returns a function that applies new options. Throws a MeshError if they would open channels or are not enforced. */
+  prepareUpdate(options: ListenerOptions): () => void {
+    const { facts, listener } = this;
+    if (hasSubscribeRule(facts.protocol, listener.options) && !hasSubscribeRule(facts.protocol, options))
+      throw new MeshError(
+        'invalid_argument',
+        'removing the subscribe rule requires a restart; to make all channels public, set clients.subscribe to ["*"]',
+      );
+    const [problem] = findUnenforcedSettings(facts, options, this.usage).errors;
+    if (problem !== undefined) throw new MeshError('invalid_argument', problem);
+    const apply = listener.prepareUpdate(options);
+    return () => {
+      apply();
+      listener.state = listenerState(facts, options, this.usage);
+    };
   }
 }

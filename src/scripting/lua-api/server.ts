@@ -1,5 +1,6 @@
 /** `mix.server`: the listener's configuration. */
 
+import { hasTokenKey } from '../../access/listener-options.js';
 import { nearest } from '../../config/errors.js';
 import type { ServerConfig } from '../../config/schema.js';
 import { isLoopback } from '../../config/validation/cross-validation.js';
@@ -28,7 +29,9 @@ export function server({ options, bind }: Pick<ServerConfig, 'options' | 'bind'>
           return 1;
         },
         'mix.server.is_local'(L) {
-          stack.pushBoolean(L, isLoopback(bind) ? 1 : 0);
+          // A key or rule shows that remote users reach the listener through a proxy.
+          const { options } = access.listener;
+          stack.pushBoolean(L, Number(isLoopback(bind) && !hasTokenKey(options) && !options.has('subscribe')));
           return 1;
         },
       },

@@ -31,15 +31,13 @@ const needsServer = (what: string, alternative = ''): ScriptError =>
   new ScriptError(`a client may not ${what}; check the request and use access.as_server${alternative}`);
 
 const CHOSEN_USER = `a client may not choose its user; keep a nickname in conn:set_context_value or in the info of conn:set_presence. Setting a user logs the client in, which lets it publish, so verify its identity first and then use access.as_server or access.enforce { login = "script" }`;
-const SERVER_TIMER = `a client's callback has started a timer that acts as the server, so the login and the channel rules do not restrict it. Pass timers = "client" to access.enforce, or timers = "server" if that is intended (docs/scripting.md)`;
-const SERVER_JOB = `a client's callback has declared a recurring deadline, whose handler acts as the server. Call every() at the top level, or check the request and use access.as_server`;
 
 export class Guard {
   constructor(
     private readonly vm: Pick<ModuleHost, 'stack' | 'where'>,
     private readonly connections: Connections,
     private readonly permissions: Permissions,
-    private readonly access: Pick<ScriptAccess, 'timers' | 'warnAt'>,
+    private readonly access: Pick<ScriptAccess, 'timers'>,
   ) {}
 
   protectModule(module: LuaModule): LuaModule {
@@ -75,16 +73,7 @@ export class Guard {
   /** Returns the client that a timer acts as if the coroutine `L` starts it now, or null for the server. */
   timerClient(L: number): ConnectionState | null {
     const callback = this.permissions.callback();
-    if (callback.owner === null || !isRestricted(callback, L)) return null;
-    return this.restrictsLaterWork(L, SERVER_TIMER) ? callback.owner : null;
-  }
-
-  /** Returns whether the work that a client's callback schedules is restricted too. Warns if the script has not chosen. */
-  private restrictsLaterWork(L: number, warning: string): boolean {
-    const { rights, name } = this.permissions.callback();
-    if (rights.enforcement === 'sse only') return true;
-    if (this.access.timers === null) this.access.warnAt(this.vm.where(L) || name, warning);
-    return this.access.timers === 'client';
+    return isRestricted(callback, L) && this.access.timers !== 'server' ? callback.owner : null;
   }
 
   private wrap(name: string, fn: HostFunction): HostFunction {
@@ -126,7 +115,7 @@ export class Guard {
       case 'server':
         throw needsServer(`call ${name}`);
       case 'recurring job':
-        if (this.restrictsLaterWork(L, SERVER_JOB)) throw needsServer('declare a recurring deadline');
+        if (this.access.timers !== 'server') throw needsServer('declare a recurring deadline');
         return null;
       case 'login':
         return this.checkLogin(owner);
@@ -160,10 +149,6 @@ export class Guard {
     const names = requestedNames(this.vm.stack, L, kind);
     // The method itself refuses a released connection and an invalid name.
     if (subscriber === undefined || typeof names === 'string') return null;
-    // Without `access.enforce`, the rules do not restrict what the server gives to a client that has logged in, or
-    // whose request `on_sse` checks.
-    const isTrusted = caller === null && !isEnforced(this.permissions.callback().rights.enforcement);
-    if (isTrusted && (subscriber.login !== 'none' || subscriber.isCheckedByOnSse)) return null;
     const denied = caller && this.checkTarget(L, caller);
     if (denied !== null) return denied;
     if (kind === CHANNELS) return this.checkChannels(subscriber, 'subscribe', names);
@@ -193,10 +178,8 @@ export class Guard {
 }
 
 /** Returns true if the calls of the coroutine `L` must be checked. */
-function isRestricted({ rights, name }: Callback, L: number): boolean {
-  if (rights.enforcement === 'off' || rights.isExempt(L)) return false;
-  return rights.enforcement !== 'sse only' || name === 'on_message' || name === 'timer';
-}
+const isRestricted = ({ rights }: Callback, L: number): boolean =>
+  isEnforced(rights.enforcement) && !rights.isExempt(L);
 
 function report({ denial: { reason, text }, client, operation, channel }: DeniedCall, location: string): void {
   const action = isWrite(operation) ? 'publish' : 'subscribe';

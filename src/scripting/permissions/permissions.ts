@@ -2,14 +2,7 @@
 import { allowsAnonymous, anonymousDenial, centrifugoDenial } from '../../access/centrifugo-rules.js';
 import type { Subject } from '../../access/claims.js';
 import type { ChannelAction } from '../../access/client-access.js';
-import {
-  causeOf,
-  type Denial,
-  defaultPublishDenial,
-  forbidden,
-  NOT_LOGGED_IN,
-  rateDenial,
-} from '../../access/denials.js';
+import { causeOf, type Denial, forbidden, NOT_LOGGED_IN, rateDenial } from '../../access/denials.js';
 import { isEnforced } from '../../access/enforcement-mode.js';
 import { patternName } from '../../core/channels/pattern.js';
 import type { Thread } from '../callbacks/scheduler.js';
@@ -31,7 +24,6 @@ export class Permissions {
   constructor(
     private readonly access: ScriptAccess,
     private readonly host: Pick<ScriptHost, 'channelsOf'>,
-    private readonly isLoopback: boolean,
     /** Returns the callback whose Lua code is running, or whose results are being handled. */
     readonly callback: () => Callback,
   ) {}
@@ -56,8 +48,7 @@ export class Permissions {
       return isAnonymousWrite && !allowsAnonymous(listener, 'publish') ? ANONYMOUS_WRITE : null;
     }
     if (client === null || operation === null || isWrite(operation)) return NOT_LOGGED_IN;
-    // Without a subscribe rule, users may read every channel. That default must not extend to guests.
-    return this.callback().rights.enforcement === 'optional' && listener.subscribeRule !== null ? null : NOT_LOGGED_IN;
+    return this.callback().rights.enforcement === 'optional' ? null : NOT_LOGGED_IN;
   }
 
   /** Checks the login, the rule and the rate limit for an operation that the callback is about to perform. */
@@ -84,7 +75,7 @@ export class Permissions {
   }
 
   ruleDenial(client: ConnectionState | null, operation: Operation, channel: string): Denial | null {
-    const { listener, origins, protocol } = this.access;
+    const { listener, protocol } = this.access;
     if (protocol === 'centrifuge' && client !== null && isEnforced(this.callback().rights.enforcement))
       return this.centrifugoRuleDenial(client, operation, channel);
     const action = ruleOf(operation);
@@ -93,14 +84,14 @@ export class Permissions {
     const isTooWide =
       operation === 'psubscribe' && listener.subscribeRule?.covers(patternName(channel), subject) === false;
     if (allowed === false || isTooWide) return forbidden(action, channel, causeOf(listener, action, channel, subject));
-    if (allowed || action === 'subscribe') return null;
-    return defaultPublishDenial(channel, this.isLoopback, client === null ? undefined : origins.get(client.connection));
+    if (allowed || this.access.allowsByDefault(action)) return null;
+    return forbidden(action, channel, action === 'subscribe' ? 'clients.subscribe is not set' : null);
   }
 
   private centrifugoRuleDenial({ connection }: ConnectionState, operation: Operation, channel: string): Denial | null {
     const action = ruleOf(operation);
     if (operation === 'psubscribe') return forbidden(action, channel, 'a pattern could match channels with "#" or "$"');
-    const cause = centrifugoDenial(this.access.listener, action, channel, connection, this.isLoopback);
+    const cause = centrifugoDenial(this.access.listener, action, channel, connection);
     if (cause === null) return null;
     // A subscription token can allow a channel that the rules deny, and a subscriber may read its channel.
     if (operation === 'read' && this.host.channelsOf(connection).includes(channel)) return null;

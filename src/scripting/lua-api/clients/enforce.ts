@@ -140,11 +140,7 @@ function advanceChecks(
       stack.pushBoolean(L, Number(checksHandshake(rights.enforcement) && owner?.login === 'token'));
       return 1;
     },
-    /** set_origin(origin) records the Origin header of the current connection, which a TCP listener does not see. */
-    'mix.access.set_origin'(L) {
-      const client = connection();
-      if (client !== null) script.origins.set(client, stack.checkText(L, 1));
-      return 0;
-    },
+    /** Copies of earlier versions of access.lua call this. The listener checks the origin before any callback runs. */
+    'mix.access.set_origin': () => 0,
   };
 }
