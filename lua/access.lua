@@ -8,15 +8,13 @@
 
 local access = {}
 
-local needs_token, has_publish_rule, has_rule = mix.access.setup()
+local needs_token, has_publish_rule = mix.access.setup()
 if not has_publish_rule and not mix.server.is_local() then
   mix.log(mix.INFO, "clients cannot publish on this listener; set clients.publish to allow it")
 end
 
 -- True if a token key is set.
 access.needs_token = needs_token
--- True if a key or rule applies to the listener, in which case the script must call access.enforce.
-access.is_restricted = needs_token or has_rule
 local is_enforced, admits_guests = false, false
 
 -- Makes the node check the login, the channel rules and the rate limit at each call that a client's callback makes.

@@ -10,8 +10,8 @@
 -- message as one packet. See access.lua for access control.
 
 local access = require "access"
--- With a token key or a channel rule, the node also checks each call itself. Earlier copies of access.lua lack some fields.
-if (access.is_restricted or access.needs_token) and access.enforce then access.enforce() end
+-- The node also checks each call that this script makes for a client. A copy of access.lua from before 0.12.0 has no `enforce`.
+if access.enforce then access.enforce() end
 
 local protocol = require("protocols.length").new(4, 65000)
 

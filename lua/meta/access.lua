@@ -7,7 +7,7 @@ local access = {}
 
 ---@class lumesh.EnforceOptions
 ---@field login? "handshake"|"optional"|"message"|"script" How clients log in. The default is "handshake", or "message" on a TCP listener.
----@field timers? "client"|"server" Whose permissions a timer has if a client's callback starts it. The default is "server", with a warning.
+---@field timers? "client"|"server" Whose permissions a timer has if a client's callback starts it. The default is "client".
 ---@field [string] lumesh.UnknownField
 
 ---Makes the node check the login, the channel rules and the rate limit at each call that a client's callback makes.

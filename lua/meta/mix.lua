@@ -480,7 +480,7 @@ mix.ERROR = nil
 ---@return any
 function mix.server.option(name) end
 
----Returns `true` if the listener is bound to a loopback address.
+---Returns `true` if the listener is bound to a loopback address, and has no token key and no subscribe rule.
 ---@return boolean
 function mix.server.is_local() end
 

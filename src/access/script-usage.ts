@@ -16,27 +16,22 @@ export interface ScriptUsage {
   readonly callbacks: readonly string[];
 }
 
-/** Returns the text of the files that differ from the bundled ones, without comments. */
-export const ownCode = ({ sources }: ScriptUsage): string =>
-  [...sources.values()]
-    .filter((text) => !isBundled(text))
-    .map(withoutComments)
-    .join('\n');
-
 /** Returns true if the script reads the option while it loads, or has code that reads it later. */
 export function readsOption({ optionsRead, sources }: ScriptUsage, name: string): boolean {
   const lookup = new RegExp(`\\boption\\s*\\(?\\s*["']${name}["']`);
   return optionsRead.has(name) || [...sources.values()].some((text) => lookup.test(withoutComments(text)));
 }
 
-/** Returns true if the code uses `mix.server.option` other than by calling it with a literal name, as a helper function does. */
-export const hasComputedNames = (code: string): boolean =>
-  /\.\s*option\b(?!\s*\(\s*["'][^"']*["']\s*\)|\s*["'])/.test(code);
+/** Matches a use of `mix.server.option` other than a call with a literal name, as in a helper function. */
+const INDIRECT_LOOKUP = /\.\s*option\b(?!\s*\(\s*["'][^"']*["']\s*\)|\s*["'])/;
 
 /** Returns true if a callback may read the option through a helper, because the code contains its name or a part of it. */
-export function mayReadOption(usage: ScriptUsage, name: string): boolean {
-  const code = ownCode(usage);
-  if (!hasComputedNames(code)) return false;
+export function mayReadOption({ sources }: ScriptUsage, name: string): boolean {
+  const code = [...sources.values()]
+    .filter((text) => !isBundled(text))
+    .map(withoutComments)
+    .join('\n');
+  if (!INDIRECT_LOOKUP.test(code)) return false;
   const isPart = (text: string): boolean => /^_|_$/.test(text) && (name.startsWith(text) || name.endsWith(text));
   const hasLiteral = [...code.matchAll(/["'](\w+)["']/g)].some(([, text]) => text === name || isPart(text));
   return hasLiteral || (name.includes('_') && new RegExp(`\\b${name}\\b`).test(code));

@@ -17,8 +17,9 @@ import {
   TOKEN_COOKIE,
 } from './listener-options.js';
 import { allowsAllChannels, type ListenerFacts, listenerState } from './listener-state.js';
+import { withoutComments } from './lua-source.js';
 import { hasCustomChecks, isDefaultCentrifugeScript } from './released-scripts.js';
-import { hasComputedNames, ownCode, readsOption, type ScriptUsage } from './script-usage.js';
+import { readsOption, type ScriptUsage } from './script-usage.js';
 
 const SHARED_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, ...RULE_OPTIONS];
 const STREAM_OPTIONS = [...KEY_OPTIONS, ...CLAIM_OPTIONS, 'publishes_per_second'];
@@ -36,7 +37,7 @@ const DECIDING_CALLBACKS = ['on_connect', 'on_subscribe', 'on_publish'];
 interface CheckedScript extends ListenerFacts {
   readonly options: ListenerOptions;
   readonly usage: ScriptUsage;
-  /** The source text of the user's own files, without comments. */
+  /** The text of the script's files except access.lua, without comments. */
   readonly code: string;
 }
 
@@ -53,7 +54,8 @@ export function findUnenforcedSettings(
   options: ListenerOptions,
   usage: ScriptUsage,
 ): { readonly errors: string[]; readonly warnings: string[] } {
-  const script = { ...facts, options, usage, code: ownCode(usage) };
+  const sources = [...usage.sources].filter(([name], index) => index === 0 || name !== 'access.lua');
+  const script = { ...facts, options, usage, code: sources.map(([, text]) => withoutComments(text)).join('\n') };
   const omissions = [
     ...missingEnforce(script),
     ...SECURITY_OPTIONS.flatMap((name) => unenforcedOption(script, name) ?? []),
@@ -81,6 +83,8 @@ function activeOption(options: ListenerOptions, name: string): ListenerOption | 
   const option = options.get(name);
   return option?.value === '' && !RULE_OPTIONS.includes(name) ? undefined : option;
 }
+
+const hasComputedNames = (code: string): boolean => /\boption\s*\(\s*[^\s"']/.test(code);
 
 function unenforcedOption(script: CheckedScript, name: string): Omission | null {
   const { protocol, options, usage, code } = script;
@@ -198,7 +202,9 @@ function missingEnforce({ protocol, options, usage }: CheckedScript): Omission[]
   if (usage.login !== null || (protocol !== 'websocket' && protocol !== 'socket')) return [];
   const [option] = [...KEY_OPTIONS, ...RULE_OPTIONS].flatMap((name) => activeOption(options, name) ?? []);
   if (option === undefined || !hasCustomChecks(usage)) return [];
-  const text = `${option.label} applies to this listener, so the script must call require("access").enforce() at its top level (docs/scripting.md). If the script makes all checks itself, ${exemption(option)}`;
+  const outdated =
+    usage.sources.get('access.lua')?.includes('enforce') === false ? ', which needs a newer access.lua' : '';
+  const text = `${option.label} applies to this listener, so the script must call require("access").enforce() at its top level (docs/scripting.md)${outdated}. If the script makes all checks itself, ${exemption(option)}`;
   return [{ text, opensAccess: true }];
 }
 
@@ -222,9 +228,9 @@ function bypassedScript(script: CheckedScript): Omission[] {
 }
 
 /** The cookie needs a version of access.lua that passes the request's headers to the token check. */
-function unreadCookie({ protocol, options, usage }: CheckedScript): Omission[] {
+function unreadCookie({ protocol, options, usage, code }: CheckedScript): Omission[] {
   if (protocol !== 'websocket' || !options.has(TOKEN_COOKIE)) return [];
-  const readsHeaders = checksHandshake(usage.login) || usage.usesAccessModule;
+  const readsHeaders = checksHandshake(usage.login) || /\.\s*(handshake|sse)\b/.test(code);
   if (readsHeaders && /\.verify\(.*\bheaders\b/.test(usage.sources.get('access.lua') ?? '')) return [];
   return [
     warning(

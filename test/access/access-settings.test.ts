@@ -5,6 +5,7 @@ import t, { type Test } from 'tap';
 import { fingerprint, RELEASED_SCRIPTS } from '../../src/access/released-scripts.js';
 import { loadConfig } from '../../src/config/load.js';
 import { createNodeFrom } from '../../src/node/index.js';
+import { withOpenChoices } from '../node/choices.js';
 import { Client, luaFolder, quietLog } from '../node/cluster.js';
 import { until } from '../support/until.js';
 
@@ -26,7 +27,7 @@ async function start(t: Test, settings: object, files: Parameters<Test['testdir'
     const loaded = loadConfig({ file: `${folder}/lumesh.yaml` });
     // Setting the ports in the file would make the implicit listeners explicit.
     for (const server of loaded.config.servers) server.port = 0;
-    return loaded;
+    return withOpenChoices(loaded);
   };
   const lines: { level: string; message: string; fields?: unknown }[] = [];
   const node = await createNodeFrom(load(settings), { log: quietLog(lines) });
@@ -58,24 +59,34 @@ return { handshake = function(_, server)
   if not mix.jwt_verify(mix.parse_url(server.RequestUri).query.token, key) then return false, 401 end
 end }`;
 
+const CACHES_KEY = `require("access").enforce { login = "script" }
+local key = mix.server.option("token_hmac_secret")
+function on_handshake(_, _, server)
+  if not mix.jwt_verify(mix.parse_url(server.RequestUri).query.token, key) then return false, 401 end
+end`;
+
 t.test('Enforcement: a setting that the script ignores stops the node', async (t) => {
   const option = (name: string, value: string) => ({ servers: [{ ...LOCAL, options: [{ name, value }] }] });
   const cases: readonly (readonly [object, Record<string, string>, RegExp])[] = [
     [
       { clients: { token: { hmacSecret: 's' } } },
       { 'entry.websocket.lua': '' },
-      /clients.token.hmacSecret is not enforced/,
+      /clients.token.hmacSecret applies to this listener.*enforce\(\).*inherit_clients to false/,
     ],
     [
       option('subscribe', 'a'),
       { 'entry.websocket.lua': '-- mix.server.option("subscribe")' },
-      /option subscribe is not/,
+      /option subscribe applies to this listener.*rename the option/,
     ],
-    [{ clients: { publish: [] } }, { 'entry.websocket.lua': 'require "access"' }, /clients.publish is not enforced/],
     [
-      { clients: { token: { hmacSecret: 's', userClaim: 'uid' } } },
+      { clients: { publish: [] } },
+      { 'entry.websocket.lua': 'require "access"' },
+      /clients.publish applies to this listener/,
+    ],
+    [
+      { clients: { token: { hmacSecret: 's' } } },
       { 'entry.websocket.lua': bundled('entry.websocket.lua'), 'access.lua': OLD_ACCESS },
-      /clients.token.userClaim is not enforced/,
+      /needs a newer access.lua/,
     ],
     [option('connect_proxy', 'http://127.0.0.1/'), {}, /option connect_proxy is not enforced/],
     [option('subscription_token_hmac_secret', 's'), {}, /subscription_token_hmac_secret is not enforced/],
@@ -92,22 +103,19 @@ t.test('Enforcement: a setting that the script ignores stops the node', async (t
     await t.test(expected.source, (t) => t.rejects(start(t, { servers: [LOCAL], ...settings }, { lua }), expected));
 });
 
-t.test('Enforcement: a script may read a setting in a callback, or its listener may opt out', async (t) => {
-  const servers = [
-    { ...LOCAL, entry: 'lazy.lua' },
-    { ...LOCAL, entry: 'own.lua', options: [{ name: 'inherit_clients', value: false }] },
-  ];
-  const lazy = 'function on_handshake() return mix.server.option("token_hmac_secret") == "s" end';
-  const files = { 'lazy.lua': lazy, 'own.lua': REJECT_ALL };
+t.test('Enforcement: a listener may opt out of the shared key', async (t) => {
+  const servers = [LOCAL, { ...LOCAL, entry: 'own.lua', options: [{ name: 'inherit_clients', value: false }] }];
+  const files = { 'own.lua': 'function on_handshake() end' };
   const { node } = await start(t, { clients: { token: { hmacSecret: 's' } }, servers }, files);
-  t.ok(await accepts(node.addresses.clients[0], 's'));
+  t.notOk(await accepts(node.addresses.clients[0], 'wrong'));
+  t.ok(await accepts(node.addresses.clients[1], 'wrong'));
 });
 
 t.test('Enforcement: a script edit that drops the checks is refused', async (t) => {
   const settings = { clients: { token: { hmacSecret: 's' } }, servers: [{ ...LOCAL, entry: 'entry.lua' }] };
   const { node, folder, logged } = await start(t, settings, { 'entry.lua': bundled('entry.websocket.lua') });
   writeFileSync(`${folder}/entry.lua`, 'function on_message() end');
-  await until(() => JSON.stringify(logged(/./)).includes('is not enforced'));
+  await until(() => JSON.stringify(logged(/./)).includes('the script must call'));
   t.notOk(await accepts(node.addresses.clients[0], 'wrong'));
 });
 
@@ -133,15 +141,15 @@ t.test('Implicit listener: is open next to an unchanged script and denies access
   await until(async () => !(await centrifugoSubscribes(address)));
 });
 
-t.test('Startup log: names the bound addresses, the access modes, an open listener and the console', async (t) => {
+t.test('Startup log: names the bound addresses, the states, the remedy for a trial and the console', async (t) => {
   const secured = { port: 0, protocol: 'centrifuge', options: [{ name: 'token_hmac_secret', value: 's' }] };
   const { node, logged } = await start(t, { servers: [{ port: 0 }, secured] });
   const clients = node.addresses.clients.map((address) => address.replace(/.*:/, '0.0.0.0:'));
   t.match(logged(/^listening for clients/), [
-    { fields: { address: clients[0], access: 'anonymous' } },
-    { fields: { address: clients[1], access: 'token' } },
+    { fields: { address: clients[0], state: 'local trial', access: 'anonymous' } },
+    { fields: { address: clients[1], state: 'rules', access: 'token' } },
   ]);
-  t.match(logged(/^anyone can subscribe/), [{ level: 'warn', fields: { address: clients[0] } }]);
+  t.match(logged(/serves only this machine.*clients.subscribe/), [{ level: 'info', fields: { address: clients[0] } }]);
   t.match(logged(/^ready$/), [{ fields: { clients, console: `http://${node.addresses.api}/` } }]);
 });
 
@@ -153,7 +161,7 @@ t.test('Reload: a new key applies to every listener, including a script that cac
     { ...LOCAL, entry: 'old/entry.lua' },
     { ...LOCAL, protocol: 'centrifuge' },
   ];
-  const files = { key: 'first', old: { 'entry.lua': bundled('entry.websocket.lua'), 'access.lua': OLD_ACCESS } };
+  const files = { key: 'first', old: { 'entry.lua': CACHES_KEY } };
   const settings = { clients: { token: { hmacSecretFile: 'key' } }, servers };
   const { node, folder, logged, reload } = await start(t, settings, files);
   const { clients } = node.addresses;
@@ -169,11 +177,7 @@ t.test('Reload: a new key applies to every listener, including a script that cac
   t.notMatch(JSON.stringify(logged(/./)), /restartNeededFor/);
 
   reload({ servers });
-  reload({ ...settings, clients: { ...settings.clients, subscribe: ['none'] } });
-  t.match(logged(/^cannot apply/), [
-    { fields: { reason: /requires a restart/ } },
-    { fields: { reason: /not enforced/ } },
-  ]);
+  t.match(logged(/^cannot apply/), [{ fields: { reason: /requires a restart/ } }]);
   t.strictSame(await accepted('second'), [true, true, true, true]);
   t.strictSame(await accepted('first'), [false, false, false, false]);
 

@@ -19,18 +19,19 @@ function on_message(msg) mix.connection():send(access.refusal(mix.connection(), 
 const servers = {
   bundled: shipped(KEY),
   personal: scripted(t, PERSONAL, { options: listed(KEY) }),
-  ruled: scripted(t, 'function on_rpc() end', { options: listed({ ...KEY, subscribe: '*' }), bind: '0.0.0.0' }),
   deciding: scripted(t, 'function on_subscribe() end', { options: listed(KEY) }),
   anonymous: scripted(t, 'function on_rpc() end'),
   noHandshake: scripted(t, PUBLISHER, { protocol: 'websocket' }),
   ownHandshake: scripted(t, `${PUBLISHER} function on_handshake() end`, { protocol: 'websocket' }),
-  noLogin: scripted(t, PUBLISHER, { protocol: 'websocket', options: listed(KEY) }),
+  noLogin: scripted(t, `require("access").enforce { login = "message" } ${PUBLISHER}`, {
+    protocol: 'websocket',
+    options: listed(KEY),
+  }),
 };
 type Name = keyof typeof servers;
 const node = await startNode('node-1', { servers: Object.values(servers) });
 t.teardown(() => node.close());
-const addressOf = (name: Name) =>
-  node.addresses.clients[Object.keys(servers).indexOf(name)].replace('0.0.0.0', '127.0.0.1');
+const addressOf = (name: Name) => node.addresses.clients[Object.keys(servers).indexOf(name)];
 
 async function open(t: Test, name: Name) {
   const client = await RawClient.open(`ws://${addressOf(name)}/connection/websocket`);
@@ -47,7 +48,7 @@ async function logIn(t: Test, name: Name, sub?: string) {
 const RESERVED = ['#ann', 'dialog#ann,cy', '$staff', '$staff#bob', 'dialog#bob#ann', 'dialog#bobby', 'dialog#'];
 
 t.test('Centrifugo script without on_subscribe: "#" and "$" channels stay reserved', async (t) => {
-  for (const name of ['bundled', 'personal', 'ruled'] as const) {
+  for (const name of ['bundled', 'personal'] as const) {
     const bob = await logIn(t, name, 'bob');
     for (const channel of RESERVED)
       t.equal(await bob.outcome('subscribe', { channel }), 'error 103', `${name}: ${channel}`);
@@ -131,10 +132,9 @@ async function ask(t: Test, name: Name, action: string, origin?: string) {
   return client.text();
 }
 
-t.test('WebSocket script without access.handshake: pages of other sites cannot publish on loopback', async (t) => {
+t.test('WebSocket script without access.handshake: pages of other sites cannot connect to a trial', async (t) => {
   for (const name of ['noHandshake', 'ownHandshake'] as const) {
-    t.match(await ask(t, name, 'publish', 'https://other.test'), /pages of other sites may not publish/, name);
-    t.equal(await ask(t, name, 'subscribe', 'https://other.test'), 'allowed');
+    await t.rejects(ask(t, name, 'publish', 'https://other.test'), /403/, name);
     t.equal(await ask(t, name, 'publish', 'http://localhost:3000'), 'allowed');
     t.equal(await ask(t, name, 'publish'), 'allowed');
   }
@@ -150,10 +150,13 @@ t.test('WebSocket script without on_sse: server-sent events are disabled', async
   t.match(await response.text(), /does not define on_sse/);
 });
 
-t.test('WebSocket and TCP scripts: are refused if they ignore a key, a channel rule or the rate limit', async (t) => {
-  for (const protocol of ['websocket', 'socket'] as const)
-    for (const option of listed({ ...KEY, subscribe: 'a', publish: 'a', publishes_per_second: 1 }))
-      await t.rejects(loadScript(t, 'require "access" function on_message() end', { protocol, options: [option] }), {
-        message: `option ${option.name} is not enforced`,
-      });
-});
+t.test(
+  'WebSocket and TCP scripts: must call access.enforce under a key, a channel rule or the rate limit',
+  async (t) => {
+    for (const protocol of ['websocket', 'socket'] as const)
+      for (const option of listed({ ...KEY, subscribe: 'a', publish: 'a', publishes_per_second: 1 }))
+        await t.rejects(loadScript(t, PUBLISHER, { protocol, options: [option] }), {
+          message: `option ${option.name} applies to this listener, so the script must call`,
+        });
+  },
+);

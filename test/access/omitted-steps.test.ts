@@ -1,11 +1,10 @@
 /** A script that omits a step of a bundled script still loads if the omission lets no client in. */
 import t, { type Test } from 'tap';
-import { loadScript, RUN_ENTRY } from '../scripting/harness.js';
+import { loadScript } from '../scripting/harness.js';
 
 const PROXY = 'http://127.0.0.1:1/unused';
 const KEY = { token_hmac_secret: 'a secret that is long enough for HS256' };
 const RPC_ONLY = 'require "proxies" function on_rpc() end';
-const SSE = 'local access = require "access" on_sse = access.sse function on_call() mix.mesh.publish("a", "b") end';
 
 type Files = Parameters<typeof loadScript>[1];
 
@@ -56,25 +55,4 @@ t.test('Centrifugo script: is refused if it ignores an option that selects a pro
   await t.rejects(logOf(t, 'centrifuge', RPC_ONLY, { rpc_proxy: PROXY, rpc_proxy_methods: '' }), {
     message: 'option rpc_proxy_methods: expected true, false or patterns',
   });
-});
-
-t.test('SSE script: loads with one warning, and its on_message can respond but reaches no data', async (t) => {
-  const options = [{ name: 'token_hmac_secret', value: KEY.token_hmac_secret }];
-  const lua = `${SSE} ${RUN_ENTRY} function on_close() mix.mesh.publish("left", "") end`;
-  const { host, script, run, connect } = await loadScript(t, lua, { options });
-  t.match(host.lines, [{ level: 'warn', message: /only for server-sent events.*access\.enforce/ }]);
-  t.equal(run('mix.connection():send("pong")'), 'pong|nil');
-  t.equal(run('return mix.connection():subscribe("a")'), 'log in first');
-  t.equal(run('return mix.mesh.publish_nowait("a", "b")'), 'log in first');
-  t.equal(run('return select(2, mix.queue.push("a", "b"))'), 'log in first');
-  t.match(run('mix.connection():set_user("ann")'), /^error: .*may not choose its user/);
-  t.strictSame([host.subscriptions, host.published, host.pushed], [[], [], []]);
-  script.closed(connect(), null);
-  t.match(host.published, [{ channel: 'left' }], 'its other callbacks are unchanged');
-});
-
-t.test('SSE script: loads if on_message uses the key itself', async (t) => {
-  const check = 'msg.data == mix.hmac_sha256(mix.server.option("token_hmac_secret"), "a")';
-  const lua = `${SSE} function on_message(msg) if ${check} then mix.websocket():subscribe("a") end end`;
-  t.notMatch(await logOf(t, 'websocket', lua, KEY), 'is enforced only');
 });

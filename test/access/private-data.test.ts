@@ -16,7 +16,7 @@ t.after(extendDeadlines());
 const webSocket = { port: 0, bind: '127.0.0.1' };
 const token = { hmacSecret: TOKEN_SECRET };
 const PATTERN_SCRIPT = `
-  local access = require "access"
+  local access = require("access").enforce()
   function on_handshake(_, headers, server) return access.handshake(headers, server) end
   function on_message(msg)
     local conn, pattern = mix.connection(), mix.json_decode(msg.data).pattern

@@ -97,7 +97,7 @@ const OLD_BOTH_NEW = [
   [true, true],
   [false, true],
 ];
-const sign = (header, key) => new SignJWT({ sub: 'ann' }).setProtectedHeader(header).sign(key);
+const sign = (header, key) => new SignJWT({ sub: 'ann', aud: 'shop' }).setProtectedHeader(header).sign(key);
 
 t.test('Rotation: tokens with either HMAC secret are accepted in between', async (t) => {
   const [old, next] = ['o', 'n'].map((letter) => letter.repeat(32));
@@ -120,7 +120,11 @@ t.test('Rotation: a key set replaces a public key', async (t) => {
     await sign({ alg: 'ES256', kid: 'key-1' }, pairs[1].privateKey),
   ];
   const old = { ecdsaPublicKey: pairs[0].publicKey.export({ type: 'spki', format: 'pem' }) };
-  const stages = [old, { ...old, jwksUrl: `${origin}/both` }, { jwksUrl: `${origin}/new` }];
+  const stages = [
+    old,
+    { ...old, jwksUrl: `${origin}/both`, audience: 'shop' },
+    { jwksUrl: `${origin}/new`, audience: 'shop' },
+  ];
   t.strictSame(await acceptedAt(t, stages, tokens), OLD_BOTH_NEW);
 });
 

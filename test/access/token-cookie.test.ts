@@ -128,7 +128,7 @@ t.test('Token cookie: a reload turns it on only if the running listener has orig
 });
 
 t.test('Token cookie: the node warns if a script does not read it', async (t) => {
-  const lua = `local access = require "access"
+  const lua = `local access = require("access").enforce { login = "message" }
     function on_message(msg) access.login(mix.websocket(), msg.data) end`;
   const lines = [];
   const servers = [{ ...bundled, origins }, scripted(t, lua, { protocol: 'websocket', origins })];

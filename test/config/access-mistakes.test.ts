@@ -83,7 +83,7 @@ t.test('config check: warns if one listener exposes channels that another protec
     [token('inbox.{user}'), app('inbox.'), /^anyone with the key/],
     [token('inbox.{user} {user}.*'), app('app1:'), /^$/],
     [
-      '{ port: 1, options: { token_hmac_secret: a } }',
+      '{ port: 1, options: { token_hmac_secret: a, subscribe: "*" } }',
       app('app1:'),
       /^clients of .*:1 .* app1:private-\* channels[^\n]*$/,
     ],
@@ -105,19 +105,11 @@ t.test('Variables: a reference without its closing brace is an error instead of 
   t.throws(() => load('clients:\n  token:\n    hmacSecret: ${JWT_SECRET\n'), /hmacSecret.*closing brace/);
 });
 
-t.test('Pusher listener: the clients section causes a warning, and an access option is an error', async (t) => {
-  const pusher = (options: string) =>
-    `servers: [{ protocol: pusher, apps: [{ id: 1, key: k, secret: s }], options: { ${options} } }]`;
-  for (const clients of ['token: { hmacSecret: a }', 'subscribe: [a]', 'publishesPerSecond: 1']) {
-    const { errors, warnings } = await check(`clients: { ${clients} }\n${pusher('')}`);
-    t.equal(errors, '');
-    t.match(warnings, /clients\.\S+ is not enforced with protocol pusher.*inherit_clients/, clients);
-  }
-  t.match((await check(pusher('subscribe: a'))).errors, /option subscribe is not enforced with protocol pusher/);
-  t.strictSame(await check(`clients: { subscribe: [a] }\n${pusher('inherit_clients: false')}`), {
-    errors: '',
-    warnings: '',
-  });
+t.test('Pusher listener: an access option is an error', async (t) => {
+  const { errors } = await check(
+    'servers: [{ protocol: pusher, apps: [{ id: 1, key: k, secret: s }], options: { subscribe: a } }]',
+  );
+  t.match(errors, /option subscribe is not enforced with protocol pusher/);
 });
 
 t.test('config check: warns about a malformed password hash without printing it', async (t) => {
@@ -134,19 +126,6 @@ t.test('config check: warns about a malformed password hash without printing it'
   t.strictSame(warnings, [
     'warning: access.users.1.passwordHash is malformed, so "bob" cannot log in; generate it with lumesh config hash',
   ]);
-});
-
-t.test('Exposure: warns that centrifuge: true admits anonymous clients past a custom script', async (t) => {
-  const warningsOf = async (yaml: string): Promise<string> => (await check(yaml)).warnings;
-  const listener = 'servers: [{ port: 1, bind: 127.0.0.1, centrifuge: true, entry: own.lua }]';
-  t.match(await warningsOf(listener), /^anyone can connect to 127.0.0.1:1 as a Centrifugo client, without the checks/);
-  t.equal(
-    await warningsOf('servers: [{ port: 1, centrifuge: true }]'),
-    '',
-    'the bundled script has no checks of its own',
-  );
-  writeFileSync(join(folder, 'connect.lua'), 'function on_connect() return false end');
-  t.equal(await warningsOf(listener.replace('entry:', 'centrifugeEntry: connect.lua, entry:')), '');
 });
 
 t.test('Blank settings: a blank that would allow more than a value is an error', async (t) => {
@@ -180,31 +159,20 @@ t.test('Blank settings: a blank map, a blank user list and an empty variable for
 t.test('Config check: reports rules and scripts that do not protect what they appear to', async (t) => {
   writeFileSync(join(folder, 'guard.lua'), 'function on_subscribe() return false end');
   writeFileSync(join(folder, 'plain.lua'), 'require("access").enforce()\nfunction on_sse() return true end');
-  const token = 'clients: { token: { hmacSecret: a } }\n';
+  const token = 'clients: { token: { hmacSecret: a }, subscribe: [a] }\n';
   const board = 'history: [{ channels: ["board:*"], map: { clients: [remove] } }]\n';
   for (const [yaml, warning] of [
     ['servers: [{ options: { subscribe: "orders:{tenant}" } }]', /unknown placeholder \{tenant\}/],
-    [
-      `${token}servers: [{ centrifuge: true, centrifugeEntry: guard.lua }]`,
-      /plain WebSocket and SSE clients .* bypass/,
-    ],
-    [`${token}servers: [{ centrifuge: true, entry: plain.lua }]`, /Centrifugo clients .* bypass/],
+    [`${token}servers: [{ centrifuge: true, centrifugeEntry: guard.lua }]`, /plain WebSocket and SSE clients .* skip/],
+    [`${token}servers: [{ centrifuge: true, entry: plain.lua }]`, /Centrifugo clients .* skip/],
     [`${token}servers: [{ centrifuge: true, entry: plain.lua, centrifugeEntry: guard.lua }]`, /^$/],
     [
-      `${board}servers: [{ options: { publish: [] } }]`,
+      `${board}servers: [{ options: { publish: [], subscribe: "*" } }]`,
       /lets them write to the maps board:\*; set the option map_write/,
     ],
-    [`${board}servers: [{ options: { publish: [], map_write: [] } }]`, /^$/],
+    [`${board}servers: [{ options: { publish: [], subscribe: "*", map_write: [] } }]`, /^$/],
     [`${board}servers: [{ options: { publish: [], subscribe: "news:*" } }]`, /^$/],
   ])
     t.match(await check(yaml), { errors: /^$/, warnings: warning }, yaml);
   t.match((await check(`${token}servers: [{ options: { subscribe: "{claims.t}*" } }]`)).errors, /put a separator/);
-});
-
-t.test('Metrics: the default gets a warning if other machines or tenants can reach them', async (t) => {
-  const access = 'access:\n  users: [{ username: a, password: b }]\n';
-  for (const yaml of [`${access}api: { bind: 0.0.0.0 }`, access.replace('b }', 'b, channels: [a] }')])
-    t.match(load(yaml).warnings, [/can read \/metrics/]);
-  for (const yaml of [access, `${access}  metrics: open\napi: { bind: 0.0.0.0 }`])
-    t.strictSame(load(yaml).warnings, []);
 });

@@ -309,20 +309,26 @@ t.test('Limits: Request headers', async (t) => {
     [pusher, 'GET /apps/1/channels'],
     [streams, 'GET /v1/stream/a'],
   ])
-    t.match(await on.raw(address, cookie(`${line} HTTP/1.1\r\nHost: x\r\n\r\n`), refusal), refusal, line);
+    t.match(await on.raw(address, cookie(`${line} HTTP/1.1\r\nHost: localhost\r\n\r\n`), refusal), refusal, line);
 });
 
 t.test('Limits: Connections', async (t) => {
   const { addresses } = new EntryPoints(tight);
   const command = '{"id":1,"connect":{}}';
-  const stream = `POST /connection/http_stream HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: ${command.length}\r\n\r\n`;
+  const stream = `POST /connection/http_stream HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: ${command.length}\r\n\r\n`;
   const isIdle = async (): Promise<boolean> =>
     !/^lumesh_connections\S* [1-9]/m.test(await on.http(addresses.api, '/metrics'));
   await fetch(`http://${streams}/v1/stream/a`, { method: 'PUT' });
   // The second part is sent after all clients have had a response to the first.
   for (const [name, address, accepted, first, second] of [
     ['WebSocket', addresses.lua, /^HTTP\/1.1 101/, '', upgrade()],
-    ['SSE', addresses.lua, /^HTTP\/1.1 200(?!.*retry-after)/s, '', 'GET /sse?channel=c HTTP/1.1\r\nHost: x\r\n\r\n'],
+    [
+      'SSE',
+      addresses.lua,
+      /^HTTP\/1.1 200(?!.*retry-after)/s,
+      '',
+      'GET /sse?channel=c HTTP/1.1\r\nHost: localhost\r\n\r\n',
+    ],
     ['TCP', addresses.tcp, /^ok/, '', 'subscribe c\n'],
     ['Centrifugo', addresses.centrifugo, /^HTTP\/1.1 101/, '', upgrade(PATHS.centrifugo)],
     ['Centrifugo streams with late bodies', addresses.centrifugo, /^HTTP\/1.1 200/, stream, command],
@@ -332,7 +338,7 @@ t.test('Limits: Connections', async (t) => {
       streams,
       /^HTTP\/1.1 200/,
       '',
-      'GET /v1/stream/a?offset=-1&live=sse HTTP/1.1\r\nHost: x\r\n\r\n',
+      'GET /v1/stream/a?offset=-1&live=sse HTTP/1.1\r\nHost: localhost\r\n\r\n',
     ],
   ] as const) {
     const sockets = names(10).map(() => connect(Number(address.split(':')[1]), '127.0.0.1').on('error', () => {}));

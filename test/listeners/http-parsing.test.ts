@@ -10,6 +10,7 @@ import { serving } from './harness.js';
 
 const node = await startNode('parsing', {
   trustedProxies: ['127.0.0.1'],
+  clients: { subscribe: ['*'] },
   servers: [{ port: 0, bind: '127.0.0.1', protocol: 'centrifuge' }],
 });
 t.teardown(() => node.close());

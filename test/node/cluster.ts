@@ -9,6 +9,7 @@ import type { RunningNode } from '../../src/node/running-node.js';
 import type { NodeLog } from '../../src/observability/log.js';
 import { Arrivals } from '../support/arrivals.js';
 import { currentTuning } from '../support/long-timeouts.js';
+import { withOpenChoices } from './choices.js';
 
 export const luaFolder = fileURLToPath(new URL('../../lua/', import.meta.url));
 
@@ -50,7 +51,7 @@ export function joiningNode(
  * event loop declare each other dead.
  */
 export function loadSettings(id: string, settings: DeepPartial<Config>): Loaded {
-  return loadConfig({
+  const loaded = loadConfig({
     settings: {
       drainSeconds: 0,
       ...settings,
@@ -60,6 +61,7 @@ export function loadSettings(id: string, settings: DeepPartial<Config>): Loaded 
       servers: settings.servers ?? [{ port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` }],
     },
   });
+  return withOpenChoices(loaded);
 }
 
 /** Starts a cluster of `count` ready nodes, named node-1 to node-n. */

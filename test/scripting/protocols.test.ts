@@ -30,7 +30,13 @@ const node = await createNode({
     socket('entry.jsonrpc.lua'),
     socket('entry.length.lua'),
     socket('entry.websocket-in-lua.lua'),
-    { ...socket('entry.socket.lua'), options: [{ name: 'token_hmac_secret', value: SECRET }] },
+    {
+      ...socket('entry.socket.lua'),
+      options: [
+        { name: 'token_hmac_secret', value: SECRET },
+        { name: 'subscribe', value: '*' },
+      ],
+    },
   ],
 });
 t.teardown(() => node.close());
@@ -181,7 +187,7 @@ t.test('protocols.websocket: handles payload lengths, fragments, ping and close'
 });
 
 const KEY = 'dGhlIHNhbXBsZSBub25jZQ==';
-const UPGRADE = `GET / HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: ${KEY}\r\nSec-WebSocket-Version: 13\r\n\r\n`;
+const UPGRADE = `GET / HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Key: ${KEY}\r\nSec-WebSocket-Version: 13\r\n\r\n`;
 
 /** Performs the upgrade on a raw socket, for sending frames that no client library would send. */
 async function upgraded(): Promise<Reader> {
@@ -326,9 +332,7 @@ t.test('Bundled protocols: a cross-site browser request to a TCP listener cannot
     await ended;
     t.equal(client.left, 0);
   }
-  const page = await websocket(ports[4], 'https://a.test');
-  page.send('posted by a page');
-  t.match((await message(page)).text, /pages of other sites may not publish/);
+  await t.rejects(websocket(ports[4], 'https://a.test'), /socket hang up|ECONNRESET/);
   lines.socket.write('publish posted HTTP/1.1\n');
   t.equal(await lines.line(), 'HTTP/1.1', 'no earlier message was delivered');
 });

@@ -37,14 +37,15 @@ const MALFORMED_COMMANDS: readonly (readonly [what: string, line: string, reason
   ['half a command', '{"id":2,"subscribe":{"chan', /not JSON/],
 ];
 
-t.test('Centrifuge adapter: requires a subscription token on a public listener without on_subscribe', async (t) => {
+t.test('Centrifuge adapter: requires a subscription token without on_subscribe, except in a local trial', async (t) => {
   const options = { token_hmac_secret: SECRET, allow_anonymous_connect_without_token: 'true' };
   const token = await sign({ channel: 'a' });
-  for (const [isLoopback, refused] of [
-    [true, { subscribe: {} }],
-    [false, { error: { code: 103 } }],
+  for (const [state, refused] of [
+    ['local trial', { subscribe: {} }],
+    ['script', { error: { code: 103 } }],
   ] as const) {
-    const node = new FakeNode({}, options, { isLoopback });
+    const node = new FakeNode({}, options);
+    node.access.state = state;
     const socket = node.connected();
     t.match(node.send(socket, { id: 2, subscribe: { channel: 'b' } }), [refused]);
     node.send(socket, { id: 3, subscribe: { channel: 'a', token } });

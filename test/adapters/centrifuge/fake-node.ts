@@ -76,6 +76,7 @@ export class FakeNode {
   readonly ends: (string | null)[] = [];
   /** Subscribes to `slow` stay pending until `confirmSubscribes` is called. */
   private readonly local = new LocalMesh((channel) => channel === 'slow');
+  readonly access: ClientAccess;
   readonly adapter: CentrifugeAdapter;
   /** One function per pending history query on `slow`. Calling it completes the query. */
   readonly reads: (() => void)[] = [];
@@ -91,12 +92,12 @@ export class FakeNode {
     more: Partial<CentrifugeSettings> = {},
   ) {
     const listed = Object.entries(options).map(([name, value]) => ({ name, value }));
+    this.access = new ClientAccess(mergeOptions({ protocol: 'centrifuge', options: listed }), this.log, this.counts);
     const settings: CentrifugeSettings = {
       options: listed,
-      access: new ClientAccess(mergeOptions({ protocol: 'centrifuge', options: listed }), this.log, this.counts),
+      access: this.access,
       idleTimeoutSeconds: 60,
       version: 'test',
-      isLoopback: true,
       ...more,
     };
     this.adapter = new CentrifugeAdapter(settings, {

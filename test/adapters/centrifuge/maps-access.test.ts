@@ -24,7 +24,7 @@ const node = await startNode('node-1', {
   servers: [
     shipped({ publish: 'chat' }),
     shipped(backend.options('subscribe', 'publish')),
-    scripted(t, LUA),
+    scripted(t, LUA, { options: shipped({ subscribe: '*' }).options }),
     scripted(t, ''),
     shipped({ token_hmac_secret: SECRET }),
     shipped({ client_publish: false }),

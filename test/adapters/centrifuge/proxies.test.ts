@@ -16,9 +16,10 @@ const forwarding = {
   proxy_include_connection_meta: true,
 };
 const [PROXIES, TOKENS, TOKENS_AND_REFRESH, CONCURRENT, SCRIPT, LENIENT] = [0, 1, 2, 3, 4, 5];
+const origins = ['https://shop.test'];
 const servers = [
-  shipped({ ...all, ...forwarding }),
-  shipped({ ...backend.options('rpc'), ...forwarding, token_hmac_secret: SECRET }),
+  shipped({ ...all, ...forwarding }, { origins }),
+  shipped({ ...backend.options('rpc'), ...forwarding, token_hmac_secret: SECRET }, { origins }),
   shipped({ ...backend.options('refresh', 'sub_refresh'), token_hmac_secret: SECRET }),
   shipped({ ...all, concurrency: '3' }),
   scripted(

@@ -75,7 +75,8 @@ t.test('Proxy endpoints: a backend written for Centrifugo works unchanged', asyn
   t.teardown(() => backend.close());
   const { port } = backend.address() as AddressInfo;
   const urls = Object.keys(handlers).map((what) => [`${what}_proxy`, `http://127.0.0.1:${port}/${what}`]);
-  const servers = [shipped({ ...Object.fromEntries(urls), proxy_http_headers: 'Cookie, X-Shop', proxy_timeout: '30' })];
+  const options = { ...Object.fromEntries(urls), proxy_http_headers: 'Cookie, X-Shop', proxy_timeout: '30' };
+  const servers = [shipped(options, { origins: ['https://shop.test'] })];
   const node = await startNode('node-1', { servers });
   t.teardown(() => node.close());
 

@@ -19,7 +19,7 @@ const servers = [
   shipped({ token_hmac_secret: SECRET }, { maxPayloadBytes: 4096 }),
   shipped({ client_publish: true }, { tls: { cert: pem('cert'), key: pem('key') } }),
 ];
-const [one, two] = await startMesh(2, { servers, history });
+const [one, two] = await startMesh(2, { servers, history, clients: { subscribe: ['*'] } });
 t.teardown(() => Promise.all([one.close(), two.close()]));
 
 const at = (path: string, node = one, server = 0): string => `http://${node.addresses.clients[server]}${path}`;
@@ -227,7 +227,7 @@ t.test('HTTP transports: answer a request without a body whose headers arrive in
   const socket = connect({ host, port: Number(port), noDelay: true });
   t.teardown(() => socket.destroy());
   await once(socket, 'connect');
-  socket.write('POST /connection/uni_http_stream HTTP/1.1\r\nHost: x\r\n');
+  socket.write('POST /connection/uni_http_stream HTTP/1.1\r\nHost: localhost\r\n');
   // Let the server read the first part before sending the rest.
   for (let i = 0; i < 10; i++) await new Promise(setImmediate);
   socket.write('Content-Length: 0\r\n\r\n');

@@ -23,6 +23,7 @@ t.test('Redis listener: accepts a PROXY protocol header from a trusted proxy, fo
   const tls = { cert: `${certificates}first.cert.pem`, key: `${certificates}first.key.pem` };
   const node = await startNode('secure', {
     trustedProxies: ['127.0.0.1'],
+    servers: [],
     api: { tls },
     access: { users: [{ username: 'default', password: 'p', roles: ['read', 'write'], host: '198.51.100.*' }] },
   });

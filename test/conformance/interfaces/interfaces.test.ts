@@ -14,7 +14,12 @@ import { DRIVERS, type Driver, Refused, SCRIPT, type SubscribeOptions } from './
 const [running] = await startSubjects(t, 1, {
   servers: [
     { port: 0, bind: '127.0.0.1', centrifuge: true },
-    { port: 0, bind: '127.0.0.1', entry: join(t.testdir({ 'entry.lua': SCRIPT }), 'entry.lua') },
+    {
+      port: 0,
+      bind: '127.0.0.1',
+      entry: join(t.testdir({ 'entry.lua': SCRIPT }), 'entry.lua'),
+      options: { inherit_clients: false },
+    },
   ],
   clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['*'], publish: ['log:*'] },
   storage: { directory: temporaryDirectory(t), bootstrap: 1 },

@@ -23,8 +23,8 @@ function launch(options: LaunchOptions): Promise<Browser> {
   return chromium.launch({ args: ARGUMENTS, ...options });
 }
 
-export function startBrowser(): Promise<Browser> {
-  return launch({ executablePath: browserPath ?? '' });
+export function startBrowser(...more: string[]): Promise<Browser> {
+  return launch({ executablePath: browserPath ?? '', args: [...ARGUMENTS, ...more] });
 }
 
 const FULL_BROWSER = '/usr/bin/chromium';

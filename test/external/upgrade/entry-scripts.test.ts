@@ -19,7 +19,7 @@ const REQUESTS = [
   ['publish', 'news.a'],
   ['publish', 'user:bob'],
 ];
-const UPGRADE = `GET /?token=${TOKEN} HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ${Buffer.alloc(16).toString('base64')}\r\n\r\n`;
+const UPGRADE = `GET /?token=${TOKEN} HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ${Buffer.alloc(16).toString('base64')}\r\n\r\n`;
 
 /** Encodes a request for each TCP entry. */
 const PACKETS = {

@@ -11,7 +11,11 @@ const custom = scripted(t, SCRIPT, { protocol: 'websocket' });
 const option = (value) => ({ options: [{ name: 'sse_maps', value }] });
 const cases = [
   ['a custom script refuses them', custom, 400],
-  ['a custom script beside a Centrifugo protocol refuses them', { ...custom, centrifuge: true }, 400],
+  [
+    'a custom script beside a Centrifugo protocol refuses them',
+    { ...custom, centrifuge: true, centrifugeEntry: 'lua/entry.centrifuge.lua' },
+    400,
+  ],
   ['sse_maps allows them', { ...custom, ...option(true) }, 200],
   ['sse_maps can refuse them with the bundled script', { port: 0, bind: '127.0.0.1', ...option(false) }, 400],
 ];

@@ -29,7 +29,7 @@ function connect(t: Test, endpoint: TransportEndpoint, token: string, emulationE
 
 t.test('servers[].centrifuge: both protocols share the port, the path prefix and the access rules', async (t) => {
   const settings = (publish: string[]): DeepPartial<Config> => ({
-    clients: { token: { hmacSecret: SECRET }, publish },
+    clients: { token: { hmacSecret: SECRET }, subscribe: ['*'], publish },
     servers: [{ port: 0, bind: '127.0.0.1', centrifuge: true, options: [{ name: 'path', value: '/live' }] }],
   });
   const node = await startNode('node-1', settings(['room']));
@@ -75,7 +75,9 @@ t.test('servers[].centrifuge: both protocols share the port, the path prefix and
 
 t.test('servers[].centrifugeEntry: the script decides about Centrifugo clients only', async (t) => {
   const folder = t.testdir({ 'deny.lua': 'function on_connect() return false, 4500, "closed" end', 'bad.lua': '(' });
-  const servers = (name: string) => [{ port: 0, centrifuge: true, centrifugeEntry: join(folder, name) }];
+  const servers = (name: string) => [
+    { port: 0, centrifuge: true, entry: 'lua/entry.websocket.lua', centrifugeEntry: join(folder, name) },
+  ];
   const node = await startNode('node-1', { servers: servers('deny.lua') });
   t.teardown(() => node.close());
   const [address] = node.addresses.clients;

@@ -71,33 +71,6 @@ t.test(
   },
 );
 
-t.test('access.lua: denies publishes from cross-origin pages on a loopback listener', async (t) => {
-  const [local, ruled] = [
-    await open(t, {}, { bind: '127.0.0.1' }),
-    await open(t, { publish: 'a' }, { bind: '127.0.0.1' }),
-  ];
-  const from = async (harness: Harness, origin: string) =>
-    sendRequest(harness, publish('a'), (await upgrade(harness, '', '', origin)).connection);
-  for (const own of [
-    '',
-    'http://localhost:3000',
-    'http://127.0.0.1',
-    'http://[::1]:80',
-    'http://a.localhost',
-    'file://',
-  ])
-    t.equal(await from(local, own), 'ok', own);
-  for (const other of [
-    'https://a.test',
-    'null',
-    'http://127.0.0.1.a.test',
-    'http://localhost.a.test:80',
-    'http://xlocalhost',
-  ])
-    t.match(await from(local, other), /pages of other sites may not publish/, other);
-  t.equal(await from(ruled, 'https://a.test'), 'ok');
-});
-
 t.test('access.lua: matches channel rules with wildcards and the {user} placeholder', async (t) => {
   const options = { token_hmac_secret: SECRET, subscribe: 'news.* user:{user}', publish: 'room.+%*' };
   const harness = await open(t, options);

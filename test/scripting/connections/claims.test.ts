@@ -7,14 +7,20 @@ import { until } from '../../support/until.js';
 import type { FakeConnection } from '../fake-host.js';
 import { type Harness, loadScript, REQUEST, RUN_ENTRY } from '../harness.js';
 
-const settings = { options: [{ name: 'token_hmac_secret', value: SECRET }], dialect: 'lua54' as const };
+const settings = {
+  options: [
+    { name: 'token_hmac_secret', value: SECRET },
+    { name: 'subscribe', value: '*' },
+  ],
+  dialect: 'lua54' as const,
+};
 const groups = Array.from({ length: 100 }, (_, i) => `group-${i}`);
 const claims = { sub: 'ann', role: 'courier', groups };
 const token = await sign(claims);
 const request = { ...REQUEST, requestUri: `/?token=${token}` };
 
 const HANDSHAKE = `
-local access = require "access"
+local access = require("access").enforce { login = "message" }
 function on_handshake(_, headers, server) return access.handshake(headers, server) end
 `;
 const ECHO = `${HANDSHAKE}
@@ -60,14 +66,14 @@ t.test('conn:claims: works in on_sse', async (t) => {
     require("access").sse(id, request)
     return false, 403, mix.connection():claims().groups[100]
   end
-  require "access"`;
+  require("access").enforce()`;
   const { host, script } = await loadScript(t, lua, settings);
   const decision = await new Promise((resolve) => script.events(host.open('1'), request, ['news'], resolve));
   t.strictSame(decision, { accept: false, status: 403, body: 'group-99' });
 });
 
 t.test('conn:claims: works on a TCP listener', async (t) => {
-  const lua = `local access, text = require "access", require "protocols.text"
+  const lua = `local access, text = require("access").enforce(), require "protocols.text"
   protocol_input, protocol_decode = text.input, text.decode
   function on_message(line)
     local conn = mix.connection()

@@ -121,9 +121,9 @@ t.test('Guard: counts a publish once, with or without access.refusal', async (t)
   }
 });
 
-t.test('Guard: a timer publishes as the server, but subscribes a client under the rules', async (t) => {
+t.test('Guard: a timer of the server publishes freely, but subscribes a client under the rules', async (t) => {
   const { call, connection } = await open('bob');
-  await call(`mix.timer.after(0, function() conn:send(${SECRET} or conn:subscribe("secret")) end)`);
+  await call(`access.as_server(mix.timer.after, 0, function() conn:send(${SECRET} or conn:subscribe("secret")) end)`);
   await until(() => connection.texts.length === 2);
   t.match(connection.texts[1], /^clients may not subscribe to secret/);
 });

@@ -1,7 +1,7 @@
 /** Tests the permissions of clients without a token. */
 import { readFileSync } from 'node:fs';
 import t from 'tap';
-import { TOKEN_SECRET, tokenOf } from '../../node/tokens.js';
+import { tokenOf } from '../../node/tokens.js';
 import { enforcing, GUARDED, load, RULES } from './harness.js';
 
 const OPTIONAL = `${enforcing('optional')} function on_sse() return true end`;
@@ -67,27 +67,20 @@ t.test('Optional login: a new version that requires a login disconnects the gues
   t.strictSame(await closeCodesAfter(enforcing()), [1013, 1013, undefined]);
 });
 
-t.test('Optional login: needs a key and the current access.lua, and guests need a rule', async (t) => {
-  const guest = await (await load(t, OPTIONAL, { token_hmac_secret: TOKEN_SECRET })).open();
-  t.match(await guest.call('conn:subscribe("news.a")'), /token_missing$/);
+t.test('Optional login: needs a key and the current access.lua', async (t) => {
   await t.rejects(load(t, OPTIONAL, RULES), { message: /needs a token key/ });
   const outdated = ACCESS.replace(', { guests = true }', '');
   await t.rejects(load(t, { 'entry.lua': OPTIONAL, 'access.lua': outdated }), { message: /outdated copy/ });
 });
 
-t.test('Centrifugo guests: the node warns unless their permission to publish is explicit', async (t) => {
+t.test('Centrifugo guests: write only if allow_publish_for_anonymous is set', async (t) => {
   for (const allowed of [undefined, true, false]) {
     const explicit = allowed === undefined ? {} : { allow_publish_for_anonymous: allowed };
     const options = { ...GUARDED, allow_anonymous_connect_without_token: true, ...explicit };
-    const { host, script, warnings } = await load(t, enforcing(), options, { protocol: 'centrifuge' });
-    t.match(warnings(), allowed === undefined ? [/Set the option allow_publish_for_anonymous/] : []);
+    const { host, script } = await load(t, enforcing(), options, { protocol: 'centrifuge' });
     const guest = host.open('1');
     script.begin(guest);
     script.message(guest, Buffer.from('return select(2, mix.map.remove("news.a", "k", { as_client = true }))'), false);
-    t.match(
-      guest.texts,
-      [allowed === false ? /allow_publish_for_anonymous is off/ : /not a map/],
-      "a script's map write",
-    );
+    t.match(guest.texts, [allowed ? /not a map/ : /allow_publish_for_anonymous is off/], "a script's map write");
   }
 });

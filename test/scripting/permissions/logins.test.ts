@@ -55,9 +55,21 @@ t.test("enforce: close_after cannot cancel or postpone the token's expiry", asyn
   }
 });
 
-t.test('enforce: a reload keeps the logins, and a suspended callback keeps its mode', async (t) => {
-  const { script, write, open } = await load(t, CHECKING);
+t.test('enforce: a reload cannot remove it under a rule, and keeps the logins', async (t) => {
+  const { script, write, open } = await load(t, enforcing());
   const ann = await open('ann');
+  write('entry.lua', CHECKING);
+  script.reload();
+  t.match(script.about().refused, /must call require\("access"\).enforce/);
+  write('entry.lua', `${enforcing()} -- edited`);
+  script.reload();
+  t.equal(await ann.call('conn:subscribe("user:ann")'), 'nil');
+  t.match(await ann.call('conn:subscribe("secret")'), /forbidden$/);
+});
+
+t.test('enforce: a suspended callback keeps its mode across a reload', async (t) => {
+  const { script, write, open } = await load(t, CHECKING, {});
+  const ann = await open();
   const publishAcrossReload = (key: string, lua: string) => {
     const result = ann.call(`conn:wait_context_value("${key}") and mix.mesh.publish_nowait("secret", "x")`);
     write('entry.lua', lua);
@@ -66,11 +78,10 @@ t.test('enforce: a reload keeps the logins, and a suspended callback keeps its m
     return result;
   };
   t.equal(await publishAcrossReload('added', enforcing()), 'nil');
-  t.equal(await ann.call('conn:subscribe("user:ann")'), 'nil');
   t.match(await publishAcrossReload('removed', CHECKING), /may not publish/);
   write('entry.lua', `${enforcing()} error("broken")`);
   script.reload();
-  t.equal(await ann.call('conn:subscribe("secret")'), 'nil', 'a refused version changes nothing');
+  t.equal(await ann.call('mix.mesh.publish_nowait("secret", "x")'), 'nil', 'a refused version changes nothing');
 });
 
 t.test('enforce: refuses a call that it cannot honor', async (t) => {
@@ -84,32 +95,21 @@ t.test('enforce: refuses a call that it cannot honor', async (t) => {
     await t.rejects(load(t, lua, {}, { protocol }), { message });
 });
 
-t.test('Script without enforce: gets one warning, and makes its own checks', async (t) => {
-  const { open, warnings } = await load(t, CHECKING);
-  const { call } = await open('ann');
-  t.equal(await call('conn:subscribe("secret")'), 'nil');
+t.test('enforce: must be called at the top level', async (t) => {
+  const { call } = await (await load(t, CHECKING, {})).open();
   t.match(await call('access.enforce()'), /must be called at the top level/);
+});
+
+t.test('access.refusal: applies the subscribe rule to reads, and warns once about an unknown action', async (t) => {
+  const { open, warnings } = await load(t, `${enforcing()} ${CHECKING}`);
+  const { call } = await open('ann');
   for (const action of ['history', 'presence']) {
     t.match(await call(`check("${action}", "secret")`), /forbidden$/);
     t.equal(await call(`mix.access.allows("${action}", "secret")`), 'false', 'an older access.lua');
   }
   t.equal(await call('check("history", "news.a")'), '');
   await call('check("read", "a"), check("read", "b")');
-  t.match(warnings(), [/Call access\.enforce\(\)/, /unknown action "read"/]);
-});
-
-t.test('Script without enforce: logs a client out by clearing its context', async (t) => {
-  const { script, open } = await load(t, CHECKING);
-  for (const logOut of [
-    ({ call }) => call('conn:set_context({})'),
-    ({ call }) => call('conn:set_context_value("logged_in", nil)'),
-    ({ connection }) => new Promise((done) => script.setContext(connection, {}, done)),
-  ]) {
-    const ann = await open('ann');
-    t.equal(await ann.call('check("publish", "news.a")'), '');
-    await logOut(ann);
-    t.equal(await ann.call('check("publish", "news.a")'), 'log in first|token_missing');
-  }
+  t.match(warnings(), [/unknown action "read"/]);
 });
 
 t.test('Bundled entries: get no warning for a rule without a key', async (t) => {

@@ -1,6 +1,5 @@
 /** Tests whose permissions a timer has. */
 import t, { type Test } from 'tap';
-import { TOKEN_SECRET } from '../../node/tokens.js';
 import { RUN_ENTRY } from '../harness.js';
 import { load } from './harness.js';
 
@@ -20,8 +19,8 @@ async function start(t: Test, lua: string, options?: object) {
   return { ...harness, fire };
 }
 
-t.test('Timers: with timers = "client", act as the client that started them', async (t) => {
-  const lua = `${withOptions('login = "message", timers = "client"')} later("top_level")`;
+t.test('Timers: by default, act as the client that started them', async (t) => {
+  const lua = `${withOptions('login = "message"')} later("top_level")`;
   const { open, fire, warnings } = await start(t, lua);
   const { call } = await open();
   await call('later("news.a"), access.as_server(later, "as_server"), coroutine.wrap(later)("news.b")');
@@ -52,61 +51,19 @@ t.test("Timers: keep a client's permissions after it has left", async (t) => {
 });
 
 t.test('Timers: a client can open a map of deadlines, but cannot declare a job', async (t) => {
-  const { host, open, fire } = await start(t, withOptions('timers = "client"'));
+  const { host, open, fire } = await start(t, withOptions(''));
   const { call } = await open('ann');
   t.match(await call(DECLARE_JOB), /^error: .*may not declare a recurring deadline/);
   fire();
   t.match(host.errors, [/deadlines cannot run: .*not a map/], 'the poll acts as the server');
 });
 
-t.test('Timers: otherwise act as the server, with one warning per line unless that is explicit', async (t) => {
-  for (const options of ['', 'timers = "server"']) {
-    const { host, open, fire } = await start(t, `${withOptions(options)} mix.timer.after(3600, os.time)`);
-    const { call } = await open('ann');
-    await call('later("a"), later("b"), access.as_server(mix.timer.after, 3600, os.time)');
-    t.strictSame(fire(), ['a', 'b']);
-    t.equal(await call(DECLARE_JOB), '');
-    const expected = [
-      { message: /Pass timers = "client"/, fields: { scriptLine: /^entry.lua:\d+$/ } },
-      { message: /recurring deadline/ },
-    ];
-    t.match(
-      host.lines.filter(({ level }) => level === 'warn'),
-      options === '' ? expected : [],
-    );
-  }
-});
-
-t.test('Timers: give an anonymous client nothing if the script checks tokens only in on_sse', async (t) => {
-  const { host, open, fire } = await start(
-    t,
-    `local access = require "access" ${HELPERS}
-    function on_sse(id, request) later("joined") return access.sse(id, request) end
-    mix.timer.after(3600, function() for id = 1, 2 do mix.connection(tostring(id)):subscribe("shared") end end)`,
-    { token_hmac_secret: TOKEN_SECRET, subscribe: 'news.*' },
-  );
-  const anonymous = await open();
-  await open('ann', { channels: ['news.a'] });
-  await anonymous.call('later("news.a"), mix.timer.after(3600, function() conn:subscribe("user:ann") end)');
-  t.strictSame(fire(), ['joined']);
-  t.strictSame(host.subscriptions, ['2 + shared']);
-});
-
-t.test('Timers: can subscribe an SSE client that on_sse has accepted without a token', async (t) => {
-  const { host, open, fire } = await start(
-    t,
-    `local access = require "access" ${HELPERS}
-    function on_sse(id, request)
-      mix.timer.after(3600, function() mix.connection(id):subscribe("ticker") end)
-      return request.channels[1] == "public" or access.sse(id, request)
-    end`,
-    { token_hmac_secret: TOKEN_SECRET },
-  );
-  await open(undefined, { channels: ['public'] });
-  const anonymous = await open();
-  await anonymous.call('mix.timer.after(3600, function() mix.connection("1"):subscribe("user:ann") end)');
-  fire();
-  t.strictSame(host.subscriptions, ['1 + ticker']);
+t.test('Timers: with timers = "server", act as the server', async (t) => {
+  const { open, fire } = await start(t, withOptions('timers = "server"'));
+  const { call } = await open('ann');
+  await call('later("a"), later("user:bob")');
+  t.strictSame(fire(), ['a', 'user:bob']);
+  t.equal(await call(DECLARE_JOB), '');
 });
 
 t.test('Timers: an invalid or conflicting option is refused', async (t) => {

@@ -117,7 +117,11 @@ const SUBSCRIBERS: Readonly<Record<string, (target: Target, channels: string[]) 
     Promise.all(
       groups(channels, 15).map((group) => {
         const query = group.map((channel) => `channel=${encodeURIComponent(channel)}`).join('&');
-        return target.tcp(target.addresses.clients[0], `GET /sse?${query} HTTP/1.1\r\nHost: x\r\n\r\n`, 'HTTP/1.1');
+        return target.tcp(
+          target.addresses.clients[0],
+          `GET /sse?${query} HTTP/1.1\r\nHost: localhost\r\n\r\n`,
+          'HTTP/1.1',
+        );
       }),
     ),
   TCP: (target, channels) =>
@@ -209,7 +213,7 @@ export const LOADS: Readonly<Record<string, (target: Target) => Promise<unknown>
     for (let i = 0; i < 12; i++) offsets.push(...(await Promise.all(times(60, () => write('POST')))));
     // Readers of the same page share its memory, so each one starts at another offset.
     const read = (offset: string, live: string) =>
-      target.tcp(address, `GET /v1/stream/${name}?offset=${offset}${live} HTTP/1.1\r\nHost: x\r\n\r\n`);
+      target.tcp(address, `GET /v1/stream/${name}?offset=${offset}${live} HTTP/1.1\r\nHost: localhost\r\n\r\n`);
     const responses = (): Promise<number> => target.metric('stream_responses_total');
     let readers = 0;
     // A busy node refuses the reads that wait too long, so a fixed number of readers may not reach the limit.

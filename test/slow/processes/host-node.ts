@@ -22,6 +22,7 @@ export class HostNode {
       'cluster.profile=local',
       `api.bind=${host}`,
       'api.insecure=true',
+      'servers=[]',
       'drainSeconds=0',
       ...settings,
     ];

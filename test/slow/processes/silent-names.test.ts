@@ -39,7 +39,7 @@ t.test('DNS: logins reach the connect proxy while the host of a webhook does not
     `storage={directory: ${temporaryDirectory(t)}, bootstrap: 1}`,
     'history=[{channels: [jobs], durable: true, size: 100, ttlSeconds: 1h}]',
     'consumers.webhooks=[{channel: jobs, consumer: push, url: "http://webhook.test/", secret: for a test of DNS}]',
-    `servers=[{port: 6791, protocol: centrifuge, options: {connect_proxy: "${proxy}", proxy_timeout: 60}}]`,
+    `servers=[{port: 6791, protocol: centrifuge, options: {connect_proxy: "${proxy}", proxy_timeout: 60, subscribe: []}}]`,
   ];
   // A lookup of the silent name takes 150 seconds, and `backend` resolves only through the search domain.
   const env = { RES_OPTIONS: 'timeout:30 attempts:5', LOCALDOMAIN: 'internal.test' };
