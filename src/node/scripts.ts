@@ -57,7 +57,7 @@ export const entryName = (server: ServerConfig): string => server.entry || `lua/
  * Resolves a script's path relative to the configuration's folder. A missing script under `lua/` falls back to the
  * bundled one.
  */
-export function entryFile(server: ServerConfig, folder: string): string {
+function entryFile(server: ServerConfig, folder: string): string {
   const entry = entryName(server);
   const local = isAbsolute(entry) ? entry : resolve(folder, entry);
   if (existsSync(local) || isAbsolute(entry)) return local;

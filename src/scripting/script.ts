@@ -5,7 +5,7 @@
 
 import { CALLBACKS_WITH_CLAIMS } from '../access/claims.js';
 import { ClientAccess } from '../access/client-access.js';
-import { booleanOption, hasTokenKey, mergeOptions } from '../access/listener-options.js';
+import { booleanOption, mergeOptions } from '../access/listener-options.js';
 import { isLoopback } from '../config/validation/cross-validation.js';
 import { MeshError } from '../errors.js';
 import { setSharedInterval } from '../runtime/timers.js';
@@ -101,18 +101,7 @@ export async function createScript(options: ScriptOptions, host: ScriptHost): Pr
   const reloader: Reloader = new Reloader(options, host.log, versionDeps, timers, access);
   scheduler.version = () => reloader.digest;
   const script = new Script(
-    {
-      vm,
-      scheduler,
-      connections,
-      host,
-      options,
-      reloader,
-      errors,
-      logins: access.logins,
-      guard,
-      hasTokenKey: () => hasTokenKey(access.listener.options),
-    },
+    { vm, scheduler, connections, host, options, reloader, errors, access, guard },
     { timers, modules, methods, access, deadlines },
   );
   connections.onConsumerEvent = (...args) => script.consumerEvent(...args);

@@ -56,7 +56,7 @@ t.test('Release: the saved image delivers messages', async (t) => {
   const docker = (...args: string[]) => run(project, 'docker', ...args);
   t.match(await docker('load', '--input', built(`lumesh-image-${version}.tar`)), image);
   const ports = ['--publish', '127.0.0.1::6789', '--publish', '127.0.0.1::6790'];
-  const settings = ['--set', 'api.bind=0.0.0.0', '--set', 'api.insecure=true'];
+  const settings = ['--set', 'api.bind=0.0.0.0', '--set', 'api.insecure=true', '--set', 'clients.insecure=true'];
   const id = await docker('run', '--detach', ...ports, image, 'start', ...settings);
   t.teardown(() => docker('rm', '--force', id));
   t.equal(await docker('exec', id, 'lumesh', '--version'), version);

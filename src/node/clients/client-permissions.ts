@@ -86,8 +86,6 @@ export class ClientPermissions {
     for (const [i, rule] of this.rules().entries()) {
       const script = this.scripts()[i];
       const { listener } = script.access;
-      // Without a rule, users may read every channel, and guests may read none.
-      if (rule === null && previous[i] !== null) script.closeGuests();
       const hasChanged = rule !== null && rule !== previous[i];
       if (!hasChanged && listener.claimPaths.length === 0) continue;
       const check = (connection: Connection): void => {

@@ -3,22 +3,34 @@ import { isDeepStrictEqual } from 'node:util';
 import { ACCESS_OPTIONS, mergeOptions } from '../../access/listener-options.js';
 import { ADAPTERS } from '../../adapters/index.js';
 import type { Problem } from '../../config/errors.js';
+import type { Loaded } from '../../config/load.js';
 import { applyReloadable, differences, settingsNeedingRestart } from '../../config/reload/hot-reload.js';
 import type { Config, ServerConfig } from '../../config/schema.js';
 import { scriptSlots } from '../../config/script-slots.js';
+import { retentionWarnings } from '../../config/validation/retention-warnings.js';
 import { cookieOriginsProblem } from '../../config/validation/token-cookie.js';
 import type { Log } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';
 import type { Script } from '../../scripting/script.js';
 import type { NodeComponents } from '../build.js';
 import { listenerWarnings } from '../checks/listener-log.js';
+import { missingSettings } from '../checks/missing-settings.js';
 import { historySettings, occupancyChannels } from '../settings/mesh-settings.js';
+
+/** Applies a changed configuration, unless it lacks a setting that protects channels. */
+export function reloadConfig(components: NodeComponents, changed: Loaded): void {
+  const { log, implicitBypass } = components;
+  const problems = missingSettings(changed, (index) => implicitBypass(index) === null);
+  if (problems.length > 0) return logRefusedReload(log, problems);
+  for (const warning of [...changed.warnings, ...retentionWarnings(changed)]) log.warn(warning);
+  applyConfig(components, changed.config);
+}
 
 /**
  * Applies the reloadable settings and logs those that need a restart. Some components are updated here. Other settings,
  * such as the drain time and Redis passwords, are read from the running configuration each time they are needed.
  */
-export function applyConfig(components: NodeComponents, requested: Config): void {
+function applyConfig(components: NodeComponents, requested: Config): void {
   const { config, log, api, listeners, links, certificates } = components;
   const before = structuredClone(config);
   const warnings = (): string[] => listenerWarnings(config, components.scripts, components.implicitBypass);

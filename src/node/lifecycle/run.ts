@@ -5,7 +5,6 @@
 
 import { clientProtocol } from '../../adapters/index.js';
 import { scriptSlots } from '../../config/script-slots.js';
-import { retentionWarnings } from '../../config/validation/retention-warnings.js';
 import { isInternalChannel } from '../../core/channels/internal-names.js';
 import { MeshError } from '../../errors.js';
 import { createRandom } from '../../runtime/clock.js';
@@ -13,7 +12,6 @@ import { DescriptorWatch, descriptorLimit, descriptorShares } from '../../runtim
 import { type NodeComponents, notReadyReasons } from '../build.js';
 import { bootstrapWarnings } from '../checks/bootstrap.js';
 import { logListeners, type OpenListener } from '../checks/listener-log.js';
-import { missingSettings } from '../checks/missing-settings.js';
 import { HookCoverage } from '../hooks/hook-coverage.js';
 import { addOccupancySinks } from '../hooks/occupancy-hooks.js';
 import { createPresenceSink } from '../hooks/presence-hooks.js';
@@ -26,7 +24,7 @@ import { reachable } from '../settings/advertise.js';
 import { WitnessService } from '../witness/service.js';
 import type { CleanupStack } from './cleanup-stack.js';
 import { CrashGuard } from './crash-guard.js';
-import { applyConfig, logRefusedReload } from './reload.js';
+import { reloadConfig } from './reload.js';
 import { leave } from './shutdown.js';
 
 function startMonitoring(components: NodeComponents, cleanup: CleanupStack): void {
@@ -97,10 +95,7 @@ export function run(components: NodeComponents, cleanup: CleanupStack, options: 
   ready.catch(() => undefined);
 
   const reload: RunningNode['reload'] = (changed) => {
-    const problems = missingSettings(changed, (index) => components.implicitBypass(index) === null);
-    if (problems.length > 0) return logRefusedReload(log, problems);
-    for (const warning of [...changed.warnings, ...retentionWarnings(changed)]) log.warn(warning);
-    applyConfig(components, changed.config);
+    reloadConfig(components, changed);
     webhooks.update();
     witness.update();
   };

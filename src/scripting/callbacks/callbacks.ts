@@ -5,11 +5,12 @@
  */
 
 import { checksHandshake } from '../../access/enforcement-mode.js';
+import { hasTokenKey } from '../../access/listener-options.js';
 import type { HandshakeRequest } from '../../core/clients/connection.js';
 import type { Message } from '../../core/message/message.js';
 import type { ConnectionState, Connections, QueuedEvent } from '../connections/connection-state.js';
 import { Framing } from '../connections/framing.js';
-import type { ScriptLogins } from '../connections/script-logins.js';
+import type { ScriptAccess } from '../connections/script-access.js';
 import { handleInputError } from '../connections/tcp-buffer.js';
 import type { ScriptConnection, ScriptHost } from '../host.js';
 import type { Reloader } from '../loading/reloader.js';
@@ -54,9 +55,8 @@ export interface CallbackDeps {
   readonly options: ScriptOptions;
   readonly reloader: Reloader;
   readonly errors: ScriptErrors;
-  readonly logins: ScriptLogins;
+  readonly access: Pick<ScriptAccess, 'listener' | 'logins'>;
   readonly guard: Guard;
-  hasTokenKey(): boolean;
 }
 
 export type ContextDone = (problem: string | null) => void;
@@ -95,7 +95,8 @@ export class Callbacks {
     done: (decision: HandshakeDecision) => void,
   ): void {
     const state = this.deps.connections.add(connection);
-    const checksToken = checksHandshake(this.deps.scheduler.enforcement) && this.deps.hasTokenKey();
+    const checksToken =
+      checksHandshake(this.deps.scheduler.enforcement) && hasTokenKey(this.deps.access.listener.options);
     if (!checksToken && !this.defines('on_handshake')) return done({ accept: true });
     /**
      * Null unless the client was accepted before on_handshake finished. In that case, records whether the client had
@@ -291,7 +292,7 @@ export class Callbacks {
     const state = connection.scriptState as ConnectionState | null;
     if (state === null || state.closed) return;
     state.end();
-    this.deps.logins.release(state);
+    this.deps.access.logins.release(state);
     this.queue.add(state, { kind: 'closed', error: error ?? state.refusal });
     this.queue.updateBudget(state);
   }
@@ -506,7 +507,7 @@ export class Callbacks {
     if (wasAccepted) return this.closed(state.connection, '1006 abnormal closure');
     if (state.closed) return;
     state.end();
-    this.deps.logins.release(state);
+    this.deps.access.logins.release(state);
     this.deps.connections.drop(state);
   }
 

@@ -28,14 +28,13 @@ type Connect = (t: Test, node: LumeshNode) => Driver;
 
 /** The script of the node's second listener. */
 export const SCRIPT = `
-  local access = require "access"
-  function on_handshake(_, headers, server) return access.handshake(headers, server) end
+  local access = require("access").enforce()
   function on_call(request) return request.method:upper() end
   function on_message(msg)
     local conn, request = mix.connection(), mix.json_decode(msg.data)
     local result, err, code, outcome
     if request.method then
-      result, err, code, outcome = mix.api.call(request.method, request.params)
+      result, err, code, outcome = access.as_server(mix.api.call, request.method, request.params)
     else
       err = access.refusal(conn, "subscribe", request.channel) or conn:subscribe(request.channel, request.options)
     end

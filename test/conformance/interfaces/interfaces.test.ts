@@ -18,7 +18,6 @@ const [running] = await startSubjects(t, 1, {
       port: 0,
       bind: '127.0.0.1',
       entry: join(t.testdir({ 'entry.lua': SCRIPT }), 'entry.lua'),
-      options: { inherit_clients: false },
     },
   ],
   clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['*'], publish: ['log:*'] },

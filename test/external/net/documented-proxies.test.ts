@@ -120,7 +120,11 @@ t.test('Documented proxies: clients log in although one node cannot reach the ke
   t.teardown(() => void provider.close());
   for (const [i, bind] of NODES.entries()) {
     const jwksUrl = `http://127.0.0.1:${i === 0 ? closedPort : provider.address().port}/`;
-    const settings = { api: { bind, healthPort }, servers: [{ port, bind }], clients: { token: { jwksUrl } } };
+    const settings = {
+      api: { bind, healthPort },
+      servers: [{ port, bind }],
+      clients: { token: { jwksUrl, requiredClaims: { sub: 'ann' } } },
+    };
     const node = await startNode(`node-${i + 1}`, settings);
     t.teardown(() => node.close());
   }

@@ -4,7 +4,7 @@ import t from 'tap';
 import { RawClient } from '../../adapters/centrifuge/proxy-backend.js';
 import { scripted, urlOf } from '../../adapters/centrifuge/servers.js';
 import { stopWallClock } from '../../adapters/wall-clock.js';
-import { Client, loadSettings, post, startMesh, startNode } from '../../node/cluster.js';
+import { Client, post, startMesh, startNode } from '../../node/cluster.js';
 import { openWith, TOKEN_SECRET, tokenOf, unixSeconds } from '../../node/tokens.js';
 import { enforcing } from '../../scripting/permissions/harness.js';
 import { until } from '../../support/until.js';
@@ -113,20 +113,6 @@ t.test("enforce: a timer has its client's user and claims after the socket has c
   await bob.request({});
   (await openWith(node, await tokenOf('ann', { org: 'a' }))).close();
   t.equal(await bob.text(), 'a:ann');
-});
-
-t.test('enforce: guests lose their subscriptions when the subscribe rule is removed', async (t) => {
-  const lua = `require("access").enforce { login = "optional" }
-    function on_message() mix.connection():send(mix.connection():subscribe("news") or "{}") end`;
-  const servers = [scripted(t, lua, { protocol: 'websocket' })];
-  const node = await startNode('node-1', { servers, clients: { token, subscribe: ['news'] } });
-  t.teardown(() => node.close());
-  const [guest, ann] = [await openWith(node, ''), await openWith(node, await tokenOf('ann'))];
-  for (const client of [guest, ann]) await client.request({});
-  node.reload(loadSettings('node-1', { servers, clients: { token } }));
-  await publish(node, 'news');
-  t.equal(await ann.text(), 'hello');
-  t.match(await Promise.race([guest.closed, guest.text()]), { code: 1013 });
 });
 
 t.test('enforce: a Centrifugo client is not logged in unless on_connect returns a user', async (t) => {

@@ -128,5 +128,5 @@ t.test("Another machine: Pusher's apps and the read list of streams are rules", 
   }
   const statusOf = async (name) => (await fetch(`http://${host}:7004/v1/stream/${name}`, { method: 'HEAD' })).status;
   await until(async () => (await statusOf('news')) === 404);
-  t.equal(await statusOf('ann'), 401);
+  t.equal(await statusOf('ann'), 403);
 });

@@ -27,7 +27,12 @@ t.test('config check: reports missing and mismatched TLS files of every port, an
     fixture(`../../peer-transport/tls/${name}`),
   );
   const folder = t.testdir({
-    'good.yaml': JSON.stringify({ cluster: { tls: { cert, key, ca } }, api: { tls: pair }, servers: [{ tls: pair }] }),
+    'good.yaml': JSON.stringify({
+      cluster: { tls: { cert, key, ca } },
+      api: { tls: pair },
+      servers: [{ tls: pair }],
+      clients: { subscribe: [] },
+    }),
     'bad.yaml': JSON.stringify({
       cluster: { tls: { cert, key, ca: 'missing-ca.pem' } },
       api: { tls: { ...pair, key: 'missing-key.pem' } },
@@ -70,7 +75,7 @@ t.test('config check: lists each script that defines on_call, and the users who 
     { port: 7002, entry: 'callable.lua' },
   ];
   const folder = t.testdir({
-    'lumesh.yaml': JSON.stringify({ access: { users }, servers }),
+    'lumesh.yaml': JSON.stringify({ access: { users, metrics: 'users' }, servers }),
     'plain.lua': 'function on_message() end',
     'callable.lua': 'function on_call() end',
   });

@@ -31,7 +31,9 @@ t.test('config check: checks variables without a file, but fails if there is not
 for (const workers of process.platform === 'linux' ? ['1', '2'] : ['1'])
   t.test(`start --workers ${workers}: warns about other programs' variables, and checks them on reload`, async (t) => {
     const file = join(
-      t.testdir({ 'lumesh.yaml': 'clients: { token: { hmacSecret: a secret that is long enough to pass } }' }),
+      t.testdir({
+        'lumesh.yaml': 'clients: { token: { hmacSecret: a secret that is long enough to pass }, subscribe: [] }',
+      }),
       'lumesh.yaml',
     );
     const env = { ...FOREIGN, LUMESH_JWT_SECRET: 'hunter2' };

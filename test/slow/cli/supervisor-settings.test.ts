@@ -51,7 +51,11 @@ t.test('Supervisor: replacing a worker opens, moves or closes the health port', 
 
 t.test('Supervisor: a new worker does not serve a public API port without access rules', async (t) => {
   const users = [{ username: 'admin', password: 'a-password-for-this-test' }];
-  const { running, write } = await startWorkers(t, { api: { bind: '0.0.0.0' }, access: { users } });
+  const { running, write } = await startWorkers(t, {
+    api: { bind: '0.0.0.0' },
+    access: { users, metrics: 'open' },
+    clients: { subscribe: [] },
+  });
   write({ api: { bind: '127.0.0.1' } });
   const before = running.lines().length;
   process.kill(childrenOf(running.child)[1], 'SIGTERM');

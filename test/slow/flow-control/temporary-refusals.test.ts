@@ -13,7 +13,7 @@ t.test('Default protocol: an outage of the identity provider is not reported as 
   await once(provider.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => provider.close());
   const node = await startNode('node-1', {
-    clients: { token: { jwksUrl: `http://127.0.0.1:${provider.address().port}/` } },
+    clients: { token: { jwksUrl: `http://127.0.0.1:${provider.address().port}/`, audience: 'shop' } },
   });
   t.teardown(() => node.close());
   const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });

@@ -1,5 +1,5 @@
 -- An application whose effects reach clients indirectly, for testing the test runner.
-local access = require "access"
+local access = require("access").enforce()
 
 function on_handshake(client_id, headers, server)
   return access.handshake(headers, server)
@@ -9,7 +9,7 @@ function on_message(msg)
   local conn = mix.connection()
   local op, argument = msg.data:match("^(%a+) ?(.*)$")
   if op == "join" then conn:send(conn:subscribe(argument) or "joined")
-  elseif op == "post" then mix.mesh.publish_nowait(argument, "posted")
+  elseif op == "post" then access.as_server(mix.mesh.publish_nowait, argument, "posted")
   elseif op == "slow" then
     conn:wait_context_value("never", tonumber(argument))
     conn:send("late")

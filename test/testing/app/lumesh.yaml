@@ -5,5 +5,6 @@ servers:
   - { port: 6793 }
 clients:
   token: { hmacSecretFile: missing.txt, issuer: shop, audience: chat, userClaim: uid }
+  subscribe: ["*"]
 history:
   - { channels: ["room.*"], presence: true }
