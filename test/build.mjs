@@ -168,7 +168,12 @@ async function bundleProgram() {
 async function writeCodeCache() {
   // Windows cannot run build/node.
   if (process.platform === 'win32') return;
-  const args = ['start', '--temporary', '--set', 'history=[{channels: [stored], durable: true}]'];
+  const args = [
+    'start',
+    '--temporary',
+    '--set',
+    'history=[{channels: [stored], durable: true, size: 100, ttlSeconds: 300}]',
+  ];
   const node = fork(join(OUTPUT, 'main.js'), args, {
     execPath: resolve(OUTPUT, 'node'),
     env: { WRITE_CODE_CACHE: '1' },

@@ -14,7 +14,7 @@ const ROUND_TRIP_MS = 200;
 const SAMPLES = 9;
 const ENTRIES = { 'full node': 0, gateway: 3 };
 const SUBSCRIBER_NODE = 1;
-const HISTORY = [{ channels: ['memory.*'] }, { channels: ['durable.*'], durable: true }];
+const HISTORY = [{ channels: ['memory.*'] }, { channels: ['durable.*'], durable: true, size: 100, ttlSeconds: 300 }];
 
 const subscribe = ({ system, client }, channel) => system.subscribe(client, channel);
 const publish = ({ backend }, channel) => backend.publish(channel, 'x');

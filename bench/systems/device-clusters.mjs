@@ -61,7 +61,7 @@ function historyRules({ hasMaps, hasForwarding, hasBusyChannels, isInMemory, isL
     { channels: ['room:*'], presence: true },
     ...(hasBusyChannels ? BUSY_CHANNELS : []),
     ...(hasMaps ? [{ channels: ['board:*'], map: {} }] : []),
-    ...(hasForwarding ? [{ channels: ['push:jobs'], durable: true, size: 100_000 }] : []),
+    ...(hasForwarding ? [{ channels: ['push:jobs'], durable: true, ttlSeconds: 300, size: 100_000 }] : []),
   ];
 }
 

@@ -11,6 +11,10 @@ clients:
   token:
     hmacSecret: only-for-this-example-0123456789abcdef
 
+# An answer is deleted after a day without a read or write.
+streams:
+  defaultTtlSeconds: 1d
+
 servers:
   - port: 4437
     bind: 127.0.0.1

@@ -20,7 +20,7 @@ history:
     size: 1000
     ttlSeconds: 7d
     forward: [{ to: push, unacknowledgedSeconds: 10 }]
-  - { channels: ["push*", "archive*"], durable: true, size: 1000000, ttlSeconds: 7d, whenFull: refuse }
+  - { channels: ["push*", "archive*"], durable: true, size: 1000000, ttlSeconds: 7d }
 consumers:
   maxAttempts: 10
   webhooks:

@@ -7,7 +7,6 @@ history:
     size: 1000000
     ttlSeconds: 604800
     durable: true
-    whenFull: refuse # Refuse new jobs instead of dropping unfinished ones.
 consumers:
   maxAttempts: 3
 servers:

@@ -25,7 +25,7 @@ export type FollowOutcome = PresenceOutcome | { readonly ok: false; readonly rea
 
 export interface Backplane extends Pick<Mesh, 'nodeId' | 'publish'> {
   readonly subscriptions: Pick<Mesh['subscriptions'], 'newClientId' | 'checkSubscribe' | 'subscribe' | 'unsubscribe'>;
-  readonly rules: Pick<Mesh['rules'], 'isDurable' | 'historyRule'>;
+  readonly rules: Pick<Mesh['rules'], 'isDurable' | 'historyRule' | 'canHaltPublishes'>;
   readonly history: Pick<Mesh['history'], 'read' | 'remove' | 'positionOf'>;
   readonly presence: Pick<Mesh['presence'], 'list'>;
   readonly admin: Admin;

@@ -12,7 +12,6 @@ import { settings } from '../config/reference/introspection.js';
 import type { Config } from '../config/schema.js';
 import { writtenValue } from '../config/sources/option-list.js';
 import { documentedPath } from '../config/sources/renamed.js';
-import { retentionWarnings } from '../config/validation/retention-warnings.js';
 import { bootstrapWarnings } from '../node/checks/bootstrap.js';
 import { heapLimits, memoryLimits } from '../node/settings/mesh-settings.js';
 import { memoryFor } from '../runtime/memory.js';
@@ -179,7 +178,6 @@ export async function checkConfig(
     ...loaded.warnings,
     ...tls.warnings,
     ...warnings,
-    ...retentionWarnings(loaded),
     ...roleWarnings(loaded),
     ...bootstrapWarnings(loaded.config),
   ])

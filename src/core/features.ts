@@ -26,6 +26,7 @@ export const EARLY_SUBSCRIBE = 'early-subscribe';
 export const EXCLUDE = 'exclude';
 export const FORWARD = 'forward';
 export const GATEWAY_ROLE = 'gateway-role';
+export const HALTING_APPEND = 'halting-append';
 export const HOOK_LIST = 'hook-list';
 export const IDEMPOTENCY = 'idempotency';
 export const JOINT_LEAVE = 'joint-leave';
@@ -38,6 +39,7 @@ export const MAPS = 'maps';
 export const OCCUPANCY = 'occupancy';
 export const PAGE_BYTES = 'page-bytes';
 export const PAGED_REPORTS = 'paged-reports';
+export const PARTIAL_PURGE = 'partial-purge';
 export const PRESENCE_SYNC = 'presence-sync';
 export const PUSHER = 'pusher';
 export const READ_WITHOUT_DATA = 'read-without-data';
@@ -144,6 +146,10 @@ const FEATURES_BY_RELEASE: Readonly<Record<string, readonly string[]>> = {
   ],
   '0.16.0': [
     CLUSTER_BACKUP, // The requests that copy the files of a store, and that record the time of the last backup.
+  ],
+  '0.17.0': [
+    HALTING_APPEND, // A leader honors `Append.haltsIfFull`.
+    PARTIAL_PURGE, // A `Read` that purges can name the last position to remove.
   ],
 };
 

@@ -1,7 +1,6 @@
 /** Opens the node's data directory. LevelDB is loaded on demand, so that a node without a directory does not need it. */
 import { resolve } from 'node:path';
 import type { Loaded } from '../config/load.js';
-import { retentionWarnings } from '../config/validation/retention-warnings.js';
 import type { Log, Meter } from '../core/ports.js';
 import { storageSurvivesPowerLoss } from '../runtime/platform.js';
 import { claimStore, markBypassedStores, type StoreOwner } from '../storage/files/bypass.js';
@@ -18,7 +17,7 @@ export async function openDataDirectory(
   cleanup: CleanupStack,
 ): Promise<LevelStore | undefined> {
   const { config, folder } = loaded;
-  for (const warning of [...loaded.warnings, ...retentionWarnings(loaded)]) log.warn(warning);
+  for (const warning of loaded.warnings) log.warn(warning);
   if (config.storage.directory === '') {
     await markBypassedStores(ownerOf(loaded), process.env, log);
     return undefined;

@@ -239,6 +239,7 @@ function sizeOfAppend(message: Append): number {
   if (message.ttlMs !== 0) size += 1 + wire.varintLength(message.ttlMs);
   if (message.headers !== '') size += 1 + wire.stringSize(message.headers);
   if (message.durable) size += 1 + 1;
+  if (message.haltsIfFull) size += 1 + 1;
   return size;
 }
 
@@ -255,6 +256,7 @@ function writeAppend(buffer: Buffer, start: number, message: Append): number {
   if (message.ttlMs !== 0) { buffer[at++] = 72; at = wire.writeVarint(buffer, at, message.ttlMs); }
   if (message.headers !== '') { buffer[at++] = 82; at = wire.writeString(buffer, at, message.headers); }
   if (message.durable) { buffer[at++] = 88; at = wire.writeVarint(buffer, at, 1); }
+  if (message.haltsIfFull) { buffer[at++] = 96; at = wire.writeVarint(buffer, at, 1); }
   return at;
 }
 
@@ -270,6 +272,7 @@ function readAppend(reader: wire.ByteReader, stop: number, names: ChannelInterne
   let ttlMs = 0;
   let headers = '';
   let durable = false;
+  let haltsIfFull = false;
   while (reader.at < stop) {
     const tag = reader.varint();
     switch (tag) {
@@ -284,11 +287,12 @@ function readAppend(reader: wire.ByteReader, stop: number, names: ChannelInterne
       case 72: ttlMs = reader.varint(); break;
       case 82: headers = reader.text(); break;
       case 88: durable = reader.varint() !== 0; break;
+      case 96: haltsIfFull = reader.varint() !== 0; break;
       default: reader.skip(tag);
     }
   }
   if (channel === '') throw new wire.MalformedBatch('append frame has no channel');
-  return { kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers, durable };
+  return { kind: 'append', id, channel, key, binary, data, seq, after, size, ttlMs, headers, durable, haltsIfFull };
 }
 
 function sizeOfAppended(message: Appended): number {
@@ -300,6 +304,7 @@ function sizeOfAppended(message: Appended): number {
   if (message.success !== 0) size += 1 + wire.varintLength(message.success);
   if (message.fail !== 0) size += 1 + wire.varintLength(message.fail);
   for (let i = 0; i < message.unconfirmed.length; i++) size += 1 + wire.stringSize(message.unconfirmed[i]);
+  if (message.blocker !== '') size += 1 + wire.stringSize(message.blocker);
   return size;
 }
 
@@ -312,6 +317,7 @@ function writeAppended(buffer: Buffer, start: number, message: Appended): number
   if (message.success !== 0) { buffer[at++] = 40; at = wire.writeVarint(buffer, at, message.success); }
   if (message.fail !== 0) { buffer[at++] = 48; at = wire.writeVarint(buffer, at, message.fail); }
   for (let i = 0; i < message.unconfirmed.length; i++) { buffer[at++] = 58; at = wire.writeString(buffer, at, message.unconfirmed[i]); }
+  if (message.blocker !== '') { buffer[at++] = 66; at = wire.writeString(buffer, at, message.blocker); }
   return at;
 }
 
@@ -323,6 +329,7 @@ function readAppended(reader: wire.ByteReader, stop: number, names: ChannelInter
   let success = 0;
   let fail = 0;
   let unconfirmed: readonly string[] = wire.NO_ELEMENTS;
+  let blocker = '';
   while (reader.at < stop) {
     const tag = reader.varint();
     switch (tag) {
@@ -333,10 +340,11 @@ function readAppended(reader: wire.ByteReader, stop: number, names: ChannelInter
       case 40: success = reader.varint(); break;
       case 48: fail = reader.varint(); break;
       case 58: unconfirmed = wire.added(unconfirmed, reader.text()); break;
+      case 66: blocker = reader.text(); break;
       default: reader.skip(tag);
     }
   }
-  return { kind: 'appended', id, outcome: wire.enumValue(OUTCOME_VALUES, outcome, 'appended.outcome'), epoch, offset, success, fail, unconfirmed };
+  return { kind: 'appended', id, outcome: wire.enumValue(OUTCOME_VALUES, outcome, 'appended.outcome'), epoch, offset, success, fail, unconfirmed, blocker };
 }
 
 function sizeOfReplicate(message: Replicate): number {

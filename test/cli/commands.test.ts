@@ -54,7 +54,7 @@ t.test('lumesh start --workers, and storage backup of one of the workers', { ski
     'cluster.profile=wan',
     `api.port=${port}`,
     `storage={directory: ${join(root, 'data')}, bootstrap: 1, minFreeBytes: 16MiB}`,
-    'history=[{channels: [orders], durable: true}]',
+    'history=[{channels: [orders], durable: true, size: 100, ttlSeconds: 300}]',
   ];
   const machine = run(t, settings, { args: ['--workers', '2'], group: true });
   await machine.line(({ msg }) => msg.includes('worker processes share'));

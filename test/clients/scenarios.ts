@@ -49,8 +49,8 @@ async function startWebhookReceiver(t: Test) {
 export async function runScenarios(t: Test, runtimes: readonly Runtime[]): Promise<void> {
   const receiver = await startWebhookReceiver(t);
   const history = [
-    { channels: ['orders.*'], size: 100_000, durable: true },
-    { channels: ['short.*'], size: 2, durable: true },
+    { channels: ['orders.*'], size: 100_000, durable: true, ttlSeconds: 300 },
+    { channels: ['short.*'], size: 2, durable: true, ttlSeconds: 300, whenFull: 'drop' },
     { channels: ['board.*'], durable: true, map: { maxKeys: 2 } },
     { channels: ['room.*'], presence: true },
   ];

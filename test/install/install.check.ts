@@ -123,7 +123,7 @@ t.test("Install: storage works under Yarn's Plug'n'Play", { skip: missing(YARN, 
   const resolutions = { 'uWebSockets.js': 'link:./none', 'uWebSockets.js-20.51': 'link:./none' };
   writeFileSync(join(project, 'package.json'), JSON.stringify({ type: 'module', resolutions }));
   const durable =
-    "servers: [], storage: { directory: 'data', bootstrap: 1 }, history: [{ channels: ['news'], durable: true }]";
+    "servers: [], storage: { directory: 'data', bootstrap: 1 }, history: [{ channels: ['news'], durable: true, size: 100, ttlSeconds: 300 }]";
   writeFileSync(join(project, 'program.js'), PROGRAM.replace('servers: [{ port: 0 }]', durable));
   await run(
     project,

@@ -3,6 +3,7 @@
  */
 import type { Test } from 'tap';
 import { createNode, type LumeshNode } from '../../src/index.js';
+import { withRetention } from '../support/retention.js';
 
 type Settings = NonNullable<Parameters<typeof createNode>[0]>;
 
@@ -12,7 +13,7 @@ export async function embeddedNode(t: Test, { cluster, ...settings }: Settings =
     api: { port: 0, grpcPort: 0, redisPort: 0 },
     servers: [],
     logging: { level: 'error' },
-    ...settings,
+    ...withRetention(settings),
   });
   t.teardown(() => running.close());
   return running;

@@ -10,6 +10,7 @@ import type { NodeLog } from '../../src/observability/log.js';
 import { Arrivals } from '../support/arrivals.js';
 import { currentTuning } from '../support/long-timeouts.js';
 import { withOpenChoices } from './choices.js';
+import { withRetention } from '../support/retention.js';
 
 export const luaFolder = fileURLToPath(new URL('../../lua/', import.meta.url));
 
@@ -54,7 +55,7 @@ export function loadSettings(id: string, settings: DeepPartial<Config>): Loaded 
   const loaded = loadConfig({
     settings: {
       drainSeconds: 0,
-      ...settings,
+      ...withRetention(settings),
       node: { id, ...settings.node },
       cluster: { port: 0, ...settings.cluster },
       api: { port: 0, grpcPort: 0, redisPort: 0, ...settings.api },

@@ -140,9 +140,12 @@ export class Lumesh {
     } while (cursor !== undefined);
   }
 
-  /** Deletes a channel's retained messages. It is retried only if it certainly had no effect. */
-  async purgeHistory(channel: string, options: CallOptions = {}): Promise<void> {
-    await this.call('history.purge', { channel }, options);
+  /** Deletes a channel's retained messages, or those up to a position. It is retried only if it certainly had no effect. */
+  async purgeHistory(
+    channel: string,
+    { upTo, ...options }: CallOptions & { upTo?: string | undefined } = {},
+  ): Promise<void> {
+    await this.call('history.purge', { channel, upTo }, options);
   }
 
   /** Lists the clients that are subscribed to a channel with presence. */

@@ -6,6 +6,7 @@
 import { validateChannelName } from '../../core/channels/channel-name.js';
 import { type HistoryQuery, MAX_READ } from '../../core/history/client/query.js';
 import type { Mesh as FullMesh } from '../../core/mesh/mesh.js';
+import { purgeOfPattern } from '../../core/mesh/mesh-history.js';
 import type { HistoryOutcome } from '../../core/message/message.js';
 import { convertOnce } from '../../core/util/shared-value.js';
 import { badRequest, ERRORS, type ErrorCode, notAvailable } from './codes.js';
@@ -43,9 +44,10 @@ export function removeHistory(
 ): void {
   const problem = validateChannelName(channel);
   if (problem !== null) return done(badRequest(problem), {});
-  mesh.history.remove(channel, (cause) =>
-    done(cause === null ? null : cause === 'no_history' ? NO_HISTORY : ERRORS.internal, {}),
-  );
+  mesh.history.remove(channel, (cause) => {
+    if (cause === 'pattern') done(badRequest(purgeOfPattern(channel)), {});
+    else done(cause === null ? null : cause === 'no_history' ? NO_HISTORY : ERRORS.internal, {});
+  });
 }
 
 function resultOf({ messages, position }: Extract<HistoryOutcome, { ok: true }>): Fields {

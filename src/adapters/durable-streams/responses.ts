@@ -28,10 +28,10 @@ export function writeReply(status: number, { tail, closed, producer }: Written, 
   return { status, headers, body: NO_BODY };
 }
 
-export function headReply({ settings, next, closed }: Page): Reply {
-  const { contentType, ttlSeconds, expiresAt } = settings;
+export function headReply({ settings, idleLimitMs, next, closed }: Page): Reply {
+  const { contentType, expiresAt } = settings;
   const headers: Header[] = [['content-type', contentType], NO_STORE, ...endHeaders(next, closed)];
-  if (ttlSeconds !== null) headers.push(['stream-ttl', `${ttlSeconds}`]);
+  if (idleLimitMs > 0) headers.push(['stream-ttl', `${Math.floor(idleLimitMs / 1000)}`]);
   if (expiresAt !== null) headers.push(['stream-expires-at', new Date(expiresAt).toISOString()]);
   return { status: 200, headers, body: null };
 }

@@ -121,7 +121,12 @@ export class StreamService {
   /** Adds the listener's settings and a client's limits to a write. */
   private withSettings(action: Write, { backend, token }: Caller): Write | Refused {
     if (action.op === 'delete') return action;
-    const { maxBytesPerUser: maxBytes, clientPercent, maxClientTtlSeconds } = this.node.config.streams;
+    const {
+      maxBytesPerUser: maxBytes,
+      clientPercent,
+      maxClientTtlSeconds,
+      defaultTtlSeconds,
+    } = this.node.config.streams;
     const client = backend === null ? { user: token?.user ?? '', maxBytes, share: clientPercent / 100 } : undefined;
     if (action.op === 'append') return { ...action, client };
     const { ttlSeconds, expiresAt } = action.settings;
@@ -132,7 +137,12 @@ export class StreamService {
         `A client's stream must expire within ${maxClientTtlSeconds} seconds (streams.maxClientTtlSeconds).`,
       );
     const idleCloseMs = this.server.idleCloseSeconds * 1000 || undefined;
-    return { ...action, settings: { ...action.settings, idleCloseMs }, client };
+    return {
+      ...action,
+      settings: { ...action.settings, idleCloseMs },
+      client,
+      defaultTtlMs: defaultTtlSeconds! * 1000,
+    };
   }
 
   private written(exchange: Exchange, { action, data }: ParsedWrite<Write>, result: Written): Reply {

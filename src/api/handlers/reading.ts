@@ -1,7 +1,8 @@
 /** Implements the methods that methods/reading.ts declares. */
 
 import { parseHistoryQuery } from '../../core/history/client/query.js';
-import { formatPosition } from '../../core/history/log/position.js';
+import { formatPosition, parsePosition } from '../../core/history/log/position.js';
+import { type PurgeProblem, purgeOfPattern } from '../../core/mesh/mesh-history.js';
 import { isAMap } from '../../core/message/map.js';
 import { type HistoryOutcome, type PresenceOutcome, READ_ERRORS } from '../../core/message/message.js';
 import { backendView } from '../../core/message/views.js';
@@ -33,7 +34,7 @@ export function readHandlers(backplane: Backplane): Handlers<keyof typeof READ_M
         fail(new MeshError('not_ready', text, 1));
       });
     },
-    'history.purge': ({ channel }, done, fail) => purgeHistory(backplane, channel, () => done({}), fail),
+    'history.purge': (params, done, fail) => purgeHistory(backplane, params, () => done({}), fail),
     presence: ({ channel, limit }, done, fail) =>
       backplane.presence.list(channel, { limit }, (outcome) => {
         if (outcome.ok) done(convertOnce(outcome, memberListOf));
@@ -42,27 +43,39 @@ export function readHandlers(backplane: Backplane): Handlers<keyof typeof READ_M
   };
 }
 
+/** `upTo` must have passed `validatePurgeEnd`. */
 export function purgeHistory(
   backplane: Pick<Backplane, 'history' | 'maps'>,
-  channel: string,
+  { channel, upTo }: { readonly channel: string; readonly upTo?: string },
   done: () => void,
   fail: (error: MeshError) => void,
 ): void {
-  backplane.history.remove(channel, (problem, wasUnused) => {
-    if (channel.includes('*') && (wasUnused || problem === 'no_history'))
-      return fail(
-        new MeshError(
-          'invalid_argument',
-          `nothing was purged, because patterns are not supported and no channel with history is named ${channel}; purge each channel by its name`,
-        ),
-      );
-    if (problem === null) return done();
-    if (problem !== 'no_history')
-      return fail(new MeshError('not_ready', `the purge of ${channel} was not confirmed: ${READ_ERRORS[problem]}`, 1));
-    const isMap = backplane.maps.ruleOf(channel) !== null;
-    const text = isMap ? isAMap(channel, 'use map.clear') : `${channel} matches no rule in the history setting`;
-    fail(new MeshError('invalid_argument', text));
-  });
+  const invalid = (text: string): void => fail(new MeshError('invalid_argument', text));
+  const finished = (problem: PurgeProblem | null): void => {
+    switch (problem) {
+      case null:
+        return done();
+      case 'pattern':
+        return invalid(purgeOfPattern(channel));
+      case 'unknown_position':
+        return invalid(
+          `nothing was purged, because upTo is ${upTo}, which is not a position of ${channel}; it belongs to another channel, or the history has been reset or has expired completely`,
+        );
+      case 'no_history':
+        if (backplane.maps.ruleOf(channel) !== null) return invalid(isAMap(channel, 'use map.clear'));
+        return invalid(`${channel} matches no rule in the history setting`);
+      case 'older_nodes':
+        return fail(
+          new MeshError('not_ready', 'nothing was purged, because upTo requires lumesh 0.17.0 on all nodes', 1),
+        );
+      case 'not_ready':
+      case 'unavailable':
+        return fail(
+          new MeshError('not_ready', `the purge of ${channel} was not confirmed: ${READ_ERRORS[problem]}`, 1),
+        );
+    }
+  };
+  backplane.history.remove(channel, finished, upTo === undefined ? null : parsePosition(upTo));
 }
 
 function historyOf({

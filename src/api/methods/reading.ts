@@ -1,6 +1,7 @@
 /** The methods that read and purge the history of a channel, and that read its presence. */
 import * as z from 'zod';
 import { MAX_READ, validateBefore } from '../../core/history/client/query.js';
+import { validatePurgeEnd } from '../../core/history/log/erasure.js';
 import { validatePosition } from '../../core/history/log/position.js';
 import { READERS } from '../auth/authenticator.js';
 import { stringifyWithRaw } from '../json.js';
@@ -113,12 +114,19 @@ export const READ_METHODS = {
     channels: ({ channel }) => [channel],
     kind: 'write',
     effect: 'change',
-    audit: { target: ['channel'] },
-    params: z.strictObject({ channel: channelName }),
+    audit: { target: ['channel', 'upTo'] },
+    params: z.strictObject({
+      channel: channelName,
+      upTo: checked<string>(validatePurgeEnd, { type: 'string', pattern: `^(${POSITION_PATTERN})$` })
+        .optional()
+        .describe('Deletes only the messages up to and including this position.'),
+    }),
     result: noResult,
     errors: {
-      invalid_argument: 'The channel has no history, or it is a map.',
-      not_ready: 'The purge was not confirmed, and may still take effect. A retry also deletes newer messages.',
+      invalid_argument:
+        'The channel has no history, is a map, or does not know `upTo`. A name with `*` is refused unless a channel of that very name has messages.',
+      not_ready:
+        'The purge was not confirmed, and may still take effect. Without `upTo`, a retry also deletes newer messages.',
     },
     example: { params: { channel: 'room.1' }, result: {} },
   }),

@@ -43,7 +43,8 @@ function ruleOf(source: Source, namespace: Namespace): Rule | null {
   if (isMap(source, path)) return { channels, ...convertMap(source, path), presence };
   const size = source.take(`${path}history_size`) ?? 0;
   const ttlSeconds = source.seconds(`${path}history_ttl`);
-  const durable = size && storesHistory(source) ? { durable: true } : {};
+  // Centrifugo keeps history only if both limits are set.
+  const durable = size && ttlSeconds && storesHistory(source) ? { durable: true } : {};
   return size || presence ? { channels, size, ...(ttlSeconds ? { ttlSeconds } : {}), ...durable, presence } : null;
 }
 

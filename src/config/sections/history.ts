@@ -63,7 +63,7 @@ const rule = z.strictObject({
     .min(1)
     .meta({ doc: 'Channel patterns that this rule applies to. `*` matches any characters.' }),
   size: integer(
-    'Maximum number of messages stored for each channel. A larger history lets clients recover after longer disconnections but uses more memory or disk space on each replica. The limit is 100,000 unless the rule is durable. Use 0 for presence without history.',
+    'Maximum number of messages stored for each channel. A larger history lets clients recover after longer disconnections but uses more memory or disk space on each replica. The limit is 100,000 unless the rule is durable. Use 0 for presence without history. Required in a durable rule without `map`.',
     { default: 100, min: 0, max: 4_000_000_000, unit: 'messages' },
   ),
   presence: z
@@ -71,14 +71,14 @@ const rule = z.strictObject({
     .default(false)
     .meta({ doc: 'Track which clients are on these channels, and send join and leave events.' }),
   ttlSeconds: z.number().min(0).max(31_536_000).default(300).meta({
-    doc: 'How long each message is stored. In a durable rule, 0 means no time limit, so only `size` removes messages.',
+    doc: 'How long each message is stored. Required in a durable rule without `map`, where 0 means no time limit, so only `size` removes messages.',
     unit: 's',
   }),
   durable: z.boolean().default(false).meta({
     doc: 'Write each message to disk on all its replicas before it is delivered and acknowledged, so that it survives a restart of the whole cluster. Requires nodes with `storage.directory`.',
   }),
-  whenFull: z.enum(['drop', 'refuse']).default('drop').meta({
-    doc: 'Action when a publish finds `size` messages in the channel. `drop` removes the oldest message. `refuse` fails with a retryable error instead while a backend consumer has not acknowledged that message, and requires a durable rule.',
+  whenFull: z.enum(['drop', 'refuse']).optional().meta({
+    doc: 'Action when a publish finds `size` messages in the channel. `drop` removes the oldest message. `refuse` fails with a retryable error instead while a backend consumer has not acknowledged that message, and requires a durable rule. Unset: `refuse` in a durable rule without `map` or `forward`, and otherwise `drop`.',
   }),
   forward: z.array(forward).max(4).optional().meta({
     doc: 'Forwarding rules, which copy the messages of these durable channels to a job channel.',

@@ -3,10 +3,10 @@ import * as z from 'zod';
 import { flag, integer } from './fields.js';
 
 export const streams = z.strictObject({
-  defaultTtlSeconds: integer(
-    'A stream that was created without an expiry is deleted after this long without a read or write. 0 keeps it until it is deleted. Must be the same on all nodes.',
-    { default: 86_400, min: 0, max: 315_360_000, unit: 's' },
-  ),
+  defaultTtlSeconds: z.number().int().min(0).max(315_360_000).optional().meta({
+    doc: 'A stream that is created without an expiry is deleted after this long without a read or write. 0 keeps it until it is deleted. Required on each node with a `durable-streams` listener. Must be the same on all of them.',
+    unit: 's',
+  }),
   maxBodyBytes: integer('Maximum size of one write to a stream. A larger request gets status 413.', {
     default: 2_097_152,
     min: 16,

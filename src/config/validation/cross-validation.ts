@@ -19,8 +19,12 @@ export interface ConfigViolation {
   readonly text: string;
 }
 
-/** Returns all rule violations in a configuration that has passed schema validation. */
-export function crossValidate(config: Config, isSet: (path: string) => boolean = () => false): ConfigViolation[] {
+/**
+ * Returns all rule violations in a configuration that has passed schema validation. Without `wasGiven`, it skips the rules
+ * that must tell a given value from a default.
+ */
+export function crossValidate(config: Config, wasGiven?: (path: string) => boolean): ConfigViolation[] {
+  const isSet = wasGiven ?? (() => false);
   const violations: ConfigViolation[] = [];
   const report = (path: string, text: string) => violations.push({ path, text });
   peers(config, report);
@@ -30,6 +34,7 @@ export function crossValidate(config: Config, isSet: (path: string) => boolean =
   ports(config, report);
   histories(config, report);
   durability(config, report);
+  if (wasGiven) durableRetention(config, wasGiven, report);
   validateMaps(config, isSet, report);
   validateForwarding(config, report);
   validateWebhookConsumers(config, report);
@@ -96,6 +101,19 @@ function durability({ history = [], storage, cluster, node }: Config, report: Re
   for (const name of storageSchema.keyof().options)
     if (storage[name] !== defaults[name])
       report(`storage.${name}`, 'has no effect without a data directory; set storage.directory');
+}
+
+/** The default limits suit history in memory. On a durable channel, they would delete confirmed messages within minutes. */
+function durableRetention({ history = [] }: Config, isSet: (path: string) => boolean, report: Reporter): void {
+  history.forEach(({ durable, map, size, ttlSeconds }, i) => {
+    if (!durable || map !== undefined) return;
+    const advice = {
+      size: `set the number of messages that each channel keeps (the former default was ${size})`,
+      ttlSeconds: `set how long each message is kept, or 0 for no time limit (the former default was ${ttlSeconds})`,
+    };
+    for (const [name, text] of Object.entries(advice))
+      if (!isSet(`history.${i}.${name}`)) report(`history.${i}.${name}`, `is required in a durable rule; ${text}`);
+  });
 }
 
 type Reporter = (path: string, text: string) => void;

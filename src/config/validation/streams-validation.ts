@@ -16,7 +16,15 @@ const UNUSED: Readonly<Partial<Record<Setting, string>>> = {
   minBytesPerSecond: 'remove it',
 };
 
-export function validateStreams({ servers, storage, cluster }: Config, report: (path: string, text: string) => void) {
+export function validateStreams(
+  { servers, storage, cluster, streams }: Config,
+  report: (path: string, text: string) => void,
+) {
+  if (streams.defaultTtlSeconds === undefined && servers.some(({ protocol }) => protocol === 'durable-streams'))
+    report(
+      'streams.defaultTtlSeconds',
+      'is required with a durable-streams listener; set the idle time after which a stream without its own expiry is deleted, or 0 to keep such streams (the former default was 86400)',
+    );
   const defaults = schema.shape.servers.unwrap().element.parse({});
   for (const [i, server] of servers.entries()) {
     const isSet = (name: Setting): boolean => JSON.stringify(server[name]) !== JSON.stringify(defaults[name]);

@@ -88,6 +88,8 @@ export interface Append {
   readonly headers: string;
   /** True if the message belongs in the channel's durable log. */
   readonly durable: boolean;
+  /** If the channel is full, the leader also refuses the appends that the sender has already sent after this one. */
+  readonly haltsIfFull: boolean;
 }
 export interface Appended {
   readonly kind: 'appended';
@@ -107,6 +109,8 @@ export interface Appended {
   readonly success: number;
   readonly fail: number;
   readonly unconfirmed: readonly string[];
+  /** With `full`, describes who needs the oldest message, such as "the consumer workers". */
+  readonly blocker: string;
 }
 export interface StoredEntry {
   /**
@@ -209,7 +213,8 @@ export interface Read {
    * - `head`: only the current position.
    * - `newest`: the most recent entries.
    * - `members`: the presence list, as one entry.
-   * - `remove`: purges the log and returns the position once all replicas have done so.
+   * - `remove`: purges the log, up to (`epoch`, `offset`) if there is an epoch, and returns the position once all replicas
+   *   have done so.
    */
   readonly what: 'after' | 'head' | 'newest' | 'members' | 'remove';
   readonly epoch: string;

@@ -1,5 +1,7 @@
 /** The part of a `Mesh` that reads and purges the history of channels. */
+import { invariant } from '../../errors.js';
 import { allows } from '../channels/channel-kind.js';
+import { PARTIAL_PURGE } from '../features.js';
 import type { HistoryQuery } from '../history/client/query.js';
 import type { HistoryCounts, LogReport } from '../history/status.js';
 import { isAMap } from '../message/map.js';
@@ -8,6 +10,16 @@ import type { MeshComponents } from './components.js';
 
 /** `lastOffset` is the end of the purged messages, or null if the purge was not confirmed. */
 export type PurgeObserver = (channel: string, lastOffset: number | null) => void;
+
+/**
+ * - `pattern`: the name contains `*`, and no channel of that name has messages.
+ * - `unknown_position`: the channel has had no message at `upTo`.
+ * - `older_nodes`: a member cannot purge up to a position.
+ */
+export type PurgeProblem = NotAnswered | 'pattern' | 'unknown_position' | 'older_nodes';
+
+export const purgeOfPattern = (channel: string): string =>
+  `nothing was purged, because patterns are not supported and no channel named ${channel} has messages; purge each channel by its name`;
 
 export class MeshHistory {
   /** Called on the node that received a purge request, when the purge succeeds or fails. */
@@ -33,15 +45,21 @@ export class MeshHistory {
   }
 
   /**
-   * Purges the channel's history on all replicas. Offsets and live delivery continue. Calls `done` once, with null or
-   * the reason that the purge was not confirmed. `wasUnused` is true if the channel has no record of any message.
+   * Purges the channel's history on all replicas, or only the messages up to a position, which must have an epoch. Offsets
+   * and live delivery continue. Calls `done` once, with null or the reason that the purge was not confirmed.
    */
-  remove(channel: string, done: (problem: NotAnswered | null, wasUnused?: boolean) => void): void {
+  remove(channel: string, done: (problem: PurgeProblem | null) => void, upTo: Position | null = null): void {
+    invariant(upTo?.epoch !== '', 'a partial purge names an epoch');
+    const mayBePattern = channel.includes('*');
     if (!this.parts.lifecycle.isServing()) return done('not_ready');
-    if (!allows(this.parts.subscriptions.kindOf(channel), 'history')) return done('no_history');
-    this.parts.history!.remove(channel, (lastOffset) => {
-      this.onPurge?.(channel, lastOffset);
-      done(lastOffset === null ? 'unavailable' : null, lastOffset === 0);
+    if (!allows(this.parts.subscriptions.kindOf(channel), 'history'))
+      return done(mayBePattern && !this.parts.ruleFor(channel)?.map ? 'pattern' : 'no_history');
+    if (upTo !== null && this.parts.peers.lacking(PARTIAL_PURGE).length > 0) return done('older_nodes');
+    this.parts.history!.remove(channel, upTo, (response) => {
+      if (response !== null && response.outcome !== 'ok') return done('unknown_position');
+      if (mayBePattern && response?.lastOffset === 0) return done('pattern');
+      this.onPurge?.(channel, response?.lastOffset ?? null);
+      done(response === null ? 'unavailable' : null);
     });
   }
 

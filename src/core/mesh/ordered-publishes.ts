@@ -3,6 +3,7 @@
  *
  * The messages are pipelined. Each append names its predecessor in this node's queue, and a leader refuses it until it has
  * seen that one. A failed publish leaves the queue, so the later messages are canceled before they are sent again.
+ * A full channel could reject one message and accept the next, so the messages have `haltsIfFull`.
  */
 import type { HistoryRule } from '../mesh-options.js';
 import type { PublishOptions } from '../message/message.js';
@@ -13,7 +14,7 @@ import type { Outgoing, Publish } from './publish.js';
 
 export interface OrderedTarget {
   readonly publish: Publish;
-  readonly rules: { historyRule(channel: string): HistoryRule | null };
+  readonly rules: { historyRule(channel: string): HistoryRule | null; canHaltPublishes(): boolean };
 }
 
 export interface OrderedMessage {
@@ -46,12 +47,14 @@ export function publishInOrder(
   new OrderedPublishes(target, clock, messages, done).advance();
 }
 
-function maxInFlightOf(rule: HistoryRule | null): number {
+function maxInFlightOf(rule: HistoryRule | null, canHalt: boolean): number {
   if (rule === null || rule.size === 0) return Number.POSITIVE_INFINITY;
-  // A full channel can reject one message and accept the next. On other channels, an unconfirmed message must stay in the
-  // history, or a new leader would store it again after the later ones.
-  return rule.whenFull === 'refuse' ? 1 : rule.size;
+  // An unconfirmed message must stay in the history, or a new leader would store it again after the later ones.
+  return rule.whenFull === 'refuse' && !canHalt ? 1 : rule.size;
 }
+
+/** The leader can reject a message with one of these options, and still accept the next one. */
+const isConditional = ({ options }: OrderedMessage): boolean => (options?.ifPosition ?? options?.erases) !== undefined;
 
 class OrderedPublishes {
   private readonly results: PublishResult[] = [];
@@ -61,6 +64,7 @@ class OrderedPublishes {
   private finished = 0;
   private firstFailure = Number.POSITIVE_INFINITY;
   private readonly maxInFlight: number;
+  private readonly halts: boolean;
   /** Prevents recursion if results arrive synchronously. */
   private isAdvancing = false;
 
@@ -71,7 +75,9 @@ class OrderedPublishes {
     private readonly done: (results: PublishResult[]) => void,
   ) {
     this.deadline = clock.now() + MAX_SENDING_MS;
-    this.maxInFlight = maxInFlightOf(target.rules.historyRule(messages[0].message.channel));
+    const rule = target.rules.historyRule(messages[0].message.channel);
+    this.halts = rule?.whenFull === 'refuse' && target.rules.canHaltPublishes();
+    this.maxInFlight = maxInFlightOf(rule, this.halts);
   }
 
   advance(): void {
@@ -85,10 +91,11 @@ class OrderedPublishes {
   private start(index: number): void {
     const { message, options } = this.messages[index];
     const cancellation = (): PublishRefusal | null => (index > this.firstFailure ? CANCELED : null);
+    const haltsIfFull = this.halts && index < this.messages.length - 1 && !isConditional(this.messages[index]);
     const refusal =
       cancellation() ??
       (this.clock.now() > this.deadline ? OUT_OF_TIME : null) ??
-      this.target.publish(message, { ...options, cancellation, isOrdered: true }, (result) =>
+      this.target.publish(message, { ...options, cancellation, isOrdered: true, haltsIfFull }, (result) =>
         this.finish(index, result),
       );
     if (refusal !== null) this.finish(index, refusedResult(refusal));
@@ -97,9 +104,7 @@ class OrderedPublishes {
   private mustWait(): boolean {
     const inFlight = this.started - this.finished;
     if (inFlight === 0) return false;
-    // The leader can reject a message with one of these options, and still accept the next one.
-    const { options } = this.messages[this.started - 1];
-    return inFlight >= this.maxInFlight || (options?.ifPosition ?? options?.erases) !== undefined;
+    return inFlight >= this.maxInFlight || isConditional(this.messages[this.started - 1]);
   }
 
   private finish(index: number, result: PublishResult): void {

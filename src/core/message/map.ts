@@ -164,5 +164,11 @@ export const notAMap = (channel: string): MapFailure => ({
   problem: `${channel} is not a map; add it to a history rule that has the map setting`,
 });
 
+export const notAPattern = (channel: string, action: 'cleared' | 'compacted'): MapFailure => ({
+  ok: false,
+  reason: 'invalid',
+  problem: `nothing was ${action}, because patterns are not supported and no map named ${channel} has keys; name each map separately`,
+});
+
 /** Returns the error message for an operation that only ordinary channels support. */
 export const isAMap = (channel: string, instead: string): string => `${channel} is a map; ${instead}`;

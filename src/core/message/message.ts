@@ -201,6 +201,11 @@ export interface PublishOptions {
    * otherwise deliver it after a later message.
    */
   readonly isOrdered?: boolean;
+  /**
+   * If the channel is full, the publishes that this node has already sent after this one fail too. All members must support
+   * this (`MeshRules.canHaltPublishes`), and the publish must have no `ifPosition`.
+   */
+  readonly haltsIfFull?: boolean;
   /** Marks a part of a broadcast to more than MAX_RECORDED_CHANNELS channels. */
   readonly isBulk?: boolean;
   /** Called before a publish that has waited is sent or resent. If it returns a refusal, the publish fails with it. */

@@ -7,7 +7,6 @@ import type { Loaded } from '../../config/load.js';
 import { applyReloadable, differences, settingsNeedingRestart } from '../../config/reload/hot-reload.js';
 import type { Config, ServerConfig } from '../../config/schema.js';
 import { scriptSlots } from '../../config/script-slots.js';
-import { retentionWarnings } from '../../config/validation/retention-warnings.js';
 import { cookieOriginsProblem } from '../../config/validation/token-cookie.js';
 import type { Log } from '../../core/ports.js';
 import { MeshError } from '../../errors.js';
@@ -22,7 +21,7 @@ export function reloadConfig(components: NodeComponents, changed: Loaded): void 
   const { log, implicitBypass } = components;
   const problems = missingSettings(changed, (index) => implicitBypass(index) === null);
   if (problems.length > 0) return logRefusedReload(log, problems);
-  for (const warning of [...changed.warnings, ...retentionWarnings(changed)]) log.warn(warning);
+  for (const warning of changed.warnings) log.warn(warning);
   applyConfig(components, changed.config);
 }
 

@@ -36,9 +36,9 @@ function valuesOf({
     'clients.revocations.ttlSeconds': clients.revocations.ttlSeconds,
     'occupancy.channels': hashOf(occupancy.channels.toSorted()),
     channelGroups: hashOf(channelGroups.toSorted()),
+    ...(streams.defaultTtlSeconds !== undefined && { 'streams.defaultTtlSeconds': streams.defaultTtlSeconds }),
     // Only the leaders of durable channels apply these limits.
     ...(storage.directory && {
-      'streams.defaultTtlSeconds': streams.defaultTtlSeconds,
       'streams.maxStreamBytes': streams.maxStreamBytes,
       'consumers.maxPerChannel': maxPerChannel,
       'consumers.maxClientsPerChannel': maxClientsPerChannel,

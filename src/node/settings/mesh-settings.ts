@@ -51,7 +51,7 @@ export function meshSettings(
       clientConsumersPerChannel: config.consumers.maxClientsPerChannel,
       consumersPerUserAndChannel: config.consumers.maxPerUserAndChannel,
       consumersPerUser: config.consumers.maxPerUser,
-      streamTtlMs: config.streams.defaultTtlSeconds * 1000,
+      ...(config.streams.defaultTtlSeconds !== undefined && { streamTtlMs: config.streams.defaultTtlSeconds * 1000 }),
       streamBytes: config.streams.maxStreamBytes,
       allStreamsBytes: config.streams.maxBytes,
       presenceGraceMs: config.presence.graceSeconds * 1000,
@@ -85,17 +85,19 @@ type ConfiguredRule = Omit<HistoryRule, 'ttlMs' | 'whenFull' | 'map' | 'forward'
   readonly map?: NonNullable<Config['history']>[number]['map'];
 };
 
-/** Nodes compare their rules as JSON, so the default of `whenFull` is left out, as in earlier releases. */
+/** Nodes compare and store their rules as JSON, in which a missing `whenFull` means `drop`. */
 function toRule({ ttlSeconds, whenFull, map, forward: targets = [], ...rule }: ConfiguredRule): HistoryRule {
   const forward = targets.map(({ unacknowledgedSeconds: seconds, ...target }) => ({
     ...target,
     unacknowledgedMs: seconds && seconds * 1000,
   }));
+  // The sources of forwarding rules are usually inboxes, which must accept messages even while a target is full.
+  const refuses = whenFull === undefined ? rule.durable && forward.length === 0 : whenFull === 'refuse';
   if (map === undefined)
     return {
       ...rule,
       ttlMs: ttlSeconds === 0 ? NO_TTL_MS : ttlSeconds * 1000,
-      ...(whenFull === 'refuse' && { whenFull }),
+      ...(refuses && { whenFull: 'refuse' }),
       ...(forward.length > 0 && { forward }),
     };
   const { keyTtlSeconds, clientKey, ...others } = map;

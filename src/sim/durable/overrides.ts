@@ -62,7 +62,7 @@ const NODE_OVERRIDES = {
     lookups.invalidate = () => {};
   },
   'durable-unstored-gap': (_, { earlySubscribes }) => override(earlySubscribes.unstored, 'check', () => () => {}),
-  'durable-when-full': (history) => override(history, 'admits', () => () => true),
+  'durable-when-full': (history) => override(history, 'blockerOf', () => () => undefined),
 } satisfies Partial<Record<DurableRule, (history: History, node: MeshComponents) => void>>;
 
 type NodeRule = keyof typeof NODE_OVERRIDES;

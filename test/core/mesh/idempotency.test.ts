@@ -158,7 +158,7 @@ const leaderOf = (stage: HistoryStage, channel: string, asked = 0): number =>
     ({ nodeId }) => nodeId === stage.node(asked).mesh.history.explain(channel)!.keepers[0],
   );
 const purge = (stage: HistoryStage, index: number): unknown =>
-  stage.call(index, (mesh, done) => mesh.components.needHistory().remove('h1', done));
+  stage.call(index, (mesh, done) => mesh.components.needHistory().remove('h1', null, done));
 
 t.test('Idempotency: publishes to a history reserve no keys, and share their commits', async (t) => {
   const { stage, publish } = setUp('h1', { nodes: 3 });

@@ -13,7 +13,7 @@ t.test(
     const node = await startNode('node-1', {
       storage: { directory: temporaryDirectory(t), bootstrap: 1 },
       history: [
-        { channels: ['lossy'], size: 3, ttlSeconds: 3600, durable: true },
+        { channels: ['lossy'], size: 3, ttlSeconds: 3600, durable: true, whenFull: 'drop' },
         { channels: ['jobs', 'mail*', 'user:*'], size: 100, ttlSeconds: 3600, durable: true },
       ],
       clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['*'] },

@@ -215,7 +215,9 @@ function rendered(): void {
 
   t.test('Helm chart: persistence gives each node a volume, a data directory and a zone', async (t) => {
     const set = (...values: string[]) => helm('template', 'x', chart, ...SECRETS, '--set', values.join());
-    const durable = 'config.history[0].channels={orders.*},config.history[0].durable=true';
+    const durable = ['channels={orders.*}', 'durable=true', 'size=1000', 'ttlSeconds=7d']
+      .map((field) => `config.history[0].${field}`)
+      .join();
     const { ok, out } = set('persistence.enabled=true,persistence.size=2Gi,persistence.storageClass=ssd', durable);
     t.ok(ok, out);
     const objects = parseAllDocuments(out).map((document) => document.toJS());
@@ -239,7 +241,8 @@ function rendered(): void {
     t.match(set('persistence.enabled=true,config.storage.directory=/tmp'), { ok: false, out: /cannot be changed/ });
   });
 
-  const DURABLE = 'persistence.enabled=true,config.history[0].channels={orders.*},config.history[0].durable=true';
+  const DURABLE =
+    'persistence.enabled=true,config.history[0].channels={orders.*},config.history[0].durable=true,config.history[0].size=1000,config.history[0].ttlSeconds=7d';
   /** Renders the chart, and returns a function that finds an object by its kind and name. */
   function objectsOf(...values: string[]) {
     const { ok, out } = helm('template', 'x', chart, ...SECRETS, '--set', values.join());

@@ -27,7 +27,7 @@ async function start(t: Test, directory: string, state: string, workers = 1, mor
     `storage.directory=${directory}`,
     'storage.bootstrap=1',
     'storage.minFreeBytes=16777216',
-    'history=[{channels: ["orders.*"], durable: true}]',
+    'history=[{channels: ["orders.*"], durable: true, size: 100, ttlSeconds: 300}]',
     ...more,
   ];
   const running = run(t, settings, { args: ['--workers', `${workers}`], group: true });

@@ -22,7 +22,11 @@ t.teardown(() => Object.assign(Buffer, { poolSize }));
 const listener = { port: 0, bind: '127.0.0.1', maxBackpressureBytes: 30 * BLOCK_BYTES };
 const node = await startNode('node-1', {
   storage: { directory: temporaryDirectory(t), bootstrap: 1 },
-  history: [{ channels: ['inbox.*'], durable: true }, { channels: ['room.*'] }, { channels: ['board.*'], map: {} }],
+  history: [
+    { channels: ['inbox.*'], durable: true, size: 100, ttlSeconds: 300 },
+    { channels: ['room.*'] },
+    { channels: ['board.*'], map: {} },
+  ],
   servers: [
     { ...listener, entry: `${luaFolder}entry.websocket.lua` },
     { ...listener, protocol: 'socket', entry: `${luaFolder}entry.socket.lua` },

@@ -33,6 +33,7 @@ const servers = [
 ];
 const history = [{ channels: ['history.*'] }, { channels: ['presence.*'], presence: true }, ...MAP_RULES];
 const settings = [
+  'streams.defaultTtlSeconds=1d',
   ...['cluster.port', 'api.port', 'api.grpcPort', 'api.redisPort'].map((name) => `${name}=0`),
   `servers=${JSON.stringify(servers)}`,
   `history=${JSON.stringify(history)}`,

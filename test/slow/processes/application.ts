@@ -24,6 +24,7 @@ export const settingsOf = ([api, redis, clients, pusher, streams]: number[], roo
     { port: streams, protocol: 'durable-streams', anonymous: true, read: ['*'], write: ['*'] },
   ].map((server) => ({ ...server, bind: '127.0.0.1' })),
   clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['user:{user}', 'board:{claims.tenant}', rooms] },
+  streams: { defaultTtlSeconds: '1d' },
   history: [
     { channels: ['user:*'], durable: true, size: 10_000, ttlSeconds: '1d', forward: [{ to: 'archive' }] },
     { channels: ['archive*'], durable: true, size: 10_000, ttlSeconds: '1d', whenFull: 'refuse' },

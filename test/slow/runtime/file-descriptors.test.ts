@@ -72,7 +72,7 @@ t.test('Node: silent connections on every port leave descriptors for storage', a
   const settings = [
     ...ALONE,
     `storage={directory: ${temporaryDirectory(t)}, bootstrap: 1}`,
-    'history=[{channels: [orders], durable: true}]',
+    'history=[{channels: [orders], durable: true, size: 100, ttlSeconds: 300}]',
   ];
   const running = run(t, settings, { under: ['sh', '-c', 'ulimit -n 512; exec "$@"', 'sh'] });
   const warned = await running.line(({ msg }) => msg.startsWith('the open-file limit is too low'));

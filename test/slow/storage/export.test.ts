@@ -38,12 +38,13 @@ async function start(t: Test, directory: string) {
   const running = run(t, [
     ...ALONE,
     'servers=[{port: 0, bind: 127.0.0.1, protocol: durable-streams}]',
+    'streams.defaultTtlSeconds=1d',
     'access.users=[{username: backend, password: change-me}]',
     'node.id=a',
     `storage.directory=${directory}`,
     'storage.bootstrap=1',
     'storage.minFreeBytes=16777216',
-    'history=[{channels: ["*:board"], durable: true, map: {}}, {channels: ["*"], durable: true, size: 5000}]',
+    'history=[{channels: ["*:board"], durable: true, map: {}}, {channels: ["*"], durable: true, ttlSeconds: 300, size: 5000}]',
   ]);
   const { api: port, clients } = await running.line(({ msg }) => msg === 'ready');
   const env = { LUMESH_API: `http://127.0.0.1:${port}`, LUMESH_USER: USER };

@@ -195,9 +195,9 @@ class Lumesh(_Client):
             pending = next_history_page(pending, page)
             yield from page.messages
 
-    def purge_history(self, channel: str, *, timeout_seconds: float | None = None) -> None:
-        """Deletes a channel's retained messages. It is retried only if it certainly had no effect."""
-        self.call(api.HistoryPurgeParams(channel=channel), timeout_seconds=timeout_seconds)
+    def purge_history(self, channel: str, *, up_to: str | None = None, timeout_seconds: float | None = None) -> None:
+        """Deletes a channel's retained messages, or those up to `up_to`. It is retried only if it had no effect."""
+        self.call(api.HistoryPurgeParams(channel=channel, up_to=up_to), timeout_seconds=timeout_seconds)
 
     def presence(
         self, channel: str, *, limit: int | None = None, timeout_seconds: float | None = None
@@ -363,9 +363,11 @@ class AsyncLumesh(_Client):
             for message in page.messages:
                 yield message
 
-    async def purge_history(self, channel: str, *, timeout_seconds: float | None = None) -> None:
-        """Deletes a channel's retained messages. It is retried only if it certainly had no effect."""
-        await self.call(api.HistoryPurgeParams(channel=channel), timeout_seconds=timeout_seconds)
+    async def purge_history(
+        self, channel: str, *, up_to: str | None = None, timeout_seconds: float | None = None
+    ) -> None:
+        """Deletes a channel's retained messages, or those up to `up_to`. It is retried only if it had no effect."""
+        await self.call(api.HistoryPurgeParams(channel=channel, up_to=up_to), timeout_seconds=timeout_seconds)
 
     async def presence(
         self, channel: str, *, limit: int | None = None, timeout_seconds: float | None = None

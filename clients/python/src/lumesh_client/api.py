@@ -273,6 +273,8 @@ class HistoryPurgeParams(Params[HistoryPurgeResult]):
     _is_repeatable = False
     channel: str
     """The channel name."""
+    up_to: str | None = None
+    """Deletes only the messages up to and including this position."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -220,6 +220,8 @@ export type HistoryPurgeResult = Record<string, never>;
 export interface HistoryPurgeParams {
   /** The channel name. */
   channel: string;
+  /** Deletes only the messages up to and including this position. */
+  upTo?: string | undefined;
 }
 
 export interface Member {

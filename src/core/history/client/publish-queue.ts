@@ -4,6 +4,8 @@ import type { Message, PublishOptions } from '../../message/message.js';
 import type { PublishResult } from '../../message/outcome.js';
 import type { Peer, Session } from '../../peers/peer.js';
 
+export type Sending = Pick<PublishOptions, 'cancellation' | 'haltsIfFull'>;
+
 export interface PendingPublish {
   readonly queue: PublishQueue;
   readonly message: Message;
@@ -14,6 +16,7 @@ export interface PendingPublish {
   readonly startedAt: number;
   readonly done: ((result: PublishResult) => void) | null;
   readonly cancellation: PublishOptions['cancellation'];
+  readonly haltsIfFull: boolean;
   /** The ID of the latest attempt, or 0 if no attempt is in flight. */
   id: number;
   attempts: number;

@@ -68,8 +68,8 @@ export interface GroupOwner {
   leadershipBegan(channelLog: AnyChannelLog, isDurable: boolean): void;
   /** Announces the log's epochs to the interested nodes, which would otherwise need a read before the next delivery. */
   epochBegan(channelLog: AnyChannelLog, isDurable: boolean): void;
-  /** Returns false if a durable channel that this node leads must keep its oldest message (`whenFull: refuse`). */
-  admits(channel: string, headers: string): boolean;
+  /** If a durable channel that this node leads must keep its oldest message (`whenFull: refuse`), describes who needs it. */
+  blockerOf(channel: string, headers: string): string | undefined;
   /** Resends the pending publishes and reads whose leader has changed. */
   retryRequests(): void;
   /** Gives publishes the time for a change of leaders. */

@@ -56,8 +56,8 @@ export interface ReplicationProtocol {
   mustLookUp?(channelLog: AnyChannelLog, publish: DedupKey): boolean;
   /** Calls `done` when a purge can begin, or with false if this node has stopped leading the log. */
   preparePurge?(channelLog: AnyChannelLog, done: (isLeader: boolean) => void): void;
-  /** Returns false if the channel is full and must not lose its oldest message. */
-  admits?(channelLog: AnyChannelLog, headers: string): boolean;
+  /** If the channel is full and must not lose its oldest message, describes who needs that message. */
+  blockerOf?(channelLog: AnyChannelLog, headers: string): string | undefined;
   /** Returns false if too many of the log's erasures are unfinished to accept another. */
   admitsErasure?(channelLog: AnyChannelLog): boolean;
   /** Returns true if publishes to the log may bypass its leader, because the members' history settings differ. */

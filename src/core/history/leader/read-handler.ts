@@ -11,6 +11,7 @@ import { withoutSnapshotData } from '../../message/map-headers.js';
 import type { Message } from '../../message/message.js';
 import type { AnyChannelLog } from '../log/channel-log.js';
 import { type Entry, NO_DEDUP_KEY } from '../log/entry-log.js';
+import { offsetsOf } from '../log/erasure.js';
 import type { LeaderState } from '../log/leader-state.js';
 import { endOf, epochIndex, positionAt, precedesEpochs, withoutOldEpochs } from '../log/position.js';
 import { CHUNK_BYTES, chunks, toWireEntries } from '../log/wire-entries.js';
@@ -28,6 +29,13 @@ export const READ_REFUSED: ReadReply = {
   lastOffset: 0,
   firstOffset: 1,
   entries: [],
+};
+
+/** The reply to a purge of a name with `*` that has no messages. A valid frame needs an epoch. */
+export const NOTHING_PURGED: ReadReply = {
+  ...READ_REFUSED,
+  outcome: 'ok',
+  epochHistory: [{ epoch: '', from: 1, unverified: false }],
 };
 
 /**
@@ -87,13 +95,11 @@ export class ReadHandler {
     channelLog.touchedAt = this.context.clock.now();
     this.logs.trim(channelLog);
     if (request.what === 'members') this.snapshot(channelLog, leaderState, request.limit, reply);
-    else if (request.what === 'remove') this.remove(channelLog, leaderState, reply);
-    else if (isConfirmed || !this.isUnknownPosition(channelLog, leaderState, request))
-      this.serve(channelLog, leaderState, request, (response) => reply(withNeededEpochs(response, request)));
-    else {
+    else if (!isConfirmed && this.isUnknownPosition(channelLog, leaderState, request)) {
       this.protocol.replicator.confirmLeadership(channelLog, leaderState);
       this.park(channelLog, request, reply);
-    }
+    } else if (request.what === 'remove') this.remove(channelLog, leaderState, request, reply);
+    else this.serve(channelLog, leaderState, request, (response) => reply(withNeededEpochs(response, request)));
   }
 
   private park(channelLog: AnyChannelLog, request: ReadRequest, reply: (response: ReadReply) => void): void {
@@ -114,7 +120,7 @@ export class ReadHandler {
     leaderState: LeaderState,
     { what, epoch, offset }: ReadRequest,
   ): boolean {
-    if (what !== 'after' || epoch === '' || leaderState.replicaIds.length === 0) return false;
+    if ((what !== 'after' && what !== 'remove') || epoch === '' || leaderState.replicaIds.length === 0) return false;
     return epochIndex(epochHistory, epoch) < 0 || offset > leaderState.committed;
   }
 
@@ -146,23 +152,33 @@ export class ReadHandler {
   /**
    * Purges the committed entries, and then the uncommitted ones that another leader may have confirmed (`inDoubtOffset`).
    * Those are known only once every replica has responded. Other uncommitted entries remain, because a publish that a
-   * backend sends right after a purge can reach the leader first.
+   * backend sends right after a purge can reach the leader first. A request with a position purges only up to it.
    */
-  private remove(channelLog: AnyChannelLog, leaderState: LeaderState, reply: (response: ReadReply) => void): void {
+  private remove(
+    channelLog: AnyChannelLog,
+    leaderState: LeaderState,
+    request: ReadRequest,
+    reply: (response: ReadReply) => void,
+  ): void {
     const { leader } = this.protocol;
-    const { lastOffset } = channelLog;
+    const { name, firstOffset, lastOffset } = channelLog;
+    const { committed } = leaderState;
+    const last = request.epoch === '' ? lastOffset : request.offset && offsetsOf(channelLog, [request])[0];
+    const isPattern = name.includes('*') && firstOffset > lastOffset;
+    if (last === undefined || (request.epoch !== '' && last > committed))
+      return reply(withoutEntries('unknown_epoch', channelLog, committed));
     const purge = (upTo: number): void =>
       leader.remove(channelLog, leaderState, upTo, (isPurged) => {
         if (!isPurged) return reply(READ_REFUSED);
-        const inDoubtOffset = Math.min(leaderState.inDoubtOffset, lastOffset);
-        if (inDoubtOffset <= upTo) return reply(withoutEntries('ok', channelLog, upTo));
+        const inDoubtOffset = Math.min(leaderState.inDoubtOffset, last);
+        if (inDoubtOffset <= upTo) return reply(isPattern ? NOTHING_PURGED : withoutEntries('ok', channelLog, upTo));
         leader.whenCommitted(leaderState, (isCommitted) =>
           isCommitted && channelLog.leaderState === leaderState ? purge(inDoubtOffset) : reply(READ_REFUSED),
         );
       });
-    const { committed } = leaderState;
-    if (this.protocol.preparePurge === undefined) purge(committed);
-    else this.protocol.preparePurge(channelLog, (isLeader) => (isLeader ? purge(committed) : reply(READ_REFUSED)));
+    const upTo = Math.min(committed, last);
+    if (this.protocol.preparePurge === undefined) purge(upTo);
+    else this.protocol.preparePurge(channelLog, (isLeader) => (isLeader ? purge(upTo) : reply(READ_REFUSED)));
   }
 
   private serve(

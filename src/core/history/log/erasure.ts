@@ -1,4 +1,4 @@
-/** Validates the positions that a publish erases. */
+/** Validates the positions that a publish erases, or up to which a purge removes messages. */
 import type { Position } from '../../message/message.js';
 import type { AnyChannelLog } from './channel-log.js';
 import { movedRangesOf } from './former-positions.js';
@@ -14,6 +14,12 @@ export function validateErases(value: unknown): string | null {
     return `erases must be a list of 1 to ${MAX_ERASES} positions`;
   const at = value.findIndex((item) => typeof item !== 'string' || !parsePosition(item)?.epoch);
   return at < 0 ? null : `item ${at + 1} of erases must be the position of a message, such as "1k2f9x-3:57"`;
+}
+
+/** Returns an error message unless the value is the position of a message. */
+export function validatePurgeEnd(value: unknown): string | null {
+  if (typeof value === 'string' && parsePosition(value)?.epoch) return null;
+  return 'upTo must be the position of a message, such as "1k2f9x-3:57"';
 }
 
 /** Returns true if the log has or had a message at this position. It forgets an epoch only after its messages are gone. */

@@ -7,7 +7,7 @@ import type { Appended, StoredEntry } from '../../frames/history.js';
 import type { Peer, Session } from '../../peers/peer.js';
 import { Fifo } from '../../util/fifo.js';
 
-export type AppendResult = Omit<Appended, 'kind' | 'id'>;
+export type AppendResult = Omit<Appended, 'kind' | 'id' | 'blocker'> & { readonly blocker?: string };
 export type AppendCallback = (result: AppendResult) => void;
 
 /** An entry that not all replicas have acknowledged, with the callbacks that wait for it. */

@@ -39,6 +39,8 @@ export interface Create {
   readonly settings: StreamSettings;
   readonly close: boolean;
   readonly client?: ClientQuota;
+  /** The sender's idle limit for a stream without an expiry. Without it, the leader's `streamTtlMs` applies. */
+  readonly defaultTtlMs?: number;
 }
 
 export interface Append {

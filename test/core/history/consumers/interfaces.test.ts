@@ -17,7 +17,7 @@ const listener = { port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websock
 const anonymous = { ...listener, options: [{ name: 'inherit_clients', value: false }] };
 const settings = {
   history: [
-    { channels: ['small.*'], size: 3, ttlSeconds: 3600, durable: true },
+    { channels: ['small.*'], size: 3, ttlSeconds: 3600, durable: true, whenFull: 'drop' },
     { channels: ['memory.*'] },
     { channels: ['map.*'], durable: true, map: {} },
     { channels: ['d.*'], size: 10_000, ttlSeconds: 3600, durable: true },

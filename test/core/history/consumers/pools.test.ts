@@ -128,7 +128,9 @@ for (const start of ['oldest', 'new'])
       for (let i = 0; i < 5; i++)
         leader.node.mesh.publish({ channel: 'jobs', data: new Uint8Array(1), binary: true }, {}, () => {});
     });
-    t.strictSame(stage.pull(leader, { start, waitMs: 500 }, id), ['4:1', '5:1', '6:1']);
+    // The notice of a gap can end the first pull before the messages are committed.
+    const first = stage.pull(leader, { start, waitMs: 500 }, id);
+    t.strictSame([...first, ...stage.run(500).pull(leader, {}, id)], ['4:1', '5:1', '6:1']);
     t.match(stage.list(leader), [{ missed: 0, lag: 3 }]);
   });
 

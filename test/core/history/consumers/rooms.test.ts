@@ -16,7 +16,7 @@ const WITH_DATA = `function on_subscribe(request)
 end`;
 const node = await startNode('node-1', {
   history: [
-    { channels: ['room:*'], size: 10, durable: true },
+    { channels: ['room:*'], size: 10, durable: true, whenFull: 'drop' },
     { channels: ['long'], size: 12_000 },
   ],
   clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['*'] },

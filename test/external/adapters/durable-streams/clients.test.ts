@@ -10,6 +10,7 @@ import { lacksPackages, packagesOf } from './packages.js';
 
 const SETTINGS = [
   'servers=[{port: 0, bind: 127.0.0.1, protocol: durable-streams}]',
+  'streams.defaultTtlSeconds=1d',
   'access.users=[{username: app, password: secret}]',
 ];
 const ORIGIN = 'http://streams.invalid';

@@ -2,6 +2,6 @@
 storage:
   directory: /dev/null/lumesh
 history:
-  - { channels: ["jobs:*"], durable: true, size: 1000 }
+  - { channels: ["jobs:*"], durable: true, ttlSeconds: 300, size: 1000 }
   - { channels: ["log:*"], size: 1000 }
   - { channels: ["map:*"], map: { maxKeys: 10 } }

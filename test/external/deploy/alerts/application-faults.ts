@@ -29,7 +29,7 @@ end`;
 
 const HISTORY = [
   { channels: ['deadlines'], durable: true, map: {} },
-  { channels: ['jobs*', 'hooks'], durable: true, size: 10, ttlSeconds: 86400 },
+  { channels: ['jobs*', 'hooks'], durable: true, size: 10, ttlSeconds: 86400, whenFull: 'drop' },
   { channels: ['inbox'], durable: true, size: 2, ttlSeconds: 86400, forward: [{ to: 'archive' }] },
   { channels: ['archive'], durable: true, size: 1, ttlSeconds: 86400, whenFull: 'refuse' },
 ];

@@ -12,7 +12,7 @@ const STARVE_ON_SIGNAL = `const cell = new Int32Array(new SharedArrayBuffer(4));
   process.on('SIGUSR2', pause);`;
 
 export async function slowFaults(t: Test): Promise<void> {
-  const history = '[{channels: [orders.*], durable: true}, {channels: [chat.*]}]';
+  const history = '[{channels: [orders.*], durable: true, size: 100, ttlSeconds: 300}, {channels: [chat.*]}]';
   const cluster = new DurableCluster(t, [`history=${history}`]);
   const nodes = await addNodes(cluster, 3);
   const [one, , slow] = nodes;

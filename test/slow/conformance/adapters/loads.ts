@@ -21,6 +21,7 @@ const PER_CLIENT = { maxBackpressureBytes: 30_000_000 };
 
 /** A node that admits everyone. */
 export const OPEN = {
+  streams: { defaultTtlSeconds: 86_400 },
   servers: [
     ...SERVERS,
     { ...streamListener, longPollSeconds: 300, sseSeconds: 0, anonymous: true, read: ['*'], write: ['*'] },
@@ -33,6 +34,7 @@ export const OPEN = {
 
 /** A node that needs credentials on every port. */
 export const GUARDED = {
+  streams: { defaultTtlSeconds: 86_400 },
   servers: [...SERVERS, streamListener],
   // Each port has its own user, because failed logins delay the user's later ones.
   access: { users: ['redis', 'app'].map((username) => ({ username, password: 'secret' })) },

@@ -42,7 +42,7 @@ const { createNode } = (await load('./index.js', { identifier: LIBRARY })).names
 await (await createNode(SETTINGS, { log: false })).close();
 const storage = { directory: process.argv[2], bootstrap: 1 };
 const node = await createNode(
-  { ...SETTINGS, storage, history: [{ channels: ['news'], durable: true }] },
+  { ...SETTINGS, storage, history: [{ channels: ['news'], durable: true, size: 100, ttlSeconds: 300 }] },
   { log: false },
 );
 await node.publish('news', 'stored');

@@ -48,12 +48,13 @@ async function start(t: Test, directory: string, state = 'settled') {
   const running = run(t, [
     ...ALONE,
     'servers=[{port: 0, bind: 127.0.0.1, protocol: durable-streams}]',
+    'streams.defaultTtlSeconds=1d',
     'access.users=[{username: backend, password: change-me}]',
     'node.id=a',
     `storage.directory=${directory}`,
     'storage.bootstrap=1',
     'storage.minFreeBytes=16777216',
-    'history=[{channels: ["orders.*"], durable: true}, {channels: ["board"], durable: true, map: {}}]',
+    'history=[{channels: ["orders.*"], durable: true, size: 100, ttlSeconds: 300}, {channels: ["board"], durable: true, map: {}}]',
   ]);
   const { api: port, clients } = await running.line(({ msg }) => msg === 'ready');
   const api = `127.0.0.1:${port}`;

@@ -47,7 +47,8 @@ test("refusals have the code of the node, and are not retried", function(t)
   t:equal(client:expect_close(4001), "bye")
 end)
 
-local DURABLE = { history = { { channels = { "jobs" }, durable = true } }, ["storage.directory"] = "unused" }
+local JOBS = { channels = { "jobs" }, durable = true, size = 100, ttlSeconds = 300 }
+local DURABLE = { history = { JOBS }, ["storage.directory"] = "unused" }
 
 test("durable channels have consumers", { nodes = 2, set = DURABLE }, function(t)
   t:publish("jobs", "first")

@@ -1,6 +1,8 @@
 /** Implements `whenFull: refuse`: a channel admits no message that would push out one which a backend still needs. */
 
 import type { LedChannel } from '../../durable/service/led-channel.js';
+import { cursorsIn } from '../forwarding/cursors.js';
+import type { ConsumerId } from '../protocol.js';
 import { attachmentName, type ConsumerRecord, consumersIn, decodeRecord } from '../record.js';
 
 /**
@@ -8,27 +10,39 @@ import { attachmentName, type ConsumerRecord, consumersIn, decodeRecord } from '
  * in a takeover that keeps the message for which it made room.
  */
 export class Admission {
-  private readonly byChannel = new WeakMap<LedChannel, { revision: number; records: readonly ConsumerRecord[] }>();
+  /** Each channel's backend consumers, and deleted ones. A publish must not visit the many consumers of a room's clients. */
+  private readonly backends = new WeakMap<LedChannel, readonly ConsumerId[]>();
   private readonly decoded = new WeakMap<Uint8Array, ConsumerRecord>();
 
-  admits(log: LedChannel): boolean {
+  /** Describes who needs the message that the next publish would push out, if anyone does. */
+  blockerOf(log: LedChannel): string | undefined {
+    const { attachments } = log;
     const pushedOut = log.lastOffset + 1 - log.size;
-    if (pushedOut < log.firstOffset) return true;
-    return this.backendsOf(log).every(({ offset, pending }) => pushedOut <= offset && !pending.find(pushedOut));
+    if (attachments.size === 0 || pushedOut < log.firstOffset) return undefined;
+    for (const id of this.backendsOf(log)) {
+      const record = this.decode(attachments.get(attachmentName(id)));
+      if (record && (pushedOut > record.offset || record.pending.find(pushedOut))) return `the consumer ${id.name}`;
+    }
+    const cursor = cursorsIn(attachments).find(({ offset }) => pushedOut > offset);
+    return cursor && `the forwarding rule to ${cursor.to}`;
   }
 
-  private backendsOf(log: LedChannel): readonly ConsumerRecord[] {
-    const { revision, attachments } = log;
-    const known = this.byChannel.get(log);
-    if (known?.revision === revision) return known.records;
-    const records = consumersIn(log.name, attachments)
-      .filter(({ user }) => user === '')
-      .map((id) => {
-        const value = attachments.get(attachmentName(id))!;
-        if (!this.decoded.has(value)) this.decoded.set(value, decodeRecord(value));
-        return this.decoded.get(value)!;
-      });
-    this.byChannel.set(log, { revision, records });
-    return records;
+  /** Must be called once the record of a new backend consumer is attached. */
+  backendCreated(log: LedChannel): void {
+    this.backends.delete(log);
+  }
+
+  private backendsOf(log: LedChannel): readonly ConsumerId[] {
+    let ids = this.backends.get(log);
+    if (ids === undefined) {
+      ids = consumersIn(log.name, log.attachments).filter(({ user }) => user === '');
+      this.backends.set(log, ids);
+    }
+    return ids;
+  }
+
+  private decode(value: Uint8Array | undefined): ConsumerRecord | undefined {
+    if (value !== undefined && !this.decoded.has(value)) this.decoded.set(value, decodeRecord(value));
+    return value && this.decoded.get(value);
   }
 }

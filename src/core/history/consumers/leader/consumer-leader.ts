@@ -111,8 +111,8 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     );
   }
 
-  admits(log: LedChannel): boolean {
-    return this.admission.admits(log) && this.deps.forwarding.admits(log);
+  blockerOf(log: LedChannel): string | undefined {
+    return this.admission.blockerOf(log);
   }
 
   erased(name: string, targets: readonly number[]): void {
@@ -252,7 +252,7 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
     if (refusal !== null) return refusal;
     const offset = channel.offsetBefore(start ?? 'oldest');
     const now = channel.now;
-    const record = {
+    const record: ConsumerRecord = {
       kind,
       offset,
       epoch: '',
@@ -262,10 +262,14 @@ export class ConsumerLeader implements Handler<Request, Outcome> {
       resetAt: now,
       usedAt: now,
       pending: new Pending(),
-    } as const;
+    };
+    // A new device is expected to start in the middle of a channel, but a backend may have to process every message.
+    if (id.user === '' && start !== 'new' && offset > 0) this.losses.startedLate(id, record);
     channel.save(id, record);
     this.inventory.changed(id, 1);
-    if (id.user === '') this.deps.announce(id);
+    if (id.user !== '') return record;
+    this.admission.backendCreated(channel.log);
+    this.deps.announce(id);
     return record;
   }
 

@@ -20,7 +20,8 @@ t.test('Erasing a user: the documented steps remove their data from every disk, 
       storage: { directory, eraseSeconds: 1 },
       history: [
         { channels: ['settings:*', 'board'], durable: true, map: {} },
-        { channels: ['user:*', 'room'], durable: true, size: 100, ttlSeconds: 0 },
+        { channels: ['user:*'], durable: true, size: 100, ttlSeconds: 0, forward: [{ to: 'push' }] },
+        { channels: ['room', 'push'], durable: true, size: 100, ttlSeconds: 0 },
       ],
       clients: { token: { hmacSecret: TOKEN_SECRET }, subscribe: ['user:{user}'] },
     };
@@ -57,6 +58,15 @@ t.test('Erasing a user: the documented steps remove their data from every disk, 
   await api('map.set', { channel: 'board', key: 'ann', data: PRIVATE[3] });
   await api('map.set', { channel: 'board', key: 'bob', data: KEPT[1] });
   await untilStored([...PRIVATE, ...KEPT]);
+  const pool = { channel: 'push', consumer: 'pushers' };
+  const lagOfPool = async () => (await api('consumers.list', { channel: 'push' })).consumers[0].lag;
+  for (let sent = 0; sent < 2; sent++) {
+    const { messages } = await api('consumers.pull', { ...pool, max: 1, waitSeconds: 20 });
+    await api('consumers.ack', { ...pool, leases: [messages[0].lease] });
+  }
+  const { position: upTo } = await api('history', { channel: 'push', limit: 0 });
+  await api('publish', { channel: 'user:bob', data: 'a waiting push' });
+  await until(async () => (await lagOfPool()) === 1, 'the push is waiting');
 
   for (const channel of ['user:ann:*', 'other:*'])
     t.match(JSON.parse(await post(nodes[0], '/v2/history.purge', { channel })).error, {
@@ -69,10 +79,12 @@ t.test('Erasing a user: the documented steps remove their data from every disk, 
   for (const { channel, consumer } of (await api('consumers.list', { user })).consumers)
     await api('consumers.delete', { channel, consumer, user });
   for (const channel of ['user:ann', 'room']) await api('history.purge', { channel });
+  await api('history.purge', { channel: 'push', upTo });
   await api('map.clear', { channel: 'settings:ann' });
   await api('map.remove', { channel: 'board', key: 'ann' });
   for (const channel of ['settings:ann', 'board']) await api('map.compact', { channel });
 
   await untilStored(KEPT);
+  t.match(await api('consumers.pull', pool), { messages: [{ data: 'a waiting push' }], gap: false });
   t.strictSame((await api('map.get', { channel: 'board' })).entries, [{ key: 'bob', data: KEPT[1] }]);
 });
