@@ -25,6 +25,7 @@ interface OutboxOptions extends ClientOptions {
   readonly table: string;
   readonly format: keyof typeof FORMATS;
   readonly pollMs: number;
+  readonly trustIdOrder?: boolean;
   readonly metricsPort?: number;
   readonly metricsBind?: string;
 }
@@ -32,7 +33,7 @@ interface OutboxOptions extends ClientOptions {
 const usageError = (text: string): CommandError => new CommandError(EXIT.usage, text);
 
 export async function outbox(options: OutboxOptions): Promise<void> {
-  const { table, pollMs, metricsPort, metricsBind } = options;
+  const { table, pollMs, trustIdOrder, metricsPort, metricsBind } = options;
   if (!TABLE_NAME.test(table))
     throw usageError(
       `--table must be an SQL name, such as outbox, app.outbox or '"Outbox"', not ${JSON.stringify(table)}`,
@@ -57,7 +58,7 @@ export async function outbox(options: OutboxOptions): Promise<void> {
     log.info('serving health checks and metrics', { port });
   }
   const format = FORMATS[options.format];
-  const relay = new Relay({ database, table, format, pollMs, nodes, reporter, onStats: monitor?.update });
+  const relay = new Relay({ database, table, format, pollMs, trustIdOrder, nodes, reporter, onStats: monitor?.update });
   const forceExit = (): never => process.exit(EXIT.done);
   const leave = (): void => {
     relay.stop();

@@ -1,6 +1,7 @@
 /** Finds the outbox table in PostgreSQL's catalog and checks its columns. */
 import type { Client } from 'pg';
 import type { Format } from './format.js';
+import { idOrderProblem } from './id-order.js';
 import { checkPrivileges, revokePublicAccess } from './privileges.js';
 
 export interface Layout {
@@ -17,7 +18,7 @@ export interface Layout {
   readonly warnings: readonly string[];
 }
 
-/** The table is missing or has the wrong columns. */
+/** The table is missing, has the wrong columns, or may assign its IDs out of order. */
 export class LayoutError extends Error {}
 
 const IDENTIFIER = String.raw`(?:[\p{L}_][\p{L}\d_$]*|"(?:[^"]|"")+")`;
@@ -59,6 +60,7 @@ export class LayoutReader {
     private table: string,
     private readonly schemas: readonly string[],
     private readonly format: Format,
+    private readonly trustsIdOrder: boolean,
   ) {}
 
   async read(client: Client): Promise<Layout> {
@@ -73,6 +75,8 @@ export class LayoutReader {
     const has = (column: string): boolean => COLUMN_TYPES[column]?.includes(columns[column]) ?? column in columns;
     const wrong = this.format.requiredColumns.find((column) => !has(column));
     if (wrong !== undefined) throw this.wrongColumn(rows[0], wrong);
+    const disorder = this.trustsIdOrder ? null : await idOrderProblem(client, name);
+    if (disorder !== null) throw new LayoutError(disorder);
     return {
       name,
       payloadType: columns.payload === 'json' ? 'json' : 'jsonb',

@@ -31,6 +31,8 @@ interface RelayOptions {
   readonly table: string;
   readonly format: Format;
   readonly pollMs: number;
+  /** Skips the check that the table assigns its IDs in order. */
+  readonly trustIdOrder?: boolean;
   readonly nodes: NodeOptions;
   readonly reporter: Reporter;
   /** If it is set, the relay counts the table's rows periodically. */
@@ -39,6 +41,13 @@ interface RelayOptions {
 
 export class Relay {
   private readonly queue = new RowQueue();
+  /**
+   * The rows that the cluster has confirmed, until their deletion is committed. Unlike the queue, this set outlasts a turn and a
+   * database connection. No turn begins until it is empty, so it is no larger than the queue.
+   */
+  private readonly undeleted = new Set<Row>();
+  /** The sender of the latest turn. If that turn ended early, its requests can still be in flight. */
+  private sender: Sender | undefined;
   private readonly nodes: Nodes;
   private readonly layouts: LayoutReader;
   private state: 'starting' | 'running' | 'stopping' = 'starting';
@@ -64,7 +73,8 @@ export class Relay {
 
   constructor(private readonly options: RelayOptions) {
     this.nodes = new Nodes(options.nodes, options.format, options.reporter);
-    this.layouts = new LayoutReader(options.table, options.database.schemas, options.format);
+    const { table, database, format, trustIdOrder = false } = options;
+    this.layouts = new LayoutReader(table, database.schemas, format, trustIdOrder);
   }
 
   /** Runs until `stop` is called. Throws a LayoutError if the table is unusable at the start, and retries all other errors. */
@@ -80,7 +90,7 @@ export class Relay {
         await this.poll(client);
       } catch (error) {
         if (error instanceof LayoutError && this.state === 'starting') throw error;
-        this.options.reporter.databaseFailed(lost ?? (error as Error));
+        this.options.reporter.databaseFailed(lost ?? (error as Error), this.undeleted.size);
       } finally {
         void client?.end();
       }
@@ -110,11 +120,13 @@ export class Relay {
         inspectedAt = performance.now();
       }
       await this.updateStats(table);
+      const awaitsResponses = this.sender?.hasRequests ?? false;
+      await this.deleteConfirmed(table);
       this.hasBacklog = false;
       const startedAt = performance.now();
       // The working relay releases the lock for an instant at each commit. Looking first makes it unlikely to be taken just then.
       isStandby &&= await table.isLocked();
-      const hasWork: boolean = !isStandby && !this.nodes.isPaused && (await table.hasPendingRows());
+      const hasWork: boolean = !isStandby && !awaitsResponses && !this.nodes.isPaused && (await table.hasPendingRows());
       this.scheduleRead(startedAt);
       if (hasWork) isStandby = !(await this.takeTurn(table));
       this.databaseFailures = 0;
@@ -133,9 +145,21 @@ export class Relay {
     const table = new OutboxTable(client, layout, format);
     await table.checkWritable();
     await this.updateStats(table);
+    await this.deleteConfirmed(table);
     if (this.state === 'starting') this.state = 'running';
     reporter.databaseWorks(layout.name);
     return table;
+  }
+
+  /** Deletes the confirmed rows that an interrupted turn has left. This needs no lock, because it is right for any relay. */
+  private async deleteConfirmed(table: OutboxTable): Promise<void> {
+    const rows = [...this.undeleted];
+    if (rows.length === 0) return;
+    await table.begin();
+    await table.delete(rows);
+    await table.commit();
+    for (const row of rows) this.undeleted.delete(row);
+    this.options.reporter.attempts.confirmed += rows.length;
   }
 
   /** Delivers rows until the queue is empty. Returns false if another relay has the lock. */
@@ -146,8 +170,10 @@ export class Relay {
       nodes,
       format: this.options.format,
       maySend: () => !this.isStopping && performance.now() < this.lockedUntil,
+      onConfirmed: (row) => this.undeleted.add(row),
       onSaveDue: () => this.wakeUp.abort(),
     });
+    this.sender = sender;
     try {
       let hasLock = await this.lock(() => table.begin());
       if (hasLock) await table.checkWritable();
@@ -227,6 +253,7 @@ export class Relay {
     }
     await table.delete(deleted);
     const hasLock = await this.lock(() => table.commitAndBegin());
+    for (const row of deleted) this.undeleted.delete(row);
     this.queue.saved(finished, performance.now());
     for (const one of finished) this.options.reporter.saved(one, hasErrorColumn);
     return hasLock;

@@ -186,11 +186,16 @@ export class OutboxTable {
     if (rows.length === 0) return;
     const { name } = this.layout;
     // IS TRUE makes the planner look the stamps up in a hash table instead of choosing a join.
-    const where = `WHERE id = ANY ($1::bigint[]) AND (id || ':' || ${this.stamp} IN (SELECT unnest($2::text[]))) IS TRUE`;
+    const hasStamp = `(id || ':' || ${this.stamp} IN (SELECT unnest($2::text[]))) IS TRUE`;
+    const where = 'WHERE id = ANY ($1::bigint[])';
     const keys = [rows.map(({ id }) => id), rows.map(({ id, stamp }) => `${id}:${stamp}`)].map(arrayOf);
-    const changed = await this.client.query(`${statement} ${where}`, [...keys, ...values]);
+    const changed = await this.client.query(`${statement} ${where} AND ${hasStamp}`, [...keys, ...values]);
     if (changed.rowCount === rows.length) return;
-    const remaining = await this.client.query(`SELECT id FROM ${name} ${where} AND ${this.isPending} LIMIT 1`, keys);
+    // A trigger that updates a row instead of deleting it can change the stamp. This transaction has then written the row.
+    const remaining = await this.client.query(
+      `SELECT id FROM ${name} ${where} AND (${hasStamp} OR age(xmin) <= 0) AND ${this.isPending} LIMIT 1`,
+      keys,
+    );
     if (remaining.rows.length > 0)
       throw new Error(
         `a trigger or a row-level security policy prevents changes to row ${remaining.rows[0].id} of ${name}`,

@@ -4,6 +4,7 @@ import pg from 'pg';
 import type { Test } from 'tap';
 import { checkDatabaseUrl } from '../../../src/outbox/database.js';
 import { LUMESH_FORMAT } from '../../../src/outbox/formats/lumesh.js';
+import { LayoutError } from '../../../src/outbox/layout.js';
 import { Relay } from '../../../src/outbox/relay.js';
 import { Reporter } from '../../../src/outbox/reporter.js';
 import { Running } from '../../cli/running.js';
@@ -57,10 +58,10 @@ export async function createOutbox(t: Test, url: string, format = LUMESH_FORMAT,
         relay.stop();
         return running;
       };
-      t.teardown(stop);
+      t.teardown(() => stop().catch((error) => (error instanceof LayoutError ? undefined : Promise.reject(error))));
       const log = () => lines.map((line) => JSON.stringify(line)).join('\n');
       const logs = (pattern: RegExp) => until(() => pattern.test(log()), String(pattern));
-      return { stop, log, logs, attempts: reporter.attempts };
+      return { running, stop, log, logs, attempts: reporter.attempts };
     },
   };
 }
