@@ -9,6 +9,7 @@
 import { randomInt } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
+import { patchCompiler } from './compiler-fix.js';
 import type { Dialect } from './dialect.js';
 import { wasmFile } from './files.js';
 import { patchFloatFormatting, writeFloat } from './floats.js';
@@ -165,7 +166,7 @@ let connmix: Promise<WebAssembly.Module> | undefined;
 
 /** Creates an instance with its own memory and function table. The code is compiled once per process and dialect. */
 export async function loadWasm(limits: WasmLimits, dialect: Dialect): Promise<Wasm> {
-  const build = () => readFile(createRequire(import.meta.url).resolve('wasmoon/dist/glue.wasm'));
+  const build = () => readFile(createRequire(import.meta.url).resolve('wasmoon/dist/glue.wasm')).then(patchCompiler);
   if (dialect === 'connmix')
     connmix ??= build()
       .then(patchFloatFormatting)
