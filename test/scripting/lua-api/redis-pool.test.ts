@@ -1,6 +1,6 @@
 /** Tests mix.redis against a real redis-server. */
 import { once } from 'node:events';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, connect, createServer as createTcpServer } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import { createServer } from 'node:tls';
 import { fileURLToPath } from 'node:url';
@@ -119,6 +119,27 @@ else {
     t.strictSame(pool.drops, ['redis_full'], 'the drop is counted');
     t.match(await first, /^refused: Redis "default" at .* did not respond within 1 s$/);
     await second;
+  });
+
+  t.test('mix.redis: replaces all connections after a timeout, because their packets may vanish', async (t) => {
+    const sockets = [];
+    const proxy = createTcpServer((client) => {
+      const pair = [client, connect(server.port, '127.0.0.1')];
+      for (const [i, socket] of pair.entries()) socket.on('error', () => {}).pipe(pair[1 - i]);
+      sockets.push(...pair);
+    });
+    await once(proxy.listen(0, '127.0.0.1'), 'listening');
+    t.teardown(() => {
+      for (const socket of sockets) socket.destroy();
+      proxy.close();
+    });
+    const pool = poolOf(t, { addr: `127.0.0.1:${proxy.address().port}`, poolSize: 3, timeoutSeconds: 1 });
+    const pingAll = () => Promise.all([1, 2, 3].map(() => runCommand(pool, 'ping')));
+    await until(async () => (await pingAll()).every((reply) => reply === 'PONG'));
+    for (const socket of sockets) socket.unpipe();
+    t.match(await runCommand(pool, 'ping'), /did not respond within 1 s$/);
+    // The timeout also applies to the handshake of a new connection, which can fail on a busy machine.
+    for (const reply of await pingAll()) t.match(reply, /^PONG$|is not reachable: Command timed out/);
   });
 
   t.test('mix.redis: returns a reply that arrived while this process was stalled', async (t) => {

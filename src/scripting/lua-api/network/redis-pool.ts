@@ -1,7 +1,7 @@
 /**
  * A connection pool for one configured Redis server. Connections open on first use. They are replaced, with backoff,
- * when they break, the server reports that it cannot serve commands, or its DNS record changes. Commands fail while the
- * server is unreachable and are never sent twice.
+ * when they break, a command times out, the server reports that it cannot serve commands, or its DNS record changes.
+ * Commands fail while the server is unreachable and are never sent twice.
  */
 
 import type { RedisConfig } from '../../../config/schema.js';
@@ -87,6 +87,9 @@ export class RedisPool {
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
       if (error.reason === 'reply' && WRONG_SERVER.test(error.message)) this.replace(connection, error.message);
+      // If packets vanish, as after a failover behind a virtual address, the kernel keeps a connection for about 15 minutes.
+      // The other connections are retired too, or each of them would cost another timeout.
+      if (error.reason === 'timeout' && this.connections.includes(connection)) this.retireAll();
       return new LuaApiError(this.describeFailure(error));
     } finally {
       this.pending--;
@@ -152,6 +155,10 @@ export class RedisPool {
         problem,
       });
     }
+    this.retireAll();
+  }
+
+  private retireAll(): void {
     for (const old of this.connections) this.retire(old);
   }
 
