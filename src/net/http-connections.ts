@@ -71,7 +71,8 @@ export class HttpConnections {
     try {
       if (this.closed) throw new Error('the HTTP client is closed');
       const length = body === undefined ? {} : { 'content-length': String(body.length) };
-      request = this.start(url, { method, headers: { ...headers, ...length }, signal });
+      // Web application firewalls refuse a request without a User-Agent.
+      request = this.start(url, { method, headers: { 'user-agent': 'lumesh', ...headers, ...length }, signal });
     } catch (error) {
       release();
       throw error;

@@ -88,6 +88,11 @@ async function send(options: Partial<HttpRequest> & { url: string }, by = client
 }
 const map = (entries: Record<string, string>) => new Map(Object.entries(entries));
 
+t.test('mix.http: sends a User-Agent, which a script can replace', async (t) => {
+  t.equal((await send({ url: `${base}/away` })).seen.headers['user-agent'], 'lumesh');
+  t.equal((await send({ url: base, headers: map({ 'User-Agent': 'shop' }) })).seen.headers['user-agent'], 'shop');
+});
+
 t.test('mix.http: joins repeated response headers, and accepts names that every object has', async (t) => {
   const fields = ['Constructor', 'a', '__proto__', 'b', 'Location', 'c', 'location', 'd'];
   paths.set('/names', (_, response) => response.writeHead(200, fields).end());
