@@ -14,15 +14,17 @@ local cache = {}
 ---@generic T
 ---@param key string|number
 ---@param load? fun(key: any): T?, any?, any?
+---@param seconds? number The lifetime of a loaded value. The default is `ttl_seconds`.
 ---@return T? value
 ---@return any err
 ---@return any code
-function cache.get(key, load) end
+function cache.get(key, load, seconds) end
 
 ---Stores a value. A load of the key that is in progress will not replace it.
 ---@param key string|number
 ---@param value any
-function cache.set(key, value) end
+---@param seconds? number The lifetime of the value. The default is `ttl_seconds`.
+function cache.set(key, value, seconds) end
 
 ---Removes a value. A load of the key that is in progress will not be stored.
 ---@param key string|number

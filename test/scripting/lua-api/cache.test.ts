@@ -25,6 +25,39 @@ t.test('Cache: a value expires after its lifetime, or when the clock is set back
   t.equal(run('c.get("a")'), 'nil');
 });
 
+for (const dialect of ['lua54', 'connmix'] as const)
+  t.test(`Cache: a number and its text are the same key in ${dialect}`, async (t) => {
+    const { run } = await start(t, { dialect });
+    for (const [number, text] of [
+      ['42', '42'],
+      ['42.0', '42'],
+      ['0.1', '0.1'],
+      ['9007199254740993', '9007199254740993'],
+    ]) {
+      run(`c.set(${number}, "admin")`);
+      t.equal(run(`c.get("${text}"), c.delete("${text}"), c.get(${number})`), 'admin|nil|nil', number);
+    }
+    run('c.set(0.1 + 0.2, "sum"), c.set("007", "padded")');
+    t.equal(run('c.get(0.3), c.get(7), c.get(0.1 + 0.2), c.get(8, type)'), 'nil|nil|sum|number');
+  });
+
+t.test('Cache: a value can have its own lifetime', async (t) => {
+  const { run, script } = await start(t);
+  run('c.set("short", 1, 0.5), c.set("long", 2, 60), c.get("loaded", string.upper, 0.5)');
+  script.advance(499);
+  t.equal(run('c.get("short"), c.get("loaded")'), '1|LOADED');
+  script.advance(1);
+  t.equal(run('c.get("short"), c.get("loaded")'), 'nil|nil');
+  script.advance(59_499);
+  t.equal(run('c.get("long")'), '2');
+  for (const seconds of ['0', '0/0', '"5"', '{}'])
+    t.match(
+      run(`pcall(c.set, "long", 3, ${seconds})`),
+      /bad argument #3 to 'set' \(positive number of seconds expected/,
+    );
+  t.equal(run('c.get("long"), c.set("long", nil, "down"), c.get("long")'), '2|nil|nil');
+});
+
 for (const [results, expected, next] of [
   ['"yes", "extra"', 'yes', 'yes'],
   ['false', 'false', 'false'],
