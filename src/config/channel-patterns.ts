@@ -14,10 +14,23 @@ export function patternsOf(text: string): string[] {
   });
 }
 
-/** Returns true if `pattern` matches every channel that `other` matches. */
+/**
+ * Returns true if `pattern` matches every channel that `other` matches. Validation compares all pairs of patterns, so compiling a
+ * regular expression here would block a reload.
+ */
 export function covers(pattern: string, other: string): boolean {
-  const parts = pattern.split(/\*+/).map((part) => part.replace(/[\\^$.+?()[\]{}|/]/g, String.raw`\$&`));
-  return new RegExp(`^${parts.join('.*')}$`, 'u').test(other);
+  let star = pattern.indexOf('*');
+  if (star < 0) return pattern === other;
+  if (!other.startsWith(pattern.slice(0, star))) return false;
+  let at = star;
+  for (let next = pattern.indexOf('*', star + 1); next >= 0; star = next, next = pattern.indexOf('*', star + 1)) {
+    const piece = pattern.slice(star + 1, next);
+    const found = other.indexOf(piece, at);
+    if (found < 0) return false;
+    at = found + piece.length;
+  }
+  const suffix = pattern.slice(star + 1);
+  return other.endsWith(suffix) && at <= other.length - suffix.length;
 }
 
 /** Returns true if some channel matches both patterns. */

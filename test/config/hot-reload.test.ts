@@ -125,3 +125,12 @@ t.test('schema: has the same defaults as the core', async (t) => {
   t.match(DEFAULTS, said);
   t.equal(DEFAULT_LIMITS.maxFrameBytes, config.cluster.maxFrameBytes);
 });
+
+t.test('applyReloadable: validates only the sections that have changed', async (t) => {
+  // Each validation reports the second rule once.
+  const running = schema.parse({ history: [{ channels: ['*'] }, { channels: ['hidden'] }] });
+  const after = structuredClone(running);
+  t.strictSame(applyReloadable(running, after), []);
+  after.logging.level = 'debug';
+  t.match(applyReloadable(running, after), [{ path: 'history.1.channels.0' }]);
+});

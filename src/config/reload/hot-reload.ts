@@ -1,6 +1,7 @@
 /**
  * Applies the `live` settings of a changed configuration to a running node, and lists the changes that need a restart.
  */
+import { isDeepStrictEqual } from 'node:util';
 import type { z } from 'zod';
 import { isArray, isObject, unwrap } from '../reference/introspection.js';
 import { type Config, schema } from '../schema.js';
@@ -18,7 +19,7 @@ export function applyReloadable(running: Config, after: Config): ConfigViolation
   for (const [group, type] of Object.entries(schema.shape)) {
     const candidate = structuredClone(running);
     applyLive(type, group, candidate, after);
-    const violations = crossValidate(candidate);
+    const violations = isDeepStrictEqual(candidate, running) ? [] : crossValidate(candidate);
     if (violations.length === 0) applyLive(type, group, running, after);
     refused.push(...violations);
   }
