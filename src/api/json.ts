@@ -40,7 +40,8 @@ export function objectProblem(text: string, expectation: string): string {
 /** Describes a request value for an error message. Truncates strings and does not descend into objects. */
 export function excerpt(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value.length > 100 ? `${value.slice(0, 100)}…` : value);
-  if (typeof value === 'object' && value !== null) return Array.isArray(value) ? 'a list' : 'an object';
+  if (Array.isArray(value)) return `a list of length ${value.length}`;
+  if (typeof value === 'object' && value !== null) return 'an object';
   return String(value);
 }
 

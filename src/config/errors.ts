@@ -95,6 +95,11 @@ export function fromZod(
     const { type, unknown } = schemaAt(path);
     const isSecret = mayHoldSecret(type) || [...secretPaths].some((one) => `${dotted}.`.startsWith(`${one}.`));
     const given = at(input, path);
+    if (issue.code === 'too_big' && Array.isArray(given)) {
+      const text = `the list has ${given.length} items, but at most ${issue.maximum} are allowed`;
+      problems.push({ path: dotted, source: sourceOf(dotted), text });
+      continue;
+    }
     const isText = typeof given === 'string';
     const space = isText && given.includes('\u00a0') ? '; it contains a no-break space (U+00A0)' : '';
     const value = show(given, isSecret, path.at(-1));

@@ -41,7 +41,7 @@ export const REBALANCE_METHODS = {
     audit: { target: ['nodes'] },
     params: z.strictObject({
       nodes: z
-        .array(shortText.min(1), expected('a list of node IDs'))
+        .array(shortText.min(1), expected('a list of 1 to 1000 node IDs'))
         .min(1)
         .max(1000)
         .optional()

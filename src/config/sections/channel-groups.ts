@@ -10,6 +10,6 @@ const groupPattern = z
   .regex(GROUP_PATTERN, 'a pattern such as "{group}:*", "tenant:{group}:*" or "room:{group}"');
 
 export const channelGroups = z.array(groupPattern).max(16).default([]).meta({
-  doc: 'Patterns that assign channels to groups, such as `{group}:*` for the part before the first colon. The metrics then count publishes, published bytes and deliveries for each group. Empty: groups are not counted. Must be the same on all nodes.',
+  doc: 'Up to 16 patterns that assign channels to groups, such as `{group}:*` for the part before the first colon. The metrics then count publishes, published bytes and deliveries for each group. Empty: groups are not counted. Must be the same on all nodes.',
   live: true,
 });

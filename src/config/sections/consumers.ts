@@ -76,7 +76,7 @@ export const consumers = z.strictObject({
     max: 1_000_000,
   }),
   webhooks: z.array(webhook).max(32).default([]).meta({
-    doc: 'Webhook consumers, which deliver each message of a durable channel in a signed POST request.',
+    doc: 'Up to 32 webhook consumers, which deliver each message of a durable channel in a signed POST request.',
     live: true,
   }),
 });

@@ -48,7 +48,7 @@ t.test('Validation: an error names the field, and nothing is published', async (
     ['broadcast', { channels: ['a'], data: 1, ifPosition: '0' }, 'ifPosition', /unknown field/],
     ['broadcast', { channels: ['a', ''], data: 1 }, 'channels', /must not be empty/],
     ['batch', { publishes: [] }, 'publishes', /1 to 1000 publishes/],
-    ['batch', { publishes: Array(1001).fill(good) }, 'publishes', /1 to 1000 publishes/],
+    ['batch', { publishes: Array(1001).fill(good) }, 'publishes', /1 to 1000 publishes, not a list of length 1001/],
     ['batch', { publishes: [good, 7] }, 'publishes.1', /expected an object/],
     ['batch', { publishes: [good, { channel: 'a' }] }, 'publishes.1.data', /is required/],
     [
