@@ -54,7 +54,7 @@ t.test('Migrate: converts Centrifugo tokens, namespaces and proxies, and lists t
   });
   t.strictSame(settings.clients, {
     token: { hmacSecret: token.hmac_secret_key },
-    subscribe: ['chat:*', 'me:*#{user}'],
+    subscribe: ['chat:*', 'me:*#{user}', 'me:*#{user},*', 'me:*#*,{user}', 'me:*#*,{user},*'],
     publish: ['chat:*', '$chat:*'],
     maxConnectionsPerUser: 5,
   });

@@ -28,7 +28,6 @@ const ADVICE = {
   wildcardOrigins: () => 'patterns that lumesh does not support are left out; list each origin in servers.0.origins',
   noOrigin: () =>
     'Browsers and other clients that send an Origin header are refused until you list their origins in servers.0.origins.',
-  severalUsers: () => 'For a user-limited channel that lists several users, give each of them a subscription token.',
   script: (bundled: string) =>
     `To add the Lua code for the settings above, copy \`${bundled}\` and set servers.0.entry to the copy.`,
   personalChannel: (code: string) => `add \`${code}\` to the script`,

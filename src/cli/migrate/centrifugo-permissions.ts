@@ -7,6 +7,9 @@ type Action = 'subscribe' | 'publish';
 /** The namespaces in which a proxy of the converted listener decides about each action. */
 type Proxied = Readonly<Record<Action, readonly Namespace[]>>;
 
+/** The user is alone, first, last or in the middle of the list after "#". */
+const USER_LISTS = ['{user}', '{user},*', '*,{user}', '*,{user},*'];
+
 /** `admitsAnonymous` is true if the converted listener lets clients with an empty user ID use the channel rules by default. */
 export function convertPermissions(
   source: Source,
@@ -50,8 +53,8 @@ function subscribeRule(source: Source, open: readonly Namespace[]): string[] {
   // A rule cannot exclude the namespaces from "*".
   if (all.some(({ name }) => name === null)) source.option('subscribe_channels', source.scope(all, patterns));
   if (open.some(({ name }) => name === null)) return ['*'];
-  if (limited.length > 0) source.warn(message('severalUsers'));
-  return [...open.flatMap(publicPatterns), ...limited.flatMap(publicPatterns).map((pattern) => `${pattern}#{user}`)];
+  const withUser = (pattern: string): string[] => USER_LISTS.map((users) => `${pattern}#${users}`);
+  return [...open.flatMap(publicPatterns), ...limited.flatMap(publicPatterns).flatMap(withUser)];
 }
 
 function publishRule(source: Source, granted: readonly Namespace[]): string[] {

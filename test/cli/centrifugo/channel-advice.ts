@@ -120,14 +120,6 @@ export const CHANNEL_ADVICE = {
     run: async (server) => (await server.login('ann')).outcome('subscribe', { channel: 'a' }),
     expected: OK,
   },
-  severalUsers: {
-    config: withNamespaces({ name: 'dialog', allow_user_limited_channels: true }),
-    run: async (server) => [
-      await subscribeWithToken(server, 'ann', 'dialog:#ann,bob'),
-      await (await server.login('cy')).outcome('subscribe', { channel: 'dialog:#ann,bob' }),
-    ],
-    expected: [OK, DENIED],
-  },
   mapPresence: {
     config: withNamespaces(
       { name: 'board', ...MAP, map_clients_presence_channel_prefix: 'clients:' },

@@ -105,6 +105,22 @@ export const NAMESPACES = {
       ]),
     expected: ['error 401', OK, DENIED, OK, DENIED, DENIED, OK],
   },
+  'channels for several users, without other permissions': {
+    config: withKeys({
+      channel: {
+        without_namespace: { allow_user_limited_channels: true },
+        namespaces: [{ name: 'me', allow_user_limited_channels: true }, { name: 'closed' }],
+      },
+    }),
+    async run(server) {
+      const client = await server.login('7');
+      return [
+        await outcomes(client, 'subscribe', ['dialog#7', 'dialog#7,8', 'dialog#8,7', 'me:#6,7,8']),
+        await outcomes(client, 'subscribe', ['dialog#77,8', 'dialog#8,77', 'dialog#7,8#9', 'closed:#7,8', 'dialog']),
+      ];
+    },
+    expected: [Array(4).fill(OK), Array(5).fill(DENIED)],
+  },
   'the subscription tokens of a namespace without the refresh proxy': {
     async config(t) {
       const sub_refresh = (await refusingProxies(t))(401);
