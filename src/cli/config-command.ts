@@ -14,6 +14,7 @@ import { writtenValue } from '../config/sources/option-list.js';
 import { documentedPath } from '../config/sources/renamed.js';
 import { bootstrapWarnings } from '../node/checks/bootstrap.js';
 import { heapLimits, memoryLimits } from '../node/settings/mesh-settings.js';
+import { forEachLine } from '../runtime/lines.js';
 import { memoryFor } from '../runtime/memory.js';
 import { CommandError, EXIT } from './exit.js';
 import { comment } from './migrate/yaml-comments.js';
@@ -223,16 +224,29 @@ export function hashPassword(password: string): string {
 
 /** Reads a password from the first non-empty line of standard input. On a terminal, prompts without echoing. */
 export async function readPassword(): Promise<string> {
-  const atTerminal = process.stdin.isTTY === true;
+  const password = await (process.stdin.isTTY ? promptForPassword() : firstLineOfInput());
+  if (password === '') throw new CommandError(EXIT.usage, 'no password was given: expected a line on standard input');
+  return password;
+}
+
+function firstLineOfInput(): Promise<string> {
+  return new Promise<string>((resolve, reject) => {
+    forEachLine(process.stdin, (line) => line !== '' && resolve(line))
+      .on('end', () => resolve(''))
+      .on('error', reject);
+  }).finally(() => process.stdin.destroy());
+}
+
+async function promptForPassword(): Promise<string> {
   const discard = new Writable({ write: (_chunk, _encoding, done) => done() });
-  // On a terminal, readline disables echo and writes the input to `output` instead, which discards it.
-  const lines = createInterface({ input: process.stdin, output: discard, terminal: atTerminal });
-  if (atTerminal) process.stderr.write('Password: ');
+  // readline disables echo and writes the input to `output` instead, which discards it.
+  const lines = createInterface({ input: process.stdin, output: discard, terminal: true });
+  process.stderr.write('Password: ');
   try {
     for await (const line of lines) if (line !== '') return line;
+    return '';
   } finally {
     lines.close();
-    if (atTerminal) process.stderr.write('\n');
+    process.stderr.write('\n');
   }
-  throw new CommandError(EXIT.usage, 'no password was given: expected a line on standard input');
 }

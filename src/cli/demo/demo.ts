@@ -8,6 +8,7 @@ import { createInterface } from 'node:readline';
 import { IMPLICIT_INDEX, IMPLICIT_PORT_VARIABLE, portFlags } from '../../config/implicit-port.js';
 import { type Loaded, loadConfig } from '../../config/load.js';
 import type { Config } from '../../config/schema.js';
+import { forEachLine } from '../../runtime/lines.js';
 import { packagePath } from '../../runtime/package-path.js';
 import { stopGracefully } from '../../runtime/platform.js';
 import { CommandError, EXIT } from '../exit.js';
@@ -157,7 +158,7 @@ class DemoCluster {
   /** Resolves when the node's output has ended. */
   private showOutput(child: ChildProcess, index: number): Promise<unknown> {
     const errors = child.stderr!.on('data', (bytes) => process.stderr.write(bytes));
-    const log = createInterface({ input: child.stdout! }).on('line', (line) => {
+    const log = forEachLine(child.stdout!, (line) => {
       // All nodes log the same warnings at startup.
       const text = demoLogText(line, { showsWarnings: !this.leaving && (index === 0 || this.ready.has(child)) });
       if (text !== null) this.print(text);

@@ -1,9 +1,9 @@
 /** `lumesh connect`: an interactive WebSocket client that sends each input line and prints each received message. */
 
-import { createInterface } from 'node:readline';
 import type { WebSocket } from 'ws';
 import { redactUrls } from '../../config/redact.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
+import { forEachLine } from '../../runtime/lines.js';
 import { CommandError, EXIT } from '../exit.js';
 import { causeOf, hintOf, type TrustOptions } from './api-client.js';
 import { runWebSocketClient } from './websocket-client.js';
@@ -35,13 +35,11 @@ export async function connect(url: string, options: ConnectOptions, print: Print
     printError(`connected to ${redactUrls(url)}; type a line to send it`);
     const tracker = new ReplyTracker(options.wait * 1000, () => socket.close(NORMAL));
     replies = tracker;
-    const lines = createInterface({ input: process.stdin });
-    lines.on('line', (line) => {
+    forEachLine(process.stdin, (line) => {
       if (line === '') return;
       socket.send(line);
       tracker.onSent();
-    });
-    lines.on('close', () => tracker.onInputEnd());
+    }).on('end', () => tracker.onInputEnd());
   };
   const onMessage = (data: Buffer, isBinary: boolean): void => {
     const text = isBinary ? `base64:${data.toString('base64')}` : data.toString();

@@ -5,8 +5,8 @@
  */
 import { type ChildProcess, type ForkOptions, fork } from 'node:child_process';
 import { fstatSync } from 'node:fs';
-import { createInterface } from 'node:readline';
 import { IS_PM2_WORKER, LOG_DESCRIPTOR } from '../../observability/log-destination.js';
+import { forEachLine } from '../../runtime/lines.js';
 
 export function forkWithSharedLog(main: string, args: readonly string[], options: ForkOptions): ChildProcess {
   if (IS_PM2_WORKER) return forkWithRelayedLog(main, args, options);
@@ -29,7 +29,7 @@ function forkWithRelayedLog(main: string, args: readonly string[], options: Fork
   const child = fork(main, args, { ...options, stdio: ['inherit', 'pipe', 'pipe', 'ipc'] });
   for (const name of ['stdout', 'stderr'] as const) {
     const input = child[name];
-    if (input) createInterface({ input }).on('line', (line) => process[name].write(`${line}\n`));
+    if (input) forEachLine(input, (line) => process[name].write(`${line}\n`));
   }
   return child;
 }

@@ -1,5 +1,6 @@
 /** Tests the API commands against real nodes. */
 import { execFile } from 'node:child_process';
+import { scryptSync } from 'node:crypto';
 import { PassThrough, Readable } from 'node:stream';
 import t from 'tap';
 import { members, payloadOf, publish, trace } from '../../../src/cli/remote/api-commands.js';
@@ -102,6 +103,14 @@ t.test('connect: waits for the replies to piped input before it exits', async (t
     '{"op":"subscribe","channel":"piped","success":true}',
   ]);
   t.match(err, /^connected to .*\nclosed \(1000\)\n$/, 'status lines go to standard error');
+});
+
+t.test('connect and config hash: a Unicode line separator does not end a line', async (t) => {
+  const line = JSON.stringify({ op: 'publish', channel: 'separated', data: 'a\u2028b\u2029c' });
+  const { out } = await piped(`${line}\r\n`, 'connect', `ws://${nodes[0].addresses.clients[0]}`);
+  t.equal(out, '{"op":"publish","success":0,"fail":0}\n');
+  const [, N, r, p, salt, hash] = (await piped('\na\u2028b\n', 'config', 'hash')).out.trim().split('$');
+  t.equal(scryptSync('a\u2028b', Buffer.from(salt, 'base64'), 32, { N: +N, r: +r, p: +p }).toString('base64'), hash);
 });
 
 t.test('connect: exits after --wait even if messages keep arriving', async (t) => {
