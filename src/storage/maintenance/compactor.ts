@@ -37,6 +37,8 @@ export class Compactor {
   /** The size of the database's files at the last measurement, and the part of it that is in LevelDB's logs. */
   bytes = 0;
   logBytes = 0;
+  /** The part of `bytes` that is in the manifest, which no compaction reduces. */
+  private manifestBytes = 0;
   /** The manual compaction in progress, and the size of the writes since it began. */
   private slice: { readonly done: Promise<void>; writtenBytes: number } | null = null;
   /** The size of all batches since the database was opened. */
@@ -102,6 +104,7 @@ export class Compactor {
       if (this.tableSizes.has(name)) complete.set(name, size);
       bytes += size;
       if (name.endsWith('.log')) logBytes += size;
+      if (/^MANIFEST-\d+$/.test(name)) this.manifestBytes = size;
     }
     this.tableSizes = complete;
     // The sizes may not include the writes that finished during the measurement.
@@ -129,7 +132,7 @@ export class Compactor {
    * cost of compaction proportional to the writes. If the disk is low on space, a tenth is enough.
    */
   isWorthwhile(liveBytes: number, removedBytes: number): boolean {
-    const garbage = Math.min(removedBytes, this.bytes - liveBytes);
+    const garbage = Math.min(removedBytes, this.bytes - this.manifestBytes - liveBytes);
     if (this.space.isLow) return garbage > Math.max(liveBytes / 10, MIB / 4);
     return garbage > Math.max(SLACK_BYTES, Math.min(liveBytes, MAX_STEP_BYTES), liveBytes / 4);
   }

@@ -74,12 +74,12 @@ export class FileMonitor {
     return table ?? ((await this.hasLog(names)) ? null : 'log');
   }
 
-  /** Remembers the new tables. A move creates no file, but it adds a record to the manifest. */
+  /** Remembers the new tables. A move creates no file, but it changes the size of the manifest. */
   private async noteChanges(names: readonly string[], manifest: string): Promise<void> {
     const [knownTables, knownBytes] = [this.tables.size, this.manifestBytes];
     for (const name of names) if (name.endsWith('.ldb')) this.tables.add(name);
     this.manifestBytes = (await unlessMissing(stat(join(this.database.location, manifest))))?.size ?? 0;
-    if (this.tables.size > knownTables || this.manifestBytes > knownBytes) this.onCompacting();
+    if (this.tables.size > knownTables || this.manifestBytes !== knownBytes) this.onCompacting();
   }
 
   private findMissingTable(names: readonly string[]): string | null {

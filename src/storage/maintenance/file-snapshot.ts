@@ -10,8 +10,8 @@ import { StorageError } from '../files/errors.js';
 import { namesIn, readInto, unlessMissing } from '../files/files.js';
 import { isPermanentName, NAMES } from '../files/layout.js';
 import type { RecordIterator } from '../files/level.js';
-import { startOfBlock } from '../files/leveldb/log-file.js';
-import { tablesOfLastChange } from '../files/leveldb/manifest.js';
+import { readLogFile, startOfBlock } from '../files/leveldb/log-file.js';
+import { tablesOfChange } from '../files/leveldb/manifest.js';
 
 export interface SnapshotFile {
   /** The path within the data directory. */
@@ -69,7 +69,7 @@ export class FileSnapshot {
     await Promise.all([this.iterator?.close(), ...[...this.handles.values()].map((handle) => handle.close())]);
   }
 
-  /** Returns false if LevelDB has deleted a table too early, so that the snapshot must be taken again. */
+  /** Returns false if LevelDB has deleted a table too early or has replaced the manifest, so that the snapshot must be taken again. */
   private async addDatabase(database: Database): Promise<boolean> {
     // LevelDB deletes a log only after the manifest has listed its table, so the logs must be opened first.
     for (const name of await namesIn(database.location))
@@ -80,10 +80,17 @@ export class FileSnapshot {
     const bytes = fstatSync(manifest.fd).size;
     this.iterator = database.openIterator({ limit: 0 });
     if (fstatSync(manifest.fd).size !== bytes) return false;
+    // The patched LevelDB replaces a large manifest, and the old file lacks the later changes.
+    const [held, current] = await Promise.all([
+      manifest.stat({ bigint: true }),
+      stat(join(this.directory, path), { bigint: true }),
+    ]);
+    if (held.ino !== current.ino) return false;
     this.files.push({ path, bytes });
     // LevelDB writes a change to the manifest before it applies it, so the iterator may lack the tables of the last change.
     const start = startOfBlock(Math.max(0, bytes - TAIL_BYTES));
-    for (const name of tablesOfLastChange(await readInto(manifest, Buffer.alloc(bytes - start), start)))
+    const { records } = readLogFile(await readInto(manifest, Buffer.alloc(bytes - start), start));
+    for (const { name } of tablesOfChange(records.at(-1) ?? Buffer.alloc(0)).values())
       if ((await this.hold(`${NAMES.database}/${name}`)) === null) return false;
     return true;
   }

@@ -2,7 +2,7 @@
  * Reads and verifies a store without changing it. Opening a LevelDB database rewrites it and deletes whatever it cannot
  * read, so LevelDB only opens a working copy, which consists mostly of links to the original files.
  */
-import { copyFile, mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
+import { mkdir, readFile, rename, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { invariant } from '../../errors.js';
 import { type Database, openDatabase, readDiagnostics } from '../files/database.js';
@@ -17,7 +17,8 @@ import {
   syncFiles,
 } from '../files/files.js';
 import { currentDatabase, NAMES, readFormat, readMarker } from '../files/layout.js';
-import { type ListedTable, readManifest } from '../files/leveldb/manifest.js';
+import { readLogFile } from '../files/leveldb/log-file.js';
+import { type ListedTable, readManifest, shortenManifest, tablesOfChange } from '../files/leveldb/manifest.js';
 import type { StoredVersion } from '../files/leveldb/version.js';
 import { linkIntoScratch, linkOrCopy, supportsHardLinks } from '../files/links.js';
 import { isMarkedHealed, isMarkedSynced } from '../files/marks.js';
@@ -35,6 +36,8 @@ export interface RecoveryOptions {
   readonly onProgress?: VerificationListener;
   /** Called with the number of records that the working copy has written again, if there are any (split-versions.ts). */
   onHealed?(records: number): void;
+  /** Called with the size of the manifest, before it is read. */
+  onManifest?(bytes: number): void;
 }
 
 /** Checks the records of a recovered database. `marker` is the number of a batch that it must contain. */
@@ -44,6 +47,11 @@ export type RecordCheck<T> = (
   format: number,
   onProgress?: VerificationListener,
 ) => Promise<T>;
+
+interface ManifestFile {
+  readonly name: string;
+  readonly file: Buffer;
+}
 
 const TABLE_NAME = /^\d+\.ldb$/;
 const LOG_NAME = /^\d+\.log$/;
@@ -144,11 +152,12 @@ export async function* checkedTables(
 async function createWorkingCopy(original: string, options: RecoveryOptions): Promise<StoredVersion[]> {
   const { workingCopy, link, checkTables, onProgress } = options;
   const names = await namesIn(original);
-  const live = await liveTables(original, names, workingCopy);
+  const manifest = await currentManifest(original, names, options);
+  const live = await liveTables(manifest, names, workingCopy);
   const [tables, logs] = [live.map(({ name }) => name), names.filter((name) => LOG_NAME.test(name))];
   if (checkTables !== undefined) await checkTables(tables);
   else for await (const { percent } of checkedTables(original, tables)) onProgress?.({ part: 'tables', percent });
-  await copyManifest(original, names, workingCopy);
+  await writeManifest(manifest, workingCopy);
   for (const name of [...tables, ...logs]) {
     // LevelDB would skip a log that it cannot read.
     if (LOG_NAME.test(name)) await readFile(join(original, name));
@@ -161,29 +170,41 @@ async function createWorkingCopy(original: string, options: RecoveryOptions): Pr
 /**
  * Returns the tables that the manifest lists. Others are normally the unfinished output of a compaction. They must not
  * be verified, and must not be linked because LevelDB can reuse their names. To find them, LevelDB opens the manifest
- * with empty files in place of the tables. It then writes a new manifest, which begins with their list.
+ * with empty files in place of the tables. It then writes a new manifest, which begins with their list, by level and then by key.
  */
-async function liveTables(original: string, names: readonly string[], scratch: string): Promise<ListedTable[]> {
-  await copyManifest(original, names, scratch);
+async function liveTables(manifest: ManifestFile, names: readonly string[], scratch: string): Promise<ListedTable[]> {
+  await writeManifest(manifest, scratch);
   const empty = join(scratch, 'empty');
   await writeFile(empty, '');
   for (const name of names) if (TABLE_NAME.test(name)) await linkOrCopy(empty, join(scratch, name));
   await (await openDatabase(scratch)).close();
   const current = await readFile(join(scratch, 'CURRENT'), 'latin1');
-  const manifest = readManifest(await readFile(join(scratch, current.trimEnd())), 1);
-  invariant(manifest !== null, 'a manifest that LevelDB has just written is readable');
-  return [...manifest.tables.values()];
+  const [list] = readLogFile(await readFile(join(scratch, current.trimEnd()))).records;
+  invariant(list !== undefined, 'a manifest that LevelDB has just written is readable');
+  return [...tablesOfChange(list).values()];
 }
 
-/** Creates the directory `to` with nothing but a copy of the current manifest. */
-async function copyManifest(original: string, names: readonly string[], to: string): Promise<void> {
+/** Returns the current manifest without its deleted tables. */
+async function currentManifest(
+  original: string,
+  names: readonly string[],
+  { onManifest }: RecoveryOptions,
+): Promise<ManifestFile> {
   if (!names.includes('CURRENT')) throw new StoreDamage(`${NAMES.database}/CURRENT is missing`);
   const current = await readFile(join(original, 'CURRENT'), 'latin1');
-  const manifest = names.find((name) => name.startsWith('MANIFEST-') && current === `${name}\n`);
-  if (manifest === undefined) throw new StoreDamage(`${NAMES.database}/CURRENT does not name an existing manifest`);
+  const name = names.find((one) => one.startsWith('MANIFEST-') && current === `${one}\n`);
+  if (name === undefined) throw new StoreDamage(`${NAMES.database}/CURRENT does not name an existing manifest`);
+  const path = join(original, name);
+  onManifest?.((await stat(path)).size);
+  return { name, file: shortenManifest(`${NAMES.database}/${name}`, await readManifest(path)).file };
+}
+
+/** Creates the directory `to` with nothing but the manifest. */
+async function writeManifest({ name, file }: ManifestFile, to: string): Promise<void> {
   await removeDatabase(to);
   await mkdir(to);
-  for (const name of ['CURRENT', manifest]) await copyFile(join(original, name), join(to, name));
+  await writeFile(join(to, 'CURRENT'), `${name}\n`);
+  await writeFile(join(to, name), file);
 }
 
 /** LevelDB reports an I/O error during log replay only in its diagnostic file, and continues without those records. */

@@ -55,6 +55,8 @@ const STEPS_PER_LOG_LINE = 5;
 /** A start checks tables after this many starts that ended abruptly before the scrub had checked them. */
 const MAX_UNCHECKED_STARTS = 2;
 const MAX_TABLE_CHECK_MS = 60_000;
+/** Reading a manifest of this size takes about a second. */
+const LARGE_MANIFEST_BYTES = 33_554_432;
 
 /** Recovers the store into its working copy. Throws StoreDamage if a check fails. */
 export async function recoverForStart(options: StartCheckOptions): Promise<Recovered> {
@@ -100,6 +102,10 @@ function progressLogger({ log, checkStepMs = CHECK_STEP_MS }: StartCheckOptions)
 const recoveryOptions = ({ directory, log }: StartCheckOptions): RecoveryOptions => ({
   workingCopy: join(directory, NAMES.pendingDatabase),
   link: linkOrCopy,
+  onManifest: (bytes) => {
+    if (bytes > LARGE_MANIFEST_BYTES)
+      log.info("reading LevelDB's manifest, which has grown since the last start", { directory, bytes });
+  },
   onHealed: (records) =>
     log.info('the node has rewritten records that an earlier release left exposed to a bug in LevelDB', {
       directory,

@@ -12,7 +12,7 @@ export interface LogFile {
 const BLOCK_BYTES = 32_768;
 /** A fragment begins with a checksum, a length and a type. */
 const HEADER_BYTES = 7;
-const [FULL, FIRST, LAST] = [1, 2, 4];
+const [FULL, FIRST, MIDDLE, LAST] = [1, 2, 3, 4];
 /** A batch begins with the sequence number of its first write and the number of writes. */
 const BATCH_HEADER_BYTES = 12;
 
@@ -20,36 +20,80 @@ const BATCH_HEADER_BYTES = 12;
 export const startOfBlock = (position: number): number => position - (position % BLOCK_BYTES);
 
 export function readLogFile(file: Buffer): LogFile {
-  const records: Buffer[] = [];
-  let damage: LogFile['damage'] = 'none';
-  let parts: Buffer[] | null = null;
-  for (const fragment of fragmentsOf(file)) {
-    const begins = fragment?.type === FULL || fragment?.type === FIRST;
-    if (damage === 'none' && (fragment === null || begins !== (parts === null))) damage = 'tail';
-    if (fragment === null || begins) parts = begins ? [] : null;
-    if (fragment === null || parts === null) continue;
-    parts.push(fragment.data);
-    if (fragment.type !== FULL && fragment.type !== LAST) continue;
-    records.push(parts.length === 1 ? parts[0] : Buffer.concat(parts));
-    parts = null;
-    if (damage === 'tail') damage = 'middle';
-  }
-  return { records, damage: damage === 'none' && parts !== null ? 'tail' : damage };
+  const reader = new LogFileReader();
+  return { records: [...reader.read(file), ...reader.finish()], damage: reader.damage };
 }
 
-/** Yields null for a damaged fragment. Its length may be intact, so the next one is first sought directly after it. */
-function* fragmentsOf(file: Buffer): Iterable<{ type: number; data: Buffer } | null> {
-  for (let block = 0; block < file.length; block += BLOCK_BYTES) {
-    const blockEnd = Math.min(block + BLOCK_BYTES, file.length);
-    let at = block;
-    while (at + HEADER_BYTES <= blockEnd) {
-      const end = at + HEADER_BYTES + file.readUInt16LE(at + 4);
-      const isIntact = end <= blockEnd && maskedCrc32c(file, at + 6, end) === file.readUInt32LE(at);
-      yield isIntact ? { type: file[at + 6], data: file.subarray(at + HEADER_BYTES, end) } : null;
-      at = end;
-    }
-    if (at < blockEnd && blockEnd - block < BLOCK_BYTES) yield null;
+/** Reads a log from consecutive parts of any size. Its fields are final after `finish`. */
+export class LogFileReader {
+  damage: LogFile['damage'] = 'none';
+  /** True if LevelDB would report the damage. It ignores a last record that is cut off or replaced by zeros. */
+  isCorrupt = false;
+  /** The bytes that do not fill a block yet. */
+  private rest: Buffer = Buffer.alloc(0);
+  /** The fragments of the record that has begun, or null. */
+  private fragments: Buffer[] | null = null;
+
+  /** Yields the records that end in a complete block. They can share memory with `part`. */
+  *read(part: Buffer): Iterable<Buffer> {
+    const bytes = this.rest.length === 0 ? part : Buffer.concat([this.rest, part]);
+    const end = startOfBlock(bytes.length);
+    this.rest = bytes.subarray(end);
+    for (let at = 0; at < end; at += BLOCK_BYTES) yield* this.readBlock(bytes.subarray(at, at + BLOCK_BYTES));
   }
+
+  /** Yields the remaining records. */
+  *finish(): Iterable<Buffer> {
+    yield* this.readBlock(this.rest);
+    if (this.fragments !== null) this.noteDamage(false);
+  }
+
+  /** The length of a damaged fragment may be intact, so the next one is first sought directly after it. */
+  private *readBlock(block: Buffer): Iterable<Buffer> {
+    const isLastBlock = block.length < BLOCK_BYTES;
+    let followsZeros = false;
+    let end = 0;
+    for (let at = 0; at + HEADER_BYTES <= block.length; at = end) {
+      const [length, type] = [block.readUInt16LE(at + 4), block[at + 6]];
+      end = at + HEADER_BYTES + length;
+      if (end > block.length || maskedCrc32c(block, at + 6, end) !== block.readUInt32LE(at)) {
+        followsZeros ||= length === 0 && type === 0 && this.fragments === null;
+        this.noteDamage(!followsZeros && !(isLastBlock && end > block.length));
+        continue;
+      }
+      const begins = type === FULL || type === FIRST;
+      if (begins !== (this.fragments === null)) this.noteDamage(!followsZeros);
+      if (begins) this.fragments = [];
+      this.fragments?.push(block.subarray(at + HEADER_BYTES, end));
+      if (this.fragments === null || (type !== FULL && type !== LAST)) continue;
+      yield this.fragments.length === 1 ? this.fragments[0] : Buffer.concat(this.fragments);
+      this.fragments = null;
+      if (this.damage === 'tail') this.damage = 'middle';
+    }
+    if (isLastBlock && end < block.length) this.noteDamage(false);
+  }
+
+  private noteDamage(isCorrupt: boolean): void {
+    if (this.damage === 'none') this.damage = 'tail';
+    this.isCorrupt ||= isCorrupt;
+    this.fragments = null;
+  }
+}
+
+/** Returns a log that consists of one record. */
+export function logFileOf(record: Buffer): Buffer {
+  const room = BLOCK_BYTES - HEADER_BYTES;
+  const fragments: Buffer[] = [];
+  for (let at = 0; at < record.length; at += room) {
+    const fragment = Buffer.concat([Buffer.alloc(HEADER_BYTES), record.subarray(at, at + room)]);
+    const isLast = at + room >= record.length;
+    fragment.writeUInt16LE(fragment.length - HEADER_BYTES, 4);
+    if (at === 0) fragment[6] = isLast ? FULL : FIRST;
+    else fragment[6] = isLast ? LAST : MIDDLE;
+    fragment.writeUInt32LE(maskedCrc32c(fragment, 6, fragment.length));
+    fragments.push(fragment);
+  }
+  return Buffer.concat(fragments);
 }
 
 /** Returns the writes in one record of a write-ahead log. */

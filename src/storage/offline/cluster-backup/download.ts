@@ -1,5 +1,5 @@
 /** Writes the files of a node's snapshot to a folder of a cluster backup. */
-import { open, readFile } from 'node:fs/promises';
+import { open } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { nodeIdsOf } from '../../../core/history/durable/model/roster.js';
@@ -9,7 +9,7 @@ import { openDatabase } from '../../files/database.js';
 import { damageOf, StoreDamage } from '../../files/errors.js';
 import { createDirectory, removeTree, sync, syncFiles, writeSynced } from '../../files/files.js';
 import { checkSentPath, formatFileText, NAMES, writeMarker } from '../../files/layout.js';
-import { readManifest } from '../../files/leveldb/manifest.js';
+import { readManifest, shortenManifest } from '../../files/leveldb/manifest.js';
 import { checkTable, damagedTable } from '../../files/table-checksums.js';
 import type { SnapshotFile } from '../../maintenance/file-snapshot.js';
 import type { SnapshotContents } from '../../maintenance/snapshot-session.js';
@@ -30,26 +30,24 @@ interface CopiedIdentity {
   readonly rosterNodes: readonly string[];
 }
 
-const DATABASE_PATH = /^db\/(MANIFEST-\d+|\d+\.log)$/;
+const MANIFEST_PATH = /^db\/MANIFEST-\d+$/;
+const LOG_PATH = /^db\/\d+\.log$/;
 
 /** Returns the files outside the database. Rejects with StoreDamage if the node's own files are damaged. */
 export async function download(snapshot: RemoteSnapshot, folder: string): Promise<Manifest['files']> {
   const others: Manifest['files'] = [];
-  for (const file of snapshot.files) {
-    const isOther = !DATABASE_PATH.test(file.path);
+  const manifest = snapshot.files.find(({ path }) => MANIFEST_PATH.test(path));
+  for (const file of snapshot.files.filter((one) => one !== manifest)) {
+    const isOther = !LOG_PATH.test(file.path);
     if (isOther) checkSentPath(file.path);
     const checksum = await downloadFile(snapshot, file, join(folder, file.path));
     if (isOther) others.push({ path: `${basename(folder)}/${file.path}`, bytes: file.bytes, crc32: checksum });
   }
-  const manifest = snapshot.files.find(({ path }) => path.startsWith('db/MANIFEST-'));
-  if (manifest !== undefined) await downloadTables(snapshot, join(folder, manifest.path));
+  if (manifest !== undefined) await downloadTables(snapshot, manifest, folder);
   return others;
 }
 
-/**
- * Makes the downloaded files a data directory, and returns what its node record says. LevelDB converts the logs to a table, and replaces the manifest, which has
- * grown with every compaction since the node started.
- */
+/** Makes the downloaded files a data directory, and returns what its node record says. LevelDB converts the logs to a table. */
 export async function completeStore({ batch, format }: SnapshotContents, folder: string): Promise<CopiedIdentity> {
   const path = join(folder, NAMES.database);
   try {
@@ -95,11 +93,13 @@ async function downloadFile(snapshot: RemoteSnapshot, file: SnapshotFile, target
   return checksum;
 }
 
-async function downloadTables(snapshot: RemoteSnapshot, manifestPath: string): Promise<void> {
-  const database = dirname(manifestPath);
-  const manifest = readManifest(await readFile(manifestPath));
-  if (manifest === null) throw new StoreDamage(`${NAMES.database}/${basename(manifestPath)} has a bad checksum`);
-  for (const { name, bytes } of manifest.tables.values()) {
+/** Writes the tables that the manifest lists, and a manifest with only those. */
+async function downloadTables(snapshot: RemoteSnapshot, manifest: SnapshotFile, folder: string): Promise<void> {
+  const database = join(folder, NAMES.database);
+  const { file, tables } = shortenManifest(manifest.path, await readManifest(partsOf(snapshot, manifest)));
+  await createDirectory(database);
+  await writeSynced(join(folder, manifest.path), file);
+  for (const { name, bytes } of tables.values()) {
     const parts: Buffer[] = [];
     for await (const part of partsOf(snapshot, { path: `${NAMES.database}/${name}`, bytes })) parts.push(part);
     const table = Buffer.concat(parts);
@@ -109,5 +109,5 @@ async function downloadTables(snapshot: RemoteSnapshot, manifestPath: string): P
     // Syncing each table keeps unwritten pages from piling up, which would delay the syncs of a node on the same disk.
     await writeSynced(join(database, name), table);
   }
-  await writeSynced(join(database, 'CURRENT'), `${basename(manifestPath)}\n`);
+  await writeSynced(join(database, 'CURRENT'), `${basename(manifest.path)}\n`);
 }

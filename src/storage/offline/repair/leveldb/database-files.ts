@@ -54,7 +54,7 @@ export async function findDatabaseFiles(path: string): Promise<DatabaseFiles> {
     sources.push({ rank, smallest: table.smallest, versions: () => versionsUpTo(table.largest, read(), onDamage) });
   }
   // An unlisted table is normally the input or the unfinished output of a compaction, unless the manifest is outdated.
-  const isCurrent = manifest?.isWhole && hasLog && [...listed.keys()].every((number) => tables.has(number));
+  const isCurrent = manifest?.end === 'whole' && hasLog && [...listed.keys()].every((number) => tables.has(number));
   for (const number of isCurrent ? [] : tables)
     if (!listed.has(number)) sources.push(...unlistedTable(join(path, fileName(number, 'ldb'))));
   return { sources, findings, areTablesKnown: manifest !== null, logDamage: hasLog ? damage : 'middle' };
@@ -71,8 +71,8 @@ async function currentManifest(
   const named = manifests.find((name) => current === `${name}\n`);
   if (named === undefined) findings.add('The file CURRENT does not name an existing manifest.');
   const name = named ?? manifests.at(-1);
-  const manifest = name === undefined ? null : readManifest(await readFile(join(path, name)));
-  if (name !== undefined && !manifest?.isWhole) findings.add(`The file ${name} is damaged.`);
+  const manifest = name === undefined ? null : await readManifest(join(path, name));
+  if (name !== undefined && manifest?.end !== 'whole') findings.add(`The file ${name} is damaged.`);
   return manifest;
 }
 
