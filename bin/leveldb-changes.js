@@ -4,7 +4,7 @@
  */
 
 /** Increase this with every change, together with the version that src/storage expects, so that nodes detect older builds. */
-export const PATCH_VERSION = '2';
+export const PATCH_VERSION = '3';
 
 const DB_IMPL = 'db/db_impl.cc';
 const VERSION_SET = 'db/version_set.cc';
@@ -127,6 +127,53 @@ const closeFilesOnExec = [
   replace(ENV_POSIX, 'fopen(fname.c_str(), "a")', 'fopen(fname.c_str(), "ae")'),
 ];
 
+/**
+ * Before it records a change, LevelDB replaces a manifest that mostly lists deleted tables. The replacement describes the same
+ * state and gets the same name, so a crash can leave either file. The sync of the change also syncs the directory, as it does
+ * for any file whose name begins with MANIFEST, and only then does LevelDB delete the files that the change makes obsolete.
+ *
+ * The mutex is not held here, but only this thread changes the members that the code reads. Windows cannot replace an open file.
+ */
+const limitManifest = [
+  insertBefore(
+    VERSION_SET,
+    '// Write new record to MANIFEST log',
+    `#ifndef _WIN32
+     uint64_t manifest_bytes = 0, live_bytes = 0;
+     for (int level = 0; level < config::kNumLevels; level++) {
+       for (const FileMetaData* table : current_->files_[level]) {
+         live_bytes += 20 + table->smallest.Encode().size() + table->largest.Encode().size();
+       }
+     }
+     const std::string manifest = DescriptorFileName(dbname_, manifest_file_number_), draft = manifest + ".new";
+     WritableFile* draft_file;
+     if (new_manifest_file.empty() && env_->GetFileSize(manifest, &manifest_bytes).ok() &&
+         manifest_bytes > 65536 + 4 * live_bytes && env_->NewWritableFile(draft, &draft_file).ok()) {
+       VersionEdit counters;
+       counters.SetLogNumber(log_number_);
+       counters.SetPrevLogNumber(prev_log_number_);
+       counters.SetNextFile(edit->next_file_number_);
+       counters.SetLastSequence(edit->last_sequence_);
+       std::string record;
+       counters.EncodeTo(&record);
+       log::Writer* draft_log = new log::Writer(draft_file);
+       // If the draft cannot be written, the old file stays in use, and the next change tries again.
+       if (WriteSnapshot(draft_log).ok() && draft_log->AddRecord(record).ok() && draft_file->Sync().ok()) {
+         // A rename can take effect although it reports an error, so an error must stop all writes.
+         s = env_->RenameFile(draft, manifest);
+         if (s.ok()) {
+           std::swap(descriptor_log_, draft_log);
+           std::swap(descriptor_file_, draft_file);
+         }
+       }
+       delete draft_log;
+       delete draft_file;
+       env_->DeleteFile(draft);
+     }
+     #endif`,
+  ),
+];
+
 export const EDITS = [
   ...identifyBuild,
   ...disableLookupCompaction,
@@ -134,4 +181,5 @@ export const EDITS = [
   ...compactSplitsTogether,
   ...surviveWithdrawnCompaction,
   ...closeFilesOnExec,
+  ...limitManifest,
 ];

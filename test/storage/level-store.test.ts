@@ -104,7 +104,7 @@ t.test('LevelStore: warns about a LevelDB that an earlier release has patched, a
   });
   const outdated = { 'leveldb.lookup-compaction': 'off' };
   const results = [];
-  for (properties of [{}, outdated, { ...outdated, 'leveldb.lumesh-patch': '2' }]) {
+  for (properties of [{}, outdated, { ...outdated, 'leveldb.lumesh-patch': '3' }]) {
     const lines: LogLine[] = [];
     const store = await open(temporaryDirectory(t), lines);
     await store.close();

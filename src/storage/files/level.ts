@@ -11,8 +11,8 @@ import { FlushGuard } from './flush-guard.js';
 export type Snapshot = ReturnType<Database['snapshot']>;
 export type RecordIterator = Iterator<Database, Buffer, Buffer>;
 
-/** The version of bin/patch-leveldb.js from which a snapshot is harmless. */
-const PATCH_VERSION = 2;
+/** The version in bin/leveldb-changes.js. With such a build, a snapshot is harmless. */
+const PATCH_VERSION = 3;
 /** An iterator calls its snapshot's `ref` before each read, which throws once the snapshot is released. These stubs prevent that. */
 const UNCOUNTED: PropertyDescriptorMap = { ref: { value: () => undefined }, unref: { value: () => undefined } };
 const POLL_MS = 2;

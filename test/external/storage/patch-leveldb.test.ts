@@ -11,7 +11,7 @@ const runWith = childRunner('store-process');
 const linuxOnly = { skip: skip || (process.platform !== 'linux' && 'needs Linux') };
 
 t.test('Patched LevelDB: two properties identify the build', { skip }, async (t) => {
-  t.strictSame(runWith(PATCHED, 'identify', temporaryDirectory(t)), ['off', '2']);
+  t.strictSame(runWith(PATCHED, 'identify', temporaryDirectory(t)), ['off', '3']);
   t.strictSame(runWith(PREBUILT, 'identify', temporaryDirectory(t)), ['', '']);
 });
 
