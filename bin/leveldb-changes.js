@@ -148,7 +148,7 @@ const limitManifest = [
      const std::string manifest = DescriptorFileName(dbname_, manifest_file_number_), draft = manifest + ".new";
      WritableFile* draft_file;
      if (new_manifest_file.empty() && env_->GetFileSize(manifest, &manifest_bytes).ok() &&
-         manifest_bytes > 65536 + 4 * live_bytes && env_->NewWritableFile(draft, &draft_file).ok()) {
+         manifest_bytes > 16384 + 4 * live_bytes && env_->NewWritableFile(draft, &draft_file).ok()) {
        VersionEdit counters;
        counters.SetLogNumber(log_number_);
        counters.SetPrevLogNumber(prev_log_number_);

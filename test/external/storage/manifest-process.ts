@@ -60,7 +60,7 @@ async function compactOften(): Promise<object> {
   const reopened = await openDatabase(directory);
   const value = String(reopened.getSync(key));
   await reopened.close();
-  return { isLimited: largest < 100_000, manifests, value };
+  return { isLimited: largest < 50_000, manifests, value };
 }
 
 const actions: Record<string, () => Promise<unknown>> = { useLargeManifest, compactOften };
