@@ -1,7 +1,7 @@
 /** Three nodes with disks and a gateway, which use TLS between them and share a shifted clock. */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { renameSync, writeFileSync } from 'node:fs';
+import { readdirSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
@@ -16,6 +16,8 @@ import { selectedMain } from '../systems/release.mjs';
 
 export const DAY_SECONDS = 86_400;
 export const DISK_NODES = [0, 1, 2];
+/** The node with a disk that never restarts. A restart would hide the costs that grow with uptime. */
+export const STEADY_NODE = 0;
 export const GATEWAY = 3;
 const NODES = [...DISK_NODES, GATEWAY];
 /** The time that the nodes get to receive the command for a jump. */
@@ -118,9 +120,17 @@ export class YearCluster {
     });
   }
 
-  /** Restarts the nodes with disks, and calls `between` after each stop and each start. */
+  /** Returns the size of the steady node's files other than LevelDB's tables and write-ahead logs, which hold the records. */
+  otherFileBytes() {
+    const directory = this.#path(`data-${STEADY_NODE}`);
+    const names = readdirSync(directory, { recursive: true }).filter((name) => !/\d\.(ldb|log)$/.test(name));
+    const sizes = names.map((name) => statSync(join(directory, name), { throwIfNoEntry: false }));
+    return sizes.reduce((sum, stats) => sum + (stats?.isFile() ? stats.size : 0), 0);
+  }
+
+  /** Restarts the other nodes with disks, and calls `between` after each stop and each start. */
   async rollingRestart(between) {
-    for (const node of DISK_NODES) {
+    for (const node of DISK_NODES.filter((one) => one !== STEADY_NODE)) {
       await this.servers[node].stop('SIGTERM', 60_000);
       await between();
       await this.#startNode(node);

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { cpuOf, untilIdle } from '../lib/process.mjs';
-import { DISK_NODES, GATEWAY } from './cluster.mjs';
+import { DISK_NODES, GATEWAY, STEADY_NODE } from './cluster.mjs';
 
 const SAMPLES = 9;
 /** A jump of about 20 minutes passes the deadlines for deleting empty channels and for erasing. */
@@ -46,8 +46,8 @@ export async function measureCosts(cluster, archive, idleSeconds) {
     channels: ofDiskNodes(stores.map(({ channels }) => channels)),
     messages: ofDiskNodes(stores.map(({ entries }) => entries)),
     'disk KB': ofDiskNodes(stores.map(({ diskBytes }) => diskBytes)) / 1e3,
-    'node heap MB': ofDiskNodes(heaps) / 1e6,
-    'node memory MB': ofDiskNodes(resident) / 1e6,
+    'node heap MB': heaps[STEADY_NODE] / 1e6,
+    'node memory MB': resident[STEADY_NODE] / 1e6,
     'gateway heap MB': heaps[GATEWAY] / 1e6,
     'gateway memory MB': resident[GATEWAY] / 1e6,
     'idle CPU ms/s': idleCpu,

@@ -42,13 +42,16 @@ function printRow(label, cellOf) {
   console.log([label.padEnd(5), ...cells].join('  '));
 }
 
+// A file with a size limit shrinks from time to time, so only its peak shows whether it keeps growing.
+let peakFileBytes = 0;
 for (let month = 1; month <= months; month++) {
   await cluster.rollingRestart(() => inAllRooms((room) => room.post()));
   while (cluster.day < month * MONTH_DAYS) {
     await cluster.advance(stepDays);
     await Promise.all([inboxes.step(), jobs.step(), chat.post().then(() => chat.edit(-1)), sleep(STEP_MS)]);
+    peakFileBytes = Math.max(peakFileBytes, cluster.otherFileBytes());
   }
-  results.push(await measureCosts(cluster, archive, idleSeconds));
+  results.push({ ...(await measureCosts(cluster, archive, idleSeconds)), 'other files KB': peakFileBytes / 1e3 });
   if (month === 1) printRow('month', String);
   printRow(String(month), (name) => results.at(-1)[name].toFixed(1));
   await archive.edit(0);
