@@ -1,4 +1,5 @@
 /** Fills an empty data directory from a backup. See "The restore" in docs/internals/backups.md. */
+import { createReadStream } from 'node:fs';
 import { readFile, realpath } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { crc32 } from 'node:zlib';
@@ -92,7 +93,8 @@ async function markOf({ source, disk, time }: RestoredStore): Promise<string> {
   const database = join(source, NAMES.database);
   let checksum = 0;
   for (const name of await namesIn(database))
-    if (/^MANIFEST-|\.log$/.test(name)) checksum = crc32(await readFile(join(database, name)), checksum);
+    if (/^MANIFEST-|\.log$/.test(name))
+      for await (const part of createReadStream(join(database, name))) checksum = crc32(part, checksum);
   return JSON.stringify({ checksum, disk, time });
 }
 
