@@ -16,13 +16,18 @@ export interface TokenFacts extends Target {
 /** A record's `revokedAt` can be ahead of the clock that set its `expiresAt`, which shortens it by up to this fraction. */
 const TTL_TOLERANCE = 0.01;
 
+/** Tokens that are valid for longer, or have no expiry, count as having this lifetime. */
+export const MAX_LIFETIME_MS = MAX_REVOCATION_SECONDS * 1000;
+
 export const lastsForYears = ({ revokedAt, expiresAt }: Revocation): boolean =>
-  expiresAt >= revokedAt + (MAX_REVOCATION_SECONDS * 1000) / 2;
+  expiresAt >= revokedAt + MAX_LIFETIME_MS / 2;
 
 export class Revocations {
   readonly lists: Readonly<Record<ListName, RevocationList>>;
-  /** The longest remaining lifetime that a token with an expiry had when it was seen. */
+  /** The longest time from issue to expiry among the revocable tokens that this node has seen. */
   longestLifetimeMs = 0;
+  /** The same for the tokens that have an expiry. */
+  longestExpiringMs = 0;
   private readonly lifetimes: TokenLifetimes;
   private readonly early = new EarlyTokens();
   /** Revocations that must be extended, because a refused token outlives them. */
@@ -48,7 +53,7 @@ export class Revocations {
     const isUserRevoked = this.lists.users.covers(user, issuedAt);
     this.lifetimes.record(token, expiresAt);
     this.early.record(user, issuedAt, this.now());
-    if (Number.isFinite(expiresAt)) this.longestLifetimeMs = Math.max(this.longestLifetimeMs, expiresAt - this.now());
+    this.recordLifetime(token);
     // A token without `iat` may be new, and a series of new tokens must not extend the revocation forever.
     if (isUserRevoked && issuedAt > 0) this.noteOutliving({ list: 'users', key: user }, expiresAt);
     for (const key of sessions) this.noteOutliving({ list: 'sessions', key }, expiresAt);
@@ -81,11 +86,15 @@ export class Revocations {
     return list === 'users' ? this.early.latestOf(key) : 0;
   }
 
-  /** Returns the record with a later end, or null. A revocation that was made shorter than the default keeps its end. */
+  /** Returns true if the revocation was made shorter than the default. */
+  isShortened({ revokedAt, expiresAt }: Revocation): boolean {
+    return expiresAt - revokedAt < this.ttlMs() * (1 - TTL_TOLERANCE);
+  }
+
+  /** Returns the record with a later end, or null. A shortened revocation keeps its end. */
   extended(record: Revocation, until: number): Revocation | null {
     const { revokedAt, expiresAt, undoneUpTo, keepUntil } = record;
-    const isShortened = expiresAt - revokedAt < this.ttlMs() * (1 - TTL_TOLERANCE);
-    if (until <= expiresAt || revokedAt <= undoneUpTo || isShortened) return null;
+    if (until <= expiresAt || revokedAt <= undoneUpTo || this.isShortened(record)) return null;
     return { ...record, expiresAt: until, keepUntil: Math.max(keepUntil, until) };
   }
 
@@ -94,6 +103,14 @@ export class Revocations {
     const records = [...this.outlived[name].values()];
     this.outlived[name].clear();
     return records;
+  }
+
+  private recordLifetime({ user, sid, jti, issuedAt, expiresAt }: TokenFacts): void {
+    if (user === '' && sid === undefined && jti === undefined) return;
+    const start = issuedAt > 0 ? issuedAt : this.now();
+    const lifetimeMs = Math.min(Math.ceil(expiresAt - start), MAX_LIFETIME_MS);
+    this.longestLifetimeMs = Math.max(this.longestLifetimeMs, lifetimeMs);
+    if (Number.isFinite(expiresAt)) this.longestExpiringMs = Math.max(this.longestExpiringMs, lifetimeMs);
   }
 
   private noteOutliving({ list, key }: RecordKey, expiresAt: number): void {
@@ -105,6 +122,6 @@ export class Revocations {
   }
 
   private limited(time: number): number {
-    return Math.ceil(Math.min(time, this.now() + MAX_REVOCATION_SECONDS * 1000));
+    return Math.ceil(Math.min(time, this.now() + MAX_LIFETIME_MS));
   }
 }

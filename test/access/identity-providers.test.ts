@@ -118,17 +118,20 @@ t.test('Claims: a client reconnects if a reloaded rule needs a claim that was no
     });
 });
 
-t.test('Revocation: a token without an expiry prolongs only its own revocations, with a warning', async (t) => {
-  const node = await nodeWith(t, {});
-  await accepts(node, 'kiosk', { sid: 'forever' });
-  await accepts(node, 'ann', { sid: 'hour', exp: unixSeconds() + 3600 });
-  const days = ({ revokedAt, expiresAt }: Record<string, unknown>) =>
-    Math.round((Date.parse(String(expiresAt)) - Date.parse(String(revokedAt))) / 86_400_000);
-  const short = await callTokens(node, 'revoke', { sid: 'hour' });
-  t.strictSame([days(short), short.warnings], [1, []]);
-  const long = await callTokens(node, 'revoke', { sid: 'forever' });
-  t.match([days(long), long.warnings], [3650, [/a token has no expiry/]]);
-});
+t.test(
+  'Revocation: a token without an expiry prolongs only its own revocations for years, with a warning',
+  async (t) => {
+    const node = await nodeWith(t, {});
+    await accepts(node, 'kiosk', { sid: 'forever' });
+    await accepts(node, 'ann', { sid: 'hour', exp: unixSeconds() + 3600 });
+    const days = ({ revokedAt, expiresAt }: Record<string, unknown>) =>
+      Math.round((Date.parse(String(expiresAt)) - Date.parse(String(revokedAt))) / 86_400_000);
+    const short = await callTokens(node, 'revoke', { sid: 'hour' });
+    t.match([days(short), short.warnings], [90, [/at most 90 days/, /no node has saved/]]);
+    const long = await callTokens(node, 'revoke', { sid: 'forever' });
+    t.match([days(long), long.warnings], [3650, [/a token has no expiry/, /no node has saved/]]);
+  },
+);
 
 t.test('TokenLifetimes: many tokens without an expiry affect no other user, and none is forgotten', async (t) => {
   const lifetimes = new TokenLifetimes(

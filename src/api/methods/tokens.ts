@@ -47,7 +47,7 @@ const revoked = revocation.extend({
   closed: count('Number of closed connections.'),
   ...incomplete,
   warnings: texts(
-    'The ways in which the revocation covers more or less than you may expect, or lasts for an unexpected time.',
+    'The ways in which the revocation covers more or less than you may expect, lasts for an unexpected time, or would not survive a restart.',
   ),
 });
 
@@ -73,7 +73,7 @@ export const TOKEN_METHODS = {
         ttlSeconds: integer(1, MAX_REVOCATION_SECONDS)
           .optional()
           .describe(
-            'How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. Unless you give a shorter time than that, the revocation also lasts until the tokens that the nodes have seen expire.',
+            'How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. Unless you give a shorter time than that, the revocation is [extended](../authentication.md#how-long-a-revocation-lasts) to outlast the tokens that the nodes have seen.',
           ),
       })
       .meta(oneTarget),

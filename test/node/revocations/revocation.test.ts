@@ -139,7 +139,7 @@ t.test('Revocation: is listed, undone, limited in time, and validated', async (t
   await revoke({ ...options, undo: true }, 'eve', print);
   await revocations(options, 'eve', print);
   t.match(lines, [
-    /^revoked until \S+, closed 0$/,
+    /^revoked until \S+, closed 0\nwarning: /,
     /^USER .*\ndora /,
     /^eve /,
     /undone/,

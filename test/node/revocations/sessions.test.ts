@@ -25,7 +25,8 @@ t.test('Session revocation: closes and refuses one session, and leaves the other
   );
   const result = await callTokens(one, 'revoke', { user: 'ann', sid: 'phone' });
   t.hasStrict(result, { user: 'ann', sid: 'phone', closed: 1 });
-  t.strictSame([result.unconfirmed, result.unsupported, result.warnings], [[], [], []]);
+  t.strictSame([result.unconfirmed, result.unsupported], [[], []]);
+  t.match(result.warnings, [/no node has saved/]);
   t.match(await phone.closed, { code: 4401 });
   t.strictSame(await laptop.request({ op: 'ping' }), { op: 'pong' });
   t.notOk(await accepts(two, 'ann', { sid: 'phone', iat: unixSeconds() + 5 }), 'newer tokens of the session too');
@@ -53,16 +54,17 @@ t.test('Session revocation: revokes one token without its user, is listed, and i
 });
 
 t.test('Revocation: lasts until the tokens that any node has seen expire', async (t) => {
-  const exp = unixSeconds() + 30 * DAY;
+  // These tokens outlast the extension for the tokens of other users.
+  const exp = unixSeconds() + 100 * DAY;
   for (const user of ['dora', 'eve']) t.ok(await accepts(two, user, { exp }));
   t.equal(endOf(await callTokens(one, 'revoke', { user: 'dora' })), exp);
   t.equal(endOf((await listed(one, 'dora'))[0]), exp);
 
   const short = await callTokens(one, 'revoke', { user: 'eve', ttlSeconds: 600 });
   t.ok(endOf(short) <= unixSeconds() + 601, 'a shorter time is honored');
-  t.match(short.warnings, [/will be accepted again after the revocation/]);
+  t.match(short.warnings, [/will be accepted again after the revocation/, /no node has saved/]);
 
-  t.ok(endOf(await callTokens(one, 'revoke', { user: 'fay' })) <= unixSeconds() + DAY + 1);
+  t.ok(endOf(await callTokens(one, 'revoke', { user: 'fay' })) <= unixSeconds() + 90 * DAY + 1);
   t.notOk(await accepts(two, 'fay', { exp: exp + DAY, iat: undefined }));
   t.notOk(await accepts(two, 'fay', { exp }));
   await until(async () => endOf((await listed(one, 'fay'))[0]) === exp, 'a refused token with iat extends it');

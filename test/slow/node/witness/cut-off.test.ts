@@ -91,7 +91,7 @@ t.test('Witness: a node that is cut off sends everyone away, and serves again as
   await cluster.agrees([one, two]);
   t.match(await call(one, 'tokens.revoke', { user: 'ann' }), {
     unconfirmed: [],
-    warnings: [/declared dead \(node-3\)/],
+    warnings: [/declared dead \(node-3\)/, /no node has saved/],
   });
 
   await Promise.all([one, two].map((node) => node.end('SIGKILL')));
