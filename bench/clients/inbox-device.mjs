@@ -80,7 +80,7 @@ class Device {
 
   message() {
     this.publishedAt = performance.now();
-    const data = JSON.stringify({ text: 'x'.repeat(117) });
+    const data = { text: 'x'.repeat(117) };
     return Promise.all([this.nextReply(), this.call('publish', { data, idempotencyKey: randomUUID() })]);
   }
 

@@ -39,7 +39,9 @@ async function publish({ topic, partition, offset, key, value }) {
     return console.error(`skipped ${idempotencyKey}: a record needs a text key and a value`);
   for (;;) {
     try {
-      return await lumesh.publish(String(key), isUtf8(value) ? String(value) : value, { idempotencyKey });
+      // The producer has already serialized the value, so JSON must not arrive as a string.
+      const options = { idempotencyKey, asString: false };
+      return await lumesh.publish(String(key), isUtf8(value) ? String(value) : value, options);
     } catch (error) {
       if (error.field === 'channel') return console.error(`skipped ${idempotencyKey}: ${error.message}`);
       if (!(error instanceof LumeshError && error.retry)) {

@@ -49,7 +49,8 @@ def publish(record):
         return logging.warning("skipped %s: a record needs a text key and a value", key)
     while not is_stopping:
         try:
-            return lumesh.publish(channel, data, idempotency_key=key)
+            # The producer has already serialized the value, so JSON must not arrive as a string.
+            return lumesh.publish(channel, data, idempotency_key=key, as_string=False)
         except LumeshError as error:
             if error.field == "channel":
                 return logging.warning("skipped %s: %s", key, error)

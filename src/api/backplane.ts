@@ -52,7 +52,14 @@ export interface Backplane extends Pick<Mesh, 'nodeId' | 'publish'> {
     changed: (change: PresenceChangeEntry) => void,
     began: (outcome: FollowOutcome) => void,
   ): Cancel;
-  send(clientId: string, data: Uint8Array, binary: boolean, done: (outcome: CallOutcome) => void): void;
+  /** See `Metadata.isString`. */
+  send(
+    clientId: string,
+    data: Uint8Array,
+    binary: boolean,
+    done: (outcome: CallOutcome) => void,
+    isString?: boolean,
+  ): void;
   /** With `scope`, `args` are channels or patterns, and the call fails for a client outside that scope. */
   call(
     clientId: string,

@@ -58,7 +58,7 @@ function publish(index: number): Promise<boolean> {
   return fetch('http://lumesh-api:6789/v2/publish', {
     method: 'POST',
     headers: { authorization: `Basic ${btoa(`back-end:${password}`)}`, 'content-type': 'application/json' },
-    body: JSON.stringify({ channel: CHANNEL, data: JSON.stringify({ index }), idempotencyKey: `order-${index}` }),
+    body: JSON.stringify({ channel: CHANNEL, data: { index }, idempotencyKey: `order-${index}` }),
     signal: AbortSignal.timeout(10_000),
   })
     .then(async (response) => 'position' in ((await response.json()) as object))

@@ -4,7 +4,7 @@ import { ERRORS, type ErrorName, type MeshError, notExecuted } from '../../error
 import { isJson } from '../../wire/json-input.js';
 import { excerpt, invalid, isObject, RawJson, stringifyWithRaw } from '../json.js';
 import type { Fields } from '../methods/declaration.js';
-import { decodePayload, encodePayload, type Payload } from '../methods/payload.js';
+import { decodePayload, encodePayload, type TypedPayload } from '../methods/payload.js';
 import type { MethodName, ResultOf } from '../methods/table.js';
 import { validatePayload } from './codec.js';
 import { limitHistoryPage } from './history-page.js';
@@ -40,8 +40,11 @@ export function replyOf(result: object): object {
   );
 }
 
-function withMessages({ messages, ...rest }: { readonly messages: readonly Payload[] }, { channel }: Fields): object {
-  const encode = ({ data, base64, ...message }: Payload): object => ({
+function withMessages(
+  { messages, ...rest }: { readonly messages: readonly TypedPayload[] },
+  { channel }: Fields,
+): object {
+  const encode = ({ data, base64, asString: _, ...message }: TypedPayload): object => ({
     ...replyOf(message),
     channel,
     ...decodePayload({ data, base64 }),

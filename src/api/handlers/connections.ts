@@ -39,7 +39,7 @@ export function clientHandlers(backplane: Backplane): Handlers<keyof typeof CLIE
   return {
     'connections.send': addressing('send_failed', (client, params, done) => {
       const { data, binary } = decodePayload(params);
-      backplane.send(client, data, binary, done);
+      backplane.send(client, data, binary, done, params.asString);
     }),
     'connections.subscribe': subscribing('subscribe', ({ channels }) => channels),
     'connections.unsubscribe': calling('unsubscribe', ({ channels }) => channels ?? []),

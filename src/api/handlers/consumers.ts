@@ -18,7 +18,7 @@ import { MeshError } from '../../errors.js';
 import { excerpt } from '../json.js';
 import { type CONSUMER_METHODS, notAPosition, parseMessagePosition } from '../methods/consumers.js';
 import { ParameterError } from '../methods/parse.js';
-import { encodePayload } from '../methods/payload.js';
+import { encodeTypedPayload } from '../methods/payload.js';
 import type { Admin, Handler } from '../methods/table.js';
 
 export type ConsumerHandlers = Pick<Admin, keyof typeof CONSUMER_METHODS>;
@@ -90,7 +90,7 @@ function pullAsJson(source: Source): Admin['consumers.pull'] {
     const pulled = ({ messages, gap, blockedBy, created }: PullResult): void =>
       done({
         messages: messages.map((message) => ({
-          ...encodePayload(message),
+          ...encodeTypedPayload(message),
           position: formatPosition(message.position),
           attempts: message.attempts,
           lease: message.lease,

@@ -5,7 +5,7 @@ import { convertOnce } from '../../core/util/shared-value.js';
 import { type ErrorName, MeshError, notExecuted } from '../../errors.js';
 import type { Backplane } from '../backplane.js';
 import type { MAP_METHODS } from '../methods/maps.js';
-import { decodePayload, encodePayload, metadataOf } from '../methods/payload.js';
+import { decodePayload, encodeTypedPayload, metadataOf } from '../methods/payload.js';
 import type { Handler, Handlers, ResultOf } from '../methods/table.js';
 
 const ERROR_NAMES: Readonly<Record<MapFailure['reason'], ErrorName>> = {
@@ -70,7 +70,7 @@ function newestOf({ position, keys, bytes, entries }: MapState, count: number): 
 
 const entryOf = (entry: MapEntry): ResultOf<'map.get'>['entries'][number] => ({
   key: entry.key,
-  ...encodePayload(entry),
+  ...encodeTypedPayload(entry),
   version: entry.version || undefined,
   versionEpoch: entry.versionEpoch || undefined,
 });

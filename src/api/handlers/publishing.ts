@@ -7,7 +7,7 @@ import { MAX_RECORDED_CHANNELS } from '../../core/monitoring/publish-observer.js
 import { MeshError } from '../../errors.js';
 import type { Backplane } from '../backplane.js';
 import { withCurrentNames } from '../former-names.js';
-import { decodePayload } from '../methods/payload.js';
+import { decodePayload, metadataOf } from '../methods/payload.js';
 import type { PUBLISH_METHODS } from '../methods/publishing.js';
 import type { Handlers, ParamsOf, ResultOf } from '../methods/table.js';
 import {
@@ -48,13 +48,13 @@ export function publishHandlers(backplane: Backplane): Handlers<keyof typeof PUB
       const all = publishes.map((one) => [{ channel: one.channel, ...decodePayload(one) }, one] as const);
       publishAll(tracedBackplane(backplane, context), all, done);
     },
-    'routes.test'({ channel, data }, done, fail, context) {
+    'routes.test'({ channel, data, asString }, done, fail, context) {
       const steps: TraceStep[] = [];
       const published: Published = (error, result) =>
         error === null ? done(withCurrentNames('routes.test', { ...receiptOf(result), steps })) : fail(error);
       const refusal = tracedBackplane(backplane, context).publish(
         { channel, data: Buffer.from(data), binary: false },
-        { steps, skipHistory: true },
+        { steps, skipHistory: true, metadata: metadataOf({ asString }) },
         (result) => report(result, published),
       );
       if (refusal !== null) fail(refusalError(refusal));

@@ -12,7 +12,7 @@ import { MeshError } from '../../errors.js';
 import { FILTERS_FULL } from '../../flow-control/heap-budget.js';
 import type { Backplane, FollowOutcome } from '../backplane.js';
 import { RawJson } from '../json.js';
-import { encodePayload } from '../methods/payload.js';
+import { encodeTypedPayload } from '../methods/payload.js';
 import type { READ_METHODS } from '../methods/reading.js';
 import type { Handlers, ResultOf } from '../methods/table.js';
 
@@ -90,7 +90,7 @@ function historyOf({
     recovered,
     reason: reason ?? undefined,
     messages: messages.map((message) => ({
-      ...encodePayload(message),
+      ...encodeTypedPayload(message),
       position: formatPosition(message.position!),
       at: message.ageMs === undefined ? undefined : new Date(now - message.ageMs).toISOString(),
       ...backendView(message),

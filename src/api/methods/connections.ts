@@ -17,7 +17,7 @@ import {
   patterns,
   textFilter,
 } from './params.js';
-import { NOT_ONE_PAYLOAD, onePayload, payloadParams, withDataAsText } from './payload.js';
+import { asString, NOT_ONE_PAYLOAD, onePayload, payloadParams, withTypedData } from './payload.js';
 
 /** The WebSocket close code for a normal closure. */
 const NORMAL_CLOSURE = 1000;
@@ -108,10 +108,10 @@ export const CLIENT_METHODS = {
     effect: 'send',
     audit: false,
     params: z
-      .strictObject({ client: clientId, ...payloadParams })
+      .strictObject({ client: clientId, ...payloadParams, asString })
       .check(onePayload)
       .meta(refusing(...NOT_ONE_PAYLOAD)),
-    keepSource: withDataAsText,
+    keepSource: withTypedData,
     result: noResult,
     errors: { send_failed: 'The client has disconnected, or its send buffer is full.' },
     example: { params: { client, data: 'Hello' }, result: {} },

@@ -217,7 +217,10 @@ export const CONSUMER_METHODS = {
     },
     example: {
       params: { ...example, max: 10 },
-      result: { messages: [{ data: 'resize 17', position: EXAMPLE_POSITION, attempts: 1, lease }], gap: false },
+      result: {
+        messages: [{ data: 'resize 17', asString: true, position: EXAMPLE_POSITION, attempts: 1, lease }],
+        gap: false,
+      },
     },
   }),
   'consumers.ack': method({

@@ -171,7 +171,7 @@ export const MAP_METHODS = {
         position: EXAMPLE_POSITION,
         keys: 1,
         bytes: 54,
-        entries: [{ key: '17', data: '{"status":"shipped"}' }],
+        entries: [{ key: '17', data: '{"status":"shipped"}', asString: false }],
       },
     },
   }),

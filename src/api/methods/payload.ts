@@ -1,15 +1,20 @@
 /** The payload of a message in requests and results: `data` for text, and `base64` for binary data. */
 import * as z from 'zod';
 import type { WriterMetadata } from '../../core/message/metadata.js';
+import { clientView } from '../../core/message/views.js';
 import { memberText } from '../../core/util/raw-json.js';
 import { isBase64 } from '../../wire/text-encoding.js';
 import { all, given, none, present, refusing } from './combinations.js';
-import { count, type Fields, text } from './declaration.js';
+import { count, type Fields, flag, text } from './declaration.js';
 import { checked, option } from './params.js';
 
 export interface Payload {
   readonly data?: string;
   readonly base64?: string;
+}
+
+export interface TypedPayload extends Payload {
+  readonly asString?: boolean;
 }
 
 /** An unpaired surrogate has no UTF-8 encoding, and encoding it would silently give U+FFFD. */
@@ -18,6 +23,12 @@ export const validateData = (data: unknown): string | null =>
 
 const validateBase64 = (value: unknown): string | null =>
   typeof value === 'string' && isBase64(value) ? null : 'expected the payload in base64';
+
+export const asString = option
+  .optional()
+  .describe(
+    "Whether Centrifugo's JSON clients receive the text [as a string](../compatibility/centrifugo.md#payloads-and-presence). The default is true if `data` is a string. Set it to false for JSON that you have serialized yourself.",
+  );
 
 export const payloadParams = {
   data: checked<string>(validateData, {
@@ -32,21 +43,18 @@ export const payloadParams = {
   }).optional(),
 };
 
-export const asString = option
-  .optional()
-  .describe(
-    "If true, Centrifugo's JSON clients receive the text [as a string](../compatibility/centrifugo.md#payloads-and-presence) even if it is valid JSON. The default is true for a string that reads as a number, `true`, `false` or `null`.",
-  );
-
 const STRING: WriterMetadata = { isString: true };
 
 export const metadataOf = (params: { readonly asString?: boolean }): WriterMetadata | undefined =>
   params.asString ? STRING : undefined;
 
-const SCALAR = /^[ \t\r\n]*(?:true|false|null|-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?)[ \t\r\n]*$/;
+const MAY_BE_JSON = /^\s*(?:[[{"]|(?:true|false|null|-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?)\s*$)/;
 
-/** Returns true if the text is valid JSON, but not an object, an array or a string. */
-export const readsAsScalar = (text: string): boolean => SCALAR.test(text);
+/**
+ * Returns true for all valid JSON, and for other text that begins like an object, an array or a string. Any other text reaches
+ * clients as a string even without `isString`, so it is stored without metadata.
+ */
+export const mayBeJson = (text: string): boolean => MAY_BE_JSON.test(text);
 
 /** Describes the parameters that `onePayload` refuses. A `data` of null is a message, unless `base64` is given. */
 export const NOT_ONE_PAYLOAD = [all(given('data'), given('base64')), none(present('data'), given('base64'))];
@@ -66,12 +74,9 @@ export function withDataAsText(params: Fields, source: () => string): Fields {
   return { ...params, data: memberText(source(), ['data']) };
 }
 
-/**
- * Like `withDataAsText`, for a method that has `asString`. It keeps the string "42" distinct from the number 42, which has the same
- * text. Other JSON in a string is left alone, because backends send serialized objects that way.
- */
+/** Like `withDataAsText`, but keeps the string "[1]" distinct from the array [1], which has the same text. */
 export function withTypedData(params: Fields, source: () => string): Fields {
-  const isAmbiguous = typeof params.data === 'string' && params.asString == null && readsAsScalar(params.data);
+  const isAmbiguous = typeof params.data === 'string' && params.asString == null && mayBeJson(params.data);
   return isAmbiguous ? { ...params, asString: true } : withDataAsText(params, source);
 }
 
@@ -85,8 +90,19 @@ export function encodePayload({ data, binary }: { readonly data: Uint8Array; rea
   return binary ? { base64: bytes.toString('base64') } : { data: bytes.toString() };
 }
 
+/** Encodes a message or a map's entry for a read. Publishing the result again preserves the type that clients receive. */
+export function encodeTypedPayload(message: Parameters<typeof encodePayload>[0] & { headers?: string }): TypedPayload {
+  const payload = encodePayload(message);
+  const { data } = payload;
+  if (data === undefined) return payload;
+  return { data, asString: !mayBeJson(data) || clientView(message).isString === true };
+}
+
 export const payloadFields = {
   data: text('The text of the message, as subscribers received it. Absent for a binary message.').optional(),
+  asString: flag(
+    'True if `data` is a string, and false if it may be serialized JSON. Pass it with `data` to publish the message again. Absent for a binary message.',
+  ).optional(),
   base64: text('A binary message, in base64.').optional(),
 };
 

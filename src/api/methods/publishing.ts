@@ -22,15 +22,7 @@ import {
   POSITION_PATTERN,
 } from './params.js';
 import { withoutNulls } from './parse.js';
-import {
-  asString,
-  NOT_ONE_PAYLOAD,
-  onePayload,
-  payloadParams,
-  validateData,
-  withDataAsText,
-  withTypedData,
-} from './payload.js';
+import { asString, NOT_ONE_PAYLOAD, onePayload, payloadParams, validateData, withTypedData } from './payload.js';
 
 const validateIdempotencyKey = (key: unknown): string | null => validateKey(key, 'an idempotency key');
 
@@ -95,11 +87,11 @@ function parseTextPublication(params: Fields): Publication | null {
     if (name === 'idempotencyKey' && validateIdempotencyKey(value) === null) continue;
     if (name === 'exclude' && validateExclude(value) === null) continue;
     if (name === 'ifPosition' && validateCondition(value) === null) continue;
-    if (name !== 'wait' || typeof value !== 'boolean') return null;
+    if ((name !== 'wait' && name !== 'asString') || typeof value !== 'boolean') return null;
   }
-  const { channel, data, idempotencyKey, exclude, ifPosition, wait = true } = params;
+  const { channel, data, asString, idempotencyKey, exclude, ifPosition, wait = true } = params;
   if (validateChannelName(channel) !== null || validateData(data) !== null) return null;
-  return { channel, data, idempotencyKey, exclude, ifPosition, wait } as Publication;
+  return { channel, data, asString, idempotencyKey, exclude, ifPosition, wait } as Publication;
 }
 
 /** Accepts a batch that consists only of such messages. */
@@ -256,8 +248,12 @@ export const PUBLISH_METHODS = {
       "Current subscribers receive the message, but it is never stored. On a channel with history, a real publish goes to the channel's leader first, and takes this route from there.",
     channels: ({ channel }) => [channel],
     audit: false,
-    params: z.strictObject({ channel: channelName, data: payloadParams.data.unwrap().default('{"lumesh":"trace"}') }),
-    keepSource: withDataAsText,
+    params: z.strictObject({
+      channel: channelName,
+      data: payloadParams.data.unwrap().default('{"lumesh":"trace"}'),
+      asString,
+    }),
+    keepSource: withTypedData,
     result: receipt.extend({ steps: z.array(step).describe('Oldest first.') }),
     example: {
       params: { channel: 'user:1001' },

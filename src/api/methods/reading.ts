@@ -101,7 +101,7 @@ export const READ_METHODS = {
       result: {
         position: EXAMPLE_POSITION,
         recovered: true,
-        messages: [{ data: 'hello', position: EXAMPLE_POSITION }],
+        messages: [{ data: 'hello', asString: true, position: EXAMPLE_POSITION }],
       },
     },
   }),

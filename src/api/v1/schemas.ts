@@ -332,7 +332,7 @@ function renamed(schema: Schema, names: Names): Schema {
 }
 
 function withTypedPayload(schema: Schema): Schema {
-  const { data, base64, ...rest } = schema.properties ?? {};
+  const { data, base64, asString: _, ...rest } = schema.properties ?? {};
   if (data === undefined || base64 === undefined) return schema;
   return object({ t: { enum: ['text', 'binary'] }, d: payload.d, ...rest }, ['t', 'd', ...(schema.required ?? [])]);
 }

@@ -6,7 +6,7 @@ import type { Endpoint, JsonRequest, Presenter } from '../dispatcher.js';
 import { mayBeRounded } from '../json.js';
 import type { Fields } from '../methods/declaration.js';
 import { ParameterError } from '../methods/parse.js';
-import type { Payload } from '../methods/payload.js';
+import type { TypedPayload } from '../methods/payload.js';
 import { METHODS, type Method, type MethodName, type ParamsOf, type ResultOf } from '../methods/table.js';
 
 export interface Version1Method extends Endpoint {
@@ -79,7 +79,7 @@ export function clientIdOf({ params, source }: JsonRequest, field: string): unkn
   return mayBeRounded(id) ? memberText(source(), [field]) : String(id);
 }
 
-/** Replaces `data` or `base64` with the fields `t` and `d`. */
-export function withTypedPayload<T extends Payload>({ data, base64, ...rest }: T): object {
+/** Replaces `data` or `base64` with the fields `t` and `d`. Version 1 has no `asString`. */
+export function withTypedPayload<T extends TypedPayload>({ data, base64, asString: _, ...rest }: T): object {
   return base64 === undefined ? { t: 'text', d: data, ...rest } : { t: 'binary', d: base64, ...rest };
 }

@@ -16,7 +16,7 @@ import { formatPosition } from '../../core/history/log/position.js';
 import { backendView } from '../../core/message/views.js';
 import type { Clock, Log, Meter, Random } from '../../core/ports.js';
 import { LogLimiter } from '../../core/util/log-limiter.js';
-import { encodePayload } from '../methods/payload.js';
+import { encodeTypedPayload } from '../methods/payload.js';
 import { type DeliveryFailure, originOf, pause, WebhookEndpoint } from './endpoint.js';
 import { standardFormat, type WebhookFormat } from './format.js';
 import { Probes } from './probes.js';
@@ -176,7 +176,7 @@ export class WebhookConsumer {
       consumer,
       position,
       attempts,
-      ...encodePayload(message),
+      ...encodeTypedPayload(message),
       ...backendView(message),
     };
     const attempt = this.policy.begin(id, attempts);

@@ -23,7 +23,7 @@ import type { Backplane } from '../backplane.js';
 import type { Dispatcher, Respond } from '../dispatcher.js';
 import { tooLarge } from '../http/exchange.js';
 import type { Effect } from '../methods/declaration.js';
-import { encodePayload } from '../methods/payload.js';
+import { encodeTypedPayload } from '../methods/payload.js';
 import { type ConnectionHandlers, METHODS } from '../methods/table.js';
 import { type Published, receiptOf, validateAndPublish } from '../publisher.js';
 import type { Consumer } from '../queue/consumer.js';
@@ -85,7 +85,7 @@ function messageEvent(protocol: Protocol, message: Message, pattern: string | nu
   const json = protocol.event('message', {
     channel: message.channel,
     pattern: pattern ?? undefined,
-    ...encodePayload(message),
+    ...encodeTypedPayload(message),
     position: message.position && formatPosition(message.position),
     ...backendView(message),
   });

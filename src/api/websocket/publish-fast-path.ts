@@ -6,7 +6,7 @@
  * It reads the bytes directly and never decodes the payload. Any other form falls back to JSON.parse. This saves about
  * 20% of the CPU time per message in the `channels` benchmark's workload on one node.
  */
-import { readsAsScalar } from '../methods/payload.js';
+import { mayBeJson } from '../methods/payload.js';
 
 /** The fixed text of a publish and of its response in one version of the API. */
 export interface PublishForm {
@@ -16,7 +16,7 @@ export interface PublishForm {
   readonly middle: string;
   /** The text between the data and the ID. */
   readonly beforeId: string;
-  /** True if this version keeps a string such as "42" distinct from a number, which only the general parser does. */
+  /** True if this version keeps a string such as "[1]" distinct from an array, which only the general parser does. */
   readonly keepsStrings?: boolean;
   /** Returns the response up to its ID. */
   response(delivered: number, failed: number): string;
@@ -45,8 +45,8 @@ const PLAIN = new Uint8Array(256).fill(1, 0x20);
 PLAIN[QUOTE] = 0;
 PLAIN[BACKSLASH] = 0;
 
-const BEGINS_SCALAR = new Uint8Array(256);
-for (const byte of Buffer.from(' -0123456789tfn')) BEGINS_SCALAR[byte] = 1;
+const BEGINS_JSON = new Uint8Array(256);
+for (const byte of Buffer.from(' [{-0123456789tfn')) BEGINS_JSON[byte] = 1;
 
 /** Payloads are copied into a shared slab, because an allocation per message would dominate the cost. */
 const SLAB_BYTES = 64 * 1024;
@@ -93,8 +93,8 @@ export class PublishFastPath {
     for (at += middle.length; at < length && plain[bytes[at]] === 1; at++) target[to++] = bytes[at];
     const id = idAt(bytes, at, this.beforeId);
     if (id === undefined) return null;
-    const mayBeScalar = this.form.keepsStrings && BEGINS_SCALAR[target[slabUsed]] === 1;
-    if (mayBeScalar && readsAsScalar(bytes.toString('latin1', channelEnd + middle.length, at))) return null;
+    const needsCheck = this.form.keepsStrings && BEGINS_JSON[target[slabUsed]] === 1;
+    if (needsCheck && mayBeJson(bytes.toString('latin1', channelEnd + middle.length, at))) return null;
     // This constructor is faster than subarray() or reading `slab.buffer`.
     const data = new Uint8Array(memory, slabUsed, to - slabUsed);
     slabUsed = to;

@@ -197,7 +197,8 @@ async function publish(event) {
   button.disabled = true;
   try {
     const message = { channel: form.get('channel').trim(), [form.get('binary') ? 'base64' : 'data']: form.get('data') };
-    const { delivered, failed, unconfirmed } = await call('publish', message);
+    // The operator types JSON as text, and expects subscribers to receive the value.
+    const { delivered, failed, unconfirmed } = await call('publish', { ...message, asString: false });
     const got = delivered === 0 ? 'Not delivered' : `Delivered to ${plural(delivered, 'subscriber')}`;
     const lost =
       failed > 0 ? `; failed for ${count(failed)}` : delivered === 0 ? ': the channel has no subscribers' : '';

@@ -43,7 +43,10 @@ export class HttpStreamConnection extends StreamConnection {
   }
 
   send(data: Uint8Array, binary: boolean): SendOutcome {
-    return this.isOpen ? this.write(this.codec.sent(data, binary).data) : this.refuseClosed();
+    return this.deliver(data, binary);
+  }
+  override deliver(data: Uint8Array, binary: boolean, isString?: boolean): SendOutcome {
+    return this.isOpen ? this.write(this.codec.sent(data, binary, isString).data) : this.refuseClosed();
   }
   write(data: Uint8Array): SendOutcome {
     // Copy `data`, which is valid only during the call.

@@ -152,9 +152,9 @@ export class WebSocketConnection
     this.reportConnect();
   }
 
-  send(data: Uint8Array, binary: boolean): SendOutcome {
+  send(data: Uint8Array, binary: boolean, isString?: boolean): SendOutcome {
     if (this.codec === null) return this.write(data, binary);
-    const frame = this.codec.sent(data, binary);
+    const frame = this.codec.sent(data, binary, isString);
     return this.write(frame.data, frame.binary);
   }
 
@@ -176,8 +176,8 @@ export class WebSocketConnection
     return 'sent';
   }
 
-  deliver(data: Uint8Array, binary: boolean): SendOutcome {
-    return this.send(data, binary);
+  deliver(data: Uint8Array, binary: boolean, isString?: boolean): SendOutcome {
+    return this.send(data, binary, isString);
   }
 
   onMessage(message: Message, name = message.channel): boolean {

@@ -12,7 +12,7 @@ import { MalformedRequest } from '../../core/peers/rpc.js';
 /** Operations on this node's own connections. */
 export interface LocalConnections {
   /** Sends a payload. Returns null if this node has no such connection. */
-  send(clientId: string, payload: Uint8Array, binary: boolean): CallOutcome | null;
+  send(clientId: string, payload: Uint8Array, binary: boolean, isString: boolean): CallOutcome | null;
   /** Runs an API call on a connection and calls `done` once. Returns false if this node has no such connection. */
   call(
     clientId: string,
@@ -33,8 +33,10 @@ const CALL = jsonCodec<{
 }>();
 const OUTCOME = jsonCodec<CallOutcome>();
 
-/** Header size of a `send` request: one byte of flags and one byte for the length of the ID. */
+/** Header size of a `send` request: one byte for the type of the payload and one byte for the length of the ID. */
 const SEND_HEADER_BYTES = 2;
+/** Release 0.16.0 reads every type other than `BINARY` as `TEXT`. */
+const [TEXT, BINARY, STRING] = [0, 1, 2];
 
 export class ClientRouter {
   constructor(
@@ -46,7 +48,8 @@ export class ClientRouter {
       const outcome = this.sendLocal(
         decoder.decode(body.subarray(SEND_HEADER_BYTES, idEnd)),
         body.subarray(idEnd),
-        body[0] === 1,
+        body[0] === BINARY,
+        body[0] === STRING,
       );
       reply(true, OUTCOME.encode(outcome));
     });
@@ -58,13 +61,19 @@ export class ClientRouter {
   }
 
   /** Sends a payload to a client on any node. Calls `done` once, possibly synchronously. */
-  send(clientId: string, payload: Uint8Array, binary: boolean, done: (outcome: CallOutcome) => void): void {
+  send(
+    clientId: string,
+    payload: Uint8Array,
+    binary: boolean,
+    done: (outcome: CallOutcome) => void,
+    isString = false,
+  ): void {
     const boot = bootOfClientId(clientId);
     if (boot === null) return done(invalidId(clientId));
-    if (boot === this.mesh.boot) return done(this.sendLocal(clientId, payload, binary));
+    if (boot === this.mesh.boot) return done(this.sendLocal(clientId, payload, binary, isString));
     const id = encoder.encode(clientId);
     const body = new Uint8Array(SEND_HEADER_BYTES + id.length + payload.length);
-    body[0] = binary ? 1 : 0;
+    body[0] = binary ? BINARY : isString ? STRING : TEXT;
     body[1] = id.length;
     body.set(id, SEND_HEADER_BYTES);
     body.set(payload, SEND_HEADER_BYTES + id.length);
@@ -87,8 +96,8 @@ export class ClientRouter {
     );
   }
 
-  private sendLocal(clientId: string, payload: Uint8Array, binary: boolean): CallOutcome {
-    return this.local.send(clientId, payload, binary) ?? noConnection(clientId);
+  private sendLocal(clientId: string, payload: Uint8Array, binary: boolean, isString: boolean): CallOutcome {
+    return this.local.send(clientId, payload, binary, isString) ?? noConnection(clientId);
   }
 
   private callLocal(

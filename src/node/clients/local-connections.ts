@@ -27,10 +27,10 @@ export interface LocalConnectionDeps {
 
 export function createLocalConnections(deps: LocalConnectionDeps): LocalConnections {
   return {
-    send(clientId, payload, binary) {
+    send(clientId, payload, binary, isString) {
       const connection = deps.connection(clientId);
       if (!connection) return null;
-      const outcome = connection.deliver(payload, binary);
+      const outcome = connection.deliver(payload, binary, isString);
       return outcome === 'sent'
         ? OK
         : { ok: false, reason: 'refused', text: `connection ${clientId}: ${SEND_ERRORS[outcome]}` };

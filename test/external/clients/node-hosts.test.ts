@@ -38,7 +38,7 @@ test('reads back what it wrote', async () => {
   const { entries } = await lumesh.map.get('orders').finally(node.stop);
   const total: number = entries[0].json<{ total: number }>().total;
   expect(total).toBe(7);
-  expect(entries).toEqual([{ key: 'a', data: '{"total":7}' }, { key: 'b', base64: '/w==' }, { key: 'c', base64: 'Yw==' }]);
+  expect(entries).toEqual([{ key: 'a', data: '{"total":7}', asString: false }, { key: 'b', base64: '/w==' }, { key: 'c', base64: 'Yw==' }]);
   expect({ ...Object.assign(entries[2], { json: 1, bytes: 2 }) }).toEqual({ key: 'c', base64: 'Yw==', json: 1, bytes: 2 });
 }, 600_000);
 `;

@@ -21,6 +21,8 @@ class Job(Payload):
     """1 on the first delivery."""
     lease: str
     dead_letter: api.DeadLetter | None
+    as_string: bool | None = None
+    """False if `data` may be serialized JSON. Pass it with `data` to publish the job again."""
     sender: api.Sender | None = None
     source: api.Source | None = None
     retry_of: api.DeadLetter | None = None

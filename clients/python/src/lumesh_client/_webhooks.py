@@ -48,6 +48,7 @@ class JobEvent(Payload):
     position: str
     attempts: int
     data: str | None = None
+    as_string: bool | None = None
     base64: str | None = None
     dead_letter: api.DeadLetter | None = None
     sender: api.Sender | None = None

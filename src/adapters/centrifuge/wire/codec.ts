@@ -10,7 +10,7 @@ import { DISCONNECTS, type DisconnectCode } from '../codes.js';
 import { presencePush } from '../presence.js';
 import { type Command, type Fields, sharedMethodOf } from './frames.js';
 import { readJson, writeJson } from './json.js';
-import { jsonOf, Payload } from './payload.js';
+import { jsonOf, Payload, STRING_HEADERS } from './payload.js';
 import { readProtobuf, writeProtobuf } from './protobuf.js';
 import { membersOf, pushedPublicationOf } from './publication.js';
 
@@ -54,8 +54,9 @@ export abstract class ProtocolCodec {
     return push === null ? null : this.write(push);
   }
 
-  sent(data: Uint8Array, binary: boolean): Frame {
-    return { data: this.write({ push: { message: { data: new Payload(data, binary) } } }), binary: this.binary };
+  sent(data: Uint8Array, binary: boolean, isString?: boolean): Frame {
+    const payload = new Payload(data, binary, isString ? STRING_HEADERS : undefined);
+    return { data: this.write({ push: { message: { data: payload } } }), binary: this.binary };
   }
 
   closeReason(closeReason: CloseReason): CloseReason {

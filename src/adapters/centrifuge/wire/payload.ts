@@ -3,12 +3,15 @@
  * text as a string, and binary data as a base64 string. A message that was published as a string is always a string.
  */
 import { isUtf8 } from 'node:buffer';
+import { encodeMetadata } from '../../../core/message/codec.js';
 import { clientView } from '../../../core/message/views.js';
 import { isJson as isValidJson } from '../../../wire/json-input.js';
 
 const LINE_BREAKS = /[\r\n]/g;
 /** Text that starts with any other character cannot be JSON and is not parsed. */
 const BEGINS_AS_JSON = /^[\s[{"\-0-9tfn]/;
+
+export const STRING_HEADERS = encodeMetadata({ isString: true });
 
 export class Payload {
   private text: string | null = null;

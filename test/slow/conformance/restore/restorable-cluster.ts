@@ -129,7 +129,8 @@ export class RestorableCluster {
   /** Publishes the strings as JSON in order, and returns their positions. */
   async publish(channel: string, texts: readonly string[]): Promise<string[]> {
     const positions: string[] = [];
-    for (const text of texts) positions.push((await this.call('publish', { channel, data: `"${text}"` })).position);
+    for (const text of texts)
+      positions.push((await this.call('publish', { channel, data: `"${text}"`, asString: false })).position);
     return positions;
   }
 }
