@@ -27,6 +27,14 @@ export const CALL_SCENARIOS: Scenarios = {
     t.strictSame((await client.run('history', { channel })).messages, []);
   },
 
+  async 'tells a string from a value with the same text'(t, { client, channel }) {
+    for (const data of ['[1]', [1]]) await client.run('publish', { channel, data });
+    t.match((await client.run('history', { channel })).messages, [
+      { data: '[1]', asString: true },
+      { data: '[1]', asString: false },
+    ]);
+  },
+
   async 'passes on asString with every kind of write'(t, { client, channel, id, urls }) {
     const proxy = await startProxy(t, urls[0]);
     await client.run('connect', { url: proxy.url, ...LOGIN });

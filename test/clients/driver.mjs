@@ -19,10 +19,10 @@ let stopping;
 const jobs = new Map();
 
 async function handle(job) {
-  const { position, attempts, deadLetter, retryOf } = job;
+  const { position, attempts, deadLetter, retryOf, asString } = job;
   const finished = new Promise((resolve) => jobs.set(position, resolve));
   const json = job.data?.startsWith('{') ? job.json() : undefined;
-  send({ event: 'job', position, attempts, deadLetter, retryOf, json, bytes: [...job.bytes()] });
+  send({ event: 'job', position, attempts, deadLetter, retryOf, asString, json, bytes: [...job.bytes()] });
   const error = await finished;
   send({ event: 'finished', position, isLeaseLost: job.signal.aborted });
   if (error) throw new Error(error);

@@ -44,7 +44,7 @@ def begin(job):
     finished = jobs[job.position] = Future()
     parsed = job.json() if (job.data or "").startswith("{") else None
     details = {"attempts": job.attempts, "deadLetter": job.dead_letter, "json": parsed, "bytes": list(job.bytes())}
-    send(event="job", position=job.position, retryOf=job.retry_of, **details)
+    send(event="job", position=job.position, retryOf=job.retry_of, asString=job.as_string, **details)
     return finished
 
 

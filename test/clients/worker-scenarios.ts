@@ -32,6 +32,7 @@ export const WORKER_SCENARIOS: Scenarios = {
     await stop();
     const jobs = client.events('job').sort((a, b) => a.position.localeCompare(b.position));
     t.match(jobs, [{ json: { image_id: 1 }, attempts: 1 }, { bytes: [0, 255] }, { bytes: [195, 188] }]);
+    t.strictSame([jobs[0].asString, jobs[2].asString], [false, true]);
     t.match(await stateOf(context), { pending: 0, lag: 0 });
     t.strictSame(client.events('error'), []);
   },

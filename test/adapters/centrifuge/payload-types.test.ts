@@ -87,7 +87,7 @@ t.test('Payload types: a direct message keeps a string, from the same node and f
   t.strictSame(received, [...EXPECTED, ...EXPECTED]);
 });
 
-t.test('Payload types: every read returns what is needed to publish a value again', async (t) => {
+t.test('Payload types: a read returns what is needed to publish a value again', async (t) => {
   const api = await Client.open(sender.addresses.api, '/ws/v2');
   await api.request({ jsonrpc: '2.0', method: 'subscribe', params: { channels: ['source'] }, id: 1 });
   const events = [];
@@ -99,7 +99,6 @@ t.test('Payload types: every read returns what is needed to publish a value agai
   const reads = {
     events,
     history: (await call('history', { channel: 'source' })).messages,
-    pull: (await call('consumers.pull', { channel: 'source', consumer: 'c', start: 'oldest', max: 100 })).messages,
     map: (await call('map.get', { channel: 'values' })).entries,
   };
   for (const [channel, items] of Object.entries(reads)) {

@@ -99,6 +99,7 @@ t.test(
       await hook.run(8);
       const [first, ...others] = hook.events.filter(({ data }) => data === 'bad');
       t.match(first, { event: 'message', channel: 'jobs', consumer: 'hook', attempts: 1, header: first.id });
+      t.equal(first.asString, true);
       t.match(others, [
         { id: first.id, attempts: 1 },
         { id: first.id, attempts: 2 },

@@ -238,8 +238,10 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
     const evil = '<img src=x onerror="document.title=\'owned\'"><script>document.title="owned"</script>';
     await page.fill('#publish-channel', 'room.7');
     await page.fill('#publish-data', evil);
+    const request = page.waitForRequest('**/v2/publish');
     await page.getByRole('button', { name: 'Publish' }).click();
     await page.getByText('Delivered to 1 subscriber.').waitFor();
+    t.equal((await request).postDataJSON().asString, false, 'typed JSON reaches subscribers as a value');
     t.equal(await page.locator('#messages pre').innerText(), evil);
     t.equal(await page.title(), 'Live · node-1 · lumesh');
     t.strictSame(browserErrors, []);

@@ -29,6 +29,7 @@ test('runs every method in order, and keeps the digits of numbers', async (t) =>
   await outbox.insert('{"channel": "a", "data": [12345678901234567890, 1.10], "idempotencyKey": null}');
   await outbox.insert({ channels: ['a', 'b', 'a'], data: 'both' }, 'broadcast');
   for (const data of ['first', 'repeated']) await outbox.insert({ channel: 'b', data, idempotencyKey: 'own' });
+  for (const data of ['[1]', [1]]) await outbox.insert({ channel: 'typed', data });
   for (const key of ['x', 'y']) await outbox.insert({ channel: 'map:1', key, data: 1 }, 'map.set');
   await outbox.insert({ channel: 'map:1', key: 'y', data: 2, only: 'new' }, 'map.set');
   await outbox.insert({ channel: 'map:1', key: 'x' }, 'map.remove');
@@ -39,7 +40,10 @@ test('runs every method in order, and keeps the digits of numbers', async (t) =>
   await outbox.drained();
   t.strictSame(await historyOf(api, 'a'), ['[12345678901234567890, 1.10]', 'both', 'secret']);
   t.strictSame(await historyOf(api, 'b'), ['both', 'first']);
-  t.strictSame((await post(`${api}/v2/map.get`, { channel: 'map:1' })).entries, [{ key: 'y', data: '1', asString: false }]);
+  t.strictSame((await post(`${api}/v2/map.get`, { channel: 'map:1' })).entries, [
+    { key: 'y', data: '1', asString: false },
+  ]);
+  t.match((await post(`${api}/v2/history`, { channel: 'typed' })).messages, [{ asString: true }, { asString: false }]);
   t.match(await post(`${otherApi}/v2/tokens.revocations`, {}), { revocations: [{ user: 'ann' }] });
   t.match(await client.closed, { code: 4001 });
   t.match(client.rest().map(String), [/1\.10/, /both/]);
@@ -150,7 +154,11 @@ test('a delayed attempt of a suppressed map row does not undo later rows', async
   // A node that was frozen runs the requests that the relay has abandoned.
   for (const { method, params } of proxy.calls.toReversed()) {
     await post(`${otherApi}/v2/${method}`, params);
-    t.strictSame((await post(`${api}/v2/map.get`, { channel })).entries, [{ key: 'k', data: 'new', asString: true }], method);
+    t.strictSame(
+      (await post(`${api}/v2/map.get`, { channel })).entries,
+      [{ key: 'k', data: 'new', asString: true }],
+      method,
+    );
   }
   const own = { channel, key: 'k', data: 'own', idempotencyKey: 'outbox:1' };
   t.has(await post(`${api}/v2/map.set`, { ...own, only: 'new' }), { applied: false });

@@ -71,7 +71,7 @@ t.test('Map API: sets, reads, removes and clears keys', async (t) => {
   t.strictSame(written, { applied: true, duplicate: false, position: written.position });
   await set(channel, 'b', undefined, { base64: 'AP8=', version: '18446744073709551615', versionEpoch: 'e' });
   const entries = [
-    { key: 'é', data: '{"n":12345678901234567890}' },
+    { key: 'é', data: '{"n":12345678901234567890}', asString: false },
     { key: 'b', base64: 'AP8=', version: '18446744073709551615', versionEpoch: 'e' },
   ];
   const read = await fetch(`http://${second.addresses.api}/v2/map.get?channel=${channel}&limit=5`);
@@ -160,7 +160,7 @@ t.test('Lua: simultaneous calls of mix.map.update on two nodes lose no update', 
   await set(channel, 'order', 'open');
   t.strictSame(await reasons('order', 'cancel'), ['applied', ...Array(9).fill('declined')]);
   t.strictSame(await reasons('order', 'remove'), ['applied', ...Array(9).fill('key_not_found')]);
-  t.strictSame((await api('map.get', { channel })).entries, [{ key: 'count', data: '10' }]);
+  t.strictSame((await api('map.get', { channel })).entries, [{ key: 'count', data: '10', asString: false }]);
   t.match(await update('busy', 'interfere'), { err: /each of 100 attempts/, code: 'conflict' });
 });
 

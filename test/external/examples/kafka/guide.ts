@@ -52,6 +52,9 @@ export async function followGuide(t: Test, broker: Broker): Promise<void> {
       VALUES.every((value, i) => value.equals(messages[i].bytes())),
       `${language}: the values are unchanged`,
     );
+    await broker.produce([{ topic: language, key: `order:${language}`, value: '{"id":17}' }]);
+    await whileRunning(async () => (await read(0)).position.endsWith(':6'), 'the JSON record is stored');
+    t.match((await read(1)).messages, [{ data: '{"id":17}', asString: false }], `${language}: JSON is not a string`);
     t.equal(relays[index].output.match(/skipped/g)?.length, 4);
   }
 

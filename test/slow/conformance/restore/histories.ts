@@ -50,13 +50,13 @@ export const producer = (id: string, seq: number): Record<string, string> => ({
 async function write(cluster: RestorableCluster, name: string, texts: string[], id: string, firstSeq: number) {
   const marks: Marks[] = [];
   for (const [i, text] of texts.entries()) {
-    const data = `"${text}"`;
+    const payload = { data: `"${text}"`, asString: false };
     const [log, short, latest, cache, map, stream] = await Promise.all([
-      cluster.call('publish', { channel: `log.${name}`, data, idempotencyKey: text }),
-      cluster.call('publish', { channel: `short.${name}`, data }),
-      cluster.call('publish', { channel: `latest.${name}`, data }),
-      cluster.call('publish', { channel: `cache.${name}`, data }),
-      cluster.call('map.set', { channel: `map.${name}`, key: text, data }),
+      cluster.call('publish', { channel: `log.${name}`, ...payload, idempotencyKey: text }),
+      cluster.call('publish', { channel: `short.${name}`, ...payload }),
+      cluster.call('publish', { channel: `latest.${name}`, ...payload }),
+      cluster.call('publish', { channel: `cache.${name}`, ...payload }),
+      cluster.call('map.set', { channel: `map.${name}`, key: text, ...payload }),
       streamRequest(cluster, name, { method: 'POST', body: text, headers: producer(id, firstSeq + i) }),
     ]);
     const offset = stream.headers.get('stream-next-offset')!;
