@@ -86,5 +86,5 @@ t.test('Erasing a user: the documented steps remove their data from every disk, 
 
   await untilStored(KEPT);
   t.match(await api('consumers.pull', pool), { messages: [{ data: 'a waiting push' }], gap: false });
-  t.strictSame((await api('map.get', { channel: 'board' })).entries, [{ key: 'bob', data: KEPT[1] }]);
+  t.strictSame((await api('map.get', { channel: 'board' })).entries, [{ key: 'bob', data: KEPT[1], asString: true }]);
 });
