@@ -27,7 +27,7 @@ export interface Codec extends MessageEncoder {
   /** Set if the protocol allows several messages in one WebSocket frame, with these bytes between them. */
   readonly separator?: Uint8Array;
   /** Encodes a direct message. */
-  sent(data: Uint8Array, binary: boolean): { readonly data: Uint8Array; readonly binary: boolean };
+  sent(data: Uint8Array, binary: boolean, isString?: boolean): { readonly data: Uint8Array; readonly binary: boolean };
   /** Translates a close reason to the protocol's own code and text. */
   closeReason(closeReason: CloseReason): CloseReason;
 }

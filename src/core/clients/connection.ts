@@ -59,7 +59,7 @@ export interface Connection extends Subscriber {
    * Sends a message from the cluster (publish or `mesh.send`). Unlike `send`, it applies `protocol_encode` on TCP
    * listeners.
    */
-  deliver(data: Uint8Array, binary: boolean): SendOutcome;
+  deliver(data: Uint8Array, binary: boolean, isString?: boolean): SendOutcome;
   /**
    * Closes gracefully. A WebSocket gets a close frame with `code` (default 1000) and `reason` (at most 123 bytes). A
    * TCP socket ends after its send buffer is flushed.

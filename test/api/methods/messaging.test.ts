@@ -143,7 +143,7 @@ t.test('Version 1: its publish calls honor idempotencyKey and ifPosition', async
 t.test('history and presence: return payloads and info without changing them', async (t) => {
   const { call } = inProcess();
   const messages = [
-    { data: '"hi"', position: 'a-1:1' },
+    { data: '"hi"', asString: false, position: 'a-1:1' },
     { base64: '/w==', position: 'a-1:2' },
   ];
   t.strictSame((await call('history', { channel: 'a' })).result, { position: 'a-1:2', recovered: true, messages });

@@ -132,7 +132,7 @@ t.test('storage export: the documented script recovers a tenant, although the no
     t.strictSame(payloadsOf(await node.history('acme:chat')), payloadsOf(original), attempt);
     t.strictSame(payloadsOf(await node.history('acme:notes')), [['edited', undefined]]);
     t.strictSame((await node.call('map.get', board)).entries, [
-      { key: 'changed', data: 'new' },
+      { key: 'changed', data: 'new', asString: true },
       { key: 'kept', version: '7', versionEpoch: 'e', base64: 'AP8=' },
     ]);
   }

@@ -52,7 +52,7 @@ class PublishParams(Params[PublishResult]):
     base64: str | None = None
     """A binary message, instead of `data`."""
     as_string: bool | None = None
-    """If true, Centrifugo's JSON clients receive the text as a string even if it is valid JSON. The default is true for a string that reads as a number, `true`, `false` or `null`."""
+    """Whether Centrifugo's JSON clients receive the text as a string. The default is true if `data` is a string. Set it to false for JSON that you have serialized yourself."""
     idempotency_key: str | None = None
     """Makes retries safe. If you repeat a key on the same channel within `idempotency.windowSeconds`, the message is not delivered again."""
     exclude: str | None = None
@@ -109,7 +109,7 @@ class BroadcastParams(Params[BroadcastResult]):
     base64: str | None = None
     """A binary message, instead of `data`."""
     as_string: bool | None = None
-    """If true, Centrifugo's JSON clients receive the text as a string even if it is valid JSON. The default is true for a string that reads as a number, `true`, `false` or `null`."""
+    """Whether Centrifugo's JSON clients receive the text as a string. The default is true if `data` is a string. Set it to false for JSON that you have serialized yourself."""
     idempotency_key: str | None = None
     """Makes retries safe. If you repeat a key on the same channel within `idempotency.windowSeconds`, the message is not delivered again."""
     exclude: str | None = None
@@ -176,6 +176,8 @@ class RoutesTestParams(Params[RoutesTestResult]):
     """The channel name."""
     data: Any = OMITTED
     """The message. Subscribers receive a string as its text, and any other JSON value exactly as written."""
+    as_string: bool | None = None
+    """Whether Centrifugo's JSON clients receive the text as a string. The default is true if `data` is a string. Set it to false for JSON that you have serialized yourself."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -212,6 +214,8 @@ class DeadLetter:
 class HistoryMessage(Payload):
     data: str | None = None
     """The text of the message, as subscribers received it. Absent for a binary message."""
+    as_string: bool | None = None
+    """True if `data` is a string, and false if it may be serialized JSON. Pass it with `data` to publish the message again. Absent for a binary message."""
     base64: str | None = None
     """A binary message, in base64."""
     position: str
@@ -340,7 +344,7 @@ class MapSetParams(Params[MapSetResult]):
     base64: str | None = None
     """A binary message, instead of `data`."""
     as_string: bool | None = None
-    """If true, Centrifugo's JSON clients receive the text as a string even if it is valid JSON. The default is true for a string that reads as a number, `true`, `false` or `null`."""
+    """Whether Centrifugo's JSON clients receive the text as a string. The default is true if `data` is a string. Set it to false for JSON that you have serialized yourself."""
     only: Literal["new", "exists"] | None = None
     """Writes only if the key is new, or only if it exists."""
     version: int | str | None = None
@@ -426,6 +430,8 @@ class MapEntry(Payload):
     """The key."""
     data: str | None = None
     """The text of the message, as subscribers received it. Absent for a binary message."""
+    as_string: bool | None = None
+    """True if `data` is a string, and false if it may be serialized JSON. Pass it with `data` to publish the message again. Absent for a binary message."""
     base64: str | None = None
     """A binary message, in base64."""
     version: str | None = None
@@ -477,6 +483,8 @@ class ConnectionsSendParams(Params[ConnectionsSendResult]):
     """The message. Subscribers receive a string as its text, and any other JSON value exactly as written."""
     base64: str | None = None
     """A binary message, instead of `data`."""
+    as_string: bool | None = None
+    """Whether Centrifugo's JSON clients receive the text as a string. The default is true if `data` is a string. Set it to false for JSON that you have serialized yourself."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -805,7 +813,7 @@ class TokensRevokeResult:
     unsupported: list[str]
     """Nodes that run a release without revocations. They accept revoked tokens until they are upgraded."""
     warnings: list[str]
-    """The ways in which the revocation covers more or less than you may expect, or lasts for an unexpected time."""
+    """The ways in which the revocation covers more or less than you may expect, lasts for an unexpected time, or would not survive a restart."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -821,7 +829,7 @@ class TokensRevokeParams(Params[TokensRevokeResult]):
     jti: str | None = None
     """Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`."""
     ttl_seconds: int | None = None
-    """How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. Unless you give a shorter time than that, the revocation also lasts until the tokens that the nodes have seen expire."""
+    """How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. Unless you give a shorter time than that, the revocation is extended to outlast the tokens that the nodes have seen."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -888,6 +896,8 @@ class TokensRevocationsParams(Params[TokensRevocationsResult]):
 class PulledMessage(Payload):
     data: str | None = None
     """The text of the message, as subscribers received it. Absent for a binary message."""
+    as_string: bool | None = None
+    """True if `data` is a string, and false if it may be serialized JSON. Pass it with `data` to publish the message again. Absent for a binary message."""
     base64: str | None = None
     """A binary message, in base64."""
     position: str

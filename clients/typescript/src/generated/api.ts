@@ -37,7 +37,7 @@ export interface PublishParams {
   data?: unknown | undefined;
   /** A binary message, instead of `data`. */
   base64?: string | undefined;
-  /** If true, Centrifugo's JSON clients receive the text as a string even if it is valid JSON. The default is true for a string that reads as a number, `true`, `false` or `null`. */
+  /** Whether Centrifugo's JSON clients receive the text as a string. The default is true if `data` is a string. Set it to false for JSON that you have serialized yourself. */
   asString?: boolean | undefined;
   /** Makes retries safe. If you repeat a key on the same channel within `idempotency.windowSeconds`, the message is not delivered again. */
   idempotencyKey?: string | undefined;
@@ -86,7 +86,7 @@ export interface BroadcastParams {
   data?: unknown | undefined;
   /** A binary message, instead of `data`. */
   base64?: string | undefined;
-  /** If true, Centrifugo's JSON clients receive the text as a string even if it is valid JSON. The default is true for a string that reads as a number, `true`, `false` or `null`. */
+  /** Whether Centrifugo's JSON clients receive the text as a string. The default is true if `data` is a string. Set it to false for JSON that you have serialized yourself. */
   asString?: boolean | undefined;
   /** Makes retries safe. If you repeat a key on the same channel within `idempotency.windowSeconds`, the message is not delivered again. */
   idempotencyKey?: string | undefined;
@@ -141,6 +141,8 @@ export interface RoutesTestParams {
   channel: string;
   /** The message. Subscribers receive a string as its text, and any other JSON value exactly as written. */
   data?: unknown | undefined;
+  /** Whether Centrifugo's JSON clients receive the text as a string. The default is true if `data` is a string. Set it to false for JSON that you have serialized yourself. */
+  asString?: boolean | undefined;
 }
 
 export interface Sender {
@@ -173,6 +175,8 @@ export interface DeadLetter {
 export interface HistoryMessage {
   /** The text of the message, as subscribers received it. Absent for a binary message. */
   data?: string | undefined;
+  /** True if `data` is a string, and false if it may be serialized JSON. Pass it with `data` to publish the message again. Absent for a binary message. */
+  asString?: boolean | undefined;
   /** A binary message, in base64. */
   base64?: string | undefined;
   /** The position of the message. */
@@ -273,7 +277,7 @@ export interface MapSetParams {
   data?: unknown | undefined;
   /** A binary message, instead of `data`. */
   base64?: string | undefined;
-  /** If true, Centrifugo's JSON clients receive the text as a string even if it is valid JSON. The default is true for a string that reads as a number, `true`, `false` or `null`. */
+  /** Whether Centrifugo's JSON clients receive the text as a string. The default is true if `data` is a string. Set it to false for JSON that you have serialized yourself. */
   asString?: boolean | undefined;
   /** Writes only if the key is new, or only if it exists. */
   only?: "new" | "exists" | undefined;
@@ -339,6 +343,8 @@ export interface MapEntry {
   key: string;
   /** The text of the message, as subscribers received it. Absent for a binary message. */
   data?: string | undefined;
+  /** True if `data` is a string, and false if it may be serialized JSON. Pass it with `data` to publish the message again. Absent for a binary message. */
+  asString?: boolean | undefined;
   /** A binary message, in base64. */
   base64?: string | undefined;
   /** The version of the key, as a decimal string. Absent if it has none. */
@@ -376,6 +382,8 @@ export interface ConnectionsSendParams {
   data?: unknown | undefined;
   /** A binary message, instead of `data`. */
   base64?: string | undefined;
+  /** Whether Centrifugo's JSON clients receive the text as a string. The default is true if `data` is a string. Set it to false for JSON that you have serialized yourself. */
+  asString?: boolean | undefined;
 }
 
 export type ConnectionsSubscribeResult = Record<string, never>;
@@ -611,7 +619,7 @@ export interface TokensRevokeResult {
   unconfirmed: Array<string>;
   /** Nodes that run a release without revocations. They accept revoked tokens until they are upgraded. */
   unsupported: Array<string>;
-  /** The ways in which the revocation covers more or less than you may expect, or lasts for an unexpected time. */
+  /** The ways in which the revocation covers more or less than you may expect, lasts for an unexpected time, or would not survive a restart. */
   warnings: Array<string>;
 }
 
@@ -622,7 +630,7 @@ export interface TokensRevokeParams {
   sid?: string | undefined;
   /** Applies the call only to the token with this `jti` claim. It cannot be combined with `sid`. */
   jti?: string | undefined;
-  /** How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. Unless you give a shorter time than that, the revocation also lasts until the tokens that the nodes have seen expire. */
+  /** How long the revocation lasts. The default is `clients.revocations.ttlSeconds`. Unless you give a shorter time than that, the revocation is extended to outlast the tokens that the nodes have seen. */
   ttlSeconds?: number | undefined;
 }
 
@@ -676,6 +684,8 @@ export interface TokensRevocationsParams {
 export interface PulledMessage {
   /** The text of the message, as subscribers received it. Absent for a binary message. */
   data?: string | undefined;
+  /** True if `data` is a string, and false if it may be serialized JSON. Pass it with `data` to publish the message again. Absent for a binary message. */
+  asString?: boolean | undefined;
   /** A binary message, in base64. */
   base64?: string | undefined;
   /** The position of the message. */
