@@ -1,8 +1,8 @@
 /** Decides who a listener serves. A missing setting must never make a channel readable from another machine. */
-import type { ServerConfig } from '../config/schema.js';
+import type { Config, ServerConfig } from '../config/schema.js';
 import { parseBoolean } from '../config/sources/scalars.js';
 import { patternsOf } from './channel-rules.js';
-import { hasTokenKey, type ListenerOptions } from './listener-options.js';
+import { hasTokenKey, type ListenerOptions, mergeOptions } from './listener-options.js';
 import { isReleased } from './released-scripts.js';
 import type { ScriptUsage } from './script-usage.js';
 
@@ -36,6 +36,12 @@ export function hasSubscribeRule(protocol: ServerConfig['protocol'], options: Li
 export const authenticatesClients = (protocol: ServerConfig['protocol'], options: ListenerOptions): boolean =>
   hasTokenKey(options) || (protocol === 'centrifuge' && Boolean(options.get('connect_proxy')?.value));
 
+/** Returns true if `clients.insecure` is in effect. A key on any listener shows that the node has private channels. */
+export const isInsecure = ({ clients, servers }: Pick<Config, 'clients' | 'servers'>): boolean =>
+  clients.insecure &&
+  !hasTokenKey(mergeOptions({ protocol: 'websocket', options: [] }, clients)) &&
+  !servers.some((server) => hasTokenKey(mergeOptions(server, clients)));
+
 export const allowsAllChannels = (options: ListenerOptions): boolean =>
   patternsOf(String(options.get('subscribe')?.value ?? '')).includes('*');
 
@@ -57,6 +63,6 @@ function decidesItself({ protocol, isLoopback }: ListenerFacts, usage: ScriptUsa
   if (protocol !== 'centrifuge') return true;
   const [entry = ''] = sources.values();
   if (sources.has('proxies.lua') || optionsRead.has('client_publish') || isReleased(entry)) return false;
-  // A script that only answers RPCs opens no channel. On loopback, its clients may subscribe as in a trial.
+  // A script without these callbacks opens no channel. On loopback, its clients may subscribe as in a trial.
   return !isLoopback || callbacks.includes('on_connect') || callbacks.includes('on_subscribe');
 }

@@ -20,7 +20,13 @@ const FORWARDING_HEADER = /^(forwarded|via|x-forwarded-.*|x-real-ip|cf-connectin
 const hostOf = (text: string): string =>
   /^(?:[a-z][\w+.-]*:\/\/)?(?:\[([^\]]*)\]|([^/:]*))/i.exec(text)!.slice(1).join('').toLowerCase();
 
-const isLocalHost = (host: string): boolean => isLoopback(host) || host.endsWith('.localhost');
+/** The address at which the Android emulator reaches its host's loopback interface. */
+const EMULATOR_HOST = '10.0.2.2';
+/** Servers print these addresses, and connecting to them reaches this machine. */
+const LOOPBACK_ALIASES = ['0.0.0.0', '::'];
+
+const isLocalHost = (host: string): boolean =>
+  isLoopback(host) || host.endsWith('.localhost') || LOOPBACK_ALIASES.includes(host);
 
 /** Returns true if the origin belongs to a page or app on this machine. Any site can send `null` from a sandboxed frame. */
 export const isLocalOrigin = (origin: string): boolean => origin === 'file://' || isLocalHost(hostOf(origin));
@@ -30,17 +36,18 @@ export const isLocalOrigin = (origin: string): boolean => origin === 'file://' |
  * from its gateway's address, and other containers reach it by its service name.
  */
 export function trialRefusal({ remoteAddress, host, headers }: TrialRequest, isInsecure: boolean): string | null {
-  if (!isInsecure && !isLoopback(parseEndpoint(remoteAddress)?.ip ?? '')) return refusal('other machines');
+  if (!isInsecure && !isLoopback(parseEndpoint(remoteAddress)?.ip ?? ''))
+    return refusal('clients that do not connect to localhost');
   if (headers.some(([name]) => FORWARDING_HEADER.test(name))) return refusal('forwarded requests');
   // Another site can make its own name resolve to this machine (DNS rebinding), and its requests then have no Origin.
   const name = hostOf(host);
-  const isContainerName = isInsecure && (isIP(name) !== 0 || !name.includes('.'));
-  if (!isLocalHost(name) && !isContainerName && !['', '0.0.0.0', '::'].includes(name))
-    return refusal('other host names than localhost');
+  const isContainerName = isInsecure && (isIP(name) !== 0 || !name.includes('.') || name === 'host.docker.internal');
+  if (!isLocalHost(name) && !isContainerName && name !== '' && name !== EMULATOR_HOST)
+    return refusal('host names other than localhost');
   // Some native clients send the server's own URL as their origin.
   const isOwn = (origin: string): boolean => isLocalOrigin(origin) || (name !== '' && hostOf(origin) === name);
   if (headers.some(([header, value]) => header === 'origin' && !isOwn(value)))
-    return refusal('the pages of other sites, and pages opened from a file');
+    return refusal('the pages of other sites and the origin null');
   return null;
 }
 

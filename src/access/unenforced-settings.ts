@@ -69,6 +69,8 @@ export function findUnenforcedSettings(
         ]
       : []),
     ...bypassedScript(script),
+    ...unusedKey(script),
+    ...unreachableChannels(script),
     ...unreadCookie(script),
     ...commaWarnings(options).map(warning),
   ];
@@ -204,12 +206,30 @@ function missingEnforce({ protocol, options, usage }: CheckedScript): Omission[]
   if (option === undefined || !hasCustomChecks(usage)) return [];
   const outdated =
     usage.sources.get('access.lua')?.includes('enforce') === false ? ', which needs a newer access.lua' : '';
-  const text = `${option.label} applies to this listener, so the script must call require("access").enforce() at its top level (docs/scripting.md)${outdated}. If the script makes all checks itself, ${exemption(option)}`;
+  const text = `${option.label} applies to this listener, so the script must call require("access").enforce() at its top level, also without a token key (docs/scripting.md)${outdated}. ${exemption(option)}`;
   return [{ text, opensAccess: true }];
 }
 
+/** A script that relies on the setting would admit everyone without it, so the text states that condition. */
 const exemption = ({ inherited }: ListenerOption): string =>
-  inherited ? 'set the listener option inherit_clients to false' : 'remove or rename the option';
+  `Only if the script needs neither this setting nor the access module, ${inherited ? 'set the listener option inherit_clients to false' : 'remove the option'} instead`;
+
+function unusedKey({ protocol, options, usage, code }: CheckedScript): Omission[] {
+  if (usage.login !== 'script' || protocol === 'centrifuge' || /\.\s*(login|handshake|sse)\b/.test(code)) return [];
+  return KEY_OPTIONS.flatMap((name) => (readsOption(usage, name) ? [] : (activeOption(options, name) ?? []))).map(
+    ({ label }) => warning(`${label} has no effect, because the script has its own login and never calls access.login`),
+  );
+}
+
+/** A script on loopback may expect the subscriptions of a trial, but its own login shows that it has real users. */
+function unreachableChannels(script: CheckedScript): Omission[] {
+  const { protocol, isLoopback, options, usage } = script;
+  if (protocol !== 'centrifuge' || !isLoopback || usage.callbacks.includes('on_subscribe')) return [];
+  if (listenerState(script, options, usage) !== 'script') return [];
+  return [
+    warning('clients can use only the channels that on_connect returns; set clients.subscribe, or define on_subscribe'),
+  ];
+}
 
 /** With `centrifuge: true`, a port has a script for each protocol, and a client chooses which of them it reaches. */
 function bypassedScript(script: CheckedScript): Omission[] {
@@ -270,5 +290,5 @@ function describe(name: string, option: ListenerOption): string {
   const enforce = SHARED_OPTIONS.includes(name)
     ? 'Call access.enforce() of the bundled access.lua (delete an outdated copy of it)'
     : 'Use protocol centrifuge with the bundled script';
-  return `${option.label} is not enforced on this listener. ${enforce}, or ${exemption(option)}`;
+  return `${option.label} is not enforced on this listener. ${enforce}. ${exemption(option)}`;
 }

@@ -2,6 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { isAbsolute, resolve } from 'node:path';
+import { isInsecure } from '../access/listener-state.js';
 import { ConfigError, type Problem } from '../config/errors.js';
 import type { Loaded } from '../config/load.js';
 import type { ServerConfig } from '../config/schema.js';
@@ -47,7 +48,8 @@ export async function loadScripts(loaded: Loaded, host: ScriptHost, cleanup: Cle
 }
 
 export function scriptOptions({ config, folder }: Loaded, { server, hasDefaultSibling }: ScriptSlot): ScriptOptions {
-  return { ...config.lua, ...server, clients: config.clients, hasDefaultSibling, entry: entryFile(server, folder) };
+  const access = { clients: config.clients, hasDefaultSibling, isInsecure: isInsecure(config) };
+  return { ...config.lua, ...server, ...access, entry: entryFile(server, folder) };
 }
 
 /** Returns a script's path as the configuration has it, or the default path. */

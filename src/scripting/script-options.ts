@@ -24,6 +24,8 @@ export type ScriptOptions = Pick<ServerConfig, 'protocol' | 'bind' | 'entry' | '
   > & {
     /** The listener inherits these settings unless its `options` override them. */
     readonly clients?: ClientsConfig;
+    /** True if a local trial accepts clients from any address. */
+    readonly isInsecure?: boolean;
     /** See `ScriptSlot`. */
     readonly hasDefaultSibling?: boolean;
     /**

@@ -139,7 +139,7 @@ function createAccess(options: ScriptOptions, host: ScriptHost): ScriptAccess {
     { protocol, isLoopback: isLoopback(bind), hasDefaultSibling },
     host.log,
   );
-  access.isInsecure = options.clients?.insecure ?? false;
+  access.isInsecure = options.isInsecure ?? false;
   return access;
 }
 

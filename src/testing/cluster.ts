@@ -187,7 +187,7 @@ function isolate(config: Config, id: string, seeds: string[], secret: string): C
 }
 
 /**
- * Binds the client listeners to loopback without changing `servers[].bind`. Scripts and adapters grant more access on a
+ * Binds the client listeners to loopback without changing `servers[].bind`. A local trial allows publishing on a
  * loopback listener, so changing the setting would let a test pass where production denies the request.
  */
 function listenOnLoopback(listeners: Listeners): void {

@@ -76,7 +76,7 @@ t.test('Enforcement: a setting that the script ignores stops the node', async (t
     [
       option('subscribe', 'a'),
       { 'entry.websocket.lua': '-- mix.server.option("subscribe")' },
-      /option subscribe applies to this listener.*rename the option/,
+      /option subscribe applies to this listener.*remove the option/,
     ],
     [
       { clients: { publish: [] } },

@@ -12,7 +12,7 @@ const refusal = (changes, isInsecure = false) => {
 t.test('Local trial: serves local programs and pages', async (t) => {
   for (const request of [
     { remoteAddress: '[::1]:1', host: '[::1]:6790' },
-    ...['', '127.0.0.2', 'App.Localhost:80', '0.0.0.0:6790'].map((host) => ({ host })),
+    ...['', '127.0.0.2', 'App.Localhost:80', '0.0.0.0:6790', '10.0.2.2:6790'].map((host) => ({ host })),
     ...[
       'http://localhost:3000',
       'https://127.0.0.1',
@@ -41,6 +41,7 @@ t.test('Local trial: only clients.insecure admits other addresses and the names 
   for (const request of [
     { remoteAddress: '192.0.2.1:1' },
     { host: '192.0.2.1:6790' },
+    { host: 'host.docker.internal:6790' },
     { host: 'node-1:6790', origin: 'http://node-1:6790' },
   ]) {
     t.match(refusal(request), /^This local trial refuses/);

@@ -18,6 +18,8 @@ const HELPER = 'local function opt(name) return mix.server.option(name) end';
 const folder = t.testdir({
   'own.lua': 'function on_handshake() return false end',
   'login.lua': 'require("access").enforce { login = "script" } function on_handshake() end',
+  'connect.lua': 'function on_connect() return { user = "ann" } end',
+  'proxied.lua': 'function on_handshake() return mix.server.option("connect_proxy") end',
   'guard.lua': 'function on_subscribe() return false end',
   'edited.lua': `${bundled('entry.websocket.lua')} function operations.extra() end`,
   'edited-centrifuge.lua': `${bundled('entry.centrifuge.lua')} function on_rpc() end`,
@@ -45,6 +47,16 @@ const pusher = (app = '') => `{ port: 1, protocol: pusher, apps: [{ id: 1, key: 
 
 /** Each row has a configuration, the setting that it lacks, and configurations that follow the error's advice. */
 const CASES = [
+  [
+    `clients: { ${KEY}, subscribe: [], insecure: true }\n${server('bind: 0.0.0.0, options: { inherit_clients: false }')}`,
+    'servers.0.options.subscribe',
+  ],
+  [
+    server(
+      `centrifuge: true, entry: proxied.lua, centrifugeEntry: lua/entry.centrifuge.lua, options: { connect_proxy: ${PROXY} }`,
+    ),
+    'clients.subscribe',
+  ],
   [`clients: { ${KEY} }`, 'clients.subscribe', `clients: { ${KEY}, subscribe: [] }`],
   [`clients: { ${KEY}, insecure: true }`, 'clients.subscribe'],
   [server('options: { inherit_clients: false, token_hmac_secret: a }'), 'servers.0.options.subscribe'],
@@ -120,6 +132,23 @@ t.test('config check: names the setting that a safe node lacks, and accepts the 
   }
 });
 
+t.test('config check: requires a Pusher prefix beside a script at the default path', async (t) => {
+  const own = t.testdir({
+    lua: { 'entry.websocket.lua': 'function on_handshake() end' },
+    'a.yaml': `servers: [{}, ${pusher()}]`,
+  });
+  const { problems } = await checkScripts(loadConfig({ file: join(own, 'a.yaml') }));
+  t.match(problems, [{ path: 'servers.1.apps.0.channelPrefix' }]);
+});
+
+t.test('config check: warns about a key or a subscription that a script leaves without effect', async (t) => {
+  for (const [yaml, warning] of [
+    [centrifuge('', 'bind: 127.0.0.1, entry: connect.lua'), /only the channels that on_connect returns/],
+    [`clients: { ${KEY}, subscribe: [] }\n${server('entry: login.lua')}`, /hmacSecret has no effect/],
+  ])
+    t.match(await checkScripts(load(yaml)), { problems: [], warnings: [warning] });
+});
+
 t.test('config print: its output makes no choice that the configuration did not make', async (t) => {
   for (const [settings, paths] of [
     [{}, []],
@@ -182,6 +211,22 @@ t.test('Reload: cannot remove a subscribe rule, or add a setting that needs anot
     t.equal(reload({ clients: { ...keys, subscribe: ['*'] } }), '[]');
     t.match(await bob.request(subscribe('user:ann')), { success: true });
   }
+});
+
+t.test('Reload: a removed setting stays required while the settings that it protects are in effect', async (t) => {
+  const servers = (prefix) => [
+    LOCAL,
+    { ...LOCAL, protocol: 'pusher', apps: [{ id: '1', key: 'k', secret: 's', ...prefix }] },
+  ];
+  const users = [{ username: 'a', password: 'b' }];
+  const { reload } = await start(t, {
+    api: { ...PORTS.api, bind: '0.0.0.0' },
+    access: { users, metrics: 'users' },
+    clients: { token, subscribe: ['user.{user}'] },
+    servers: servers({ channelPrefix: 'p:' }),
+  });
+  t.match(reload({ clients: {}, servers: servers({}) }), /channelPrefix/);
+  t.match(reload({ api: PORTS.api, access: { users } }), /access\.metrics/);
 });
 
 t.test('Reload: a rule ends a trial, and clients.insecure applies to the next client', async (t) => {

@@ -9,8 +9,8 @@ import type { RunningNode } from '../../src/node/running-node.js';
 import type { NodeLog } from '../../src/observability/log.js';
 import { Arrivals } from '../support/arrivals.js';
 import { currentTuning } from '../support/long-timeouts.js';
-import { withOpenChoices } from './choices.js';
 import { withRetention } from '../support/retention.js';
+import { withOpenChoices } from './choices.js';
 
 export const luaFolder = fileURLToPath(new URL('../../lua/', import.meta.url));
 

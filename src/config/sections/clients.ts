@@ -100,7 +100,7 @@ export const clients = z
       unit: 'connections',
     }),
     insecure: flag(
-      'Let a listener without a key or subscribe rule accept clients from any address, as a container must. Any program that reaches the port can then read every channel, so publish it only on loopback. Pages of other sites and forwarded requests are still refused.',
+      'Let a listener without a key or subscribe rule accept clients from any address, as a container must. Any program that reaches the port can then read every channel, so publish it only on loopback. Pages of other sites and forwarded requests are still refused. A token key on any listener cancels this setting.',
       { default: false },
     ),
     latestOnly,

@@ -8,6 +8,10 @@ import type { Script } from '../../scripting/script.js';
 import { describeAccess, findExposures } from './exposure.js';
 import { listenerRuleWarnings } from './rule-warnings.js';
 
+const TRIAL = `this listener is a local trial, which serves only this machine; ${TRIAL_REMEDY}`;
+const INSECURE_TRIAL =
+  'this listener is a local trial with clients.insecure, so any program that reaches its port can read every channel';
+
 export interface OpenListener {
   readonly server: ServerConfig;
   readonly port: number;
@@ -15,7 +19,7 @@ export interface OpenListener {
 }
 
 /** Logs the listeners and returns the addresses that they are bound to. */
-export function logListeners(listeners: readonly OpenListener[], { history, clients }: Config, log: Log): string[] {
+export function logListeners(listeners: readonly OpenListener[], { history }: Config, log: Log): string[] {
   const described = listeners.map(({ server, port, script }) => describeAccess(server, script, port));
   for (const [i, { address, server, state, access }] of described.entries()) {
     const { options } = listeners[i].script.access.listener;
@@ -24,8 +28,7 @@ export function logListeners(listeners: readonly OpenListener[], { history, clie
         ? { read: server.read, write: server.write, anonymous: server.anonymous }
         : { subscribe: options.get('subscribe')?.value, publish: options.get('publish')?.value };
     log.info('listening for clients', { address, protocol: server.protocol, state, access, ...rules });
-    if (state === 'local trial' && !clients.insecure)
-      log.info(`this listener is a local trial, which serves only this machine; ${TRIAL_REMEDY}`, { address });
+    if (state === 'local trial') log.info(listeners[i].script.access.isInsecure ? INSECURE_TRIAL : TRIAL, { address });
     for (const warning of clientProtocol(server).warnings?.(server) ?? []) log.warn(warning, { address });
   }
   for (const { address, message } of findExposures(described)) log.warn(message, { address });

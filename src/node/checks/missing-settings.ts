@@ -3,7 +3,7 @@
  * `config check` and a reload refuse such a configuration.
  */
 import { hasTokenKey, type ListenerOptions, mergeOptions } from '../../access/listener-options.js';
-import { allowsAllChannels, authenticatesClients, hasSubscribeRule } from '../../access/listener-state.js';
+import { allowsAllChannels, authenticatesClients, hasSubscribeRule, isInsecure } from '../../access/listener-state.js';
 import { isLocalOrigin } from '../../access/local-trial.js';
 import type { Problem } from '../../config/errors.js';
 import { IMPLICIT_INDEX, isSecondListenerExplicit } from '../../config/implicit-port.js';
@@ -33,19 +33,23 @@ export function startProblems(loaded: Loaded, scripts: readonly (Script | null)[
   // If a script does not load, it is unknown whether the implicit listener would open.
   const isOpen = (index: number): boolean =>
     bypass === null ? index !== IMPLICIT_INDEX || isSecondListenerExplicit(loaded.sources) : bypass(index) === null;
-  const slots = scriptSlots(loaded.config);
-  const trials = listenersOf(loaded.config, isOpen).filter(({ index }) =>
-    slots.some(({ listener }, i) => listener === index && isTrial(scripts[i])),
-  );
-  return [...withSources(loaded, deployedTrials(loaded, trials)), ...missingSettings(loaded, isOpen)];
+  const trials = listenersOf(loaded.config).filter(({ index }, slot) => isOpen(index) && isTrial(scripts[slot]));
+  const loadedScripts = scripts.filter((script) => script !== null);
+  return [...withSources(loaded, deployedTrials(loaded, trials)), ...missingSettings(loaded, loadedScripts, isOpen)];
 }
 
-/** Returns the problems that do not depend on a script. `isOpen` takes the index of a listener. */
-export function missingSettings(loaded: Loaded, isOpen: (index: number) => boolean): Problem[] {
-  const listeners = listenersOf(loaded.config, isOpen);
+/** Returns the problems that a reload can cause too. `isOpen` takes the index of a listener. */
+export function missingSettings(
+  loaded: Loaded,
+  scripts: readonly Script[],
+  isOpen: (index: number) => boolean,
+): Problem[] {
+  const listeners = listenersOf(loaded.config).filter(({ index }) => isOpen(index));
+  const hasProtectedChannels =
+    listeners.some(({ server, options }) => protectsChannels(server.protocol, options)) || scripts.some(guardsChannels);
   return withSources(loaded, [
     ...listeners.flatMap((one) => [...missingRule(one), ...missingAudience(one), ...missingOrigins(one)]),
-    ...listeners.flatMap((one) => missingPrefixes(one, listeners, loaded)),
+    ...(hasProtectedChannels ? listeners.flatMap((one) => missingPrefixes(one, loaded)) : []),
     ...missingMetricsChoice(loaded),
   ]);
 }
@@ -55,7 +59,7 @@ function deployedTrials(loaded: Loaded, trials: readonly Listener[]): ConfigViol
   const evidence = deploymentEvidence(loaded);
   if (evidence === undefined) return [];
   const insecure = evidence.endsWith('.bind')
-    ? ', or clients.insecure: true if a container publishes the port only on loopback'
+    ? ', or clients.insecure: true if it has no token key and its container publishes the port only on loopback'
     : '';
   const text = `is required, because a listener without it serves only this machine, but ${evidence} shows that this node is deployed; list the channels that clients may read, ${RULE_EXAMPLES}. Set servers: [] if the node serves no such clients${insecure}`;
   return trials.map((listener) => ({ path: rulePath(listener), text }));
@@ -65,7 +69,7 @@ const isTrial = (script: Script | null): boolean => script?.access.listener.stat
 
 /** Returns the path of a setting that only a node with remote users has. */
 function deploymentEvidence({ config, sources }: Loaded): string | undefined {
-  const { servers, api, cluster, trustedProxies, clients } = config;
+  const { servers, api, cluster, trustedProxies } = config;
   const listeners = servers.map((server, i) => [`servers.${i}`, server] as const);
   const ports = [...listeners, ['api', api], ['cluster', cluster]] as const;
   const isPublic = ([at, { bind }]: (typeof ports)[number]): boolean => sources.has(`${at}.bind`) && !isLoopback(bind);
@@ -73,14 +77,18 @@ function deploymentEvidence({ config, sources }: Loaded): string | undefined {
     ...(trustedProxies.length > 0 ? ['trustedProxies'] : []),
     ...ports.filter(([, { tls }]) => tls.cert !== '').map(([at]) => `${at}.tls`),
     ...listeners.filter(([, { origins }]) => !origins.every(isLocalOrigin)).map(([at]) => `${at}.origins`),
-    ...(clients.insecure ? [] : ports.filter(isPublic).map(([at]) => `${at}.bind`)),
+    ...(isInsecure(config) ? [] : ports.filter(isPublic).map(([at]) => `${at}.bind`)),
   ][0];
 }
 
-function listenersOf({ servers, clients }: Config, isOpen: (index: number) => boolean): Listener[] {
-  return servers
-    .map((server, index) => ({ index, at: `servers.${index}`, server, options: mergeOptions(server, clients) }))
-    .filter(({ index }) => isOpen(index));
+/** A listener with `centrifuge: true` appears once for each protocol, in the order of `scriptSlots`. */
+function listenersOf(config: Config): Listener[] {
+  return scriptSlots(config).map(({ listener: index, server }) => ({
+    index,
+    at: `servers.${index}`,
+    server,
+    options: mergeOptions(server, config.clients),
+  }));
 }
 
 /** Returns the place for a listener's subscribe rule. */
@@ -106,7 +114,7 @@ function missingAudience({ at, server, options }: Listener): ConfigViolation[] {
 }
 
 function missingOrigins({ at, server, options }: Listener): ConfigViolation[] {
-  if (server.origins.length > 0 || (server.protocol !== 'centrifuge' && !server.centrifuge)) return [];
+  if (server.origins.length > 0 || server.protocol !== 'centrifuge') return [];
   const headerLists = [...options]
     .filter(([name, { value }]) => name.endsWith('_proxy') && value)
     .flatMap(([name]) => options.get(`${name}_http_headers`) ?? options.get('proxy_http_headers') ?? []);
@@ -117,8 +125,7 @@ function missingOrigins({ at, server, options }: Listener): ConfigViolation[] {
 }
 
 /** An app's key is public, and allows subscribing to every channel under the app's prefix that needs no signature. */
-function missingPrefixes({ at, server }: Listener, all: readonly Listener[], { sources }: Loaded): ConfigViolation[] {
-  if (!all.some(protectsChannels)) return [];
+function missingPrefixes({ at, server }: Listener, { sources }: Loaded): ConfigViolation[] {
   const text =
     'is required beside token keys, channel rules or your own scripts, or anyone with the public app key could read the channels that they protect; set a prefix that other listeners do not use, such as "pusher:", or "" to share all channels with the app';
   return server.apps
@@ -128,10 +135,17 @@ function missingPrefixes({ at, server }: Listener, all: readonly Listener[], { s
 }
 
 /** A Pusher listener counts if it inherits such settings, because other nodes of the cluster probably apply them. */
-function protectsChannels({ server: { protocol, entry }, options }: Listener): boolean {
+function protectsChannels(protocol: ServerConfig['protocol'], options: ListenerOptions): boolean {
   if (protocol === 'durable-streams') return false;
   if (authenticatesClients(protocol, options) || options.get('subscribe_proxy')?.value) return true;
-  return options.has('subscribe') ? !allowsAllChannels(options) : entry !== '' && protocol !== 'pusher';
+  return options.has('subscribe') && !allowsAllChannels(options);
+}
+
+/** Returns true if the script's current options protect channels, or if it may have checks of its own. */
+function guardsChannels({ access: { protocol, listener, isCustom, isDefaultCentrifuge } }: Script): boolean {
+  if (protectsChannels(protocol, listener.options)) return true;
+  if (listener.state === 'local trial' || protocol === 'pusher' || protocol === 'durable-streams') return false;
+  return protocol === 'centrifuge' ? !isDefaultCentrifuge : isCustom;
 }
 
 function missingMetricsChoice({ config, sources }: Loaded): ConfigViolation[] {

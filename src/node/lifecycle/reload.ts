@@ -1,6 +1,7 @@
 /** Applies a changed configuration to a running node. */
 import { isDeepStrictEqual } from 'node:util';
 import { ACCESS_OPTIONS, mergeOptions } from '../../access/listener-options.js';
+import { isInsecure } from '../../access/listener-state.js';
 import { ADAPTERS } from '../../adapters/index.js';
 import type { Problem } from '../../config/errors.js';
 import type { Loaded } from '../../config/load.js';
@@ -18,8 +19,10 @@ import { historySettings, occupancyChannels } from '../settings/mesh-settings.js
 
 /** Applies a changed configuration, unless it lacks a setting that protects channels. */
 export function reloadConfig(components: NodeComponents, changed: Loaded): void {
-  const { log, implicitBypass } = components;
-  const problems = missingSettings(changed, (index) => implicitBypass(index) === null);
+  const { config, log, scripts, implicitBypass } = components;
+  // The API keeps its address until a restart, and the scripts stand for the access settings that remain in effect.
+  const effective = { ...changed, config: { ...changed.config, api: config.api } };
+  const problems = missingSettings(effective, scripts, (index) => implicitBypass(index) === null);
   if (problems.length > 0) return logRefusedReload(log, problems);
   for (const warning of changed.warnings) log.warn(warning);
   applyConfig(components, changed.config);
@@ -39,6 +42,7 @@ function applyConfig(components: NodeComponents, requested: Config): void {
   for (const { path, text } of applyReloadable(config, after))
     log.error('cannot apply a changed setting', { event: 'settings_refused', setting: path, reason: text });
   components.permissions.disconnectForbidden(rules, () => listeners.connections());
+  for (const { access } of components.scripts) access.isInsecure = isInsecure(config);
   reloadApps(components, before);
   for (const warning of warnings()) if (!warned.includes(warning)) log.warn(warning);
   log.change(config.logging);
@@ -106,7 +110,6 @@ function reloadAccess({ config, scripts, log }: NodeComponents, requested: Confi
     }
   }
   for (const update of updates) update();
-  for (const { access } of scripts) access.isInsecure = requested.clients.insecure;
   return true;
 }
 

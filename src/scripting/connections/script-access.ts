@@ -61,7 +61,7 @@ export class ScriptAccess {
   onForbidden: (clientId: string, channel: string) => void = () => {};
   /** True if the running version uses `conn:claims`. */
   callsClaims = false;
-  /** The value of `clients.insecure`. */
+  /** True if `clients.insecure` is in effect. */
   isInsecure = false;
   private readonly unknownActions = new Set<string>();
 

@@ -95,5 +95,8 @@ t.test('servers[].centrifuge: settings that would be ignored or bypassed are ref
   t.throws(() => load({ centrifugeEntry: 'a.lua' }), /has no effect without centrifuge/);
   t.throws(() => load({ centrifuge: true, options: [{ name: 'path', value: '/a/*' }] }), /must not contain/);
   const proxied = load({ centrifuge: true, options: [{ name: 'connect_proxy', value: 'http://127.0.0.1/connect' }] });
-  t.match((await checkScripts(proxied)).problems, [{ path: 'servers.0.entry', text: /connect_proxy is not enforced/ }]);
+  t.match((await checkScripts(proxied)).problems, [
+    { path: 'servers.0.entry', text: /connect_proxy is not enforced/ },
+    { path: 'clients.subscribe' },
+  ]);
 });
