@@ -36,6 +36,19 @@ t.test('Secrets: a setting refuses a placeholder from every source', async (t) =
     t.match(errorOf(input).message, REFUSAL, JSON.stringify(input));
 });
 
+t.test("Secrets: the Kubernetes manifest's samples are refused, except as another service's password", async (t) => {
+  writeFileSync(join(folder, 'admin'), 'change-me-admin\n');
+  for (const input of [
+    'cluster: { secret: change-me }',
+    'cluster: { secret: real, previousSecret: change-me }',
+    'access: { users: [{ username: admin, passwordFile: admin }] }',
+    'access: { users: [{ username: metrics, password: change-me-metrics }] }',
+    'clients: { token: { hmacSecret: change-me }, subscribe: [] }',
+  ])
+    t.match(errorOf(input).message, /is a published sample.*openssl rand/, input);
+  t.equal(load(withOption('api_key: change-me')).servers[0].options[0].value, 'change-me');
+});
+
 t.test("Secrets: a script's flags stay booleans, and a secret may consist of digits", async (t) => {
   for (const [option, expected] of [
     ['require_password: false', false],

@@ -1,4 +1,4 @@
-/** Refuses secrets that were meant to say "none". Anyone could otherwise sign a token with the secret "false". */
+/** Refuses secrets that anyone can guess, because they were meant to say "none" or come from the Kubernetes manifest. */
 import { unquoted } from '../sources/quotes.js';
 
 /** The names of settings and listener options that hold a secret. */
@@ -11,6 +11,8 @@ const FLAG_WORD =
 const WORD_BOUNDARY = /[^a-zA-Z]+|(?<=[a-z])(?=[A-Z])/;
 /** Booleans, and the words that templates and other languages write for a missing value. */
 const PLACEHOLDER = /^\s*(true|false|yes|no|on|off|0|none|null|nil|undefined)\s*$/i;
+/** The secrets of deploy/kubernetes/lumesh.yaml, in every release. */
+const SAMPLE = /^\s*change-me(-admin|-metrics)?\s*$/i;
 export const EMPTY_QUOTES = /^\s*(["'])\s*\1\s*$/;
 
 const BOOLEAN = /^\s*(true|false)\s*$/i;
@@ -30,11 +32,17 @@ function isFlag(name: string, value: unknown): boolean {
   return typeof value === 'boolean' && words.some((word) => FLAG_PREFIX.test(word) || FLAG_WORD.test(word));
 }
 
-function isRefused(name: string, value: unknown, [section]: readonly string[]): boolean {
-  if (!SECRET_NAME.test(name) || isFlag(name, value)) return false;
+/** Returns the reason for refusing the value, or null if it is acceptable. */
+function refusalOf(name: string, value: unknown, path: readonly string[], isOption: boolean): string | null {
+  if (!SECRET_NAME.test(name) || isFlag(name, value)) return null;
   const text = String(value);
-  if (CREDENTIAL_NAME.test(name) && section !== 'access') return BOOLEAN.test(text);
-  return EMPTY_QUOTES.test(text) || PLACEHOLDER.test(unquoted(text));
+  const isForeign = CREDENTIAL_NAME.test(name) && path[0] !== 'access';
+  if (!isForeign && SAMPLE.test(unquoted(text)))
+    return `${name} is a published sample that anyone can use; replace it with the output of openssl rand -hex 32`;
+  const isPlaceholder = isForeign ? BOOLEAN.test(text) : EMPTY_QUOTES.test(text) || PLACEHOLDER.test(unquoted(text));
+  if (!isPlaceholder) return null;
+  const hint = isOption && !BUILT_IN_OPTION.test(name) ? FLAG_HINT : '';
+  return `${name} must be a secret text, not a boolean, a word such as "none" or empty quotation marks; to have no secret, remove it${hint}`;
 }
 
 /** Checks every secret below `path`, including those among the options of listeners. */
@@ -47,10 +55,9 @@ export function validateSecrets(
     const isOption = key === 'value' && path.at(-2) === 'options' && 'name' in group;
     const name = isOption ? String(group.name) : key;
     if (typeof value === 'object' && value !== null) validateSecrets(value, report, [...path, key]);
-    else if (value !== undefined && isRefused(name, value, path))
-      report(
-        [...path, key].join('.'),
-        `${name} must be a secret text, not a boolean, a word such as "none" or empty quotation marks; to have no secret, remove it${isOption && !BUILT_IN_OPTION.test(name) ? FLAG_HINT : ''}`,
-      );
+    else if (value !== undefined) {
+      const refusal = refusalOf(name, value, path, isOption);
+      if (refusal !== null) report([...path, key].join('.'), refusal);
+    }
   }
 }
