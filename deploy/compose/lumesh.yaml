@@ -22,6 +22,5 @@ clients:
 servers:
   - port: 6790
     bind: "::"
-    entry: /app/lua/entry.websocket.lua
     centrifuge: true # Serves centrifuge-js at wss://HOST:6790/connection/websocket.
     tls: { cert: /run/secrets/lumesh/cert.pem, key: /run/secrets/lumesh/key.pem }

@@ -18,15 +18,16 @@ services:
     volumes:
       - ../../lua:/app/lua:ro
     environment:
+      # The ports are published only on the host's loopback interface, so clients and backends need no login.
+      LUMESH_CLIENTS_INSECURE: "true"
+      LUMESH_API_INSECURE: "true"
       LUMESH_SERVERS_0_BIND: "::" # all IPv6 and IPv4 addresses
       LUMESH_SERVERS_1_BIND: "::"
       LUMESH_CLUSTER_BIND: "::"
       LUMESH_CLUSTER_SEEDS: node:6788 # the service name resolves to all of its containers
       LUMESH_CLUSTER_SECRET: ${LUMESH_CLUSTER_SECRET:-only for trying it out}
-      # The API is published only on the host's loopback interface, so it runs without authentication.
       LUMESH_API_BIND: "::"
-      LUMESH_API_INSECURE: "true"
       LUMESH_API_HOSTS: node # the host name that other containers use: http://node:6789
     ports:
-      - "6790-6809:6790"
+      - "127.0.0.1:6790-6809:6790"
       - "127.0.0.1:6900-6919:6789"

@@ -69,6 +69,16 @@ test('docker-compose.yml', async (t) => {
     t.equal(await client.text(), 'over gRPC');
   });
 
+  await step("refuses another site's page", async (t) => {
+    const sse = (origin: string) =>
+      fetch('http://127.0.0.1:6790/sse?channel=news', { headers: { origin }, dispatcher });
+    for (const [origin, status] of Object.entries({ 'https://example.com': 403, 'http://localhost:3000': 200 })) {
+      const response = await sse(origin);
+      await response.body?.cancel();
+      t.equal(response.status, status, origin);
+    }
+  });
+
   await step('has the console, the command and the license, and accepts the host names of the nodes', async (t) => {
     for (const path of ['/', '/centrifuge.js'])
       t.equal((await fetch(`http://127.0.0.1:6789${path}`, { dispatcher })).status, 200, path);
@@ -327,7 +337,8 @@ const heapLimitsOf = async (id: string) =>
   (await sh(`docker exec ${id} sh -c 'cat /proc/[0-9]*/cmdline || true'`)).match(/(?<=old-space-size=)\d+/g);
 
 test('Image: a container of 128 MB refuses subscriptions before it runs out of memory', async (t) => {
-  const id = await startContainer(t, '--memory 128m --memory-swap 128m --publish 127.0.0.1::6790', 'start');
+  const options = '--memory 128m --memory-swap 128m --publish 127.0.0.1::6790';
+  const id = await startContainer(t, options, 'start --set clients.insecure=true');
   t.strictSame(await heapLimitsOf(id), ['64']);
   const address = await sh(`docker port ${id} 6790`);
   let response: Record<string, unknown> = {};
