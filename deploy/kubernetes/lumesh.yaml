@@ -1,7 +1,7 @@
 # A three-node cluster. The Helm chart in ../helm creates the same resources.
 #
-# Push the image built from the repository's Dockerfile to your registry, replace every `change-me`, and run `kubectl
-# apply -f lumesh.yaml`.
+# Push the image built from the repository's Dockerfile to your registry, and adapt `clients.subscribe`. Replace each
+# `change-me`, which the nodes refuse, with its own output of `openssl rand -hex 32`. Then run `kubectl apply -f lumesh.yaml`.
 #
 # The nodes run in a StatefulSet so that they keep their IDs across restarts. They have no persistent volumes. For
 # durable channels, generate a manifest with `helm template --set persistence.enabled=true` (docs/kubernetes.md).
@@ -13,9 +13,11 @@ stringData:
   cluster-secret: change-me
   previous-cluster-secret: ""
   api-password: change-me
-  admin-password: change-me-admin
-  metrics-password: change-me-metrics
+  admin-password: change-me
+  metrics-password: change-me
   metrics-username: metrics # A ServiceMonitor reads the name from a Secret too.
+  client-token-secret: change-me # Your backend signs the clients' tokens with it.
+  previous-client-token-secret: ""
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -44,19 +46,22 @@ data:
         - username: metrics # for the basic_auth setting of Prometheus
           passwordFile: /etc/lumesh-secret/metrics-password
           roles: [metrics]
-    # Anyone who reaches these listeners can subscribe to every channel until you set clients.token (docs/authentication.md).
+    clients:
+      token:
+        hmacSecretFile: /etc/lumesh-secret/client-token-secret
+        previousHmacSecretFile: /etc/lumesh-secret/previous-client-token-secret
+      # The channels that a client may read (docs/authentication.md).
+      subscribe: ["user:{user}"]
     servers:
       - port: 6790
         bind: "::"
         protocol: websocket
-        entry: /app/lua/entry.websocket.lua
         # Serves centrifuge-js and the other Centrifugo clients too.
         centrifuge: true
       # A port for Centrifugo clients only.
       - port: 6791
         bind: "::"
         protocol: centrifuge
-        entry: /app/lua/entry.centrifuge.lua
     # How long a node keeps accepting clients after /readyz starts to return 503. This gives kube-proxy and load
     # balancers time to stop routing to it.
     acceptWhileDrainingSeconds: 5

@@ -66,7 +66,8 @@ t.test('Release: the saved image delivers messages', async (t) => {
 });
 
 t.test('Release: the chart deploys that image', async (t) => {
-  const secrets = 'secrets.cluster=a,secrets.api=b,secrets.clientToken=c';
+  const secrets =
+    'secrets.cluster=a,secrets.api=b,secrets.clientToken=c,secrets.metrics=d,config.clients.subscribe={news}';
   const manifest = await run(project, 'helm', 'template', built(`lumesh-chart-${version}.tgz`), '--set', secrets);
   t.strictSame([...new Set(manifest.match(/(?<= image: ).*/g))], [image]);
 });

@@ -51,7 +51,7 @@
 {{- if include "lumesh.imageIsBefore" (list . "0.7") }}{{ $_ := unset $settings "drainExtensionSeconds" }}{{ end }}
 {{- /* See lumesh.healthPort. */}}
 {{- $_ := unset $settings.api "healthPort" }}
-{{- if not .Values.allowAnonymousClients }}{{ include "lumesh.requireAuthentication" (dict "settings" $settings "env" .Values.env) }}{{ end }}
+{{- include "lumesh.requireAccessChoices" (list . $settings) }}
 {{- toYaml $settings }}
 {{- end }}
 
@@ -95,33 +95,6 @@ release. A tag that does not start with a version, such as `latest`, counts as c
 {{- $settings := include "lumesh.settings" . | fromYaml }}
 {{- $_ := unset (dig "storage" dict $settings) "bootstrap" }}
 {{- toYaml $settings | sha256sum }}
-{{- end }}
-
-{{/* Fails if a listener runs a bundled script without a token key or a connect proxy. Pusher listeners use their apps' secrets instead. */}}
-{{- define "lumesh.requireAuthentication" -}}
-{{- $shared := false }}
-{{- range $name, $value := (.settings.clients | default dict).token }}
-{{- if and $value (regexMatch "^(hmacSecret|rsaPublicKey|ecdsaPublicKey|jwksUrl)(File)?$" $name) }}{{ $shared = true }}{{ end }}
-{{- end }}
-{{- range .env }}
-{{- if regexMatch "^LUMESHCLIENTSTOKEN(HMACSECRET|RSAPUBLICKEY|ECDSAPUBLICKEY|JWKSURL)(FILE)?$" (replace "_" "" .name) }}
-{{- if or .value .valueFrom }}{{ $shared = true }}{{ end }}
-{{- end }}
-{{- end }}
-{{- range .settings.servers }}
-{{- $options := include "lumesh.options" .options | fromJson }}
-{{- $inherits := and $shared (eq (include "lumesh.boolean" ($options.inherit_clients | default (dict "value" true)).value) "true") }}
-{{- /* A node refuses an empty key, but an empty connect_proxy means that there is no proxy. */}}
-{{- $proxy := $options.connect_proxy | default dict }}
-{{- $own := or $proxy.value $proxy.valueFile (pick $options "token_hmac_secret" "token_rsa_public_key" "token_ecdsa_public_key" "token_jwks_url") }}
-{{- $bundled := or (not .entry) (regexMatch "^(/app/)?lua/entry\\." (toString .entry | clean)) }}
-{{- if and .centrifuge (ne (include "lumesh.boolean" .centrifuge) "false") }}
-{{- $bundled = or $bundled (not .centrifugeEntry) (regexMatch "^(/app/)?lua/entry\\." (toString .centrifugeEntry | clean)) }}
-{{- end }}
-{{- if and $bundled (not $inherits) (not $own) (ne (toString .protocol | trim | lower) "pusher") }}
-{{- fail (printf "the listener on port %v would accept any client: set secrets.clientToken (openssl rand -hex 32) or config.clients.token, or set allowAnonymousClients=true" .port) }}
-{{- end }}
-{{- end }}
 {{- end }}
 
 {{/* The name of the StatefulSet and of the Service for clients. All other names start with it. */}}

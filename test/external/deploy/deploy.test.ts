@@ -147,11 +147,16 @@ t.test('Kubernetes manifest: the resources are consistent and the node configura
     'admin-password': 'c',
     'metrics-password': 'd',
     'metrics-username': 'metrics',
+    'client-token-secret': 'e',
+    'previous-client-token-secret': '',
   };
   t.strictSame(Object.keys(find('Secret', 'lumesh').stringData).sort(), Object.keys(files).sort());
-  const folder = t.testdir(files);
-  const text = find('ConfigMap', 'lumesh').data['lumesh.yaml'].replaceAll('/etc/lumesh-secret', folder);
-  const { config } = loadConfig({ settings: parse(text) });
+  const folder = t.testdir({ real: files, samples: find('Secret', 'lumesh').stringData });
+  const text = find('ConfigMap', 'lumesh').data['lumesh.yaml'];
+  const load = (name: string) =>
+    loadConfig({ settings: parse(text.replaceAll('/etc/lumesh-secret', join(folder, name))) });
+  t.throws(() => load('samples'), /(is a published sample.*){5}/s);
+  const { config } = load('real');
   t.equal(config.cluster.secret, 'a');
   t.equal(config.access.users[0].password, 'b');
   const { terminationGracePeriodSeconds, enableServiceLinks } = set.spec.template.spec;
@@ -187,6 +192,12 @@ t.test('Dependencies: every production dependency has a permissive license', asy
     const identifier = fromText[path] ?? license;
     t.match(identifier, /^(MIT|ISC|Apache-2\.0|BSD-[23]-Clause|0BSD)$/, path || 'lumesh');
   }
+});
+
+t.test('Compose files: those without a login publish their ports only on loopback', async (t) => {
+  for (const path of ['compose/scale.yml', '../docker-compose.yml'])
+    for (const { ports } of Object.values(parse(file(path), { merge: true }).services))
+      for (const port of ports) t.match(port, /^127\.0\.0\.1:/, `${port} in ${path}`);
 });
 
 t.test('Compose files: every service rotates its logs', async (t) => {

@@ -6,13 +6,14 @@ import t from 'tap';
 import { parseAllDocuments } from 'yaml';
 import { missing } from '../../support/missing.js';
 import { MAIN, NODE } from '../../support/program.js';
+import { ACCESS } from './helm-values.js';
 
 const skip = missing('helm', 'version');
 
 /** Returns the rendered objects of each kind. */
 function render(values: object, ...flags: string[]) {
   const input = JSON.stringify({ secrets: { cluster: 'a', api: 'b', clientToken: 'c' }, ...values });
-  const text = execFileSync('helm', ['template', 'x', 'deploy/helm', '--values', '-', ...flags], { input });
+  const text = execFileSync('helm', ['template', 'x', 'deploy/helm', '--values', '-', ...ACCESS, ...flags], { input });
   const objects = parseAllDocuments(String(text)).map((document) => document.toJS());
   return (kind: string) => objects.filter((object) => object.kind === kind);
 }

@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url';
 import t from 'tap';
 import { parseAllDocuments } from 'yaml';
 import { missing } from '../../support/missing.js';
+import { ACCESS } from './helm-values.js';
 
 const chart = fileURLToPath(new URL('../../../deploy/helm/', import.meta.url));
 const skip = missing('helm', 'version');
@@ -11,7 +12,10 @@ const tls = { cert: '/tls/cert.pem', key: '/tls/key.pem' };
 
 function render(values: object) {
   const input = JSON.stringify({ secrets: { cluster: 'a', api: 'b', clientToken: 'c' }, ...values });
-  const output = execFileSync('helm', ['template', 'a', chart, '--values', '-'], { input, stdio: 'pipe' }).toString();
+  const output = execFileSync('helm', ['template', 'a', chart, '--values', '-', ...ACCESS], {
+    input,
+    stdio: 'pipe',
+  }).toString();
   const objects = parseAllDocuments(output).map((document) => document.toJS());
   const find = (kind: string) => objects.find((object) => object?.kind === kind);
   return { output, find, containerOf: (kind: string) => find(kind).spec.template.spec.containers[0] };

@@ -10,6 +10,7 @@ import t, { type Test } from 'tap';
 import { parseAllDocuments } from 'yaml';
 import { temporaryDirectory } from '../../support/directories.js';
 import { missing } from '../../support/missing.js';
+import { ACCESS } from './helm-values.js';
 
 const chart = fileURLToPath(new URL('../../../deploy/helm/', import.meta.url));
 const skip = missing('helm', 'version');
@@ -57,7 +58,7 @@ async function render(t: Test, kind: string, values: string, installed?: object)
     HELM_KUBEAPISERVER: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
   };
   const options = ['--dry-run=server', '--is-upgrade', '--disable-openapi-validation', '--set', `${SECRETS},${values}`];
-  const { stdout } = await promisify(execFile)('helm', ['template', 'a', chart, ...options], { env });
+  const { stdout } = await promisify(execFile)('helm', ['template', 'a', chart, ...ACCESS, ...options], { env });
   return parseAllDocuments(stdout)
     .map((document) => document.toJS())
     .find((object) => object?.kind === kind);

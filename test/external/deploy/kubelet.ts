@@ -52,9 +52,12 @@ interface Manifested {
   readonly spec: { readonly clusterIP?: string; readonly ports: ServicePort[]; readonly template: { spec: PodSpec } };
 }
 
+/** Replaces every sample secret of the manifest. */
+export const SECRET = 'a-secret-that-only-tests-use';
+
 /** Parses the manifest as Kubernetes does: as YAML 1.1, in which 0440 is octal. */
 export function manifest(): readonly Manifested[] {
-  const text = readFileSync(join(REPOSITORY, 'deploy/kubernetes/lumesh.yaml'), 'utf8');
+  const text = readFileSync(join(REPOSITORY, 'deploy/kubernetes/lumesh.yaml'), 'utf8').replaceAll('change-me', SECRET);
   return parseAllDocuments(text, { version: '1.1' }).map((document) => document.toJS() as Manifested);
 }
 

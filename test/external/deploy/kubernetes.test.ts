@@ -1,10 +1,11 @@
 /** Starts the pods of the Kubernetes manifest under an emulated kubelet. */
+import { SignJWT } from 'jose';
 import t from 'tap';
 import { Client } from '../../node/cluster.js';
 import { fillPort } from '../../node/full-port.js';
 import { Hosts, noHosts } from '../../processes/hosts.js';
 import { until } from '../../support/until.js';
-import { manifest, Pod, type PodSpec } from './kubelet.js';
+import { manifest, Pod, type PodSpec, SECRET } from './kubelet.js';
 
 const why = noHosts();
 if (why !== null) {
@@ -34,22 +35,25 @@ if (why !== null) {
         await Promise.all(pods.map((pod) => pod.passes(probe)));
 
       const [first, second] = addresses;
-      const client = await Client.open(`${second}:6790`);
-      t.match(await client.request({ op: 'subscribe', channel: 'news' }), { success: true });
+      const token = await new SignJWT({ sub: 'ann' }).setProtectedHeader({ alg: 'HS256' }).sign(Buffer.from(SECRET));
+      const connect = () => Client.open(`${second}:6790`, `/?token=${token}`);
+      const client = await connect();
+      t.match(await client.request({ op: 'subscribe', channel: 'user:ann' }), { success: true });
+      t.match(await client.request({ op: 'subscribe', channel: 'user:bob' }), { code: 'forbidden' });
       const publish = async (password: string) => {
         const authorization = `Basic ${Buffer.from(`back-end:${password}`).toString('base64')}`;
         const headers = { authorization, 'content-type': 'application/json' };
-        const body = '{"c":"news","d":"hello"}';
+        const body = '{"c":"user:ann","d":"hello"}';
         return (await fetch(`http://${first}:6789/v1/mesh/publish`, { method: 'POST', headers, body })).text();
       };
-      t.match(await publish('change-me'), /"s":1,"f":0/);
+      t.match(await publish(SECRET), /"s":1,"f":0/);
       t.equal(await client.text(), 'hello');
       t.match(await publish('guessed'), /"c":102/);
 
       pods[1].terminate();
       await until(async () => !(await pods[1].probe('readiness')));
       t.ok(await pods[1].probe('liveness'), 'a draining pod passes its liveness probe');
-      (await Client.open(`${second}:6790`)).close();
+      (await connect()).close();
       const config = manifest().find(({ kind }) => kind === 'ConfigMap')?.data['lumesh.yaml'] ?? '';
       // Shorten the drain by updating the ConfigMap while the pod is draining.
       pods[1].update('config', { 'lumesh.yaml': config.replace(/Seconds: \d+/g, 'Seconds: 0') });

@@ -4,6 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { parseAllDocuments } from 'yaml';
 import type { Labels } from '../../prometheus.js';
+import { ACCESS } from '../helm-values.js';
 
 const CHART = fileURLToPath(new URL('../../../../deploy/helm', import.meta.url));
 const VALUES =
@@ -20,7 +21,7 @@ export async function chartLabels(
   release: string,
 ): Promise<(pod: string, kind?: 'StatefulSet' | 'Deployment') => Labels[]> {
   // A synchronous call would block the fault proxies of the concurrent tests, and so partition their clusters.
-  const { stdout } = await promisify(execFile)('helm', ['template', release, CHART, '--set', VALUES]);
+  const { stdout } = await promisify(execFile)('helm', ['template', release, CHART, ...ACCESS, '--set', VALUES]);
   const objects = parseAllDocuments(stdout).map((document) => document.toJS());
   const {
     jobLabel,
