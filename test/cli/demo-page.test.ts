@@ -1,4 +1,4 @@
-/** Runs the script of the page that `lumesh demo` prints, with centrifuge-js and a real node. */
+/** Runs the script of the page that `lumesh demo` serves, with centrifuge-js and a real node. */
 import { runInNewContext } from 'node:vm';
 import { Centrifuge } from 'centrifuge';
 import { Lumesh } from 'lumesh-client';
@@ -17,13 +17,14 @@ async function openPage(t, { clients = {}, server = {}, user = '1001', ttlSecond
   const [loaded, node] = [loadSettings('node-1', settings), await startNode('node-1', settings)];
   t.teardown(() => node.close());
   const token = clients === TOKENS && (await signClientToken(loaded.config, { listener: 0, user, ttlSeconds }));
-  const text = instructions([node.addresses], [1], loaded);
+  const text = await instructions([node.addresses], [1], loaded);
+  const html = await (await fetch(/http\S+messages\.html/.exec(text)![0])).text();
   const shown: string[] = [];
   const opened: Centrifuge[] = [];
   t.teardown(() => {
     for (const client of opened) client.disconnect();
   });
-  runInNewContext(/<script>(.*)<\/script>/s.exec(text)![1], {
+  runInNewContext(/<script>(.*)<\/script>/s.exec(html)![1], {
     prompt: () => (cancel ? null : token),
     document: { createElement: () => null, body: { append: (value) => shown.push(value) } },
     Centrifuge: class extends Centrifuge {
@@ -50,6 +51,15 @@ for (const [condition, options] of Object.entries({
     await until(() => shown.length > 0, 'the page shows the message');
     t.strictSame(shown, ['{"order":7}']);
   });
+
+t.test('Demo: offers no page that the origins of the listener would refuse', async (t) => {
+  const settings = {
+    servers: [{ port: 0, bind: '127.0.0.1', protocol: 'centrifuge', origins: ['http://localhost:3000'] }],
+  };
+  const node = await startNode('node-1', settings);
+  t.teardown(() => node.close());
+  t.notMatch(await instructions([node.addresses], [1], loadSettings('node-1', settings)), 'messages.html');
+});
 
 for (const [options, reason] of [
   [{ user: '1002' }, 'permission denied'],

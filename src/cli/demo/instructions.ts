@@ -4,15 +4,17 @@ import type { Loaded } from '../../config/load.js';
 import type { ServerConfig } from '../../config/schema.js';
 import { tokenKeyOf } from '../../node/clients/client-token.js';
 import type { Addresses } from '../../node/running-node.js';
+import { servePage } from './page.js';
 
 /** The settings that can change the protocol of the first listener, or make it refuse an anonymous subscriber. */
 const CLIENT_SETTINGS = /^(clients|servers$|servers\.0\.(?!port$|bind$))/;
 
-export function instructions(
+/** Returns the text, and starts to serve the page that it names. */
+export async function instructions(
   nodes: readonly Addresses[],
   pids: readonly (number | undefined)[],
   loaded: Loaded,
-): string {
+): Promise<string> {
   const { servers, access, api } = loaded.config;
   const apiUrl = (node: Addresses): string => `${api.tls.cert === '' ? 'http' : 'https'}://${node.api}`;
   const login = access.users.length === 0 ? '' : ' --user NAME:PASSWORD';
@@ -36,7 +38,7 @@ Console: ${apiUrl(first)}/
 
 ${subscribe}
   npx lumesh publish user:1001 Hello --api ${apiUrl(nodes[nodes.length - 1])}${login}
-${browserInstructions(nodes, centrifugeIndex, apiUrl(first), loaded)}
+${await browserInstructions(nodes, centrifugeIndex, apiUrl(first), loaded)}
 Press Ctrl-C to stop all nodes.`;
 }
 
@@ -51,29 +53,24 @@ function clientUrl(server: ServerConfig | undefined, address: string): string {
   return path === '/' ? origin : `${origin}${path}`;
 }
 
-/** Describes a page that subscribes to a channel and fails over between the nodes, if a listener can serve it. */
-function browserInstructions(nodes: readonly Addresses[], listener: number, apiUrl: string, loaded: Loaded): string {
-  const ports = nodes.map(({ clients }) => clients[listener]?.split(':').at(-1));
-  if (ports.includes(undefined)) return '';
+/** Serves a page if a listener admits it. A listener with `origins` admits only the application's own pages. */
+async function browserInstructions(
+  nodes: readonly Addresses[],
+  listener: number,
+  apiUrl: string,
+  loaded: Loaded,
+): Promise<string> {
   const server = loaded.config.servers[listener];
-  const url = clientUrl({ ...server, protocol: 'centrifuge' }, `127.0.0.1:\${port}`);
-  const open = server.origins.length === 0 ? 'open it' : `serve it from ${server.origins[0]}`;
+  if (nodes.some(({ clients }) => clients[listener] === undefined) || server.origins.length > 0) return '';
   const tokenStep = tokenInstructions(listener, loaded);
+  const url = await servePage({
+    libraryUrl: `${apiUrl}/centrifuge.js`,
+    nodeUrls: nodes.map(({ clients }) => clientUrl({ ...server, protocol: 'centrifuge' }, clients[listener])),
+    needsToken: tokenStep !== '',
+  });
   return `
-To try a browser client, save this as messages.html, ${open}, and publish to the channel user:1001.
+To try a browser client, open ${url} and publish to the channel user:1001.
 If you kill a node by its PID, the page reconnects to another one.${tokenStep}
-<script src="${apiUrl}/centrifuge.js"></script>
-<script>${tokenStep && "\n  const token = prompt('Token of user 1001')?.trim() ?? '';"}
-  const show = (value) => document.body.append(typeof value === 'string' ? value : JSON.stringify(value), document.createElement('hr'));
-  const showRefusal = ({ code, reason }) => code && show(reason);
-  (function follow([port, ...others]) {
-    const node = new Centrifuge(\`${url}\`${tokenStep && ', { token }'});
-    const next = () => { node.disconnect(); follow([...others, port]); };
-    node.on('connecting', ({ code }) => code && next()).on('disconnected', showRefusal);
-    node.on('error', ({ error }) => /token/.test(error.message) ? show(error.message) : next()).connect();
-    node.newSubscription('user:1001').on('publication', ({ data }) => show(data)).on('unsubscribed', showRefusal).subscribe();
-  })([${ports.join(', ')}]);
-</script>
 `;
 }
 

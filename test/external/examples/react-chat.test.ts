@@ -59,8 +59,8 @@ t.test('React example', { skip: browserPath === null && 'Chromium is not install
   });
   await until(() => demo.output.includes('Ctrl-C') && backend.output.includes('Open'));
   t.match(
-    demo.output,
-    `([${clients}, ${clients + 10}, ${clients + 20}])`,
+    await (await fetch(/http\S+messages\.html/.exec(demo.output)![0])).text(),
+    `ws://127.0.0.1:${clients + 20}/connection/websocket`,
     "the demo's sample page uses the shared port",
   );
 

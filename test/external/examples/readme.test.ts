@@ -1,6 +1,8 @@
 /** Runs the README's quick start in a fresh copy of the repository, then kills and restarts a node of the demo. */
 import { type ChildProcess, execSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { cpSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import t, { type Test } from 'tap';
@@ -77,11 +79,7 @@ function nodesOf({ child }: Running): number[] {
  * Opens each page in a tab. Returns a function that publishes a message until all tabs, or those listed in `only`,
  * show it. Returns null if Chromium is not installed.
  */
-async function openPages(
-  t: Test,
-  folder: string,
-  pages: string[],
-): Promise<((data: string, only?: number[]) => Promise<void>) | null> {
+async function openPages(t: Test, urls: string[]): Promise<((data: string, only?: number[]) => Promise<void>) | null> {
   if (browserPath === null) {
     t.pass('the pages of the README and the demo receive messages', { skip: 'Chromium is not installed' });
     return null;
@@ -89,10 +87,9 @@ async function openPages(
   const browser = await startBrowser();
   t.teardown(() => browser.close());
   const tabs = await Promise.all(
-    pages.map(async (html, index) => {
-      writeFileSync(join(folder, `${index}.html`), html);
+    urls.map(async (url) => {
       const tab = await browser.newPage();
-      await tab.goto(`file://${folder}/${index}.html`);
+      await tab.goto(url);
       return tab;
     }),
   );
@@ -134,7 +131,11 @@ t.test('README: the quick start works in a fresh clone', { skip: missing('curl',
   t.match(JSON.parse(runPublish()), { delivered: 3, failed: 0 });
   for (const client of clients) t.equal(await client.text(), 'Hello');
 
-  const expectDeliveryToPages = await openPages(t, folder, [pageBlock, /<script.*<\/script>/s.exec(demo.output)![0]]);
+  const site = createServer((_, response) => response.setHeader('content-type', 'text/html').end(pageBlock));
+  await once(site.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => site.close());
+  const pages = [`http://127.0.0.1:${site.address().port}`, /http\S+messages\.html/.exec(demo.output)![0]];
+  const expectDeliveryToPages = await openPages(t, pages);
   await expectDeliveryToPages?.('before the crash');
   process.kill(nodesOf(demo)[0], 'SIGKILL');
   await until(() => demo.output.includes('SIGKILL'));

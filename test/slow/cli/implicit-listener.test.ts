@@ -41,5 +41,5 @@ t.test('demo: the Centrifugo listener stays closed next to a custom script', asy
   const demo = launch(t, EDITED, ['demo', '--nodes', '1'], ports);
   await until(() => demo.output.includes('Press Ctrl-C'), 'the demo is ready');
   t.match(demo.output, 'the default Centrifugo listener on port 6791 stays closed');
-  t.notMatch(demo.output, 'new Centrifuge');
+  t.notMatch(demo.output, 'messages.html');
 });
