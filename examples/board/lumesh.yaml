@@ -2,7 +2,7 @@ servers:
   - port: 6790
     centrifuge: true
 
-# Anyone on this machine can join. In production, set clients.token.
+# Anyone who reaches the listener can join. In production, set clients.token.
 clients:
   subscribe: ["board:*", "cursor:*"]
   publishesPerSecond: 100

@@ -1,5 +1,5 @@
 -- Passes each request to the room or to the poll. A user connects with ?token=…, and a guest connects without one.
-require("access").enforce { login = "optional", timers = "client" }
+require("access").enforce { login = "optional" }
 local room = require "room"
 local poll = require "poll"
 

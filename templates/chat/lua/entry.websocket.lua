@@ -6,7 +6,7 @@
 -- A running node reloads this file when you save it.
 
 -- The node verifies the token of each client, and applies the `clients` section of lumesh.yaml to every call below.
-require("access").enforce { timers = "client" }
+require("access").enforce()
 
 ---@param conn lumesh.Connection
 local function reply(conn, response)

@@ -1,5 +1,5 @@
 -- The business rule: a customer can cancel an order until it has shipped. The node has already verified the token.
-local access = require("access").enforce { timers = "client" }
+local access = require("access").enforce()
 local exceeds_rate = require("rate")(10)
 
 local function unavailable(err)

@@ -96,9 +96,9 @@ t.test('Guide html: a page with a token cookie stays current after its token has
   const rewrite = (text: string) => text.replace("'10m'", "'5s'").replace('every 4m', 'every 2s');
   const guide = await openGuide(t, 'html', { rewrite });
   writeFileSync(join(guide.folder, 'follow.js'), FOLLOW_JS);
-  const { servers, history } = parse(readFileSync(join(guide.folder, 'lumesh.yaml'), 'utf8'));
+  const { servers, history, clients: rules } = parse(readFileSync(join(guide.folder, 'lumesh.yaml'), 'utf8'));
   const text = readFileSync(new URL('../../../docs/guides/html.md', import.meta.url), 'utf8');
-  const clients = parse(/^ {2}token: .*/m.exec(text)![0]);
+  const clients = { ...rules, ...parse(/^ {2}token: .*/m.exec(text)![0]) };
   const entry = `${luaFolder}entry.websocket.lua`;
   const node = await startNode('one', { servers: [{ ...servers[0], entry }], history, clients });
   t.teardown(() => node.close());
