@@ -6,6 +6,7 @@ import { parse } from 'yaml';
 import { CommandError } from '../../src/cli/exit.js';
 import { migrate } from '../../src/cli/migrate/migrate.js';
 import { loadConfig } from '../../src/config/load.js';
+import { checkScripts } from '../../src/node/checks/check-script.js';
 
 const CURRENT_CONFIG = `
 logging:
@@ -141,6 +142,25 @@ t.test('migrate: converts a CONNMIX 1.0.3 file to a valid configuration and comm
     '  rooms.lua:2: arg is not available',
     'lua/tcp.lua: loaded successfully',
   ]);
+});
+
+t.test('migrate: the output passes the checks of a start if the API is reachable from other machines', async (t) => {
+  const api = 'access: { users: [{ username: a, password: b }] }\nengine:\n  apiServer: { bind: 0.0.0.0 }\n';
+  const listener = '  servers: [{ port: 6790, bind: 0.0.0.0, protocol: websocket, entry: entry.lua }]';
+  for (const servers of ['', listener])
+    await t.test(servers || 'without listeners', async (t) => {
+      const folder = t.testdir({ 'connmix.yaml': api + servers, 'entry.lua': 'function on_message() end' });
+      const file = join(folder, 'lumesh.yaml');
+      await migrate(
+        join(folder, 'connmix.yaml'),
+        (text) => writeFileSync(file, text),
+        () => {},
+        folder,
+      );
+      const loaded = loadConfig({ file });
+      t.strictSame((await checkScripts(loaded)).problems, []);
+      t.has(loaded.config.access, { metrics: 'users', health: 'open' });
+    });
 });
 
 t.test('migrate: converts a file from before 1.0.3, with snake case keys and a single Redis server', async (t) => {

@@ -12,20 +12,30 @@ const PORTABLE_ORIGIN = /^[^*?[{\\]+$|^[^/]+:\/\/(\*\.)?[^/*?[{\\]+(:\*)?$|-exte
 /** Without `allowed_origins`, Centrifugo admits only same-host pages, and that host name is not in the file. */
 export function convertOrigins(source: Source): string[] {
   const given = source.list('client.allowed_origins');
-  if (given.includes('*')) return [];
+  if (given.includes('*') && !forwardsCookies(source)) return [];
   const converted = given.filter((entry) => PORTABLE_ORIGIN.test(entry) && origin().safeParse(entry).success);
-  if (converted.length < given.length) source.drop('client.allowed_origins', message('wildcardOrigins'));
+  if (given.includes('*')) source.drop('client.allowed_origins', message('cookieOrigins'));
+  else if (converted.length < given.length) source.drop('client.allowed_origins', message('wildcardOrigins'));
   if (converted.length > 0) return converted;
   source.warn(message('noOrigin'));
   return [`https://${PLACEHOLDER}`];
 }
 
-/** Returns the token settings that refuse every token if Centrifugo matched a claim against a regular expression. */
-export function claimPlaceholders(source: Source): Record<string, unknown> {
+const forwardsCookies = ({ options }: Source): boolean =>
+  [...options].some(([name, value]) => name.endsWith('proxy_http_headers') && /(^| )cookie( |$)/i.test(String(value)));
+
+/**
+ * Returns the token settings that refuse every token if Centrifugo matched a claim against a regular expression, or if
+ * the converted `token` would accept a key set's tokens for any application.
+ */
+export function claimPlaceholders(source: Source, token: Readonly<Record<string, unknown>>): Record<string, unknown> {
   const claims = Object.entries({ iss: 'issuer_regex', aud: 'audience_regex' })
     .filter(([, setting]) => source.peek(`client.token.${setting}`))
     .map(([claim]) => [claim, [PLACEHOLDER]]);
-  return claims.length === 0 ? {} : { requiredClaims: Object.fromEntries(claims) };
+  if (claims.length > 0) return { requiredClaims: Object.fromEntries(claims) };
+  if (!token.jwksUrl || token.audience || token.issuer) return {};
+  source.warn(message('noAudience'));
+  return { audience: PLACEHOLDER };
 }
 
 /** Returns the settings that protected Centrifugo's clients or channels and that the output lacks. It must run after the conversion. */

@@ -13,6 +13,7 @@ import { ConfigError } from '../../config/errors.js';
 import { loadConfig } from '../../config/load.js';
 import type { Config } from '../../config/schema.js';
 import { checkJsonSyntax } from '../../config/sources/yaml.js';
+import { isLoopback } from '../../config/validation/cross-validation.js';
 import { CommandError, EXIT } from '../exit.js';
 import { convertCentrifugoConfig, isCentrifugoConfig, isOldCentrifugoConfig } from './centrifugo-config.js';
 import { type ConversionContext, currentKeyName, isSingle, KEYS } from './connmix-keys.js';
@@ -235,8 +236,18 @@ function additions(converted: readonly ConvertedSetting[]): ConvertedSetting[] {
   });
   const added: ConvertedSetting[] = [];
   const has = (path: string) => converted.find((one) => one.path === path);
-  const bind = has('cluster.bind')?.value;
-  if (bind !== undefined && !/^(localhost|127\.|::1)/.test(String(bind))) {
+  const isExposed = (path: string): boolean => !isLoopback(String(has(path)?.value ?? 'localhost'));
+  if (isExposed('api.bind'))
+    added.push(
+      add('access.metrics', 'users', '/metrics names channels, so it needs a login; set open to serve it to anyone'),
+      add('access.health', 'open', 'load balancers check /readyz without a login'),
+    );
+  if (
+    (isExposed('api.bind') || isExposed('cluster.bind')) &&
+    !converted.some(({ path }) => path.startsWith('servers.'))
+  )
+    added.push(add('servers', [], 'the file has no engine.servers, so the node accepts no clients'));
+  if (isExposed('cluster.bind')) {
     const secret = randomBytes(24).toString('base64url');
     added.push(
       add(

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import { stringify } from 'yaml';
 import { loadConfig } from '../../../src/config/load.js';
+import { missingSettings } from '../../../src/node/checks/missing-settings.js';
 import { createNodeFrom } from '../../../src/node/index.js';
 import type { RunningNode } from '../../../src/node/running-node.js';
 import { callApi } from '../../adapters/centrifuge/map-copy.js';
@@ -52,7 +53,10 @@ export class Server {
 
 export async function startLumesh(t: Test, { settings }: Migration, count: number): Promise<Server[]> {
   // The nodes use free loopback ports, so the addresses of the operator's file are only validated.
-  loadConfig({ settings });
+  t.strictSame(
+    missingSettings(loadConfig({ settings }), () => true),
+    [],
+  );
   const nodes: RunningNode[] = [];
   t.teardown(() => Promise.all(nodes.map((node) => node.close())));
   for (let i = 0; i < count; i++) {

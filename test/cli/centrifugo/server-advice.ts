@@ -39,6 +39,22 @@ async function certificateName(address: string): Promise<unknown> {
 
 const signingKeys = generateKeyPairSync('ec', { namedCurve: 'P-256' });
 
+/** Serves the public key at /shop, and returns the server's URL. */
+async function serveKeySet(t): Promise<string> {
+  const jwk = { ...signingKeys.publicKey.export({ format: 'jwk' }), kid: 'one', use: 'sig', alg: 'ES256' };
+  const keys = createServer(({ url }, response) =>
+    response.end(JSON.stringify({ keys: url === '/shop' ? [jwk] : [] })),
+  );
+  await once(keys.listen(0, '127.0.0.1'), 'listening');
+  t.teardown(() => keys.close().closeAllConnections());
+  return `http://127.0.0.1:${(keys.address() as AddressInfo).port}`;
+}
+
+async function connectAs(server: Server, claims: object): Promise<string> {
+  const token = new SignJWT({ sub: 'ann', ...claims }).setProtectedHeader({ alg: 'ES256', kid: 'one' });
+  return connectWith(server, await token.sign(signingKeys.privateKey));
+}
+
 export const SERVER_ADVICE = {
   cluster: {
     config: withKeys({ engine: { type: 'redis' } }),
@@ -90,10 +106,14 @@ export const SERVER_ADVICE = {
   },
   apiAddress: {
     config: withKeys({ http_server: { internal_port: '9000' } }),
-    follow: (m) => m.set('api.bind', '0.0.0.0').set('api.port', 9000),
+    follow: (m) => m.set('api.bind', '0.0.0.0').set('api.port', 9000).set('access.metrics', 'open'),
     ...delivers,
   },
-  apiMoves: { config: withKeys(), follow: (m) => m.set('api.bind', '0.0.0.0'), ...delivers },
+  apiMoves: {
+    config: withKeys(),
+    follow: (m) => m.set('api.bind', '0.0.0.0').set('access.metrics', 'users'),
+    ...delivers,
+  },
   prefix: {
     config: withKeys({ websocket: { handler_prefix: '/live/connection/websocket' } }),
     follow(m) {
@@ -115,22 +135,20 @@ export const SERVER_ADVICE = {
   },
   jwksPlaceholder: {
     async config(t) {
-      const jwk = { ...signingKeys.publicKey.export({ format: 'jwk' }), kid: 'one', use: 'sig', alg: 'ES256' };
-      const keys = createServer(({ url }, response) =>
-        response.end(JSON.stringify({ keys: url === '/shop' ? [jwk] : [] })),
-      );
-      await once(keys.listen(0, '127.0.0.1'), 'listening');
-      t.teardown(() => keys.close().closeAllConnections());
-      const jwks_public_endpoint = `http://127.0.0.1:${(keys.address() as AddressInfo).port}/{{realm}}`;
+      const jwks_public_endpoint = `${await serveKeySet(t)}/{{realm}}`;
       return withKeys({ client: { token: { jwks_public_endpoint, issuer_regex: '^(?P<realm>shop)$' } } });
     },
     correct: (config) => JSON.parse(JSON.stringify(config).replace('{{realm}}', 'shop')),
     follow: (m) => m.read('claimRegex').set('clients.token.requiredClaims', { iss: ['shop'] }),
-    async run(server) {
-      const token = new SignJWT({ sub: 'ann', iss: 'shop' }).setProtectedHeader({ alg: 'ES256', kid: 'one' });
-      return connectWith(server, await token.sign(signingKeys.privateKey));
-    },
+    run: (server) => connectAs(server, { iss: 'shop' }),
     expected: OK,
+  },
+  noAudience: {
+    config: async (t) => withKeys({ client: { token: { jwks_public_endpoint: `${await serveKeySet(t)}/shop` } } }),
+    follow: (m) => m.set('clients.token.audience', 'shop'),
+    run: (server) => Promise.all(['shop', 'wiki'].map((aud) => connectAs(server, { aud }))),
+    expected: [OK, BAD_TOKEN],
+    onCentrifugo: [OK, OK],
   },
   misplaced: {
     config: withKeys({ channel: OPEN }),
@@ -162,6 +180,18 @@ export const SERVER_ADVICE = {
     follow: (m) => m.set('servers.0.origins', [...m.settings.servers[0].origins, 'https://app.example.com']),
     run: (server) => fromOrigins(server, ['https://example.com', 'https://app.example.com', 'https://example.org']),
     expected: [true, true, false],
+  },
+  cookieOrigins: {
+    config: withKeys({
+      client: {
+        allowed_origins: ['*'],
+        proxy: { connect: { enabled: true, endpoint: 'http://127.0.0.1:1/unused', http_headers: ['Cookie'] } },
+      },
+    }),
+    follow: (m) => m.set('servers.0.origins', ['https://example.com']),
+    run: (server) => fromOrigins(server, ['https://example.com', 'https://example.org']),
+    expected: [true, false],
+    onCentrifugo: [true, true],
   },
   lostRestriction: {
     config: withKeys({ client: { token: { hmac_secret_key: SECRET }, disallow_anonymous_connection_tokens: true } }),
