@@ -18,7 +18,10 @@ const OFFER = { 'Sec-WebSocket-Extensions': 'permessage-deflate; client_max_wind
 const addressOf = (port, tls) => ({ ...centrifugeAddress(port), tls, headers: OFFER });
 
 export async function startLumeshRoom({ tls = false, compression = false }) {
-  const settings = { history: JSON.stringify([{ channels: ['*'], size: 50, ttlSeconds: 600 }]) };
+  const settings = {
+    'clients.subscribe': '["*"]',
+    history: JSON.stringify([{ channels: ['*'], size: 50, ttlSeconds: 600 }]),
+  };
   const options = [{ name: 'client_publish', value: true }];
   const server = { protocol: 'centrifuge', compression, options, ...(tls && { tls: { cert, key } }) };
   const system = await startLumesh(1, settings, server);

@@ -61,7 +61,7 @@ async function startNode(t: Test) {
       { port: 0, bind: '127.0.0.1', entry, tls },
     ],
     access: { users: [{ username: 'backend', password: PASSWORD, roles: ['read', 'write'] }] },
-    clients: { subscribe: ['news'], token: { jwksUrl: url } },
+    clients: { subscribe: ['news'], token: { jwksUrl: url, audience: 'shop' } },
     'storage.bootstrap': 1,
     history: HISTORY,
     consumers: { webhooks: [{ channel: 'hooks', consumer: 'hook', url, secret: PASSWORD }] },
