@@ -11,4 +11,5 @@ consumers:
   maxAttempts: 3
 servers:
   - port: 6790
-    bind: 127.0.0.1
+clients:
+  subscribe: [] # Browsers and apps must not read the jobs.

@@ -9,12 +9,14 @@ import t from 'tap';
 import { parse, parseAllDocuments } from 'yaml';
 import { loadConfig } from '../../../src/config/load.js';
 import { missing } from '../../support/missing.js';
-import { manifest } from './kubelet.js';
+import { manifest, SECRET } from './kubelet.js';
 
 const chart = fileURLToPath(new URL('../../../deploy/helm/', import.meta.url));
 const read = (path: string) => readFileSync(chart + path, 'utf8');
-const REQUIRED = ['--set', 'secrets.cluster=change-me,secrets.api=change-me'];
-const SECRETS = [...REQUIRED, '--set', 'secrets.clientToken=change-me'];
+const PASSWORDS = ['--set', `secrets.cluster=${SECRET},secrets.api=${SECRET}`];
+const CHOICES = ['--set', `secrets.metrics=${SECRET}`, '--set-json', 'config.clients.subscribe=["user:{user}"]'];
+const REQUIRED = [...PASSWORDS, ...CHOICES];
+const SECRETS = [...REQUIRED, '--set', `secrets.clientToken=${SECRET}`];
 const ANONYMOUS = ['--set', 'allowAnonymousClients=true'];
 
 /** Renders no hooks, which helm-hooks.test.ts covers. */
@@ -47,9 +49,9 @@ if (missing('helm', 'version')) t.pass('Helm chart: renders', { skip: 'helm is n
 else rendered();
 
 function rendered(): void {
-  t.test('Helm chart: renders the plain manifest if anonymous clients are allowed', async (t) => {
-    const values = 'image.tag=latest,secrets.admin=change-me-admin,secrets.metrics=change-me-metrics';
-    const { ok, out } = helm('template', 'lumesh', chart, ...REQUIRED, ...ANONYMOUS, '--set', values);
+  t.test('Helm chart: renders the plain manifest', async (t) => {
+    const values = `image.tag=latest,secrets.admin=${SECRET}`;
+    const { ok, out } = helm('template', 'lumesh', chart, ...SECRETS, '--set', values);
     t.ok(ok, out);
     const made = parseAllDocuments(out, { version: '1.1' }).map((document) => plain(document.toJS()));
     const byName = (a: Tree, b: Tree) => nameOf(a).localeCompare(nameOf(b));
@@ -97,10 +99,10 @@ function rendered(): void {
 
   t.test('Helm chart: passes lint and rejects unknown or missing values', async (t) => {
     t.match(helm('lint', '--strict', chart, ...SECRETS), { ok: true });
-    t.match(helm('template', 'x', chart, ...ANONYMOUS), { ok: false, out: /set secrets\.cluster/ });
+    t.match(helm('template', 'x', chart, ...CHOICES, ...ANONYMOUS), { ok: false, out: /set secrets\.cluster/ });
     t.match(helm('template', 'x', chart, ...SECRETS, '--set', 'replica=5'), { ok: false, out: /replica/ });
     const own = ['--set', 'scripts.a\\.lua=x', '--set', 'pod.priorityClassName=high', '--set', 'secrets.existing=mine'];
-    const { ok, out } = helm('template', 'x', chart, ...own, ...ANONYMOUS);
+    const { ok, out } = helm('template', 'x', chart, ...own, ...CHOICES, ...ANONYMOUS);
     t.ok(ok, out);
     t.match(out, /mountPath: \/scripts[\s\S]*secretName: mine/);
     const secure = helm('template', 'x', chart, ...SECRETS, '--set', 'config.api.tls.cert=/run/secrets/lumesh/tls.crt');
@@ -124,12 +126,40 @@ function rendered(): void {
     );
   });
 
+  t.test('Helm chart: needs a subscribe rule and a choice for /metrics, and reports both at once', async (t) => {
+    const render = (...values: string[]) =>
+      helm('template', 'x', chart, ...PASSWORDS, ...values.flatMap((value) => ['--set-json', value]));
+    const [key, metrics] = ['secrets.clientToken="s"', 'config.access.metrics="open"'];
+    t.match(render(key), {
+      ok: false,
+      out: /6790 has no subscribe rule: set config\.clients\.subscribe.*secrets\.metrics/s,
+    });
+    const listener = (fields: object) => `config.servers=${JSON.stringify([{ port: 1, ...fields }])}`;
+    const script = listener({ entry: '/scripts/entry.lua' });
+    for (const values of [
+      ['allowAnonymousClients=true'],
+      [key, script],
+      [listener({ options: { connect_proxy: 'http://backend', subscribe_proxy: '' } })],
+      ['config.clients.subscribe=[]', listener({ options: { inherit_clients: false, token_hmac_secret: 's' } })],
+    ])
+      t.match(render(metrics, ...values), { ok: false, out: /has no subscribe rule/ }, values.join());
+    for (const values of [
+      [script],
+      [key, 'env=[{"name":"LUMESH_CLIENTS_SUBSCRIBE","value":"news"}]'],
+      [key, listener({ options: { subscribe: 'news' } })],
+      [key, listener({ protocol: 'centrifuge', options: { subscribe_proxy: 'http://backend' } })],
+      [key, listener({ protocol: 'durable-streams', read: ['{user}/*'] })],
+    ])
+      t.match(render(metrics, ...values), { ok: true }, values.join());
+    t.match(render(key, metrics, 'config.clients.subscribe=[]').out, /metrics: open.*subscribe: \[\]/s);
+  });
+
   t.test('Helm chart: its checks accept the same spellings as the node', async (t) => {
     const render = (config: object, ...args: string[]) => {
       const values = Object.entries(config).map(([name, value]) => `config.${name}=${JSON.stringify(value)}`);
       return helm('template', 'x', chart, ...REQUIRED, ...values.flatMap((value) => ['--set-json', value]), ...args);
     };
-    const clients = { token: { hmacSecret: 's' } };
+    const clients = { token: { hmacSecret: 's' }, subscribe: [] };
     for (const options of [
       { inherit_clients: 'No' },
       { inherit_clients: { value: 0 } },
@@ -141,7 +171,7 @@ function rendered(): void {
     const servers = [
       { port: 1, options: { inherit_clients: 'yes' } },
       { port: 2, protocol: 'Pusher', options: { inherit_clients: false } },
-      { port: 3, options: { inherit_clients: false, connect_proxy: { valueFile: '/url' } } },
+      { port: 3, options: { inherit_clients: false, connect_proxy: { valueFile: '/url' }, subscribe: '' } },
     ];
     const env = ['--set', 'env[0].name=LUMESH_CLIENTS_TOKEN_HMAC_SECRET,env[0].value=s'];
     const { out } = render({ servers, lua: { shutdownGraceSeconds: '1m 30 seconds' } }, ...env);
@@ -297,7 +327,8 @@ function rendered(): void {
     const lumesh = {
       enabled: true,
       fullnameOverride: 'push',
-      secrets: { cluster: 'a', api: 'b', clientToken: 'c' },
+      secrets: { cluster: 'a', api: 'b', clientToken: 'c', metrics: 'd' },
+      config: { clients: { subscribe: [] } },
       scripts: { 'a.lua': 'x' },
       gateways: { enabled: true },
       serviceMonitor: { enabled: true },
@@ -360,7 +391,7 @@ function rendered(): void {
     t.match(spec.securityContext, { fsGroup: 1000, sysctls: [{ name: 'net.ipv4.tcp_wmem' }] });
     t.ok(spec.terminationGracePeriodSeconds > 60 + 25, 'the grace period includes the Lua shutdown time');
     const settings = parse(objects.find(({ kind }) => kind === 'ConfigMap').data['lumesh.yaml']);
-    t.match(settings.access.users, [{ username: 'back-end' }, { username: 'monitor' }]);
+    t.match(settings.access.users, [{ username: 'back-end' }, { username: 'metrics' }, { username: 'monitor' }]);
     for (const fixed of ['config.api.port=7000', 'config.access.metrics=users', 'pod.volumes[0].name=mine'])
       t.match(set(fixed), { ok: false, out: /specifications of the schema/ }, fixed);
   });

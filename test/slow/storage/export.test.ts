@@ -14,7 +14,7 @@ import { missing } from '../../support/missing.js';
 import { MAIN, NODE } from '../../support/program.js';
 import { until } from '../../support/until.js';
 
-const USER = 'backend:change-me';
+const USER = 'backend:a-password';
 const UNSHARE = ['--user', '--map-root-user', '--mount'];
 
 function launch(command: readonly string[], env: Record<string, string> = {}) {
@@ -39,7 +39,7 @@ async function start(t: Test, directory: string) {
     ...ALONE,
     'servers=[{port: 0, bind: 127.0.0.1, protocol: durable-streams}]',
     'streams.defaultTtlSeconds=1d',
-    'access.users=[{username: backend, password: change-me}]',
+    'access.users=[{username: backend, password: a-password}]',
     'node.id=a',
     `storage.directory=${directory}`,
     'storage.bootstrap=1',

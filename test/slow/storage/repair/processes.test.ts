@@ -49,7 +49,7 @@ async function start(t: Test, directory: string, state = 'settled') {
     ...ALONE,
     'servers=[{port: 0, bind: 127.0.0.1, protocol: durable-streams}]',
     'streams.defaultTtlSeconds=1d',
-    'access.users=[{username: backend, password: change-me}]',
+    'access.users=[{username: backend, password: a-password}]',
     'node.id=a',
     `storage.directory=${directory}`,
     'storage.bootstrap=1',
@@ -58,7 +58,7 @@ async function start(t: Test, directory: string, state = 'settled') {
   ]);
   const { api: port, clients } = await running.line(({ msg }) => msg === 'ready');
   const api = `127.0.0.1:${port}`;
-  const headers = { 'content-type': 'application/json', authorization: `Basic ${btoa('backend:change-me')}` };
+  const headers = { 'content-type': 'application/json', authorization: `Basic ${btoa('backend:a-password')}` };
   const call = async (method: string, body: object = {}) =>
     JSON.parse(
       await (await fetch(`http://${api}/v2/${method}`, { method: 'POST', headers, body: JSON.stringify(body) })).text(),
@@ -70,7 +70,7 @@ async function start(t: Test, directory: string, state = 'settled') {
   return {
     running,
     call,
-    login: ['--api', api, '--user', 'backend:change-me'],
+    login: ['--api', api, '--user', 'backend:a-password'],
     publish: async (channel: string, data: string): Promise<string> =>
       (await call('publish', { channel, data, idempotencyKey: data })).position,
     messages: async (channel: string): Promise<string[]> =>
