@@ -45,7 +45,7 @@ export async function demo(nodes: number, print: Print, file?: string): Promise<
   onSignals({ leave: () => processes.leave(), forceExit: () => processes.kill() });
   try {
     const addresses = (await processes.start()).map((report) => report.addresses);
-    if (!processes.leaving) print(instructions(addresses, processes.pids(), loaded));
+    if (!processes.leaving) print(await instructions(addresses, processes.pids(), loaded));
   } catch (error) {
     const wasStopping = processes.leaving;
     processes.leave();
