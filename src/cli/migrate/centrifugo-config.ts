@@ -78,7 +78,7 @@ export function convertCentrifugoConfig(values: Values): Conversion {
   const proxied = convertProxies(source);
   convertConsumers(source);
   const hasKey = ['hmacSecret', 'rsaPublicKey', 'ecdsaPublicKey', 'jwksUrl'].some((name) => name in token);
-  if (hasKey) Object.assign(token, claimPlaceholders(source));
+  if (hasKey) Object.assign(token, claimPlaceholders(source, token));
   const anonymous = [source.take('client.allow_anonymous_connect_without_token'), source.take('client.insecure')];
   const isTokenOptional = anonymous.includes(true) || source.options.has('connect_proxy');
   source.option('allow_anonymous_connect_without_token', hasKey && isTokenOptional);

@@ -11,12 +11,14 @@ const ADVICE = {
   ping: (idleSeconds: number) => `for this interval, set servers.0.idleTimeoutSeconds to \`${idleSeconds}\``,
   nodeName: () => 'set node.id, with a different value on each node',
   shutdown: () => 'set drainSeconds',
-  apiAddress: () => 'set api.bind and api.port',
+  apiAddress: () => 'set api.bind, api.port and access.metrics',
   apiMoves: () =>
-    'The server API moves to http://127.0.0.1:6789/api. If backends run on other hosts, set api.bind, which requires a user in access.users.',
+    'The server API moves to http://127.0.0.1:6789/api. If backends run on other hosts, set api.bind, which requires a user in access.users and a choice for access.metrics.',
   prefix: () => 'set the listener option path, which is one prefix for all client endpoints',
   claimRegex: (claim: string) =>
     `all tokens are refused until you list the allowed values of \`${claim}\` in clients.token.requiredClaims`,
+  noAudience: () =>
+    "A key set also verifies the provider's tokens for other applications, so all tokens are refused until you set clients.token.audience. If yours have no audience, replace it with clients.token.issuer.",
   jwksPlaceholder: () => 'lumesh does not replace placeholders; use the URL of one key set',
   misplaced: () => 'Centrifugo 6 reads this option only in channel.without_namespace or in a namespace; move it there',
   variable: (path: string) =>
@@ -25,6 +27,8 @@ const ADVICE = {
     'The file has no token key or HTTP connect proxy, so the listener is bound to 127.0.0.1. Set clients.token, then servers.0.bind.',
   lostRestriction: (paths: string) =>
     `The output does not enforce ${paths}, so the listener is bound to 127.0.0.1. Replace each restriction or decide to omit it, and only then set servers.0.bind or connect a proxy.`,
+  cookieOrigins: () =>
+    'a proxy receives Cookie, so with "*" a page of any site could act as its visitor; list each origin in servers.0.origins',
   wildcardOrigins: () => 'patterns that lumesh does not support are left out; list each origin in servers.0.origins',
   noOrigin: () =>
     'Browsers and other clients that send an Origin header are refused until you list their origins in servers.0.origins.',

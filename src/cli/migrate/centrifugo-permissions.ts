@@ -78,9 +78,8 @@ function convertAnonymous(source: Source, action: Action, granted: readonly Name
   const affected = source.namespaces.filter(({ path }) => isAffected(path));
   const servesAnonymous = affected.some(({ path }) => allows(path));
   const isOnByDefault = byDefault || source.options.has(`${action}_proxy`);
-  // The node warns if it admits clients without a token and their permission to publish is implicit.
-  const needsValue = action === 'publish' && source.options.has('allow_anonymous_connect_without_token');
-  if (needsValue || (affected.length > 0 && servesAnonymous !== isOnByDefault))
+  // The default for publishing depends on keys and proxies, so the output always states that permission.
+  if (affected.length > 0 && (action === 'publish' || servesAnonymous !== isOnByDefault))
     source.options.set(option, servesAnonymous);
   if (servesAnonymous) source.limitOption(`anonymous_${action}_channels`, isAffected, allows);
 }
