@@ -1,7 +1,7 @@
 # helm install lumesh deploy/helm --set image.repository=registry.example/lumesh \
 #   --set secrets.cluster=$(openssl rand -hex 32) --set secrets.api=$(openssl rand -hex 32) \
 #   --set secrets.admin=$(openssl rand -hex 32) --set secrets.metrics=$(openssl rand -hex 32) \
-#   --set secrets.clientToken=$(openssl rand -hex 32)
+#   --set secrets.clientToken=$(openssl rand -hex 32) --set-json 'config.clients.subscribe=["user:{user}"]'
 
 # Replaces the release name in the names and labels of all resources. Set it if this chart is a dependency, so that its names
 # differ from the parent's. Do not change it on an installed release, because a renamed StatefulSet gets empty volumes.
@@ -38,7 +38,7 @@ secrets:
   # The password of the user `admin`, for the console and the command line. If it is set, `back-end` has only the roles
   # publish, consume and sessions instead of read and write.
   admin: ""
-  # The password of the user `metrics`. If it is set, /metrics requires a login. Leave it empty for an image older than 0.7.0.
+  # The password of the user `metrics`. It is required, unless you set `config.access.metrics: open` to serve /metrics without a login.
   metrics: ""
   # The password of the user `backup`, which has only the role `backup`. The value `backup` needs it. Releases before 0.16.0
   # reject that role, so set it only when all pods have been upgraded.
@@ -55,27 +55,25 @@ secrets:
   existing: ""
 
 # The chart refuses to install a listener that has no token key, no connect proxy and no custom script. Set this to true to accept
-# such a listener. Anyone who reaches it can subscribe to every channel that `config.clients.subscribe` allows, by default all.
+# such a listener. Anyone who reaches it can subscribe to every channel that `config.clients.subscribe` allows.
 allowAnonymousClients: false
 
 # Node settings (docs/reference/configuration.md). The chart adds the seeds, the secrets and the user `back-end`. Only
-# the ports in `servers` and `api.healthPort` can be changed. To protect /metrics, use `secrets.metrics` and not
-# `access.metrics`. Changing a setting restarts the nodes one at a time, and their clients reconnect.
+# the ports in `servers` and `api.healthPort` can be changed. Changing a setting restarts the nodes one at a time, and
+# their clients reconnect.
 config:
   # The port of the readiness probe. Set it to 0 for an image older than 0.15.0 whose tag does not start with its version.
   # api: { healthPort: 6785 }
-  # Rules for every listener, for example { subscribe: ["news.*", "user:{user}"], publish: ["room.*"] }.
-  # clients: {}
+  # Rules for every listener. `subscribe` is required (docs/authentication.md).
+  # clients: { subscribe: ["news.*", "user:{user}"], publish: ["room.*"] }
   servers:
     - port: 6790
       protocol: websocket
-      entry: /app/lua/entry.websocket.lua
       # Serves centrifuge-js and the other Centrifugo clients too, so that the Ingress needs only this port.
       centrifuge: true
     # A port for Centrifugo clients only. Remove it if your clients use port 6790.
     - port: 6791
       protocol: centrifuge
-      entry: /app/lua/entry.centrifuge.lua
   # How long a node keeps accepting clients after /readyz starts to return 503. This gives kube-proxy and load balancers
   # time to stop routing to it.
   acceptWhileDrainingSeconds: 5

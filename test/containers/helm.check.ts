@@ -31,11 +31,17 @@ const CURRENT = tag === version ? '' : tag;
 const WAIT = '--wait --timeout 10m';
 const TIMEOUT = { timeout: 1_800_000 };
 const [OLD, NEW] = ['a', 'b'].map((letter) => letter.repeat(64));
-const SECRETS = { cluster: 'c'.repeat(64), api: 'api-password', admin: 'admin-password', clientToken: OLD };
+const SECRETS = {
+  cluster: 'c'.repeat(64),
+  api: 'api-password',
+  admin: 'admin-password',
+  metrics: 'm',
+  clientToken: OLD,
+};
 const SMALL = {
   image: { repository, tag: CURRENT },
   resources: { requests: { cpu: '100m', memory: '256Mi' } },
-  config: { acceptWhileDrainingSeconds: 2, drainSeconds: 2 },
+  config: { clients: { subscribe: ['orders.*', 'room'] }, acceptWhileDrainingSeconds: 2, drainSeconds: 2 },
 };
 const DURABLE = {
   ...SMALL,

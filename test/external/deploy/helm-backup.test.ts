@@ -6,6 +6,7 @@ import t from 'tap';
 import { parse, parseAllDocuments } from 'yaml';
 import { loadConfig } from '../../../src/config/load.js';
 import { missing } from '../../support/missing.js';
+import { ACCESS } from './helm-values.js';
 
 const skip = missing('helm', 'version');
 const SECRETS = { cluster: 'a', api: 'b', clientToken: 'c', backup: 'd' };
@@ -19,7 +20,10 @@ const API = ['--api', 'http://x-api:6789'];
 /** Returns a function that finds a rendered object by its kind and name. */
 function render(values: object, chart = 'deploy/helm') {
   const input = JSON.stringify(values);
-  const text = execFileSync('helm', ['template', 'x', chart, '--no-hooks', '--values', '-'], { input, stdio: 'pipe' });
+  const text = execFileSync('helm', ['template', 'x', chart, '--no-hooks', '--values', '-', ...ACCESS], {
+    input,
+    stdio: 'pipe',
+  });
   const objects = parseAllDocuments(String(text)).map((document) => document.toJS());
   return (name: string) => objects.find(({ kind, metadata }) => `${kind} ${metadata.name}` === name);
 }
@@ -152,7 +156,8 @@ t.test('Helm backup: works in a dependency with a long name, and is off with old
   const name = 'n'.repeat(52);
   const parent = t.testdir({ 'Chart.yaml': JSON.stringify({ apiVersion: 'v2', name: 'parent', version: '1.0.0' }) });
   cpSync('deploy/helm', `${parent}/charts/lumesh`, { recursive: true });
-  const lumesh = { ...BASE, fullnameOverride: name, backup: { enabled: true, upload: RESTIC } };
+  const config = { clients: { subscribe: [] }, access: { metrics: 'open' } };
+  const lumesh = { ...BASE, config, fullnameOverride: name, backup: { enabled: true, upload: RESTIC } };
   const job = render({ lumesh }, parent)(`CronJob ${name.slice(7)}-backup`);
   t.equal(job.spec.jobTemplate.spec.template.spec.containers[0].args.at(-1), `http://${name}-api:6789`);
   const restoring = render({ lumesh: { ...lumesh, restore: { enabled: true, download: RESTIC } } }, parent);
