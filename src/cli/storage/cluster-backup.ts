@@ -10,7 +10,7 @@ import { settledClusterOf } from './backup-members.js';
 import { describeOrigin, originOf } from './backup-origin.js';
 import { nodesWithDisks } from './backup-scope.js';
 import { ClusterCopy, notSettled } from './cluster-copy.js';
-import { fetchReports } from './commands.js';
+import { fetchReports, recordedTimeOf } from './commands.js';
 import { recordBackup } from './record-backup.js';
 import { retry } from './retry.js';
 
@@ -38,7 +38,8 @@ export async function backUpCluster(
   const cluster = settledClusterOf(reports);
   if (typeof cluster === 'string') throw notSettled(cluster);
   const { keep = Number.POSITIVE_INFINITY } = options;
-  const backup = await addBackup(directory, { clusterId: cluster.clusterId, time, keep }, (folder) =>
+  const retention = { time, keep, recordedTime: recordedTimeOf(reports) };
+  const backup = await addBackup(directory, cluster.clusterId, retention, (folder) =>
     new ClusterCopy(options, { ...cluster, time, disks: nodesWithDisks(reports) }, folder, warn).run(),
   )
     .catch((error) => throwStorageError(`cannot write a backup to ${directory}`, directory, error))

@@ -92,9 +92,15 @@ function formatReports(reports: readonly StorageReport[]): string {
   return [table(HEAD, rows), ...[...lastBackupOf(reports), ...notes].map(escapeControlChars)].join('\n');
 }
 
+/** Returns the time of the last backup that any node has recorded, or null. */
+export function recordedTimeOf(reports: readonly StorageReport[]): string | null {
+  const times = reports.flatMap(({ storage }) => storage?.lastBackupAt ?? []);
+  return times.sort().at(-1) ?? null;
+}
+
 function lastBackupOf(reports: readonly StorageReport[]): string[] {
-  const times = reports.flatMap(({ storage }) => storage?.lastBackupAt ?? []).sort();
-  return times.length === 0 ? [] : [`The last recorded backup was taken at ${times.at(-1)}.`];
+  const time = recordedTimeOf(reports);
+  return time === null ? [] : [`The last recorded backup was taken at ${time}.`];
 }
 
 function cellsOf(storage: NodeStorage): string[] {

@@ -6,18 +6,21 @@ import { createDirectory, enclosingDirectories, namesIn, removeTree, renameSynce
 import { NAMES } from '../../files/layout.js';
 import { UNFINISHED_BACKUP, withWorkspace } from '../workspace.js';
 import { backupsIn, type ClusterBackup, MANIFEST, type Manifest, readBackup, writeManifest } from './manifest.js';
+import { type Retention, surplusOf } from './retention.js';
 
 export interface AddedBackup extends ClusterBackup {
   /** The paths of the older backups that were deleted. */
   readonly deleted: readonly string[];
 }
 
-/** Lets `write` fill a folder, and gives it its name only once it is complete. Then keeps the newest `keep` backups. */
+/** Lets `write` fill a folder, and gives it its name only once it is complete. Then deletes the surplus backups. */
 export async function addBackup(
   directory: string,
-  { clusterId, time, keep }: Pick<Manifest, 'clusterId' | 'time'> & { readonly keep: number },
+  clusterId: string,
+  retention: Retention,
   write: (folder: string) => Promise<Manifest>,
 ): Promise<AddedBackup> {
+  const { time } = retention;
   await checkDirectory(directory, clusterId, time);
   return withWorkspace(directory, UNFINISHED_BACKUP, async (workspace) => {
     const folder = join(workspace, 'backup');
@@ -27,7 +30,7 @@ export async function addBackup(
     const others = await readableBackups(directory);
     const path = join(directory, time.replace(/[-:]/g, ''));
     await renameSynced(folder, path);
-    const deleted = others.slice(0, Math.max(0, others.length + 1 - keep)).map((other) => other.path);
+    const deleted = surplusOf(others, retention).map((other) => other.path);
     for (const old of deleted) {
       // The rename prevents a partly deleted backup from looking complete.
       await renameSynced(old, folder);
