@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import { Agent, type Dispatcher, fetch, type Response, request as requestOnce } from 'undici';
+import { decodeSecret } from '../../config/sources/text-file.js';
 import { readVariable } from '../../config/sources/variables.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { CommandError, EXIT } from '../exit.js';
@@ -17,8 +18,9 @@ export interface TrustOptions {
 export interface ClientOptions extends TrustOptions {
   /** Base URL of the node's API, such as http://127.0.0.1:6789. The scheme is optional. */
   readonly api: string;
-  /** Credentials as `name:password`. */
+  /** Credentials as `name:password`, or only the name if there is a `passwordFile`. */
   readonly user?: string;
+  readonly passwordFile?: string;
   /** Response timeout in seconds. */
   readonly timeout?: number;
 }
@@ -166,10 +168,31 @@ export function apiUrl({ api }: ClientOptions, path: string): URL {
   return new URL(path, origin);
 }
 
+/** A command reads its password file once, because the file can be a pipe. */
+const logins = new WeakMap<ClientOptions, string>();
+
 export function authHeaders(options: ClientOptions): Record<string, string> {
-  const user = options.user ?? readVariable(process.env, 'LUMESH_USER');
-  if (user && !user.includes(':')) throw new CommandError(EXIT.usage, '--user (or LUMESH_USER) must be name:password');
-  return user ? { authorization: `Basic ${Buffer.from(user).toString('base64')}` } : {};
+  if (!logins.has(options)) logins.set(options, loginOf(options));
+  const login = logins.get(options);
+  return login ? { authorization: `Basic ${Buffer.from(login).toString('base64')}` } : {};
+}
+
+/** Returns `name:password`, or an empty text if the command has no credentials. */
+function loginOf({ user = readVariable(process.env, 'LUMESH_USER'), passwordFile }: ClientOptions): string {
+  if (passwordFile === undefined) {
+    if (user === '' || user.includes(':')) return user;
+    throw new CommandError(EXIT.usage, '--user (or LUMESH_USER) must be name:password, or a name with --password-file');
+  }
+  if (user === '' || user.includes(':'))
+    throw new CommandError(EXIT.usage, '--password-file needs a name without a password in --user (or LUMESH_USER)');
+  try {
+    const password = decodeSecret(readFileSync(passwordFile));
+    if (password === '') throw new Error('it is empty');
+    return `${user}:${password}`;
+  } catch (error) {
+    // The path is omitted, because a password is sometimes written in its place.
+    throw new CommandError(EXIT.usage, `cannot read --password-file: ${causeOf(error)}`);
+  }
 }
 
 /** Converts a connection failure to a CommandError. An existing CommandError is returned unchanged. */
