@@ -96,7 +96,8 @@ persistence:
 # persistent `volume`.
 backup:
   enabled: false
-  schedule: "0 2 * * *"
+  # The change to summer time can skip a job between 23:00 and 04:00.
+  schedule: "0 4 * * *"
   # The time zone of the schedule, such as Europe/Berlin. The default is that of the Kubernetes controller manager.
   timeZone: ""
   # If this is not set, an upgrade does not resume a CronJob that you have suspended with kubectl.

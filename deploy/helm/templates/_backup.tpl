@@ -1,6 +1,6 @@
 {{/* The value `backup` as YAML, with defaults for an upgrade from an older chart with --reuse-values. */}}
 {{- define "lumesh.backupValues" -}}
-{{- $defaults := dict "schedule" "0 2 * * *" "timeoutSeconds" 21600 "retries" 6 "api" dict }}
+{{- $defaults := dict "schedule" "0 4 * * *" "timeoutSeconds" 21600 "retries" 6 "api" dict }}
 {{- mustMergeOverwrite $defaults (get .Values "backup" | default dict | deepCopy) | toYaml }}
 {{- end }}
 
@@ -45,10 +45,10 @@ of a node, but none of its variables, volumes or credentials.
 {{- $_ := set $container "terminationMessagePolicy" "FallbackToLogsOnError" }}
 {{- $_ := set $pod.spec "containers" (list $container) }}
 {{- $_ := set $pod.spec "automountServiceAccountToken" false }}
-{{- /* With a shared process namespace, the user's container could read the password from the environment of another. */}}
+{{- /* With a shared process namespace, the user's container could read the password from the files of another. */}}
 {{- $_ := unset $pod.spec "shareProcessNamespace" }}
 {{- range $backup.volumes }}
-  {{- if has .name (list "backup" "data" "tmp" "api-ca") }}{{ fail (printf "backup.volumes cannot have a volume named %s, because the chart uses that name" .name) }}{{ end }}
+  {{- if has .name (list "backup" "data" "tmp" "api-ca" "api-login") }}{{ fail (printf "backup.volumes cannot have a volume named %s, because the chart uses that name" .name) }}{{ end }}
 {{- end }}
 {{- $_ := set $pod.spec "volumes" (prepend ($backup.volumes | default list) (dict "name" "tmp" "emptyDir" dict)) }}
 {{- toYaml $pod }}
@@ -96,18 +96,24 @@ Completes the user's upload or download container. It takes a dict with that `co
 {{- $backup := include "lumesh.backupValues" . | fromYaml }}
 {{- $pod := include "lumesh.transferPod" (merge (dict "app" (include "lumesh.backupName" .)) .) | fromYaml }}
 {{- $base := first $pod.spec.containers }}
-{{- $volumes := append $pod.spec.volumes (merge (dict "name" "backup") ($backup.volume | default (dict "emptyDir" dict))) }}
-{{- $mounts := list (dict "name" "backup" "mountPath" "/backup") }}
+{{- $login := dict "secretName" (include "lumesh.secret" .) "items" (list (dict "key" "backup-password" "path" "password")) }}
+{{- $volumes := append $pod.spec.volumes (dict "name" "api-login" "secret" $login) }}
+{{- $volumes = append $volumes (merge (dict "name" "backup") ($backup.volume | default (dict "emptyDir" dict))) }}
+{{- $mounts := list (dict "name" "backup" "mountPath" "/backup") (dict "name" "api-login" "mountPath" "/etc/lumesh-login" "readOnly" true) }}
 {{- with $backup.api.caSecret }}
   {{- /* The Secret may also have the private key of the nodes. */}}
   {{- $volumes = append $volumes (dict "name" "api-ca" "secret" (dict "secretName" . "items" (list (dict "key" "ca.crt" "path" "ca.crt")))) }}
   {{- $mounts = append $mounts (dict "name" "api-ca" "mountPath" "/etc/lumesh-ca" "readOnly" true) }}
 {{- end }}
-{{- $password := dict "secretKeyRef" (dict "name" (include "lumesh.secret" .) "key" "backup-password") }}
-{{- /* The command substitution removes a final line break from the password, as a node does. */}}
-{{- $command := list "sh" "-c" "LUMESH_USER=\"backup:$(printenv BACKUP_PASSWORD)\" exec lumesh \"$@\"" "lumesh" }}
-{{- $client := merge (dict "command" $command "env" (list (dict "name" "BACKUP_PASSWORD" "valueFrom" $password)) "volumeMounts" $mounts) $base }}
 {{- $api := include "lumesh.backupApiOptions" . | fromJsonArray }}
+{{- $client := deepCopy $base }}
+{{- if include "lumesh.imageIsBefore" (list . "0.17") }}
+  {{- /* After a rollback to 0.16.0, the command has no --password-file. */}}
+  {{- $_ := set $client "command" (list "sh" "-c" "LUMESH_USER=\"backup:$(cat /etc/lumesh-login/password)\" exec lumesh \"$@\"" "lumesh") }}
+{{- else }}
+  {{- $api = concat $api (list "--user" "backup" "--password-file" "/etc/lumesh-login/password") }}
+{{- end }}
+{{- $_ := set $client "volumeMounts" $mounts }}
 {{- $copy := concat (list "storage" "backup" "/backup" "--cluster") $api }}
 {{- with $backup.keep }}{{ $copy = concat $copy (list "--keep" (int . | toString)) }}{{ end }}
 {{- if $backup.upload }}

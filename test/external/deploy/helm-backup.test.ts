@@ -15,7 +15,8 @@ const RESTIC = { image: 'restic', envFrom: [{ secretRef: { name: 'restic' } }] }
 const CLAIM = { persistentVolumeClaim: { claimName: 'backups' } };
 const EPHEMERAL = { ephemeral: { volumeClaimTemplate: { spec: { storageClassName: 'scratch' } } } };
 const TLS = { config: { api: { tls: { cert: '/tls/tls.crt', key: '/tls/tls.key' } } } };
-const API = ['--api', 'http://x-api:6789'];
+const LOGIN = ['--user', 'backup', '--password-file', '/etc/lumesh-login/password'];
+const API = ['--api', 'http://x-api:6789', ...LOGIN];
 
 /** Returns a function that finds a rendered object by its kind and name. */
 function render(values: object, chart = 'deploy/helm') {
@@ -66,15 +67,20 @@ t.test('Helm backup: the job has only its own login, and the upload has none', {
     podAnnotations: { 'vault.hashicorp.com/agent-inject': 'true' },
   };
   const job = jobPod({}, ofNodes);
-  for (const { metadata, spec } of [job, restorePod({ download: RESTIC }, ofNodes)]) {
-    t.notMatch(JSON.stringify(spec), /private|secretName|configMap|shareProcessNamespace/);
+  const restore = restorePod({ download: RESTIC }, ofNodes);
+  for (const { metadata, spec } of [job, restore]) {
+    t.notMatch(JSON.stringify(spec), /private|configMap|shareProcessNamespace/);
     t.equal(spec.automountServiceAccountToken, false);
     t.equal(metadata.annotations['vault.hashicorp.com/agent-inject'], 'false');
   }
   const [backup, upload] = job.spec.initContainers;
-  t.strictSame(backup.env, [
-    { name: 'BACKUP_PASSWORD', valueFrom: { secretKeyRef: { name: 'x', key: 'backup-password' } } },
-  ]);
+  t.strictSame(
+    [job, restore].map(({ spec }) => spec.volumes.filter(({ secret }) => secret)),
+    [[{ name: 'api-login', secret: { secretName: 'x', items: [{ key: 'backup-password', path: 'password' }] } }], []],
+  );
+  for (const { volumeMounts } of [backup, ...job.spec.containers])
+    t.strictSame(volumeMounts[1], { name: 'api-login', mountPath: '/etc/lumesh-login', readOnly: true });
+  t.notMatch(JSON.stringify(upload), 'api-login');
   t.strictSame([upload.env, upload.envFrom], [undefined, RESTIC.envFrom]);
   t.strictSame(upload.volumeMounts[0], { name: 'backup', mountPath: '/backup', readOnly: true });
 
@@ -84,14 +90,17 @@ t.test('Helm backup: the job has only its own login, and the upload has none', {
   t.has(loadConfig({ settings }).config.access.users[1], { username: 'backup', password: 'd', roles: ['backup'] });
 });
 
-t.test('Helm backup: the job reads the password of an existing Secret as a node does', { skip }, async (t) => {
+t.test('Helm backup: the job reads the password of an existing Secret, also with 0.16.0', { skip }, async (t) => {
   const values = { secrets: { existing: 'mine', backup: 'yes' }, allowAnonymousClients: true };
-  const [{ env, command }] = jobPod({}, values).spec.containers;
-  t.equal(env[0].valueFrom.secretKeyRef.name, 'mine');
-  const folder = t.testdir();
+  const { volumes, containers } = jobPod({}, { ...values, image: { tag: '0.16.0' } }).spec;
+  t.equal(volumes[1].secret.secretName, 'mine');
+  const [{ command, args }] = containers;
+  t.notOk(args.includes('--password-file'));
+  const folder = t.testdir({ password: 'a $b"\n' });
   writeFileSync(join(folder, 'lumesh'), '#!/bin/sh\nprintf "%s|" "$LUMESH_USER" "$@"\n', { mode: 0o755 });
-  const variables = { PATH: `${folder}:${process.env.PATH}`, BACKUP_PASSWORD: 'a $b"\n' };
-  t.equal(String(execFileSync(command[0], [...command.slice(1), 'c d'], { env: variables })), 'backup:a $b"|c d|');
+  const [shell, ...rest] = command.map((text) => text.replace('/etc/lumesh-login', folder));
+  const env = { PATH: `${folder}:${process.env.PATH}` };
+  t.equal(String(execFileSync(shell, [...rest, 'c d'], { env })), 'backup:a $b"|c d|');
 });
 
 t.test('Helm backup: no Service selects the pods, and the values override their defaults', { skip }, async (t) => {
@@ -121,7 +130,7 @@ t.test('Helm backup: no Service selects the pods, and the values override their 
 });
 
 t.test("Helm backup: the job verifies the API's certificate, and cannot read its key", { skip }, async (t) => {
-  const optionsOf = (api: object) => jobPod({ api }, TLS).spec.containers[0].args.slice(3);
+  const optionsOf = (api: object) => jobPod({ api }, TLS).spec.containers[0].args.slice(3, -LOGIN.length);
   t.strictSame(optionsOf({ caSecret: 'tls' }), ['--api', 'https://x-api:6789', '--cacert', '/etc/lumesh-ca/ca.crt']);
   t.strictSame(optionsOf({ host: 'api.example.com' }), ['--api', 'https://api.example.com:6789']);
   t.strictSame(optionsOf({ insecure: true }), ['--api', 'https://x-api:6789', '--insecure']);
@@ -159,7 +168,7 @@ t.test('Helm backup: works in a dependency with a long name, and is off with old
   const config = { clients: { subscribe: [] }, access: { metrics: 'open' } };
   const lumesh = { ...BASE, config, fullnameOverride: name, backup: { enabled: true, upload: RESTIC } };
   const job = render({ lumesh }, parent)(`CronJob ${name.slice(7)}-backup`);
-  t.equal(job.spec.jobTemplate.spec.template.spec.containers[0].args.at(-1), `http://${name}-api:6789`);
+  t.equal(job.spec.jobTemplate.spec.template.spec.containers[0].args[4], `http://${name}-api:6789`);
   const restoring = render({ lumesh: { ...lumesh, restore: { enabled: true, download: RESTIC } } }, parent);
   t.match(restoring(`StatefulSet ${name}`).spec.template.spec.containers[0].command.join(), 'lumesh-backup.json');
   t.equal(render({ ...BASE, backup: null, restore: null })('CronJob x-backup'), undefined);
