@@ -103,3 +103,20 @@ for (const count of [1, 2])
     const { of } = await repair(t, scenario.directory);
     t.not(of('a').head.epochHistory[0].epoch, scenario.contents('a').head.epochHistory[0].epoch);
   });
+
+t.test('Repair: a channel that is visibly overwritten does not hide another overwritten one', async (t) => {
+  const scenario = await Scenario.start(t);
+  // Two messages leave the old chunk beside theirs, and one message replaces it.
+  const counts = { visible: 2, hidden: 1 };
+  for (const [channel, count] of Object.entries(counts)) {
+    await scenario.publish(channel);
+    const revert = await rememberHead(scenario, channel);
+    await scenario.publish(channel);
+    await revert();
+    await scenario.publish(channel, count);
+  }
+  await scenario.store.close();
+  const { of } = await repair(t, scenario.directory);
+  for (const channel of Object.keys(counts))
+    t.not(of(channel).head.epochHistory[0].epoch, scenario.contents(channel).head.epochHistory[0].epoch, channel);
+});

@@ -88,7 +88,8 @@ async function explainDifference(inventory: Inventory, audit: Audit, vouched: Ta
         heads: audit.heads - 1,
         droppedRecords: audit.droppedRecords + (isWholeSurplus ? channel.vouched.records : 1),
       };
-    logsMatch &&= survey.matchesHead && survey.strays.length === 0;
+    // The totals count a stray chunk too, so it does not explain a lack of chunks.
+    logsMatch &&= survey.matchesHead;
     bytes += retainedBytes(record);
     if (!isOutdated(channel, audit)) current += retainedEntries(record.head);
     else if (!channel.isDropped) {
