@@ -35,7 +35,7 @@ export async function repairStorage(
   const directory = resolve(target);
   const onProgress = repairPrinter(warn);
   const stores = await repairDirectory(resolve(source), directory, { ...options, onProgress }).catch((error) => {
-    throw error instanceof StorageError ? new CommandError(EXIT.refused, error.message) : error;
+    throw error instanceof StorageError ? new CommandError(EXIT.refused, escapeControlChars(error.message)) : error;
   });
   if (options.json) return print(JSON.stringify({ directory, stores }, null, 2));
   for (const store of stores) print(`${describe(store).map(escapeControlChars).join('\n')}\n`);

@@ -1,9 +1,13 @@
 /** `lumesh storage verify`: checks a backup, or the data directory of a stopped node. */
-import { basename, resolve } from 'node:path';
+import { existsSync } from 'node:fs';
+import { basename, join, resolve } from 'node:path';
 import { loadConfig } from '../../config/load.js';
+import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { StorageError, throwStorageError } from '../../storage/files/errors.js';
-import { checkBackup } from '../../storage/offline/cluster-backup/checks.js';
+import { NAMES } from '../../storage/files/layout.js';
+import { checkBackup, lastResort } from '../../storage/offline/cluster-backup/checks.js';
 import { type ClusterBackup, findBackup } from '../../storage/offline/cluster-backup/manifest.js';
+import { checkNoLinks } from '../../storage/offline/copy-files.js';
 import { storesIn, type Verification, verifyStore } from '../../storage/offline/verify.js';
 import { configFile } from '../config-file.js';
 import { CommandError, EXIT } from '../exit.js';
@@ -46,13 +50,20 @@ async function verifyBackup(backup: ClusterBackup, { json }: VerifyOptions, prin
   const title = damage === null ? 'is an intact backup of a cluster' : `is damaged: ${damage}`;
   if (json) print(JSON.stringify({ backup: { ...originOf(backup), damage }, stores }, null, 2));
   else print([`${backup.path} ${title}\n${describeOrigin(backup)}`, ...stores.map(describe)].join('\n\n'));
-  if (damage !== null)
-    throw new CommandError(EXIT.refused, 'this backup cannot be restored; use another copy of it, or an older backup');
+  if (damage === null) return;
+  const text = 'this backup cannot be restored; use another copy of it, or an older backup';
+  const isStoreDamaged = stores.some((store) => store.damage !== null);
+  throw new CommandError(EXIT.refused, isStoreDamaged ? escapeControlChars(`${text}; ${lastResort(backup)}`) : text);
 }
 
 async function verifyStores(directory: string, { json }: VerifyOptions, print: Print, warn: Print): Promise<void> {
   const stores: Verification[] = [];
-  for (const path of await storesIn(directory)) stores.push(await verifyStore(path, verificationPrinter(warn)));
+  for (const path of await storesIn(directory)) {
+    stores.push(await verifyStore(path, verificationPrinter(warn)));
+    // Only the directory of a node has a lock, and a node accepts the links that a restore refuses.
+    if (!existsSync(join(path, NAMES.lock)))
+      await checkNoLinks(path).catch((error) => throwStorageError(`cannot verify ${path}`, path, error));
+  }
   print(json ? JSON.stringify({ stores }, null, 2) : stores.map(describe).join('\n\n'));
   // The workers of a machine stop one after another, so their terms can differ.
   const machines = stores.filter((store) => !/^worker-\d+$/.test(basename(store.directory)));

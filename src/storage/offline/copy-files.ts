@@ -2,16 +2,29 @@
 import { chmod, copyFile, lchown, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { orIfFailed, StorageError } from '../files/errors.js';
-import { createDirectory, sync } from '../files/files.js';
+import { createDirectory, sync, unlessMissing } from '../files/files.js';
+import { isPermanentName } from '../files/layout.js';
+
+/** Following a link would let root copy any file and give it to the node's user. Skipping it could lose the revocations. */
+const refusedLink = (path: string): StorageError =>
+  new StorageError(`${path} is a symbolic link; replace it with a copy of its target`);
+
+/** Rejects with a StorageError if a restore would refuse a symbolic link in this copy of a data directory. */
+export async function checkNoLinks(directory: string, isIncluded = isPermanentName): Promise<void> {
+  for (const entry of (await unlessMissing(readdir(directory, { withFileTypes: true }))) ?? []) {
+    if (!isIncluded(entry.name)) continue;
+    const path = join(directory, entry.name);
+    if (entry.isSymbolicLink()) throw refusedLink(path);
+    if (entry.isDirectory()) await checkNoLinks(path, () => true);
+  }
+}
 
 /** Copies the files and folders in `from` whose names match, with all their contents, and syncs them. */
 export async function copyFiles(from: string, to: string, isIncluded = (_name: string) => true): Promise<void> {
   for (const entry of await readdir(from, { withFileTypes: true })) {
     if (!isIncluded(entry.name)) continue;
     const [original, copy] = [join(from, entry.name), join(to, entry.name)];
-    // Following a link would let root copy any file and give it to the node's user. Skipping it could lose the revocations.
-    if (entry.isSymbolicLink())
-      throw new StorageError(`${original} is a symbolic link; replace it with a copy of its target`);
+    if (entry.isSymbolicLink()) throw refusedLink(original);
     if (entry.isDirectory()) await createDirectory(copy).then(() => copyFiles(original, copy));
     else if (entry.isFile()) await copyWritable(original, copy);
   }

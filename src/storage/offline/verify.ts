@@ -3,8 +3,10 @@ import { existsSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { lastTerm } from '../../core/history/durable/model/roster.js';
-import type { NodeRecord } from '../../core/history/durable/model/store.js';
+import type { EntryRecord, NodeRecord } from '../../core/history/durable/model/store.js';
+import { isTombstone } from '../../core/message/erasure.js';
 import { isMapEntry } from '../../core/message/map-headers.js';
+import { MARKS } from '../../core/message/stream-marks.js';
 import type { Database } from '../files/database.js';
 import { isExpected, orIfFailed, StorageError, StoreDamage, throwStorageError } from '../files/errors.js';
 import { createScratchDirectory, namesIn, removeTree } from '../files/files.js';
@@ -18,6 +20,7 @@ import { isChunkKey, isKind, logIdOf } from '../records/keys.js';
 import { readNode } from '../records/node-record.js';
 import type { StoredRecord } from '../records/records.js';
 import type { Totals } from '../records/totals.js';
+import { requireStore } from './find-store.js';
 import { readFormat1 } from './format-1/records.js';
 import type { VerificationListener } from './progress.js';
 import { type RecoveryOptions, recover } from './recovery.js';
@@ -34,6 +37,7 @@ export interface StoreSummary {
   readonly lastUsed: string | null;
   readonly batches: number;
   readonly channels: number;
+  /** The messages of channels and the appends to streams, without the erased ones. */
   readonly messages: number;
   /** The changes and snapshots of maps. `messages` omits them, and `payloadBytes` includes them. */
   readonly mapEntries: number;
@@ -76,7 +80,7 @@ export async function verifyStore(
   checkTables?: RecoveryOptions['checkTables'],
 ): Promise<Verification> {
   try {
-    if (!(await holdsStore(directory))) throw new StorageError('it does not exist or holds no lumesh store');
+    await requireStore(directory);
     const scratch = await scratchFor(directory);
     return await verifyIn(directory, scratch, { onProgress, checkTables }).finally(() => removeTree(scratch));
   } catch (error) {
@@ -164,6 +168,10 @@ async function countFormat2(database: Database, marker: number, onProgress?: Ver
   return { node: readNode(database), batches: totals.batch, channels: totals.channels, ...counts };
 }
 
+/** Returns true if the entry has an offset in its log, but nothing that a client could read. */
+const isPlaceholder = (entry: EntryRecord): boolean =>
+  isTombstone(entry) || (entry.data.length === 0 && Object.hasOwn(MARKS, entry.headers));
+
 /** Checks all records of a database in format 2 or 3, and counts its retained entries. */
 export async function checkAndCount(
   database: Database,
@@ -175,6 +183,7 @@ export async function checkAndCount(
   const firstOffsets = new Map<number, number>();
   let payloadBytes = 0;
   let mapEntries = 0;
+  let placeholders = 0;
   const totals = await checkRecords(database, marker, (page, percent) => {
     onProgress?.({ part: 'records', percent });
     for (const record of page) {
@@ -189,10 +198,11 @@ export async function checkAndCount(
         for (const entry of chunk.decode().slice(trimmed)) {
           payloadBytes += entry.data.length;
           if (isMapEntry(entry)) mapEntries++;
+          else if (isPlaceholder(entry)) placeholders++;
         }
       }
     }
     return checkPage?.(page);
   });
-  return { totals, messages: totals.entries - mapEntries, mapEntries, payloadBytes };
+  return { totals, messages: totals.entries - mapEntries - placeholders, mapEntries, payloadBytes };
 }

@@ -5,9 +5,19 @@ import { crc32 } from 'node:zlib';
 import { throwStorageError } from '../../files/errors.js';
 import { namesIn, unlessMissing } from '../../files/files.js';
 import { NAMES } from '../../files/layout.js';
+import { checkNoLinks } from '../copy-files.js';
 import type { VerificationListener } from '../progress.js';
 import { type StoreSummary, type Verification, verifyStore } from '../verify.js';
 import type { ClusterBackup, Manifest } from './manifest.js';
+
+/** Names the last resort for a backup with a damaged store. */
+export function lastResort({ path, manifest: { stores } }: ClusterBackup): string {
+  const steps =
+    stores.length === 1
+      ? `run lumesh storage repair ${join(path, stores[0].folder)} TARGET --replicas-lost, restore ${stores[0].node} from TARGET, and forget the other nodes`
+      : 'restore the nodes whose stores are intact, and start the others with empty directories';
+  return `if there is no intact backup, ${steps} (see "The only backup is damaged" in docs/restore.md)`;
+}
 
 /** Runs all checks of a restore. `damage` is the first problem, or null. Rejects with a StorageError if it cannot read. */
 export async function checkBackup(
@@ -15,7 +25,10 @@ export async function checkBackup(
   onProgress?: VerificationListener,
 ): Promise<{ damage: string | null; stores: Verification[] }> {
   const { path, manifest } = backup;
-  let damage = await damageOfFiles(backup).catch((error) => throwStorageError(`cannot verify ${path}`, path, error));
+  const fail = (error: unknown): never => throwStorageError(`cannot verify ${path}`, path, error);
+  for (const { member } of manifest.nodes)
+    if (member !== null) await checkNoLinks(join(path, member.folder)).catch(fail);
+  let damage = await damageOfFiles(backup).catch(fail);
   const stores: Verification[] = [];
   for (const { folder } of manifest.stores) {
     const isPresent = (await namesIn(join(path, folder))).includes(NAMES.format);

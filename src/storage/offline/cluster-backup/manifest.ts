@@ -12,7 +12,7 @@ import { NAMES } from '../../files/layout.js';
 export const MANIFEST = 'lumesh-backup.json';
 const VERSION = 1;
 /** The name of a complete backup in a directory of backups, as `timestampName` returns it. */
-const BACKUP_NAME = /^\d{8}T\d{6}\.\d{3}Z$/;
+export const BACKUP_NAME = /^\d{8}T\d{6}\.\d{3}Z$/;
 
 const folder = z.string().regex(/^member-\d+$/);
 

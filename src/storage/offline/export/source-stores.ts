@@ -5,12 +5,13 @@ import type { NodeRecord } from '../../../core/history/durable/model/store.js';
 import type { Database } from '../../files/database.js';
 import { StorageError, StoreDamage, throwStorageError } from '../../files/errors.js';
 import { namesIn } from '../../files/files.js';
-import { holdsStore, NAMES } from '../../files/layout.js';
+import { NAMES } from '../../files/layout.js';
 import { linkIntoScratch } from '../../files/links.js';
 import { lockReadOnly } from '../../files/lock.js';
 import { readNode } from '../../records/node-record.js';
 import { mismatchOf } from '../cluster-backup/checks.js';
 import { findBackup } from '../cluster-backup/manifest.js';
+import { requireStore } from '../find-store.js';
 import type { VerificationListener } from '../progress.js';
 import { type RecordCheck, recover } from '../recovery.js';
 import { type StoreSummary, storesIn, summarize, UNFINISHED_REPAIR } from '../verify.js';
@@ -68,8 +69,8 @@ async function storesBelow(directory: string): Promise<string[]> {
     for (const path of names.map((name) => join(directory, name)))
       if (!found.includes(path)) found.push(...(await storesIn(path)).filter((one) => one !== path));
   if (found.length > 0) return found;
-  if (await holdsStore(directory)) return [directory];
-  throw new StorageError('it does not exist or holds no lumesh store');
+  await requireStore(directory);
+  return [directory];
 }
 
 /** Calls `use` and returns null if the store is intact. Otherwise, it returns a description of the damage. */

@@ -5,8 +5,11 @@ import { orIfFailed, StorageError, throwStorageError } from '../../files/errors.
 import { createDirectory, enclosingDirectories, namesIn, removeTree, unlessMissing } from '../../files/files.js';
 import { currentDatabase, isPermanentName, NAMES, visibleNamesIn } from '../../files/layout.js';
 import { lockReadOnly } from '../../files/lock.js';
+import { lastResort } from '../cluster-backup/checks.js';
+import { findBackup } from '../cluster-backup/manifest.js';
 import { copyFiles, copyOwner } from '../copy-files.js';
 import { damagedStoresIn } from '../damaged.js';
+import { noStoreIn } from '../find-store.js';
 import { UNFINISHED_REPAIR } from '../verify.js';
 import { moveResult } from '../workspace.js';
 import { repairStore } from './repair-store.js';
@@ -47,11 +50,11 @@ async function findStores(source: string): Promise<string[]> {
   if (names.includes(NAMES.format) || (await currentDatabase(source)) !== null) return [source];
   const workers = names.filter((name) => /^worker-\d+$/.test(name));
   if (workers.length > 0) return workers.map((name) => join(source, name));
-  throw new StorageError(
-    basename(source) === NAMES.damaged && names.length > 0
-      ? 'it is the folder of the damaged stores; name one of them, or the data directory'
-      : 'it does not exist or holds no lumesh store',
-  );
+  if (basename(source) === NAMES.damaged && names.length > 0)
+    throw new StorageError('it is the folder of the damaged stores; name one of them, or the data directory');
+  const backup = await findBackup(source);
+  if (backup === null) throw await noStoreIn(source);
+  throw new StorageError(`it is a backup of a cluster, and not one store; ${lastResort(backup)}`);
 }
 
 /** Returns the data directory in whose damaged/ the store is, or else the store's own directory. */

@@ -3,9 +3,10 @@ import { basename, join } from 'node:path';
 import type { Disk } from '../../../core/history/durable/model/roster.js';
 import { StorageError } from '../../files/errors.js';
 import { namesIn } from '../../files/files.js';
-import { holdsStore, NAMES } from '../../files/layout.js';
+import { NAMES } from '../../files/layout.js';
 import { mismatchOf } from '../cluster-backup/checks.js';
 import type { ClusterBackup } from '../cluster-backup/manifest.js';
+import { requireStore } from '../find-store.js';
 import { type StoreSummary, storesIn } from '../verify.js';
 
 export interface RestoredStore {
@@ -53,7 +54,7 @@ export async function planMachineRestore(directory: string, machine: string): Pr
   const isMachine = sources.every((source) => source === directory || WORKER_FOLDER.test(basename(source)));
   if (!isMachine)
     throw new StorageError("it holds the copies of several nodes; name the directory of this node's copy");
-  if (!(await holdsStore(sources[0]))) throw new StorageError('it does not exist or holds no backup');
+  await requireStore(sources[0]);
   if (sources[0] !== directory) await checkWorkers(directory, sources);
   return sources.map((source) => {
     const folder = source === directory ? '' : basename(source);

@@ -22,7 +22,7 @@ import { checkTable } from '../../files/table-checksums.js';
 import { checkBatches } from '../../records/checks.js';
 import { putNode, readNode } from '../../records/node-record.js';
 import { RecordBatch } from '../../records/record-batch.js';
-import { damageOfFiles } from '../cluster-backup/checks.js';
+import { damageOfFiles, lastResort } from '../cluster-backup/checks.js';
 import { type ClusterBackup, findBackup } from '../cluster-backup/manifest.js';
 import { copyFiles, copyOwner } from '../copy-files.js';
 import { checkRoomForCopy } from '../new-database.js';
@@ -62,7 +62,7 @@ export async function restore(source: string, target: string, options: RestoreOp
     await checkEmpty(target, [NAMES.unfinishedRestore], 'stop all nodes, and move or delete the contents first');
     const stores = await withWorkspace(target, NAMES.unfinishedRestore, async (workspace) => {
       const result = join(workspace, 'result');
-      const summaries = await copyStores(plan, workspace, result, options);
+      const summaries = await copyStores(backup, plan, workspace, result, options);
       await copyOwner(target, target, result);
       await moveResult(workspace, result);
       return summaries;
@@ -108,6 +108,7 @@ async function isRestored(plan: readonly RestoredStore[], target: string): Promi
 }
 
 async function copyStores(
+  backup: ClusterBackup | null,
   plan: readonly RestoredStore[],
   workspace: string,
   result: string,
@@ -127,7 +128,9 @@ async function copyStores(
     try {
       summaries.push(await copyStore(store, join(result, store.folder), progress, options));
     } catch (error) {
-      throw error instanceof StoreDamage ? damaged(store.source, error.message) : error;
+      if (!(error instanceof StoreDamage)) throw error;
+      const failure = damaged(store.source, error.message);
+      throw backup === null ? failure : new StorageError(`${failure.message}; ${lastResort(backup)}`);
     } finally {
       await unlock?.();
     }

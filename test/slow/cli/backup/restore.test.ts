@@ -203,7 +203,7 @@ t.test('Restore: refuses a damaged or incomplete backup as the verification does
     t.match(output + failure?.message, error);
   }
   await t.rejects(restoreInto(temporaryDirectory(t), backups, 'b'), /has no node "b"; --node must be one of a,/);
-  await t.rejects(restoreInto(temporaryDirectory(t), join(root, 'none')), /does not exist or holds no backup/);
+  await t.rejects(restoreInto(temporaryDirectory(t), join(root, 'none')), /does not exist or holds no lumesh store/);
   await t.rejects(restoreInto(temporaryDirectory(t), join(root, 'data')), /in use by a running node/);
 });
 
