@@ -62,19 +62,20 @@ export async function bootHost(t: Test, files: Record<string, string>): Promise<
   });
 
   let pid = '';
+  const onHost = (path: string): string => join('/proc', pid, 'root', path);
   await until(() => {
     if (child.exitCode !== null) throw new Error(`the host has exited with code ${child.exitCode}`);
     // systemd moves itself to init.scope only after the script has replaced the root directory.
     const members = join(cgroup, 'init.scope/cgroup.procs');
     const pids = existsSync(members) ? readFileSync(members, 'utf8').split('\n') : [];
     pid = pids.find((one) => one !== '' && one !== String(child.pid)) ?? '';
-    return pid !== '' && existsSync(`/proc/${pid}/root/run/systemd/private`);
+    return pid !== '' && existsSync(onHost('/run/systemd/private'));
   }, 'systemd has started');
   return async (script) => {
     const args = ['--target', pid, ...NAMESPACES, '--root', '--wd', 'sh', '-ec', script];
     const env = { PATH: '/usr/sbin:/usr/bin' };
     const { stdout } = await promisify(execFile)('nsenter', args, { env }).catch((error) => {
-      const log = `/proc/${pid}/root${LOG}`;
+      const log = onHost(LOG);
       throw new Error(`${error.message}${existsSync(log) ? readFileSync(log, 'utf8') : ''}`);
     });
     return stdout.trim();
