@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import type { StoredChannel } from '../../../src/core/history/durable/model/store.js';
+import { isTombstone } from '../../../src/core/message/erasure.js';
 import { diskWaits } from '../../../src/runtime/disk-waits.js';
 import { SeededRandom } from '../../../src/sim/world/random.js';
 import type { Database } from '../../../src/storage/files/database.js';
@@ -240,7 +241,8 @@ t.test('LevelStore: holds what the model holds through slow backups, compactions
   await scenario.store.scrub();
   await scenario.stop();
   t.equal(scenario.store.failure, null, 'the scrub finds no damage');
-  const { channels, entries } = scenario.model.totals;
-  t.match(await verifyStore(directory), { damage: null, summary: { channels, messages: entries } });
+  const { totals, contents } = scenario.model;
+  const messages = contents.flatMap(({ entries }) => entries).filter(([, entry]) => !isTombstone(entry)).length;
+  t.match(await verifyStore(directory), { damage: null, summary: { channels: totals.channels, messages } });
   t.strictSame([...scenario.sharedBoundaries], [], 'no table ends between two versions of a record');
 });
