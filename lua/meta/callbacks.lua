@@ -143,8 +143,9 @@ on_close = nil
 ---@type fun(channel: string|lumesh.CentrifugoRequest, message: lumesh.Message): ...
 on_publish = nil
 
----Runs when subscribers may have missed messages. `channel` is nil if any channel may be affected.
----@type fun(channel: string?): string?
+---Runs when subscribers may have missed messages. `channel` is nil if any channel may be affected. Return a notice
+---for the subscribers with `positions = true`, which closes the others, or false to close all. Return nothing to close none.
+---@type fun(channel: string?): string|false|nil
 on_gap = nil
 
 ---Runs when a client's named consumer has a gap or has advanced, or when the cluster has ended its subscription.

@@ -93,6 +93,14 @@ export interface ReplayPacing {
   suspend(): void;
 }
 
+/** Messages that cannot be recovered. All affected subscribers get the same object, so that a script's `on_gap` runs once. */
+export interface Loss {
+  /** Null if the channel is unknown or the subscription is a pattern. */
+  readonly channel: string | null;
+  /** If true, the subscribers that track a position or have `Subscriber.gap` were notified at once. */
+  readonly hasHistory: boolean;
+}
+
 /** A recipient of messages: a client connection, a backend's stream, or a callback in the embedding process. */
 export interface Subscriber {
   /** The client ID, unique in the cluster. */
@@ -131,6 +139,11 @@ export interface Subscriber {
    * channels with history are reported individually.
    */
   gap?(channel: string | null): void;
+  /**
+   * Like `gap`, for subscribers whose notice causes a reconnect or a reload. The calls are paced, and made only if there is
+   * evidence that the subscription `name` has missed a message, which a peer's crash is not.
+   */
+  missed?(name: string, loss: Loss): void;
   /** Called when the node removes a subscription. Subscriptions of named consumers use `ConsumerOptions.notify` instead. */
   unsubscribed?(channel: string, why: SubscriptionEnd): void;
   /** Reports a refusal to operators. Only client connections have this method. */

@@ -7,11 +7,17 @@ import type { AdapterClient, ContextStore, SendOutcome } from '../core/clients/c
 import type { DisconnectCause } from '../core/clients/disconnect-cause.js';
 import type { Message, SubscriptionEnd } from '../core/message/message.js';
 import { type ChannelView, PLAIN, type SubscriptionRecord } from '../core/message/subscription-record.js';
-import type { PresenceIdentity } from '../core/ports.js';
+import type { Loss, PresenceIdentity } from '../core/ports.js';
 import { ClientOutput, type SendLimit } from '../flow-control/client-output.js';
 import { recordTime } from '../runtime/record-time.js';
 import { ClientGaps } from './client-gaps.js';
-import { type CloseReason, causeOfServerClose, requestedClose, SLOW_CONSUMER } from './close-reasons.js';
+import {
+  type CloseReason,
+  causeOfServerClose,
+  MISSED_MESSAGES,
+  requestedClose,
+  SLOW_CONSUMER,
+} from './close-reasons.js';
 import type { ServerScript } from './handlers.js';
 import type { ListenerContext } from './listener-context.js';
 
@@ -152,8 +158,28 @@ export abstract class ClientConnection<Script extends ServerScript> extends Clie
   }
 
   private reportGap(message: Message): void {
-    const { channel } = message;
-    this.shared.script.gapNotice?.(message, (notice) => this.sendGapNotice(channel, notice));
+    this.shared.script.decideGap?.(message, (decision) => {
+      if (typeof decision !== 'string') this.sendGapNotice(message.channel, decision);
+    });
+  }
+
+  /** Notifies the client in its protocol. If that has no notice, closes the connection, because clients reload after a reconnect. */
+  missed(name: string, loss: Loss): void {
+    // The client receives the latest message from the history instead.
+    if (loss.hasHistory && loss.channel !== null && this.isLatestOnly(name)) return;
+    const { adapter, shared } = this;
+    if (adapter?.missed && loss.channel !== null) return adapter.missed(name, loss);
+    if (adapter !== null || shared.script.decideGap === undefined) return this.closeAfterLoss();
+    shared.script.decideGap(loss, (decision) => {
+      if (decision === 'handled') return;
+      if (decision === 'close' || !this.usesPublishHook(name)) this.closeAfterLoss();
+      else if (!loss.hasHistory || loss.channel === null) this.sendGapNotice(name, decision);
+    });
+  }
+
+  protected closeAfterLoss(): void {
+    this.sendWaiting();
+    if (this.isOpen) this.end(MISSED_MESSAGES);
   }
 
   sendGapNotice(channel: string, notice: Uint8Array): void {

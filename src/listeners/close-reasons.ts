@@ -38,6 +38,7 @@ export const CHANGE_NOT_ENCODED: CloseReason = {
   reason: 'protocol_encode failed on a change to a map',
   error: 'protocol_encode failed on a change to a map',
 };
+export const MISSED_MESSAGES: CloseReason = { code: 1013, reason: 'missed messages', error: 'missed messages' };
 export const RESTART: CloseReason = { code: 1012, reason: 'service restart', error: '1012 service restart' };
 
 /**

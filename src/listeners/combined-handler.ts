@@ -14,7 +14,7 @@ export function combineHandlers(path: string, script: WebSocketHandler, adapter:
     missed: adapter.missed?.bind(adapter),
     events: script.events?.bind(script),
     allowsSseMaps: script.allowsSseMaps?.bind(script),
-    gapNotice: script.gapNotice?.bind(script),
+    decideGap: script.decideGap?.bind(script),
     consumerEvent: script.consumerEvent?.bind(script),
     publication: (message) => script.publication(message),
     handshake: (connection, request, done) =>

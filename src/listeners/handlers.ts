@@ -3,7 +3,13 @@
  * interfaces for calls in the opposite direction.
  */
 
-import type { Connection, ContextStore, FramedConnection, HandshakeRequest } from '../core/clients/connection.js';
+import type {
+  Connection,
+  ContextStore,
+  FramedConnection,
+  GapDecision,
+  HandshakeRequest,
+} from '../core/clients/connection.js';
 import type { ClientSubscribeOptions, Message, SubscribeOutcome } from '../core/message/message.js';
 import type { CloseReason } from './close-reasons.js';
 import type { ExchangeRoute } from './exchange.js';
@@ -65,8 +71,8 @@ export type EventsOutcome = HandshakeOutcome & { readonly withoutReplay?: readon
 export interface ServerScript extends ContextStore {
   /** Runs `on_publish` for a message. Returns null if the script fails, and `skipped` if it returns nothing. */
   publication(message: Message): Message | 'skipped' | null;
-  /** Passes the result of `on_gap` to `send`, for a subscriber that did not get the message. */
-  gapNotice?(message: Message, send: (notice: Uint8Array) => void): void;
+  /** Runs `on_gap` once for each `gap` object, and passes its result to each caller. */
+  decideGap?(gap: { readonly channel: string | null }, done: (decision: GapDecision) => void): void;
   /** Runs `on_consumer_event`, which tells a client that its subscription has ended. */
   consumerEvent?(clientId: string, channel: string, event: string): void;
 }

@@ -6,7 +6,7 @@
 import { validateChannelName } from '../../core/channels/channel-name.js';
 import type { Position, SubscribeOutcome } from '../../core/message/message.js';
 import { clientFields, recordDrop } from '../../core/monitoring/drop-reasons.js';
-import type { Clock, Log, Meter, ReplayPacing } from '../../core/ports.js';
+import type { Clock, Log, Loss, Meter, ReplayPacing } from '../../core/ports.js';
 import { convertOnce } from '../../core/util/shared-value.js';
 import { TokenBucket } from '../../core/util/token-bucket.js';
 import {
@@ -459,6 +459,10 @@ export class Client implements Expirable, TimerEntry {
   }
   unsubscribed(channel: string): void {
     this.deps.subscriptions.interrupt(this, channel);
+  }
+  /** `CentrifugeAdapter.missed` has already handled a channel with history. */
+  missed(channel: string, { hasHistory }: Loss): void {
+    if (!hasHistory) this.deps.subscriptions.interrupt(this, channel);
   }
   tracksPosition(channel: string): boolean {
     return this.subscriptions.get(channel)?.isPositioned ?? false;

@@ -1,6 +1,6 @@
 /** Encodes an app's channel messages once for all its subscribers, and maps the listener's close reasons to Pusher's codes. */
 import type { Message } from '../../core/message/message.js';
-import { type CloseReason, IDLE, RESTART, SLOW_CONSUMER } from '../../listeners/close-reasons.js';
+import { type CloseReason, IDLE, MISSED_MESSAGES, RESTART, SLOW_CONSUMER } from '../../listeners/close-reasons.js';
 import type { Codec } from '../../listeners/handlers.js';
 import type { App } from './app.js';
 import { eventFrame } from './events.js';
@@ -8,6 +8,7 @@ import { CODES } from './frames.js';
 
 const CLOSE_CODES = new Map<CloseReason, number>([
   [RESTART, CODES.reconnect],
+  [MISSED_MESSAGES, CODES.reconnect],
   [IDLE, CODES.pongTimeout],
   [SLOW_CONSUMER, CODES.overCapacity],
 ]);

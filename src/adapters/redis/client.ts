@@ -121,7 +121,8 @@ export class Client implements CommandClient, Schedulable, InboundSource {
       pushes: context.pushes,
       reportDrop: (reason) => this.reportDrop(reason),
       close: () => this.close(),
-      missed: (name) => this.missed(name),
+      gap: (name) => this.context.mesh.disconnectsOnGap(name) && this.closeAfterLoss(),
+      missed: () => this.context.mesh.disconnectsOnLoss() && this.closeAfterLoss(),
       closeForRetry: () => this.closeForRetry(),
     });
   }
@@ -225,8 +226,8 @@ export class Client implements CommandClient, Schedulable, InboundSource {
   }
 
   /** A Redis subscriber expects to miss messages only while it is disconnected, and the protocol has no other notice. */
-  private missed(name: string): void {
-    if (this.isClosed || !this.context.mesh.disconnectsOnGap(name)) return;
+  private closeAfterLoss(): void {
+    if (this.isClosed) return;
     this.reportDrop('redis_gap');
     this.close();
   }

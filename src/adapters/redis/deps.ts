@@ -15,6 +15,8 @@ export interface Mesh extends Pick<FullMesh, 'nodeId' | 'publish' | 'subscriptio
   isJoining(): boolean;
   /** Returns true if a gap on this channel or pattern must close the subscriber's connection. */
   disconnectsOnGap(name: string): boolean;
+  /** Returns true if a known loss on channels without history must close it. */
+  disconnectsOnLoss(): boolean;
   /** Returns the number of channels with subscribers on this node. */
   channelCount(): number;
 }

@@ -30,9 +30,9 @@ function createListener(
         version,
         isJoining: () => mesh.phase === 'joining',
         disconnectsOnGap: (name) =>
-          api.redisDisconnectOnGap === 'history'
-            ? mesh.gaps.concernsHistory(name)
-            : api.redisDisconnectOnGap === 'always',
+          api.redisDisconnectOnGap === 'always' ||
+          (api.redisDisconnectOnGap !== 'never' && mesh.gaps.concernsHistory(name)),
+        disconnectsOnLoss: () => api.redisDisconnectOnGap === 'loss' || api.redisDisconnectOnGap === 'always',
         channelCount: () => mesh.counts().channels,
         publish: mesh.publish,
         publishObserver: mesh.publishObserver,

@@ -8,7 +8,7 @@ import { validateChannelName } from '../../core/channels/channel-name.js';
 import { patternName } from '../../core/channels/pattern.js';
 import { SUBSCRIBE_ERRORS } from '../../core/clients/subscription-kind.js';
 import type { Message, SubscribeFailure, SubscribeOutcome } from '../../core/message/message.js';
-import type { Subscriber } from '../../core/ports.js';
+import type { Loss, Subscriber } from '../../core/ports.js';
 import type { HeapBudgets, Reservation } from '../../flow-control/heap-budget.js';
 import { forEachBatched } from '../../runtime/for-each-batched.js';
 import { unpooledCopy } from '../../runtime/retained.js';
@@ -28,7 +28,9 @@ interface Listener {
   /** Closes the connection after a delay, so that the client reconnects and repeats its unanswered command. */
   closeForRetry(): void;
   /** Called if the client may have missed messages of this channel or pattern. */
-  missed(name: string): void;
+  gap(name: string): void;
+  /** Called if the client has probably missed messages of a channel without history. */
+  missed(): void;
 }
 
 /** Maximum number of messages held before the confirmation. Further ones count as failed deliveries. */
@@ -81,7 +83,11 @@ class Subscription implements Subscriber {
   }
 
   gap(channel: string | null): void {
-    if (channel === null || (this.glob?.matches(bytesOf(channel)) ?? true)) this.listener.missed(channel ?? this.name);
+    if (channel === null || (this.glob?.matches(bytesOf(channel)) ?? true)) this.listener.gap(channel ?? this.name);
+  }
+
+  missed(_name: string, { hasHistory }: Loss): void {
+    if (!hasHistory) this.listener.missed();
   }
 
   onMessage(message: Message): boolean {

@@ -58,8 +58,8 @@ export const api = z.strictObject({
     'Present the Redis listener as a Redis Cluster with all slots on this node, at the address that the client connected to. Enable it for clients in cluster mode. Clients that detect cluster mode (StackExchange.Redis, rueidis) then also use that address.',
     { default: false },
   ),
-  redisDisconnectOnGap: z.enum(['history', 'always', 'never']).default('history').meta({
-    doc: 'When to close the connection of a Redis subscriber that may have missed messages, which is the only notice that the protocol allows. `history` closes it only if the subscription covers a channel with history.',
+  redisDisconnectOnGap: z.enum(['loss', 'history', 'always', 'never']).default('loss').meta({
+    doc: 'When to close the connection of a Redis subscriber that may have missed messages, which is the only notice that the protocol allows. `loss` closes it if its own channels are affected, `history` only if those have history, and `always` also whenever a node restarts after a crash or returns from a partition.',
   }),
   redisPublishToAllNodes: flag(
     'Send every Redis PUBLISH to all nodes, as Redis Cluster does, instead of only to nodes with a confirmed subscriber. Enable it for clients that do not wait for the reply to SUBSCRIBE, such as Django Channels. Traffic between nodes then grows with the number of nodes.',

@@ -1,7 +1,7 @@
 /** The interface through which scripts, adapters and the API use a client connection. The listener implements it. */
 
 import type { Message, Position, SubscribeOutcome, SubscriptionEnd } from '../message/message.js';
-import type { ReplayPacing, Subscriber } from '../ports.js';
+import type { Loss, ReplayPacing, Subscriber } from '../ports.js';
 import type { Transport } from './client-observer.js';
 import type { Refusal } from './client-refusal.js';
 
@@ -12,6 +12,12 @@ import type { Refusal } from './client-refusal.js';
  * - `refused`: `protocol_encode` failed.
  */
 export type SendOutcome = 'sent' | 'dropped' | 'slow_consumer' | 'closed' | 'refused';
+
+/**
+ * The result of `on_gap`: a notice for the subscribers with positions, `handled` if it has returned nothing, or `close` if it has
+ * returned false, has failed or is not defined.
+ */
+export type GapDecision = Uint8Array | 'handled' | 'close';
 
 /** A client's connection on this node. */
 export interface Connection extends Subscriber {
@@ -100,6 +106,8 @@ export interface AdapterClient {
   tracksPosition?(channel: string): boolean;
   /** Sends the messages after `since` again, or ends the subscription. An adapter with `tracksPosition` must have it. */
   rewind?(channel: string, since: Position, onEnd: () => void): void;
+  /** Notifies the client that it has missed messages. Without this method, the connection is closed. */
+  missed?(channel: string, loss: Loss): void;
   /** Notifies the client that the node has unsubscribed it. An adapter whose clients never subscribe omits it. */
   unsubscribed?(channel: string, why: SubscriptionEnd): void;
 }

@@ -1,22 +1,33 @@
 /** Notifies subscribers and the operator of a gap, which is a period in which this node may have missed messages. */
-import { type Pattern, patternOf } from '../channels/pattern.js';
+import { isInternalChannel } from '../channels/internal-names.js';
+import { isPatternName, type Pattern, patternOf } from '../channels/pattern.js';
 import { patternsOf } from '../history/log/policy.js';
 import type { Peer } from '../peers/peer.js';
+import type { Loss } from '../ports.js';
 import type { MeshComponents } from './components.js';
+import { LossNotices } from './loss-notices.js';
+
+type GapListener = (channel: string | null, peer: string, why: string, loss: Loss) => void;
 
 export class Gaps {
-  private report: (channel: string | null, peer: string, why: string) => void = () => {};
+  readonly notices: LossNotices;
+  private report: GapListener = () => {};
 
-  constructor(private readonly parts: MeshComponents) {}
+  constructor(private readonly parts: MeshComponents) {
+    this.notices = new LossNotices(parts);
+  }
 
   /**
    * Calls `fn` when messages may have been lost. An empty `peer` means any publisher, and a null `channel` any channel.
    */
-  onGap(fn: (channel: string | null, peer: string, why: string) => void): void {
+  onGap(fn: GapListener): void {
     this.report = fn;
   }
 
-  /** Reports that messages from `peer` (null: any publisher) may have been missed. */
+  /**
+   * Reports that messages from `peer` (null: any publisher) may have been missed. A gap without a channel does not reach the
+   * clients, because most of them have missed nothing. The peer's loss report selects those that may have.
+   */
   raise(channel: string | null, peer: Peer | null, why: string): void {
     if (peer !== null) {
       this.parts.history?.receivers.check(peer, channel);
@@ -25,29 +36,51 @@ export class Gaps {
     }
     if (peer === null && channel !== null) this.parts.subscriptions.missed(channel);
     this.parts.ports.meter.count('gaps_total');
-    this.record(channel, peer?.nodeId ?? '', why);
-    this.notify(channel, channel !== null && peer !== null && this.parts.ruleFor(channel) !== null);
-    if (channel !== null) this.parts.presence?.missed(channel, peer === null);
+    const loss = { channel, hasHistory: channel !== null && (peer === null || this.parts.ruleFor(channel) !== null) };
+    const isFilled = loss.hasHistory && peer !== null;
+    this.record(loss, peer?.nodeId ?? '', why);
+    this.notify(channel, isFilled);
+    if (channel === null) return this.addHistoryPatternNotices();
+    if (!isFilled) this.notices.add(channel, loss);
+    this.addPatternNotices(channel, loss.hasHistory);
+    this.parts.presence?.missed(channel, peer === null);
   }
 
   /** Reports a gap to the subscribers of the patterns that overlap `channels`. */
   raiseForPatterns(channels: readonly Pattern[]): void {
     const isAffected = (name: string): boolean => channels.some((other) => patternOf(name)?.overlaps(other));
-    if (!this.parts.channels.subscribed().some(isAffected)) return;
+    const patterns = this.parts.channels.subscribed().filter(isAffected);
+    if (patterns.length === 0) return;
+    const loss = { channel: null, hasHistory: true };
     this.parts.ports.meter.count('pattern_gaps_total');
     this.record(
-      null,
+      loss,
       '',
       'a leader of channels with history failed or was left out, and pattern subscriptions cannot recover',
     );
     for (const subscriber of this.parts.subscribers.gapListenersFor(isAffected)) subscriber.gap!(null);
+    for (const name of patterns) this.notices.add(name, loss);
   }
 
   /** Reports a gap to the pattern subscribers of one channel. It names this node as the peer, because the history has no gap. */
   raiseForPatternsOn(channel: string, why: string): void {
     this.parts.ports.meter.count('pattern_gaps_total');
-    this.record(channel, this.parts.peers.selfId, why);
+    this.record({ channel, hasHistory: true }, this.parts.peers.selfId, why);
     this.notify(channel, true);
+    this.addPatternNotices(channel, true);
+  }
+
+  /** Loss reports omit stored messages, which a pattern cannot recover. */
+  private addHistoryPatternNotices(): void {
+    const loss = { channel: null, hasHistory: true };
+    for (const name of this.parts.channels.subscribed())
+      if (isPatternName(name) && this.concernsHistory(name)) this.notices.add(name, loss);
+  }
+
+  private addPatternNotices(channel: string, hasHistory: boolean): void {
+    if (isInternalChannel(channel) || this.parts.ruleFor(channel)?.map !== undefined) return;
+    const loss = { channel: null, hasHistory };
+    for (const { name } of this.parts.channels.matching(channel)) this.notices.add(name, loss);
   }
 
   /** Returns true if the channel has history, or if the pattern can match a channel with history. */
@@ -59,7 +92,7 @@ export class Gaps {
 
   /** Makes the subscribers of a map subscribe again, as after a gap. */
   mapCleared(channel: string): void {
-    this.report(channel, '', 'the map was cleared');
+    this.report(channel, '', 'the map was cleared', { channel, hasHistory: true });
     this.notify(channel);
   }
 
@@ -79,8 +112,9 @@ export class Gaps {
       if (!isMap || (!isFilled && subscribers.isSubscribed(one, channel))) one.gap?.(channel);
   }
 
-  private record(channel: string | null, peer: string, why: string): void {
+  private record(loss: Loss, peer: string, why: string): void {
+    const { channel } = loss;
     this.parts.ports.log.warn('messages may have been missed', { event: 'gap', peer, channel, why });
-    this.report(channel, peer, why);
+    this.report(channel, peer, why, loss);
   }
 }

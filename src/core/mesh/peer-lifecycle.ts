@@ -24,6 +24,7 @@ import type { Directory } from '../routing/directory.js';
 import type { Interests } from '../routing/interest.js';
 import type { LeaseGrants } from '../routing/lease-grants.js';
 import type { Lookups } from '../routing/lookup.js';
+import type { LossReports } from '../routing/loss-reports.js';
 import type { FlushScheduler } from './flush-scheduler.js';
 
 export interface PeerLifecycleDeps {
@@ -38,6 +39,7 @@ export interface PeerLifecycleDeps {
   readonly directory: Directory;
   readonly leases: LeaseGrants;
   readonly lookups: Lookups;
+  readonly lossReports: LossReports;
   readonly keyReplicas: Pick<KeyReplicas, 'rebalance'>;
   readonly initialKeyCopy: Pick<InitialCopy, 'viewChanged'>;
   readonly rpc: PeerRpc;
@@ -90,19 +92,22 @@ export class PeerLifecycle {
     }
     const { random, links } = this.ports;
     const wake = (): void => this.parts.flusher.wake(peer);
-    const sendQueue = new SendQueue(record.nodeId, random.uint32() || 1, this.limits, links, wake);
+    const lost = (channel: string): void => this.parts.lossReports.dropped(peer, channel);
+    const sendQueue = new SendQueue(record.nodeId, random.uint32() || 1, this.limits, links, wake, lost);
     const peer: Peer = new Peer(record, sendQueue, this.ports.clock.now());
     this.parts.peers.add(peer);
     return peer;
   }
 
   viewChanged({ before: lastView, view, gone, returned }: ViewChange): void {
-    const { peers, gate, lostInstances, interests, leases, lookups, flusher } = this.parts;
+    const { peers, gate, lostInstances, interests, leases, lookups, lossReports, flusher } = this.parts;
     const before = new Map(gone.map(({ member }) => [member, peers.find(member.nodeId)]));
+    const recipients = peers.inView;
     const newcomers = [...peers.all()].filter((peer) => !peer.inView && !this.departed.has(peer));
     for (const record of view.members) if (record.nodeId !== peers.selfId) this.adopt(record);
     this.parts.initialKeyCopy.viewChanged(lastView, view);
     peers.installView(view, returned);
+    for (const peer of recipients) if (!peer.inView) lossReports.beginLoss(peer);
     // Install the view first, because publishes that wait for a removed member are routed immediately and must use the
     // new view.
     for (const { member, how } of gone) {
@@ -126,6 +131,7 @@ export class PeerLifecycle {
     this.parts.history?.viewChanged();
     this.parts.presence?.viewChanged();
     this.parts.keyReplicas.rebalance();
+    lossReports.send();
     flusher.checkSoon();
     this.announceSoon();
   }
@@ -192,6 +198,7 @@ export class PeerLifecycle {
     announcer.sessionBegan(peer, sentChangeCount);
     if (peer.inView) interests.sessionBegan(peer);
     this.raiseGapIfReplaced(peer);
+    this.parts.lossReports.send([peer]);
     canaries.send(peer);
     flusher.checkSoon();
     if (peer.session?.relayedBy) this.logRelayed(peer, peer.session.relayedBy);
@@ -327,5 +334,6 @@ export class PeerLifecycle {
       if (since > limit && peer.sendQueue.waiting <= this.limits.queueFrames) continue;
       this.parts.sessions.close(peer, 'the peer stopped reading', 'unreachable');
     }
+    this.parts.lossReports.send();
   }
 }

@@ -21,6 +21,7 @@ import { TokenBucket } from '../util/token-bucket.js';
 import type { ChannelState, FoundRoute, Queued, RouteCallbacks, RouteEntry } from './channel-state.js';
 import type { ChannelTable } from './channel-table.js';
 import type { Forwarding, Lookups } from './lookup.js';
+import type { LossReports } from './loss-reports.js';
 import type { Owners } from './owners.js';
 import { planAsOwner, planFlood, planFromLookup, type RoutePlan, recipients } from './recipients.js';
 
@@ -43,6 +44,7 @@ const NO_OPTIONS: RouteOptions = {};
 /** The parts of the node that are constructed after the router. */
 export interface RouterHost {
   readonly lookups: Lookups;
+  readonly lossReports: Pick<LossReports, 'routed'>;
   readonly membership: Pick<Membership, 'stateOf' | 'probeNow'>;
   /** Returns true if the nodes with disks have agreed that the peer is silent, and it has sent nothing since. */
   isConfirmedSilent(peer: Peer): boolean;
@@ -142,7 +144,10 @@ export class Router implements Forwarding {
     found: readonly RouteEntry[] | null,
   ): PublishRefusal | null {
     if (!channel?.publisher?.queue.length) {
-      if (this.peers.inView.length === 0) return null;
+      if (this.peers.inView.length === 0) {
+        this.recordRouted(queued.message);
+        return null;
+      }
       if (found?.length === 0 && this.forwardTo(found, queued)) return null;
       if (this.owners.ownsAll() || (channel !== undefined && this.owners.owns(channel))) {
         if (this.forwardAsOwner(channel, queued)) return null;
@@ -176,12 +181,18 @@ export class Router implements Forwarding {
 
   /** Reports every routable member as unconfirmed, and notifies it of the drop. */
   private reportLoss(message: Message, pending: PublishTracker | null): void {
+    this.recordRouted(message);
     for (const { nodeId, sendQueue, isRoutable } of this.peers.inView) {
       if (!isRoutable) continue;
       sendQueue.refuse(message.channel);
       pending?.expect(nodeId);
       pending?.unconfirm(nodeId, 1);
     }
+  }
+
+  /** Nodes outside the view miss this message. They fetch a stored one from the history (rule 19). */
+  private recordRouted({ channel, position }: Message): void {
+    if (position === undefined) this.node.lossReports.routed(channel);
   }
 
   forwardInBudget(plan: RoutePlan, queued: Queued): boolean {
@@ -205,6 +216,7 @@ export class Router implements Forwarding {
   // ── Forward: one frame per node, sent at the end of the iteration ──
 
   private forwardBy(plan: RoutePlan, { message, pending, allNodes }: Queued): void {
+    this.recordRouted(message);
     const patterns = this.channels.matching(message.channel);
     if (allNodes) this.forwardToOthers(plan, patterns, message);
     if (plan.rows.length === 0 && plan.uncertain.length === 0 && patterns.length === 0) return;

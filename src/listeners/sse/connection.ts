@@ -6,7 +6,7 @@
 import type { SendOutcome } from '../../core/clients/connection.js';
 import type { Message, Position, SubscriptionEnd } from '../../core/message/message.js';
 import { recordDrop } from '../../core/monitoring/drop-reasons.js';
-import type { Cancel } from '../../core/ports.js';
+import type { Cancel, Loss } from '../../core/ports.js';
 import type { CloseReason } from '../close-reasons.js';
 import type { HttpResponse } from '../engine/types.js';
 import type { WebSocketHandler } from '../handlers.js';
@@ -182,6 +182,12 @@ export class SseConnection extends StreamConnection {
    */
   sendControl(event: 'reset' | 'refused', channel: string, reason: string, key?: string): void {
     this.enqueue(eventText({ event, id: this.lastId, data: JSON.stringify({ channel, reason, key }) }), false);
+  }
+
+  /** The handler has already sent `reset` for the request's channels with history. */
+  override missed(name: string, { channel, hasHistory }: Loss): void {
+    if (channel === null) this.closeAfterLoss();
+    else if (!hasHistory || !this.request.channels.includes(name)) this.sendControl('reset', name, 'gap');
   }
 
   send(data: Uint8Array, binary: boolean): SendOutcome {

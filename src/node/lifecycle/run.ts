@@ -128,14 +128,13 @@ function createBootstrapCheck({ config, store, mesh, log }: NodeComponents, opti
 }
 
 function reportGaps({ mesh, scripts, listeners }: NodeComponents): void {
-  mesh.gaps.onGap((channel, peer) => {
+  mesh.gaps.onGap((channel, peer, _why, loss) => {
     // Presence watchers and stream readers recover from gaps on their own.
     if (channel !== null && isInternalChannel(channel)) return;
-    // A gap without a peer means that the messages are no longer in history. Other gaps on channels with history are
-    // filled by replaying from history.
+    // A gap without a peer means that the messages are no longer in history. Clients that track a position must learn
+    // that before the next message. All other clients are notified later, through `Subscriber.missed`.
     const inHistory = channel !== null && peer === '';
-    const isFinal = inHistory || (channel !== null && !mesh.rules.hasHistory(channel));
-    for (const script of scripts) script.gap(channel, isFinal);
+    for (const script of scripts) script.gap(loss, inHistory);
     if (inHistory) listeners.missed(channel);
   });
 }

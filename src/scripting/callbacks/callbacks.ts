@@ -6,7 +6,7 @@
 
 import { checksHandshake } from '../../access/enforcement-mode.js';
 import { hasTokenKey } from '../../access/listener-options.js';
-import type { HandshakeRequest } from '../../core/clients/connection.js';
+import type { GapDecision, HandshakeRequest } from '../../core/clients/connection.js';
 import type { Message } from '../../core/message/message.js';
 import type { ConnectionState, Connections, QueuedEvent } from '../connections/connection-state.js';
 import { Framing } from '../connections/framing.js';
@@ -37,7 +37,9 @@ type FinishedCallback = Pick<Thread<ConnectionState>, 'owner' | 'name' | 'L'> & 
 /** Runs after a callback has finished and its error, if any, has been reported. */
 type OnFinished = (finished: FinishedCallback, outcome: Outcome) => void;
 
-type SendNotice = (notice: Uint8Array) => void;
+/** A loss, or a message that could not be sent. A null channel means any channel. */
+type Gap = { readonly channel: string | null };
+type OnGapDecision = (decision: GapDecision) => void;
 
 const RESULT_USES: Partial<Record<EntryName, ResultUse>> = {
   handshake: 'handshake',
@@ -66,8 +68,8 @@ export class Callbacks {
   private readonly queue: CallbackQueue;
   private readonly outbound: OutboundHooks;
   private readonly hookResults: HookResultReader;
-  /** The result of `on_gap` for each message that was not sent, or the recipients that wait for that result. */
-  private readonly gapNotices = new WeakMap<Message, Buffer | null | SendNotice[]>();
+  /** The result of `on_gap` for each gap, or the callers that wait for that result. */
+  private readonly gapDecisions = new WeakMap<Gap, GapDecision | OnGapDecision[]>();
 
   constructor(protected readonly deps: CallbackDeps) {
     this.hookResults = new HookResultReader(deps.vm.stack);
@@ -274,17 +276,17 @@ export class Callbacks {
     return this.outbound.publication(message);
   }
 
-  /** Runs `on_gap` once for a message that could not be formatted, and passes its result to each caller. */
-  gapNotice(message: Message, send: SendNotice): void {
-    const known = this.gapNotices.get(message);
-    if (Array.isArray(known)) known.push(send);
-    else if (known) send(known);
+  /** Runs `on_gap` once for each `gap` object, and passes its result to each caller. */
+  decideGap(gap: Gap, done: OnGapDecision): void {
+    const known = this.gapDecisions.get(gap);
+    if (Array.isArray(known)) known.push(done);
+    else if (known) done(known);
     if (known !== undefined) return;
-    const recipients = [send];
-    this.gapNotices.set(message, recipients);
-    this.runGap(message.channel, (notice) => {
-      this.gapNotices.set(message, notice);
-      if (notice !== null) for (const recipient of recipients) recipient(notice);
+    const callers = [done];
+    this.gapDecisions.set(gap, callers);
+    this.runGap(gap.channel, (decision) => {
+      this.gapDecisions.set(gap, decision);
+      for (const caller of callers) caller(decision);
     });
   }
 
@@ -297,26 +299,26 @@ export class Callbacks {
     this.queue.updateBudget(state);
   }
 
-  /**
-   * Calls `on_gap` to report that messages on `channel`, or on any channel if it is null, may have been missed. If
-   * `isFinal` is true, the messages cannot be recovered, and the callback's result is sent to the subscribers that
-   * requested positions.
-   */
-  gap(channel: string | null, isFinal: boolean): void {
-    this.runGap(channel, (notice) => {
-      if (notice !== null && channel !== null && isFinal) this.deps.connections.notify(channel, notice);
+  /** Calls `on_gap`. With `sendsNotice`, its result is sent to the channel's subscribers that requested positions. */
+  gap(gap: Gap, sendsNotice: boolean): void {
+    this.decideGap(gap, (decision) => {
+      if (sendsNotice && typeof decision !== 'string') this.deps.connections.notify(gap.channel!, decision);
     });
   }
 
-  private runGap(channel: string | null, done: (notice: Buffer | null) => void): void {
+  private runGap(channel: string | null, done: OnGapDecision): void {
     const { scheduler, vm } = this.deps;
     scheduler.later(() => {
-      if (!this.defines('on_gap')) return done(null);
-      const after: OnFinished = (finished, { results }) => {
-        const notice = this.outbound.bytesAt(finished.L, results, 0);
-        if (notice === null || this.deps.options.protocol === 'socket' || isText(notice)) return done(notice);
+      if (!this.defines('on_gap')) return done('close');
+      const after: OnFinished = (finished, { results, error }) => {
+        const { L } = finished;
+        if (error !== null) return done('close');
+        if (results === 0 || vm.stack.isNil(L, vm.stack.getTop(L) - results + 1)) return done('handled');
+        const notice = this.outbound.bytesAt(L, results, 0);
+        if (notice === null || this.deps.options.protocol === 'socket' || isText(notice))
+          return done(notice ?? 'close');
         this.report(finished, 'on_gap returned a notice that is not valid UTF-8, so it was not sent');
-        done(null);
+        done('close');
       };
       this.start(null, 'gap', after, (L) => vm.stack.pushTextOrNil(L, channel));
     });

@@ -2,6 +2,7 @@
  * Checks the delivery guarantee (docs/internals/routing.md) for each publish when its result arrives, and again at the
  * end of the run.
  */
+import { LOSS_REPORTS } from '../../core/features.js';
 import { type DeliveryModel, NEVER, type Publication, type Subscription } from './delivery-model.js';
 import type { ViewHistory } from './view-history.js';
 
@@ -12,6 +13,12 @@ import type { ViewHistory } from './view-history.js';
 interface RequiredGap {
   readonly publication: Publication;
   readonly subscription: Subscription;
+}
+
+/** A client that is still subscribed must be notified, unless the publisher has exited or a node runs an older release. */
+function lacksNotice({ node, channel, at }: Publication, { subscriber, endedAt, notices }: Subscription): boolean {
+  const canReport = node.alive && [node, subscriber.node].every(({ mesh }) => mesh.components.supports(LOSS_REPORTS));
+  return canReport && endedAt === NEVER && !notices.hasSince(channel, at);
 }
 
 export class DeliveryChecker {
@@ -81,10 +88,13 @@ export class DeliveryChecker {
       const { alive } = publication.node;
       const wasReported = publication.result!.unconfirmed.includes(subscriber.node.nodeId);
       if (!alive && (wasReported || !this.views.isBack(subscriber.node, publication.node))) continue;
-      if (!subscriber.node.alive || this.hasGap(publication, subscription)) continue;
+      if (!subscriber.node.alive) continue;
       const { id, node, channel } = publication;
-      const text = `#${id} from ${node.name} was missed by ${subscriber.id}, and no gap was reported`;
-      this.oracle.reportViolation('no silent loss', text, channel);
+      const text = `#${id} from ${node.name} was missed by ${subscriber.id}`;
+      if (!this.hasGap(publication, subscription))
+        this.oracle.reportViolation('no silent loss', `${text}, and no gap was reported`, channel);
+      else if (lacksNotice(publication, subscription))
+        this.oracle.reportViolation('clients learn of a loss', `${text}, which was not notified`, channel);
     }
   }
 

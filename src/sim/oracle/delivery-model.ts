@@ -33,6 +33,10 @@ export class SimSubscriber implements Subscriber {
   gap(channel: string | null): void {
     for (const { gaps } of this.subscriptions.values()) gaps.record(channel);
   }
+
+  missed(name: string): void {
+    this.subscriptions.get(name)?.notices.record(null);
+  }
 }
 
 export interface Subscription {
@@ -45,7 +49,9 @@ export interface Subscription {
   endedAt: Moment;
   /** The ID of the last publication received, for each publishing node and channel. */
   readonly last: Map<string, number>;
+  /** The gaps that a backend would have received, and the notices that a client would have received. */
   readonly gaps: SubscriberGaps;
+  readonly notices: SubscriberGaps;
 }
 
 export interface Publication {
@@ -137,6 +143,7 @@ export class DeliveryModel {
       endedAt: NEVER,
       last: new Map(),
       gaps: new SubscriberGaps(() => this.moment()),
+      notices: new SubscriberGaps(() => this.moment()),
     };
     subscriber.subscriptions.set(channel, subscription);
     this.waiting.add(subscription);

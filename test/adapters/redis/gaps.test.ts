@@ -19,6 +19,8 @@ const GAPS = {
   'another channel has a gap': ({ gaps }) => gaps.raiseForPatternsOn('orders.c', 'test'),
   'a leader is lost': ({ gaps }) => gaps.raiseForPatterns([new Pattern('orders.*')]),
   'a peer has lost messages': ({ gaps }) => gaps.notify(null),
+  'a channel without history has a loss': ({ gaps }) =>
+    gaps.notices.add('news.a', { channel: 'news.a', hasHistory: false }),
   'a map is cleared': ({ gaps }) => gaps.mapCleared('state.a'),
 };
 
@@ -28,6 +30,11 @@ for (const [setting, gap, expected] of [
   [undefined, 'a leader is lost', ['PSUBSCRIBE orders.[ab]', 'PSUBSCRIBE *']],
   [undefined, 'a peer has lost messages', ['PSUBSCRIBE orders.[ab]', 'PSUBSCRIBE *']],
   ['always', 'a peer has lost messages', COMMANDS.slice(1)],
+  [undefined, 'a channel without history has a loss', ['SUBSCRIBE news.a']],
+  ['always', 'a channel without history has a loss', ['SUBSCRIBE news.a']],
+  ['history', 'a channel without history has a loss', []],
+  ['never', 'a channel without history has a loss', []],
+  ['history', 'a leader is lost', ['PSUBSCRIBE orders.[ab]', 'PSUBSCRIBE *']],
   ['always', 'a map is cleared', []],
   ['never', 'messages have left the history', []],
 ])
@@ -45,6 +52,7 @@ for (const [setting, gap, expected] of [
         clients.push(client);
       }
       GAPS[gap](node.mesh);
+      await until(() => node.mesh.gaps.notices.count === 0);
       for (const { socket } of clients) socket.write('PING\r\n');
       await until(() => clients.every(({ text }, i) => text.includes('pong') || closed.has(COMMANDS[i])));
       t.strictSame(closed, new Set(expected));

@@ -39,6 +39,8 @@ export interface Protocol {
   readonly slowReason: 'slow_consumer' | 'slow_back_end';
   /** The value of `ended` for a slow consumer and for a drain. */
   readonly ends: { readonly slow: string; readonly drain: string };
+  /** Matches the frame that reports missed messages, or is the value of `ended` if the protocol has no such frame. */
+  readonly loss: RegExp | string;
 }
 
 const ignore = (): void => {};
@@ -87,7 +89,7 @@ export function grpc({ addresses }: RunningNode, channel: string, onFrame: OnFra
   const client = lumeshClient(addresses.grpc);
   const call = subscribe(client, [channel], undefined, [], since).on('error', ignore);
   call.on('metadata', () => onFrame('metadata'));
-  call.on('data', (message) => onFrame(String((message as { data: Buffer }).data)));
+  call.on('data', (message) => onFrame(message.gap ? 'gap' : String(message.data)));
   const ended = new Promise<string>((resolve) => call.once('status', ({ code }) => resolve(String(code))));
   return {
     ended: ended.finally(() => client.close()),
@@ -105,6 +107,7 @@ export const PROTOCOLS: readonly Protocol[] = [
     reply: /^{"op":"subscribe".*"success":true/,
     slowReason: 'slow_consumer',
     ends: { slow: '1013', drain: '1012' },
+    loss: '1013',
   },
   {
     name: 'SSE',
@@ -113,6 +116,7 @@ export const PROTOCOLS: readonly Protocol[] = [
     reply: /^event: ready$/,
     slowReason: 'slow_consumer',
     ends: { slow: 'aborted', drain: 'complete' },
+    loss: /^data: {"channel":".*","reason":"gap"}$/,
   },
   {
     name: 'TCP',
@@ -120,6 +124,7 @@ export const PROTOCOLS: readonly Protocol[] = [
     reply: /^ok$/,
     slowReason: 'slow_consumer',
     ends: { slow: 'closed', drain: 'closed' },
+    loss: 'closed',
   },
   {
     name: 'Centrifugo',
@@ -134,6 +139,7 @@ export const PROTOCOLS: readonly Protocol[] = [
     repliesFirst: true,
     slowReason: 'slow_consumer',
     ends: { slow: '3008', drain: '3001' },
+    loss: /"unsubscribe":{"code":2500/,
   },
   {
     name: 'Pusher',
@@ -145,6 +151,7 @@ export const PROTOCOLS: readonly Protocol[] = [
     repliesFirst: true,
     slowReason: 'slow_consumer',
     ends: { slow: '4100', drain: '4200' },
+    loss: '4200',
   },
   {
     name: 'Redis',
@@ -153,6 +160,7 @@ export const PROTOCOLS: readonly Protocol[] = [
     repliesFirst: true,
     slowReason: 'slow_back_end',
     ends: { slow: 'closed', drain: 'closed' },
+    loss: 'closed',
   },
   {
     name: 'WebSocket API',
@@ -161,6 +169,7 @@ export const PROTOCOLS: readonly Protocol[] = [
     reply: /^{"E":null/,
     slowReason: 'slow_back_end',
     ends: { slow: '1013', drain: '1012' },
+    loss: /^{"e":"gap"/,
   },
   {
     name: 'gRPC',
@@ -169,5 +178,6 @@ export const PROTOCOLS: readonly Protocol[] = [
     slowReason: 'slow_back_end',
     // RESOURCE_EXHAUSTED and UNAVAILABLE.
     ends: { slow: '8', drain: '14' },
+    loss: /^gap$/,
   },
 ];

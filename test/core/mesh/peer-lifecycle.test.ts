@@ -41,7 +41,10 @@ function setup(...names: string[]) {
     keyReplicas: { rebalance: () => {} },
     initialKeyCopy: noop,
     ...Object.fromEntries(
-      ['interests', 'directory', 'leases', 'lookups', 'rpc', 'relays', 'flusher'].map((one) => [one, noop]),
+      ['interests', 'directory', 'leases', 'lookups', 'lossReports', 'rpc', 'relays', 'flusher'].map((one) => [
+        one,
+        noop,
+      ]),
     ),
     peers,
     lostInstances: new LostInstances(),

@@ -61,6 +61,7 @@ function routing(count = 3, limits: object = {}) {
     {
       deliver: () => ({ success: 2, fail: 1 }),
       isConfirmedSilent: () => false,
+      lossReports: { routed() {} },
       membership: { stateOf: () => 'alive', probeNow: () => false },
       lookups: {
         publish: ({ name }) => (lookupCalls.push(name) > 3 ? { reason: 'overloaded', text: 'full' } : null),

@@ -532,14 +532,14 @@ t.test('Callbacks: a script that defines none raises no errors', async (t) => {
   const connection = connect();
   say(connection, 'x');
   script.closed(connection, null);
-  script.gap('c', false);
+  script.gap({ channel: 'c' }, false);
   t.strictSame(host.errors, []);
 });
 
 t.test('Callbacks: on_gap receives the channel, or nil for all channels', async (t) => {
   const { script, host } = await loadScript(t, 'function on_gap(channel) print(channel or "all") end');
-  script.gap('c', false);
-  script.gap(null, false);
+  script.gap({ channel: 'c' }, false);
+  script.gap({ channel: null }, false);
   t.strictSame(
     host.lines.map(({ message }) => message),
     ['c', 'all'],
@@ -556,10 +556,10 @@ t.test(
     const [follower, other] = [connect(), connect()];
     follower.positionChannels.add('c');
     other.positionChannels.add('d');
-    script.gap('c', false);
-    script.gap(null, false);
+    script.gap({ channel: 'c' }, false);
+    script.gap({ channel: null }, false);
     t.strictSame(follower.texts, []);
-    script.gap('c', true);
+    script.gap({ channel: 'c' }, true);
     t.strictSame([follower.texts, other.texts], [['gap in c'], []]);
   },
 );

@@ -56,8 +56,8 @@ t.test('Lua API: a call that returns an error for invalid UTF-8 logs its line on
 
 t.test('on_gap: a notice that is not UTF-8 is an error instead of an invalid text frame', async (t) => {
   const { script, host } = await loadScript(t, 'function on_gap() return "\\252" end');
-  const sent: Uint8Array[] = [];
-  script.gapNotice({ channel: 'a', data: Buffer.from('x'), binary: false }, (notice) => sent.push(notice));
-  t.strictSame(sent, []);
+  const decisions: unknown[] = [];
+  script.decideGap({ channel: 'a' }, (decision) => decisions.push(decision));
+  t.strictSame(decisions, ['close']);
   t.match(host.errors, [/not valid UTF-8/]);
 });

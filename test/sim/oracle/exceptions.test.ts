@@ -266,7 +266,12 @@ function missedDelivery(index: number, meanwhile: Event, unconfirmed: string[], 
 }
 
 t.test('Simulator: a delivery may be missed only between two nodes that were separated or reported', async (t) => {
-  const reportsGap: Event = (scene) => scene.sim.oracle.gap(scene.victim, 'c0', 'n1', 'made up');
+  const logsGap: Event = (scene) => scene.sim.oracle.gap(scene.victim, 'c0', 'n1', 'made up');
+  const reportsGap: Event = (scene, channel) => {
+    logsGap(scene, channel);
+    scene.sim.workload.subscribersOf(scene.victim)[0].missed(channel);
+  };
+  t.strictSame(missedDelivery(VICTIM, heals, [], logsGap), ['clients learn of a loss']);
   t.strictSame(missedDelivery(VICTIM, heals, [], reportsGap), []);
   t.strictSame(missedDelivery(VICTIM, nothing, ['n5'], reportsGap), []);
   t.strictSame(missedDelivery(VICTIM, nothing, ['n4'], reportsGap), ['coverage']);

@@ -1,0 +1,95 @@
+/**
+ * Calls `Subscriber.missed` for the subscriptions that may have lost messages. The calls are paced, because each one makes a
+ * client reconnect or reload its state from a backend.
+ */
+import { isInternalChannel } from '../channels/internal-names.js';
+import { isPatternName } from '../channels/pattern.js';
+import type { Loss, Subscriber } from '../ports.js';
+import { ChannelFilter } from '../routing/channel-filter.js';
+import type { MeshComponents } from './components.js';
+
+/** The first notice waits this long, so that the reports of several peers about one partition cause only one. */
+const DELAY_MS = 250;
+const STEP_MS = 20;
+const MIN_PER_SECOND = 500;
+/** The rate rises above the minimum if the waiting notices would otherwise take longer than this. */
+const MAX_SECONDS = 30;
+
+export class LossNotices {
+  /** The number of waiting notices. */
+  count = 0;
+  /** The channels of the reports that have arrived since the last step. */
+  private reported: ChannelFilter | null = null;
+  /** The waiting notices of each subscriber, by channel or pattern. A client with several channels is thus closed only once. */
+  private readonly waiting = new Map<Subscriber, Map<string, Loss>>();
+  /** Null while no step is scheduled. */
+  private perSecond: number | null = null;
+
+  constructor(private readonly parts: Pick<MeshComponents, 'channels' | 'subscribers' | 'ports' | 'ruleFor'>) {}
+
+  /** Handles a peer's report (rule 19). */
+  addReport(channels: ChannelFilter): void {
+    this.reported ??= new ChannelFilter();
+    this.reported.addAll(channels);
+    this.start();
+  }
+
+  /** Queues a notice for each subscriber of the channel or pattern `name`. */
+  add(name: string, loss: Loss): void {
+    const local = this.parts.channels.find(name)?.localSubscribers;
+    if (!local || isInternalChannel(name)) return;
+    for (const subscriber of local.all()) {
+      // The guarantee begins when the subscribe is confirmed.
+      if (subscriber.missed === undefined || local.waits?.get(subscriber)?.[0].fresh) continue;
+      const losses = this.waiting.get(subscriber) ?? new Map<string, Loss>();
+      this.waiting.set(subscriber, losses);
+      if (!losses.has(name)) this.count++;
+      // Some subscribers ignore a loss on channels with history, so it must not replace another one.
+      if (!losses.has(name) || !loss.hasHistory) losses.set(name, loss);
+      this.start();
+    }
+  }
+
+  private start(): void {
+    if (this.perSecond !== null) return;
+    this.perSecond = MIN_PER_SECOND;
+    this.parts.ports.clock.after(DELAY_MS, () => this.step());
+  }
+
+  private step(): void {
+    if (this.reported !== null) this.addSubscribersOf(this.reported);
+    this.reported = null;
+    this.perSecond = Math.max(this.perSecond!, this.count / MAX_SECONDS);
+    this.notify(Math.ceil((this.perSecond * STEP_MS) / 1000));
+    if (this.count === 0) this.perSecond = null;
+    else this.parts.ports.clock.after(STEP_MS, () => this.step());
+  }
+
+  /** A filter cannot tell whether it has a channel that matches a pattern, so it concerns every pattern. */
+  private addSubscribersOf(channels: ChannelFilter): void {
+    const ofPatterns: Loss = { channel: null, hasHistory: false };
+    const before = this.count;
+    for (const [name] of this.parts.channels.subscriberCounts()) {
+      if (isPatternName(name)) this.add(name, ofPatterns);
+      else if (channels.mayContain(name) && this.parts.ruleFor(name) === null)
+        this.add(name, { channel: name, hasHistory: false });
+    }
+    const subscriptions = this.count - before;
+    if (subscriptions > 0) this.parts.ports.log.info('notifying clients of missed messages', { subscriptions });
+  }
+
+  private notify(limit: number): void {
+    let remaining = limit;
+    for (const [subscriber, losses] of this.waiting) {
+      for (const [name, loss] of losses) {
+        if (remaining === 0) return;
+        losses.delete(name);
+        this.count--;
+        if (subscriber.isOpen === false || !this.parts.subscribers.isSubscribed(subscriber, name)) continue;
+        remaining--;
+        subscriber.missed!(name, loss);
+      }
+      this.waiting.delete(subscriber);
+    }
+  }
+}
