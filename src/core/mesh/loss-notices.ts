@@ -18,7 +18,7 @@ const MAX_SECONDS = 30;
 export class LossNotices {
   /** The number of waiting notices. */
   count = 0;
-  /** The channels of the reports that have arrived since the last step. */
+  /** The channels of the reports that have arrived in this event-loop iteration. */
   private reported: ChannelFilter | null = null;
   /** The waiting notices of each subscriber, by channel or pattern. A client with several channels is thus closed only once. */
   private readonly waiting = new Map<Subscriber, Map<string, Loss>>();
@@ -29,9 +29,15 @@ export class LossNotices {
 
   /** Handles a peer's report (rule 19). */
   addReport(channels: ChannelFilter): void {
-    this.reported ??= new ChannelFilter();
+    if (this.reported === null) {
+      const reported = new ChannelFilter();
+      this.reported = reported;
+      this.parts.ports.clock.defer(() => {
+        this.reported = null;
+        this.addSubscribersOf(reported);
+      });
+    }
     this.reported.addAll(channels);
-    this.start();
   }
 
   /** Queues a notice for each subscriber of the channel or pattern `name`. */
@@ -57,8 +63,6 @@ export class LossNotices {
   }
 
   private step(): void {
-    if (this.reported !== null) this.addSubscribersOf(this.reported);
-    this.reported = null;
     this.perSecond = Math.max(this.perSecond!, this.count / MAX_SECONDS);
     this.notify(Math.ceil((this.perSecond * STEP_MS) / 1000));
     if (this.count === 0) this.perSecond = null;

@@ -107,7 +107,7 @@ export class PeerLifecycle {
     for (const record of view.members) if (record.nodeId !== peers.selfId) this.adopt(record);
     this.parts.initialKeyCopy.viewChanged(lastView, view);
     peers.installView(view, returned);
-    for (const peer of recipients) if (!peer.inView) lossReports.beginLoss(peer);
+    for (const peer of recipients) if (!peer.inView) lossReports.removed(peer);
     // Install the view first, because publishes that wait for a removed member are routed immediately and must use the
     // new view.
     for (const { member, how } of gone) {
@@ -232,6 +232,7 @@ export class PeerLifecycle {
     rpc.sessionLost(peer);
     this.parts.history?.sessionLost(peer);
     this.parts.presence?.sessionLost(peer);
+    this.parts.lossReports.sessionLost(peer, canaries.lastEcho(peer));
     canaries.sessionLost(peer);
     flusher.checkSoon();
     this.parts.relays.sessionLost(peer);

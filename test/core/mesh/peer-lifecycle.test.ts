@@ -69,7 +69,7 @@ function setup(...names: string[]) {
       ended: (_address: string, success: boolean) => note(success ? 'content' : 'dials again'),
       failureAt: (address: string) => (address.startsWith('untried') ? null : 'connect ETIMEDOUT'),
     },
-    canaries: { send: ({ nodeId }: Peer) => note(`canary to ${nodeId}`), sessionLost: () => {} },
+    canaries: { send: ({ nodeId }: Peer) => note(`canary to ${nodeId}`), lastEcho: () => null, sessionLost: () => {} },
     sessions: {
       dial: (address: string) => note(`dials ${address}`),
       close: (peer: Peer, why: string) => {

@@ -77,6 +77,19 @@ t.test('Loss reports: a freeze notifies no client of the healthy nodes', async (
   t.strictSame(scene.run(7000).send(0, 'a').run(1500).settle(), ['a on n3']);
 });
 
+t.test(
+  'Loss reports: cover a subscribe that was confirmed while only its own node had declared the other dead',
+  async (t) => {
+    const scene = new Scene().listen(0, 'before');
+    scene.send(1, 'before').run(100).partition([0], [1]).sim.cluster.stall(scene.site(1), 8000);
+    scene.run(7000).listen(0, 'a').run(810).send(1, 'a');
+    t.equal(scene.node(1).mesh.cluster.members().length, 1, 'the publisher has not noticed the partition');
+    t.strictSame(scene.run(10).settle(), ['a on n1']);
+    scene.send(1, 'a').run(100).sim.cluster.reset(scene.site(0), scene.site(1));
+    t.strictSame(scene.settle(), [], 'a later reconnect does not repeat the report');
+  },
+);
+
 t.test('Loss reports: a short outage, a restart and a new node notify nobody', async (t) => {
   const scene = new Scene(3).listen(0, 'a').listen(1, 'a');
   t.strictSame(scene.partition([0], [1]).send(0, 'a').send(2, 'a').run(300).settle(), []);
@@ -115,7 +128,7 @@ t.test('Loss reports: a report that fails is repeated', async (t) => {
   const { requestTo } = rpc;
   let failures = 0;
   rpc.requestTo = (nodeId, op, body, done) =>
-    op.startsWith(LOSS_REPORTS) && failures++ === 0
+    op === `${LOSS_REPORTS}.report` && failures++ === 0
       ? rpc.refuse(done, 'timeout', 'test')
       : requestTo.call(rpc, nodeId, op, body, done);
   t.strictSame(scene.isolate().send(0, 'a').settle(), ['a on n2']);

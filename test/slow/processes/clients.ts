@@ -14,6 +14,8 @@ const PONG = '{"op":"pong"}';
 const PING_MS = 50;
 /** The close code of a graceful shutdown. The node sends all pending messages before it. */
 const RESTART = 1012;
+/** The close code for a client that has missed messages. */
+export const MISSED = 1013;
 
 /**
  * Holds one subscription through the default script and records every message. It pings its node regularly, so that the
@@ -50,7 +52,8 @@ export class Listener {
       socket.on('error', reject);
       socket.on('close', (code) => {
         if (subscription !== null) audit.ended(subscription, code !== RESTART && !node.isRunning);
-        if (code !== RESTART && node.isRunning) audit.anomalies.push(`${name} was closed with ${code}`);
+        const isExpected = code === RESTART || (code === MISSED && node.gaps().length > 0);
+        if (!isExpected && node.isRunning) audit.anomalies.push(`${name} was closed with ${code}`);
         reject(new Error(`${name} was closed with ${code} before its subscribe was answered`));
       });
       socket.on('message', (bytes: Buffer) => {

@@ -5,7 +5,7 @@ import type { Cluster } from '../../processes/cluster.js';
 import type { NodeProcess } from '../../processes/process.js';
 import { findViolations, type Miss } from '../../processes/violations.js';
 import { until } from '../../support/until.js';
-import { Listener, Publisher } from './clients.js';
+import { Listener, MISSED, Publisher } from './clients.js';
 
 const CHANNEL = 'faults';
 
@@ -13,11 +13,16 @@ export class Load {
   readonly audit = new Audit();
   private readonly listeners: Listener[] = [];
   private readonly publishers: Publisher[] = [];
+  private readonly reconnects: Promise<Listener>[] = [];
+  private isVerifying = false;
 
-  /** Adds a subscriber on a node. */
+  /** Adds a subscriber on a node. It reconnects if the node closes it because of missed messages. */
   async listen(node: NodeProcess, name = `on ${node.id}`): Promise<Listener> {
     const listener = await Listener.open(this.audit, node, CHANNEL, name);
     this.listeners.push(listener);
+    void listener.closed.then((code) => {
+      if (code === MISSED && !this.isVerifying) this.reconnects.push(this.listen(node, name));
+    });
     return listener;
   }
 
@@ -36,6 +41,8 @@ export class Load {
    */
   async verify(t: Test, cluster: Cluster): Promise<readonly Miss[]> {
     const { audit } = this;
+    this.isVerifying = true;
+    await Promise.all(this.reconnects);
     await Promise.all(this.publishers.map((publisher) => publisher.stop()));
     await Promise.all(this.listeners.map((listener) => listener.caughtUp()));
     const gaps = () => cluster.nodes.flatMap((node) => node.gaps());

@@ -125,30 +125,34 @@ t.test('Gaps: on_gap receives the channel, in delivery order, when the peer queu
   t.strictSame(client.rest(), []);
 });
 
-t.test('Gaps: scripts and backends are notified without a channel when a partition heals', async (t) => {
-  const { proxies, nodes, client } = await setUp(t);
-  const notified = await backends(t, nodes[1]);
-  for (const proxy of proxies) proxy.cut();
-  await until(() => nodes.every(({ mesh }) => mesh.cluster.members().length === 0));
-  t.strictSame(
-    await publish(nodes[0], 'missed'),
-    { kind: 'accepted', success: 0, fail: 0, unconfirmed: [] },
-    'the result is complete because the peer was declared dead',
-  );
-  for (const proxy of proxies) proxy.heal();
-  t.equal(await client.text(), 'gap: nil');
-  t.strictSame(
-    [await notified.webSocket(), await notified.webSocket()],
-    [
-      { e: 'gap', p: {} },
-      { e: 'gap', p: { p: 'ro*' } },
-    ],
-  );
-  t.match(await notified.gRPC(), { channel: '', pattern: '', gap: true });
-  await until(async () => (await publish(nodes[0], 'after')).success > 0);
-  t.equal(await client.text(), 'after');
-  t.strictSame(client.rest(), []);
-});
+t.test(
+  'Gaps: scripts and backends are notified when a partition heals, and on_gap also gets the channel',
+  async (t) => {
+    const { proxies, nodes, client } = await setUp(t);
+    const notified = await backends(t, nodes[1]);
+    for (const proxy of proxies) proxy.cut();
+    await until(() => nodes.every(({ mesh }) => mesh.cluster.members().length === 0));
+    t.strictSame(
+      await publish(nodes[0], 'missed'),
+      { kind: 'accepted', success: 0, fail: 0, unconfirmed: [] },
+      'the result is complete because the peer was declared dead',
+    );
+    for (const proxy of proxies) proxy.heal();
+    t.equal(await client.text(), 'gap: nil');
+    t.strictSame(
+      [await notified.webSocket(), await notified.webSocket()],
+      [
+        { e: 'gap', p: {} },
+        { e: 'gap', p: { p: 'ro*' } },
+      ],
+    );
+    t.match(await notified.gRPC(), { channel: '', pattern: '', gap: true });
+    t.equal(await client.text(), 'gap: room');
+    await until(async () => (await publish(nodes[0], 'after')).success > 0);
+    t.equal(await client.text(), 'after');
+    t.strictSame(client.rest(), []);
+  },
+);
 
 t.test('Gaps: clients and backends are notified when missed messages are no longer in the history', async (t) => {
   const history = [{ channels: ['room'], size: 1 }];
