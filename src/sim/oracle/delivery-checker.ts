@@ -17,7 +17,8 @@ interface RequiredGap {
 
 /** A client that is still subscribed must be notified, unless the publisher has exited or a node runs an older release. */
 function lacksNotice({ node, channel, at }: Publication, { subscriber, endedAt, notices }: Subscription): boolean {
-  const canReport = node.alive && [node, subscriber.node].every(({ mesh }) => mesh.components.supports(LOSS_REPORTS));
+  const canReport =
+    node.alive && node.mesh.components.peers.find(subscriber.node.nodeId)?.supports(LOSS_REPORTS) !== false;
   return canReport && endedAt === NEVER && !notices.hasSince(channel, at);
 }
 
