@@ -39,6 +39,7 @@
 --   {"op":"remove","channel":"c","key":"k"}        → {"op":"remove","channel":"c","success":true,"position":"…"}
 --
 -- If missed messages cannot be recovered, the client receives {"op":"gap","channel":"c"} and should reload its state.
+-- A client without positions is closed with code 1013 instead.
 --
 -- Clients can also subscribe in the URL (/?channel=c), or with server-sent events: GET /sse?channel=c. See access.lua for
 -- access control. A running node reloads this file within two seconds of a change, without disconnecting clients.
@@ -314,9 +315,10 @@ function on_publish(channel, message)
   return '{"op":"message","channel":' .. to_json(channel) .. ',"data":' .. to_json(data) .. extra_fields .. "}"
 end
 
--- Formats the notice that those subscribers receive if missed messages cannot be recovered.
+-- Formats the notice that those subscribers receive if missed messages cannot be recovered. The node closes the
+-- connections of the channel's other subscribers. For subscribers of patterns, `channel` is nil, and false closes them all.
 function on_gap(channel)
-  return channel and '{"op":"gap","channel":' .. to_json(channel) .. "}"
+  return channel ~= nil and '{"op":"gap","channel":' .. to_json(channel) .. "}"
 end
 
 -- Tells a client that its consumer has a gap, a new position or a new badge, or that the cluster has ended its subscription.

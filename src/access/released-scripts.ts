@@ -57,7 +57,7 @@ export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   'da129066862b412e', // entry.websocket.lua, 0.11.0
   '4ba1e7ede44e62ac', // entry.websocket.lua, 0.12.0
   'bc524f832a2c24cc', // entry.websocket.lua, 0.16.0
-  'e166bb85a0db06f4', // entry.websocket.lua
+  '546d382f959d5177', // entry.websocket.lua
   'cb3c0ea25bfb3dfb', // rate.lua, 0.1.0
   'fbcb70cfab2083b5', // rate.lua
 ]);
