@@ -13,7 +13,12 @@ export const SERVERS = [
   { port: 0, bind: '127.0.0.1', entry: `${luaFolder}entry.websocket.lua` },
   { port: 0, bind: '127.0.0.1', protocol: 'socket' as const, entry: `${luaFolder}entry.socket.lua` },
   shipped(),
-  { port: 0, bind: '127.0.0.1', protocol: 'pusher' as const, apps: [{ id: '1', key: 'key', secret: 'secret' }] },
+  {
+    port: 0,
+    bind: '127.0.0.1',
+    protocol: 'pusher' as const,
+    apps: [{ id: '1', key: 'key', secret: 'secret', channelPrefix: '' }],
+  },
 ];
 
 export interface TestClient {
