@@ -32,6 +32,7 @@ export const IDEMPOTENCY = 'idempotency';
 export const JOINT_LEAVE = 'joint-leave';
 export const LEADER_KEYS = 'leader-keys';
 export const LOGIN_QUEUE = 'login-queue';
+export const LOSS_REPORTS = 'loss-reports';
 export const MAP_ADMIN = 'map-admin';
 export const MAP_VALUE_CONDITION = 'map-value-condition';
 export const MAP_WRITE_OPTIONS = 'map-write-options';
@@ -149,6 +150,7 @@ const FEATURES_BY_RELEASE: Readonly<Record<string, readonly string[]>> = {
   ],
   '0.17.0': [
     HALTING_APPEND, // A leader honors `Append.haltsIfFull`.
+    LOSS_REPORTS, // The requests by which a node tells another on which channels it may have missed publishes.
     PARTIAL_PURGE, // A `Read` that purges can name the last position to remove.
   ],
 };
