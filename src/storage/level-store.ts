@@ -28,10 +28,8 @@ import { SetAsideFile } from './log/set-aside.js';
 import { FileMonitor } from './maintenance/file-monitor.js';
 import { Maintenance, type MaintenanceOptions } from './maintenance/maintenance.js';
 import { findMissedErasures, repairsOf } from './maintenance/missed-erasures.js';
+import { BackupFileReader, type BackupSource, encodePage } from './maintenance/record-pages.js';
 import { SnapshotSession } from './maintenance/snapshot-session.js';
-import { type BackupSource, type BackupSummary, encodePage, writeBackup } from './offline/backup.js';
-import { BackupFileReader } from './offline/backup-files.js';
-import type { ProgressReport } from './offline/progress.js';
 import { findOffset } from './records/key-index.js';
 import { putNode } from './records/node-record.js';
 import type { RecordBatch } from './records/record-batch.js';
@@ -273,11 +271,6 @@ export class LevelStore implements Store {
     return this.maintenance.scrub();
   }
 
-  /** Writes a verified copy of the store, as of its last batch, to a new or empty directory. */
-  backup(directory: string, onProgress: (progress: ProgressReport) => void): Promise<BackupSummary> {
-    return writeBackup(directory, () => this.snapshot(), onProgress);
-  }
-
   /** Returns the records as they are now, and then the other files. The store erases nothing until the snapshot is closed. */
   snapshot(): BackupSource {
     const scan = new Scan(this.database, {});
@@ -300,7 +293,7 @@ export class LevelStore implements Store {
     };
   }
 
-  /** Begins the part of this store in a cluster backup. The caller must close the session. */
+  /** Begins the part of this store in a backup. The caller must close the session. */
   snapshotSession(): SnapshotSession {
     const { directory, database, committer, maintenance, reader } = this;
     return new SnapshotSession({ directory, database, committer, maintenance, reads: reader.queue });

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import { temporaryDirectory } from '../support/directories.js';
 import { Model } from './model.js';
+import { backUp } from './snapshot-copy.js';
 import { entry, maintain, open, reopen } from './stores.js';
 
 const logsIn = (database: string) =>
@@ -40,7 +41,7 @@ t.test('Backup: a finished backup does not depend on its write-ahead log', async
   const [store, model, copy] = [await open(temporaryDirectory(t)), new Model(), temporaryDirectory(t)];
   t.teardown(() => store.close());
   await model.append(store, [entry(1)]);
-  await store.backup(copy, () => undefined);
+  await backUp(store, copy);
   for (const log of logsIn(join(copy, 'db'))) truncateSync(log);
   t.strictSame(await reopen(copy), { wasDamaged: false, channels: model.contents });
 });

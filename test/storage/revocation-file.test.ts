@@ -5,7 +5,7 @@ import { keyOf } from '../../src/access/revocation-target.js';
 import { Revocations } from '../../src/access/revocations.js';
 import { RevocationFile } from '../../src/storage/files/revocation-file.js';
 import { parseSnapshot } from '../../src/storage/files/revocation-format.js';
-import { BackupFileReader } from '../../src/storage/offline/backup-files.js';
+import { BackupFileReader } from '../../src/storage/maintenance/record-pages.js';
 
 const START = 1_800_000_000_000;
 const names = (prefix, length) => Array.from({ length }, (_, i) => `${prefix}${i}`);

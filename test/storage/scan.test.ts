@@ -8,6 +8,7 @@ import { chunkKey, FIRST_KEY, LAST_KEY } from '../../src/storage/records/keys.js
 import { PAGE, readPage, Scan } from '../../src/storage/records/records.js';
 import { temporaryDirectory } from '../support/directories.js';
 import { Model } from './model.js';
+import { copyRecords } from './record-copy.js';
 import { entry, open } from './stores.js';
 
 const keyOf = (number: number) => Buffer.from(`key ${String(number).padStart(3, '0')}`);
@@ -96,10 +97,8 @@ t.test(
   'LevelStore: a table that cannot be opened fails a backup and a read, and does not count as damage',
   async (t) => {
     const store = await storeWithHiddenTable(t);
-    await t.rejects(
-      store.backup(temporaryDirectory(t), () => undefined),
-      /cannot write a backup .*IO error/,
-    );
+    const source = store.snapshot();
+    await t.rejects(copyRecords(source.next, temporaryDirectory(t)).finally(source.close), /IO error/);
     t.equal(store.failure, null);
     store.read(store.open('orders'), { from: 2, to: 4 }, 1000, () => t.fail('the read must not succeed'));
     await store.failed;

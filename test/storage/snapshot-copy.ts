@@ -1,6 +1,8 @@
-/** Copies a snapshot of a store in this process, as a cluster backup does through the API. */
+/** Copies a snapshot of a store in this process, as a backup does through the API. */
+import type { LevelStore } from '../../src/storage/level-store.js';
 import type { SnapshotSession } from '../../src/storage/maintenance/snapshot-session.js';
 import { completeStore, download } from '../../src/storage/offline/cluster-backup/download.js';
+import { until } from '../support/until.js';
 
 /** Takes the snapshot unless it has been taken, writes it to `folder`, and closes the session. */
 export async function copySnapshot(session: SnapshotSession, folder: string): Promise<void> {
@@ -12,4 +14,11 @@ export async function copySnapshot(session: SnapshotSession, folder: string): Pr
   } finally {
     await session.close();
   }
+}
+
+/** Backs up a whole store, once it has finished its erasures. */
+export async function backUp(store: LevelStore, folder: string): Promise<void> {
+  const session = store.snapshotSession();
+  await until(() => session.prepareDatabase() || store.tick().then(() => false));
+  await copySnapshot(session, folder);
 }

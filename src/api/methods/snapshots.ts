@@ -1,4 +1,4 @@
-/** The methods through which `lumesh storage backup --cluster` copies the files of stores. */
+/** The methods through which `lumesh storage backup` copies the files of stores. */
 import * as z from 'zod';
 import { count, flag, method, noResult, text, texts } from './declaration.js';
 import { shortText } from './params.js';
@@ -38,7 +38,7 @@ export const SNAPSHOT_METHODS = {
     ...common,
     summary: "Prepares a snapshot of a node's files.",
     details:
-      'This method and the next two are the steps of [`lumesh storage backup --cluster`](../backups.md), and other programs should run that command instead. A node has one such snapshot at a time, and releases it when another one is prepared, or after 60 seconds without a call.',
+      'This method and the next two are the steps of [`lumesh storage backup`](../backups.md), and other programs should run that command instead. A node has one such snapshot at a time, and releases it when another one is prepared, or after 60 seconds without a call.',
     audit: { target: ['node', 'id'], result: ['id'] },
     params: z.strictObject({
       node,

@@ -145,7 +145,7 @@ export const STORAGE_METHODS = {
   'storage.backup': method({
     summary: "Takes a snapshot of a node's store.",
     details:
-      '[`lumesh storage backup`](cli.md#storage-backup) calls this method and then reads the snapshot in parts. The format of the snapshot is internal. A node has one snapshot at a time, and releases it after its last part, when another backup starts, or after 60 seconds without a read.',
+      'This method and the next one serve the command of 0.16.0 during an upgrade, and the next release removes them. Run [`lumesh storage backup`](cli.md#storage-backup) instead. The format of the snapshot is internal. A node has one snapshot at a time, and releases it after its last part, when another backup starts, or after 60 seconds without a read.',
     roles: ['write', 'backup'],
     allowsScripts: false,
     kind: 'write',

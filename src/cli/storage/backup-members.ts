@@ -1,7 +1,7 @@
 /** Decides from the storage status whether a cluster can be backed up, and which nodes the backup lists. */
 import type { StorageReport } from '../../node/admin/reports.js';
 import type { Manifest } from '../../storage/offline/cluster-backup/manifest.js';
-import { workersOf } from './backup-scope.js';
+import { workersByName } from './backup-scope.js';
 
 export interface SettledCluster {
   readonly clusterId: string;
@@ -37,7 +37,7 @@ export function placeOf(
 ): Pick<Manifest['nodes'][number], 'machine' | 'worker'> {
   const listed = known.get(node) ?? [...known.values()].find((workers) => workers.includes(node));
   const unlisted = disks.filter((name) => !known.has(name));
-  const workers = listed ?? workersOf({ node }, unlisted);
+  const workers = listed ?? workersByName(node, unlisted);
   return workers.length < 2
     ? { machine: node, worker: null }
     : { machine: workers[0], worker: workers.indexOf(node) + 1 };

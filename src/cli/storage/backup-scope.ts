@@ -1,6 +1,6 @@
 /** Decides which stores one `lumesh storage backup` copies, and finds the stores that it leaves out. */
 import { basename, dirname } from 'node:path';
-import type { BackupStart, StorageReport } from '../../node/admin/reports.js';
+import type { StorageReport } from '../../node/admin/reports.js';
 import { workerId } from '../../node/workers/worker-group.js';
 
 export interface BackupScope {
@@ -8,12 +8,6 @@ export interface BackupScope {
   readonly node?: string;
   /** The value of `--machine`, which selects the stores of all its workers. */
   readonly machine?: string;
-}
-
-/** Returns the nodes of the machine on which a snapshot was started, in the order of their `worker-N` directories. */
-export function workersOf(started: Pick<BackupStart, 'node' | 'workers'>, disks: readonly string[]): readonly string[] {
-  const workers = started.workers ?? workersByName(started.node, disks);
-  return workers.length === 0 ? [started.node] : workers;
 }
 
 /**
@@ -29,8 +23,8 @@ export function nodesToCopy(directory: string, scope: BackupScope, workers: read
   return basename(directory) === 'worker-1' && !isMachineDirectory ? [machine] : workers;
 }
 
-/** A release before 0.14.0 does not list its workers, so they are recognized by their names. */
-function workersByName(node: string, disks: readonly string[]): string[] {
+/** Returns the workers of the machine of a node that is away and cannot list them. They are recognized by their names. */
+export function workersByName(node: string, disks: readonly string[]): string[] {
   const stem = node.replace(/\.\d+$/, '');
   const machine = disks.includes(stem) ? stem : node;
   const indexes = disks.map((name) => {

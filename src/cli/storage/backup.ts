@@ -1,24 +1,25 @@
 /** `lumesh storage backup`: reads snapshots of a running machine's stores through the API, and writes them on this one. */
 import { basename, join, resolve } from 'node:path';
-import type { BackupPart, BackupStart, StorageReport } from '../../node/admin/reports.js';
+import type { StorageReport } from '../../node/admin/reports.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { StorageError } from '../../storage/files/errors.js';
-import { type BackupSummary, writeBackup, writeBackupGroup } from '../../storage/offline/backup.js';
+import { writeBackupGroup } from '../../storage/offline/backup.js';
+import type { StoreSummary } from '../../storage/offline/verify.js';
 import { CommandError, EXIT } from '../exit.js';
 import { formatBytes } from '../output/table.js';
-import { call } from '../remote/api-client.js';
-import type { ApiCommandOptions } from '../remote/api-commands.js';
-import { type BackupScope, nodesToCopy, nodesWithDisks, workersOf } from './backup-scope.js';
+import { type BackupScope, nodesToCopy, nodesWithDisks } from './backup-scope.js';
 import type { ClusterBackupOptions } from './cluster-backup.js';
 import { fetchReports } from './commands.js';
-import { progressPrinter, verificationPrinter } from './progress.js';
+import type { NodeSnapshot } from './remote-snapshot.js';
+import { SnapshotCopy } from './snapshot-copy.js';
 
 type Print = (text: string) => void;
 type BackupOptions = ClusterBackupOptions & BackupScope;
 
-interface Copy extends BackupSummary {
+interface Copy extends Pick<StoreSummary, 'channels' | 'messages' | 'mapEntries'> {
   readonly node: string;
   readonly directory: string;
+  readonly bytes: number;
 }
 
 interface Copied {
@@ -35,12 +36,13 @@ export async function backup(options: BackupOptions, target: string, print: Prin
   const misplaced = (['keep', 'from'] as const).find((name) => options[name] !== undefined);
   if (misplaced !== undefined) throw new CommandError(EXIT.usage, `--${misplaced} requires --cluster`);
   if (options.record === false) throw new CommandError(EXIT.usage, '--no-record requires --cluster');
+  const copy = new SnapshotCopy(options, warn);
   // The directory is checked first, because a new snapshot ends any other backup of the node.
-  const copied = await writeBackupGroup(directory, (result) => copyStores(options, directory, result, warn)).catch(
-    (error) => {
-      throw error instanceof StorageError ? new CommandError(EXIT.refused, error.message) : error;
-    },
-  );
+  const copied = await writeBackupGroup(directory, (result) => copyStores(copy, options, { directory, result }, warn))
+    .finally(() => copy.release())
+    .catch((error) => {
+      throw error instanceof StorageError ? new CommandError(EXIT.refused, escapeControlChars(error.message)) : error;
+    });
   printCopies(options, directory, copied, print);
   // The copy stays, because it may be all that is left of a cluster that has lost its other disks.
   if (copied.unsettled !== undefined) {
@@ -66,36 +68,39 @@ function printCopies(options: BackupOptions, directory: string, copied: Copied, 
 }
 
 /** Writes the copies to `result`, from where they will be moved to `directory`. */
-async function copyStores(options: BackupOptions, directory: string, result: string, warn: Print): Promise<Copied> {
+async function copyStores(
+  copy: SnapshotCopy,
+  options: BackupOptions,
+  { directory, result }: { readonly directory: string; readonly result: string },
+  warn: Print,
+): Promise<Copied> {
   const reports = await fetchReports(options);
-  const disks = nodesWithDisks(reports);
-  const first = await takeSnapshot(options, options.node ?? options.machine);
-  const workers = workersOf(first, disks);
+  const first = await copy.begin(options.node || options.machine || reports.find(({ self }) => self)!.node);
+  const workers = first.prepared.workers.length > 0 ? first.prepared.workers : [first.node];
   const nodes = nodesToCopy(directory, options, workers);
   // The first worker has the name of its machine, so a job from before `--workers` was added selects only that worker.
   if (workers.length > 1 && options.node === workers[0] && basename(directory) !== 'worker-1')
     warn(
       `warning: --node copies only the first of this machine's ${workers.length} worker processes; use --machine instead to copy all of them`,
     );
-  const omitted = disks.filter((node) => !nodes.includes(node));
-  const copy = async (node: string, path: string): Promise<Copy> => {
-    const snapshot = node === first.node && node === nodes[0] ? first : await takeSnapshot(options, node);
-    return copySnapshot(options, snapshot, path, warn);
-  };
-  const unsettled = reports.find(({ node, state }) => nodes.includes(node) && state !== 'settled');
-  if (nodes.length === 1) return { copies: [{ ...(await copy(nodes[0], result)), directory }], omitted, unsettled };
+  const before = nodes.length > 1 ? placementOf(nodes, reports) : null;
+  const snapshots: NodeSnapshot[] = [];
+  for (const node of nodes) snapshots.push(node === first.node ? first : await copy.begin(node));
+  const taken = await copy.take(snapshots);
+  if (before !== null && placementOf(nodes, await fetchReports(options)) !== before)
+    throw refusal(nodes[0], 'the nodes with disks have changed, so channels may have moved between its workers');
 
-  const before = placementOf(nodes, reports);
+  const folderOf = (node: string): string => (nodes.length === 1 ? '' : `worker-${nodes.indexOf(node) + 1}`);
+  await copy.download(taken, result, folderOf);
   const copies: Copy[] = [];
-  for (const [i, node] of nodes.entries()) {
-    const name = `worker-${i + 1}`;
-    copies.push({ ...(await copy(node, join(result, name))), directory: join(directory, name) });
+  for (const one of taken) {
+    const { node } = one.snapshot;
+    const { summary, bytes } = await copy.complete(one, join(result, folderOf(node)));
+    const { channels, messages, mapEntries } = summary;
+    copies.push({ node, directory: join(directory, folderOf(node)), channels, messages, mapEntries, bytes });
   }
-  if (placementOf(nodes, await fetchReports(options)) !== before)
-    throw refusal(
-      nodes[0],
-      'the nodes with disks changed during the copy, so channels may have moved between its workers',
-    );
+  const omitted = nodesWithDisks(reports).filter((node) => !nodes.includes(node));
+  const unsettled = reports.find(({ node, state }) => nodes.includes(node) && state !== 'settled');
   return { copies, omitted, unsettled };
 }
 
@@ -112,36 +117,6 @@ function placementOf(workers: readonly string[], reports: readonly StorageReport
 function refusal(machine: string, reason: string): CommandError {
   const text = `cannot back up ${machine}: ${reason}; try again when lumesh storage status shows every worker as settled`;
   return new CommandError(EXIT.refused, escapeControlChars(text));
-}
-
-function takeSnapshot(options: ApiCommandOptions, node: string | undefined): Promise<BackupStart> {
-  return call(options, '/v1/storage/backup', { node });
-}
-
-async function copySnapshot(
-  options: ApiCommandOptions,
-  snapshot: BackupStart,
-  directory: string,
-  warn: Print,
-): Promise<Copy> {
-  const { node, bytes: totalBytes } = snapshot;
-  // The node releases the snapshot after its last part, or when it is no longer read.
-  const source = { totalBytes, next: () => readPage(options, snapshot), close: () => Promise.resolve() };
-  const summary = await writeBackup(directory, () => source, progressPrinter(warn), verificationPrinter(warn));
-  if (!summary.hasOtherFiles)
-    warn(
-      `warning: ${escapeControlChars(node)} runs a release before 0.6.0, which sends only its store; copy revocations.json and set-aside/ from its data directory into the backup`,
-    );
-  return { node, directory, ...summary };
-}
-
-async function readPage(options: ApiCommandOptions, { node, id }: BackupStart): Promise<Buffer> {
-  const parts: Buffer[] = [];
-  for (;;) {
-    const { data, continues } = await call<BackupPart>(options, '/v1/storage/backup/read', { node, id });
-    parts.push(Buffer.from(data, 'base64'));
-    if (!continues) return Buffer.concat(parts);
-  }
 }
 
 function describe({ node, directory, channels, messages, mapEntries, bytes }: Copy, kind: string): string {

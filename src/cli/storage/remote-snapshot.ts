@@ -1,9 +1,9 @@
-/** The snapshot of one node for a cluster backup, as the command sees it through the API. */
+/** The snapshot of one node for a backup, as the command sees it through the API. */
 import { SNAPSHOT_READ } from '../../api/methods/snapshots.js';
 import type { ResultOf } from '../../api/methods/table.js';
 import { SNAPSHOT_IDLE_SECONDS, withoutChecksum } from '../../storage/maintenance/snapshot-transfer.js';
 import { CommandError, EXIT } from '../exit.js';
-import { ApiError, type ClientOptions, call, download } from '../remote/api-client.js';
+import { type ClientOptions, call, download } from '../remote/api-client.js';
 import { retry } from './retry.js';
 
 type Prepared = ResultOf<'storage.snapshot.prepare'>;
@@ -21,19 +21,10 @@ export class NodeSnapshot {
     private readonly signal: AbortSignal,
   ) {}
 
-  /** Resolves with null if the node runs a release without snapshots. `signal` ends the retries of all later requests. */
-  static async begin(options: ClientOptions, node: string, signal: AbortSignal): Promise<NodeSnapshot | null> {
-    try {
-      const prepared = await retry(() => call<Prepared>(options, '/v2/storage.snapshot.prepare', { node }));
-      return new NodeSnapshot(options, node, prepared, signal);
-    } catch (error) {
-      const kind = error instanceof ApiError ? error.kind : null;
-      // The node is known to have a data directory, so only its release can be the cause.
-      if (kind === 'invalid_argument') return null;
-      if (kind !== 'no_such_method') throw error;
-      const text = `${options.api} runs a release before 0.16.0; upgrade the nodes, or set --api to an upgraded one`;
-      throw new CommandError(EXIT.refused, `cannot back up the cluster: ${text}`);
-    }
+  /** `signal` ends the retries of all later requests. */
+  static async begin(options: ClientOptions, node: string, signal: AbortSignal): Promise<NodeSnapshot> {
+    const prepared = await retry(() => call<Prepared>(options, '/v2/storage.snapshot.prepare', { node }));
+    return new NodeSnapshot(options, node, prepared, signal);
   }
 
   /** Resolves with true once the node can take the snapshot. */

@@ -1,4 +1,4 @@
-/** Repeats the requests of a backup. A load balancer can send each one to a node that is restarting or has an older release. */
+/** Repeats the requests of a backup. A load balancer can send each one to a node that is restarting. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CommandError, EXIT } from '../exit.js';
 import { ApiError } from '../remote/api-client.js';

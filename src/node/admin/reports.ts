@@ -42,8 +42,7 @@ export type {
   TrafficReport,
 } from '../../api/former-names.js';
 export type { TraceEvent } from '../../api/methods/traces.js';
-export type BackupPart = Former<'storage.backup.read'>;
-export type BackupStart = Former<'storage.backup'>;
+
 export type ChannelList = Former<'channels.list'>;
 export type ChannelReport = Former<'channels.get'>;
 export type ConnectionList = Former<'connections.list'>;

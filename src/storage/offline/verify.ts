@@ -173,7 +173,7 @@ const isPlaceholder = (entry: EntryRecord): boolean =>
   isTombstone(entry) || (entry.data.length === 0 && Object.hasOwn(MARKS, entry.headers));
 
 /** Checks all records of a database in format 2 or 3, and counts its retained entries. */
-export async function checkAndCount(
+async function checkAndCount(
   database: Database,
   marker: number,
   onProgress?: VerificationListener,

@@ -1,12 +1,12 @@
 /**
- * Backs up running nodes through the API while keyed traffic shifts between channels. The traffic paces the backups, so
+ * Backs up running nodes as the command of 0.16.0 does, while keyed traffic shifts between channels. The traffic paces the backups, so
  * each one stays open across the same number of messages on any machine.
  */
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { SeededRandom } from '../../../src/sim/world/random.js';
-import { writeBackup } from '../../../src/storage/offline/backup.js';
 import type { NodeProcess } from '../../processes/process.js';
+import { copyRecords } from '../../storage/record-copy.js';
 import { until } from '../../support/until.js';
 
 /**
@@ -63,12 +63,7 @@ export class SlowBackups {
       return page;
     };
     // The node releases the snapshot after its last page.
-    const source = { totalBytes: bytes, next, close: () => Promise.resolve() };
-    await writeBackup(
-      directory,
-      () => source,
-      () => undefined,
-    );
+    await copyRecords(next, directory);
   }
 
   private async publish(node: NodeProcess, count: number): Promise<void> {

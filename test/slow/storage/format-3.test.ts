@@ -2,6 +2,7 @@ import { ClassicLevel } from 'classic-level';
 import t from 'tap';
 import { readFormat } from '../../../src/storage/files/layout.js';
 import { Model } from '../../storage/model.js';
+import { backUp } from '../../storage/snapshot-copy.js';
 import { holdsText, maintain, open, reopen, write } from '../../storage/stores.js';
 import { temporaryDirectory } from '../../support/directories.js';
 
@@ -38,7 +39,7 @@ t.test(
     await maintain(store);
     t.notOk(holdsText(directory, 'a secret'), 'a removed attachment is erased');
     const backup = temporaryDirectory(t);
-    await store.backup(backup, () => undefined);
+    await backUp(store, backup);
     await store.close();
     t.equal(await readFormat(backup), 3);
     for (const one of [directory, backup]) t.strictSame((await reopen(one)).channels, model.contents);

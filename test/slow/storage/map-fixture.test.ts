@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import t from 'tap';
 import { verifyStore } from '../../../src/storage/offline/verify.js';
 import { embeddedNode } from '../../library/embedded.js';
+import { backUp } from '../../storage/snapshot-copy.js';
 import { open } from '../../storage/stores.js';
 import { temporaryDirectory } from '../../support/directories.js';
 import { until } from '../../support/until.js';
@@ -28,12 +29,12 @@ t.test('Stored maps: a node reads the snapshots, changes and clear of the fixtur
   await node.close();
 });
 
-t.test('Stored maps: a backup and a verification count no messages, even if TMPDIR is not writable', async (t) => {
+t.test('Stored maps: the verification of a backup counts no messages, even if TMPDIR is not writable', async (t) => {
   const [directory, target] = [temporaryDirectory(t), temporaryDirectory(t)];
   cpSync(new URL('../../fixtures/maps/data', import.meta.url), directory, { recursive: true });
   const store = await open(directory);
   const counts = { messages: 0, mapEntries: store.totals.entries };
-  t.hasStrict(await store.backup(target, () => undefined), counts);
+  await backUp(store, target);
   await store.close();
   const original = tmpdir();
   t.teardown(() => Object.assign(process.env, { TMPDIR: original }));

@@ -15,10 +15,11 @@ import { diskWaits } from '../../../src/runtime/disk-waits.js';
 import { SeededRandom } from '../../../src/sim/world/random.js';
 import type { Database } from '../../../src/storage/files/database.js';
 import type { LevelStore } from '../../../src/storage/level-store.js';
-import { type BackupSource, writeBackup } from '../../../src/storage/offline/backup.js';
+import type { BackupSource } from '../../../src/storage/maintenance/record-pages.js';
 import { verifyStore } from '../../../src/storage/offline/verify.js';
 import { attachmentKey, chunkKey, FIRST_KEY, LAST_KEY } from '../../../src/storage/records/keys.js';
 import { byName, type ChannelContents, contentsOf, list, Model, read } from '../../storage/model.js';
+import { copyRecords } from '../../storage/record-copy.js';
 import { type LogLine, open, reopen, write } from '../../storage/stores.js';
 import { temporaryDirectory } from '../../support/directories.js';
 import { CHANNELS, ShiftingTraffic } from './shifting-traffic.js';
@@ -77,11 +78,7 @@ class SlowBackup {
   async finish(directory: string): Promise<void> {
     const { source, pages } = this;
     const next = async () => pages.shift() ?? source.next();
-    await writeBackup(
-      directory,
-      () => ({ ...source, next }),
-      () => undefined,
-    );
+    await copyRecords(next, directory).finally(() => source.close());
     assertContents((await reopen(directory)).channels, this.expected, 'a backup');
     rmSync(directory, { recursive: true });
   }

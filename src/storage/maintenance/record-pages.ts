@@ -1,15 +1,25 @@
-/** Copies the files of a data directory that are not part of the store, such as the token revocations, into a backup. */
+/**
+ * The pages of `storage.backup`: the records of a store, followed by the other files of its data directory. Only the
+ * command of 0.16.0 reads them, during an upgrade.
+ */
 import { type FileHandle, open, readdir } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { StorageError, throwStorageError } from '../files/errors.js';
-import { createDirectory, sync, unlessMissing, writeSynced } from '../files/files.js';
-import { checkSentPath, isPermanentName, readFormat } from '../files/layout.js';
-import type { ByteReader, ByteWriter } from '../records/bytes.js';
-import { UNFINISHED_BACKUP } from './workspace.js';
+import { throwStorageError } from '../files/errors.js';
+import { unlessMissing } from '../files/files.js';
+import { isPermanentName, readFormat } from '../files/layout.js';
+import { ByteWriter } from '../records/bytes.js';
+import type { StoredRecord } from '../records/records.js';
+
+export interface BackupSource {
+  readonly totalBytes: number;
+  /** Resolves with the next records in the form of `encodePage`. It is empty after the last ones. */
+  next(): Promise<Buffer>;
+  close(): Promise<void>;
+}
 
 /** A piece of a file. The last part of a backup has an empty path, and holds the format of the store. */
-export interface FilePart {
+interface FilePart {
   /** The path within the data directory. */
   readonly path: string;
   readonly offset: number;
@@ -18,15 +28,13 @@ export interface FilePart {
 
 const PART_BYTES = 262_144;
 
-export function writePart(writer: ByteWriter, { path, offset, data }: FilePart): void {
-  writer.text(path).number(offset).bytes(data).number(checksumOf(path, data));
-}
-
-export function readPart(reader: ByteReader): FilePart {
-  const part = { path: reader.text(), offset: reader.number(), data: reader.bytes() };
-  if (reader.number() !== checksumOf(part.path, part.data))
-    throw new StorageError(`${JSON.stringify(part.path)} was altered on its way`);
-  return part;
+export function encodePage(records: readonly StoredRecord[], part: FilePart | null): Buffer {
+  const writer = new ByteWriter();
+  if (records.length > 0 || part !== null) writer.number(records.length);
+  for (const [key, value] of records) writer.bytes(key).bytes(value);
+  if (part !== null)
+    writer.text(part.path).number(part.offset).bytes(part.data).number(checksumOf(part.path, part.data));
+  return writer.view();
 }
 
 const checksumOf = (path: string, data: Uint8Array): number => crc32(Buffer.concat([Buffer.from(path), data]));
@@ -78,30 +86,5 @@ async function* partsOf(path: string, file: FileHandle): AsyncGenerator<FilePart
     }
   } finally {
     await file.close();
-  }
-}
-
-export class BackupFileWriter {
-  /** The format of the store. It is null until the last part, which a release before 0.6.0 does not send. */
-  format: number | null = null;
-  private last = { path: '', end: 0 };
-
-  constructor(private readonly directory: string) {}
-
-  async add({ path, offset, data }: FilePart): Promise<void> {
-    if (path === '') {
-      [this.format] = data;
-      return;
-    }
-    checkSentPath(path);
-    // If the backup is inside the data directory, the node also sends the output of this command, which would never end.
-    if (path.split('/').includes(UNFINISHED_BACKUP)) return;
-    if (offset !== (path === this.last.path ? this.last.end : 0))
-      throw new StorageError(`a part of ${JSON.stringify(path)} was lost on its way`);
-    this.last = { path, end: offset + data.length };
-    const target = join(this.directory, path);
-    await createDirectory(dirname(target));
-    await writeSynced(target, data, 'a');
-    if (offset === 0) await sync(dirname(target));
   }
 }
