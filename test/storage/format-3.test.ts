@@ -1,7 +1,6 @@
 /** Split attachments, which raise a store to format 3. If the fixture's test fails, fix the code and not the fixture. */
 import { cpSync } from 'node:fs';
 import t from 'tap';
-import { downgradeToFormat2 } from '../../src/storage/offline/format-2.js';
 import { verifyStore } from '../../src/storage/offline/verify.js';
 import { temporaryDirectory } from '../support/directories.js';
 import { reopen } from './stores.js';
@@ -11,7 +10,7 @@ const attach = (name: string, text: string | null) =>
   ({ kind: 'attach', name, value: text ? stateOf(text) : null }) as const;
 const many = (count: number) => Array.from({ length: count }, (_, i) => attach(`worker-${i}`, `state ${i}`));
 
-t.test('Storage format 3: a store reads the fixture, before and after a downgrade to format 2', async (t) => {
+t.test('Storage format 3: a store reads the fixture', async (t) => {
   const directory = temporaryDirectory(t);
   cpSync(new URL('../fixtures/storage-format-3/data', import.meta.url), directory, { recursive: true });
   const sorted = (operations) =>
@@ -21,8 +20,5 @@ t.test('Storage format 3: a store reads the fixture, before and after a downgrad
     { channel: 'tâches', attachments: sorted([...many(30), attach('clé', 'state')]) },
   ];
   t.match(await verifyStore(directory), { damage: null, summary: { format: 3, channels: 2 } });
-  t.hasStrict((await reopen(directory)).channels, expected);
-  t.strictSame([await downgradeToFormat2(directory), await downgradeToFormat2(directory)], [1, null]);
-  t.match(await verifyStore(directory), { damage: null, summary: { format: 2, channels: 2 } });
   t.hasStrict((await reopen(directory)).channels, expected);
 });

@@ -2,8 +2,6 @@
 import { cpSync } from 'node:fs';
 import t from 'tap';
 import { readFormat } from '../../src/storage/files/layout.js';
-import { downgradeStore } from '../../src/storage/offline/format-1/downgrade.js';
-import { downgradeToFormat2 } from '../../src/storage/offline/format-2.js';
 import { verifyStore } from '../../src/storage/offline/verify.js';
 import { temporaryDirectory } from '../support/directories.js';
 import { contentsOf, Model } from './model.js';
@@ -45,27 +43,16 @@ t.test('Storage format 4: begins after many new epochs, which an append then doe
   t.strictSame(await reopen(directory), { wasDamaged: false, channels: model.contents });
 });
 
-for (const [format, downgrade] of [
-  [2, downgradeToFormat2],
-  [1, downgradeStore],
-])
-  t.test(`Storage format 4: a store reads the fixture, before and after a downgrade to format ${format}`, async (t) => {
-    const directory = temporaryDirectory(t);
-    cpSync(new URL('../fixtures/storage-format-4/data', import.meta.url), directory, { recursive: true });
-    const read = async () =>
-      (await reopen(directory)).channels.map(({ channel, head, entries }) => [
-        channel,
-        head.epochHistory,
-        entries.length,
-      ]);
-    const expected = [
+t.test('Storage format 4: a store reads the fixture', async (t) => {
+  const directory = temporaryDirectory(t);
+  cpSync(new URL('../fixtures/storage-format-4/data', import.meta.url), directory, { recursive: true });
+  t.match(await verifyStore(directory), { damage: null, summary: { format: 4 } });
+  const { channels } = await reopen(directory);
+  t.strictSame(
+    channels.map(({ channel, head, entries }) => [channel, head.epochHistory, entries.length]),
+    [
       ['long', epochs(20), 20],
       ['split', epochs(40), 40],
-    ];
-    t.match(await verifyStore(directory), { damage: null, summary: { format: 4 } });
-    t.strictSame(await read(), expected);
-    await downgrade(directory, () => {});
-    t.match(await verifyStore(directory), { damage: null, summary: { format } });
-    t.strictSame(await read(), expected);
-    t.equal(await readFormat(directory), 2);
-  });
+    ],
+  );
+});

@@ -1,4 +1,4 @@
-/** Prints the progress of a backup, downgrade, repair or verification. */
+/** Prints the progress of a backup, restore, repair or verification. */
 import { type ProgressReport, throttled, type VerificationListener } from '../../storage/offline/progress.js';
 import type { RepairProgress } from '../../storage/offline/repair/report.js';
 import { formatBytes } from '../output/table.js';

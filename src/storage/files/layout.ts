@@ -21,7 +21,7 @@ export const NAMES = {
   previousDatabase: 'db.old',
   /** The database in format 2 during a conversion or downgrade. It is the current one unless the format file says 1. */
   format2Database: 'db.v2',
-  /** A database in format 1 that a downgrade is writing. It can be deleted at any start. */
+  /** A database in format 1 that an interrupted `storage downgrade` of an earlier release has left. It can be deleted at any start. */
   format1Database: 'db.v1',
   uncheckedStarts: 'lumesh.unchecked',
   /** The dot keeps the file out of the backups of releases that do not know it. */

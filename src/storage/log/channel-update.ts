@@ -85,10 +85,6 @@ export class ChannelUpdate implements LogState {
     this.attachments = this.attachmentUpdate().apply(changes);
   }
 
-  joinAttachments(): void {
-    this.attachments = this.attachmentUpdate().join();
-  }
-
   /** Must precede `finish` unless the epochs are unchanged or have to stay in the head. */
   setEpochs(epochs: Head['epochHistory']): void {
     if (epochs === this.handle.epochs) return;
@@ -98,7 +94,7 @@ export class ChannelUpdate implements LogState {
     this.epochLayout = layout;
   }
 
-  joinEpochs(): void {
+  private joinEpochs(): void {
     if (this.epochLayout === 'split') putSplitEpochs(this.batch, this.handle.channel, null);
     this.epochLayout = 0;
   }

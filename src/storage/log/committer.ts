@@ -23,10 +23,10 @@ type Fill = (batch: RecordBatch) => Promise<void> | undefined;
 /** A write fails once it has been pending for this long. */
 const STALL_SECONDS = 30;
 
-/** Why a store gets each format, and the releases that then cannot open it. */
-const FORMATS: Readonly<Record<number, { readonly cause: string; readonly release: string }>> = {
-  3: { cause: 'a channel has many consumers', release: '0.5' },
-  4: { cause: 'a channel has kept messages through many restarts', release: '0.8 or earlier' },
+/** Why a store gets each format. */
+const FORMAT_CAUSES: Readonly<Record<number, string>> = {
+  3: 'a channel has many consumers',
+  4: 'a channel has kept messages through many restarts',
 };
 
 export class Committer {
@@ -143,12 +143,8 @@ export class Committer {
   private async raiseFormat(format: number): Promise<void> {
     const { directory, log } = this.options;
     if ((await readFormat(directory)) < format) {
-      const { cause, release } = FORMATS[format];
       await writeFormat(directory, format);
-      log.info(
-        `the store now has format ${format}, because ${cause}; before a rollback to release ${release}, run lumesh storage downgrade --format 2`,
-        { directory },
-      );
+      log.info(`the store now has format ${format}, because ${FORMAT_CAUSES[format]}`, { directory });
     }
     this.format = format;
   }

@@ -1,4 +1,4 @@
-/** Writes the new database of a conversion, downgrade or backup. */
+/** Writes the new database of a conversion or a repair. */
 import { dirname } from 'node:path';
 import { type Database, openDatabase } from '../files/database.js';
 import { damageOf, orIfFailed, StorageError } from '../files/errors.js';

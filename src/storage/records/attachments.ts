@@ -93,13 +93,6 @@ export class AttachmentUpdate {
     );
   }
 
-  /** Stores split attachments in one record of any size, as format 2 requires. */
-  join(): AttachmentLayout {
-    const attachments = readAttachments(this.batch.database, this.channel, this.layout);
-    this.removeAll();
-    return this.putShared(attachments, null);
-  }
-
   /** Reads and writes the list of names only if an attachment is added or removed. */
   private applyToSplit(changes: AttachmentChanges): AttachmentLayout {
     const { batch, channel } = this;

@@ -64,7 +64,7 @@ export async function convertFormat1(directory: string, log: Log): Promise<void>
   );
   await writeFormat(directory);
   await removeLeftovers(directory);
-  log.info('converted the store to format 2; before a rollback, run lumesh storage downgrade', {
+  log.info('converted the store to format 2', {
     directory,
     channels,
     messages: entries,
