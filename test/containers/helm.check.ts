@@ -149,23 +149,14 @@ scenario('an upgrade, two mistakes and a rotation lose no message', DURABLE, asy
   await checkLoad(t, load);
 });
 
-scenario('a downgrade replaces one pod per step, and a rollback undoes it', DURABLE, async (t, release) => {
-  const { project, sh, documented, images, ofPods, settled } = release;
+scenario('the previous image runs on the same volumes, and a rollback undoes that', DURABLE, async (t, release) => {
+  const { project, sh, documented, images, settled } = release;
   await sh(`helm install lumesh deploy/helm --values values.json ${WAIT}`);
   await settled();
   const load = await startLoad(t, project, LOAD);
-  const [, values] = /^```yaml helm\n(# downgrade\.yaml.*?)^```/ms.exec(project.read('docs/kubernetes.md'))!;
-  writeFileSync(project.path('downgrade.yaml'), values.replace('EARLIER', PREVIOUS).replace(/\S+:CURRENT/, IMAGE));
-  const [pause, step] = documented('Roll back to an earlier storage format');
-  await sh(pause);
-  for (const partition of [2, 1, 0]) {
-    await sh(step.replace(':2}', `:${partition}}`));
-    await settled();
-    const expected = [0, 1, 2].map((pod) => (pod < partition ? IMAGE : PREVIOUS_IMAGE));
-    t.strictSame(await images(), expected, `partition ${partition}`);
-  }
-  t.strictSame(await ofPods('.status.initContainerStatuses[0].state.terminated.exitCode'), thrice('0'));
-  t.strictSame(await release.probedPorts(), thrice('clients-6790'), 'the older image has no health port');
+  await sh(`helm upgrade lumesh deploy/helm --reuse-values --set-string image.tag=${PREVIOUS} ${WAIT}`);
+  await settled();
+  t.strictSame(await images(), thrice(PREVIOUS_IMAGE));
   await sh(documented('Roll back a release')[0].replace('REVISION', '1'));
   t.strictSame(await images(), thrice(IMAGE), 'the rollback replaces every pod');
   await checkLoad(t, load);

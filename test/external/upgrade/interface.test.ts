@@ -125,7 +125,8 @@ function isHiddenFlag(entry: string): boolean {
 
 testNames('commands and flags', async (t, { main }) => {
   const listed = await commandLine(t, RELEASED_MAIN);
-  const before = await commandLine(t, main);
+  // A rollback to the baseline needs no conversion.
+  const before = (await commandLine(t, main)).filter((entry) => !entry.startsWith('storage downgrade'));
   t.notOk(isHiddenFlag('top --never-existed'));
   const accepted = before.filter((entry) => listed.includes(entry) || isHiddenFlag(entry));
   assertKept(t, before, accepted, 'config print --set');

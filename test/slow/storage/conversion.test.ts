@@ -1,26 +1,19 @@
-/** Checks the conversion from format 1 and the downgrade to it, also if the process is killed at any step. */
+/** Checks the conversion from format 1, also if the process is killed at any step. */
 import { spawnSync } from 'node:child_process';
-import { cpSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, rmSync } from 'node:fs';
 import files from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import t, { type Test } from 'tap';
-import { type Roster, ringOf } from '../../../src/core/history/durable/model/roster.js';
-import type { Head, LogOperation } from '../../../src/core/history/durable/model/store.js';
-import { UNLIMITED_RULE } from '../../../src/core/history/log/policy.js';
 import { readFormat } from '../../../src/storage/files/layout.js';
-import { downgradeStore } from '../../../src/storage/offline/format-1/downgrade.js';
 import { verifyStore } from '../../../src/storage/offline/verify.js';
-import { Model } from '../../storage/model.js';
-import { entry, fingerprint, type LogLine, NODE_RECORD, open, reopen, write } from '../../storage/stores.js';
+import { fingerprint, type LogLine, open, reopen } from '../../storage/stores.js';
 import { temporaryDirectory } from '../../support/directories.js';
 import { NODE } from '../../support/program.js';
 
 const FIXTURE = new URL('../../fixtures/storage-format-1-0.4.0/data', import.meta.url);
 const USUAL_NAMES = ['db', 'lumesh.erasures', 'lumesh.format', 'lumesh.lock', 'lumesh.marker'];
-
-const downgrade = (directory: string) => downgradeStore(directory, () => undefined);
 
 function copyOf(t: Test, source: string | URL): string {
   const directory = temporaryDirectory(t);
@@ -125,98 +118,16 @@ t.test('Conversion: a damaged store of format 1 is moved aside unchanged', async
   t.strictSame(fingerprint(join(String(lines.at(-1)?.movedTo), 'db')), before);
 });
 
-t.test('Conversion and downgrade: a disk without room is an error, and the store stays as it was', async (t) => {
-  const [old, current] = [copyOf(t, FIXTURE), copyOf(t, converted)];
+t.test('Conversion: a disk without room is an error, and the store stays as it was', async (t) => {
+  const old = copyOf(t, FIXTURE);
   const restore = t.capture(files, 'statfs', async () => ({ bavail: 1, bsize: 4096, blocks: 1000 })).restore;
   syncBuiltinESMExports();
   await t.rejects(
     open(old),
     /No space left for the conversion to storage format 2, which needs 2 MiB.*enlarge the disk/,
   );
-  await t.rejects(downgrade(current), /No space left for the downgrade/);
   restore();
   syncBuiltinESMExports();
-  t.strictSame([await readFormat(old), await readFormat(current)], [1, 2]);
-  t.strictSame([await reopen(old), await reopen(current)], [EXPECTED, EXPECTED]);
-});
-
-t.test('Downgrade: a kill at any step leaves a store that opens whole, and the command can be repeated', async (t) => {
-  const directory = copyOf(t, converted);
-  const states = await statesDuring(t, directory, () => downgrade(directory));
-  t.ok(states.length > 6);
-  const wrong: string[][] = [];
-  for (const state of states) {
-    const names = readdirSync(state);
-    const repeated = copyOf(t, state);
-    await downgrade(repeated);
-    const result = [await readFormat(repeated), await reopen(repeated), await reopen(state)];
-    if (!isDeepStrictEqual(result, [1, EXPECTED, EXPECTED])) wrong.push(names);
-  }
-  t.strictSame(wrong, []);
-});
-
-t.test('Downgrade and conversion: a store of many pages arrives whole', async (t) => {
-  const directory = temporaryDirectory(t);
-  const model = new Model();
-  const store = await open(directory);
-  const entries = Array.from({ length: 9000 }, (_, i) => ({ ...entry(i), key: i % 100 === 0 ? `key-${i}` : '' }));
-  for (const channel of ['a', 'b', 'c']) await model.append(store, entries, 10, channel);
-  await store.close();
-  t.match(await downgrade(directory), { channels: 3, messages: 3 * 8990 });
-  const entriesOf = (channels: typeof model.contents) => channels.map((channel) => channel.entries);
-  t.ok(isDeepStrictEqual(entriesOf((await reopen(directory)).channels), entriesOf(model.contents)));
-});
-
-t.test(
-  'Downgrade: converts times to the wall clock, and raises the terms that the settled roster vouches for',
-  async (t) => {
-    const members = ['node-1', 'node-2'].map((nodeId, i) => ({ nodeId, diskId: `d${i + 1}`, zone: '' }));
-    const settled: Roster = { number: 9, members, voters: members, replicas: 1, minMembers: 1 };
-    const rosters = { clusterId: 'c', settled, unsettled: [], forgotten: [] };
-    const clock = { time: entry(10).time, wallTime: entry(10).time + 5000, runningMs: 1, gaps: [] };
-    const channels = [...'abcdefgh'];
-    const vouched = channels.map((channel) => (ringOf(settled).replicas(channel).includes('node-1') ? 9 : 1));
-    t.equal(new Set(vouched).size, 2);
-    for (const isRestored of [false, true]) {
-      const directory = temporaryDirectory(t);
-      const store = await open(directory);
-      await write(store, { node: { ...NODE_RECORD, rosters, clock, isRestored } });
-      for (const channel of channels) await new Model().append(store, [entry(1)], 0, channel);
-      await store.close();
-      await downgrade(directory);
-      const found = (await reopen(directory)).channels;
-      t.strictSame(
-        found.map(({ head }) => head.term),
-        isRestored ? channels.map(() => 1) : vouched,
-      );
-      t.equal(found[0].entries[0][1].time, entry(1).time + 5000);
-    }
-  },
-);
-
-t.test('Downgrade: explains what format 1 cannot hold, and changes nothing', async (t) => {
-  const cases: [LogOperation[], Partial<Head>, RegExp][] = [
-    [[{ kind: 'add', from: 5, entries: [entry(5)] }], {}, /"orders" is still being copied to this node/],
-    [[{ kind: 'attach', name: 'c', value: Uint8Array.of(1) }], {}, /"orders" has consumers or other state/],
-    [[], { size: 100_001 }, /"orders" has a size above 100000/],
-    [
-      [],
-      { size: UNLIMITED_RULE.size, ttlMs: UNLIMITED_RULE.ttlMs },
-      /because the channel "orders" is a map \([^)]*\)$/,
-    ],
-  ];
-  for (const [operations, head, reason] of cases) {
-    const directory = temporaryDirectory(t);
-    const store = await open(directory);
-    await write(store, { changes: [new Model().change(store, 'orders', operations, head)] });
-    await t.rejects(downgrade(directory), /in use by a running node/);
-    await store.close();
-    const state = () => fingerprint(directory, (name) => !name.startsWith('lumesh.lock'));
-    const before = state();
-    await t.rejects(downgrade(directory), reason);
-    t.strictSame(state(), before);
-  }
-  const bypassed = copyOf(t, converted);
-  writeFileSync(join(bypassed, 'lumesh.bypassed'), '');
-  await t.rejects(downgrade(bypassed), /has run without this directory/);
+  t.equal(await readFormat(old), 1);
+  t.strictSame(await reopen(old), EXPECTED);
 });
