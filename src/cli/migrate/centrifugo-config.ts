@@ -9,7 +9,7 @@ import { convertProxies } from './centrifugo-proxies.js';
 import { describeUnknown, reasonToOmit } from './centrifugo-reasons.js';
 import { claimPlaceholders, convertOrigins, lostRestrictions } from './centrifugo-restrictions.js';
 import { adviseScript } from './centrifugo-script-advice.js';
-import { FALSE, FLAG, parseDuration, Source, type Values } from './centrifugo-source.js';
+import { FALSE, FLAG, Source, secondsOf, type Values } from './centrifugo-source.js';
 
 export interface Conversion {
   readonly settings: Record<string, unknown>;
@@ -146,7 +146,7 @@ function tokens(source: Source): Record<string, unknown> {
 function advisePing(source: Source): void {
   const interval = source.take('client.ping_interval');
   if (interval === undefined) return;
-  const seconds = parseDuration(interval);
+  const seconds = secondsOf(interval);
   if (seconds === MAX_PING_SECONDS) return;
   const isPossible = seconds !== undefined && Number.isInteger(seconds) && seconds < MAX_PING_SECONDS;
   source.drop(

@@ -1,4 +1,5 @@
 /** Reads a Centrifugo 6 configuration for `lumesh migrate`, and records which settings were converted and which were not. */
+import { parseDuration } from '../../runtime/duration.js';
 import { type Message, message } from './centrifugo-messages.js';
 
 /** Maps the dotted path of each setting to its scalar or list of scalars. */
@@ -19,13 +20,10 @@ export const FALSE = /^(false|f|0|)$/i;
 export const FLAG =
   /[._](enabled|insecure|force_recovery|presence|join_leave|compression|auto_cache_recover|include_connection_meta|allow_\w+)$/;
 
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
-
-/** Returns the seconds of a Go duration such as "1h30m", or undefined for any other value. */
-export function parseDuration(text: unknown): number | undefined {
-  const parts = [...String(text).matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g)];
-  if (parts.map(([part]) => part).join('') !== text) return undefined;
-  return parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNIT_MS[unit], 0) / 1000;
+/** Returns the seconds of a Go duration such as "1h30m", or undefined for any other value. Centrifugo refuses "1 day". */
+export function secondsOf(value: unknown): number | undefined {
+  const ms = typeof value === 'string' && /^[\d.hms]*$/.test(value) ? parseDuration(value) : undefined;
+  return ms === undefined ? undefined : ms / 1000;
 }
 
 /** Returns the patterns for all channels of a namespace, including the private ones. */
@@ -110,7 +108,7 @@ export class Source {
   seconds(path: string): number | undefined {
     const text = this.take(path);
     if (text === undefined) return undefined;
-    const seconds = parseDuration(text);
+    const seconds = secondsOf(text);
     if (seconds === undefined) this.reject(path, message('invalid', 'a duration such as "300s"'));
     return seconds;
   }

@@ -1,4 +1,5 @@
 /** Parses booleans, numbers, durations and sizes from text. */
+import { parseDuration } from '../../runtime/duration.js';
 
 const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
   ...['true', 'yes', 'on', '1'].map((word) => [word, true] as const),
@@ -8,16 +9,6 @@ const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
 export function parseBoolean(value: unknown): boolean | undefined {
   return typeof value === 'object' ? undefined : BOOLEANS.get(String(value).trim().toLowerCase());
 }
-
-const MILLISECONDS: readonly (readonly [RegExp, number])[] = [
-  [/^(ms|msecs?|milliseconds?)$/i, 1],
-  [/^(s|secs?|seconds?)$/i, 1000],
-  // A capital M alone could mean months.
-  [/^m$/, 60_000],
-  [/^(mins?|minutes?)$/i, 60_000],
-  [/^(h|hrs?|hours?)$/i, 3_600_000],
-  [/^(d|days?)$/i, 86_400_000],
-];
 
 /** The size of each unit of the schema, in milliseconds or bytes. */
 const DURATION_UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1000 };
@@ -48,18 +39,6 @@ export function unitHint(unit = ''): string {
   if (unit in DURATION_UNITS)
     return ` (in ${unit === 's' ? 'seconds' : 'milliseconds'}, or a duration such as 30s or 5m)`;
   return unit in SIZE_UNITS ? ` (in ${unit}, or a size such as 64MB)` : '';
-}
-
-/** Returns milliseconds for `10s`, `5 minutes` or `1h30m`. */
-function parseDuration(text: string): number | undefined {
-  let total = 0;
-  let length = 0;
-  for (const [part, amount, name] of text.matchAll(/(\d+(?:\.\d+)?)\s*([a-z]+)\s*/giy)) {
-    total += Number(amount) * (MILLISECONDS.find(([names]) => names.test(name))?.[1] ?? Number.NaN);
-    length += part.length;
-  }
-  // Rounding removes floating-point error: 1.1h is a whole number of seconds.
-  return length === text.length && !Number.isNaN(total) ? Math.round(total * 1000) / 1000 : undefined;
 }
 
 /** Returns bytes. As in PostgreSQL and nginx, every prefix is a power of 1024, so `64MB` equals `64MiB`. */

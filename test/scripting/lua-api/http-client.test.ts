@@ -337,7 +337,9 @@ t.test('mix.http: accepts a timeout as seconds or as a duration string', async (
     [0, null],
     [-1, null],
     ['', null],
-    ['5 s', null],
+    ['5 s', 5000],
+    ['1500us', 1.5],
+    ['0s', null],
     ['s', null],
   ];
   for (const [value, expected] of rows) t.equal(durationMs(value), expected, String(value));

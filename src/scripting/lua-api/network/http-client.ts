@@ -16,6 +16,7 @@ import {
   takeBasicCredentials,
 } from '../../../net/http-connections.js';
 import { joinedHeaders } from '../../../net/raw-headers.js';
+import { parseDuration } from '../../../runtime/duration.js';
 import { bufferPoolBytes } from '../../../runtime/memory.js';
 import { setIoTimeout } from '../../../runtime/timers.js';
 import { percentEncode } from '../data/text.js';
@@ -290,15 +291,11 @@ function setCookies(header: string | string[] | undefined): SetCookie[] {
 }
 
 /**
- * Converts a number of seconds, or a Go-style duration such as "500ms" or "1m30s", to milliseconds. Returns null if it
+ * Converts a number of seconds, or a duration such as "500ms" or "1m30s", to milliseconds. Returns null if it
  * is invalid.
  */
 export function durationMs(value: number | string): number | null {
   if (typeof value === 'number') return Number.isFinite(value) && value > 0 ? value * 1000 : null;
   if (/^[0-9]+(\.[0-9]+)?$/.test(value)) return durationMs(Number(value));
-  if (!/^([0-9]+(\.[0-9]+)?(ms|us|h|m|s))+$/.test(value)) return null;
-  let total = 0;
-  for (const [, amount, unit] of value.matchAll(/([0-9.]+)(ms|us|h|m|s)/g)) total += Number(amount) * UNITS_MS[unit!]!;
-  return total > 0 ? total : null;
+  return parseDuration(value) || null;
 }
-const UNITS_MS: Readonly<Record<string, number>> = { us: 0.001, ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
