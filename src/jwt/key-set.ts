@@ -1,6 +1,8 @@
 /** Reads the public keys that an identity provider publishes, and selects those that may have signed a token. */
+
 import type { KeyObject } from 'node:crypto';
 import type { JWSHeaderParameters } from 'jose';
+import { encodingOf } from '../runtime/text-encoding.js';
 import { importKey, Rejected, type VerificationKey } from './verification-key.js';
 
 export interface PublishedKey extends VerificationKey {
@@ -17,8 +19,9 @@ const MAX_CANDIDATES = 16;
  * cannot verify signatures are skipped (RFC 7517, section 5). Throws if the document has none of these forms.
  */
 export function parseKeySet(bytes: Uint8Array): PublishedKey[] {
-  const encoding = bytes[0] === 0xff ? 'utf-16le' : bytes[0] === 0xfe ? 'utf-16be' : 'utf-8';
-  return entriesOf(JSON.parse(new TextDecoder(encoding).decode(bytes))).flatMap((entry) => readKey(entry ?? {}) ?? []);
+  return entriesOf(JSON.parse(new TextDecoder(encodingOf(bytes)).decode(bytes))).flatMap(
+    (entry) => readKey(entry ?? {}) ?? [],
+  );
 }
 
 function entriesOf(document: Jwk | null): readonly (Jwk | null)[] {

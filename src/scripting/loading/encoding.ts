@@ -2,9 +2,6 @@
 import { isUtf8 } from 'node:buffer';
 import { COMMENT_OR_STRING } from '../../access/lua-source.js';
 
-/** Returns true if the text starts with the byte order mark of UTF-16, which Lua cannot compile. */
-export const isUtf16 = (text: Buffer): boolean => ['fffe', 'feff'].includes(text.toString('hex', 0, 2));
-
 /**
  * Returns a warning for the first line with invalid UTF-8 outside a comment, or null. This is not an error, because a TCP
  * protocol can use another encoding.

@@ -3,12 +3,14 @@
  * following symbolic links. Otherwise `require` falls back to the bundled modules in lua/. Reads are synchronous,
  * because they happen only on a load or a module's first `require`.
  */
+
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve, sep } from 'node:path';
 import { isEmpty, stampOf } from '../../config/reload/file-poller.js';
 import { packagePath } from '../../runtime/package-path.js';
-import { encodingWarning, isUtf16 } from './encoding.js';
+import { encodingOf } from '../../runtime/text-encoding.js';
+import { encodingWarning } from './encoding.js';
 
 /** The folder of bundled modules. */
 const BUNDLED_FOLDER = packagePath('lua');
@@ -99,7 +101,7 @@ export class ScriptFiles {
     try {
       const text = readFileSync(path);
       if (text.length > MAX_SCRIPT_BYTES) return `${path}: larger than ${MAX_SCRIPT_BYTES} bytes`;
-      if (isUtf16(text)) return `${path}: the file is encoded as UTF-16; save it as UTF-8`;
+      if (encodingOf(text) !== 'utf-8') return `${path}: the file is encoded as UTF-16; save it as UTF-8`;
       const warning = this.hashes.has(name) ? null : encodingWarning(name, text);
       if (warning !== null) this.warn(warning);
       if (text.length > 0) this.nonEmpty.add(path);
