@@ -3,6 +3,7 @@
  * doubles with every further failure. Attempts are delayed rather than rejected so that a correct one still succeeds,
  * unless too many are already queued.
  */
+import { exponentialBackoff } from '../../core/util/backoff.js';
 import { LinkedMap } from '../../core/util/linked-map.js';
 
 const FREE_FAILURES = 5;
@@ -55,5 +56,5 @@ export class LoginThrottle {
 /** Returns the delay after the given number of failures. */
 function pauseMs(failures: number): number {
   const excess = failures - FREE_FAILURES;
-  return excess <= 0 ? 0 : Math.min(MAX_DELAY_MS, INITIAL_DELAY_MS * 2 ** Math.min(excess - 1, 16));
+  return excess <= 0 ? 0 : exponentialBackoff(excess, INITIAL_DELAY_MS, MAX_DELAY_MS);
 }

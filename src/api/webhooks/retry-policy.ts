@@ -2,7 +2,9 @@
  * The retry policy of a webhook consumer on one node. A status does not show whether the message or the endpoint is at
  * fault, so the policy compares the results of different messages. See docs/internals/consumers.md.
  */
+
 import type { Clock, Random } from '../../core/ports.js';
+import { exponentialBackoff } from '../../core/util/backoff.js';
 import { LinkedMap } from '../../core/util/linked-map.js';
 import { type DeliveryFailure, GONE } from './endpoint.js';
 
@@ -138,7 +140,7 @@ export class RetryPolicy {
     this.slowDown(message, isNew, retryAfterMs);
 
     const countsAttempt = !isUnreachable && this.isAtFault(message, attempts);
-    const backoffMs = Math.min(DELAY.maxMs, DELAY.minMs * 2 ** (attempts - 1));
+    const backoffMs = exponentialBackoff(attempts, DELAY.minMs, DELAY.maxMs);
     const waitMs = countsAttempt ? 0 : Math.min(DELAY.maxUncountedMs, (now - message.firstFailedAt) / 2);
     return { countsAttempt, delayMs: Math.ceil(Math.max(retryAfterMs, backoffMs, waitMs) * this.jitter()) };
   }

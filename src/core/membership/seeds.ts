@@ -3,8 +3,10 @@
  * or a replicated Compose service. Resolution repeats for the lifetime of the node, because containers move and because
  * two separate meshes can find each other only through a shared name. join-gate.ts tracks the dial results.
  */
+
 import type { Tuning } from '../mesh-options.js';
 import type { Cancel, Clock, Random, Resolution, Resolver } from '../ports.js';
+import { exponentialBackoff } from '../util/backoff.js';
 
 /** A node is `searching` if it is ready but has lost the nodes that store its data. */
 export type SeedState = 'joining' | 'searching' | 'alone' | 'together';
@@ -115,7 +117,7 @@ export class Seeds {
     const usual =
       state === 'joining' || state === 'searching' ? Math.min(seedsRefusedMs / 2, redialMaxMs) : redialMaxMs;
     let delay = state === 'together' ? lookUpMs : usual;
-    if (failures > 0) delay = Math.min(delay, redialMinMs * 2 ** (failures - 1));
+    if (failures > 0) delay = exponentialBackoff(failures, redialMinMs, delay);
     return delay * (0.75 + this.deps.random.fraction() / 2);
   }
 }

@@ -7,8 +7,10 @@
  * First dials to new members are limited by a window. A node that is short of CPU would otherwise share it among all its
  * handshakes, so that none finishes before the timeout.
  */
+
 import type { Tuning } from '../mesh-options.js';
 import type { Clock, Random } from '../ports.js';
+import { exponentialBackoff } from '../util/backoff.js';
 
 export interface DialerDeps {
   readonly clock: Clock;
@@ -124,7 +126,7 @@ export class Dialer {
       this.retries.delete(address);
       return;
     }
-    const delayMs = Math.min(this.limits.redialMaxMs, this.limits.redialMinMs * 2 ** (retries.failures - 1));
+    const delayMs = exponentialBackoff(retries.failures, this.limits.redialMinMs, this.limits.redialMaxMs);
     this.want(address, delayMs * (0.75 + this.deps.random.fraction() / 2));
   }
 

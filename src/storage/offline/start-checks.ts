@@ -2,8 +2,10 @@
  * Decides how much of a store a start verifies. The checks of a large store save their position, so a start that is
  * interrupted does not make the next one repeat them.
  */
+
 import { join } from 'node:path';
 import type { Log } from '../../core/ports.js';
+import { exponentialBackoff } from '../../core/util/backoff.js';
 import { isExpected, StoreDamage } from '../files/errors.js';
 import { sizeOfFiles } from '../files/files.js';
 import { NAMES } from '../files/layout.js';
@@ -121,7 +123,7 @@ async function countStart(options: StartCheckOptions, tables: readonly string[])
   const { directory, log, checkStepMs = CHECK_STEP_MS } = options;
   const starts = (await readUncheckedStarts(directory)) ?? MAX_UNCHECKED_STARTS;
   if (starts < MAX_UNCHECKED_STARTS) return writeUncheckedStarts(directory, starts + 1);
-  const limitMs = Math.min(MAX_TABLE_CHECK_MS, checkStepMs * 2 ** (starts - MAX_UNCHECKED_STARTS));
+  const limitMs = exponentialBackoff(starts - MAX_UNCHECKED_STARTS + 1, checkStepMs, MAX_TABLE_CHECK_MS);
   log.warn(`this node crashed or was killed after each of its last ${starts} starts, so it checks its store first`, {
     directory,
     maxSeconds: limitMs / 1000,
