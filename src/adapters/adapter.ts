@@ -9,6 +9,7 @@ import type { Config, ServerConfig } from '../config/schema.js';
 import type { ClientObserver } from '../core/clients/client-observer.js';
 import type { Connection } from '../core/clients/connection.js';
 import type { Mesh } from '../core/mesh/mesh.js';
+import type { AuditLog } from '../core/monitoring/audit-log.js';
 import type { GaugeName } from '../core/monitoring/metrics.js';
 import type { Clock, Log, Meter } from '../core/ports.js';
 import type { PresenceSink } from '../core/presence/notifier.js';
@@ -35,6 +36,7 @@ export interface NodeContext {
   readonly clock: Clock;
   readonly log: Log;
   readonly meter: Meter;
+  readonly audit: AuditLog;
   /** Registers a gauge whose values, by label, are read on each scrape. */
   gauge(name: GaugeName, read: () => ReadonlyMap<string, number>): void;
   readonly webhookBudget: WebhookBudget;

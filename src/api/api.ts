@@ -40,6 +40,7 @@ export interface ApiOptions {
   readonly api: ApiConfig;
   readonly access: AccessConfig;
   readonly backplane: Backplane;
+  readonly audit: AuditLog;
   readonly queue: Queue;
   /** Applies backpressure to publishers. Without it, publishers are never paused. */
   readonly outflow?: OutputThrottle;
@@ -122,7 +123,7 @@ export async function createApi(options: ApiOptions): Promise<Api> {
   const clients = new ClientAddressResolver(options.trustedProxies ?? [], (reason, fields) =>
     recordDrop(backplane, reason, fields),
   );
-  const guard = new RequestGuard(api, access, backplane, now, clients);
+  const guard = new RequestGuard(api, access, backplane, now, clients, options.audit);
   const dispatcher = new Dispatcher(backplane, guard);
   const scheduler = new FairScheduler(now, options.outflow, options.unfinished, backplane.admission);
   const outbound = options.outbound ?? new OutboundBudget(Number.POSITIVE_INFINITY, createClock());

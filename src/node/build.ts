@@ -18,6 +18,7 @@ import { WebhookBudget } from '../api/webhooks/budget.js';
 import type { Loaded } from '../config/load.js';
 import type { Config } from '../config/schema.js';
 import { consoleAsset } from '../console/static-files.js';
+import { AuditLog } from '../core/monitoring/audit-log.js';
 import type { Clock, Subscriber } from '../core/ports.js';
 import { Admission } from '../flow-control/admission.js';
 import { createHeapBudgets, type HeapBudgets } from '../flow-control/heap-budget.js';
@@ -85,6 +86,7 @@ interface MeshComponents {
   readonly config: Config;
   readonly log: NodeLog;
   readonly events: EventLog;
+  readonly audit: AuditLog;
   readonly metrics: Metrics;
   readonly usage: ChannelUsage;
   readonly clock: Clock;
@@ -157,6 +159,7 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
   let scriptApi: Api | undefined;
   const host = createScriptHost(mesh, subscribing, router, {
     api: () => scriptApi,
+    audit: meshComponents.audit,
     fakes: options.scriptFakes,
     log,
     meter: metrics,
@@ -218,6 +221,7 @@ function createAdapterContext(
     metrics,
     limits,
     budgets,
+    audit,
     observer,
     permissions,
   }: MeshComponents & Pick<NodeComponents, 'permissions'>,
@@ -236,6 +240,7 @@ function createAdapterContext(
     subscribing,
     admitsScope: permissions.admitsScope,
     apiHost,
+    audit,
     observer,
     budgets,
     clock,
@@ -315,8 +320,9 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
   cleanup.add(() => mesh.stop());
   const traces = new LocalTraces(mesh, listeners, observer);
   cleanup.add(() => traces.close());
+  const audit = new AuditLog({ log, meter: metrics }, () => clock.now());
   const resources = { clock, unfinished, budgets, admission, limits, store };
-  return { config, log, events, metrics, usage, ...resources, links, listeners, observer, traces, mesh };
+  return { config, log, events, audit, metrics, usage, ...resources, links, listeners, observer, traces, mesh };
 }
 
 function startUsage({ channelGroups }: Config, clock: Clock, cleanup: CleanupStack): ChannelUsage {
@@ -468,6 +474,7 @@ function buildApi(
     outbound: listeners.outbound,
     unfinished,
     budgets: node.budgets,
+    audit: node.audit,
     asset: consoleAsset,
     httpAdapters: ADAPTERS.flatMap((adapter) => adapter.httpApi?.(node) ?? []),
     adapters: (host) => ADAPTERS.flatMap((adapter) => adapter.apiListener?.(node, host) ?? []),

@@ -71,6 +71,7 @@ function entryFile(server: ServerConfig, folder: string): string {
 type PassThrough = Pick<
   ScriptHost,
   | 'api'
+  | 'audit'
   | 'fakes'
   | 'log'
   | 'meter'

@@ -1,4 +1,5 @@
 /** Calls the API's methods without a socket, on a fake backplane. */
+
 import { ANONYMOUS, type Principal } from '../../src/api/auth/authenticator.js';
 import { ClientAddressResolver } from '../../src/api/auth/client-address.js';
 import { RequestGuard } from '../../src/api/auth/request-guard.js';
@@ -6,6 +7,7 @@ import { Dispatcher, type Endpoint } from '../../src/api/dispatcher.js';
 import { describeError } from '../../src/api/methods/error.js';
 import { ENDPOINTS } from '../../src/api/v2/endpoints.js';
 import { schema } from '../../src/config/schema.js';
+import { AuditLog } from '../../src/core/monitoring/audit-log.js';
 import { fakeAdmin } from './fake-admin.js';
 import { FakeBackplane } from './fake-backplane.js';
 
@@ -21,6 +23,7 @@ export function inProcess(users: readonly object[] = []) {
     mesh,
     () => 0,
     new ClientAddressResolver([], () => {}),
+    new AuditLog(mesh, () => 0),
   );
   const dispatcher = new Dispatcher(mesh, guard);
   // The methods of a connection respond with their examples, like the admin methods.

@@ -1,4 +1,5 @@
 /** Starts an API with a fake backplane on free ports, and provides clients for it. */
+
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import type { Test } from 'tap';
@@ -6,6 +7,7 @@ import { WebSocket } from 'ws';
 import { type Api, type ApiOptions, createApi } from '../../src/api/api.js';
 import { Queue } from '../../src/api/queue/queue.js';
 import { type ApiConfig, schema } from '../../src/config/schema.js';
+import { AuditLog } from '../../src/core/monitoring/audit-log.js';
 import { Arrivals } from '../support/arrivals.js';
 import { FakeBackplane } from './fake-backplane.js';
 
@@ -61,6 +63,7 @@ export async function live(t: Test, options: LiveOptions = {}): Promise<Live> {
     api: config,
     access,
     backplane: mesh,
+    audit: new AuditLog(mesh, options.now ?? (() => performance.now())),
     queue,
     asset: options.asset,
     discovery: options.discovery,

@@ -12,6 +12,7 @@ import type {
 } from '../../src/core/message/message.js';
 import type { PublishResult } from '../../src/core/message/outcome.js';
 import type { PublishRefusal } from '../../src/core/message/publish-refusal.js';
+import { AuditLog } from '../../src/core/monitoring/audit-log.js';
 import { validateIdentity } from '../../src/core/presence/local-presence.js';
 import type { InboundBudget } from '../../src/flow-control/inbound-budget.js';
 import type { ScriptConnection, ScriptHost } from '../../src/scripting/host.js';
@@ -120,6 +121,7 @@ export class FakeHost implements ScriptHost {
     },
     observe: () => undefined,
   };
+  readonly audit = new AuditLog(this, () => 0);
 
   open(id: string, protocol: 'websocket' | 'socket' = 'websocket'): FakeConnection {
     const connection = new FakeConnection(id, protocol);

@@ -2,7 +2,7 @@
 
 import { unescape as percentDecode } from 'node:querystring';
 import type { HandshakeRequest } from '../../core/clients/connection.js';
-import { AuditLog, outcomeOfStatus } from '../../core/monitoring/audit-log.js';
+import { type AuditLog, outcomeOfStatus } from '../../core/monitoring/audit-log.js';
 import { recordInternalError } from '../../core/monitoring/internal-error.js';
 import type { Log, Meter } from '../../core/ports.js';
 import { convertOnce } from '../../core/util/shared-value.js';
@@ -72,9 +72,9 @@ export function splitUri(uri: string): [path: string, query: URLSearchParams] {
 export function apiRoute(
   services: () => readonly AppService[],
   basePath: string,
-  reporter: { readonly log: Log; readonly meter: Meter },
+  reporter: { readonly log: Log; readonly meter: Meter; readonly audit: AuditLog },
 ): HttpRoute {
-  const audit = new AuditLog(reporter, () => performance.now());
+  const { audit } = reporter;
 
   async function handle({ method, requestUri, remoteAddress }: HandshakeRequest, body: Uint8Array): Promise<object> {
     const [path, query] = splitUri(requestUri.slice(basePath.length));

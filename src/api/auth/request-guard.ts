@@ -5,7 +5,7 @@
 
 import type { AccessConfig, ApiConfig } from '../../config/schema.js';
 import { CUT_OFF } from '../../core/message/publish-refusal.js';
-import { AuditLog } from '../../core/monitoring/audit-log.js';
+import type { AuditLog } from '../../core/monitoring/audit-log.js';
 import { recordDrop } from '../../core/monitoring/drop-reasons.js';
 import { recordInternalError } from '../../core/monitoring/internal-error.js';
 import { LogLimiter } from '../../core/util/log-limiter.js';
@@ -42,7 +42,6 @@ export const SCRIPT: Principal = { name: '', credentials: '' };
 
 export class RequestGuard {
   readonly access: Authenticator;
-  readonly audit: AuditLog;
   /** While true, readiness checks fail and new long-lived connections are rejected. */
   draining = false;
   /** Has the effects of `draining`, but can end. The dispatcher also refuses the methods that need the cluster. */
@@ -64,9 +63,9 @@ export class RequestGuard {
     private readonly backplane: Backplane,
     private readonly now: () => number,
     readonly clients: ClientAddressResolver,
+    readonly audit: AuditLog,
   ) {
     this.access = new Authenticator(access, now, undefined, (user, address) => this.logFailedLogin(user, address));
-    this.audit = new AuditLog(backplane, now);
     this.rate = new RateLimit(limits.requestsPerSecond, now);
     this.allowedOrigins = limits.origins;
     this.hosts = new Set(limits.hosts.map((name) => name.toLowerCase()));

@@ -153,6 +153,7 @@ const noop = (): void => undefined;
 const NULL_HOST: ScriptHost = {
   log: { debug: noop, info: noop, warn: noop, error: noop },
   meter: { count: noop, observe: noop },
+  audit: { record: noop },
   subscribe: (_connection, _channel, done) => done({ ok: false, reason: 'not_ready' }),
   prepareSubscribe: noop,
   history: { positionOf: () => null, read: (_channel, _query, done) => done({ ok: false, reason: 'not_ready' }) },

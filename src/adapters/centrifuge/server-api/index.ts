@@ -3,7 +3,6 @@
 import { withFormerNames } from '../../../api/former-names.js';
 import type { Connection } from '../../../core/clients/connection.js';
 import type { RpcFailure } from '../../../core/message/message.js';
-import { AuditLog } from '../../../core/monitoring/audit-log.js';
 import type { Responses } from '../../../core/peers/request.js';
 import { forEachBatched } from '../../../runtime/for-each-batched.js';
 import type { NodeContext } from '../../adapter.js';
@@ -28,7 +27,7 @@ export function createServerApi({
   observer,
   clock,
   log,
-  meter,
+  audit,
 }: NodeContext): ServerApi {
   const commands = mesh.cluster.defineRequest<ControlCommand, ControlResult>({ op: 'centrifuge' }, (order, respond) => {
     let problem: string | null = null;
@@ -57,7 +56,7 @@ export function createServerApi({
     cluster: mesh.cluster,
     admission: backplane.admission,
     requestBudget: budgets.requests,
-    audit: new AuditLog({ log, meter }, () => clock.now()),
+    audit,
     failures: new FailureReporter({ observer, clock, log }),
     maxBroadcastChannels: config.api.centrifugoBroadcastChannels,
     channels: (match, limit, done) =>

@@ -14,7 +14,6 @@ import {
   notAMap,
 } from '../../../core/message/map.js';
 import type { Position } from '../../../core/message/message.js';
-import { AuditLog } from '../../../core/monitoring/audit-log.js';
 import type { ScriptConnection, ScriptHost } from '../../host.js';
 import { ScriptError, type Stack } from '../../vm/stack.js';
 import { isBinary } from '../clients/connection.js';
@@ -34,7 +33,7 @@ type Maps = NonNullable<ScriptHost['maps']>;
 export const KEY_NOT_UTF8 = 'a key must be UTF-8';
 
 export function map(host: ScriptHost, access: ClientAccess, entry: string): ModuleFactory {
-  const audit = new AuditLog(host, () => performance.now());
+  const { audit } = host;
   const auditClear: OnEnd = (channel, written) => {
     const call = { caller: '', address: '', via: 'lua', entry, method: 'map.clear', target: { channel } };
     if (written.ok) audit.record(call, { outcome: 'ok' });
