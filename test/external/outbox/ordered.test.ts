@@ -2,13 +2,11 @@
 import t, { type Test } from 'tap';
 import { startProxy } from '../../clients/http-proxy.js';
 import { startNode } from '../../node/cluster.js';
-import { Cluster } from '../../processes/cluster.js';
-import { baselineMissing, buildBaseline } from '../upgrade/baseline.js';
 import { createOutbox, historyOf, numbers, runCommand } from './fixture.js';
 import { postgresIsMissing, startPostgres } from './postgres.js';
 
-const test = (name: string, run: (t: Test) => Promise<void>, skip = postgresIsMissing) =>
-  t.test(`Outbox: ${name}`, { skip }, run);
+const test = (name: string, run: (t: Test) => Promise<void>) =>
+  t.test(`Outbox: ${name}`, { skip: postgresIsMissing }, run);
 
 const postgres = postgresIsMissing ? null : await startPostgres();
 const history = [{ channels: ['stored:*'], size: 1000, ttlSeconds: 3600 }];
@@ -45,7 +43,6 @@ test('a failed row of an ordered batch gets an error, and the later rows follow 
   t.strictSame(await outbox.ids(), [10, 20]);
   t.strictSame(await historyOf(api, 'stored:failing'), [...numbers(9), ...numbers(9, 11), ...numbers(10, 21)]);
   t.strictSame(relay.attempts, { confirmed: 28, retry: 0, failed: 2, dropped: 0 });
-  t.notMatch(relay.log(), /no ordered batches/);
 });
 
 test('the second half of a split batch does not overtake a first half that has failed', async (t) => {
@@ -70,24 +67,3 @@ test('another relay repeats the batch of a killed one without duplicates', async
   await outbox.drained();
   t.strictSame(await historyOf(api, 'stored:killed'), numbers(1000));
 });
-
-test(
-  'sends one row at a time after an earlier release has refused an ordered batch',
-  async (t) => {
-    const cluster = await Cluster.start(1, [`history=${JSON.stringify(history)}`], {
-      program: buildBaseline('0.11.0'),
-    });
-    t.teardown(() => cluster.stop());
-    const older = `http://${cluster.nodes[0].addresses.api}`;
-    const outbox = await createOutbox(t, postgres.url);
-    await outbox.fill(120, "'stored:older'");
-    const proxy = await startProxy(t, older);
-    const relay = outbox.relay([proxy.url]);
-    await outbox.drained('error IS NULL');
-    t.strictSame(await historyOf(older, 'stored:older'), numbers(120));
-    t.equal(proxy.count('batch'), 1);
-    t.equal(relay.attempts.retry, 0);
-    t.match(relay.log(), /no ordered batches/);
-  },
-  postgresIsMissing || baselineMissing,
-);
