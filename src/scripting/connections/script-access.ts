@@ -108,6 +108,10 @@ export class ScriptAccess {
     const { loading } = this;
     this.loading = null;
     if (loading === null || version === null) return null;
+    // Such a script would load, and then fail every subscribe.
+    for (const [name, text] of version.sources)
+      if (/\bmix\.access\.allows\b/.test(withoutComments(text)))
+        return `${name} calls mix.access.allows, which no longer exists; use the bundled access.lua instead of a copy from before 0.12.0`;
     const usage = { ...loading, ...version };
     const { errors, warnings } = findUnenforcedSettings(this.facts, this.listener.options, usage);
     if (errors.length > 0) return errors[0];

@@ -95,6 +95,13 @@ t.test('enforce: refuses a call that it cannot honor', async (t) => {
     await t.rejects(load(t, lua, {}, { protocol }), { message });
 });
 
+t.test('Script with an access.lua from before 0.12.0: does not load', async (t) => {
+  const outdated = 'mix.access.setup() return { refusal = function(_, ...) return not mix.access.allows(...) end }';
+  await t.rejects(load(t, { 'entry.lua': CHECKING, 'access.lua': outdated }), {
+    message: /access.lua calls mix.access.allows, which no longer exists; use the bundled access.lua/,
+  });
+});
+
 t.test('enforce: must be called at the top level', async (t) => {
   const { call } = await (await load(t, CHECKING, {})).open();
   t.match(await call('access.enforce()'), /must be called at the top level/);
@@ -105,7 +112,6 @@ t.test('access.refusal: applies the subscribe rule to reads, and warns once abou
   const { call } = await open('ann');
   for (const action of ['history', 'presence']) {
     t.match(await call(`check("${action}", "secret")`), /forbidden$/);
-    t.equal(await call(`mix.access.allows("${action}", "secret")`), 'false', 'an older access.lua');
   }
   t.equal(await call('check("history", "news.a")'), '');
   await call('check("read", "a"), check("read", "b")');
