@@ -141,7 +141,7 @@ function protectsChannels(protocol: ServerConfig['protocol'], options: ListenerO
   return options.has('subscribe') && !allowsAllChannels(options);
 }
 
-/** Returns true if the script's current options protect channels, or if it may have checks of its own. */
+/** Returns true if the script's current options protect channels, or if it may have its own checks. */
 function guardsChannels({ access: { protocol, listener, isCustom, isDefaultCentrifuge } }: Script): boolean {
   if (protectsChannels(protocol, listener.options)) return true;
   if (listener.state === 'local trial' || protocol === 'pusher' || protocol === 'durable-streams') return false;
