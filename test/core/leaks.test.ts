@@ -35,8 +35,8 @@ const TUNING = {
 
 /** Caches and pools whose size may vary between rounds. */
 const CACHES = /prober\.round|view|presence\.liveInstances|logs\.packQueue|blocks\.(pages|availablePages)/;
-/** Bounded records of departed members, which are retained for a day. */
-const ENDED = /tombstones|changedAt|lostInstances/;
+/** Bounded records of departed members, which are retained for a day or until their limit is reached. */
+const ENDED = /tombstones|changedAt|lostInstances|lossReports\.(recipients|removedAt)/;
 
 t.test('Mesh: retains no state after nodes, clients, channels and requests are gone', async (t) => {
   const stage = new HistoryStage({ nodes: 4, tuning: TUNING }).ready();

@@ -332,7 +332,9 @@ t.test('Options: an invalid concurrency or proxy option stops the start', async 
 
 t.test('Options: the configuration check refuses a proxy that is not an http or https URL', async (t) => {
   const check = async (name: string, url: string): Promise<string[]> => {
-    const { problems } = await checkScripts(loadConfig({ settings: { servers: [shipped({ [name]: url })] } }));
+    const { problems } = await checkScripts(
+      loadConfig({ settings: { servers: [shipped({ [name]: url, subscribe: '*' })] } }),
+    );
     return problems.map(({ text }) => text);
   };
   for (const [name, url] of [

@@ -27,7 +27,12 @@ const servers = [
   listener,
   { ...listener, protocol: 'socket' },
   { ...listener, protocol: 'centrifuge', options: [{ name: 'delta', value: true }] },
-  { ...listener, protocol: 'pusher', compression: !IS_FALLBACK, apps: [{ id: '1', key: 'key', secret: 'secret' }] },
+  {
+    ...listener,
+    protocol: 'pusher',
+    compression: !IS_FALLBACK,
+    apps: [{ id: '1', key: 'key', secret: 'secret', channelPrefix: '' }],
+  },
   { ...listener, protocol: 'centrifuge', entry: `${folder}/stalled.lua` },
   { ...listener, protocol: 'durable-streams', anonymous: true, read: ['*'], write: ['*'] },
 ];

@@ -32,7 +32,7 @@ function on_message(msg)
 end`;
 
 t.test('Durable history: every kind of publisher gets a retryable error while channels wait', async (t) => {
-  const servers = [listener(APP), scripted(t, PUBLISHING_SCRIPT, { protocol: 'websocket' })];
+  const servers = [listener({ ...APP, channelPrefix: '' }), scripted(t, PUBLISHING_SCRIPT, { protocol: 'websocket' })];
   const node = await waitingNode(t, servers);
   const { api, grpc, redis, clients } = node.addresses;
 
