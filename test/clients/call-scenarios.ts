@@ -23,6 +23,8 @@ export const CALL_SCENARIOS: Scenarios = {
     ];
     t.match(await client.run('history', { channel, since: first.position }), { recovered: true, messages: payloads });
     t.equal((await client.run('history', { channel, limit: 5 })).messages[0].data, 'Grüße 👋');
+    await client.run('purgeHistory', { channel, upTo: first.position });
+    t.equal((await client.run('history', { channel })).messages.length, payloads.length);
     await client.run('purgeHistory', { channel });
     t.strictSame((await client.run('history', { channel })).messages, []);
   },
