@@ -2,7 +2,7 @@
 
 import { encodeMetadata } from '../../../message/codec.js';
 import { isTombstone } from '../../../message/erasure.js';
-import { backendView } from '../../../message/views.js';
+import { backendView, clientView } from '../../../message/views.js';
 import type { Entry } from '../../log/entry-log.js';
 import type { ConsumerChannel } from '../leader/consumer-channel.js';
 import type { PulledMessage, Request, Results } from '../protocol.js';
@@ -88,7 +88,9 @@ export function leaseMessages(pool: Pool, offer: Offer, { lease, leaseMs, max }:
     else pending.update(offset, offset, () => ({ attempts, leaseEnd, lease, isUnconfirmed }));
     if (attempts > 1) channel.context.meter.count('consumer_redeliveries_total');
     const position = channel.positionAt(offset);
-    messages.push({ data, binary, position, attempts, headers: encodeMetadata(metadata) || undefined });
+    // A worker needs the type to publish the message again.
+    const kept = encodeMetadata({ ...metadata, isString: clientView(entry).isString });
+    messages.push({ data, binary, position, attempts, headers: kept || undefined });
   }
   // The new messages have consecutive offsets, so they become pending as one range.
   if (record.offset > before)
