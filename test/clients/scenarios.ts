@@ -62,6 +62,7 @@ export async function runScenarios(t: Test, runtimes: readonly Runtime[]): Promi
   const cluster = new DurableCluster(t, [
     `history=${JSON.stringify(history)}`,
     `access.users=${JSON.stringify(users)}`,
+    'access.metrics=open',
     `clients=${JSON.stringify({ token: { hmacSecret: TOKEN_SECRET }, subscribe: ['room.*'] })}`,
     `presence.webhooks=${JSON.stringify(webhooks)}`,
     `consumers.webhooks=${JSON.stringify([{ ...webhooks[0], channel: 'orders.hook', consumer: 'hook' }])}`,
