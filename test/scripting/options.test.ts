@@ -76,5 +76,5 @@ t.test('Script: warns about functions that look like callbacks but are never cal
     [],
     'a script for both protocols causes no warning',
   );
-  t.strictSame(await warningsFor('centrifuge', 'on_connect', 'on_rpc', 'on_gap'), []);
+  t.strictSame(await warningsFor('centrifuge', 'on_connect', 'on_subscribe', 'on_rpc', 'on_gap'), []);
 });

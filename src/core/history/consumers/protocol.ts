@@ -85,7 +85,7 @@ export interface Requests {
   readonly retried: { readonly progress?: RetryProgress };
 }
 
-/** A message as the leader sends it. Its headers contain only the fields for backends. */
+/** A message as the leader sends it. Its headers contain only the fields for backends, and `isString`. */
 export interface PulledMessage extends Omit<Message, 'channel'> {
   readonly position: Position;
   /** The number of times that the message has been leased, including this one. */

@@ -66,7 +66,8 @@ test("a public listener does not get the defaults of a loopback listener", funct
   assert(client:expect({}).error:find("may not publish"))
 end)
 
-test("an identity provider needs no private key", { set = { ["clients.token"] = { jwksUrl = "http://127.0.0.1:1/", audience = "chat" } } }, function(t)
+local PROVIDER = { jwksUrl = "http://127.0.0.1:1/", audience = "chat" }
+test("an identity provider needs no private key", { set = { ["clients.token"] = PROVIDER } }, function(t)
   joined(t, "news")
 end)
 
