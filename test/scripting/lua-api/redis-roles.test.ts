@@ -154,15 +154,29 @@ else {
     const replies = await Promise.all(alive.map((key) => runCommand(used, 'get', key)));
     t.ok(replies.filter((reply, i) => reply === alive[i]).length > 5, 'keys on the remaining nodes are still served');
   });
+
+  t.test(
+    'mix.redis: commands fail while a cluster is down at the first connection, and work once it is up',
+    async (t) => {
+      const node = await clusterNode(t, 3, '--cluster-require-full-coverage', 'yes');
+      const admin = poolOf(t, { addr: node.addr });
+      await runCommand(admin, 'cluster', 'addslots', '0');
+      const used = poolOf(t, { cluster: [node.addr], maxPending: 1 });
+      t.match(await runCommand(used, 'get', 'k'), /is not reachable: it is down, or one of its nodes did not respond$/);
+      await runCommand(admin, 'cluster', 'addslotsrange', '1', '16383');
+      await pollCommand(used, /^"OK"$/, 'set', 'k', 'v');
+    },
+  );
 }
 
-async function clusterNode(t: Test, i: number): Promise<RedisServer & { readonly bus: number }> {
+async function clusterNode(t: Test, i: number, ...more: string[]): Promise<RedisServer & { readonly bus: number }> {
   const bus = await claimPort();
   const file = join(folder, `nodes-${i}.conf`);
   const server = await started(
     t,
     ...['--cluster-enabled', 'yes', '--cluster-config-file', file, '--cluster-port', String(bus)],
     ...['--cluster-require-full-coverage', 'no', '--cluster-node-timeout', '5000'],
+    ...['--cluster-announce-ip', '127.0.0.1', ...more],
   );
   return Object.assign(server, { bus });
 }

@@ -138,7 +138,11 @@ export class RedisConnection {
   private async connect(delayMs: number, db: number): Promise<void> {
     if (delayMs > 0) await new Promise<void>((resolve) => setTimeout(resolve, delayMs).unref());
     if (this.closed) throw new Error('the connection was closed');
-    await this.client.connect();
+    await new Promise<void>((resolve, reject) => {
+      this.client.connect().then(resolve, reject);
+      // If a cluster fails its readiness check, ioredis ends the connection but never settles that promise.
+      this.client.once('end', () => reject(new Error('it is down, or one of its nodes did not respond')));
+    });
     if (db === 0) return;
     // The `db` option of ioredis is not used: if its SELECT fails, the connection silently stays on database 0.
     await this.client.select(db).catch((error: Error) => {
