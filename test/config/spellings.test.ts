@@ -211,6 +211,9 @@ t.test('secret files: the encoding and surrounding blank lines are not part of t
   };
   for (const content of ['a é\n\n', '\na é\r\n \r\n', 'a é\r', utf16('\ufeffa é\r\n'), utf16('a é').swap16()])
     t.equal(read(content), 'a é');
+  t.equal(read(utf16('\ufeffa \ufffd')), 'a \ufffd');
+  for (const content of [utf16('a \ud800'), utf16('ab').subarray(0, 3), utf16('a\0b\0')])
+    t.throws(() => read(content), { message: /neither valid UTF-8 nor valid UTF-16/ });
   t.equal(read('one\n\ntwo \n'), 'one\n\ntwo');
   t.throws(() => read('\n\n'), { message: /it is empty/ });
   t.throws(() => read(Buffer.from('caf\xe9', 'latin1')), {

@@ -8,9 +8,9 @@ export function decodeText(bytes: Buffer): string {
   const encoding = encodingOf(bytes);
   if (encoding === 'utf-8' && !isUtf8(bytes))
     throw new Error(`line ${firstInvalidLine(bytes)} is not valid UTF-8; save the file as UTF-8`);
-  const text = new TextDecoder(encoding).decode(bytes);
-  // UTF-32 decodes to zeros, and invalid UTF-16 to replacement characters.
-  if (encoding !== 'utf-8' && /[\0\ufffd]/.test(text))
+  const text = decodeOrNull(bytes, encoding);
+  // UTF-32 decodes to zeros.
+  if (text === null || (encoding !== 'utf-8' && text.includes('\0')))
     throw new Error('it is neither valid UTF-8 nor valid UTF-16; save the file as UTF-8');
   // Some tools add a second mark, and TextDecoder removes only one.
   return text.replace(/^\ufeff+/, '');
@@ -22,6 +22,15 @@ export function decodeSecret(bytes: Buffer): string {
   const hasText = (line: string) => line.trim() !== '';
   const content = lines.slice(lines.findIndex(hasText), lines.findLastIndex(hasText) + 1);
   return content.join('').replace(/[ \t\r\n]+$/, '');
+}
+
+function decodeOrNull(bytes: Buffer, encoding: string): string | null {
+  const decoder = new TextDecoder(encoding, { fatal: true });
+  try {
+    return decoder.decode(bytes);
+  } catch {
+    return null;
+  }
 }
 
 function firstInvalidLine(bytes: Buffer): number {
