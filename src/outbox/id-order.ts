@@ -10,16 +10,19 @@ interface Sequence {
   readonly cycles: boolean;
 }
 
-/** Finds the sequence of an identity column, or of a default that is only a call of `nextval`. */
+/**
+ * Finds the sequence of an identity column, or of a default that is only a call of `nextval`. With `IN` instead of the array,
+ * PostgreSQL would run the subquery once for each sequence in the database.
+ */
 const SEQUENCE_OF_ID = `
   SELECT seqrelid::regclass::text AS name, attidentity = 'a' AS "isAlways",
     seqincrement::float8 AS increment, seqcache::float8 AS cache, seqcycle AS cycles
-  FROM pg_attribute JOIN pg_sequence ON seqrelid IN (
+  FROM pg_attribute JOIN pg_sequence ON seqrelid = ANY (ARRAY(
     SELECT objid FROM pg_depend
     WHERE classid = 'pg_class'::regclass AND refclassid = classid AND refobjid = attrelid AND refobjsubid = attnum AND deptype = 'i'
     UNION ALL
     SELECT refobjid FROM pg_attrdef JOIN pg_depend ON classid = 'pg_attrdef'::regclass AND objid = pg_attrdef.oid
-    WHERE adrelid = attrelid AND adnum = attnum AND pg_get_expr(adbin, adrelid) ~ '^nextval[(][^()]*[)]$')
+    WHERE adrelid = attrelid AND adnum = attnum AND pg_get_expr(adbin, adrelid) ~ '^nextval[(][^()]*[)]$'))
   WHERE attrelid = $1::text::regclass AND attname = 'id'`;
 
 /** Returns why the IDs may be out of order, with the remedy, or null. */
