@@ -167,6 +167,20 @@ else {
       await pollCommand(used, /^"OK"$/, 'set', 'k', 'v');
     },
   );
+
+  t.test('mix.redis: keeps the connections to a cluster after a timeout', async (t) => {
+    const node = await clusterNode(t, 4);
+    const admin = poolOf(t, { addr: node.addr, poolSize: 1 });
+    await runCommand(admin, 'cluster', 'addslotsrange', '0', '16383');
+    const used = poolOf(t, { cluster: [node.addr], poolSize: 1, timeoutSeconds: 1 });
+    await pollCommand(used, /^"OK"$/, 'set', 'k', 'v');
+    const connections = async () => /total_connections_received:\d+/.exec(await runCommand(admin, 'info', 'stats'))[0];
+    t.match(await runCommand(used, 'blpop', 'list', '0'), /did not respond within 1 s$/);
+    const before = await connections();
+    await runCommand(admin, 'rpush', 'list', 'x');
+    await pollCommand(used, /^"v"$/, 'get', 'k');
+    t.equal(await connections(), before);
+  });
 }
 
 async function clusterNode(t: Test, i: number, ...more: string[]): Promise<RedisServer & { readonly bus: number }> {

@@ -87,9 +87,7 @@ export class RedisPool {
     } catch (error) {
       if (!(error instanceof CommandFailure)) throw error;
       if (error.reason === 'reply' && WRONG_SERVER.test(error.message)) this.replace(connection, error.message);
-      // If packets vanish, as after a failover behind a virtual address, the kernel keeps a connection for about 15 minutes.
-      // The other connections are retired too, or each of them would cost another timeout.
-      if (error.reason === 'timeout' && this.connections.includes(connection)) this.retireAll();
+      if (error.reason === 'timeout') this.onTimeout(connection);
       return new LuaApiError(this.describeFailure(error));
     } finally {
       this.pending--;
@@ -156,6 +154,14 @@ export class RedisPool {
       });
     }
     this.retireAll();
+  }
+
+  /**
+   * Retires all connections. If packets vanish, as after a failover behind a virtual address, the kernel keeps each of them for
+   * about 15 minutes. A cluster is exempt: its slot map follows a failover, and reconnecting would interrupt its healthy nodes.
+   */
+  private onTimeout(connection: RedisConnection): void {
+    if (this.config.cluster.length === 0 && this.connections.includes(connection)) this.retireAll();
   }
 
   private retireAll(): void {
