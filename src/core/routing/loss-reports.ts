@@ -20,23 +20,35 @@ const NEVER = Number.POSITIVE_INFINITY;
 
 /** A process that has been a recipient of this node's publishes. Times are stamps. */
 interface Recipient {
-  /** The start of its unreported loss. */
+  /** It may have missed every publish after this time, and has not been told yet. */
   missesSince: number;
+  /** The channels of the unreported publishes that its queue has dropped, and those of a report that has failed. */
+  dropped: ChannelFilter | null;
   /** Set when a session is lost: the last time at which the process is known to have had this node in its view. */
   sawThisNodeAt: number | null;
+  /** The number of removal requests that it has answered. A retry of a request has the same number. */
+  answers: number;
+}
+
+interface RemovalRequest {
+  readonly boot: number;
+  readonly number: number;
 }
 
 export class LossReports {
   private readonly report: PeerRequest<ChannelFilter, null>;
-  private readonly removal: PeerRequest<{ readonly boot: number }, { readonly ageMs: number | null }>;
+  private readonly removal: PeerRequest<RemovalRequest, { readonly ageMs: number | null }>;
   private readonly startedAt: number;
   private lastStamp = 0;
   /** The stamp of the latest publish for each bit of a filter, and for all of them. It is 0 if there was none. */
   private readonly publishedAt = new Float64Array(FILTER_BITS);
   private lastPublishedAt = 0;
-  /** Both maps are keyed by instance ID. The second has the time at which this node removed a process that has not asked yet. */
+  /** All maps are keyed by instance ID. */
   private readonly recipients = new Map<number, Recipient>();
+  /** The time at which this node removed each process that has not asked for it yet. */
   private readonly removedAt = new Map<number, number>();
+  /** The last removal that each process was told of, in case the response was lost. */
+  private readonly answered = new Map<number, { readonly number: number; readonly at: number }>();
 
   constructor(
     private readonly rpc: PeerRpc,
@@ -51,9 +63,11 @@ export class LossReports {
       onReport(channels);
       respond(null);
     });
-    this.removal = new PeerRequest(rpc, ofFeature(LOSS_REPORTS, 'removal'), ({ boot }, respond) => {
-      const at = this.removedAt.get(boot);
+    this.removal = new PeerRequest(rpc, ofFeature(LOSS_REPORTS, 'removal'), ({ boot, number }, respond) => {
+      const last = this.answered.get(boot);
+      const at = last?.number === number ? last.at : this.removedAt.get(boot);
       this.removedAt.delete(boot);
+      if (at !== undefined) setBounded(this.answered, boot, { number, at }, MAX_PROCESSES);
       respond({ ageMs: at === undefined ? null : clock.now() - at });
     });
   }
@@ -72,8 +86,10 @@ export class LossReports {
 
   /** Records that the peer's queue has dropped a publish without naming its channel to the peer. */
   dropped(peer: Peer, channel: string): void {
-    this.misses(peer, this.stamp());
-    this.routed(channel);
+    const recipient = this.recipients.get(peer.record.boot);
+    if (recipient === undefined) return;
+    recipient.dropped ??= new ChannelFilter();
+    recipient.dropped.set(bitOf(channel));
   }
 
   /** Records that the peer has left this node's view. */
@@ -83,7 +99,7 @@ export class LossReports {
     this.misses(peer, this.stamp());
   }
 
-  /** `echo` is the last one of the session. */
+  /** Makes the next session ask whether the peer has removed this node since `echo`, the last canary echo of the lost one. */
   sessionLost({ record: { boot } }: Peer, echo: Echo | null): void {
     const recipient = this.recipients.get(boot);
     if (recipient) recipient.sawThisNodeAt ??= echo === null ? 0 : echo.at - echo.roundTripMs - this.startedAt;
@@ -94,20 +110,23 @@ export class LossReports {
     if (recipient) recipient.missesSince = Math.min(recipient.missesSince, since);
   }
 
-  /** Reports to each peer that has missed publishes and receives them again. The next call repeats a report that has failed. */
+  /** Sends a report to each connected peer that may have missed publishes. The next call repeats a request that has failed. */
   send(peers: readonly Peer[] = this.rpc.peers.inView): void {
     for (const peer of peers) {
       if (peer.session === null || !peer.isRoutable) continue;
       const { boot } = peer.record;
       // A process that was ready before it met this node has had clients on the other side of a partition (rule 12).
       const missesSince = peer.session.peerReady ? 0 : NEVER;
-      const recipient = this.recipients.get(boot) ?? { missesSince, sawThisNodeAt: null };
+      const recipient = this.recipients.get(boot) ?? { missesSince, dropped: null, sawThisNodeAt: null, answers: 0 };
       setBounded(this.recipients, boot, recipient, MAX_PROCESSES);
       if (!peer.supports(LOSS_REPORTS)) continue;
-      if (recipient.sawThisNodeAt !== null) this.askForRemoval(peer, recipient.sawThisNodeAt);
-      if (this.lastPublishedAt > recipient.missesSince) this.sendReport(peer, recipient.missesSince);
+      // A request can fail at once, and then restores these fields.
+      const { sawThisNodeAt, dropped, missesSince: since } = recipient;
       recipient.sawThisNodeAt = null;
+      recipient.dropped = null;
       recipient.missesSince = NEVER;
+      if (sawThisNodeAt !== null) this.askForRemoval(peer, recipient, sawThisNodeAt);
+      if (dropped !== null || this.lastPublishedAt > since) this.sendReport(peer, recipient, dropped, since);
     }
   }
 
@@ -115,21 +134,28 @@ export class LossReports {
    * The peer may have declared this node dead long before this node noticed. From then on, it has confirmed subscribes without
    * this node, whose publishes have skipped them.
    */
-  private askForRemoval(peer: Peer, earliest: number): void {
+  private askForRemoval(peer: Peer, recipient: Recipient, earliest: number): void {
     const sentAt = this.stamp();
-    this.removal.send(peer.nodeId, { boot: this.boot }, (response) => {
-      const ageMs = response === null ? NEVER : response.ageMs;
-      if (ageMs === null) return;
-      this.misses(peer, Math.max(earliest, sentAt - CLOCK_DRIFT * ageMs));
+    this.removal.send(peer.nodeId, { boot: this.boot, number: recipient.answers }, (response) => {
+      // Ask again instead of assuming a removal, which would close clients whenever a link breaks twice in a row.
+      if (response === null) {
+        recipient.sawThisNodeAt = Math.min(recipient.sawThisNodeAt ?? NEVER, earliest);
+        return;
+      }
+      recipient.answers++;
+      if (response.ageMs === null) return;
+      this.misses(peer, Math.max(earliest, sentAt - CLOCK_DRIFT * response.ageMs));
       this.send([peer]);
     });
   }
 
-  private sendReport(peer: Peer, since: number): void {
-    const channels = new ChannelFilter();
+  private sendReport(peer: Peer, recipient: Recipient, dropped: ChannelFilter | null, since: number): void {
+    const channels = dropped ?? new ChannelFilter();
     for (let bit = 0; bit < FILTER_BITS; bit++) if (this.publishedAt[bit] > since) channels.set(bit);
     this.report.send(peer.nodeId, channels, (_, failure) => {
-      if (failure !== undefined) this.misses(peer, since);
+      if (failure === undefined) return;
+      recipient.dropped ??= new ChannelFilter();
+      recipient.dropped.addAll(channels);
     });
   }
 }

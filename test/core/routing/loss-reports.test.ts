@@ -53,6 +53,24 @@ class Scene extends Stage {
   }
 }
 
+/** Makes the node's first request of this name fail. Returns a function that counts those requests. */
+function failFirstRequest(
+  scene: Scene,
+  index: number,
+  name: string,
+  lost: 'request' | 'response' = 'request',
+): () => number {
+  const { rpc } = scene.node(index).mesh.components;
+  const { requestTo } = rpc;
+  let count = 0;
+  rpc.requestTo = (nodeId, op, body, done) => {
+    if (op !== `${LOSS_REPORTS}.${name}` || count++ > 0) return requestTo.call(rpc, nodeId, op, body, done);
+    const fail = () => rpc.refuse(done, 'timeout', 'test');
+    return lost === 'request' ? fail() : requestTo.call(rpc, nodeId, op, body, fail);
+  };
+  return () => count;
+}
+
 t.test('Loss reports: each partition notifies only the subscribers that have missed a message in it', async (t) => {
   const scene = new Scene(3).listen(0, 'a', 'b', 'c').listen(2, 'a', 'b', 'c');
   scene.send(0, 'a', 'b', 'c').send(2, 'a', 'b', 'c').run(100);
@@ -122,18 +140,47 @@ for (const count of [5, 100])
     },
   );
 
+t.test('Loss reports: omit the channels whose messages were delivered after an overflow', async (t) => {
+  const scene = new Scene(2, { queueFrames: 2 }).listen(1, 'a', 'b');
+  scene.send(0, ...Array(100).fill('a')).run(20);
+  t.strictSame(scene.send(0, 'b').settle(), ['a on n2']);
+});
+
+t.test('Loss reports: a failed report of an overflow is repeated', async (t) => {
+  const scene = new Scene(2, { queueFrames: 2 }).listen(1, 'a');
+  const requests = failFirstRequest(scene, 0, 'report');
+  t.strictSame(scene.send(0, ...Array(100).fill('a')).settle(), ['a on n2']);
+  t.equal(requests(), 2);
+});
+
 t.test('Loss reports: a report that fails is repeated', async (t) => {
   const scene = new Scene().listen(1, 'a');
-  const { rpc } = scene.node(0).mesh.components;
-  const { requestTo } = rpc;
-  let failures = 0;
-  rpc.requestTo = (nodeId, op, body, done) =>
-    op === `${LOSS_REPORTS}.report` && failures++ === 0
-      ? rpc.refuse(done, 'timeout', 'test')
-      : requestTo.call(rpc, nodeId, op, body, done);
+  const requests = failFirstRequest(scene, 0, 'report');
   t.strictSame(scene.isolate().send(0, 'a').settle(), ['a on n2']);
-  t.equal(failures, 2);
+  t.equal(requests(), 2);
 });
+
+t.test('Loss reports: a link that breaks twice without a loss notifies nobody', async (t) => {
+  const scene = new Scene().listen(0, 'a');
+  const reset = () => scene.sim.cluster.reset(scene.site(0), scene.site(1));
+  const session = () => scene.node(1).mesh.components.peers.find('n1')!.session;
+  const first = session();
+  scene.send(1, 'a').run(100);
+  reset();
+  scene.until('the nodes have reconnected', () => session() !== null && session() !== first);
+  reset();
+  t.strictSame(scene.run(1000).settle(), []);
+});
+
+for (const lost of ['request', 'response'] as const)
+  t.test(`Loss reports: a node asks again when it was removed if the ${lost} is lost`, async (t) => {
+    const scene = new Scene().listen(0, 'before');
+    const requests = failFirstRequest(scene, 1, 'removal', lost);
+    scene.send(1, 'before').run(100).partition([0], [1]).sim.cluster.stall(scene.site(1), 8000);
+    scene.run(7000).listen(0, 'a').run(810).send(1, 'a');
+    t.strictSame(scene.run(10).settle(), ['a on n1']);
+    t.equal(requests(), 2);
+  });
 
 t.test('Loss notices: the rate is 500 per second, unless that would take over 30 seconds', async (t) => {
   const scene = new Scene(1);
