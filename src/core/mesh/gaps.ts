@@ -25,10 +25,13 @@ export class Gaps {
   }
 
   /**
-   * Reports that messages from `peer` (null: any publisher) may have been missed. A gap without a channel does not reach the
-   * clients, because most of them have missed nothing. The peer's loss report selects those that may have.
+   * Reports that messages from `peer` (null: any publisher) may have been missed. Of the clients, a gap without a channel reaches
+   * only those with a pattern on channels with history. The peer's loss report selects the others that may be affected.
+   *
+   * Pass `isLoss: false` if the gap is no evidence that a connected client has missed a message. It then reaches only scripts,
+   * backends and the clients that track a position.
    */
-  raise(channel: string | null, peer: Peer | null, why: string): void {
+  raise(channel: string | null, peer: Peer | null, why: string, { isLoss = true } = {}): void {
     if (peer !== null) {
       this.parts.history?.receivers.check(peer, channel);
       // No local subscriber is affected.
@@ -40,10 +43,11 @@ export class Gaps {
     const isFilled = loss.hasHistory && peer !== null;
     this.record(loss, peer?.nodeId ?? '', why);
     this.notify(channel, isFilled);
+    if (channel !== null) this.parts.presence?.missed(channel, peer === null);
+    if (!isLoss) return;
     if (channel === null) return this.addHistoryPatternNotices();
     if (!isFilled) this.notices.add(channel, loss);
     this.addPatternNotices(channel, loss.hasHistory);
-    this.parts.presence?.missed(channel, peer === null);
   }
 
   /** Reports a gap to the subscribers of the patterns that overlap `channels`. */
@@ -70,8 +74,8 @@ export class Gaps {
     this.addPatternNotices(channel, true);
   }
 
-  /** Loss reports omit stored messages, which a pattern cannot recover. */
-  private addHistoryPatternNotices(): void {
+  /** Notifies the clients whose pattern can match a channel with history. They cannot recover, and loss reports omit stored messages. */
+  addHistoryPatternNotices(): void {
     const loss = { channel: null, hasHistory: true };
     for (const name of this.parts.channels.subscribed())
       if (isPatternName(name) && this.concernsHistory(name)) this.notices.add(name, loss);

@@ -50,6 +50,13 @@ export interface PeerLifecycleDeps {
   readonly presence: Presence | null;
 }
 
+interface RestartGaps {
+  /** Reports that the last messages of the peer's previous process may have been lost. */
+  restarted(peer: Peer, why: string): void;
+  /** Notifies pattern clients that a node which may have led channels has restarted before it was declared dead. */
+  leaderReplaced(): void;
+}
+
 type PeerLifecycleLimits = SendQueueLimits &
   Pick<Tuning, 'redialMinMs' | 'resumeMs' | 'stalledMs' | 'leaveStepMs' | 'relayAfterMs' | 'announcementsPerSecond'>;
 
@@ -76,8 +83,7 @@ export class PeerLifecycle {
     private readonly parts: PeerLifecycleDeps,
     private readonly ports: Pick<Ports, 'clock' | 'random' | 'links' | 'log'>,
     private readonly limits: PeerLifecycleLimits,
-    /** Reports that messages from the peer may have been lost. A null channel means any channel. */
-    private readonly gap: (channel: string | null, peer: Peer, why: string) => void,
+    private readonly gaps: RestartGaps,
   ) {}
 
   /**
@@ -137,15 +143,18 @@ export class PeerLifecycle {
   }
 
   /**
-   * Reports the loss of a leader if a member has left the view without confirming its handover. For a member that was replaced, the gap
-   * is reported when its successor connects.
+   * Reports the loss of a leader if a member has left the view without confirming its handover. For a member that was replaced,
+   * backends get the gap when its successor connects.
    */
   private checkHandover(member: MemberRecord, how: ViewChange['gone'][number]['how']): void {
     const check = (): void => {
       if (this.parts.lostInstances.hasSaidGoodbye(member)) return;
       this.parts.history?.leaderLost({ wasLeaving: how === 'left' || member.role === 'leaving' });
     };
-    if (how === 'dead') check();
+    // A process that only starts a new generation also replaces its record.
+    const hasRestarted = how === 'replaced' && !this.parts.peers.find(member.nodeId)?.is(member);
+    if (hasRestarted && !this.parts.lostInstances.hasSaidGoodbye(member)) this.gaps.leaderReplaced();
+    else if (how === 'dead') check();
     // Gossip can overtake the goodbye.
     else if (how === 'left' && !this.parts.lostInstances.hasSaidGoodbye(member))
       this.ports.clock.after(this.limits.leaveStepMs, check);
@@ -220,7 +229,7 @@ export class PeerLifecycle {
   private raiseGapIfReplaced(peer: Peer): void {
     if (!this.parts.lostInstances.follows(peer.record) || !this.parts.gate.open) return;
     const why = 'another node restarted without a graceful shutdown, so its last messages may not have arrived';
-    this.gap(null, peer, why);
+    this.gaps.restarted(peer, why);
   }
 
   sessionLost(peer: Peer, end: LinkEnd): void {

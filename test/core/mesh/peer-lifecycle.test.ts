@@ -90,7 +90,7 @@ function setup(...names: string[]) {
       },
     },
     LIMITS,
-    (_channel, peer) => note(`gap of ${peer.nodeId}`),
+    { restarted: (peer) => note(`gap of ${peer.nodeId}`), leaderReplaced: () => {} },
   );
   const did = (): string[] => log.splice(0);
   const see = (members: readonly MemberRecord[], newest?: MemberRecord): string[] => {

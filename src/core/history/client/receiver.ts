@@ -57,6 +57,8 @@ export class ChannelReceiver {
   private reading = false;
   /** True if a check was requested after the read in flight had been sent. */
   private isCheckDue = false;
+  /** True from a check, which follows a failure between nodes, until a read has shown what this node has missed. */
+  private mayHaveMissed = false;
   /** While the position is unknown, the offset up to which this node may have missed messages without being able to check. */
   private uncheckedUpTo = 0;
   private reads = 0;
@@ -103,9 +105,13 @@ export class ChannelReceiver {
     return subscribers.deliverToChannel(channels.find(this.name), message);
   }
 
-  /** Reports a gap. Delivery continues after `position` if that is given. */
-  protected raiseGap(reason: string, _position?: Position | null): void {
-    this.history.host.raiseGap(this.name, reason);
+  /**
+   * Reports a gap. Delivery continues after `position` if that is given. An evicted history starts again at offset 0, which is not
+   * a loss unless this node may have missed its last messages.
+   */
+  protected raiseGap(reason: string, position?: Position | null): void {
+    const isLoss = position?.offset !== 0 || this.mayHaveMissed || this.isMap;
+    this.history.host.raiseGap(this.name, reason, { isLoss });
   }
 
   /** Handles a live message that does not follow the position. The subscribers have it, or began after it. */
@@ -258,6 +264,7 @@ export class ChannelReceiver {
   /** Backfills with a new read, because the response to an earlier one may predate the messages that were lost. */
   check(): void {
     this.isCheckDue = this.reading;
+    this.mayHaveMissed = this.position !== null;
     if (this.position === null) this.uncheckedUpTo = Number.POSITIVE_INFINITY;
     this.backfill();
   }
@@ -278,6 +285,7 @@ export class ChannelReceiver {
       this.apply(response);
       if (isUnverified) this.history.recoveries.positionChanged(this.name);
       if (this.isCheckDue) this.backfill();
+      else if (!this.reading) this.mayHaveMissed = false;
     });
   }
 
