@@ -259,7 +259,7 @@ function createListener(
     shared: sharePort ?? false,
     clients: guard.clients,
     maxConnections: api.http.maxConnections,
-    maxHeaderBytes: api.http.maxHeadBytes,
+    maxHeaderBytes: api.http.maxHeaderBytes,
     limits: connectionLimits(api),
     scheduler,
     outbound,
@@ -277,7 +277,7 @@ function connectionLimits({ http, maxBodyBytes }: ApiConfig): ConnectionLimits {
   return {
     maxBodyBytes,
     keepAliveMs: http.keepAliveSeconds * 1000,
-    requestMs: http.requestSeconds * 1000,
+    requestMs: http.requestTimeoutSeconds * 1000,
     lingerMs: http.lingerSeconds * 1000,
     lingerBytes: http.lingerBytes,
   };

@@ -3,7 +3,7 @@
 import { randomBytes, scryptSync } from 'node:crypto';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
-import { Document, isMap, isScalar } from 'yaml';
+import { Document } from 'yaml';
 import { ConfigError } from '../config/errors.js';
 import { type Loaded, loadConfig, type Origins } from '../config/load.js';
 import { SCRYPT_HASH } from '../config/password-hash.js';
@@ -11,7 +11,6 @@ import { isSecretName, redactUrls } from '../config/redact.js';
 import { settings } from '../config/reference/introspection.js';
 import type { Config } from '../config/schema.js';
 import { writtenValue } from '../config/sources/option-list.js';
-import { documentedPath } from '../config/sources/renamed.js';
 import { bootstrapWarnings } from '../node/checks/bootstrap.js';
 import { heapLimits, memoryLimits } from '../node/settings/mesh-settings.js';
 import { forEachLine } from '../runtime/lines.js';
@@ -33,8 +32,7 @@ const CHOICES = /^(access\.metrics|servers\.\d+\.(bind|apps\.\d+\.channelPrefix)
 export function printConfig(origins: Origins, json: boolean, print: Print): void {
   const loaded = loadConfig(origins);
   const rows = [...shown(loaded)];
-  const documented = rows.map((row) => ({ ...row, path: documentedPath(row.path) }));
-  if (json) return print(JSON.stringify(documented));
+  if (json) return print(JSON.stringify(rows));
   const document = new Document(loaded.config, { aliasDuplicateObjects: false });
   for (const { path, value, source } of rows) {
     const parts = path.split('.');
@@ -42,19 +40,12 @@ export function printConfig(origins: Origins, json: boolean, print: Print): void
     if (value === SECRET || (source === 'default' && CHOICES.test(path))) document.deleteIn(parts);
     else if (typeof value === 'string') document.setIn(parts, value);
     else if (Array.isArray(value) && optionAt(parts, loaded.config)) document.setIn(parts, document.createNode(value));
-    if (documentedPath(path) !== path) renameKey(document, parts, documentedPath(path).replace(/^.*\./, ''));
   }
   loaded.config.history?.forEach(({ map }, i) => map && document.deleteIn(['history', i, 'ttlSeconds']));
-  const secrets = documented.filter(({ value }) => value === SECRET).map(({ path }) => path);
-  comment(document.contents, '', new Map(documented.map((row) => [row.path, notesOf(row)])));
+  const secrets = rows.filter(({ value }) => value === SECRET).map(({ path }) => path);
+  comment(document.contents, '', new Map(rows.map((row) => [row.path, notesOf(row)])));
   print(document.toString({ lineWidth: 0 }).trimEnd());
   if (secrets.length > 0) print(`\n# These secrets are set but not shown: ${secrets.join(', ')}`);
-}
-
-function renameKey(document: Document, path: readonly string[], name: string): void {
-  const group = document.getIn(path.slice(0, -1));
-  for (const { key } of isMap(group) ? group.items : [])
-    if (isScalar(key) && key.value === path.at(-1)) key.value = name;
 }
 
 function notesOf({ doc, expected, unit, live, source, here }: SettingRow): string {

@@ -9,16 +9,16 @@ import { dirname, resolve } from 'node:path';
 import { ConfigError, fromZod, type Problem, safeKey, unknownKey } from './errors.js';
 import { IMPLICIT_PORT_VARIABLE, isSecondListenerExplicit } from './implicit-port.js';
 import { isSecretName } from './redact.js';
-import { defaultItems, isArray, metaOf, schemaAt, schemaPath } from './reference/introspection.js';
+import { defaultItems, isArray, metaOf, schemaAt } from './reference/introspection.js';
 import { type Stamps, stampOf } from './reload/file-poller.js';
 import { type Config, schema } from './schema.js';
 import { CHANNEL_OPTIONS } from './sections/centrifugo.js';
 import { PREFIX, pathOfVariable } from './sources/environment.js';
 import { fromText, isTree, type NormalizeContext, normalize, type Tree } from './sources/normalize.js';
-import type { Settings } from './sources/renamed.js';
 import { parseBoolean } from './sources/scalars.js';
 import { readSecretFiles } from './sources/secret-files.js';
 import { isLinkVariable } from './sources/service-env-vars.js';
+import type { Settings } from './sources/settings.js';
 import { decodeText } from './sources/text-file.js';
 import { misspellingProblem, type UnknownVariable, unknownVariable } from './sources/unknown-variables.js';
 import {
@@ -36,7 +36,7 @@ import { quoteWarnings } from './validation/quote-warnings.js';
 import { checkTokenKeys, hasTokenKey, isTokenKey } from './validation/token-keys.js';
 import { protectionProblem } from './validation/variable-guards.js';
 
-export type { DeepPartial } from './sources/renamed.js';
+export type { DeepPartial } from './sources/settings.js';
 
 export interface Loaded {
   readonly config: Config;
@@ -150,8 +150,6 @@ class Layers {
   readonly referenced = new Set<string>();
   /** The values of the LUMESH_ variables that are not settings, by name. */
   private readonly unknown = new Map<string, string>();
-  /** How each path was spelled in the flags, to detect a setting that is given under both of its names. */
-  private readonly flagSpellings = new Map<string, string>();
   /** Values that look like a variable reference but were not expanded. */
   private readonly unexpanded: { readonly path: readonly string[]; readonly text: string }[] = [];
 
@@ -237,14 +235,10 @@ class Layers {
       this.problems.push({ path: safeKey(flag), source, text: 'expected path=value, such as cluster.port=6788' });
       return;
     }
-    const path = schemaPath(spelling.split('.'));
-    const dotted = path.join('.');
+    const path = spelling.split('.');
     const { unknown, known } = schemaAt(path);
-    const other = this.flagSpellings.get(dotted) ?? spelling;
-    this.flagSpellings.set(dotted, spelling);
-    if (unknown !== null) this.problems.push({ path: dotted, source, text: unknownKey(unknown, known) });
-    else if (other === spelling) this.set(path, flag.slice(cut + 1), source);
-    else this.problems.push({ path: dotted, source, text: `both ${other} and ${spelling} are set; set only one` });
+    if (unknown === null) this.set(path, flag.slice(cut + 1), source);
+    else this.problems.push({ path: spelling, source, text: unknownKey(unknown, known) });
   }
 
   /**

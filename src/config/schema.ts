@@ -53,7 +53,7 @@ const cluster = z.strictObject({
   seeds: z.array(hostPort()).default([]).meta({
     doc: 'Nodes to join through, as host:port; without a port, `cluster.port` is used. A name is resolved repeatedly to all its addresses. Empty: start a new cluster.',
   }),
-  beginAlone: z.enum(['auto', 'always', 'never']).default('auto').meta({
+  bootstrap: z.enum(['auto', 'always', 'never']).default('auto').meta({
     doc: 'When a node that has seeds may start a new cluster. `auto`: if every seed resolves and either refuses the connection or is this node. `always`: also if seeds do not resolve or respond for 10 s; use it for the first node of a cold start. `never`: only together with another node, and not if all of them are gateways.',
   }),
   profile: z.enum(['local', 'lan', 'wan']).default('lan').meta({
@@ -172,7 +172,7 @@ const server = z.strictObject({
     'Maximum number of bytes buffered for one client. A higher limit tolerates slower clients but uses more memory.',
     { default: 1048576, min: 1024, max: 1073741824, unit: 'bytes' },
   ),
-  onSlow: z.enum(['close', 'drop']).default('close').meta({
+  slowConsumerPolicy: z.enum(['close', 'drop']).default('close').meta({
     doc: 'Action when a client exceeds `maxBackpressureBytes`: `close` disconnects it with code 1013, and `drop` discards and counts its messages.',
   }),
   maxConnections: integer('Maximum number of concurrent connections. Further connections are rejected.', {
@@ -297,7 +297,7 @@ const lua = z.strictObject({
     doc: 'How long `scripts.call` waits for `on_call`. The caller then gets `script_timeout`, and the function continues to run. Keep it below the time limit of your backend’s requests.',
     unit: 's',
   }),
-  farewellSeconds: z.number().min(0).max(600).default(5).meta({
+  shutdownGraceSeconds: z.number().min(0).max(600).default(5).meta({
     doc: 'How long to wait at shutdown for `on_call` and the callbacks of closed connections, such as an `on_close` that calls Redis or a backend. Callbacks that are still pending are then abandoned and logged.',
     unit: 's',
   }),
@@ -371,7 +371,7 @@ export const schema = z.strictObject({
   occupancy: occupancy.prefault({}),
   consumers: consumers.prefault({}),
   idempotency: idempotency.prefault({}),
-  waitingBytes: integer(
+  maxBufferedBytes: integer(
     'Memory limit for the send buffers of all clients on this node. Above it, the clients with the largest buffers are disconnected, regardless of `slowConsumerPolicy`. The same limit applies separately to partial or unprocessed input from clients and backends, where the oldest is rejected first. 0 means 25% of the memory available to the process.',
     { default: 0, min: 0, max: 1_099_511_627_776, unit: 'bytes' },
   ),

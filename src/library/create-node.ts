@@ -2,7 +2,7 @@
 
 import { loadConfig } from '../config/load.js';
 import { watchConfig } from '../config/reload/watch.js';
-import type { Settings } from '../config/sources/renamed.js';
+import type { Settings } from '../config/sources/settings.js';
 import { largestPayload } from '../config/validation/cross-validation.js';
 import { MeshError } from '../errors.js';
 import { createNodeFrom } from '../node/index.js';

@@ -171,7 +171,7 @@ export class ListenerContext<Script extends ServerScript> {
     this.sendLimit = {
       maxBytes: this.maxBufferedBytes,
       reason: 'slow_consumer',
-      skip: config.onSlow !== 'close',
+      skip: config.slowConsumerPolicy !== 'close',
       budget: outboundBudget,
     };
     this.maxPayload = config.maxPayloadBytes;

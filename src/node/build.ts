@@ -172,7 +172,8 @@ export async function build(loaded: Loaded, options: NodeOptions, cleanup: Clean
   });
   const scripts = await loadScripts(loaded, host, cleanup);
   const revocations = await startRevocations(loaded, { config, mesh, revoked, scripts, log, meter: metrics }, cleanup);
-  const figures = collectStats(metrics, limits, (worst) => {
+  const { historyBytes, maxBufferedBytes, webhookBytes } = limits;
+  const figures = collectStats(metrics, { historyBytes, waitingBytes: maxBufferedBytes, webhookBytes }, (worst) => {
     mesh.loopDelay(worst.lateMs);
     logStall(worst, log);
     events.logDrops(metrics.sums('drops_total'), log);
@@ -292,7 +293,7 @@ async function buildMesh(loaded: Loaded, options: NodeOptions, cleanup: CleanupS
     share: options.share ?? false,
     trustedProxies: config.trustedProxies,
     maxHeaderBytes: Math.max(0, ...config.servers.map((server) => server.maxHeaderBytes)),
-    waitingBytes: limits.waitingBytes,
+    waitingBytes: limits.maxBufferedBytes,
     unfinished,
     requests: budgets.requests,
     latestOnly: () => config.clients.latestOnly,

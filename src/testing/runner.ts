@@ -1,7 +1,7 @@
 /** Runs Lua test files and reports the results in TAP version 14 (https://testanything.org). */
 import { stringify } from 'yaml';
 import type { Origins } from '../config/load.js';
-import { isArray, schemaAt, schemaPath } from '../config/reference/introspection.js';
+import { isArray, schemaAt } from '../config/reference/introspection.js';
 import { escapeControlChars } from '../observability/escape-control-chars.js';
 import { loadTestConfig } from './cluster.js';
 import { TestCase } from './test-case.js';
@@ -102,7 +102,7 @@ async function runTest(
 function flagValue(path: string, value: unknown): string {
   const text = typeof value === 'string' ? value : JSON.stringify(value);
   // An empty Lua table is encoded as an object.
-  return text === '{}' && isArray(schemaAt(schemaPath(path.split('.'))).node) ? '[]' : text;
+  return text === '{}' && isArray(schemaAt(path.split('.')).node) ? '[]' : text;
 }
 
 function escapeName(name: string): string {

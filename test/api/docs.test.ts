@@ -6,7 +6,6 @@ import { withGeneratedReference } from '../../src/api/openapi/reference.js';
 import { ROUTED_METHODS } from '../../src/api/v1/http.js';
 import { WEBSOCKET_METHODS } from '../../src/api/v1/websocket.js';
 import { settings } from '../../src/config/reference/introspection.js';
-import { documentedPath } from '../../src/config/sources/renamed.js';
 import { DROPS } from '../../src/core/monitoring/drop-reasons.js';
 import { EVENTS } from '../../src/core/monitoring/events.js';
 import { METRICS } from '../../src/core/monitoring/metrics.js';
@@ -94,7 +93,7 @@ const OTHERS =
 const METRIC = /\blumesh_(?!version|pb2|outbox|(?:client|node|token|cluster|api|grpc)\b)(\w+)/g;
 
 t.test('Docs: name only settings, metrics, commands and options that exist', async (t) => {
-  const paths = settings().flatMap(({ path }) => [path, documentedPath(path)].map((name) => name.split('.')));
+  const paths = settings().map(({ path }) => path.split('.'));
   const known = new Set(paths.flatMap((parts) => parts.map((_, i) => parts.slice(0, i + 1).join('.'))));
   const sections = new Set(paths.map(([section]) => section));
   let names = 0;

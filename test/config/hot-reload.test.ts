@@ -31,7 +31,7 @@ t.test('settingsNeedingRestart: lists each changed setting that is not live', as
   t.strictSame(
     changed((config) => {
       config.cluster.ring.replicas = 5;
-      config.servers[0].onSlow = 'drop';
+      config.servers[0].slowConsumerPolicy = 'drop';
       config.servers[0].options = [];
       config.lua.redis = [];
       config.cluster.seeds = ['a:1'];
@@ -104,9 +104,9 @@ t.test('applyReloadable: skips a section that would become invalid and applies t
 
 t.test('memoryBounds: derives limits from available memory unless they are configured', (t) => {
   const small = 256 * 2 ** 20;
-  t.has(memoryLimits(schema.parse({}), small), { historyBytes: small / 4, waitingBytes: small / 4 });
+  t.has(memoryLimits(schema.parse({}), small), { historyBytes: small / 4, maxBufferedBytes: small / 4 });
   t.equal(memoryLimits(schema.parse({}), 2 ** 36).historyBytes, 2 ** 28);
-  const given = { historyBytes: 2 ** 29, waitingBytes: 2 ** 30, webhookBytes: 2 ** 20 };
+  const given = { historyBytes: 2 ** 29, maxBufferedBytes: 2 ** 30, webhookBytes: 2 ** 20 };
   t.strictSame(memoryLimits(schema.parse(given), small), given);
   t.end();
 });

@@ -21,7 +21,7 @@ t.test('JSON Schema: accepts the defaults and the template', async (t) => {
 t.test('JSON Schema: agrees with the loader on short forms and mistakes', async (t) => {
   const cases: [string, boolean][] = [
     ['# only a comment', true],
-    ['servers: { port: 7000, protocol: tcp, onSlow: drop }', true],
+    ['servers: { port: 7000, protocol: tcp, slowConsumerPolicy: drop }', true],
     ['servers: [{ options: { path: /ws, limit: 5, key: { value: x } } }]', true],
     ['servers: [{ options: [{ name: path, value: /ws }, { limit: 5 }] }]', true],
     ['servers: [&first { port: 7000 }, { <<: *first, port: 7001 }]', true],

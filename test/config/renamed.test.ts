@@ -1,19 +1,19 @@
 import t from 'tap';
 import { printConfig } from '../../src/cli/config-command.js';
-import { DOCUMENTED_NAMES, documentedPath, type Settings } from '../../src/config/sources/renamed.js';
+import type { Settings } from '../../src/config/sources/settings.js';
 import { loaderIn } from './loading.js';
 
 const { load, errorOf } = loaderIn(t.testdir({}));
 
 const url = 'http://127.0.0.1/';
-const FORMER: Settings = {
+const FORMER = {
   waitingBytes: 2048,
   cluster: { beginAlone: 'never' },
   lua: { farewellSeconds: 7 },
   presence: { listed: 8, changesUpTo: 9, webhooks: [{ url, giveUpSeconds: 10 }] },
   occupancy: { channels: ['a'], webhooks: [{ url, giveUpSeconds: 12 }] },
   api: { http: { maxHeadBytes: 4096, requestSeconds: 11 } },
-  servers: [{ onSlow: 'drop', protocol: 'socket' }],
+  servers: [{ onSlow: 'drop', protocol: 'tcp' }],
 };
 const DOCUMENTED: Settings = {
   maxBufferedBytes: 2048,
@@ -36,35 +36,42 @@ const envOf = (settings: Settings) =>
     leaves(settings).map(([path, value]) => [`LUMESH_${path.replaceAll('.', '_').toUpperCase()}`, value]),
   );
 
-t.test('renamed settings: both names work in files, variables, flags and library settings', async (t) => {
-  const expected = load({ settings: FORMER });
-  t.match(expected, FORMER);
-  for (const settings of [FORMER, DOCUMENTED]) {
-    t.strictSame(load({ settings }), expected);
-    t.strictSame(load(JSON.stringify(settings)), expected);
-    t.strictSame(load({ yaml, env: envOf(settings) }), expected);
-    t.strictSame(load({ yaml, flags: flagsOf(settings) }), expected);
-  }
+t.test('renamed settings: the current names work in files, variables, flags and library settings', async (t) => {
+  const expected = load({ settings: DOCUMENTED });
+  t.has(expected, { ...DOCUMENTED, servers: [{ slowConsumerPolicy: 'drop', protocol: 'socket' }] });
+  t.strictSame(load(JSON.stringify(DOCUMENTED)), expected);
+  t.strictSame(load({ yaml, env: envOf(DOCUMENTED) }), expected);
+  t.strictSame(load({ yaml, flags: flagsOf(DOCUMENTED) }), expected);
 });
 
-t.test('renamed settings: both names in one source are an error, and a later source overrides', async (t) => {
-  const all = [...DOCUMENTED_NAMES.keys()].map(documentedPath).sort();
-  const refused = (input: Parameters<typeof errorOf>[0]) => errorOf(input).problems.map(({ path }) => path);
-  t.strictSame(refused({ flags: [...flagsOf(FORMER), ...flagsOf(DOCUMENTED)] }).sort(), all);
-  t.strictSame(refused({ env: { ...envOf(FORMER), ...envOf(DOCUMENTED) } }).sort(), all);
-  for (const input of ['waitingBytes: 1\nmaxBufferedBytes: 1', { settings: { waitingBytes: 1, maxBufferedBytes: 1 } }])
-    t.match(errorOf(input).message, /waitingBytes is the former name of maxBufferedBytes/);
-  t.equal(load({ yaml: 'maxBufferedBytes: 1', env: { LUMESH_WAITINGBYTES: '2' } }).waitingBytes, 2);
+t.test('renamed settings: a removed name is an error that names its successor, in every source', async (t) => {
+  const problemsOf = (input) =>
+    errorOf(input)
+      .problems.map(({ path, text }) => `${path}: ${text}`)
+      .sort();
+  const expected = (removed, current, show) =>
+    removed
+      .flatMap((name, i) => (name === current[i] ? [] : `${name}: this setting was renamed; use ${show(current[i])}`))
+      .sort();
+  const pathsOf = (settings) => leaves(settings).map(([path]) => path);
+  const keys = expected(pathsOf(FORMER), pathsOf(DOCUMENTED), (path) => `"${path.split('.').at(-1)}"`);
+  t.equal(keys.length, 10);
+  for (const input of [JSON.stringify(FORMER), { settings: FORMER }, { yaml, flags: flagsOf(FORMER) }])
+    t.strictSame(problemsOf(input), keys);
+  const variables = expected(Object.keys(envOf(FORMER)), Object.keys(envOf(DOCUMENTED)), String);
+  t.strictSame(problemsOf({ yaml, env: envOf(FORMER) }), variables);
+  t.strictSame(problemsOf({ env: { LUMESH_WAITING_BYTES: '1' } }), [
+    'LUMESH_WAITING_BYTES: this setting was renamed; use LUMESH_MAXBUFFEREDBYTES',
+  ]);
+  t.match(errorOf('onSlow: drop').message, /onSlow: unknown setting/);
 });
 
-t.test('renamed settings: errors and config print use the documented names', async (t) => {
-  t.match(errorOf('cluster: { beginAlone: x }').message, /cluster\.bootstrap: "x"/);
-  t.match(errorOf('cluster: { bootstrp: never }').message, /did you mean "bootstrap"/);
+t.test('renamed settings: protocol socket is accepted, and shown as tcp', async (t) => {
   t.match(errorOf('servers: [{ protocol: udp }]').message, /one of websocket, tcp, centrifuge/);
+  const settings: Settings = { ...DOCUMENTED, servers: [{ protocol: 'socket' }] };
   const lines: string[] = [];
-  printConfig({ settings: FORMER }, false, (text) => lines.push(text));
+  printConfig({ settings }, false, (text) => lines.push(text));
   const printed = lines.join('\n');
-  t.strictSame(load(printed), load({ settings: FORMER }));
+  t.strictSame(load(printed), load({ settings }));
   t.match(printed, /protocol: tcp/);
-  for (const path of DOCUMENTED_NAMES.keys()) t.notMatch(printed, `${path.split('.').at(-1)}:`);
 });

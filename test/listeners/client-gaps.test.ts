@@ -5,7 +5,7 @@ import { startRoom } from './coalescing/harness.js';
 import { turn } from './harness.js';
 
 t.test('drop policy: a busy channel does not postpone the gap notice of another channel', async (t) => {
-  const server = { onSlow: 'drop', maxBackpressureBytes: 10_000 };
+  const server = { slowConsumerPolicy: 'drop', maxBackpressureBytes: 10_000 };
   const { clock, clients, addRoom } = await startRoom(t, { server });
   const [{ connection }] = clients;
   const [comments, alerts] = [addRoom('comments', 0), addRoom('alerts', 0)];

@@ -7,12 +7,12 @@ export const CHUNK = 'x'.repeat(10_000);
 /** Too large for a native topic. */
 export const LARGE = 'l'.repeat(16 * 1024);
 
-export async function clientsOn(count: number, onSlow: 'close' | 'drop' = 'close', servers = 1) {
+export async function clientsOn(count: number, slowConsumerPolicy: 'close' | 'drop' = 'close', servers = 1) {
   const set = setup();
   const localSubscribers = new TestAudience('news', set.listeners);
   const clients: Client[] = [];
   for (let s = 0; s < servers; s++) {
-    const config = { ...CONFIG, onSlow, maxBackpressureBytes: BUFFER_LIMIT };
+    const config = { ...CONFIG, slowConsumerPolicy, maxBackpressureBytes: BUFFER_LIMIT };
     const { port } = await set.listeners.listenWebSocket(config, set.script);
     for (let i = 0; i < count; i++) clients.push(await Client.open(port));
   }

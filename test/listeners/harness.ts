@@ -141,7 +141,7 @@ export const CONFIG: ServerConfig = {
   compression: false,
   compressionMinBytes: 256,
   maxBackpressureBytes: 1048576,
-  onSlow: 'close',
+  slowConsumerPolicy: 'close',
   maxConnections: 1000,
   tls: { cert: '', key: '' },
 };

@@ -2,7 +2,7 @@
 import t from 'tap';
 import { ConfigError } from '../../src/config/errors.js';
 import { loadConfig } from '../../src/config/load.js';
-import type { Settings } from '../../src/config/sources/renamed.js';
+import type { Settings } from '../../src/config/sources/settings.js';
 import { STORAGE_DEFAULTS } from '../../src/core/mesh-options.js';
 import { meshSettings } from '../../src/node/settings/mesh-settings.js';
 

@@ -22,7 +22,7 @@
 {{- $persistent := and (not .isGateway) (include "lumesh.persistent" .) }}
 {{- $name := printf "%s%s" (include "lumesh.fullname" .) (empty .isGateway | ternary "" "-gateway") }}
 {{- /* A node with a volume transfers its durable channels before it exits, and verifies its store before it listens. */}}
-terminationGracePeriodSeconds: {{ add .Values.config.acceptWhileDrainingSeconds .Values.config.drainSeconds (default 0 .Values.config.drainExtensionSeconds) (dig "lua" "shutdownGraceSeconds" (dig "lua" "farewellSeconds" 5 .Values.config) .Values.config | include "lumesh.seconds") (empty $persistent | ternary 30 90) }}
+terminationGracePeriodSeconds: {{ add .Values.config.acceptWhileDrainingSeconds .Values.config.drainSeconds (default 0 .Values.config.drainExtensionSeconds) (dig "lua" "shutdownGraceSeconds" 5 .Values.config | include "lumesh.seconds") (empty $persistent | ternary 30 90) }}
 enableServiceLinks: false
 automountServiceAccountToken: false
 securityContext:

@@ -106,7 +106,7 @@ export class PresenceChannel {
     if (users > maxPresenceUsers)
       return limitReached(`a presence channel may have at most ${maxPresenceUsers} users (maxPresenceUsers)`);
     // Above this size the mesh sends no changes, so member lists would become stale.
-    const { changesUpTo: max } = this.node.config.presence;
+    const { maxMembersForEvents: max } = this.node.config.presence;
     if (connections > max)
       return limitReached(`a presence channel may have at most ${max} connections (presence.maxMembersForEvents)`);
     return null;

@@ -40,7 +40,7 @@ export class AppWebhooks {
     const { secret } = this.app.config;
     const unused = new Set(this.endpoints);
     this.endpoints = webhooks.map((config) => {
-      const settings = { ...config, secret, giveUpSeconds: config.maxRetrySeconds };
+      const settings = { ...config, secret };
       const same = [...unused].find((endpoint) => endpoint.config.url === config.url);
       if (same === undefined) return { config, webhook: new Webhook(settings, this.node, this.format), pending: 0 };
       unused.delete(same);

@@ -17,7 +17,7 @@ function createListener(
       port: api.redisPort,
       isEnabled: api.redisEnabled,
       isCluster: api.redisCluster,
-      requestTimeoutMs: api.http.requestSeconds * 1000,
+      requestTimeoutMs: api.http.requestTimeoutSeconds * 1000,
     },
     {
       host,

@@ -1,4 +1,4 @@
-/** Counts the send buffers of gRPC calls toward the node-wide limit (`waitingBytes`). */
+/** Counts the send buffers of gRPC calls toward the node-wide limit (`maxBufferedBytes`). */
 import { constants, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { Metadata } from '@grpc/grpc-js';
 import type { ClientOutput } from '../../flow-control/client-output.js';

@@ -14,7 +14,7 @@ import type { WebhookBacklog, WebhookBudget } from './budget.js';
 import { type DeliveryFailure, type EndpointSettings, GONE, originOf, pause, WebhookEndpoint } from './endpoint.js';
 import { standardFormat, type WebhookFormat } from './format.js';
 
-export type WebhookSettings = EndpointSettings & Pick<WebhookConfig, 'channels' | 'maxBodyBytes' | 'giveUpSeconds'>;
+export type WebhookSettings = EndpointSettings & Pick<WebhookConfig, 'channels' | 'maxBodyBytes' | 'maxRetrySeconds'>;
 
 export interface WebhookDeps {
   readonly mesh: { readonly nodeId: string };
@@ -155,7 +155,7 @@ export class Webhook implements WebhookBacklog {
   /** Posts a body with retries. `finished` means that it was delivered or dropped, and `split` that it is too large. */
   private async deliver(body: string, canSplit: boolean): Promise<'finished' | 'split' | 'stopped'> {
     const { meter, clock } = this.deps;
-    const deadline = clock.now() + this.config.giveUpSeconds * 1000;
+    const deadline = clock.now() + this.config.maxRetrySeconds * 1000;
     if (this.disabled || this.notBefore > deadline) {
       meter.count('webhook_requests_total', 1, 'given_up');
       return 'finished';

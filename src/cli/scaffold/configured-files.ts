@@ -1,7 +1,6 @@
 /** Finds the files that an application's configuration refers to. It does not validate, because they may not exist yet. */
 import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
-import { schemaPath } from '../../config/reference/introspection.js';
 import { decodeText } from '../../config/sources/text-file.js';
 import { parseYaml } from '../../config/sources/yaml.js';
 import { CommandError, EXIT } from '../exit.js';
@@ -37,7 +36,7 @@ export function randomSecrets(files: readonly ConfiguredFile[]): string[] {
 function filesIn(value: unknown, keys: readonly string[]): ConfiguredFile[] {
   if (typeof value === 'object' && value !== null)
     return Object.entries(value).flatMap(([key, child]) => filesIn(child, [...keys, key]));
-  const setting = schemaPath(keys).join('.');
+  const setting = keys.join('.');
   if (typeof value !== 'string' || value === '' || !FILE_SETTING.test(setting)) return [];
   const path = posix.normalize(value);
   return [{ setting, path, secret: SECRET_PATH.exec(path)?.[1] }];

@@ -2,7 +2,6 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { SECRET_FILE } from '../sections/fields.js';
-import { documentedPath } from '../sources/renamed.js';
 import { type Setting, settings } from './introspection.js';
 
 const HEAD = `# Configuration
@@ -78,13 +77,12 @@ function isLiveCopyOfPresenceWebhook(setting: Setting, all: readonly Setting[]):
 }
 
 function row(setting: Setting, hasFile: boolean): string {
-  const path = documentedPath(setting.path);
-  const key = setting.path.split('.').at(-1);
+  const { path } = setting;
+  const key = path.split('.').at(-1);
   const names = `\`${path}\`${hasFile ? `, \`${key}File\`` : ''}`;
   const isSize = setting.unit === 'bytes' && typeof setting.fallback === 'number';
   const fallback = isSize ? size(setting.fallback as number) : JSON.stringify(setting.fallback);
-  const former = path === setting.path ? '' : ` Former name: \`${key}\`.`;
-  const description = `${setting.doc}${former}${setting.live ? ' *live*' : ''}`;
+  const description = `${setting.doc}${setting.live ? ' *live*' : ''}`;
   const cells = [names, fallback === undefined ? '' : `\`${fallback}\``, values(setting), description];
   return `| ${cells.map((text) => text.replaceAll('|', '\\|').replaceAll('\n', ' ')).join(' | ')} |`;
 }

@@ -2,7 +2,6 @@
 import type { z } from 'zod';
 import { schema } from '../schema.js';
 import type { SettingDoc } from '../sections/fields.js';
-import { DOCUMENTED_NAMES } from '../sources/renamed.js';
 
 /** One setting. In `path`, `0` stands for any list index, as in `servers.0.port`. */
 export interface Setting extends SettingDoc {
@@ -32,7 +31,7 @@ export function schemaAt(path: readonly (string | number)[]): {
     const inner = unwrap(node);
     if (isObject(inner)) {
       const next = Object.hasOwn(inner.shape, part) ? inner.shape[part] : undefined;
-      if (!next) return { type: node, node: inner, unknown: String(part), known: documentedNames(inner) };
+      if (!next) return { type: node, node: inner, unknown: String(part), known: Object.keys(inner.shape) };
       node = next;
     } else if (isArray(inner)) {
       if (!/^[0-9]{1,4}$/.test(String(part)))
@@ -47,27 +46,6 @@ export function schemaAt(path: readonly (string | number)[]): {
 export function metaOf(type: z.ZodType): Partial<SettingDoc> {
   const inner = (type.def as { innerType?: z.ZodType }).innerType;
   return { ...(inner && metaOf(inner)), ...type.meta() };
-}
-
-/** Returns the names of a group's settings as the reference lists them. */
-export function documentedNames(group: z.ZodObject): string[] {
-  return Object.entries(group.shape).map(([key, type]) => DOCUMENTED.get(type) ?? key);
-}
-
-/** Returns the schema's key for either name of a setting, or undefined if the group has no such setting. */
-export function schemaKey(group: z.ZodObject, name: string): string | undefined {
-  if (Object.hasOwn(group.shape, name)) return name;
-  return Object.keys(group.shape).find((key) => DOCUMENTED.get(group.shape[key]) === name);
-}
-
-/** Replaces the documented names in a path with the schema's keys. */
-export function schemaPath(given: readonly string[]): string[] {
-  const path: string[] = [];
-  for (const part of given) {
-    const { node } = schemaAt(path);
-    path.push((isObject(node) && schemaKey(node, part)) || part);
-  }
-  return path;
 }
 
 /** Returns true if the setting is a secret or a script option, or is a group or list that contains one. */
@@ -95,7 +73,7 @@ export function expectedOf(type: z.ZodType): string {
   if (isEnum(node)) return `one of ${node.options.map((value) => metaOf(type).shownAs?.[value] ?? value).join(', ')}`;
   if (metaOf(node).keepsText) return 'text, or list of text';
   if (isArray(node)) return `list of ${expectedOf(node.element as z.ZodType)}`;
-  if (isObject(node)) return `settings ${documentedNames(node).join(', ')}`;
+  if (isObject(node)) return `settings ${Object.keys(node.shape).join(', ')}`;
   if (node.def.type === 'boolean') return 'true or false';
   if (node.def.type === 'union') return 'text, number or boolean';
   return 'text';
@@ -115,9 +93,6 @@ export function isEnum(node: z.ZodType): node is z.ZodEnum {
 }
 
 const WRAPPER_TYPES: readonly string[] = ['default', 'prefault', 'optional'];
-
-/** The documented name of each renamed setting, by its schema node. */
-const DOCUMENTED = new Map([...DOCUMENTED_NAMES].map(([path, name]) => [schemaAt(path.split('.')).type, name]));
 
 /** Removes the default and optional wrappers from a type. For `textOrList`, it returns the list. */
 export function unwrap(type: z.ZodType): z.ZodType {

@@ -6,7 +6,7 @@
 import * as z from 'zod';
 import { schema } from '../schema.js';
 import { unitHint } from '../sources/scalars.js';
-import { documentedNames, isArray, isEnum, isObject, metaOf, unwrap } from './introspection.js';
+import { isArray, isEnum, isObject, metaOf, unwrap } from './introspection.js';
 
 type Schema = Record<string, unknown>;
 
@@ -62,15 +62,7 @@ export function configurationSchema(): Schema {
 }
 
 function groupSchema(group: z.ZodObject): Schema {
-  const names = documentedNames(group);
-  const properties: Schema = {};
-  for (const [i, [key, type]] of Object.entries(group.shape).entries()) {
-    properties[names[i]] = settingSchema(type);
-    if (names[i] === key) continue;
-    const note = `${key} is the former name of ${names[i]}.`;
-    // `deprecationMessage` and `doNotSuggest` are extensions of the YAML and JSON language servers.
-    properties[key] = { ...valueSchema(type), description: note, deprecationMessage: note, doNotSuggest: true };
-  }
+  const properties = Object.fromEntries(Object.entries(group.shape).map(([key, type]) => [key, settingSchema(type)]));
   // Editors that do not resolve YAML merge keys see `<<` as a property.
   return { type: 'object', properties, patternProperties: { '^<<$': {} }, additionalProperties: false };
 }

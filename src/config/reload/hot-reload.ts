@@ -6,7 +6,6 @@ import type { z } from 'zod';
 import { isArray, isObject, unwrap } from '../reference/introspection.js';
 import { type Config, schema } from '../schema.js';
 import type { SettingDoc } from '../sections/fields.js';
-import { documentedPath } from '../sources/renamed.js';
 import { type ConfigViolation, crossValidate } from '../validation/cross-validation.js';
 
 /**
@@ -93,7 +92,7 @@ function compare(
     for (const [i, item] of (before as unknown[]).entries()) {
       compare(node.element as z.ZodType, `${path}.${i}`, item, (after as unknown[])[i], into, include);
     }
-  } else if (JSON.stringify(before) !== JSON.stringify(after)) into.push(documentedPath(path));
+  } else if (JSON.stringify(before) !== JSON.stringify(after)) into.push(path);
 }
 
 type Tree = Record<string, unknown>;

@@ -9,7 +9,7 @@ const apiHttp = z.strictObject({
     max: 1000000,
     unit: 'connections',
   }),
-  maxHeadBytes: integer('Maximum size of the request line and headers. Larger requests get status 431.', {
+  maxHeaderBytes: integer('Maximum size of the request line and headers. Larger requests get status 431.', {
     default: 16384,
     min: 1024,
     max: 1048576,
@@ -19,7 +19,7 @@ const apiHttp = z.strictObject({
     'Idle timeout for keep-alive connections. Set it higher than the timeout of any proxy in front (60 s for nginx), or the proxy may reuse a closed connection.',
     { default: 75, min: 1, max: 86400, unit: 's' },
   ),
-  requestSeconds: integer(
+  requestTimeoutSeconds: integer(
     'Time limit for receiving a request, after which the node responds with status 408. A body that arrives at 16 KB/s or faster may take longer.',
     { default: 30, min: 1, max: 3600, unit: 's' },
   ),

@@ -15,7 +15,7 @@ export const webhook = z.strictObject({
   previousSecretFile: liveFile(`${SECRET_FILE} The file may be empty.`),
   ...webhookFields,
   timeoutSeconds: z.number().min(0.1).max(300).default(10).meta({ doc: 'Timeout for each request.', unit: 's' }),
-  giveUpSeconds: z.number().min(0).max(86_400).default(300).meta({
+  maxRetrySeconds: z.number().min(0).max(86_400).default(300).meta({
     doc: 'How long to retry a failed request with exponential backoff. After that, the request is dropped and counted in the metrics.',
     unit: 's',
   }),
@@ -26,11 +26,11 @@ export const presence = z.strictObject({
     doc: 'How long a user stays present after disconnecting. If the user reconnects within this time, the new connection joins before the old one leaves, so the number of users does not change.',
     unit: 's',
   }),
-  changesUpTo: integer(
+  maxMembersForEvents: integer(
     'Individual join and leave events are not sent for channels with more members than this. Event traffic grows with the number of members times the number of changes.',
     { default: 1000, min: 0, max: 1_000_000, unit: 'members' },
   ),
-  listed: integer('Maximum number of members in one presence response.', {
+  maxListSize: integer('Maximum number of members in one presence response.', {
     default: 10_000,
     min: 1,
     max: 1_000_000,

@@ -1,8 +1,9 @@
 /** Maps the names of `LUMESH_*` environment variables to the paths of settings. */
 import type { z } from 'zod';
 import { nearest } from '../errors.js';
-import { documentedNames, isArray, isObject, schemaAt, schemaKey, unwrap } from '../reference/introspection.js';
+import { isArray, isObject, schemaAt, unwrap } from '../reference/introspection.js';
 import { schema } from '../schema.js';
+import { successorOf } from './removed-names.js';
 
 export const PREFIX = 'LUMESH_';
 
@@ -31,8 +32,8 @@ function match(type: z.ZodType, words: readonly string[]): string[] | null {
 function* keysAtStart(node: z.ZodObject, words: readonly string[]): Generator<[string, number]> {
   for (let count = 1; count <= words.length; count++) {
     const joined = words.slice(0, count).join('');
-    const name = [...Object.keys(node.shape), ...documentedNames(node)].find((key) => key.toUpperCase() === joined);
-    if (name !== undefined) yield [schemaKey(node, name) ?? name, count];
+    const name = Object.keys(node.shape).find((key) => key.toUpperCase() === joined);
+    if (name !== undefined) yield [name, count];
   }
 }
 
@@ -43,8 +44,17 @@ function* groupsAtStart(words: readonly string[]): Generator<{ path: string[]; k
   for (let count = words.length - 1; count >= 0; count--) {
     const path = match(schema, words.slice(0, count));
     const group = path && schemaAt(path).node;
-    if (path && group && isObject(group)) yield { path, keys: documentedNames(group), count };
+    if (path && group && isObject(group)) yield { path, keys: Object.keys(group.shape), count };
   }
+}
+
+/** Returns the variable that has replaced a removed name. */
+export function successorVariable(words: readonly string[]): string | undefined {
+  for (const { path, keys, count } of groupsAtStart(words)) {
+    const successor = successorOf(words.slice(count).join(''), keys);
+    if (successor !== undefined) return variableOf([...path, successor]);
+  }
+  return undefined;
 }
 
 /** Returns the variable that results from correcting one key in an unknown name. */

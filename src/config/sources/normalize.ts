@@ -4,7 +4,7 @@
  */
 
 import type { z } from 'zod';
-import { isArray, isEnum, isObject, metaOf, schemaKey, unwrap } from '../reference/introspection.js';
+import { isArray, isEnum, isObject, metaOf, unwrap } from '../reference/introspection.js';
 import { blankError, blankWarning } from '../validation/blank-settings.js';
 import { isTokenKey } from '../validation/token-keys.js';
 import { isListOption, joinItems } from './option-list.js';
@@ -108,13 +108,10 @@ function isAmbiguous(node: z.ZodType, text: unknown): boolean {
 function convertGroup(node: z.ZodObject, given: Tree, path: readonly string[], context: NormalizeContext): Tree {
   const entries: [string, unknown][] = [];
   for (const [key, child] of Object.entries(given)) {
-    const name = schemaKey(node, key);
-    if (name === undefined) entries.push([key, child]);
-    else if (name !== key && child !== undefined && given[name] !== undefined)
-      context.report([...path, name], `${name} is the former name of ${key}; set only ${key}`);
+    if (!Object.hasOwn(node.shape, key)) entries.push([key, child]);
     else {
-      const value = normalize(node.shape[name], child, [...path, name], context);
-      if (value !== undefined) entries.push([name, value]);
+      const value = normalize(node.shape[key], child, [...path, key], context);
+      if (value !== undefined) entries.push([key, value]);
     }
   }
   return Object.fromEntries(entries);

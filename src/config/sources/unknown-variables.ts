@@ -3,10 +3,16 @@
  * all services, so it may also belong to a program that uses lumesh.
  */
 import { distance, nearest, type Problem, safeKey } from '../errors.js';
-import { documentedNames, isArray, isObject, schemaAt, settings, unwrap } from '../reference/introspection.js';
+import { isArray, isObject, schemaAt, settings, unwrap } from '../reference/introspection.js';
 import { schema } from '../schema.js';
-import { knownVariables, nearestVariable, PREFIX, pathOfVariable, variableOf } from './environment.js';
-import { documentedPath } from './renamed.js';
+import {
+  knownVariables,
+  nearestVariable,
+  PREFIX,
+  pathOfVariable,
+  successorVariable,
+  variableOf,
+} from './environment.js';
 
 export interface UnknownVariable {
   /** The name without any text after a wrong separator, which may be a secret. */
@@ -52,6 +58,9 @@ const BACKEND_NAMES =
 
 /** Returns the error for a variable that was probably meant as a setting. */
 export function misspellingProblem(variable: UnknownVariable): Problem[] {
+  const successor = successorVariable(variable.words);
+  if (successor !== undefined)
+    return [{ path: variable.name, source: 'environment', text: `this setting was renamed; use ${successor}` }];
   const meant = suggestion(variable);
   if (meant === undefined && !isInSection(variable)) return [];
   const hint = meant ? `did you mean ${meant}?` : `known: ${knownVariables(variable.words).join(', ')}`;
@@ -81,7 +90,7 @@ function isSection(variable: string): boolean {
 function settingsEndingIn(joined: string): string[] {
   if (CREDENTIALS.test(joined)) return [];
   return settings()
-    .map(({ path }) => documentedPath(path).toUpperCase().split('.'))
+    .map(({ path }) => path.toUpperCase().split('.'))
     .filter((parts) => !parts.includes('0') && parts.some((_, i) => parts.slice(i).join('') === joined))
     .map(variableOf);
 }
@@ -89,6 +98,6 @@ function settingsEndingIn(joined: string): string[] {
 /** Returns true if the name continues after the name of a section, which may be misspelled unless it is short. */
 function isInSection({ words }: UnknownVariable): boolean {
   if (words.length < 2 || BACKEND_NAMES.test(words.join('_'))) return false;
-  const section = nearest(words[0], documentedNames(schema));
+  const section = nearest(words[0], Object.keys(schema.shape));
   return section !== null && (section.length > 4 || section.toUpperCase() === words[0]);
 }

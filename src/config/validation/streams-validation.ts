@@ -9,7 +9,7 @@ const OWN = Object.keys(streamListenerFields) as Setting[];
 const UNUSED: Readonly<Partial<Record<Setting, string>>> = {
   maxPayloadBytes: 'set streams.maxBodyBytes instead',
   compression: 'remove it',
-  onSlow: 'remove it, because a slow reader only falls behind',
+  slowConsumerPolicy: 'remove it, because a slow reader only falls behind',
   maxSubscriptions: 'remove it',
   maxPatterns: 'remove it',
   idleTimeoutSeconds: 'remove it',

@@ -29,9 +29,11 @@ export async function leave(components: NodeComponents, workersStopped: Promise<
   await Promise.all([
     // A draining node refuses new gRPC connections, so the held ones start first. They get only the time of this step, because
     // a shorter drain would make all clients reconnect at once.
-    api.flush(1000 * (acceptWhileDrainingSeconds + config.lua.farewellSeconds)),
+    api.flush(1000 * (acceptWhileDrainingSeconds + config.lua.shutdownGraceSeconds)),
     state.open && waitUntil(() => config.acceptWhileDrainingSeconds, isDone),
-    mesh.cluster.members().length === 0 ? deadlinesFinished : waitUntil(() => config.lua.farewellSeconds, mayLeave),
+    mesh.cluster.members().length === 0
+      ? deadlinesFinished
+      : waitUntil(() => config.lua.shutdownGraceSeconds, mayLeave),
   ]);
   // The only node of a cluster may have waited longer for its handlers. That time is taken from the drain, because the
   // process manager's stop timeout is the sum of the settings.
@@ -52,7 +54,7 @@ export async function leave(components: NodeComponents, workersStopped: Promise<
 }
 
 const shutdownSeconds = ({ acceptWhileDrainingSeconds, drainSeconds, lua }: NodeComponents['config']): number =>
-  acceptWhileDrainingSeconds + drainSeconds + lua.farewellSeconds;
+  acceptWhileDrainingSeconds + drainSeconds + lua.shutdownGraceSeconds;
 
 const countAttempts = ({ scripts }: NodeComponents): number =>
   scripts.reduce((sum, script) => sum + script.attempts.unfinished, 0);
@@ -78,7 +80,7 @@ async function waitForCloseCallbacks({ config, log, scripts }: NodeComponents): 
   const remaining = () => scripts.reduce((sum, script) => sum + script.stats().connections, 0);
   const runningCalls = () => scripts.reduce((sum, script) => sum + script.calls.size, 0);
   await waitUntil(
-    () => config.lua.farewellSeconds,
+    () => config.lua.shutdownGraceSeconds,
     () => remaining() + runningCalls() === 0,
   );
   const [clients, calls] = [remaining(), runningCalls()];

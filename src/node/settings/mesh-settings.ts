@@ -15,7 +15,7 @@ export function meshSettings(
   { historyBytes }: Pick<MemoryLimits, 'historyBytes'>,
   tuning: Partial<Tuning> = {},
 ): Omit<MeshOptions, 'node'> {
-  const { profile, ring, queueBytes, queueFrames, maxPatterns, beginAlone } = config.cluster;
+  const { profile, ring, queueBytes, queueFrames, maxPatterns, bootstrap } = config.cluster;
   const { slowReplicaMs } = config.storage;
   return {
     ...historySettings(config),
@@ -36,7 +36,7 @@ export function meshSettings(
       ...(slowReplicaMs !== undefined && { slowReplicaMs }),
       durableListBytes: config.cluster.maxFrameBytes / 8,
       maxPatterns,
-      beginAlone,
+      beginAlone: bootstrap,
       historyBytes,
       subscriptionBytes: heapShare('subscriptions'),
       historyMetaTtlMs: config.historyMetaTtlSeconds * 1000,
@@ -55,8 +55,8 @@ export function meshSettings(
       streamBytes: config.streams.maxStreamBytes,
       allStreamsBytes: config.streams.maxBytes,
       presenceGraceMs: config.presence.graceSeconds * 1000,
-      presenceChangesUpTo: config.presence.changesUpTo,
-      presenceListed: config.presence.listed,
+      presenceChangesUpTo: config.presence.maxMembersForEvents,
+      presenceListed: config.presence.maxListSize,
       presenceInfoBytes: config.presence.maxInfoBytes,
       idempotencyWindowMs: config.idempotency.windowSeconds * 1000,
       idempotencyBytes: heapLimits(config)['idempotency.maxBytes'],
@@ -115,7 +115,7 @@ const MAX_DEFAULT_BYTES = 67_108_864;
 
 export interface MemoryLimits {
   readonly historyBytes: number;
-  readonly waitingBytes: number;
+  readonly maxBufferedBytes: number;
   readonly webhookBytes: number;
 }
 
@@ -127,7 +127,7 @@ export function memoryLimits(config: Config, memory: number): MemoryLimits {
   const quarter = Math.floor(memory / 4);
   return {
     historyBytes: config.historyBytes || Math.min(quarter, MAX_DEFAULT_HISTORY_BYTES),
-    waitingBytes: config.waitingBytes || quarter,
+    maxBufferedBytes: config.maxBufferedBytes || quarter,
     webhookBytes: config.webhookBytes || Math.min(heapShare('webhooks'), MAX_DEFAULT_WEBHOOK_BYTES),
   };
 }
@@ -146,8 +146,8 @@ export function heapLimits({
 const heapShare = (name: keyof typeof HEAP_SHARES): number => Math.floor(heapBytes() * HEAP_SHARES[name]);
 
 /** Returns the limit for unprocessed input. By default it is at most the size of the heap, where a part of that input lives. */
-export function unfinishedBytes(config: Config, { waitingBytes }: MemoryLimits): number {
-  return config.waitingBytes || Math.min(waitingBytes, heapBytes());
+export function unfinishedBytes(config: Config, { maxBufferedBytes }: MemoryLimits): number {
+  return config.maxBufferedBytes || Math.min(maxBufferedBytes, heapBytes());
 }
 
 /** V8's heap limit includes the young generation, and an idle node needs about 30 MB. */

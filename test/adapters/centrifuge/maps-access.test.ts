@@ -29,7 +29,7 @@ const node = await startNode('node-1', {
     shipped({ token_hmac_secret: SECRET }),
     shipped({ client_publish: false }),
     shipped({ publishes_per_second: '0' }),
-    shipped({}, { onSlow: 'drop' }),
+    shipped({}, { slowConsumerPolicy: 'drop' }),
     // Loading proxies.lua satisfies the startup check for unenforced options.
     scripted(t, 'require "proxies"', { options: shipped(backend.options('publish')).options }),
     scripted(t, 'require "proxies"', { options: shipped({ client_publish: false }).options }),

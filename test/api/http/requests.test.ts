@@ -245,7 +245,7 @@ t.test('HTTP server: answers pending requests after the client half-closes', asy
 });
 
 t.test('HTTP server: enforces the keep-alive and request timeouts', async (t) => {
-  const http = { keepAliveSeconds: 10, requestSeconds: 5, lingerSeconds: 1 };
+  const http = { keepAliveSeconds: 10, requestTimeoutSeconds: 5, lingerSeconds: 1 };
   let now = 0;
   const { api } = await live(t, { api: { http: { ...http } }, now: () => now });
   const idle = await RawHttp.open(api.httpPort);
@@ -347,7 +347,7 @@ t.test('HTTP server: gives a slow reader time to receive a large final response'
 
 t.test('HTTP server: ignores empty lines between requests instead of timing them out', async (t) => {
   let now = 0;
-  const { api } = await live(t, { now: () => now, api: { http: { requestSeconds: 1, keepAliveSeconds: 60 } } });
+  const { api } = await live(t, { now: () => now, api: { http: { requestTimeoutSeconds: 1, keepAliveSeconds: 60 } } });
   const clients = await Promise.all(
     ['\r\n', '\n', '\r', '\r\n'.repeat(5000)].map(async (blank) => {
       const client = await RawHttp.open(api.httpPort);

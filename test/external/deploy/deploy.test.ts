@@ -163,7 +163,9 @@ t.test('Kubernetes manifest: the resources are consistent and the node configura
   const { acceptWhileDrainingSeconds, lua } = config;
   const drainSeconds = config.drainSeconds + config.drainExtensionSeconds;
   // A graceful leave has five steps of up to 5 s each (core/mesh/graceful-leave.ts), and clients have 3 s to close.
-  t.ok(terminationGracePeriodSeconds > acceptWhileDrainingSeconds + drainSeconds + lua.farewellSeconds + 5 * 5 + 3);
+  t.ok(
+    terminationGracePeriodSeconds > acceptWhileDrainingSeconds + drainSeconds + lua.shutdownGraceSeconds + 5 * 5 + 3,
+  );
   t.equal(enableServiceLinks, false);
 });
 

@@ -383,7 +383,7 @@ function rendered(): void {
     const { ok, out } = set(
       'pod.securityContext.sysctls[0].name=net.ipv4.tcp_wmem',
       'config.access.users[0].username=monitor',
-      'config.lua.farewellSeconds=60',
+      'config.lua.shutdownGraceSeconds=60',
     );
     t.ok(ok, out);
     const objects = parseAllDocuments(out).map((document) => document.toJS());

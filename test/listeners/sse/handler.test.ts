@@ -240,7 +240,10 @@ t.test('SSE: refuses an invalid heartbeatSeconds, and messages that would be nam
 });
 
 t.test('SSE: sends keep-alives, closes a slow consumer, and lets a replay exceed the buffer limit', async (t) => {
-  const { open, counts, clock, listeners } = await listening(t, { maxBackpressureBytes: 100_000, onSlow: 'drop' });
+  const { open, counts, clock, listeners } = await listening(t, {
+    maxBackpressureBytes: 100_000,
+    slowConsumerPolicy: 'drop',
+  });
   const long = 'x'.repeat(50_000);
   const { reader, connection } = await open('channel=a', [subscribed()]);
   const localSubscribers = new TestAudience('a', listeners);

@@ -146,8 +146,8 @@ t.test('TcpListener: a client that keeps up receives more than its buffer limit 
 });
 
 t.test('TcpListener: applies the slow-consumer policy at the buffer limit', async (t) => {
-  for (const onSlow of ['close', 'drop'] as const) {
-    const { script, port, counts } = await listening(t, { maxBackpressureBytes: 100_000, onSlow });
+  for (const slowConsumerPolicy of ['close', 'drop'] as const) {
+    const { script, port, counts } = await listening(t, { maxBackpressureBytes: 100_000, slowConsumerPolicy });
     const socket = await dial(port);
     socket.pause();
     socket.on('error', () => {});
@@ -158,7 +158,7 @@ t.test('TcpListener: applies the slow-consumer policy at the buffer limit', asyn
       await turn();
       outcome = connection.send(chunk, true);
     }
-    if (onSlow === 'close') {
+    if (slowConsumerPolicy === 'close') {
       t.equal(outcome, 'slow_consumer');
       t.strictSame(await script.closes.first(1), ['slow consumer']);
       t.equal(counts.get('drops_total:slow_consumer'), 1);

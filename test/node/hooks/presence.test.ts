@@ -44,7 +44,9 @@ t.test('Webhook: leaks no abort listeners and logs a request timeout', async (t)
   const log = { debug() {}, info() {}, warn: (_: string, more?: object) => void problems.push(more), error() {} };
   const clock = new TestClock();
   const createWebhook = (timeoutSeconds: number) => {
-    const { webhooks } = schema.parse({ presence: { webhooks: [{ url, timeoutSeconds, giveUpSeconds: 0 }] } }).presence;
+    const { webhooks } = schema.parse({
+      presence: { webhooks: [{ url, timeoutSeconds, maxRetrySeconds: 0 }] },
+    }).presence;
     const webhook = new Webhook(webhooks[0], {
       mesh: { nodeId: 'n1' },
       clock,

@@ -83,7 +83,7 @@ t.test('Webhook: no request is sent before Retry-After has passed', async (t) =>
     const { requests, outcomes, send } = await setUp(t, (r) => r.writeHead(429, { 'retry-after': after }).end());
     await send();
     await send();
-    t.strictSame([requests.length, outcomes], [1, ['given_up', 'given_up']], 'it exceeds giveUpSeconds');
+    t.strictSame([requests.length, outcomes], [1, ['given_up', 'given_up']], 'it exceeds maxRetrySeconds');
   }
   const { outcomes, send } = await setUp(t, (r, n) => r.writeHead(n === 1 ? 503 : 200, { 'retry-after': '1' }).end());
   await send();

@@ -47,7 +47,7 @@ t.test('Shutdown: waits for an on_close that calls a backend, and delivers its p
 t.test('Shutdown: abandons an on_close after the grace period and logs a warning', async (t) => {
   const { servers } = await backEnd(t);
   const lines: { level: string; message: string; fields?: unknown }[] = [];
-  const one = await startNode('node-1', { servers, lua: { farewellSeconds: 0.05 } }, quietLog(lines));
+  const one = await startNode('node-1', { servers, lua: { shutdownGraceSeconds: 0.05 } }, quietLog(lines));
   await Client.open(one.addresses.clients[0]);
   // The backend never responds. On a busy machine, the grace period can end before the request reaches it.
   await one.close();

@@ -146,7 +146,7 @@ t.test('Startup: the maximum value of every duration setting causes no timer ove
     })),
     history: [{ ...longest('history.0.'), channels: ['*'], presence: true }],
     presence: longest('presence.'),
-    lua: { ...longest('lua.'), farewellSeconds: 0 },
+    lua: { ...longest('lua.'), shutdownGraceSeconds: 0 },
   } as never);
   const client = await Client.open(node.addresses.clients[0]);
   t.match(await client.request({ op: 'subscribe', channel: 'c' }), { success: true });

@@ -1,4 +1,4 @@
-/** Stalled API and Redis subscribers on a real node, against the node-wide `waitingBytes` limit. */
+/** Stalled API and Redis subscribers on a real node, against the node-wide `maxBufferedBytes` limit. */
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import t, { type Test } from 'tap';
@@ -43,7 +43,7 @@ for (const [transport, [count, stall]] of Object.entries(CASES)) {
     `Outbound budget: disconnects ${count} stalled ${transport} subscribers and keeps one that reads`,
     async (t) => {
       // The per-connection limit is out of reach, so only the node-wide limit can disconnect a subscriber.
-      const node = await startNode('node-1', { waitingBytes: 2 * MIB, api: { maxBackpressureBytes: 256 * MIB } });
+      const node = await startNode('node-1', { maxBufferedBytes: 2 * MIB, api: { maxBackpressureBytes: 256 * MIB } });
       t.teardown(() => node.close());
       const [reader, publisher] = [await Raw.open(t, node.addresses.redis), await Raw.open(t, node.addresses.redis)];
       await reader.subscribe('news');

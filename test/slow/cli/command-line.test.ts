@@ -66,7 +66,7 @@ t.test('CLI: rejects conflicting options', async (t) => {
 
 t.test('CLI: exits with 2 and lists every error in an invalid configuration', async (t) => {
   const file = join(folder, 'broken.yaml');
-  writeFileSync(file, 'cluster: { port: 70000 }\nservers: [{ onSlow: wait }]\n');
+  writeFileSync(file, 'cluster: { port: 70000 }\nservers: [{ slowConsumerPolicy: wait }]\n');
   for (const { code, err } of [await runHere(t, 'config', 'check', file), lumesh('start', file)]) {
     t.equal(code, 2);
     t.match(err, /cluster\.port: 70000 is not allowed, expected integer 0 to 65535/);

@@ -1,7 +1,6 @@
 import t from 'tap';
 import { stringify } from 'yaml';
 import { type Setting, settings } from '../../../src/config/reference/introspection.js';
-import { documentedPath } from '../../../src/config/sources/renamed.js';
 import { loads, validate } from '../../config/json-schema-setup.js';
 
 const VARIABLE = ['$', '{ONE}'].join('');
@@ -28,12 +27,12 @@ const SAMPLES = [
   ...['10s', '1h 30m', '2 Minutes', '500ms', '64MB', '1.5 GiB', '64k/s', 'a:1, b:2', [], ['a:1', 5], {}],
 ];
 
-t.test('JSON Schema: accepts every sample value that the loader accepts, including former names', async (t) => {
+t.test('JSON Schema: accepts every sample value that the loader accepts', async (t) => {
   // Settings of one type and unit share their schema, so one of each is enough.
   const kindOf = ({ path, expected, unit }: Setting): string =>
-    documentedPath(path) === path ? `${expected.replace(/\d/g, '')} ${unit} ${path.includes('.0.')}` : path;
+    `${expected.replace(/\d/g, '')} ${unit} ${path.includes('.0.')}`;
   const examples = new Map(settings().map((setting) => [kindOf(setting), setting.path]));
-  const paths = [...examples.values()].flatMap((path) => [path, documentedPath(path)]);
+  const paths = [...examples.values()];
   const prefixes = paths.flatMap((path) => path.split('.').map((_, i, parts) => parts.slice(0, i + 1).join('.')));
   const wronglyRejected: string[] = [];
   for (const path of new Set(prefixes)) {

@@ -154,7 +154,7 @@ for (const transport of TRANSPORTS) {
       for (const size of ROOM_SIZES) {
         const { script, clock, client, connection, publish, stall } = await startRoom(t, transport, size, {
           tls,
-          onSlow: 'drop',
+          slowConsumerPolicy: 'drop',
         });
         t.equal(publish(300), 0, `${size} subscribers`);
         await stall();
@@ -178,7 +178,7 @@ for (const transport of TRANSPORTS) {
 
     if (transport !== 'WebSocket' || !IS_FALLBACK || !existsSync('/proc/net/tcp')) continue;
     t.test(`${name}: an eviction frees the kernel's send buffer`, async (t) => {
-      const { port, connection, stall } = await startRoom(t, transport, 1, { tls, onSlow: 'drop' });
+      const { port, connection, stall } = await startRoom(t, transport, 1, { tls, slowConsumerPolicy: 'drop' });
       await stall();
       connection.evict();
       await turn();

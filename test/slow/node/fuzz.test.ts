@@ -148,7 +148,7 @@ t.test('Inbound budget: evicts a partial request on any protocol when other requ
   const client = { port: 0, bind: '127.0.0.1' };
   const socket = { ...client, protocol: 'socket' as const, entry: `${luaFolder}entry.socket.lua` };
   const servers = [socket, { ...client, protocol: 'centrifuge' as const }];
-  const node = await startNode('full', { servers, waitingBytes: 100_000 });
+  const node = await startNode('full', { servers, maxBufferedBytes: 100_000 });
   t.teardown(() => node.close());
   const { clients, ...others } = node.addresses;
   const ports: Record<string, string> = { ...others, socket: clients[0], centrifuge: clients[1] };

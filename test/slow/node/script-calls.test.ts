@@ -226,7 +226,7 @@ t.test('scripts.call: waits in the admission queue while the cluster is saturate
 });
 
 t.test('scripts.call: is not executed on a node that has not joined', async (t) => {
-  const cluster = { seeds: ['node.invalid:1'], beginAlone: 'never' };
+  const cluster = { seeds: ['node.invalid:1'], bootstrap: 'never' };
   const names = { resolve: () => {} };
   const { call } = await start(t, { cluster }, undefined, (...args) => joiningNode(...args, names));
   t.has((await call('version')).error, { code: 'not_ready', retry: true, executed: false });
@@ -234,7 +234,7 @@ t.test('scripts.call: is not executed on a node that has not joined', async (t) 
 
 t.test('scripts.call: a shutdown refuses new calls and waits for those that are running', async (t) => {
   const [{ node, call }, { data, holds, open }] = [
-    await start(t, { lua: { farewellSeconds: 600 } }),
+    await start(t, { lua: { shutdownGraceSeconds: 600 } }),
     await startGate(t),
   ];
   const waiting = call('wait', { data });
@@ -248,7 +248,7 @@ t.test('scripts.call: a shutdown refuses new calls and waits for those that are 
 });
 
 t.test('scripts.call: a call that a shutdown abandons has an unknown outcome', async (t) => {
-  const [{ node }, { data, holds }] = [await start(t, { lua: { farewellSeconds: 0 } }), await startGate(t)];
+  const [{ node }, { data, holds }] = [await start(t, { lua: { shutdownGraceSeconds: 0 } }), await startGate(t)];
   const waiting = failure(createHandle(node, 1000).callScript('wait', data));
   await holds(1);
   await node.close();

@@ -80,10 +80,10 @@ t.test('latestOnly: stalled clients stay within a share of the heap, and a small
   t.ok(counts.get('latest_only_skipped_total') > 3000);
 });
 
-for (const onSlow of ['close', 'drop'])
-  t.test(`latestOnly: a burst above that share reaches clients that keep up (${onSlow})`, async (t) => {
+for (const slowConsumerPolicy of ['close', 'drop'])
+  t.test(`latestOnly: a burst above that share reaches clients that keep up (${slowConsumerPolicy})`, async (t) => {
     const { requests } = createHeapBudgets(LIMIT);
-    const server = { onSlow, maxBackpressureBytes: 32_768 };
+    const server = { slowConsumerPolicy, maxBackpressureBytes: 32_768 };
     const { clients, clock, counts, publish } = await start(t, { name: OPTIONS.name, clients: 3, requests, server });
     const texts = Array.from({ length: 400 }, (_, i) => String(i));
     for (const text of texts) publish(text.padEnd(100), { channel: `price:${text}` });

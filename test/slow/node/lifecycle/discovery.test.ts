@@ -105,12 +105,12 @@ t.test('Discovery: a node becomes ready during the seed lookup if a ready cluste
 t.test('Discovery: a node with cluster.bootstrap set to never waits for another node', async (t) => {
   const names = new TestNames();
   names.always = { ok: false, why: 'ENOTFOUND' };
-  const never = await joiningNode('never', { cluster: { beginAlone: 'never' } }, quietLog(), names);
+  const never = await joiningNode('never', { cluster: { bootstrap: 'never' } }, quietLog(), names);
   t.teardown(() => never.close());
   await until(() => never.mesh.notReadyReasons().length > 0);
   t.match((await readiness(never)).reasons, /no other node has been found yet \(cluster\.bootstrap is never\)/);
   const seeds = [never.addresses.peers];
-  const second = await startNode('second', { cluster: { beginAlone: 'never', seeds } });
+  const second = await startNode('second', { cluster: { bootstrap: 'never', seeds } });
   t.teardown(() => second.close());
   await never.ready;
   t.equal(never.mesh.cluster.members().length, 1);
