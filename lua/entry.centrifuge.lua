@@ -16,8 +16,7 @@
 local client_publish = mix.server.option("client_publish")
 local proxies = require "proxies"
 local limits_users = require("option_patterns")("user_limited_channels")
--- An application may have its own copy of proxies.lua from before `handles` existed.
-local has_proxy_for = proxies.handles or proxies.has
+local has_proxy_for = assert(proxies.handles, "your copy of proxies.lua is outdated; delete it to use the bundled one")
 
 for _, proxy in ipairs({ "map_publish", "map_remove" }) do
   if proxies.has(proxy) then

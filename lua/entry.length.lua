@@ -10,8 +10,8 @@
 -- message as one packet. See access.lua for access control.
 
 local access = require "access"
--- The node also checks each call that this script makes for a client. A copy of access.lua from before 0.12.0 has no `enforce`.
-if access.enforce then access.enforce() end
+-- The node also checks each call that this script makes for a client.
+access.enforce()
 
 local protocol = require("protocols.length").new(4, 65000)
 

@@ -45,8 +45,8 @@
 -- access control. A running node reloads this file within two seconds of a change, without disconnecting clients.
 
 local access = require "access"
--- The node also checks each call that this script makes for a client. A copy of access.lua from before 0.12.0 has no `enforce`.
-if access.enforce then access.enforce() end
+-- The node also checks each call that this script makes for a client.
+access.enforce()
 
 local to_json = mix.json_encode
 local operations = {}

@@ -86,7 +86,20 @@ t.test('Enforcement: a setting that the script ignores stops the node', async (t
     [
       { clients: { token: { hmacSecret: 's' } } },
       { 'entry.websocket.lua': bundled('entry.websocket.lua'), 'access.lua': OLD_ACCESS },
+      /attempt to call .*'enforce'/,
+    ],
+    [
+      { clients: { token: { hmacSecret: 's' } } },
+      {
+        'entry.websocket.lua': bundled('entry.websocket.lua').replace(/^access\.enforce\(\)/m, ''),
+        'access.lua': OLD_ACCESS,
+      },
       /needs a newer access.lua/,
+    ],
+    [
+      { servers: [{ ...LOCAL, protocol: 'centrifuge' }] },
+      { 'entry.centrifuge.lua': bundled('entry.centrifuge.lua'), 'proxies.lua': 'return {}' },
+      /your copy of proxies.lua is outdated/,
     ],
     [option('connect_proxy', 'http://127.0.0.1/'), {}, /option connect_proxy is not enforced/],
     [option('subscription_token_hmac_secret', 's'), {}, /subscription_token_hmac_secret is not enforced/],
