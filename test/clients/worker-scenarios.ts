@@ -68,15 +68,12 @@ export const WORKER_SCENARIOS: Scenarios = {
     t.match(retried, { attempts: 1, retryOf: { attempts: 2 } });
     const stopped = stopAgain();
     await client.event('stopping', 3);
-    const error = { code: 'invalid_argument', message: 'unknown parameter', field: 'error', retry: false };
-    proxy.faults.push({ status: 400, body: JSON.stringify({ error }) });
     await client.run('finish', { position: retried.position, error: 'still broken' });
     await stopped;
     const releases = proxy.calls.filter(({ params }) => params.delaySeconds === 600);
     t.strictSame(
       releases.map(({ params }) => 'error' in params),
-      [true, false],
-      'an older node gets no error text',
+      [true],
     );
   },
 

@@ -24,7 +24,7 @@ function foreignError(url: string, { status, retryAfter, text }: HttpResponse): 
     return { code: 'too_large', message: `a proxy at ${responded}; raise its request size limit`, retry: false };
   if ([401, 403, 407].includes(status))
     return { code: 'invalid_response', message: `a proxy at ${responded}; check its access rules`, retry: false };
-  // Traefik responds with 404 while a container restarts. A node before 0.6 does too, with an error of version 1.
+  // Traefik responds with 404 while a container restarts. A node's own 404 has an error of version 1.
   const hasNoRoute = status === 404 && !text.includes('"E":');
   if (hasNoRoute || status === 408 || status === 429 || status >= 500) {
     const hint = hasNoRoute ? `a proxy has no route to a node, or else ${URL_HINT}` : 'a proxy has no available node';

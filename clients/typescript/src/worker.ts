@@ -203,11 +203,7 @@ export class Worker {
     } catch (callbackError) {
       this.fail(callbackError);
     }
-    const params = { leases: [job.lease], delaySeconds };
-    await this.call('release', { ...params, error: describeFailure(error) }).catch((refusal) =>
-      // A node before 0.7 refuses the field `error`.
-      refusal.code === 'invalid_argument' ? this.store('release', params, job) : this.report(refusal, job),
-    );
+    await this.store('release', { leases: [job.lease], delaySeconds, error: describeFailure(error) }, job);
   }
 
   private async giveBack(messages: readonly api.PulledMessage[]): Promise<void> {

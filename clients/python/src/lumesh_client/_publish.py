@@ -125,7 +125,6 @@ def _error_of(result: object) -> api.ApiError | None:
 
 
 def batch_call(messages: Sequence[Message], ordered: bool) -> Call[api.BatchResult]:
-    # Nodes before 0.13.0 refuse the parameter even if it is false.
     params = api.BatchParams(publishes=[publish_params(message) for message in messages], ordered=ordered or None)
     is_repeatable = all(message.idempotency_key is not None for message in messages)
     return ListCall[api.BatchResult](params, "publishes", is_repeatable, ordered)

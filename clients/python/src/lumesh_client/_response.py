@@ -45,7 +45,7 @@ def _foreign_error(url: str, response: Response) -> LumeshError:
         return LumeshError(
             "invalid_response", f"a proxy at {url} responded with status {status}; check its access rules"
         )
-    # Traefik responds with 404 while a container restarts. A node before 0.6 does too, with an error of version 1.
+    # Traefik responds with 404 while a container restarts. A node's own 404 has an error of version 1.
     has_no_route = status == 404 and b'"E":' not in response.body
     if has_no_route or status in (408, 429) or status >= 500:
         hint = (

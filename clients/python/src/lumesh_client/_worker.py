@@ -5,7 +5,7 @@ import logging
 import threading
 import time
 from collections.abc import Coroutine
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, fields
 from traceback import format_exception_only
 from typing import Any
 
@@ -175,15 +175,9 @@ class Worker:
             delay = self._options.retry_delay_seconds(job.attempts)
         except Exception as callback_error:
             self._fail(callback_error)
-        params = api.ConsumersReleaseParams(**self._names, leases=[job.lease], delay_seconds=delay)
         text = "".join(format_exception_only(error)).strip()[:MAX_ERROR_LENGTH].encode(errors="replace").decode()
-        try:
-            await self._call(replace(params, error=text))
-        except LumeshError as refusal:
-            if refusal.code != "invalid_argument":
-                return self._report(refusal, job)
-            # A node before 0.7 refuses the field `error`.
-            await self._store(params, job)
+        params = api.ConsumersReleaseParams(**self._names, leases=[job.lease], delay_seconds=delay, error=text)
+        await self._store(params, job)
 
     async def _handle(self, job: Job) -> BaseException | None:
         """Runs the handler until it ends or reaches its time limit, and returns its error."""

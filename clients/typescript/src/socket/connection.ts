@@ -15,9 +15,6 @@ const SHORT_IDLE_MS = 1000;
 const CHECK_MS = 250;
 /** The JSON-RPC code of a call that the node has not executed because of its connection. */
 const CONNECTION_REFUSAL = -32001;
-/** Nodes before 0.15.0 lack that code. The whole message must match, because other errors can quote a channel's name. */
-const OLD_CONNECTION_REFUSAL =
-  /^(more than [\d.]+ calls per second \(api\.connectionRequestsPerSecond\)|this node is shutting down; retry on another node)$/;
 
 /** `failed` means that the socket never opened, and `drained` that the node asked its backends to leave. */
 export type Ending = 'failed' | 'lost' | 'drained' | 'idle';
@@ -189,5 +186,5 @@ function parseRpcResponse(text: string): RpcResponse | null {
 function isConnectionRefusal({ error }: RpcResponse): boolean {
   // A socket's login ends even if only the hash of the password has changed.
   if (error?.data?.code === 'not_authorised') return true;
-  return error?.code === CONNECTION_REFUSAL || OLD_CONNECTION_REFUSAL.test(error?.data?.message ?? '');
+  return error?.code === CONNECTION_REFUSAL;
 }
