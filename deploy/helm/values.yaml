@@ -13,7 +13,7 @@ replicas: 3
 
 # The pod field that supplies `node.zone`. The default places a channel's replicas on different Kubernetes nodes. For
 # availability zones, use metadata.labels['topology.kubernetes.io/zone'] (docs/clustering.md). It is not used if
-# `config.node.zone` is set. Set it to "" for an image older than 0.3.0, which rejects the setting.
+# `config.node.zone` is set. Set it to "" for no zones.
 zoneFrom: spec.nodeName
 
 # The URL of /readyz on the Ingress or load balancer that clients use, such as https://push.example.com/readyz. A pod that
@@ -40,8 +40,7 @@ secrets:
   admin: ""
   # The password of the user `metrics`. It is required, unless you set `config.access.metrics: open` to serve /metrics without a login.
   metrics: ""
-  # The password of the user `backup`, which has only the role `backup`. The value `backup` needs it. Releases before 0.16.0
-  # reject that role, so set it only when all pods have been upgraded.
+  # The password of the user `backup`, which has only the role `backup`. The value `backup` needs it.
   backup: ""
   # The HMAC secret of client tokens, for every listener. To use another kind of key, or a key in an existing Secret, set
   # `config.clients.token` instead, for example { hmacSecretFile: /etc/lumesh-secret/client-token-secret }.
@@ -62,7 +61,7 @@ allowAnonymousClients: false
 # the ports in `servers` and `api.healthPort` can be changed. Changing a setting restarts the nodes one at a time, and
 # their clients reconnect.
 config:
-  # The port of the readiness probe. Set it to 0 for an image older than 0.15.0 whose tag does not start with its version.
+  # The port of the readiness probe.
   # api: { healthPort: 6785 }
   # Rules for every listener. `subscribe` is required (docs/authentication.md).
   # clients: { subscribe: ["news.*", "user:{user}"], publish: ["room.*"] }

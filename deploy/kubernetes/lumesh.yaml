@@ -158,7 +158,7 @@ spec:
             # The pod name (lumesh-0, lumesh-1 and so on) is stable across restarts.
             - name: LUMESH_NODE_ID
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            # A channel's replicas are placed on different Kubernetes nodes. Images older than 0.3.0 reject this variable.
+            # A channel's replicas are placed on different Kubernetes nodes.
             - name: LUMESH_NODE_ZONE
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - name: POD_IP
@@ -167,7 +167,6 @@ spec:
               # The brackets are required for IPv6 and allowed for IPv4.
               value: "[$(POD_IP)]:6788"
             - { name: LUMESH_READY_FILE, value: /dev/shm/lumesh-ready }
-            # Images older than 0.15.0 reject this variable. For them, remove it and send the readiness probe to clients-6790.
             - { name: LUMESH_API_HEALTH_PORT, value: "6785" }
           ports:
             - { name: clients-6790, containerPort: 6790 }
@@ -186,13 +185,12 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 2
           # The node rewrites its .alive file every second, so only a frozen process is restarted.
-          # Images up to 0.13.0 have no .alive file, so the probe then tests the ready file if that exists.
           livenessProbe:
             exec:
               command:
                 - sh
                 - -c
-                - f=$LUMESH_READY_FILE; test -e "$f.alive" && f=$f.alive; test -z "$(find "$f" ! -newermt '5 seconds ago')"
+                - test -z "$(find "$LUMESH_READY_FILE.alive" ! -newermt '5 seconds ago')"
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 3

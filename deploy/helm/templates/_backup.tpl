@@ -24,9 +24,6 @@
 {{- if not (include "lumesh.persistent" (first .)) }}
 {{- fail (printf "%s.enabled needs persistence.enabled=true, because only nodes with volumes have stores" (last .)) }}
 {{- end }}
-{{- if include "lumesh.imageIsBefore" (list (first .) "0.16") }}
-{{- fail (printf "%s.enabled needs an image of release 0.16.0 or later" (last .)) }}
-{{- end }}
 {{- end }}
 
 {{/*

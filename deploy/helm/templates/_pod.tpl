@@ -90,7 +90,7 @@ containers:
         command:
           - sh
           - -c
-          - f=$LUMESH_READY_FILE; test -e "$f.alive" && f=$f.alive; test -z "$(find "$f" ! -newermt '5 seconds ago')"
+          - test -z "$(find "$LUMESH_READY_FILE.alive" ! -newermt '5 seconds ago')"
       periodSeconds: 10
       timeoutSeconds: 5
       failureThreshold: 3

@@ -1,12 +1,9 @@
 {{/*
-The number of the health port, or empty if the pods have none. The pods get it as a variable and not in lumesh.yaml, because a pod
-with an older image reads the new ConfigMap if it restarts during an upgrade, and would reject the setting.
+The number of the health port, or empty if the pods have none.
 */}}
 {{- define "lumesh.healthPort" -}}
 {{- $api := get .Values.config "api" | default dict }}
-{{- if include "lumesh.imageIsBefore" (list . "0.15") }}
-  {{- if $api.healthPort }}{{ fail "config.api.healthPort needs an image of release 0.15.0 or later: set it to 0" }}{{ end }}
-{{- else if hasKey $api "healthPort" }}
+{{- if hasKey $api "healthPort" }}
   {{- int $api.healthPort | default "" }}
 {{- else }}
   {{- $port := 6785 }}
@@ -24,14 +21,12 @@ while that listener is full. The API port is the last choice, because it fails w
 {{- define "lumesh.readinessRequest" -}}
 {{- $choices := list }}
 {{- if include "lumesh.healthPort" . }}{{ $choices = list (dict "name" "health") }}{{ end }}
-{{- if not (include "lumesh.imageIsBefore" (list . "0.7")) }}
-  {{- range .Values.config.servers }}
-    {{- $isHttp := has (.protocol | default "websocket" | trim | lower) (list "websocket" "centrifuge" "pusher" "durable-streams") }}
-    {{- $isReachable := has (.bind | default "::") (list "::" "0.0.0.0") }}
-    {{- $path := include "lumesh.options" .options | fromJson | dig "path" "value" "/" | toString }}
-    {{- if and $isHttp $isReachable (ne $path "/readyz") }}
-      {{- $choices = append $choices (dict "name" (printf "clients-%v" .port) "tls" .tls) }}
-    {{- end }}
+{{- range .Values.config.servers }}
+  {{- $isHttp := has (.protocol | default "websocket" | trim | lower) (list "websocket" "centrifuge" "pusher" "durable-streams") }}
+  {{- $isReachable := has (.bind | default "::") (list "::" "0.0.0.0") }}
+  {{- $path := include "lumesh.options" .options | fromJson | dig "path" "value" "/" | toString }}
+  {{- if and $isHttp $isReachable (ne $path "/readyz") }}
+    {{- $choices = append $choices (dict "name" (printf "clients-%v" .port) "tls" .tls) }}
   {{- end }}
 {{- end }}
 {{- $port := append $choices (dict "name" "api" "tls" (dig "api" "tls" dict .Values.config)) | first -}}

@@ -1,20 +1,19 @@
 {{/* Renders lumesh.yaml: the chart's discovery and secret settings, overridden by `config` from the values. */}}
 {{- define "lumesh.settings" -}}
-{{- /* "::" accepts IPv6 and IPv4. Older images cannot listen on it if the kernel has no IPv6. */}}
-{{- $bind := include "lumesh.imageIsBefore" (list . "0.10") | empty | ternary "::" "0.0.0.0" }}
+{{- if include "lumesh.imageIsBefore" (list . "0.16") }}{{ fail "image.tag must be release 0.16.0 or later: for an older image, use the chart of its release" }}{{ end }}
+{{- /* "::" accepts IPv6 and IPv4. */}}
+{{- $bind := "::" }}
 {{- $cluster := dict
   "bind" $bind
   "seeds" (list (printf "%s-nodes:6788" (include "lumesh.fullname" .)))
   "secretFile" "/etc/lumesh-secret/cluster-secret"
   "previousSecretFile" "/etc/lumesh-secret/previous-cluster-secret" }}
 {{- if .Values.witnessUrl }}
-{{- if include "lumesh.imageIsBefore" (list . "0.12") }}{{ fail "witnessUrl needs an image of release 0.12.0 or later" }}{{ end }}
 {{- $_ := set $cluster "witnessUrl" .Values.witnessUrl }}
 {{- end }}
 {{- /* Without an administrator, `back-end` is also the user of the console and the command line. */}}
 {{- $roles := ternary (list "read" "write") (list "publish" "consume" "sessions") (empty .Values.secrets.admin) }}
 {{- $users := list (dict "username" "back-end" "passwordFile" "/etc/lumesh-secret/api-password" "roles" $roles) }}
-{{- if and .Values.secrets.backup (include "lumesh.imageIsBefore" (list . "0.16")) }}{{ fail "secrets.backup needs an image of release 0.16.0 or later" }}{{ end }}
 {{- range $name, $roles := dict "admin" (list "read" "write") "backup" (list "backup") "metrics" (list "metrics") }}
 {{- if get $.Values.secrets $name }}
 {{- $users = append $users (dict "username" $name "passwordFile" (printf "/etc/lumesh-secret/%s-password" $name) "roles" $roles) }}
@@ -47,9 +46,8 @@
 {{- end }}
 {{- end }}
 {{- $settings := mustMergeOverwrite $defaults (deepCopy .Values.config) (dict "access" (dict "users" $users)) }}
-{{- range $settings.servers }}{{ if and (eq $bind "::") (not .bind) }}{{ $_ := set . "bind" $bind }}{{ end }}{{ end }}
-{{- if include "lumesh.imageIsBefore" (list . "0.7") }}{{ $_ := unset $settings "drainExtensionSeconds" }}{{ end }}
-{{- /* See lumesh.healthPort. */}}
+{{- range $settings.servers }}{{ if not .bind }}{{ $_ := set . "bind" $bind }}{{ end }}{{ end }}
+{{- /* The pods get the health port as a variable. */}}
 {{- $_ := unset $settings.api "healthPort" }}
 {{- include "lumesh.requireAccessChoices" (list . $settings) }}
 {{- toYaml $settings }}
@@ -70,8 +68,8 @@ previousHmacSecretFile: /etc/lumesh-secret/previous-client-token-secret
 {{- end }}
 
 {{/*
-Takes the context and a release such as "0.8". It is "true" if the image is older, and would therefore reject the settings of that
-release. A tag that does not start with a version, such as `latest`, counts as current.
+Takes the context and a release such as "0.17". It is "true" if the image is older.
+A tag that does not start with a version, such as `latest`, counts as current.
 */}}
 {{- define "lumesh.imageIsBefore" -}}
 {{- $version := regexFind "^v?(0|[1-9]\\d{0,8})\\.(0|[1-9]\\d{0,8})" (first .).Values.image.tag }}
@@ -81,12 +79,10 @@ release. A tag that does not start with a version, such as `latest`, counts as c
 {{/* The settings of a gateway, which are those of a node with its own role and without `storage`. */}}
 {{- define "lumesh.gatewaySettings" -}}
 {{- $settings := include "lumesh.settings" . | fromYaml }}
-{{- if and (dig "storage" "directory" "" $settings) (not (include "lumesh.imageIsBefore" (list . "0.7"))) }}
+{{- if dig "storage" "directory" "" $settings }}
 {{- $settings = mustMergeOverwrite (dict "clients" (dict "revocations" (dict "onDisk" true))) $settings }}
 {{- end }}
-{{- if not (include "lumesh.imageIsBefore" (list . "0.8")) }}
 {{- $settings = mustMergeOverwrite $settings (dict "node" (dict "role" (.Values.gateways.role | default "gateway"))) }}
-{{- end }}
 {{- omit $settings "storage" | toYaml }}
 {{- end }}
 

@@ -3,7 +3,7 @@ Checks the new settings and scripts before an upgrade applies them. All pods mou
 keep even the old pods from restarting. `configCheck` is absent after an upgrade from an older chart with --reuse-values.
 */}}
 {{- $options := .Values.configCheck | default dict }}
-{{- if and (dig "enabled" true $options) (not (include "lumesh.imageIsBefore" (list . "0.2"))) }}
+{{- if dig "enabled" true $options }}
 {{- $fullname := include "lumesh.fullname" . }}
 {{- $name := printf "%s-config-check" $fullname }}
 {{- $app := trunc 63 $name | trimSuffix "-" }}

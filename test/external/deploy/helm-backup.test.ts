@@ -142,8 +142,6 @@ t.test('Helm backup: refuses values that cannot work', { skip }, async (t) => {
   const cases: [backup: object, values: object, error: RegExp][] = [
     [{}, { persistence: {} }, /needs persistence\.enabled/],
     [{}, { secrets: { ...SECRETS, backup: '' } }, /needs secrets\.backup/],
-    [{}, { image: { tag: '0.15.0' } }, /needs an image of release 0\.16\.0/],
-    [{ enabled: false }, { image: { tag: '0.15.0' } }, /secrets\.backup needs an image/],
     [{ upload: {} }, {}, /would be deleted with its pod/],
     [{ upload: {}, volume: EPHEMERAL }, {}, /would be deleted with its pod/],
     [{ volume: CLAIM }, {}, /set backup\.keep/],

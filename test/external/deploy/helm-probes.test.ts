@@ -24,7 +24,7 @@ function render(values: object) {
 t.test('Helm probes: nodes and gateways get a health port, which is in no ConfigMap', { skip }, async (t) => {
   for (const [tag, api, port] of [
     ['', { tls }, 6785],
-    ['0.15.0', { healthPort: 7000 }, 7000],
+    ['0.16.0', { healthPort: 7000 }, 7000],
   ]) {
     const { output, containerOf } = render({ image: { tag }, config: { api }, gateways: { enabled: true } });
     for (const { readinessProbe, ports } of ['StatefulSet', 'Deployment'].map(containerOf)) {
@@ -43,22 +43,21 @@ t.test('Helm probes: without a health port, readiness uses a port that serves /r
     { port: 7002, bind: '127.0.0.1' },
     { port: 7003, options: { path: '/readyz' } },
   ];
-  for (const [tag, config, expected] of [
-    ['0.14.0', {}, { port: 'clients-6790' }],
-    ['main', { api: { healthPort: 0, tls } }, { port: 'clients-6790' }],
-    ['0.7.0', { servers: [...unusable, { port: 6785, tls }] }, { port: 'clients-6785', scheme: 'HTTPS' }],
-    ['0.14.0', { servers: unusable, api: { tls } }, { port: 'api', scheme: 'HTTPS' }],
-    ['0.6.0', {}, { port: 'api' }],
+  for (const [config, expected] of [
+    [{ api: { tls } }, { port: 'clients-6790' }],
+    [{ servers: [...unusable, { port: 6785, tls }] }, { port: 'clients-6785', scheme: 'HTTPS' }],
+    [
+      { servers: unusable, api: { tls } },
+      { port: 'api', scheme: 'HTTPS' },
+    ],
   ]) {
-    const { output, containerOf } = render({ image: { tag }, config });
-    t.strictSame(containerOf('StatefulSet').readinessProbe.httpGet, { path: '/readyz', ...expected }, tag);
+    const { output, containerOf } = render({ config: { ...config, api: { ...config.api, healthPort: 0 } } });
+    t.strictSame(containerOf('StatefulSet').readinessProbe.httpGet, { path: '/readyz', ...expected });
     t.notMatch(output, /health_?port/i);
   }
 });
 
 t.test('Helm probes: the chart refuses a health port that the pods cannot open', { skip }, async (t) => {
-  const older = { image: { tag: '0.14.0' }, config: { api: { healthPort: 7000 } } };
-  t.throws(() => render(older), /healthPort needs an image of release 0\.15\.0/);
   t.throws(() => render({ config: { servers: [{ port: 6785 }] } }), /set config\.api\.healthPort to a free port/);
 });
 

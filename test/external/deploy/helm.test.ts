@@ -72,11 +72,10 @@ function rendered(): void {
     t.equal(zoneField('--set', 'config.node.zone=rack-1'), undefined);
   });
 
-  t.test('Helm chart: gives witnessUrl to nodes and gateways, and refuses it for an older image', async (t) => {
+  t.test('Helm chart: gives witnessUrl to nodes and gateways', async (t) => {
     const render = (value: string) =>
       helm('template', 'a', chart, ...SECRETS, '--set', `witnessUrl=https://push.example.com/readyz,${value}`);
     t.equal(render('gateways.enabled=true').out.match(/witnessUrl: https:\/\/push.example.com\/readyz/g)?.length, 2);
-    t.match(render('image.tag=0.11.0'), { ok: false, out: /witnessUrl needs an image of release 0.12.0/ });
   });
 
   t.test('Helm chart: accepts a Pusher listener that opts out of client tokens', async (t) => {
@@ -179,22 +178,21 @@ function rendered(): void {
     t.match(render({ clients, history: { channels: 'a', durable: 'yes' } }).out, /set persistence\.enabled=true/);
   });
 
-  t.test('Helm chart: omits drainExtensionSeconds for an image that rejects it', async (t) => {
-    const drainOf = (tag: string) =>
-      helm('template', 'lumesh', chart, ...SECRETS, '--set', `image.tag=${tag}`).out.match(/ drain\w+: \d+/g);
-    for (const tag of ['0.6.0', '0.6', 'v0.6-arm64']) t.strictSame(drainOf(tag), [' drainSeconds: 20'], tag);
-    t.strictSame(drainOf('0.7.0'), [' drainExtensionSeconds: 40', ' drainSeconds: 20']);
+  t.test('Helm chart: refuses an image before 0.16.0', async (t) => {
+    const render = (tag: string) => helm('template', 'lumesh', chart, ...SECRETS, '--set', `image.tag=${tag}`);
+    for (const tag of ['0.15.0', '0.6', 'v0.6-arm64'])
+      t.match(render(tag), { ok: false, out: /image.tag must be release 0.16.0 or later/ }, tag);
+    for (const tag of ['0.16.0-rc.1', '0.20', '2026.01', '0a7f3c1']) t.ok(render(tag).ok, tag);
   });
 
-  t.test('Helm chart: listens on IPv6 and IPv4, unless the values or an older image prevent it', async (t) => {
+  t.test('Helm chart: listens on IPv6 and IPv4, unless the values prevent it', async (t) => {
     const bindsOf = (values: string) => {
       const { out } = helm('template', 'x', chart, ...SECRETS, '--set', values);
       const objects = parseAllDocuments(out).map((document) => document.toJS());
       const { cluster, api, servers } = parse(objects.find(({ kind }) => kind === 'ConfigMap').data['lumesh.yaml']);
       return [cluster, api, ...servers].map(({ bind }) => bind);
     };
-    t.strictSame(bindsOf('image.tag=0.10.0'), ['::', '::', '::', '::']);
-    t.strictSame(bindsOf('image.tag=0.9.0'), ['0.0.0.0', '0.0.0.0', undefined, undefined]);
+    t.strictSame(bindsOf('image.tag=0.16.0'), ['::', '::', '::', '::']);
     const own = 'config.api.bind=0.0.0.0,config.servers[0].port=6790,config.servers[0].bind=0.0.0.0';
     t.strictSame(bindsOf(own), ['::', '0.0.0.0', '0.0.0.0']);
   });
@@ -297,13 +295,6 @@ function rendered(): void {
     t.match(storage, { bootstrap: 3 });
     shared.clients.revocations = { onDisk: true };
     t.strictSame(parse(find('ConfigMap x-gateway').data['lumesh.yaml']), { ...shared, node: { role: 'gateway' } });
-    const settingsFor = (tag: string, name = 'x-gateway') =>
-      parse(objectsOf(...values, `image.tag=${tag}`)(`ConfigMap ${name}`).data['lumesh.yaml']);
-    const { storage: _, ...older } = settingsFor('0.7.0', 'x');
-    older.clients.revocations = { onDisk: true };
-    for (const tag of ['0.7.0', '0.7', 'v0.7-arm64']) t.strictSame(settingsFor(tag), older, `${tag} rejects node.role`);
-    for (const tag of ['0.8.0-rc.1', '0.10', '2026.01', '0a7f3c1'])
-      t.strictSame(settingsFor(tag).node, { role: 'gateway' }, tag);
     const { replicas, template } = find('Deployment x-gateway').spec;
     t.equal(replicas, 9);
     t.match(template.spec, {
