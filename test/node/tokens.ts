@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SignJWT } from 'jose';
-import { snapshotText } from '../../src/storage/files/revocation-format.js';
+import { changeLines, EMPTY_SNAPSHOT } from '../../src/storage/files/revocation-format.js';
 import { Client } from './cluster.js';
 
 export const TOKEN_SECRET = 'a secret for the tests of client tokens';
@@ -47,4 +47,8 @@ export async function callTokens(
 
 /** Writes the revocation file of a stopped node. */
 export const saveRevocations = (directory: string, users, sessions = []): Promise<void> =>
-  writeFile(join(directory, 'revocations.json'), snapshotText({ users, sessions }));
+  writeFile(join(directory, 'revocations.json'), [
+    EMPTY_SNAPSHOT,
+    ...changeLines('users', users),
+    ...changeLines('sessions', sessions),
+  ]);

@@ -4,7 +4,6 @@ import t from 'tap';
 import { keyOf } from '../../src/access/revocation-target.js';
 import { Revocations } from '../../src/access/revocations.js';
 import { RevocationFile } from '../../src/storage/files/revocation-file.js';
-import { parseSnapshot } from '../../src/storage/files/revocation-format.js';
 import { BackupFileReader } from '../../src/storage/maintenance/record-pages.js';
 
 const START = 1_800_000_000_000;
@@ -41,10 +40,9 @@ t.test('RevocationFile: one revocation appends the same bytes to 300 records as 
 
 t.test('RevocationFile: ignores an incomplete last line, and refuses any other damage', async (t) => {
   const directory = t.testdir();
-  const { file, revoke } = await opened(directory);
-  await revoke(['first']);
-  await file.close();
-  const snapshot = readFileSync(file.path, 'utf8');
+  const { file } = await opened(directory);
+  const snapshot = readFileSync(new URL('../../test/fixtures/revocations/snapshot.txt', import.meta.url), 'utf8');
+  writeFileSync(file.path, snapshot);
   await (await opened(directory)).revoke(['second']);
   const line = readFileSync(file.path, 'utf8').slice(snapshot.length);
   const load = (text) => {
@@ -53,12 +51,12 @@ t.test('RevocationFile: ignores an incomplete last line, and refuses any other d
   };
   for (const torn of [line.slice(0, 3), line.slice(0, 60), '\0\0\0', `\0\0${line.slice(2)}`]) {
     await (await load(snapshot + torn)).revoke(['third']);
-    t.strictSame((await opened(directory)).sids, ['first', 'third']);
+    t.strictSame((await opened(directory)).sids, ['phone', 'third']);
   }
   const indented = JSON.stringify(JSON.parse(snapshot), null, 2);
-  t.strictSame((await load(indented)).sids, ['first']);
+  t.strictSame((await load(indented)).sids, ['phone']);
   for (const text of [snapshot + line.trim(), `${indented}\n${line}\n`.replaceAll('\n', '\r\n')])
-    t.strictSame((await load(text)).sids, ['first', 'second']);
+    t.strictSame((await load(text)).sids, ['phone', 'second']);
   const wrongLines = [line.replace('second', 'secone'), `x${line}`, `\0${line}${line}`, `${line}x${line}`];
   for (const text of ['', line, snapshot.slice(0, 50), ...wrongLines.map((wrong) => snapshot + wrong)])
     await t.rejects(load(text), /it is damaged/);
@@ -88,6 +86,15 @@ t.test(
   },
 );
 
+t.test('RevocationFile: drops even one expired record after a start', async (t) => {
+  const directory = t.testdir();
+  await (await opened(directory)).revoke(['expired'], 10);
+  const { file, lists } = await opened(directory, () => START + 10_000);
+  lists.sessions.removeExpired();
+  await file.compactIfDue();
+  t.notMatch(readFileSync(file.path, 'utf8'), 'expired');
+});
+
 t.test('RevocationFile: saves everything again after a failed write or the removal of the file', async (t) => {
   const directory = t.testdir();
   const { file, revoke } = await opened(directory);
@@ -106,7 +113,7 @@ for (const [fixture, active] of [
   ['snapshot', ['ann']],
   ['changes', ['cid']],
 ] as const)
-  t.test(`RevocationFile: opens the fixture "${fixture}", and closes it as a snapshot`, async (t) => {
+  t.test(`RevocationFile: opens the fixture "${fixture}", and keeps it through a rewrite`, async (t) => {
     const directory = t.testdir();
     cpSync(
       new URL(`../../test/fixtures/revocations/${fixture}.txt`, import.meta.url),
@@ -118,9 +125,8 @@ for (const [fixture, active] of [
       active,
     );
     t.strictSame(sids, fixture === 'snapshot' ? ['phone'] : ['phone', 'token-1']);
-    await file.close();
-    t.strictSame(parseSnapshot(readFileSync(file.path, 'utf8')), {
-      users: lists.users.all(),
-      sessions: lists.sessions.all(),
-    });
+    rmSync(file.path);
+    await file.save({ users: [], sessions: [] });
+    const { users, sessions } = (await opened(directory)).lists;
+    t.strictSame([users.all(), sessions.all()], [lists.users.all(), lists.sessions.all()]);
   });

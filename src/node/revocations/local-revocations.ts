@@ -66,15 +66,7 @@ export class LocalRevocations {
     this.isClosed = true;
     // A batch may have begun in the meantime.
     await this.latest;
-    const reason = await this.file?.close().then(
-      (isConverted) => (isConverted ? undefined : 'the list is too long for those releases'),
-      (error: Error) => error.message,
-    );
-    if (reason !== undefined)
-      this.warn(
-        'releases before 0.8.0 cannot read the saved token revocations, which matters only for a rollback',
-        reason,
-      );
+    await this.file?.close();
   }
 
   private warn(message: string, reason: string): void {

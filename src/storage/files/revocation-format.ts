@@ -1,11 +1,11 @@
 /**
- * The text of the revocation file: a snapshot, followed by any number of lines with changed records. Releases before 0.8.0 read
- * only a file without such lines. See docs/internals/revocations.md.
+ * The text of the revocation file: a snapshot, followed by any number of lines with changed records.
+ * See docs/internals/revocations.md.
  */
 import { crc32 } from 'node:zlib';
 import * as z from 'zod';
-import { combine, type Revocation, revocationRecord } from '../../access/revocation-list.js';
-import { isSessionKey, type ListName, targetOf, widened } from '../../access/revocation-target.js';
+import { type Revocation, revocationRecord } from '../../access/revocation-list.js';
+import { isSessionKey, type ListName, targetOf } from '../../access/revocation-target.js';
 import { parseJsonOrNull } from '../../core/util/json.js';
 
 export type RecordsByList = Readonly<Record<ListName, readonly Revocation[]>>;
@@ -16,8 +16,8 @@ const CHANGE_LINE = /^([0-9a-f]{8}) (users|sessions) /;
 
 const records = z.array(revocationRecord);
 /**
- * Release 0.5 reads only `revocations`, in which a revoked session therefore appears as a revocation of its whole user. `exact`
- * has the sessions, and the real records of their users.
+ * Releases up to 0.16.0 store records in the snapshot. In `revocations`, a revoked session appears as a revocation of its whole
+ * user. `exact` has the sessions, and the real records of their users.
  */
 const contents = z.object({
   format: z.literal(1),
@@ -71,51 +71,11 @@ export function parseChangeLine(line: string): RecordsByList | null {
   return data.every(({ user }) => isSessionKey(user)) ? { users: [], sessions: data } : null;
 }
 
-/** Yields the text of a snapshot in pieces. */
-export function* snapshotText({ users, sessions }: RecordsByList): Generator<string> {
-  const all = new Map(users.map((record) => [record.user, record]));
-  for (const session of sessions) {
-    const record = widened(session);
-    if (record !== undefined) all.set(record.user, combine(all.get(record.user) ?? record, record));
-  }
-  yield '{"format":1,"revocations":';
-  const checksum = yield* listText(all.values(), 0);
-  yield `,"crc32":${checksum}`;
-  if (sessions.length > 0) {
-    const replaced = usersOf(sessions);
-    yield ',"exact":{"users":';
-    const ofUsers = yield* listText(
-      users.filter(({ user }) => replaced.has(user)),
-      0,
-    );
-    yield ',"sessions":';
-    const ofBoth = yield* listText(sessions, ofUsers);
-    yield `,"crc32":${ofBoth}}`;
-  }
-  yield '}\n';
-}
+/** The start of every new file, whose records are all in change lines. */
+export const EMPTY_SNAPSHOT = `{"format":1,"revocations":[],"crc32":${crc32('[]')}}\n`;
 
-/** Yields a JSON array in pieces, and returns its checksum as a continuation of `previous`. */
-function* listText(list: Iterable<Revocation>, previous: number): Generator<string, number> {
-  let checksum = crc32('[', previous);
-  let separator = '';
-  yield '[';
-  for (const slice of slicesOf(list)) {
-    const text = separator + serialize(slice).slice(1, -1);
-    checksum = crc32(text, checksum);
-    separator = ',';
-    yield text;
-  }
-  yield ']';
-  return crc32(']', checksum);
-}
-
-function checksumOf(list: readonly Revocation[], previous = 0): number {
-  for (const pieces = listText(list, previous); ; ) {
-    const { done, value } = pieces.next();
-    if (done) return value;
-  }
-}
+/** Returns the checksum of a JSON array, as a continuation of `previous`. */
+const checksumOf = (list: readonly Revocation[], previous = 0): number => crc32(serialize(list), previous);
 
 /** Returns null if the snapshot is damaged or has another format. */
 export function parseSnapshot(text: string): RecordsByList | null {
