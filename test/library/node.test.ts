@@ -189,22 +189,17 @@ t.test('createNode: rejects on timeout or abort and releases its ports', async (
   again.close();
 });
 
-t.test('Library: the deprecated followPresence, as and known work like their replacements', async (t) => {
+t.test('Library: reports joins and duplicates, and refuses the removed option as', async (t) => {
   const node = await embeddedNode(t, { history: [{ channels: ['room'], presence: true }] });
   const watched: string[] = [];
-  const followed: string[] = [];
   await node.watchPresence('room', ({ event, user }) => watched.push(`${event} ${user}`));
-  await node.followPresence('room', ({ event, user }) => followed.push(`${event} ${user}`));
-  await node.subscribe('room', () => {}, { as: { user: 'old' } });
+  const removed = node.subscribe('room', () => {}, { as: { user: 'old' } });
+  t.match(await failure(removed), { kind: 'invalid_argument', message: /as was renamed; use presence/ });
   await node.subscribe('room', () => {}, { presence: { user: 'new' } });
-  await until(() => watched.length === 2 && followed.length === 2);
-  t.strictSame(watched.sort(), ['join new', 'join old']);
-  t.strictSame(followed.sort(), watched);
-
-  const both = node.subscribe('room', () => {}, { as: { user: 'a' }, presence: { user: 'b' } });
-  t.match(await failure(both), { kind: 'invalid_argument', message: /presence and as cannot be combined/ });
+  await until(() => watched.length > 0);
+  t.strictSame(watched, ['join new']);
 
   const first = await node.publish('room', 'x', { key: 'k' });
-  t.notOk(first.known || first.duplicate);
-  t.match(await node.publish('room', 'x', { key: 'k' }), { known: true, duplicate: true, position: first.position });
+  t.notOk(first.duplicate);
+  t.match(await node.publish('room', 'x', { key: 'k' }), { duplicate: true, position: first.position });
 });

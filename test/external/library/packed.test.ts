@@ -32,10 +32,6 @@ if (!(refused instanceof MeshError) || refused.code !== 101) throw new Error('a 
 await node.close();
 const wrong = await createNode({ cluster: { port: -1 } }).then(() => null, (error: unknown) => error);
 if (!(wrong instanceof ConfigError)) throw new Error('a bad setting was accepted');
-// Each deprecated type is interchangeable with its replacement.
-type Deprecated = [L.Who, L.Received, L.SubscribeFrom, L.Problem, L.HistoryQuestion, L.HistoryAnswer, L.PresenceAnswer, L.FollowedPresence];
-type Current = [L.PresenceIdentity, L.Message, L.SinceOption, L.ConfigIssue, L.HistoryQuery, L.HistoryResult, L.PresenceResult, L.PresenceWatch];
-export const convert = (old: Deprecated, current: Current): [Current, Deprecated] => [old, current];
 // Web APIs such as Blob and Response refuse bytes that may belong to a SharedArrayBuffer.
 export const bytes = (message: L.Message, value: L.MapValue, payload: Payload): Uint8Array<ArrayBuffer>[] => [message.data, value.data, payload.bytes()];
 console.log('fine');
