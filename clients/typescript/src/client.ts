@@ -91,7 +91,6 @@ export class Lumesh {
     checkNoOthers('batch', others);
     const publishes = messages.map(toParams);
     const retry = { signal, timeoutSeconds, isRepeatable: publishes.every((one) => one.idempotencyKey !== undefined) };
-    // Nodes before 0.13.0 refuse the parameter even if it is false.
     const orderedField = ordered ? `,"ordered":${JSON.stringify(ordered)}` : '';
     return this.publishEach(publishes.map(toJson), { ...retry, ordered }, (send, pending) =>
       send('batch', `{"publishes":[${pending.join(',')}]${orderedField}}`),
