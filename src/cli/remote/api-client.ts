@@ -2,8 +2,10 @@
 
 import { readFileSync } from 'node:fs';
 import { Agent, type Dispatcher, fetch, type Response, request as requestOnce } from 'undici';
+import type { ApiError as ErrorFields } from '../../api/methods/error.js';
 import { decodeSecret } from '../../config/sources/text-file.js';
 import { readVariable } from '../../config/sources/variables.js';
+import { ERRORS, type ErrorName } from '../../errors.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { CommandError, EXIT } from '../exit.js';
 
@@ -27,33 +29,28 @@ export interface ClientOptions extends TrustOptions {
 
 export const timeoutSeconds = ({ timeout = 10 }: ClientOptions): number => timeout;
 
-/** An API response or event. */
-interface ApiEnvelope {
-  readonly E?: { readonly c: number; readonly m: string } | null;
-  readonly r?: unknown;
-  readonly e?: string;
-  readonly p?: Readonly<Record<string, unknown>>;
-}
-
 /** Calls the API and returns the result. Throws a CommandError if the call fails or the node is unreachable. */
-export async function call<Result>(options: ClientOptions, path: string, body?: unknown): Promise<Result> {
-  if (path.startsWith('/v2/')) return JSON.parse(await callMethod(options, path.slice(4), JSON.stringify(body ?? {})));
-  return request(
-    options,
-    path,
-    JSON.stringify(body),
-    async (response) => parseEnvelope(await response.text()).r as Result,
-  );
+export async function call<Result>(options: ClientOptions, path: `/v2/${string}`, body?: unknown): Promise<Result> {
+  return JSON.parse(await callMethod(options, path.slice('/v2/'.length), JSON.stringify(body ?? {})));
 }
 
-/** An error that version 2 of the API has returned. `kind` is its name, such as `not_ready`. */
+/** An error that the API has returned. `kind` is its name, such as `not_ready`. */
 export class ApiError extends CommandError {
+  readonly kind: string;
+
   constructor(
-    readonly kind: string,
-    message: string,
+    readonly fields: ErrorFields,
+    label = fields.scriptCode === undefined ? String(fields.code) : `${fields.code} ${fields.scriptCode}`,
   ) {
-    super(EXIT.refused, message);
+    super(EXIT.refused, `${firstLine(label)}: ${inCommandTerms(fields.message)}`);
+    this.kind = String(fields.code);
   }
+}
+
+/** Labels an ApiError with its number from docs/reference/errors.md instead of its name. Other errors are returned unchanged. */
+export function withNumericCode(error: unknown): unknown {
+  if (!(error instanceof ApiError && Object.hasOwn(ERRORS, error.kind))) return error;
+  return new ApiError(error.fields, `error ${ERRORS[error.kind as ErrorName].code}`);
 }
 
 /** Calls a version 2 method, and fails like `call`. The parameters and the result stay JSON text, so no number is rounded. */
@@ -84,16 +81,18 @@ export async function download(options: ClientOptions, path: string): Promise<Bu
   });
 }
 
-function errorOf(text: string): Error {
-  if (!text.startsWith('{')) return new Error(`the response is not JSON: ${firstLine(text)}`);
+/** Returns a CommandError for the body of an API error, and a plain Error for any other text. */
+export function errorOf(text: string): Error {
+  if (!text.startsWith('{')) return notAnApi(text);
   const { error, E } = JSON.parse(text);
-  if (typeof error?.message === 'string') {
-    const code = error.scriptCode === undefined ? String(error.code) : `${error.code} ${error.scriptCode}`;
-    return new ApiError(String(error.code), `${firstLine(code)}: ${inCommandTerms(error.message)}`);
-  }
-  if (E) return new ApiError('no_such_method', 'this node does not have version 2 of the API; upgrade it');
-  return new Error(`the response is not from a lumesh API: ${firstLine(text)}`);
+  if (typeof error?.message === 'string') return new ApiError(error);
+  // A node reports errors in this form for paths outside version 2, which `lumesh connect` can request.
+  if (typeof E?.m === 'string') return new CommandError(EXIT.refused, `error ${Number(E.c)}: ${inCommandTerms(E.m)}`);
+  return notAnApi(text);
 }
+
+export const notAnApi = (text: string): Error =>
+  new Error(`the response is not ${text.startsWith('{') ? 'from a lumesh API' : 'JSON'}: ${firstLine(text)}`);
 
 /** Sends a POST request, or a GET request if there is no body, and parses the response. */
 async function request<Result>(
@@ -118,14 +117,6 @@ async function request<Result>(
   } catch (error) {
     throw unreachable(options, error);
   }
-}
-
-/** Parses an API envelope. Throws a CommandError for an API error, and a plain Error if the text is not an envelope. */
-export function parseEnvelope(text: string): ApiEnvelope {
-  const envelope = text.startsWith('{') ? (JSON.parse(text) as ApiEnvelope) : null;
-  if (envelope?.E) throw new CommandError(EXIT.refused, `error ${envelope.E.c}: ${inCommandTerms(envelope.E.m)}`);
-  if (envelope !== null && (envelope.E === null || envelope.e !== undefined)) return envelope;
-  throw new Error(`the response is not ${envelope === null ? 'JSON' : 'from a lumesh API'}: ${firstLine(text)}`);
 }
 
 /** The API asks for an HTTP header, which a user of the command line sets with an option. */

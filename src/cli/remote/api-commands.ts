@@ -4,13 +4,14 @@ import { isUtf8 } from 'node:buffer';
 import type { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { withBothNames } from '../../api/former-names.js';
-import type { PresenceResult } from '../../library/types.js';
-import type { ChannelReport, NodeReport } from '../../node/admin/reports.js';
+import type { Payload } from '../../api/methods/payload.js';
+import type { NodeReport } from '../../node/admin/reports.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { CommandError, EXIT } from '../exit.js';
-import { jsonResult, messageFields, type PublishResponse, receiptFields } from '../output/json-output.js';
+import { jsonResult, messageFields, receiptFields } from '../output/json-output.js';
 import { formatDuration, table } from '../output/table.js';
-import { type ClientOptions, call } from './api-client.js';
+import { ApiError, type ClientOptions } from './api-client.js';
+import { invoke, listAll } from './methods.js';
 
 type Print = (text: string) => void;
 
@@ -20,31 +21,21 @@ export interface ApiCommandOptions extends ClientOptions {
 }
 
 export async function publish(options: ApiCommandOptions, channel: string, text: string, print: Print): Promise<void> {
-  const payload = await payloadOf(text);
-  const result = await call<PublishResponse>(options, '/v1/mesh/publish', {
-    c: channel,
-    ...payload,
-  });
+  const result = await invoke(options, 'publish', { channel, ...(await payloadOf(text)), asString: false });
   if (options.json) return print(JSON.stringify(receiptFields(result)));
-  const unconfirmed = result.u ? `, not confirmed by ${result.u.join(', ')}` : '';
-  const stored = result.ep === undefined ? '' : `, stored at position ${result.ep}:${result.o}`;
-  print(`delivered ${result.s}, failed ${result.f}${unconfirmed}${stored}`);
-}
-
-interface TraceResult {
-  readonly s: number;
-  readonly f: number;
-  readonly way: readonly { ms: number; what: string; node: string | null; success: number; fail: number }[];
+  const unconfirmed = result.unconfirmed.length > 0 ? `, not confirmed by ${result.unconfirmed.join(', ')}` : '';
+  const stored = result.position === null ? '' : `, stored at position ${result.position}`;
+  print(`delivered ${result.delivered}, failed ${result.failed}${unconfirmed}${stored}`);
 }
 
 /** Publishes a trace message and prints one line for each routing step. */
 export async function trace(options: ApiCommandOptions, channel: string, print: Print): Promise<void> {
-  const traced = await call<TraceResult>(options, '/v1/mesh/trace', { c: channel });
-  if (options.json)
-    return print(
-      JSON.stringify({ ...receiptFields(traced), steps: withBothNames('routes.test', traced.way, 'steps') }),
-    );
-  for (const { ms, what, node, success, fail } of traced.way) {
+  const traced = await invoke(options, 'routes.test', { channel });
+  if (options.json) {
+    const steps = withBothNames('routes.test', traced.steps, 'steps');
+    return print(JSON.stringify({ ...receiptFields(traced, { way: traced.steps }), steps }));
+  }
+  for (const { ms, what, node, success, fail } of traced.steps) {
     const labels: Readonly<Record<string, string>> = {
       asked: 'asked which nodes have subscribers',
       answered: 'received the list of nodes',
@@ -54,8 +45,8 @@ export async function trace(options: ApiCommandOptions, channel: string, print: 
     };
     print(`${ms.toFixed(2).padStart(9)} ms  ${labels[what] ?? what}`);
   }
-  print(`delivered ${traced.s}, failed ${traced.f}`);
-  const { history } = await call<ChannelReport>(options, `/v1/channels/${encodeURIComponent(channel)}`);
+  print(`delivered ${traced.delivered}, failed ${traced.failed}`);
+  const { history } = await invoke(options, 'channels.get', { channel });
   const replicas = history?.keepers.map(({ nodeId }) => nodeId) ?? [];
   if (replicas.length > 0)
     print(
@@ -64,26 +55,31 @@ export async function trace(options: ApiCommandOptions, channel: string, print: 
 }
 
 export async function send(options: ApiCommandOptions, clientId: string, text: string, print: Print): Promise<void> {
-  const result = await call(options, '/v1/mesh/send', { c: clientId, ...(await payloadOf(text)) });
-  print(options.json ? JSON.stringify(result) : 'sent');
+  const params = { client: clientId, ...(await payloadOf(text)) };
+  await invoke(options, 'connections.send', { ...params, asString: false }).catch((error) => {
+    // A node of 0.16.0 refuses this parameter before it sends anything, and behaves as if it were false.
+    if (!(error instanceof ApiError && error.fields.field === 'asString')) throw error;
+    return invoke(options, 'connections.send', params);
+  });
+  print(options.json ? '{"s":true}' : 'sent');
 }
 
 /**
  * Returns the payload for a data argument. `-` reads all of standard input, which is sent as binary if it is not valid
  * UTF-8.
  */
-export async function payloadOf(text: string, input: Readable = process.stdin): Promise<{ d: string; t?: 'binary' }> {
-  if (text !== '-') return { d: text };
+export async function payloadOf(text: string, input: Readable = process.stdin): Promise<Payload> {
+  if (text !== '-') return { data: text };
   const bytes = await buffer(input);
-  return isUtf8(bytes) ? { d: bytes.toString() } : { d: bytes.toString('base64'), t: 'binary' };
+  return isUtf8(bytes) ? { data: bytes.toString() } : { base64: bytes.toString('base64') };
 }
 
 /**
  * Formats a message for the terminal. Binary data becomes Base64, and control characters are escaped unless `raw` is
  * set.
  */
-export function formatMessage({ t, d }: Record<string, unknown>, { raw }: { readonly raw?: boolean }): string {
-  const text = t === 'binary' ? `base64:${d}` : String(d);
+export function formatMessage({ data, base64 }: Payload, { raw }: { readonly raw?: boolean }): string {
+  const text = data ?? `base64:${base64}`;
   return raw ? text : escapeControlChars(text);
 }
 
@@ -95,23 +91,10 @@ export interface HistoryOptions extends ApiCommandOptions {
   readonly reverse?: boolean;
 }
 
-interface HistoryResponse {
-  readonly position: string;
-  readonly recovered: boolean;
-  readonly reason?: string;
-  readonly messages: readonly Record<string, unknown>[];
-}
-
 /** Prints a channel's history as `position<TAB>data` lines. */
 export async function history(options: HistoryOptions, name: string, print: Print): Promise<void> {
   const { since, before, limit, reverse = false } = options;
-  const query = new URLSearchParams({
-    limit: `${limit}`,
-    reverse: `${reverse}`,
-    ...(since === undefined ? {} : { since }),
-    ...(before === undefined ? {} : { before }),
-  });
-  const result = await call<HistoryResponse>(options, `/v1/channels/${encodeURIComponent(name)}/history?${query}`);
+  const result = await invoke(options, 'history', { channel: name, limit, reverse, since, before });
   if (options.json) return print(JSON.stringify({ ...result, messages: result.messages.map(messageFields) }));
   if (!result.recovered) {
     const failed = before === undefined ? `recover all messages since ${since}` : `read the messages before ${before}`;
@@ -122,9 +105,8 @@ export async function history(options: HistoryOptions, name: string, print: Prin
 }
 
 export async function members(options: ApiCommandOptions, print: Print): Promise<void> {
-  const all = await call<readonly NodeReport[]>(options, '/v1/nodes?gone=true');
+  const all = await listAll<NodeReport>(options, 'nodes.list', { gone: true });
   if (options.json) return print(jsonResult('nodes.list', all, 'nodes'));
-  // Older nodes omit fields that were added later, such as `gone`.
   const nodes = all.filter(({ gone }) => !gone);
   const head = [
     'NODE',
@@ -167,7 +149,7 @@ export async function members(options: ApiCommandOptions, print: Print): Promise
 }
 
 export async function channel(options: ApiCommandOptions, name: string, print: Print): Promise<void> {
-  const report = await call<ChannelReport>(options, `/v1/channels/${encodeURIComponent(name)}`);
+  const report = await invoke(options, 'channels.get', { channel: name });
   if (options.json) return print(jsonResult('channels.get', report));
   const nodes = new Set([...Object.keys(report.subscribers), ...report.owners, ...report.route.map((to) => to.nodeId)]);
   const rows = [...nodes]
@@ -210,8 +192,7 @@ export async function presence(
   name: string,
   print: Print,
 ): Promise<void> {
-  const path = `/v1/channels/${encodeURIComponent(name)}/presence?limit=${options.limit ?? 1000}`;
-  const result = await call<PresenceResult>(options, path);
+  const result = await invoke(options, 'presence', { channel: name, limit: options.limit ?? 1000 });
   if (options.json) return print(JSON.stringify(result));
   const rows = result.members.map(({ client, user, info }) => [
     client,

@@ -4,6 +4,7 @@ import { CommandError, EXIT } from '../exit.js';
 import { call } from './api-client.js';
 import type { ApiCommandOptions } from './api-commands.js';
 import { type ListOptions, listOf, printPages } from './list-commands.js';
+import { invoke } from './methods.js';
 
 type Print = (text: string) => void;
 
@@ -19,7 +20,7 @@ export async function list(
   const unconfirmed = new Set<string>();
   const notes: string[] = [];
   const filter = { channel, prefix: options.prefix, user: options.userId };
-  await printPages<ConsumerPage>(options, '/v1/consumers', filter, print, (page) => {
+  await printPages<ConsumerPage>(options, 'consumers.list', filter, print, (page) => {
     for (const node of page.unconfirmed) unconfirmed.add(node);
     for (const { channel, consumer, blockedBy } of page.consumers)
       if (blockedBy)
@@ -73,13 +74,13 @@ export async function reset(
   print: Print,
 ) {
   const body = { channel, consumer, user: options.userId, position };
-  const result = await call<{ position: string }>(options, '/v1/consumers/reset', body);
+  const result = await invoke(options, 'consumers.reset', body);
   print(options.json ? JSON.stringify(result) : `${consumer} continues after ${result.position}`);
 }
 
 export async function remove(options: ConsumerOptions, channel: string, consumer: string, print: Print): Promise<void> {
   const body = { channel, consumer, user: options.userId };
-  const result = await call<{ deleted: boolean }>(options, '/v1/consumers/delete', body);
+  const result = await invoke(options, 'consumers.delete', body);
   if (options.json) print(JSON.stringify(result));
   else if (result.deleted) print(`deleted ${consumer}`);
   if (!result.deleted)

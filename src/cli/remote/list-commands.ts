@@ -1,29 +1,16 @@
 /** The commands that list the channels, stored channels, connections, refusals or events of the cluster. */
 
-import type {
-  ChannelList,
-  ConnectionList,
-  ConnectionsClosed,
-  EventReport,
-  RefusalList,
-  StoredChannelList,
-} from '../../node/admin/reports.js';
+import type { ChannelList, ConnectionList, StoredChannelList } from '../../node/admin/reports.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { CommandError, EXIT } from '../exit.js';
 import { jsonResult } from '../output/json-output.js';
 import { formatBytes, formatDuration, table } from '../output/table.js';
-import { call } from './api-client.js';
 import type { ApiCommandOptions } from './api-commands.js';
+import { invoke } from './methods.js';
 
 type Print = (text: string) => void;
 
-const PAGED_METHODS = {
-  '/v1/channels': 'channels.list',
-  '/v1/connections': 'connections.list',
-  '/v1/consumers': 'consumers.list',
-  '/v1/storage/channels': 'storage.channels',
-  '/v1/tokens/revocations': 'tokens.revocations',
-} as const;
+type PagedMethod = 'channels.list' | 'connections.list' | 'consumers.list' | 'storage.channels' | 'tokens.revocations';
 
 export interface ListOptions extends ApiCommandOptions {
   readonly limit: number;
@@ -35,7 +22,7 @@ export interface ListOptions extends ApiCommandOptions {
 /** Lists channels. In `pattern`, `*` matches any characters; a pattern without `*` is a prefix. */
 export async function channels(options: ListOptions, pattern: string | undefined, print: Print): Promise<void> {
   const filter = pattern === undefined ? {} : pattern.includes('*') ? { match: pattern } : { prefix: pattern };
-  await printPages<ChannelList>(options, '/v1/channels', filter, print, ({ channels }) =>
+  await printPages<ChannelList>(options, 'channels.list', filter, print, ({ channels }) =>
     listOf(
       'channels',
       ['CHANNEL', 'SUBSCRIBERS', 'NODES'],
@@ -46,7 +33,7 @@ export async function channels(options: ListOptions, pattern: string | undefined
 
 export async function storedChannels(options: ListOptions, print: Print): Promise<void> {
   const age = (seconds: number | null): string => (seconds === null ? '-' : formatDuration(seconds));
-  await printPages<StoredChannelList>(options, '/v1/storage/channels', {}, print, ({ channels }) =>
+  await printPages<StoredChannelList>(options, 'storage.channels', {}, print, ({ channels }) =>
     listOf(
       'stored channels',
       ['CHANNEL', 'MESSAGES', 'SIZE', 'OLDEST', 'NEWEST', 'REPLICAS'],
@@ -76,7 +63,7 @@ export interface ConnectionOptions extends ListOptions {
 
 export async function connections(options: ConnectionOptions, print: Print): Promise<void> {
   const { id, node, channel, address, close, reason } = options;
-  const filter = { c: id, node, user: options.userId, channel, address };
+  const filter = { client: id, node, user: options.userId, channel, address };
   if (close) {
     if ((id ?? options.userId ?? channel ?? address) === undefined)
       throw new CommandError(EXIT.usage, '--close requires a filter: --id, --user-id, --channel or --address');
@@ -86,15 +73,12 @@ export async function connections(options: ConnectionOptions, print: Print): Pro
         EXIT.usage,
         'no connections were closed because --id, --user-id, --node, --channel or --address is empty',
       );
-    const result = await call<ConnectionsClosed>(options, '/v1/connections/close', {
-      ...filter,
-      reason,
-    });
+    const result = await invoke(options, 'connections.close', { ...filter, reason });
     if (options.json) return print(JSON.stringify(result));
     const unresponsive = result.unconfirmed?.length ? `; no response from ${result.unconfirmed.join(', ')}` : '';
     return print(`closed ${result.closed}${unresponsive}`);
   }
-  await printPages<ConnectionList>(options, '/v1/connections', filter, print, ({ connections }) =>
+  await printPages<ConnectionList>(options, 'connections.list', filter, print, ({ connections }) =>
     listOf(
       'connections',
       ['ID', 'NODE', 'USER', 'ADDRESS', 'PROTOCOL', 'AGE', 'BUFFERED', 'CHANNELS'],
@@ -124,17 +108,15 @@ export async function printPages<
   Page extends { next: string | null; matching?: Readonly<Record<string, number | null>> },
 >(
   options: ListOptions,
-  path: keyof typeof PAGED_METHODS,
+  method: PagedMethod,
   filter: Readonly<Record<string, string | undefined>>,
   print: Print,
   show: (page: Page) => string,
 ): Promise<void> {
   let after = options.after ?? '';
   for (let first = true; ; first = false) {
-    const query = new URLSearchParams({ limit: `${options.limit}`, after });
-    for (const [name, value] of Object.entries(filter)) if (value !== undefined) query.set(name, value);
-    const page = await call<Page>(options, `${path}?${query}`);
-    const text = options.json ? jsonResult(PAGED_METHODS[path], page) : show(page);
+    const page = (await invoke(options, method, { ...filter, limit: options.limit, cursor: after })) as unknown as Page;
+    const text = options.json ? jsonResult(method, page) : show(page);
     if (first || options.json) print(text);
     else if (text.includes('\n')) print(text.slice(text.indexOf('\n') + 1));
     const unresponsive = Object.keys(page.matching ?? {}).filter((node) => page.matching?.[node] === null);
@@ -155,10 +137,7 @@ export async function refusals(
   print: Print,
 ): Promise<void> {
   const { userId: user = '', channel = '', limit } = options;
-  const list = await call<RefusalList>(
-    options,
-    `/v1/refusals?${new URLSearchParams({ user, channel, limit: `${limit}` })}`,
-  );
+  const list = await invoke(options, 'refusals.list', { user, channel, limit });
   if (options.json) return print(jsonResult('refusals.list', list));
   const head = ['TIME (UTC)', 'NODE', 'REFUSED', 'REASON', 'USER', 'ADDRESS', 'CHANNEL', 'TIMES', 'EXPLANATION'];
   const rows = list.refusals
@@ -182,7 +161,7 @@ const formatTime = (iso: string): string => iso.replace('T', ' ').slice(0, -1);
 
 /** Prints recent events, newest last. */
 export async function events(options: ApiCommandOptions & { readonly limit: number }, print: Print): Promise<void> {
-  const found = await call<readonly EventReport[]>(options, `/v1/events?limit=${options.limit}`);
+  const { events: found } = await invoke(options, 'events.list', { limit: options.limit });
   if (options.json) return print(jsonResult('events.list', found, 'events'));
   const rows = [...found].reverse().map(({ at, event, text, times, nodes = [], fields = {} }) => {
     const { member, cure, ...others } = fields;

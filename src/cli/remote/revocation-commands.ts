@@ -1,9 +1,9 @@
 /** `lumesh revoke` and `lumesh revocations`. */
-import type { RevocationPage, TokensRestored, TokensRevoked } from '../../node/admin/reports.js';
+import type { RevocationPage } from '../../node/admin/reports.js';
 import { CommandError, EXIT } from '../exit.js';
-import { call } from './api-client.js';
 import type { ApiCommandOptions } from './api-commands.js';
 import { type ListOptions, listOf, printPages } from './list-commands.js';
+import { invoke } from './methods.js';
 
 type Print = (text: string) => void;
 
@@ -20,8 +20,8 @@ export async function revoke(options: RevokeOptions, user: string | undefined, p
   if (Object.values(target).every((value) => value === undefined))
     throw new CommandError(EXIT.usage, 'give a user ID, --sid or --jti');
   const result = options.undo
-    ? await call<TokensRestored>(options, '/v1/tokens/restore', target)
-    : await call<TokensRevoked>(options, '/v1/tokens/revoke', { ...target, ttlSeconds: options.ttl });
+    ? await invoke(options, 'tokens.restore', target)
+    : await invoke(options, 'tokens.revoke', { ...target, ttlSeconds: options.ttl });
   if (options.json) print(JSON.stringify(result));
   else if ('restored' in result)
     print(
@@ -43,7 +43,7 @@ export async function revoke(options: RevokeOptions, user: string | undefined, p
 }
 
 export function revocations(options: ListOptions, user: string | undefined, print: Print): Promise<void> {
-  return printPages<RevocationPage>(options, '/v1/tokens/revocations', { user }, print, (page) =>
+  return printPages<RevocationPage>(options, 'tokens.revocations', { user }, print, (page) =>
     listOf(
       'revocations',
       ['USER', 'REVOKED', 'EXPIRES', 'TOKENS'],

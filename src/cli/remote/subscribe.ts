@@ -1,8 +1,9 @@
 /** `lumesh subscribe`: prints the messages published to channels as they arrive. */
+import type { ResultOf } from '../../api/methods/table.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { CommandError, EXIT } from '../exit.js';
-import { messageFields } from '../output/json-output.js';
-import { apiUrl, authHeaders, parseEnvelope, timeoutSeconds, unreachable } from './api-client.js';
+import { type Message, messageFields } from '../output/json-output.js';
+import { ApiError, apiUrl, authHeaders, notAnApi, timeoutSeconds, unreachable, withNumericCode } from './api-client.js';
 import { type ApiCommandOptions, formatMessage } from './api-commands.js';
 import { runWebSocketClient } from './websocket-client.js';
 
@@ -33,44 +34,47 @@ export async function subscribe(
       '--since is a position in one channel; name exactly one channel, without --patterns',
     );
   const request = patterns
-    ? { m: 'mesh.psubscribe', p: { p: names } }
-    : { m: 'mesh.subscribe', p: { c: names, ...(since === undefined ? {} : { since: { [names[0]]: since } }) } };
-  const onSubscribed = (result: unknown): void => {
+    ? { method: 'subscribePatterns', params: { patterns: names } }
+    : {
+        method: 'subscribe',
+        params: { channels: names, since: since === undefined ? undefined : { [names[0]]: since } },
+      };
+  const onSubscribed = ({ channels }: Partial<ResultOf<'subscribe'>>): void => {
     printError(`subscribed to ${escapeControlChars(names.join(', '))}; waiting for messages`);
-    const { history } = result as { history?: Record<string, { recovered?: boolean; reason?: string }> };
-    const { recovered, reason } = history?.[names[0]] ?? {};
+    const { recovered, reason } = channels?.[0] ?? {};
     if (recovered === false)
       printError(`cannot recover all messages since ${since} (${reason}); continuing with live messages`);
   };
-  const onPublication = (p: Readonly<Record<string, unknown>>): void => {
-    if (options.json) return print(JSON.stringify(messageFields(p)));
+  const onPublication = (message: Message): void => {
+    if (options.json) return print(JSON.stringify(messageFields(message)));
     print(
-      `${since === undefined ? '' : `${p.position ?? '-'}\t`}${escapeControlChars(`${p.c}`)}\t${formatMessage(p, options)}`,
+      `${since === undefined ? '' : `${message.position ?? '-'}\t`}${escapeControlChars(`${message.channel}`)}\t${formatMessage(message, options)}`,
     );
   };
-  const onGap = (channel: unknown): void =>
-    printError(
-      channel === undefined
-        ? 'messages may have been missed'
-        : `messages on ${escapeControlChars(`${channel}`)} were missed`,
-    );
+  const onGap = ({ channel, pattern }: Message): void => {
+    if (options.json) print(JSON.stringify({ e: 'gap', p: { p: pattern, c: channel }, event: 'gap', channel }));
+    else if (channel === undefined) printError('messages may have been missed');
+    else printError(`messages on ${escapeControlChars(channel)} were missed`);
+  };
   const onMessage = (data: Buffer): void => {
-    const { e, p, r } = parseEnvelope(data.toString());
-    if (p === undefined) onSubscribed(r);
-    else if (e !== 'gap') onPublication(p);
-    else if (options.json) print(JSON.stringify({ e, p, event: e, channel: p.c }));
-    else onGap(p.c);
+    const text = data.toString();
+    const { jsonrpc, error, result, method, params } = JSON.parse(text.startsWith('{') ? text : '{}');
+    if (jsonrpc !== '2.0' || (error !== undefined && typeof error?.data?.message !== 'string')) throw notAnApi(text);
+    if (error !== undefined) throw new ApiError(error.data);
+    if (result !== undefined) onSubscribed(result);
+    else if (method === 'message') onPublication(params);
+    else if (method === 'gap') onGap(params);
   };
-  const url = apiUrl(options, '/ws/v1');
+  const url = apiUrl(options, '/ws/v2');
   url.protocol = url.protocol.replace('http', 'ws');
   const target = { ...options, headers: authHeaders(options), timeoutSeconds: timeoutSeconds(options) };
   try {
     const [, description] = await runWebSocketClient(url, target, {
-      onOpen: () => JSON.stringify({ i: 1, ...request }),
+      onOpen: () => JSON.stringify({ jsonrpc: '2.0', id: 1, ...request }),
       onMessage,
     });
     throw new CommandError(EXIT.unreachable, `the node closed the connection (${description})`);
   } catch (error) {
-    throw unreachable(options, error);
+    throw unreachable(options, withNumericCode(error));
   }
 }

@@ -4,8 +4,8 @@ import { withBothNames } from '../../api/former-names.js';
 import type { LinkReport, NodeReport, TrafficReport } from '../../node/admin/reports.js';
 import { watchOnScreen } from '../output/screen.js';
 import { table } from '../output/table.js';
-import { call } from './api-client.js';
 import type { ApiCommandOptions } from './api-commands.js';
+import { invoke, listAll } from './methods.js';
 
 export interface TopOptions extends ApiCommandOptions {
   /** Seconds between updates. */
@@ -45,10 +45,10 @@ export async function top(options: TopOptions, print: (text: string) => void): P
 }
 
 async function read(options: TopOptions): Promise<Sample> {
-  const [nodes, channels, links] = await Promise.all([
-    call<readonly NodeReport[]>(options, '/v1/nodes'),
-    call<readonly TrafficReport[]>(options, '/v1/traffic'),
-    call<readonly LinkReport[]>(options, '/v1/links'),
+  const [nodes, { channels }, links] = await Promise.all([
+    listAll<NodeReport>(options, 'nodes.list'),
+    invoke(options, 'channels.traffic'),
+    listAll<LinkReport>(options, 'links.list'),
   ]);
   return { nodes, channels, links };
 }

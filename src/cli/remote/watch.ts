@@ -1,11 +1,11 @@
 /** `lumesh watch`: traces one user, client or channel on all nodes, and prints the events as they occur. */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { StartedTrace, TraceEvent, TraceResult } from '../../node/admin/reports.js';
+import type { TraceEvent, TraceResult } from '../../node/admin/reports.js';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { CommandError, EXIT } from '../exit.js';
 import { listenForSignals, onSignals } from '../start/signals.js';
-import { call } from './api-client.js';
 import type { ApiCommandOptions } from './api-commands.js';
+import { invoke } from './methods.js';
 
 export interface WatchOptions extends ApiCommandOptions {
   /** The client's user ID. The `user` option holds the API credentials instead. */
@@ -27,7 +27,11 @@ export async function watch(options: WatchOptions, print: Print, note: Print): P
   const given = Object.entries(target).filter(([, value]) => value !== undefined);
   if (given.length !== 1 || given[0][1] === '')
     throw new CommandError(EXIT.usage, 'exactly one of --user-id, --id and --channel is required');
-  const { id, seconds, past } = await start(options, target);
+  const { id, seconds, past } = await invoke(options, 'traces.start', {
+    ...target,
+    durationSeconds: options.seconds,
+    sinceSeconds: options.since,
+  });
   const show = (event: TraceEvent, withDate = false): void =>
     print(options.json ? JSON.stringify(event) : formatEvent(event, withDate));
   if (past !== undefined) {
@@ -43,8 +47,8 @@ export async function watch(options: WatchOptions, print: Print, note: Print): P
   let absent = '';
   let omittedGuesses = 0;
   for (let after: string | null = ''; after !== null; ) {
-    if (interrupted.signal.aborted) await call(options, '/v1/trace/stop', { id });
-    const result: TraceResult = await call(options, '/v1/trace/read', { id, after });
+    if (interrupted.signal.aborted) await invoke(options, 'traces.stop', { id });
+    const result: TraceResult = await invoke(options, 'traces.read', { id, cursor: after });
     for (const event of result.events) show(event);
     if (result.omitted > 0)
       note(`Omitted ${result.omitted} events, because they occurred faster than a trace can record them.`);
@@ -59,15 +63,6 @@ export async function watch(options: WatchOptions, print: Print, note: Print): P
   }
   if (omittedGuesses > 0) note(`Omitted guesses: ${omittedGuesses}.`);
   note('The trace has ended.');
-}
-
-async function start(options: WatchOptions, target: object): Promise<StartedTrace> {
-  try {
-    return await call(options, '/v1/trace/start', { ...target, seconds: options.seconds, sinceSeconds: options.since });
-  } catch (error) {
-    if (!(error instanceof CommandError && /unknown parameter "sinceSeconds"/.test(error.message))) throw error;
-    throw new CommandError(EXIT.refused, 'this node is too old for --since; point --api at an upgraded node');
-  }
 }
 
 function formatEvent({ at, node, event, client, user, channel, text, guess }: TraceEvent, withDate: boolean): string {

@@ -6,7 +6,7 @@ import { text } from 'node:stream/consumers';
 import { WebSocket } from 'ws';
 import { escapeControlChars } from '../../observability/escape-control-chars.js';
 import { CommandError } from '../exit.js';
-import { firstLine, parseEnvelope, type TrustOptions, tlsOptions } from './api-client.js';
+import { errorOf, firstLine, type TrustOptions, tlsOptions } from './api-client.js';
 
 /** The connection closed without a close frame. */
 const ABNORMAL_CLOSURE = 1006;
@@ -79,11 +79,12 @@ export function runWebSocketClient(
 /** Returns the API error in a rejected handshake's body, or null if the body is not an API error. */
 function parseApiError(body: string): CommandError | null {
   try {
-    parseEnvelope(body);
+    const error = errorOf(body);
+    return error instanceof CommandError ? error : null;
   } catch (error) {
-    if (error instanceof CommandError) return error;
+    if (error instanceof SyntaxError) return null;
+    throw error;
   }
-  return null;
 }
 
 /** Terminates the connection if a ping gets no response, because a hung process or a lost host sends no close frame. */

@@ -6,15 +6,16 @@ import { escapeControlChars } from '../../observability/escape-control-chars.js'
 import { CommandError, EXIT } from '../exit.js';
 import { jsonResult } from '../output/json-output.js';
 import { formatBytes, table } from '../output/table.js';
-import { call, timeoutSeconds } from '../remote/api-client.js';
+import { timeoutSeconds } from '../remote/api-client.js';
 import type { ApiCommandOptions } from '../remote/api-commands.js';
+import { invoke, listAll } from '../remote/methods.js';
 
 type Print = (text: string) => void;
 
 const POLL_INTERVAL_MS = 250;
 const HEAD = ['NODE', 'STATE', 'MEMBERSHIP', 'CHANNELS', 'WAITING', 'ENTRIES', 'MEMORY', 'DISK', 'FREE', 'MEAN SYNC'];
 
-export const fetchReports = (options: ApiCommandOptions) => call<readonly StorageReport[]>(options, '/v1/storage');
+export const fetchReports = (options: ApiCommandOptions) => listAll<StorageReport>(options, 'storage.status');
 
 export async function status(options: ApiCommandOptions, print: Print): Promise<void> {
   const reports = await fetchReports(options);
@@ -22,7 +23,7 @@ export async function status(options: ApiCommandOptions, print: Print): Promise<
 }
 
 export async function remove(options: ApiCommandOptions, node: string, print: Print): Promise<void> {
-  await call(options, '/v1/storage/remove', { node });
+  await invoke(options, 'storage.remove', { node });
   if (options.json) return status(options, print);
   print(
     `The replicas of ${escapeControlChars(node)} are being replaced; \`lumesh storage status\` shows the progress.`,
@@ -38,7 +39,7 @@ export async function forget(
 ): Promise<void> {
   warn(warningFor(escapeControlChars(node)));
   if (!options.yes) await confirm(node);
-  await call(options, '/v1/storage/forget', { node });
+  await invoke(options, 'storage.forget', { node });
   const deadline = performance.now() + timeoutSeconds(options) * 1000;
   let reports = await fetchReports(options);
   while (!hasResumed(reports, node) && performance.now() < deadline) {

@@ -1,6 +1,6 @@
 /** The JSON type with which centrifuge-js receives the `data` of API version 2. */
 import t from 'tap';
-import { publish } from '../../../src/cli/remote/api-commands.js';
+import { publish, send } from '../../../src/cli/remote/api-commands.js';
 import { Client, post, startMesh } from '../../node/cluster.js';
 import { extendDeadlines } from '../../support/long-timeouts.js';
 import { until } from '../../support/until.js';
@@ -85,6 +85,14 @@ t.test('Payload types: a direct message keeps a string, from the same node and f
     for (const [params] of CASES) await post(node, '/v2/connections.send', { client: id, ...params });
   await until(() => received.length === 2 * CASES.length);
   t.strictSame(received, [...EXPECTED, ...EXPECTED]);
+});
+
+t.test('Payload types: lumesh send passes text without a type', async (t) => {
+  const client = connect(t, urlOf(receiver));
+  const received = new Promise((resolve) => client.once('message', ({ data }) => resolve(data)));
+  const { client: id } = await new Promise<{ client: string }>((resolve) => client.once('connected', resolve));
+  await send({ api: `http://${sender.addresses.api}` }, id, '[2]', () => {});
+  t.strictSame(await received, [2]);
 });
 
 t.test('Payload types: a read returns what is needed to publish a value again', async (t) => {

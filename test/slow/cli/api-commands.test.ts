@@ -163,7 +163,7 @@ t.test('publish: sends standard input byte for byte, as text or binary', async (
   t.equal(out, '{"s":1,"f":0,"delivered":1,"failed":0,"unconfirmed":[],"position":null}\n');
   t.strictSame(await client.next(), { data: bytes, binary: false });
   client.close();
-  t.strictSame(await payloadOf('-', Readable.from([Buffer.from([0, 255, 254])])), { d: 'AP/+', t: 'binary' });
+  t.strictSame(await payloadOf('-', Readable.from([Buffer.from([0, 255, 254])])), { base64: 'AP/+' });
 });
 
 t.test('subscribe: escapes control characters unless --raw or --json is set', async (t) => {

@@ -39,14 +39,16 @@ async function start(t: Test, directory: string, state: string, workers = 1, mor
   const isInState = (reports: StorageReport[]) =>
     reports.length === workers &&
     reports.every((one) => one.state === state && (state !== 'waiting' || one.storage?.obstacle));
-  await until(async () => isInState(await call({ api }, '/v1/storage')));
+  await until(async () => isInState((await call<{ nodes: StorageReport[] }>({ api }, '/v2/storage.status')).nodes));
   return {
     api,
     running,
     endpoint: `ws://${clients[0]}/connection/websocket`,
-    publish: (data: number) => call({ api }, '/v1/mesh/publish', { c: 'orders.1', d: String(data) }),
+    publish: (data: number) => call({ api }, '/v2/publish', { channel: 'orders.1', data }),
     messages: async () =>
-      (await call<{ messages: { d: string }[] }>({ api }, '/v1/channels/orders.1/history')).messages.map(({ d }) => d),
+      (await call<{ messages: { data: string }[] }>({ api }, '/v2/history', { channel: 'orders.1' })).messages.map(
+        ({ data }) => data,
+      ),
     stop(signal: NodeJS.Signals) {
       running.signal(signal);
       return running.ended;
@@ -122,9 +124,9 @@ t.test('Storage: a backup covers all workers, and fails while one is down', asyn
   const [port] = await claimPorts(1);
   const network = [`cluster={port: ${port}, advertise: "localhost:${port}"}`];
   const { api, running } = await start(t, join(root, 'data'), 'settled', 4, network);
-  for (const { address } of await call<{ address: string }[]>({ api }, '/v1/nodes'))
+  for (const { address } of (await call<{ nodes: { address: string }[] }>({ api }, '/v2/nodes.list')).nodes)
     t.match(address, /^localhost:/, 'every worker advertises the configured host');
-  for (let i = 0; i < 20; i++) await call({ api }, '/v1/mesh/publish', { c: `orders.${i}`, d: 'text' });
+  for (let i = 0; i < 20; i++) await call({ api }, '/v2/publish', { channel: `orders.${i}`, data: 'text' });
   const backup = (name: string, ...args: string[]) =>
     lumesh('storage', 'backup', join(root, name), ...args, '--api', api);
 

@@ -52,7 +52,7 @@ t.test('Cluster backup: repeats its requests after a rate limit, an older node o
   const balancer = createServer((request, response) => {
     const isFirst = !seen.has(request.url);
     seen.add(request.url);
-    const first = request.url === '/v1/storage' ? 'Bad Gateway' : refusal('no_such_method');
+    const first = request.url === '/v2/storage.status' ? 'Bad Gateway' : refusal('no_such_method');
     const failure = request.url === '/v2/storage.backup.record' ? failures.shift() : isFirst ? first : undefined;
     if (failure !== undefined) return void response.writeHead(503).end(failure);
     response.writeHead(307, { location: `http://${node.addresses.api}${request.url}` }).end();

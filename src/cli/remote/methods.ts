@@ -1,0 +1,76 @@
+/** Calls API methods for the commands whose output has the field names and the numeric error codes of version 1. */
+import { type Former, withFormerNames } from '../../api/former-names.js';
+import type { MethodName, ResultOf } from '../../api/methods/table.js';
+import { type ClientOptions, callMethod, notAnApi, unreachable, withNumericCode } from './api-client.js';
+
+/**
+ * A field that each result has, or null if the result is empty. It reveals a wrong address at which another server responds
+ * with JSON. For a list, it is the field with the items.
+ */
+const REQUIRED_FIELDS = {
+  publish: 'delivered',
+  'routes.test': 'steps',
+  history: 'messages',
+  presence: 'members',
+  'channels.get': 'subscribers',
+  'channels.list': 'channels',
+  'channels.traffic': 'channels',
+  'connections.send': null,
+  'connections.list': 'connections',
+  'connections.close': 'closed',
+  'consumers.list': 'consumers',
+  'consumers.reset': 'position',
+  'consumers.delete': 'deleted',
+  'tokens.revoke': 'expiresAt',
+  'tokens.restore': 'restored',
+  'tokens.revocations': 'revocations',
+  'refusals.list': 'refusals',
+  'traces.start': 'id',
+  'traces.read': 'events',
+  'traces.stop': 'unconfirmed',
+  'nodes.list': 'nodes',
+  'links.list': 'links',
+  'events.list': 'events',
+  'storage.status': 'nodes',
+  'storage.channels': 'channels',
+  'storage.remove': null,
+  'storage.forget': null,
+} as const satisfies { readonly [Name in MethodName]?: keyof ResultOf<Name> | null };
+
+const MAX_PAGE_SIZE = 1000;
+
+/** Returns the result with its former names. Throws a CommandError if the call fails or the node is unreachable. */
+export async function invoke<Name extends keyof typeof REQUIRED_FIELDS>(
+  options: ClientOptions,
+  method: Name,
+  params: object = {},
+): Promise<Former<Name>> {
+  try {
+    const text = await callMethod(options, method, JSON.stringify(params));
+    const [result, field] = [JSON.parse(text), REQUIRED_FIELDS[method]];
+    if (field !== null && result[field] === undefined) throw notAnApi(text);
+    return withFormerNames(method, result);
+  } catch (error) {
+    throw unreachable(options, withNumericCode(error));
+  }
+}
+
+/** Returns the items of all pages. */
+export async function listAll<Item>(
+  options: ClientOptions,
+  method: 'nodes.list' | 'links.list' | 'storage.status',
+  params: object = {},
+): Promise<readonly Item[]> {
+  const items: Item[] = [];
+  let cursor: string | null = '';
+  while (typeof cursor === 'string') {
+    const page: Readonly<Record<string, unknown>> = await invoke(options, method, {
+      ...params,
+      limit: MAX_PAGE_SIZE,
+      cursor,
+    });
+    items.push(...(page[REQUIRED_FIELDS[method]] as Item[]));
+    cursor = page.nextCursor as string | null;
+  }
+  return items;
+}
