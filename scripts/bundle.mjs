@@ -12,6 +12,7 @@ const COMMONJS_PACKAGES = [
   'commander',
   'grpc-health-check',
   'hashring',
+  'jsonc-parser',
   'pino',
   'prom-client',
   'protobufjs',

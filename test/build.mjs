@@ -137,6 +137,8 @@ const BUNDLE_OPTIONS = {
   format: 'esm',
   banner: { js: REQUIRE_BANNER },
   plugins: [keepModulePaths, loadWithRequire()],
+  // esbuild cannot follow the imports of this package's default build, which is UMD.
+  alias: { 'jsonc-parser': 'jsonc-parser/lib/esm/main.js' },
   logLevel: 'error',
 };
 

@@ -8,16 +8,24 @@ import fc from '../support/property.js';
 t.test('findJsonSyntaxError: gives the position and the cause without quoting the input', async (t) => {
   for (const [text, message] of [
     ['{"a":[1,\n -Infinity]}', 'at line 2, column 2: JSON has no NaN or Infinity; use null or a string'],
-    ["{'a':1}", 'at line 1, column 2: expected a name in double quotes'],
+    [
+      "{'a':1}",
+      'at line 1, column 2: unexpected text; use double quotes for names and strings, and lowercase for true, false and null',
+    ],
     ['{"a":1,}', 'at line 1, column 8: expected a name in double quotes'],
+    ['{"a":', 'at line 1, column 6: expected a value, but the text ends'],
+    ['{"a":[] "b":1}', 'at line 1, column 9: expected a comma or }'],
     ['{"a" 1}', 'at line 1, column 6: expected a colon'],
-    ['{"a":True}', 'at line 1, column 6: expected a value'],
+    [
+      '{"a":True}',
+      'at line 1, column 6: unexpected text; use double quotes for names and strings, and lowercase for true, false and null',
+    ],
     ['{"a":[1}', 'at line 1, column 8: expected a comma or ]'],
-    ['{"a":"C:\\docs"}', 'at line 1, column 9: invalid escape sequence; write a backslash as \\\\'],
-    ['{"a":"b', 'at line 1, column 8: expected a closing quote, but the text ends'],
+    ['{"a":"C:\\docs"}', 'at line 1, column 6: this string has an invalid escape sequence; write a backslash as \\\\'],
+    ['{"a":"b', 'at line 1, column 6: this string has no closing quote on its line; write a line break as \\n'],
     ['{}\r\n{}', 'at line 2, column 1: expected the end of the text'],
     ['{"a":1 /* b */}', 'at line 1, column 8: JSON does not allow comments'],
-    ['['.repeat(100_000), 'at line 1, column 100001: expected a value, but the text ends'],
+    ['['.repeat(100_000), 'at line 1, column 1001: JSON is nested more than 1000 levels deep'],
   ])
     t.equal(findJsonSyntaxError(text)?.message, message);
 });

@@ -85,7 +85,7 @@ const DEEP = nested(900);
 const BAD: readonly (readonly [string, string, string, RegExp])[] = [
   ['not JSON', '/v1/mesh/publish', '{"c":', /invalid JSON at line 1, column 6: expected a value, but the text ends/],
   ['NaN', '/v1/mesh/publish', '{"c":"a","d":NaN}', /invalid JSON at line 1, column 14: JSON has no NaN/],
-  ['a raw line break', '/v1/mesh/publish', '{"c":"a","d":"x\ny"}', /line 1, column 16: a string contains a line break/],
+  ['a raw line break', '/v1/mesh/publish', '{"c":"a","d":"x\ny"}', /line 1, column 14: .* write a line break as/],
   ['a list', '/v1/mesh/publish', '[]', /the body must be a JSON object/],
   ['nothing', '/v1/mesh/publish', '', /the body must be a JSON object/],
   ['no channel', '/v1/mesh/publish', '{"d":"x"}', /c is required: the channel name as a string/],
