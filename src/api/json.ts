@@ -3,8 +3,7 @@ import { depthProblem } from '../core/util/bigint-json.js';
 import { MeshError } from '../errors.js';
 import { findJsonSyntaxError } from '../runtime/json-syntax.js';
 
-const BYTE_ORDER_MARK = 0xfeff;
-const OBJECT = /^\ufeff?[ \t\r\n]*\{/;
+const OBJECT = /^[ \t\r\n]*\{/;
 
 type JsonObject = Readonly<Record<string, unknown>>;
 
@@ -14,15 +13,18 @@ export const isObject = (value: unknown): value is JsonObject =>
 /** Replaces an empty list with an empty object, because PHP encodes both as `[]`. */
 export const emptyListAsObject = (value: unknown): unknown => (Array.isArray(value) && value.length === 0 ? {} : value);
 
-/**
- * Parses a JSON object, ignoring a byte order mark (RFC 8259, 8.1). Returns null for other input or excessive nesting.
- */
+const decoder = new TextDecoder();
+
+/** Decodes the UTF-8 of a request, and drops a byte order mark (RFC 8259, 8.1). */
+export const decodeRequest = (bytes: Uint8Array): string => decoder.decode(bytes);
+
+/** Parses a JSON object. Returns null for other input or excessive nesting. */
 export function parseObject(text: string): JsonObject | null {
   // Check the first character up front: exceptions are expensive, and a flood of non-JSON input would throw one per
   // message.
   if (!OBJECT.test(text) || depthProblem(text) !== null) return null;
   try {
-    return JSON.parse(text.charCodeAt(0) === BYTE_ORDER_MARK ? text.slice(1) : text);
+    return JSON.parse(text);
   } catch (error) {
     if (error instanceof SyntaxError) return null;
     throw error;
@@ -33,7 +35,7 @@ export function parseObject(text: string): JsonObject | null {
 export function objectProblem(text: string, expectation: string): string {
   const tooDeep = depthProblem(text);
   if (tooDeep !== null) return tooDeep;
-  const error = findJsonSyntaxError(text.charCodeAt(0) === BYTE_ORDER_MARK ? text.slice(1) : text);
+  const error = findJsonSyntaxError(text);
   return error !== null && (error.isComment || OBJECT.test(text)) ? `invalid JSON ${error.message}` : expectation;
 }
 

@@ -1,5 +1,6 @@
 /** `lumesh outbox`: checks the options, and runs the relay until a signal stops it (docs/outbox.md). */
 import { readFileSync } from 'node:fs';
+import { decodeSecret } from '../config/sources/text-file.js';
 import { readVariable } from '../config/sources/variables.js';
 import { createStderrLog } from '../observability/log.js';
 import { checkDatabaseUrl } from '../outbox/database.js';
@@ -105,8 +106,7 @@ function databaseUrl({ database, databaseFile }: OutboxOptions): string {
 
 function readUrl(file: string): string {
   try {
-    // Trimming also removes a byte order mark.
-    return readFileSync(file, 'utf8').trim();
+    return decodeSecret(readFileSync(file)).trim();
   } catch (error) {
     throw usageError(`cannot read the file with the database URL: ${(error as Error).message}`);
   }

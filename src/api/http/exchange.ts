@@ -10,6 +10,7 @@ import { textOfHead } from '../../wire/text-encoding.js';
 import type { Origin } from '../audit.js';
 import type { ChannelScope, LoginDone, Principal, Roles } from '../auth/authenticator.js';
 import type { RequestGuard } from '../auth/request-guard.js';
+import { decodeRequest } from '../json.js';
 import { describeError } from '../methods/error.js';
 import { errorEnvelope } from '../v1/envelope.js';
 import type { Reply, Request } from './request.js';
@@ -140,7 +141,7 @@ export class Exchange {
       if (part.length > 0) parts.push(part);
       if (!last) return;
       const body = parts.length === 1 ? parts[0] : Buffer.concat(parts);
-      if (isUtf8(body)) done(body.toString());
+      if (isUtf8(body)) done(decodeRequest(body));
       else this.refuse(this.postponed ?? new MeshError('invalid_argument', 'the body must be UTF-8 encoded JSON'));
     });
   }

@@ -59,8 +59,7 @@ export function servePost(deps: HttpDeps, endpoint: Endpoint, options: RouteOpti
     const params = options.allowsEmptyBody && EMPTY_BODIES.includes(body.trim()) ? {} : parseObject(body);
     if (params === null)
       return new MeshError('invalid_argument', objectProblem(body, 'the body must be a JSON object'));
-    // Trimming removes a byte order mark.
-    return { params, source: () => body.trimStart() };
+    return { params, source: () => body };
   };
   if (endpoint.audited !== undefined)
     return (exchange) => {

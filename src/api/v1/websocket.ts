@@ -77,13 +77,13 @@ const invalidRequest = (kind: MeshError['kind'], text: string, id: RequestId): I
   return { error, response: errorEnvelope(error, id) };
 };
 
-/** Returns the request ID (`i` or `id`), or undefined if it has an invalid type. Trimming removes a byte order mark. */
+/** Returns the request ID (`i` or `id`), or undefined if it has an invalid type. */
 function idOf(envelope: Fields, text: string): RequestId | undefined {
   const id = envelope.i ?? envelope.id;
   if (id === undefined || id === null) return null;
   if (typeof id === 'string') return JSON.stringify(id);
   if (typeof id !== 'number' || !Number.isFinite(id)) return undefined;
-  const written = mayBeRounded(id) ? memberText(text.trimStart(), [envelope.i == null ? 'id' : 'i']) : '';
+  const written = mayBeRounded(id) ? memberText(text, [envelope.i == null ? 'id' : 'i']) : '';
   return /^-?[0-9]+$/.test(written) ? written : String(id);
 }
 
@@ -108,7 +108,7 @@ function parse(text: string): ParsedRequest | InvalidRequest {
   // CONNMIX clients before 1.0.3 send the topics of `queue.pop` as a bare list.
   const params = isEmpty(p) ? {} : m === 'queue.pop' && Array.isArray(p) ? { t: p } : p;
   if (!isObject(params)) return invalidRequest('invalid_argument', 'the field p must be an object', id);
-  return { endpoint, id, params, source: () => memberText(text.trimStart(), ['p']), envelope };
+  return { endpoint, id, params, source: () => memberText(text, ['p']), envelope };
 }
 
 const EVENTS: { readonly [Name in Exclude<EventName, 'queues.value'>]: (event: EventOf<Name>) => string } = {

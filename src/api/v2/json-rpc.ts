@@ -46,10 +46,10 @@ function malformed(text: string, id: RequestId, code = INVALID_REQUEST): Invalid
 
 const refused = (error: MeshError, id: RequestId): InvalidRequest => ({ error, response: errorResponse(error, id) });
 
-/** Returns undefined if the ID has an invalid type. Trimming removes a byte order mark. */
+/** Returns undefined if the ID has an invalid type. */
 function idOf({ id }: Fields, text: string): RequestId | undefined {
   if (id === undefined) return null;
-  if (typeof id === 'number') return mayBeRounded(id) ? memberText(text.trimStart(), ['id']) : String(id);
+  if (typeof id === 'number') return mayBeRounded(id) ? memberText(text, ['id']) : String(id);
   return id === null || typeof id === 'string' ? JSON.stringify(id) : undefined;
 }
 
@@ -69,7 +69,7 @@ function parse(text: string): ParsedRequest | InvalidRequest {
     if (!FIELDS.includes(name)) return malformed(`a request may have only the fields ${FIELDS.join(', ')}`, id);
   const endpoint = ENDPOINTS.get(method);
   if (endpoint === undefined) return refused(noSuchMethod(method), id);
-  const source = (): string => memberText(text.trimStart(), ['params']);
+  const source = (): string => memberText(text, ['params']);
   if (isObject(params)) return { endpoint, id, params, source, envelope };
   // Many libraries send an empty list for a call without parameters.
   if (params === undefined || params === null || (Array.isArray(params) && params.length === 0))

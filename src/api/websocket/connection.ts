@@ -22,6 +22,7 @@ import { BackendSubscriptions, type MessageSink } from '../backend-subscriptions
 import type { Backplane } from '../backplane.js';
 import type { Dispatcher, Respond } from '../dispatcher.js';
 import { tooLarge } from '../http/exchange.js';
+import { decodeRequest } from '../json.js';
 import type { Effect } from '../methods/declaration.js';
 import { encodeTypedPayload } from '../methods/payload.js';
 import { type ConnectionHandlers, METHODS } from '../methods/table.js';
@@ -153,7 +154,7 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
     this.corked = true;
     try {
       const max = this.deps.limits.maxBodyBytes;
-      if (bytes.length > max) this.refuseMessage(tooLarge(max), bytes.toString());
+      if (bytes.length > max) this.refuseMessage(tooLarge(max), decodeRequest(bytes));
       else if (isBinary && !isUtf8(bytes))
         this.refuseMessage(new MeshError('invalid_argument', 'a message must be UTF-8 encoded JSON'));
       else this.handle(bytes);
@@ -167,7 +168,7 @@ export class ApiConnection extends ClientOutput implements Consumer, MessageSink
   private handle(bytes: Buffer): void {
     // The fast path bypasses the dispatcher, and with it the admission queue.
     const request = this.mode === 'ordered' ? this.protocol.fastPath.parse(bytes) : null;
-    if (request === null) return this.handleText(bytes.toString());
+    if (request === null) return this.handleText(decodeRequest(bytes));
     const refused = this.refusal(METHODS.publish.roles, [request.channel]);
     if (refused !== null) return this.refuseCall('publish', { channel: request.channel }, refused, jsonOf(request.id));
     this.inFlight++;

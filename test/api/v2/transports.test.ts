@@ -61,6 +61,14 @@ t.test('HTTP: every failure has the error format of version 2', async (t) => {
   }
 });
 
+t.test('JSON-RPC: ignores a byte order mark', async (t) => {
+  const { socket, mesh } = await live(t);
+  const client = await socket({}, '/ws/v2');
+  const request = JSON.stringify(rpc('publish', { channel: 'a', data: [1] }));
+  t.equal(await client.request(`\ufeff ${request}`), `{"jsonrpc":"2.0","result":${RECEIPT},"id":1}`);
+  t.equal(Buffer.from(mesh.published[0].data).toString(), '[1]');
+});
+
 t.test('JSON-RPC: echoes any ID, and does not answer notifications', async (t) => {
   const { socket, mesh } = await live(t);
   const client = await socket({}, '/ws/v2');
