@@ -7,6 +7,7 @@
 import type { RedisConfig } from '../../../config/schema.js';
 import { recordDrop } from '../../../core/monitoring/drop-reasons.js';
 import type { Log, Meter } from '../../../core/ports.js';
+import { exponentialBackoff } from '../../../core/util/backoff.js';
 import { bufferPoolBytes } from '../../../runtime/memory.js';
 import { LuaApiError } from '../module.js';
 import { CommandFailure, describeServer, RedisConnection } from './redis-connection.js';
@@ -14,7 +15,7 @@ import { CommandFailure, describeServer, RedisConnection } from './redis-connect
 /** A Redis reply: nil, an integer, bytes, an error or a list. A list may contain errors. */
 export type RedisReply = null | bigint | Buffer | LuaApiError | readonly RedisReply[];
 
-const FIRST_RETRY_MS = 100;
+const FIRST_RETRY_MS = 200;
 const MAX_RETRY_MS = 2000;
 /** WRONG_SERVER errors within this interval of each other count as consecutive. */
 const CONSECUTIVE_WINDOW_MS = 10_000;
@@ -195,7 +196,7 @@ export class RedisPool {
 }
 
 function backOff(times: number): number {
-  return Math.min(FIRST_RETRY_MS * 2 ** Math.min(times, 10), MAX_RETRY_MS);
+  return exponentialBackoff(times, FIRST_RETRY_MS, MAX_RETRY_MS);
 }
 
 function reply(value: unknown): RedisReply {
