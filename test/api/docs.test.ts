@@ -69,7 +69,7 @@ const program = readFileSync(new URL('../../src/cli/program.ts', import.meta.url
 
 t.test('Command-line reference: lists every command and option', async (t) => {
   const page = doc('reference/cli.md') + doc('internals/simulator.md');
-  const hidden = ['config', 'storage', 'consumers', 'docs', '--of', '--every', '--codes'];
+  const hidden = ['config', 'storage', 'consumers', 'docs', '--codes'];
   const commands = [...program.matchAll(/(?:command|client|list)\('([a-z]+)'/g)].map(([, name]) => name);
   const options = [...program.matchAll(/[oO]ption\(\s*'(--[a-z-]+)/g)].map(([, name]) => name);
   t.ok(commands.length > 20 && options.length > 40, 'finds the commands and options in the source');

@@ -53,10 +53,8 @@ t.test('CLI: exits with 2 and explains invalid usage', async (t) => {
 t.test('CLI: rejects conflicting options', async (t) => {
   t.match(await runHere(t, 'start', 'a.yaml', '--config', 'b.yaml'), { code: 2, err: /a\.yaml and --config b\.yaml/ });
   for (const [command, ...options] of [
-    ['connections', '--of', 'ann', '--user-id', 'ann'],
-    ['top', '--every', '1', '--interval', '1'],
     ['connections', '--user-id', 'ann', '--close', '--limit', '5'],
-    ['connections', '--of', 'ann', '--close', '--after', '7'],
+    ['connections', '--user-id', 'ann', '--close', '--after', '7'],
     ['members', '--cacert', 'ca.pem', '--insecure'],
     ['sim', '--seed', '5', '--seeds', '10'],
     ['sim', '--rules', '--without', 'acks'],
@@ -177,7 +175,7 @@ t.test('CLI: exits if the node hangs after accepting a WebSocket', async (t) => 
   const place = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const subscribe = (seconds: string) => runInChild(t, 'subscribe', 'c', '--timeout', seconds, '--api', place);
   t.match(await subscribe('1'), { code: 3, output: /timed out after 1 s/ });
-  answers.push('{"E":null,"r":{"s":true},"i":1}');
+  answers.push('{"jsonrpc":"2.0","result":{"channels":[]},"id":1}');
   // The timeout also limits the handshake, which must succeed on a busy machine.
   const [subscribed, connected] = await Promise.all([
     subscribe('5'),
@@ -206,7 +204,8 @@ t.test('subscribe: reports a WebSocket server that is not a lumesh API', async (
 
 t.test('CLI: accepts an untrusted certificate only with --cacert or --insecure', async (t) => {
   const file = (name: string) => fileURLToPath(new URL(`../../api/fixtures/first.${name}.pem`, import.meta.url));
-  const answer: RequestListener = (_, response) => response.end('{"E":{"c":102,"m":"a login is needed"}}');
+  const answer: RequestListener = (_, response) =>
+    response.writeHead(401).end('{"error":{"code":"not_authorised","message":"a login is needed"}}');
   const server = createHttpsServer({ cert: readFileSync(file('cert')), key: readFileSync(file('key')) }, answer);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close());
@@ -255,7 +254,7 @@ t.test('CLI: sends credentials, and exits with 1 and the message on an API error
   const port = await serve(t, (request, response) => {
     authorization = request.headers.authorization;
     response.setHeader('content-type', 'application/json');
-    response.end('{"E":{"c":401,"m":"there is no connection 7"}}');
+    response.writeHead(404).end('{"error":{"code":"send_failed","message":"there is no connection 7"}}');
   });
   const output = await runHere(t, 'send', '7', 'x', '--api', `http://127.0.0.1:${port}`, '--user', 'ann:secret');
   t.strictSame(output, { code: 1, err: 'lumesh: error 401: there is no connection 7\n' });
