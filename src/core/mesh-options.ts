@@ -15,7 +15,7 @@ export interface NodeIdentity {
   readonly zone?: string;
   /** A gateway owns no part of the ring (peers/view.ts). Defaults to `full`. */
   readonly role?: 'full' | 'gateway';
-  /** The protocol features that the node announces. Defaults to all of features.ts; an empty list behaves like release 0.1.0. */
+  /** The protocol features that the node announces. Defaults to all of features.ts; an empty list simulates the previous release. */
   readonly features?: readonly string[];
 }
 
@@ -233,7 +233,7 @@ export interface Tuning {
   readonly presenceChangesUpTo: number;
   /** The maximum number of members in a presence response. */
   readonly presenceListed: number;
-  /** The maximum size of the `info` of a member on this node. Nodes accept any size from their peers, as release 0.1.0 does. */
+  /** The maximum size of the `info` of a member on this node. Nodes accept any size from their peers. */
   readonly presenceInfoBytes: number;
 
   /** How long an idempotency key suppresses further publishes with that key. */

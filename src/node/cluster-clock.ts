@@ -2,10 +2,9 @@
  * Compares this node's wall clock with those of the other members. The readings of the others advance with the local
  * monotonic clock, so a step of the local wall clock is noticed immediately, without a request.
  */
-import { WALL_CLOCK } from '../core/features.js';
 import { TOLERANCE_MS } from '../core/history/durable/disk/retention-clock.js';
 import type { MeshCluster } from '../core/mesh/mesh-cluster.js';
-import { jsonCodec, NO_BODY, ofFeature, type PeerRequest } from '../core/peers/request.js';
+import { jsonCodec, NO_BODY, type PeerRequest } from '../core/peers/request.js';
 import type { Log } from '../core/ports.js';
 
 const REFRESH_MS = 10_000;
@@ -39,7 +38,7 @@ export class ClusterClock {
     private readonly log: Log,
     private readonly clocks = SYSTEM,
   ) {
-    const type = { ...ofFeature(WALL_CLOCK, 'read'), request: NO_BODY, response: TIME };
+    const type = { op: 'wall-clock.read', request: NO_BODY, response: TIME };
     this.request = cluster.defineRequest(type, (_, respond) => respond(clocks.wall()));
   }
 

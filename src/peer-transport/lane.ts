@@ -31,7 +31,7 @@ export interface LaneEvents {
 export class Lane {
   /** The current event handlers: first those of the handshake, then those of the link. */
   events: LaneEvents;
-  /** The peer's `maxFrameBytes`. It is 0 before authentication, and for a release that cannot join the parts of a batch. */
+  /** The peer's `maxFrameBytes`. It is 0 before authentication. */
   peerFrameBytes = 0;
   private readonly ownFrameBytes: number;
   /** The unsent remainder of a batch that is sent in parts. */
@@ -81,9 +81,9 @@ export class Lane {
     return this.writer.bytes + this.writing + (this.remainder?.length ?? 0);
   }
 
-  /** Raises the size limit for the frames that this lane sends, if the peer can receive them. */
+  /** Raises the size limit for the frames that this lane sends. */
   allowFrames(bytes: number): void {
-    if (this.peerFrameBytes > 0) this.writer.maxFrameBytes = bytes;
+    this.writer.maxFrameBytes = bytes;
   }
 
   /**

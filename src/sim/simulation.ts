@@ -208,7 +208,6 @@ export class Simulation {
       zones: this.swarm.zones,
       roles: this.swarm.roles,
       rings: this.swarm.rings,
-      keys: this.swarm.keys,
       trace: this.trace,
       tuning,
       turns,

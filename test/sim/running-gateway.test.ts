@@ -1,6 +1,5 @@
 /** A gateway that keeps running during a restore must not rely on the positions and keys of the lost run. */
 import t from 'tap';
-import { LEADER_KEYS } from '../../src/core/features.js';
 import { type ConsumerId, failure, toRanges } from '../../src/core/history/consumers/protocol.js';
 import { RunContinuity } from '../../src/core/history/durable/roster/run-continuity.js';
 import type { ConsumerOptions, Position, SubscribeOutcome } from '../../src/core/message/message.js';
@@ -19,12 +18,12 @@ class GatewayStage extends BackupStage {
   readonly gateway = this.cluster.gateways[0] as DurableSite;
   readonly kept: Position;
 
-  constructor(lacks?: DurableSite['lacks']) {
+  constructor(reservesKeys = false) {
     super({ nodes: 1 });
     // A returning device would make the gateway verify its position before the test does.
     override(this.sim.savedPositions!, 'save', () => () => {});
-    this.gateway.lacks = lacks;
     this.cluster.start(this.gateway, this.cluster.sites);
+    if (reservesKeys) this.gateway.node!.mesh.components.deduplicator.isBlocked = () => true;
     this.run(2000).publish(this.site);
     this.kept = this.model.lastPosition();
     this.backUp(this.site);
@@ -364,10 +363,10 @@ t.test('Running gateway: a subscribe that is in progress when the run changes is
   t.strictSame(tab.events, []);
 });
 
-// The following tests reserve keys, as maps and clusters with a release before 0.7.0 do.
+// The following tests reserve keys, as writes to maps do.
 
 t.test('Running gateway: a retry is stored again if the restored term has the number of a lost one', async (t) => {
-  const stage = new GatewayStage([LEADER_KEYS]);
+  const stage = new GatewayStage(true);
   const { site, cluster } = stage;
   stage.crash(site).boot(site).run(2000);
   const lostTerm = cluster.rosters.newestSettled()!.number;
@@ -381,7 +380,7 @@ t.test('Running gateway: a retry is stored again if the restored term has the nu
 });
 
 t.test('Running gateway: a retry is not confirmed from memory while all nodes with disks are stopped', async (t) => {
-  const stage = new GatewayStage([LEADER_KEYS]);
+  const stage = new GatewayStage(true);
   t.match(stage.publishWithKey(), { kind: 'accepted' });
   stage.crash(stage.site).run();
   const results: PublishResult[] = [];

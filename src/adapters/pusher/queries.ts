@@ -94,8 +94,7 @@ async function attributesWithCount(service: AppService, name: string, wanted: re
 /** Reverb's endpoint, which Laravel Pulse polls. */
 export async function countConnections({ clients, remoteConnections }: AppService): Promise<object> {
   const { connections, missing } = await new Promise<RemoteCount>((resolve) => remoteConnections.count(resolve));
-  if (missing.length > 0)
-    throw new HttpError(503, `node ${missing.join(', ')} did not respond or is older than 0.5.0; retry the request`);
+  if (missing.length > 0) throw new HttpError(503, `node ${missing.join(', ')} did not respond; retry the request`);
   return { connections: clients.size + connections };
 }
 

@@ -11,11 +11,11 @@ const utcTime = z
   .refine((value) => z.iso.datetime().safeParse(value).success, UTC_TIME);
 
 const unconfirmed = texts(
-  'Nodes with data directories that did not respond in time, could not save the change, or run a release before 0.16.0. They get it from the others when they can.',
+  'Nodes with data directories that did not respond in time or could not save the change. They get it from the others when they can.',
 );
 
 const changing = { roles: ['write', 'backup'], allowsScripts: false, kind: 'idempotent', effect: 'change' } as const;
-const NOT_SAVED = 'No node with a data directory and release 0.16.0 or later has saved the change.';
+const NOT_SAVED = 'No node with a data directory has saved the change.';
 
 export const BACKUP_RECORD_METHODS = {
   'storage.backup.record': method({

@@ -91,7 +91,7 @@ export const countByNode = (description: string) =>
   z.record(z.string(), z.int().nullable()).describe(`${description} Null for a node that did not respond in time.`);
 
 export const nextCursor = text('The `cursor` of the next page, or null on the last page.').nullable();
-export const unconfirmed = texts('Nodes that did not respond in time, or whose release lacks this method.');
+export const unconfirmed = texts('Nodes that did not respond in time.');
 export const noResult = z.object({});
 
 export const EXAMPLE_CLIENT = '5911751775450300417';

@@ -52,7 +52,7 @@ const script = z
     server: count('Index of the server in the configuration.'),
     protocol: text('The protocol of that server.'),
     entry: text('Path of the entry file.'),
-    bundled: z.boolean().describe('True for an entry script that comes with lumesh. Absent before 0.10.0.').optional(),
+    bundled: z.boolean().describe('True for an entry script that comes with lumesh.'),
     version: text('Identical on all nodes that run the same files.'),
     ageSeconds: count('Time since this version was loaded.'),
     reloads: count('Number of reloads.'),
@@ -64,22 +64,16 @@ const script = z
     timers: count('Number of active timers.'),
     memoryBytes: count('Memory used by the Lua VM.'),
     memoryLimitBytes: count('Memory limit of the Lua VM (lua.memoryLimitMb).'),
-    memoryWarning: text('Names the largest tables if the script retains over half of that limit. Absent before 0.16.0.')
-      .nullable()
-      .optional(),
-    deadlines: z.array(deadlines).describe('One item for each map of deadlines. Absent before 0.10.0.').optional(),
+    memoryWarning: text('Names the largest tables if the script retains over half of that limit.').nullable(),
+    deadlines: z.array(deadlines).describe('One item for each map of deadlines.'),
     slowest: z
       .array(slowLine)
       .describe(
-        'Up to 10 lines of callbacks that used 10% of `lua.cpuLimitMs` without waiting. Those of the running version come first, slowest first. Absent before 0.16.0.',
-      )
-      .optional(),
+        'Up to 10 lines of callbacks that used 10% of `lua.cpuLimitMs` without waiting. Those of the running version come first, slowest first.',
+      ),
     oldestWaiting: z
       .array(waitingLine)
-      .describe(
-        'Up to 10 lines at which callbacks older than a second are suspended, oldest first. Absent before 0.16.0.',
-      )
-      .optional(),
+      .describe('Up to 10 lines at which callbacks older than a second are suspended, oldest first.'),
     latest: z
       .array(
         z.object({
@@ -149,7 +143,7 @@ export const SCRIPT_METHODS = {
             },
             ...{ reloads: 0, refused: null, callbacks: 9, errors: 0, waiting: 0, connections: 3, timers: 0 },
             ...{ memoryBytes: 1_000_000, memoryLimitBytes: 268_435_456, bundled: false, deadlines: [], latest: [] },
-            ...{ slowest: [], oldestWaiting: [] },
+            ...{ memoryWarning: null, slowest: [], oldestWaiting: [] },
           },
         ],
         nextCursor: null,

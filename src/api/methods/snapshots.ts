@@ -16,8 +16,7 @@ const common = {
   kind: 'write',
   effect: 'change',
   errors: {
-    invalid_argument:
-      'The node has no data directory or an older release, or the snapshot has been released or has failed.',
+    invalid_argument: 'The node has no data directory, or the snapshot has been released or has failed.',
     not_ready: 'The node is not a member, or did not respond.',
   },
 } as const;

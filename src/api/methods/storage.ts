@@ -51,9 +51,7 @@ const storage = z.object({
   freeBytes: count('Free space on the disk, or null if it is unknown.').nullable(),
   syncs: count('Disk syncs since the node started.'),
   syncSeconds: number('Total duration of those syncs.'),
-  lastBackupAt: time('The time of the last recorded backup, or null. Absent before release 0.16.0.')
-    .nullable()
-    .optional(),
+  lastBackupAt: time('The time of the last recorded backup, or null.').nullable(),
 });
 
 const report = z
@@ -61,11 +59,9 @@ const report = z
     node: text('The node name.'),
     self: flag('True for the responding node.'),
     state: z
-      .enum([...STATES, 'disabled', 'unsupported', 'unknown'])
-      .describe(
-        '`disabled`: the node has no data directory. `unsupported`: it runs an older release. `unknown`: it did not respond in time.',
-      ),
-    storage: storage.nullable().describe('Null in those three states.'),
+      .enum([...STATES, 'disabled', 'unknown'])
+      .describe('`disabled`: the node has no data directory. `unknown`: it did not respond in time.'),
+    storage: storage.nullable().describe('Null in those two states.'),
   })
   .meta({ title: 'NodeStorage' });
 
@@ -95,9 +91,7 @@ const backup = z.object({
   node: text('The node whose store is copied.'),
   id: text('The ID of the snapshot, for `storage.backup.read`.'),
   bytes: count('Approximate size of the backup.'),
-  workers: texts(
-    "All worker processes of the node's machine, each with its own store. Empty without `--workers`, and absent before release 0.14.0.",
-  ).optional(),
+  workers: texts("All worker processes of the node's machine, each with its own store. Empty without `--workers`."),
 });
 
 const backupPart = z.object({
@@ -154,7 +148,7 @@ export const STORAGE_METHODS = {
     params: z.strictObject({ node: textFilter('The name of any node. The default is the responding node.') }),
     result: backup,
     errors: {
-      invalid_argument: 'The node is unknown, has no data directory or runs an older release.',
+      invalid_argument: 'The node is unknown or has no data directory.',
       not_ready: 'The node did not respond.',
     },
     onPrimary: true,

@@ -38,9 +38,7 @@ const revocation = z.object({
 
 const incomplete = {
   unconfirmed: texts('Nodes that did not respond in time or could not save the change. They apply it when they can.'),
-  unsupported: texts(
-    'Nodes that run a release without revocations. They accept revoked tokens until they are upgraded.',
-  ),
+  unsupported: texts('Always empty.'),
 };
 
 const revoked = revocation.extend({

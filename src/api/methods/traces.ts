@@ -51,9 +51,7 @@ const event = z
     guess: z
       .boolean()
       .optional()
-      .describe(
-        'True if the event is a [guess](../monitoring.md#guesses), which may not concern the target. Releases up to 0.15.0 omit it.',
-      ),
+      .describe('True if the event is a [guess](../monitoring.md#guesses), which may not concern the target.'),
   })
   .meta({ title: 'TraceEvent' });
 export type TraceEvent = Infer<typeof event>;

@@ -34,11 +34,9 @@ export async function revoke(options: RevokeOptions, user: string | undefined, p
     const warnings = (result.warnings ?? []).map((text) => `\nwarning: ${text.replace('ttlSeconds', '--ttl')}`);
     print(`revoked until ${result.expiresAt}, closed ${result.closed}${warnings.join('')}`);
   }
-  const { unconfirmed, unsupported } = result;
+  const { unconfirmed } = result;
   const problems: string[] = [];
   if (unconfirmed.length > 0) problems.push(`not confirmed by ${unconfirmed.join(', ')}`);
-  if (unsupported.length > 0 && !options.undo)
-    problems.push(`the tokens are still accepted by ${unsupported.join(', ')}; upgrade these nodes`);
   if (problems.length > 0) throw new CommandError(EXIT.refused, problems.join('; '));
 }
 

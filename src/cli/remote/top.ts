@@ -117,7 +117,7 @@ const weight = ({ state, roundTripMs }: LinkReport): number =>
 const sum = (drops: Readonly<Record<string, number>> | undefined): number =>
   drops ? Object.values(drops).reduce((all, one) => all + one, 0) : Number.NaN;
 
-/** Formats a rounded value, or `?` if an older node did not report it. */
+/** Formats a rounded value, or `?` if it is unknown. */
 const measurement = (value: number, unit: string): string =>
   Number.isFinite(value) ? `${Math.round(value)} ${unit}` : '?';
 

@@ -119,7 +119,7 @@ function progressOf(node: string, { comparedChannels = 0, copiedBytes = 0 }: Nod
 
 function problemsOf({ node, state, storage }: StorageReport): string[] {
   if (state === 'unknown') return [`${node} did not respond.`];
-  if (storage === null) return state === 'disabled' ? [] : [`${node} runs an older release.`];
+  if (storage === null) return [];
   const { obstacle, missing, full, wasDamaged, warnings = [] } = storage;
   return [
     ...(obstacle === null ? [] : [`Durable channels are unavailable: ${obstacle.text}.`]),

@@ -1,4 +1,4 @@
-/** The Lua page's tables of slow lines and suspended callbacks. Nodes before 0.16.0 report neither. */
+/** The Lua page's tables of slow lines and suspended callbacks. */
 import { element, nodeName, table } from './dom.js';
 import { age, count, duration, time } from './format.js';
 
@@ -32,7 +32,7 @@ export function waitingLines(scripts) {
 
 function collect(scripts, field) {
   return scripts.flatMap((script) =>
-    (script[field] ?? []).map((one) => ({ ...one, node: script.node, isReplaced: one.version !== script.version })),
+    script[field].map((one) => ({ ...one, node: script.node, isReplaced: one.version !== script.version })),
   );
 }
 

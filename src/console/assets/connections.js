@@ -70,8 +70,7 @@ function row(connection) {
   ];
 }
 
-/** Nodes of releases before 0.5.0 report only `protocol`. */
-function protocolOf({ protocol, transport = protocol, adapter }) {
+function protocolOf({ transport, adapter }) {
   const name = TRANSPORTS[transport] ?? transport;
   return adapter ? [ADAPTERS[adapter] ?? adapter, element('small', {}, name)] : name;
 }

@@ -56,9 +56,9 @@ function versionProblem({ list, versions }) {
   return `Nodes run different versions of ${list[0].entry}: ${parts.join('; ')}.`;
 }
 
-/** Every node reports the same maps, so this returns the worst report for each. Nodes before 0.10.0 report none. */
+/** Every node reports the same maps, so this returns the worst report for each. */
 function deadlinesOf(scripts) {
-  const reports = scripts.flatMap(({ deadlines = [] }) => deadlines);
+  const reports = scripts.flatMap(({ deadlines }) => deadlines);
   const severity = ({ problem, oldest }) =>
     problem === null ? (oldest?.overdueSeconds ?? 0) : Number.MAX_SAFE_INTEGER;
   const worst = new Map(reports.sort((a, b) => severity(a) - severity(b)).map((one) => [one.map, one]));

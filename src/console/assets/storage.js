@@ -13,7 +13,7 @@ const TONES = {
   waiting: 'bad',
   unknown: 'warn',
 };
-const NOTES = { disabled: 'diskless node', unsupported: 'older release', unknown: 'no response' };
+const NOTES = { disabled: 'diskless node', unknown: 'no response' };
 const COLUMNS = [
   'Node',
   'State',

@@ -34,7 +34,7 @@ export async function poll() {
   const hasGap = Date.now() - (mesh.past.at(-1)?.at ?? 0) > MAX_GAP_MS;
   const [nodes, recorded] = await Promise.all([
     listAll('nodes.list', 'nodes', { gone: true }),
-    // The console works without them, for example if a proxy sends this call to an older node.
+    // The console works without them.
     hasGap ? listAll('nodes.samples', 'nodes').catch(() => []) : [],
   ]);
   if (hasGap) {

@@ -86,7 +86,7 @@ async function start(event) {
   try {
     await stop();
     const sinceSeconds = Number(byId('trace-since').value) || undefined;
-    const { id, past } = await startTrace({ [kind]: value }, sinceSeconds);
+    const { id, past } = await call('traces.start', { [kind]: value, sinceSeconds });
     current = { id, name: `${kind} ${value}`, after: '', events: [], past: past?.events.reverse() ?? [], omitted: 0 };
     drawNotes(past?.notes ?? []);
     drawEvents();
@@ -95,17 +95,6 @@ async function start(event) {
     setStatus(error.message, 'bad-text');
   } finally {
     button.disabled = false;
-  }
-}
-
-/** During an upgrade, a load balancer can pass the call to a node that knows no past events. */
-async function startTrace(target, sinceSeconds) {
-  try {
-    return await call('traces.start', { ...target, sinceSeconds });
-  } catch (error) {
-    if (!error.message.includes('unknown field "sinceSeconds"')) throw error;
-    const notes = ['Past events are missing, because the node that answered is too old to search for them.'];
-    return { ...(await call('traces.start', target)), past: { events: [], notes } };
   }
 }
 

@@ -1,8 +1,4 @@
-/**
- * The peer frame that replicates durable channels. It travels on the data lane. Fields and actions that are marked as
- * incremental belong to the feature `durable-incremental`, and older releases leave them empty. See
- * docs/internals/durability.md.
- */
+/** The peer frame that replicates durable channels. It travels on the data lane. See docs/internals/durability.md. */
 
 import type { Epoch, StoredEntry } from './history.js';
 
@@ -28,7 +24,7 @@ export interface Attachment {
 
 /**
  * Identifies the latest requested deletions in a channel, which must leave the disks sooner than expired data. Each mark is
- * 0 if there has been none, or if the sender lacks the feature `deletion-marks`.
+ * 0 if there has been none.
  */
 export interface DeletionMarks {
   /** The offset after the last purged entry. */
@@ -56,7 +52,7 @@ export interface ReplicaSummary extends DeletionMarks {
   readonly bytes: number;
   /** The number of trailing entries that the sender appended as leader but did not deliver. */
   readonly undelivered: number;
-  /** Incremental: the fields of the stored head (history/durable/model/store.ts), and the age of the last entry. */
+  /** The fields of the stored head (history/durable/model/store.ts), and the age of the last entry. */
   readonly writtenTerm: number;
   readonly committed: number;
   readonly revision: number;
@@ -76,7 +72,7 @@ export interface ReportDigest {
  * segment-frames.ts has the meaning of the fields for each action.
  */
 export interface LogSegment extends DeletionMarks {
-  /** `stage` carries entries for the next segment. `read`, `findKey`, `page`, `fill` and `setAside` are incremental. */
+  /** `stage` carries entries for the next segment. No node sends `fetch` or `fetched`. */
   readonly action:
     | 'append'
     | 'stage'
@@ -98,7 +94,6 @@ export interface LogSegment extends DeletionMarks {
   readonly size: number;
   readonly ttlMs: number;
   readonly idleMs: number;
-  /** The remaining fields are incremental. */
   readonly to: number;
   readonly committed: number;
   readonly expectedLast: number;
@@ -122,14 +117,14 @@ export interface DurableBatch {
   /** The sender's replicas of channels that the receiver leads. `hasReported` marks the last batch of them. */
   readonly reports: readonly ReplicaSummary[];
   readonly hasReported: boolean;
-  /** Incremental: the sender has reported all channels up to this name. It is empty if it has not advanced. */
+  /** The sender has reported all channels up to this name. It is empty if it has not advanced. */
   readonly reportedUpTo: string;
-  /** Incremental: the sender has dealt with the reports up to this name, so it can take more. */
+  /** The sender has dealt with the reports up to this name, so it can take more. */
   readonly reviewedUpTo: string;
-  /** Incremental: channels whose reports the sender needs at once, and the reports that the receiver asked for. */
+  /** Channels whose reports the sender needs at once, and the reports that the receiver asked for. */
   readonly queries: readonly string[];
   readonly answers: readonly ReplicaSummary[];
-  /** Incremental: digests that stand for reports, and the `upTo` of the receiver's digests whose reports the sender needs. */
+  /** Digests that stand for reports, and the `upTo` of the receiver's digests whose reports the sender needs. */
   readonly digests: readonly ReportDigest[];
   readonly wanted: readonly string[];
 }

@@ -24,8 +24,7 @@ export interface Epoch {
  */
 export interface HistoryRulesFrame {
   readonly kind: 'historyRules';
-  readonly hash: string;
-  /** The rules as JSON (history/log/cluster-rules.ts). Releases before 0.5.0 omit and ignore them. */
+  /** The rules as JSON (history/log/cluster-rules.ts). */
   readonly settings: string;
 }
 export interface ReplicaStateEntry {
@@ -38,7 +37,7 @@ export interface ReplicaStateEntry {
   readonly notifyOffset: number;
   /** Entries up to this offset were purged (`ChannelLog.purgedOffset`). */
   readonly purgedOffset: number;
-  /** The time since the log was created on any node. Releases before 0.9.0 send 0. */
+  /** The time since the log was created on any node. */
   readonly logAgeMs: number;
 }
 /**
@@ -152,7 +151,7 @@ export interface Replicate {
   readonly logAgeMs: number;
   /**
    * At the start of a full sync, the same as `DropReplica.seenViews`. Other frames have the next number, so they remain
-   * valid for one more view. Releases before 0.10.0 send 0 in those.
+   * valid for one more view.
    */
   readonly seenViews: number;
 }
@@ -175,9 +174,9 @@ export interface ReplicateAck {
 export interface DropReplica {
   readonly kind: 'dropReplica';
   readonly channel: string;
-  /** Identifies the request, and begins with the leader's epoch. Every release returns it unchanged. */
+  /** Identifies the request, and begins with the leader's epoch. The receiver returns it unchanged. */
   readonly epoch: string;
-  /** The number of the receiver's view announcements that the sender has seen in this session. Releases before 0.9.0 send 0. */
+  /** The number of the receiver's view announcements that the sender has seen in this session. */
   readonly seenViews: number;
 }
 export interface DropReplicaAck {

@@ -30,14 +30,11 @@ export interface MemberRecord {
   readonly version: string;
   /** The node that suspects this member or declared it dead, or empty. Lifeguard counts independent accusers. */
   readonly accuser: string;
-  /**
-   * The failure domain, which is fixed for the life of the process. It is empty if the member does not support zones, or
-   * if the record has passed through such a member.
-   */
+  /** The failure domain. It is fixed for the life of the process, like the next two fields. */
   readonly zone: string;
-  /** The `node.role` setting. Like `zone`, it is fixed, and it is empty if an older release has dropped it. */
+  /** The `node.role` setting. */
   readonly configuredRole: string;
-  /** The `cluster.ring` settings (peers/ring-settings.ts). They are fixed too, and empty while they are unknown. */
+  /** The `cluster.ring` settings (peers/ring-settings.ts). */
   readonly ring: string;
 }
 

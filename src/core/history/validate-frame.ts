@@ -44,7 +44,7 @@ export function isValidHistoryFrame(frame: ReplicaState | HistoryDataFrame): boo
     case 'replicaState':
       return frame.entries.every((report) => report.epochHistory.length > 0 && isLogRange(report));
     case 'replicate':
-      // Releases up to 0.9.0 repeat `base` in the later frames of a full sync, where it has no meaning.
+      // Only the first frame of a full sync has an epoch history and a `base`.
       return (
         isOffset(frame.from) &&
         isEpochHistory(frame.epochHistory) &&

@@ -4,7 +4,7 @@
  * application's key. Programs of all releases send these prefixes, so they must never change.
  */
 
-/** Marks the random key of one call by a backend. Releases before 0.12.0 treat it as an application's key. */
+/** Marks the random key of one call by a backend. */
 export const RETRY_KEY_PREFIX = 'lumesh-retry:';
 /** Marks the key of one row of an outbox table. */
 export const OUTBOX_KEY_PREFIX = 'lumesh-outbox:';

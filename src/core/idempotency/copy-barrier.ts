@@ -2,10 +2,8 @@
  * Finds out whether all members have this node's view and have finished copying idempotency keys to the replicas of that
  * view. Until then, a new replica may lack keys, so a key must be checked on all replicas.
  */
-import { LEADER_KEYS } from '../features.js';
-import type { RpcFailure } from '../message/message.js';
 import type { PeerTable } from '../peers/peer-table.js';
-import { ofFeature, PeerRequest } from '../peers/request.js';
+import { PeerRequest } from '../peers/request.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { View } from '../peers/view.js';
 import type { Clock } from '../ports.js';
@@ -29,7 +27,7 @@ export class CopyBarrier {
     rpc: PeerRpc,
     private readonly clock: Pick<Clock, 'now'>,
   ) {
-    this.copied = new PeerRequest(rpc, ofFeature(LEADER_KEYS, 'copied'), (digest, respond) => {
+    this.copied = new PeerRequest(rpc, { op: 'leader-keys.copied' }, (digest, respond) => {
       replicas.flush();
       const hasCopied = digest === peers.digest && replicas.idle;
       if (hasCopied && this.confirmedViews.at(-1)?.digest !== digest)
@@ -43,7 +41,7 @@ export class CopyBarrier {
   }
 
   /** Asks one member whether it has this node's view and has finished copying keys. */
-  ask(nodeId: string, done: (hasCopied: boolean | null, failure?: RpcFailure) => void): void {
+  ask(nodeId: string, done: (hasCopied: boolean | null) => void): void {
     this.copied.send(nodeId, this.peers.digest, done);
   }
 

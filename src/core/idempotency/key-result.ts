@@ -2,12 +2,12 @@
 import { isMapLimit, type SuppressedWrite } from '../message/map.js';
 import type { Position } from '../message/message.js';
 import type { WriteFailure } from '../message/outcome.js';
-import { isAutomaticKey, isRetryKey } from './automatic-key.js';
+import { isAutomaticKey } from './automatic-key.js';
 
 export interface KeyResult {
   /** Null if the message was not stored in a history. */
   readonly position: Position | null;
-  /** Set if a map suppressed the write. Only an automatic key records that, and releases before 0.13.0 drop the field. */
+  /** Set if a map suppressed the write. Only an automatic key records that. */
   readonly suppressed?: SuppressedWrite;
 }
 
@@ -18,14 +18,12 @@ export interface KeyResult {
 export function suppressedResult(key: string, map: WriteFailure['map']): KeyResult | null {
   if (map === undefined || isMapLimit(map.verdict) || !isAutomaticKey(key)) return null;
   const { verdict, position } = map;
-  // An older node reports a key with a position as applied, and one without as not confirmed. A backend must get the
-  // latter, so that it retries on another node. The outbox relay only needs to know that its row is finished.
-  return { position: isRetryKey(key) ? null : position, suppressed: { verdict, position } };
+  return { position: null, suppressed: { verdict, position } };
 }
 
 /**
  * Returns true if `result` takes precedence over another result of the same key. A stored write ranks highest, because a
- * suppression can come from an attempt whose response was lost. A result whose verdict an older node has dropped ranks lowest.
+ * suppression can come from an attempt whose response was lost.
  */
 export const supersedes = (result: KeyResult, other: KeyResult): boolean => rankOf(result) > rankOf(other);
 

@@ -54,7 +54,7 @@ const RESUME_MS = 5000;
 const INTERVAL_MS = { cutOff: 250, urgent: 500, reduced: 5000, quiet: 60_000 };
 /** Requests stay urgent for this long after a member has failed, because the other side may notice the failure later. */
 const URGENT_MS = 30_000;
-/** A shorter series of failures is normal while a load balancer adds nodes, or while some run an older release. */
+/** A shorter series of failures is normal while a load balancer adds nodes. */
 const PROBLEM_MS = 10_000;
 
 function isStronger(side: Side, other: Side): boolean {

@@ -1,5 +1,4 @@
 /** The part of a `Mesh` that operators use to inspect and repair durable history. */
-import { DURABLE } from '../features.js';
 import type { StorageStatus, StoredChannelInfo } from '../history/durable/model/status.js';
 import type { MeshComponents } from './components.js';
 
@@ -41,7 +40,7 @@ export class MeshStorage {
   /** Returns the end of a sentence that names some members with data directories, or '' if there are none. */
   suggestNodes(): string {
     const nodes = this.parts.peers.inView
-      .filter(({ offered, session }) => session !== null && offered.includes(DURABLE))
+      .filter(({ hasDisk, session }) => session !== null && hasDisk)
       .map(({ nodeId, record: { api } }) => (api === '' ? nodeId : `${nodeId} (API at ${api})`));
     return nodes.length === 0 ? '' : `, such as ${nodes.sort().slice(0, 3).join(' or ')}`;
   }

@@ -1,5 +1,4 @@
 /** Takes a node through its phases: joining, ready, leaving and left. It also runs the node's periodic checks. */
-import { DURABLE } from '../features.js';
 import type { MemberRecord } from '../frames/index.js';
 import type { SeedState } from '../membership/seeds.js';
 import { CUT_OFF } from '../message/publish-refusal.js';
@@ -74,8 +73,8 @@ export class NodeLifecycle {
     const { options, peers, membership, history } = this.parts;
     const needsDisk = this.ports.store === undefined && history?.policies.hasDurableRules === true;
     if (options.node.role !== 'gateway' && !needsDisk) return false;
-    return !peers.inView.some(({ nodeId, record, offered }) => {
-      const isSuitable = needsDisk ? offered.includes(DURABLE) : record.configuredRole !== 'gateway';
+    return !peers.inView.some(({ nodeId, record, hasDisk }) => {
+      const isSuitable = needsDisk ? hasDisk : record.configuredRole !== 'gateway';
       return isSuitable && record.role === 'full' && membership.stateOf(nodeId) === 'alive';
     });
   }

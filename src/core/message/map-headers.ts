@@ -67,12 +67,11 @@ const WRITE_PREFIX = 'map ';
 
 export type KeyCondition = 'always' | 'new' | 'exists';
 
-/** The parts of a write that need the feature `map-write-options`. */
+/** The parts of a write that only its leader reads. */
 export interface WriteOptions {
   readonly ifUnchangedSince?: Position;
   /** Identifies the user or the anonymous connection that sets a key. */
   readonly writer?: string;
-  /** Also needs the feature `map-value-condition`. */
   readonly ifContains?: string;
 }
 
@@ -83,8 +82,8 @@ export interface DecodedWrite extends MapHeaders, WriteOptions {
 export const isMapWrite = (headers: string): boolean => headers.startsWith(WRITE_PREFIX);
 
 /**
- * The options are a line of JSON before the mark. A leader of release 0.6.0 then finds no mark, and refuses the write.
- * With `ifContains`, an empty line precedes them, so that a leader before 0.12.0 refuses it too.
+ * The options are a line of JSON before the mark.
+ * With `ifContains`, an empty line precedes them.
  */
 export function encodeMapWrite(only: KeyCondition, mark: MapMark, headers?: string, options?: WriteOptions): string {
   const line = options === undefined ? '' : `${JSON.stringify(options)}\n`;

@@ -293,7 +293,7 @@ export interface RecoveryResult {
  * - `unknown_epoch`: the position belongs to another channel, or the history was reset.
  * - `future`: the position is after the last message.
  * - `too_old`: later entries are no longer retained.
- * - `rules_differ`: publishes may have bypassed the history, because a rule changed or an older member lacks it.
+ * - `rules_differ`: publishes may have bypassed the history, because a rule changed.
  * - `held_too_much`: the subscriber stopped reading its replay.
  * - `unavailable`: no leader responded in time.
  * - `subscribed`: the subscriber was already subscribed.

@@ -300,7 +300,7 @@ export const DROPS: Readonly<Record<string, Drop>> = {
   },
   peer_denied: {
     what: 'A peer connection was rejected because of a mismatched cluster name, secret or protocol, an untrusted certificate, or a duplicate `node.id`.',
-    cure: 'Compare the `cluster` settings and `node.id` of both nodes.',
+    cure: 'Compare the releases, the `cluster` settings and `node.id` of both nodes.',
   },
   peer_openings: {
     what: 'A connection to `cluster.port` was rejected because too many others have not authenticated yet.',

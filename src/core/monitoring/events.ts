@@ -47,7 +47,7 @@ export const EVENTS = {
   consumer_missed: 'Retention or a purge removed messages before a backend consumer acknowledged them.',
   consumer_blocked:
     'A worker pool hands out no new messages because it has reached `consumers.maxPending` or `consumers.maxDelayed`.',
-  forward_blocked: 'The target of a forwarding rule accepts no messages, or a member is too old to forward them.',
+  forward_blocked: 'The target of a forwarding rule accepts no messages.',
   scripts_reloaded: 'Changed scripts were loaded.',
   scripts_refused: 'Changed scripts failed to load, and the previous version keeps running.',
   script_memory_high: 'A script retains over half of `lua.memoryLimitMb`; the message names its largest tables.',

@@ -5,6 +5,7 @@
 import type { Identity, MemberRecord } from '../frames/index.js';
 import type { LinkId } from '../ports.js';
 import { Inbox } from './inbox.js';
+import type { ProtocolRange } from './protocol-version.js';
 import type { SendQueue } from './send-queue.js';
 
 /** An open session, which is a link on which HELLO and ACCEPT have been exchanged. */
@@ -23,6 +24,8 @@ export interface Session {
    * without ever passing its join gate, which looks the same as joining.
    */
   readonly mayHaveOwned: boolean;
+  /** The versions of the peer protocol that the peer speaks. */
+  readonly protocol: ProtocolRange;
 }
 
 /** The work to do for a peer at the end of the event-loop iteration. Only flush-scheduler.ts modifies it. */
@@ -50,8 +53,8 @@ export class Peer {
   readonly resumable: boolean = false;
   /** The protocol features that both sides listed for the latest session, or null before the first session. */
   readonly features: ReadonlySet<string> | null = null;
-  /** The features that the peer listed, including those that this node does not. */
-  readonly offered: readonly string[] = [];
+  /** True if the peer has a data directory. It is false before the first session. */
+  readonly hasDisk: boolean = false;
 
   /** The view digest that the peer announced in this session, or an empty string. */
   readonly announced: string = '';
@@ -78,6 +81,9 @@ export class Peer {
   get nodeId(): string {
     return this.record.nodeId;
   }
+  get hasHadSession(): boolean {
+    return this.features !== null;
+  }
   /** True if the peer may have subscribers. A peer that was never seen ready or as an owner has none (rule 12). */
   get isRoutable(): boolean {
     return this.inView && this.wasSeenReady;
@@ -86,7 +92,7 @@ export class Peer {
   get isJoining(): boolean {
     return this.session !== null && !this.wasSeenReady;
   }
-  /** Returns true if the frames, fields and requests of `feature` (features.ts) may be sent to this peer. */
+  /** Returns true if the frames, fields and requests of `feature` (features.ts) may be sent to this peer. It is false before the first session. */
   supports(feature: string): boolean {
     return this.features?.has(feature) ?? false;
   }

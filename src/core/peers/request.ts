@@ -122,7 +122,7 @@ export class PeerRequest<Request, Response> {
     const peer = this.rpc.peers.find(nodeId);
     if (feature === undefined || peer?.supports(feature)) return undefined;
     if (peer === undefined) return { ok: false, reason: 'no_such_node', text: `no node ${nodeId} in this cluster` };
-    if (peer.features === null) return { ok: false, reason: 'unreachable', text: `not connected to ${nodeId}` };
+    if (!peer.hasHadSession) return { ok: false, reason: 'unreachable', text: `not connected to ${nodeId}` };
     return { ok: false, reason: 'unsupported', text: `${nodeId} runs an older release without this feature` };
   }
 

@@ -3,9 +3,8 @@
  * confirmed without a silent member. The subscriber's node asks afterwards whether there was such a publish.
  */
 
-import { EARLY_SUBSCRIBE } from '../features.js';
 import type { Peer } from '../peers/peer.js';
-import { ofFeature, PeerRequest } from '../peers/request.js';
+import { PeerRequest } from '../peers/request.js';
 import type { PeerRpc } from '../peers/rpc.js';
 import type { Clock } from '../ports.js';
 import { CLOCK_DRIFT } from './lease-grants.js';
@@ -20,7 +19,7 @@ export class UnstoredPublishes {
     private readonly rpc: PeerRpc,
     private readonly clock: Clock,
   ) {
-    this.request = new PeerRequest(rpc, ofFeature(EARLY_SUBSCRIBE, 'unstored'), ({ wasOmitted }, respond) => {
+    this.request = new PeerRequest(rpc, { op: 'early-subscribe.unstored' }, ({ wasOmitted }, respond) => {
       const at = wasOmitted ? this.lastAt : this.lastLookupAt;
       respond({ ageMs: at === null ? null : clock.now() - at });
     });

@@ -37,8 +37,8 @@ export interface TracePage {
   readonly last: number;
   /** The number of covered events that were sampled out or overwritten. */
   readonly omitted: number;
-  /** The number of guesses that were sampled out since the start. Absent from releases up to 0.15.0. */
-  readonly omittedGuesses?: number;
+  /** The number of guesses that were sampled out since the start. */
+  readonly omittedGuesses: number;
   readonly hasMore: boolean;
 }
 

@@ -12,8 +12,8 @@ import { explainLookup } from '../../core/routing/explain.js';
 
 type ChannelReport = ResultOf<'channels.get'>;
 
-/** One node's report on a channel. Older versions omit `history`. */
-type NodeChannelReport = ChannelExplanation & { readonly history?: LogReport | null };
+/** One node's report on a channel. */
+type NodeChannelReport = ChannelExplanation & { readonly history: LogReport | null };
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
 export function reportChannel(mesh: Mesh): Admin['channels.get'] {

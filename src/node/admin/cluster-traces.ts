@@ -5,7 +5,6 @@
 import { randomUUID } from 'node:crypto';
 import type { Admin, ResultOf } from '../../api/methods/table.js';
 import type { TraceTarget } from '../../api/methods/traces.js';
-import { CLIENT_ACTIVITY } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { silentNodes } from '../../core/peers/request.js';
 import { MeshError } from '../../errors.js';
@@ -33,17 +32,16 @@ export function traceMethods(
   mesh: Mesh,
   local: LocalTraces,
 ): Pick<Admin, 'traces.start' | 'traces.read' | 'traces.stop'> {
-  const feature = CLIENT_ACTIVITY;
   const start = mesh.cluster.defineRequest<StartRequest, { readonly started: boolean }>(
-    { op: 'trace.start', feature },
+    { op: 'trace.start' },
     ({ id, target, ms }, respond) => respond({ started: local.start(id, target, ms) }),
   );
-  const stop = mesh.cluster.defineRequest<string, object>({ op: 'trace.stop', feature }, (id, respond) => {
+  const stop = mesh.cluster.defineRequest<string, object>({ op: 'trace.stop' }, (id, respond) => {
     local.stop(id);
     respond({});
   });
   const read = mesh.cluster.defineRequest<readonly [string, Cursor], { readonly page: NodePage | null }>(
-    { op: 'trace.read', feature },
+    { op: 'trace.read' },
     ([id, cursor], respond) => respond({ page: localPage(local, id, cursor) }),
   );
   const search = searchTimeline(mesh, local);

@@ -3,26 +3,12 @@
  * that time, so the knowledge of all nodes is combined.
  */
 import type { Mesh } from '../../core/mesh/mesh.js';
-import type { Findings } from '../activity/timeline/notes.js';
-import type { Loss } from '../activity/timeline/search.js';
-import { duration } from '../activity/wording.js';
+import type { Departures } from '../activity/timeline/notes.js';
 
-/** The departures of a period that one node knows. */
-export interface Departures {
-  readonly dated: Findings['departed'];
-  /** The nodes that had already stopped when this node first received their records, possibly before the period. */
-  readonly undated: readonly string[];
-}
-
-/** A node's response. Release 0.15.0 omits `departures`. */
+/** A node's response. */
 interface Report {
   readonly uptimeMs: number;
-  readonly departures?: Departures;
-}
-
-export interface MergedDepartures extends Departures {
-  /** Explains that the lists may be incomplete, or is false. */
-  readonly caveat: string | false;
+  readonly departures: Departures;
 }
 
 export const localDepartures = (cluster: Mesh['cluster'], periodMs: number): Departures => ({
@@ -35,8 +21,8 @@ export function mergeDepartures(
   reports: readonly Report[],
   running: ReadonlySet<string>,
   periodMs: number,
-): MergedDepartures {
-  const witnesses = reports.flatMap(({ uptimeMs, departures }) => (departures ? { uptimeMs, ...departures } : []));
+): Departures {
+  const witnesses = reports.map(({ uptimeMs, departures }) => ({ uptimeMs, ...departures }));
   const ages = new Map<string, number>();
   // Nodes may have seen different runs of a member, and the latest run has the most records of the period.
   for (const { nodeId, ageMs } of witnesses.flatMap(({ dated }) => dated))
@@ -44,18 +30,8 @@ export function mergeDepartures(
   // A node that has run for the whole period has received all its departures, so any others were earlier.
   const complete = witnesses.filter(({ uptimeMs }) => uptimeMs >= periodMs);
   const undated = new Set((complete.length > 0 ? complete : witnesses).flatMap((witness) => witness.undated));
-  const witnessedMs = longestUptime(witnesses);
   return {
     dated: [...ages].map(([nodeId, ageMs]) => ({ nodeId, ageMs })).sort((a, b) => a.ageMs - b.ageMs),
     undated: [...undated].filter((nodeId) => !ages.has(nodeId) && !running.has(nodeId)),
-    caveat:
-      witnessedMs < Math.min(periodMs, longestUptime(reports)) &&
-      `Nodes that stopped more than ${duration(witnessedMs)} ago may not be named, because the nodes that have run longer have release 0.15.0. Ask one of those nodes.`,
   };
 }
-
-/** Release 0.15.0 ignores the departures that other nodes report, but it lists their losses. */
-export const departuresAsLosses = ({ dated }: Departures): Loss[] =>
-  dated.map(({ nodeId, ageMs }) => ({ subject: `all records of the stopped node ${nodeId}`, ageMs }));
-
-const longestUptime = (reports: readonly Report[]): number => Math.max(0, ...reports.map(({ uptimeMs }) => uptimeMs));

@@ -1,14 +1,12 @@
 /** Lists the maps in memory. Each node returns its own first page, and the pages are merged. */
 import type { Admin } from '../../api/methods/table.js';
-import { MAP_ADMIN } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { type ChannelPage, type ChannelQuery, listLocalChannels } from './channel-list.js';
 
 /** Registers this node's request handler and returns a function that queries all nodes. */
 export function listMaps(mesh: Mesh): Admin['map.list'] {
-  const request = mesh.cluster.defineRequest<ChannelQuery, ChannelPage>(
-    { op: 'maps.list', feature: MAP_ADMIN },
-    (query, reply) => listLocalChannels(mesh.maps.sizes(), query, reply),
+  const request = mesh.cluster.defineRequest<ChannelQuery, ChannelPage>({ op: 'maps.list' }, (query, reply) =>
+    listLocalChannels(mesh.maps.sizes(), query, reply),
   );
   return ({ cursor, ...query }, done) =>
     request.sendToAll({ ...query, after: cursor }, (responses) => {

@@ -38,7 +38,6 @@ export function listLinks(mesh: Mesh): Admin['links.list'] {
   return (page, done) => query(page, (links, nextCursor) => done({ links, nextCursor }));
 }
 
-/** A release before 0.8.0 refuses the unknown request, so its nodes are left out. */
 export function listSamples(mesh: Mesh, samples: SampleRecorder): Admin['nodes.samples'] {
   const query = queryPage(mesh, 'samples', () => [{ node: mesh.nodeId, samples: samples.list() }]);
   return (page, done) => query(page, (nodes, nextCursor) => done({ nodes, nextCursor }));

@@ -3,7 +3,6 @@
 import { type RefusalTotal, withCurrentNames } from '../../api/former-names.js';
 import { itemsFor, pageOf } from '../../api/methods/params.js';
 import type { Admin } from '../../api/methods/table.js';
-import { CLIENT_ACTIVITY } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { silentNodes } from '../../core/peers/request.js';
 import type { RecordedRefusal, RefusalFilter, RefusalLog } from '../activity/refusal-log.js';
@@ -16,7 +15,7 @@ interface NodeRefusals {
 /** Registers this node's request handler and returns a function that queries all nodes. */
 export function listRefusals(mesh: Mesh, log: RefusalLog): Admin['refusals.list'] {
   const request = mesh.cluster.defineRequest<RefusalFilter & { readonly limit: number }, NodeRefusals>(
-    { op: 'refusals', feature: CLIENT_ACTIVITY },
+    { op: 'refusals' },
     (query, respond) => respond({ totals: log.totals(), recent: log.newest(query, query.limit) }),
   );
   return ({ user, channel, ...page }, done) =>

@@ -3,16 +3,12 @@
 import { type NodeStorage, type StorageReport, withCurrentNames } from '../../api/former-names.js';
 import { pageOf } from '../../api/methods/params.js';
 import type { Admin } from '../../api/methods/table.js';
-import { STORAGE_REPORT } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { NO_BODY } from '../../core/peers/request.js';
 import { MeshError } from '../../errors.js';
 import type { Metrics } from '../../observability/prometheus.js';
 import type { LevelStore } from '../../storage/level-store.js';
 import type { LastBackup } from '../last-backup/service.js';
-
-/** The state of a member that did not report one. */
-type NoReport = 'unsupported' | 'unknown';
 
 export interface StorageDeps {
   readonly mesh: Mesh;
@@ -39,15 +35,14 @@ function localStorage({ mesh, metrics, store, lastBackup }: StorageDeps): NodeSt
 export function listStorage(deps: StorageDeps): Admin['storage.status'] {
   const { mesh } = deps;
   const request = mesh.cluster.defineRequest<null, { readonly storage: NodeStorage | null }>(
-    { op: 'storage.report', feature: STORAGE_REPORT, request: NO_BODY },
+    { op: 'storage.report', request: NO_BODY },
     (_, respond) => respond({ storage: localStorage(deps) }),
   );
   return (page, done) =>
-    request.sendToAll(null, (responses, failures) => {
+    request.sendToAll(null, (responses) => {
       const reports = [...responses.keys()].sort().map((node): StorageReport => {
         const response = responses.get(node);
-        const absent: NoReport = failures.get(node)?.reason === 'unsupported' ? 'unsupported' : 'unknown';
-        const state = response ? (response.storage?.state ?? 'disabled') : absent;
+        const state = response ? (response.storage?.state ?? 'disabled') : 'unknown';
         return { node, self: node === mesh.nodeId, state, storage: response?.storage ?? null };
       });
       const [nodes, nextCursor] = pageOf(reports, page);

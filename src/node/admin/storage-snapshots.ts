@@ -1,7 +1,6 @@
 /** Forwards the steps of a cluster backup to the node that they name, so that the command needs only one API address. */
 import type { Backplane } from '../../api/backplane.js';
 import type { Admin, Handler } from '../../api/methods/table.js';
-import { CLUSTER_BACKUP } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { type Codec, jsonCodec } from '../../core/peers/request.js';
 import { MeshError } from '../../errors.js';
@@ -39,7 +38,7 @@ export function serveSnapshots(mesh: Mesh, deps: SnapshotDeps | undefined): Snap
     response?: Codec<Reply<Result>>,
   ): Handler<Params, Result> {
     const request = mesh.cluster.defineRequest<Params, Reply<Result>>(
-      { op: `storage.snapshot.${step}`, feature: CLUSTER_BACKUP, response },
+      { op: `storage.snapshot.${step}`, response },
       (params, reply) => {
         if (local === undefined) reply(`it has no data directory${mesh.storage.suggestNodes()}`);
         else run(local, params).then(reply, (error) => reply(local.reasonOf(error)));
@@ -49,9 +48,7 @@ export function serveSnapshots(mesh: Mesh, deps: SnapshotDeps | undefined): Snap
       request.send(params.node, params, (reply, failure) => {
         const refuse = (kind: MeshError['kind'], reason: string): void =>
           fail(new MeshError(kind, `cannot back up ${params.node}: ${reason}`));
-        if (failure?.reason === 'unsupported')
-          refuse('invalid_argument', 'it runs a release before 0.16.0; upgrade it');
-        else if (failure?.reason === 'no_such_node')
+        if (failure?.reason === 'no_such_node')
           refuse('not_ready', 'it has stopped or is not a member of the cluster; try again when it is running');
         else if (reply === null) refuse('not_ready', failure?.text ?? 'its disk has not finished the previous reads');
         else if (typeof reply === 'string') refuse('invalid_argument', reply);

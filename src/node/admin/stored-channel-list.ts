@@ -1,6 +1,5 @@
 /** Lists the durable channels of the cluster with pagination. Each node returns its own next page, and the pages are merged. */
 import type { Admin, ResultOf } from '../../api/methods/table.js';
-import { STORAGE_ADMIN } from '../../core/features.js';
 import type { StoredChannelInfo } from '../../core/history/durable/model/status.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 
@@ -13,7 +12,7 @@ interface NodePage {
 /** Registers this node's request handler and returns a function that queries all nodes. */
 export function listStoredChannels(mesh: Mesh): Admin['storage.channels'] {
   const request = mesh.cluster.defineRequest<{ after: string; limit: number }, NodePage>(
-    { op: 'storage.channels', feature: STORAGE_ADMIN },
+    { op: 'storage.channels' },
     ({ after, limit }, respond) => {
       const status = mesh.storage.status();
       if (status === null) respond({ replicas: [], total: 0 });

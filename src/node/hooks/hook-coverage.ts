@@ -3,7 +3,6 @@
  * so a hook misses some if a full node lacks it, and all if only gateways have it.
  */
 import { pusherApps } from '../../config/sections/pusher.js';
-import { HOOK_LIST } from '../../core/features.js';
 import { jsonCodec, NO_BODY, type PeerRequest, type Responses } from '../../core/peers/request.js';
 import { setSharedInterval } from '../../runtime/timers.js';
 import type { NodeComponents } from '../build.js';
@@ -28,9 +27,8 @@ export class HookCoverage {
     private readonly options: NodeOptions,
   ) {
     const response = jsonCodec<readonly string[]>((value) => (Array.isArray(value) ? value : undefined));
-    this.request = node.mesh.cluster.defineRequest(
-      { op: 'hooks.list', feature: HOOK_LIST, request: NO_BODY, response },
-      (_, respond) => respond(this.hooks().map(({ name }) => name)),
+    this.request = node.mesh.cluster.defineRequest({ op: 'hooks.list', request: NO_BODY, response }, (_, respond) =>
+      respond(this.hooks().map(({ name }) => name)),
     );
   }
 
@@ -38,7 +36,7 @@ export class HookCoverage {
   check(): void {
     const { mesh, state } = this.node;
     if (!state.open || state.leaving) return;
-    const fullNodes = mesh.cluster.membersOffering(HOOK_LIST).filter((nodeId) => !mesh.cluster.isGateway(nodeId));
+    const fullNodes = mesh.cluster.members().flatMap(({ nodeId }) => (mesh.cluster.isGateway(nodeId) ? [] : nodeId));
     if (fullNodes.length === 0 || this.hooks().length === 0) this.report(new Map());
     else this.request.sendToAll(null, (responses) => this.report(responses), fullNodes.sort());
   }

@@ -1,8 +1,7 @@
 /** Exchanges the record of the last backup between the nodes with data directories, so that it outlasts any one disk. */
 import * as z from 'zod';
-import { CLUSTER_BACKUP, DURABLE } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
-import { jsonCodec, ofFeature, type PeerRequest, type Responses } from '../../core/peers/request.js';
+import { jsonCodec, type PeerRequest, type Responses } from '../../core/peers/request.js';
 import { backupRecord } from '../../storage/files/backup-record-file.js';
 import type { LocalRecord } from './local-record.js';
 
@@ -27,7 +26,7 @@ export class RecordExchange {
     private readonly local: LocalRecord | undefined,
   ) {
     const type = {
-      ...ofFeature(CLUSTER_BACKUP, 'record'),
+      op: 'cluster-backup.record',
       request: jsonCodec((value) => offer.safeParse(value).data),
       response: jsonCodec((value) => reply.safeParse(value).data),
     };
@@ -39,7 +38,7 @@ export class RecordExchange {
   /** Sends an offer to all members with data directories, which may include this node. */
   send(offered: Offer): Promise<Responses<Reply>> {
     const { nodeId, cluster } = this.mesh;
-    const nodes = [...(this.local === undefined ? [] : [nodeId]), ...cluster.membersOffering(DURABLE)];
+    const nodes = [...(this.local === undefined ? [] : [nodeId]), ...cluster.membersWithDisks()];
     return new Promise((resolve) =>
       nodes.length === 0 ? resolve(new Map()) : this.request.sendToAll(offered, resolve, nodes),
     );

@@ -56,7 +56,7 @@ async function readAll(exchange: RecordExchange): Promise<Reply[]> {
   if (replies.length > 0) return replies;
   throw new MeshError(
     'not_ready',
-    'the time of the last backup is kept by nodes with a data directory and release 0.16.0 or later, but no such node responded; start or upgrade one',
+    'the time of the last backup is kept by nodes with a data directory, but no such node responded; start one',
   );
 }
 

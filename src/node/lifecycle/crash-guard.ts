@@ -3,10 +3,9 @@
  * all state. But the same input or stored data can trigger the same bug on every node, so a node exits only with the
  * permission of the other members, and they permit one exit at a time.
  */
-import { CRASH_GUARD } from '../../core/features.js';
 import type { Mesh } from '../../core/mesh/mesh.js';
 import { recordInternalError } from '../../core/monitoring/internal-error.js';
-import { ofFeature, type PeerRequest } from '../../core/peers/request.js';
+import type { PeerRequest } from '../../core/peers/request.js';
 import type { Ports } from '../../core/ports.js';
 import { LogLimiter } from '../../core/util/log-limiter.js';
 
@@ -37,7 +36,7 @@ export class CrashGuard {
     /** Makes the data directory ignore all further changes. */
     private readonly stopWrites: () => void,
   ) {
-    this.request = mesh.cluster.defineRequest(ofFeature(CRASH_GUARD, 'exit'), (nodeId, respond) =>
+    this.request = mesh.cluster.defineRequest({ op: 'crash-guard.exit' }, (nodeId, respond) =>
       respond(this.permits(nodeId)),
     );
   }

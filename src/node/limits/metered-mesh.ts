@@ -1,5 +1,4 @@
 /** A mesh that reports its unfinished operations to admission control, whichever protocol or script has started them. */
-import { LOGIN_QUEUE } from '../../core/features.js';
 import type { MeshComponents } from '../../core/mesh/components.js';
 import { Mesh } from '../../core/mesh/mesh.js';
 import { MeshHistory } from '../../core/mesh/mesh-history.js';
@@ -7,7 +6,7 @@ import { MeshMaps } from '../../core/mesh/mesh-maps.js';
 import { MeshSubscriptions } from '../../core/mesh/mesh-subscriptions.js';
 import { type Publish, publish } from '../../core/mesh/publish.js';
 import type { MeshOptions } from '../../core/mesh-options.js';
-import { NO_BODY, ofFeature, type PeerRequest } from '../../core/peers/request.js';
+import { NO_BODY, type PeerRequest } from '../../core/peers/request.js';
 import type { Ports, PublishBacklog } from '../../core/ports.js';
 import type { Admission } from '../../flow-control/admission.js';
 import type { AdmissionQueue } from '../../flow-control/admission-queue.js';
@@ -29,7 +28,7 @@ export class MeteredMesh extends Mesh {
     this.subscriptions = new MeteredSubscriptions(this.parts, admission.logins);
     this.history = new MeteredHistory(this.parts, admission.requests);
     this.maps = new MeteredMaps(this.parts, admission.requests);
-    const type = { ...ofFeature(LOGIN_QUEUE, 'length'), request: NO_BODY };
+    const type = { op: 'login-queue.length', request: NO_BODY };
     this.waitingLogins = this.cluster.defineRequest<null, number>(type, (_, respond) =>
       respond(admission.logins.queue.waiting),
     );

@@ -1,9 +1,8 @@
 /** Compares the settings that should be the same on all nodes, and reports each difference in the log and in a gauge. */
 import { createHash } from 'node:crypto';
 import type { Config } from '../../config/schema.js';
-import { SHARED_SETTINGS } from '../../core/features.js';
 import type { MeshCluster } from '../../core/mesh/mesh-cluster.js';
-import { jsonCodec, NO_BODY, ofFeature, type PeerRequest } from '../../core/peers/request.js';
+import { jsonCodec, NO_BODY, type PeerRequest } from '../../core/peers/request.js';
 import type { Cancel, Clock, Log } from '../../core/ports.js';
 
 /** Values by the name of their setting. A node omits the settings that it does not use. */
@@ -69,7 +68,7 @@ export class SharedSettings {
     private readonly clock: Clock,
     private readonly log: Log,
   ) {
-    const type = { ...ofFeature(SHARED_SETTINGS, 'read'), request: NO_BODY, response: VALUES };
+    const type = { op: 'shared-settings.read', request: NO_BODY, response: VALUES };
     this.request = cluster.defineRequest(type, (_, respond) => respond(valuesOf(config)));
     this.cancel = clock.after(CHECK_MS, () => this.check());
   }
@@ -114,7 +113,6 @@ export class SharedSettings {
       const others = [...this.others].map(([nodeId, values]) => [nodeId, values?.[setting] ?? own] as const);
       problems.set(setting, describeDifference(own, others));
     }
-    // The ring settings come from the member records, which include those of older releases.
     const { members, inUse } = this.cluster.ringSettings();
     for (const name of ['replicateAllUpTo', 'replicas'] as const) {
       const others = [...members].map(([nodeId, shape]) => [nodeId, shape[name]] as const);

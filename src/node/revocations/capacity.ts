@@ -4,8 +4,8 @@ import { heapBytes } from '../settings/mesh-settings.js';
 
 /** A record takes about 230 bytes, and loading a snapshot makes several temporary copies of it. */
 const HEAP_BYTES_PER_RECORD = 1024;
-/** The default limit of releases before 0.8.0, which rewrite the whole list for each change. */
-const FORMER_DEFAULT = 100_000;
+/** The default limit is at least this high, if the heap has room. */
+const MIN_DEFAULT = 100_000;
 
 export interface RevocationLimit {
   readonly records: number;
@@ -15,16 +15,14 @@ export interface RevocationLimit {
 
 export const revocationCapacity = (): number => Math.floor(heapBytes() / HEAP_BYTES_PER_RECORD);
 
-/** `capacities` is by node ID, with null for a node whose release does not report one. */
+/** `capacities` is by node ID. */
 export function revocationLimit(
   maxUsers: number | undefined,
-  capacities: ReadonlyMap<string, number | null>,
+  capacities: ReadonlyMap<string, number>,
 ): RevocationLimit {
-  const limitOf = ([nodeId, capacity]: [string, number | null]): RevocationLimit => {
-    if (capacity === null)
-      return { records: maxUsers ?? FORMER_DEFAULT, remedy: `upgrade ${nodeId}, or set clients.revocations.maxUsers` };
+  const limitOf = ([nodeId, capacity]: [string, number]): RevocationLimit => {
     // The revocations have no share of the heap, so the default leaves a margin.
-    const records = Math.min(capacity, maxUsers ?? Math.max(FORMER_DEFAULT, Math.floor(capacity / 2)));
+    const records = Math.min(capacity, maxUsers ?? Math.max(MIN_DEFAULT, Math.floor(capacity / 2)));
     return { records, remedy: `give ${nodeId} more memory` };
   };
   const configured =

@@ -1,7 +1,6 @@
 /** Asks the members of the cluster whether one of their scripts declares a recurring deadline with `every`. */
-import { RECURRING_DEADLINES } from '../../core/features.js';
 import type { MeshCluster } from '../../core/mesh/mesh-cluster.js';
-import { jsonCodec, ofFeature, type PeerRequest } from '../../core/peers/request.js';
+import { jsonCodec, type PeerRequest } from '../../core/peers/request.js';
 
 type Job = readonly [channel: string, name: string];
 
@@ -13,15 +12,15 @@ export class Declarations {
   private readonly request: PeerRequest<Job, boolean>;
 
   constructor(private readonly cluster: Pick<MeshCluster, 'defineRequest' | 'members' | 'self'>) {
-    const type = { ...ofFeature(RECURRING_DEADLINES, 'declares'), request: JOB };
+    const type = { op: 'recurring-deadlines.declares', request: JOB };
     this.request = cluster.defineRequest<Job, boolean>(type, (job, respond) =>
       respond([...this.scripts].some((script) => script.declares(...job))),
     );
   }
 
   /**
-   * Calls `confirmed` if every member responds that it does not declare the job. A member that is unreachable or runs
-   * an older release may still declare it.
+   * Calls `confirmed` if every member responds that it does not declare the job. A member that is unreachable
+   * may still declare it.
    */
   confirmRemoved(job: Job, confirmed: () => void): void {
     const members = [this.cluster.self(), ...this.cluster.members()];

@@ -1,4 +1,4 @@
-/** The value of a deadline in its map. Releases 0.9.0 and 0.10.0 read and write the same format. */
+/** The value of a deadline in its map. */
 import { randomUUID } from 'node:crypto';
 
 /** The longest delay is shorter than the default idempotency window, so that a retry after a crash is a duplicate. */
@@ -32,7 +32,7 @@ export function newDeadline(at: number, json: string): StoredDeadline {
   return { at, key: `${random.slice(0, 14)}8${random.slice(15, 24)}${time}`, attempts: 0, json };
 }
 
-/** The data of a recurring deadline ends with a space, which earlier releases ignore and preserve. */
+/** The data of a recurring deadline ends with a space. */
 export const isRecurring = ({ json }: StoredDeadline): boolean => json.endsWith(' ');
 export const withRecurrence = (json: string, recurs: boolean): string => json.trimEnd() + (recurs ? ' ' : '');
 

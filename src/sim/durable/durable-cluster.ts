@@ -1,6 +1,5 @@
 /** A simulated cluster whose sites have disks, and the operations that faults and scripted tests are made of. */
 
-import { DURABLE_AWAY, DURABLE_INCREMENTAL, ERASE, SHARED_RULES } from '../../core/features.js';
 import { isAway, type Roster } from '../../core/history/durable/model/roster.js';
 import type { StorageStatus } from '../../core/history/durable/model/status.js';
 import type { Lane } from '../../core/ports.js';
@@ -54,17 +53,12 @@ export class DurableCluster extends Cluster {
     for (let i = 0; i < scenario.nodes + scenario.spare; i++) this.addDurableSite();
     for (let i = 0; i < scenario.gateways; i++) this.place(this.addSite());
     this.gateways = this.sites.splice(-scenario.gateways);
-    if (this.hasOlderNodes)
-      for (const site of this.sites.slice(0, scenario.nodes)) site.lacks = [DURABLE_INCREMENTAL, SHARED_RULES, ERASE];
+    for (const site of this.sites.slice(0, scenario.nodes)) site.isOlder = scenario.startsOlder;
   }
 
   /** The running processes that have a disk. */
   get storingNodes(): SimNode[] {
     return this.nodes.filter(({ site }) => site.disk !== undefined);
-  }
-
-  get hasOlderNodes(): boolean {
-    return this.scenario.startsOlder ?? this.scenario.profile === 'upgrade';
   }
 
   private addDurableSite(): void {
@@ -110,9 +104,8 @@ export class DurableCluster extends Cluster {
       this.note(site.nodeId, `${keeps ? 'keeps' : 'loses'} its unsynced batch`);
     }
     site.disk.close(keeps);
-    // The next process is an upgrade.
-    if (site.lacks !== undefined && this.scenario.profile === 'idle') site.disk.convertFromFormat1();
-    site.lacks = this.scenario.hasRollbacks && this.diskRandom.chance(0.3) ? [DURABLE_AWAY] : undefined;
+    if (site.isOlder && this.scenario.profile === 'idle') site.disk.convertFromFormat1();
+    site.isOlder = this.scenario.hasRollbacks && this.diskRandom.chance(0.3);
   }
 
   powerLoss(): void {

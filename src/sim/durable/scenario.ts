@@ -20,7 +20,7 @@ import type { TurnShape } from '../world/sim-node.js';
  * - `stragglers`: power losses after which some replicas of a channel return late.
  * - `transfers`: power losses while a small cluster moves its channels to new nodes with slow disks.
  * - `mistakes`: wrong clocks, outdated rules, slow disks, and nodes without a data directory.
- * - `upgrade`: nodes start with the protocol of release 0.4.0, and each restart upgrades one.
+ * - `upgrade`: nodes start without the features of features.ts, and each restart upgrades one.
  * - `reverted`: a disk is reverted while the cluster depends on it (reverted-disk.ts).
  * - `mixed`: a random selection of all faults within the guarantee.
  * - `disaster`: more lost disks than the guarantee covers. Channels must wait until an operator forgets the nodes.
@@ -40,7 +40,7 @@ const FAULT_PROFILES = [
 ] as const;
 
 /**
- * - `idle`: hours of idle time and outages, with spare nodes that were started once and stores of release 0.4.0.
+ * - `idle`: hours of idle time and outages, with spare nodes that were started once and stores that are converted from format 1.
  * - `replacements`: an operator restarts the nodes or replaces their disks as soon as `/readyz` allows it.
  * - `gateways`: partitions of a cluster with more than eight members, most of which are gateways.
  * - `restores`: backups of a running cluster, and restores of all nodes.
@@ -177,13 +177,13 @@ export interface DurableScenario {
   readonly gateways: number;
   readonly roles?: RoleShape;
   readonly rings?: RingChanges;
-  /** If true, the first process on each of the first sites runs the protocol of release 0.4.0. */
+  /** If true, the first process on each of the first sites is the previous release. In the `idle` profile, it leaves a store of format 1. */
   readonly startsOlder?: boolean;
   /** The zone of each site, by its index. */
   readonly zones: readonly string[];
   readonly coldStartMs: number;
   readonly restartGraceMs: number;
-  /** True if a node may restart with release 0.5.1, which knows nothing of members that are away. */
+  /** True if a node may restart with the previous release. */
   readonly hasRollbacks: boolean;
   /** The typical duration of a sync. */
   readonly syncMs: number;
@@ -267,10 +267,9 @@ export function drawDurableScenario(seed: number, choice: DurableChoice = {}): D
     hasConsumers: choice.consumers ?? drawn.hasConsumers,
     hasStreams: choice.streams ?? drawn.hasStreams,
     hasPresence: choice.presence,
-    // Release 0.4.0 does not order the messages of patterns.
-    ...(choice.patterns !== undefined && { hasPatterns: choice.patterns && !drawn.startsOlder }),
-    hasAcks: hasVariations && !drawn.startsOlder,
-    ...(choice.maps && { maps: mapsFor(drawn) }),
+    ...(choice.patterns !== undefined && { hasPatterns: choice.patterns }),
+    hasAcks: hasVariations,
+    ...(choice.maps && { maps: drawMaps(seed, true) }),
     ...(choice.erasure && { hasErasure: true }),
     // With room for one channel, the nodes must find the others with a scan.
     ...(choice.forwarding && {
@@ -278,12 +277,12 @@ export function drawDurableScenario(seed: number, choice: DurableChoice = {}): D
       tuning: { ...drawn.tuning, forwardChannels: seed % 4 === 0 ? 1 : 100 },
     }),
   };
-  return scenario.hasConsumers && !scenario.startsOlder ? withJobQueues(random, scenario) : scenario;
+  return scenario.hasConsumers ? withJobQueues(random, scenario) : scenario;
 }
 
-/** Uses a separate random stream, so that the faults do not change. Release 0.4.0 has none of these features. */
-function drawVariations({ seed, channels, startsOlder, profile }: DurableScenario): Partial<DurableScenario> {
-  if (startsOlder || profile === 'reverted') return {};
+/** Uses a separate random stream, so that the faults do not change. */
+function drawVariations({ seed, channels, profile }: DurableScenario): Partial<DurableScenario> {
+  if (profile === 'reverted') return {};
   const random = new SeededRandom(seed, 'variations');
   const [hasPatterns, hasRetries, hasBackwardReads, hasNoTtl] = [0.25, 0.1, 0.25, 0.25].map((share) =>
     random.chance(share),
@@ -295,12 +294,6 @@ function drawVariations({ seed, channels, startsOlder, profile }: DurableScenari
     hasOrderedBatches: random.chance(0.15),
     channels: channels.map((one) => (hasNoTtl && one.ttlMs >= HOUR_MS ? { ...one, ttlMs: NO_TTL_MS } : one)),
   };
-}
-
-/** The profiles that upgrade nodes decide themselves which features each node lacks. */
-function mapsFor({ seed, profile }: DurableScenario): MapShape {
-  const maps = drawMaps(seed, true);
-  return profile === 'idle' || profile === 'upgrade' ? { ...maps, olderShare: 0 } : maps;
 }
 
 /** Gives some channels `whenFull: refuse`. */
@@ -317,7 +310,7 @@ function adaptToProfile(random: SeededRandom, scenario: DurableScenario): Durabl
     case 'idle': {
       const startsOlder = random.chance(0.4);
       const lasting = channels.map((one) => ({ ...one, size: 50, ttlMs: random.pick([1, 1, 4]) * HOUR_MS }));
-      // The wall clock of release 0.4.0 stamps its messages, and the simulated one does not drift.
+      // Format 1 has the times of the wall clock, and the simulated one does not drift.
       return { ...scenario, startsOlder, channels: lasting, slowestClock: startsOlder ? 1 : scenario.slowestClock };
     }
     case 'replacements':

@@ -144,7 +144,7 @@ export class DurableSimulation {
       tuning,
       turns,
       without,
-      zones: { names: zones, olderShare: 0 },
+      zones: { names: zones },
       roles: this.scenario.roles,
       rings: this.scenario.rings,
       network: new Network(time, new SeededRandom(seed, 'network'), latency, LANE_BATCHES),
@@ -199,7 +199,6 @@ export class DurableSimulation {
       this.maps?.drain(node);
       if (node.site.disk === undefined) return;
       cluster.closeDisk(node.site as DurableSite);
-      this.maps?.ended(node);
       this.forwarding?.ended(node.site as DurableSite);
       this.nemesis.onEnd(node.site as DurableSite);
     };
@@ -237,8 +236,6 @@ export class DurableSimulation {
     this.cluster.rosters.observe(batch);
     for (const model of this.models) model.observe(batch);
     this.rules?.onWrite(site, batch);
-    this.consumers.observe(site, batch);
-    this.forwarding?.observe(site);
     this.erasure?.observe(site, batch);
     this.nemesis.onWrite(site, batch);
   }
@@ -328,7 +325,7 @@ export class DurableSimulation {
     this.forwarding?.stop();
     this.erasure?.stop();
     if (this.ordered !== null) this.ordered.stopped = true;
-    for (const { site } of cluster.nodes) if (site.lacks !== undefined) cluster.crash(site, false);
+    for (const { site } of cluster.nodes) if (site.isOlder) cluster.crash(site, false);
     for (const site of cluster.sites) if (site.node !== null && this.random.chance(0.5)) cluster.boot(site);
     let operatorAt = this.time.now + this.scenario.coldStartMs + OPERATOR_MS;
     const clusterBlocker = (): string | null => {

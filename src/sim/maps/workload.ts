@@ -1,5 +1,4 @@
 /** The map workload of `lumesh sim --maps`, in memory and on disk. Clients write, retry, read and subscribe. */
-import { MAPS } from '../../core/features.js';
 import { formatPosition } from '../../core/history/log/position.js';
 import { RETRY_KEY_PREFIX } from '../../core/idempotency/automatic-key.js';
 import type { MapQuery, MapSet, MapWrite, MapWriteOutcome } from '../../core/message/map.js';
@@ -103,17 +102,8 @@ export class MapWorkload {
       if (follower.connection?.node === node) follower.disconnect(follower.connection);
   }
 
-  /** Decides whether the site's next process is an older release. */
-  ended({ site }: SimNode): void {
-    const others = site.lacks?.filter((feature) => feature !== MAPS) ?? [];
-    const lacks = !this.isStopped && this.random.chance(this.shape.olderShare) ? [...others, MAPS] : others;
-    site.lacks = lacks.length > 0 ? lacks : undefined;
-  }
-
-  /** Stops the requests. The processes that start from now on support maps. */
   stop(): void {
     this.isStopped = true;
-    for (const { node } of this.host.cluster.sites) if (node?.alive === false) this.ended(node);
   }
 
   // ── Requests ──

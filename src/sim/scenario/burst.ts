@@ -18,7 +18,7 @@ export function withBurst(calm: Swarm, nodes?: number): Swarm {
     ...calm,
     profile: 'burst',
     nodes: size,
-    roles: hasGateway ? { gateways: [site], olderShare: 0 } : calm.roles,
+    roles: hasGateway ? { gateways: [site] } : calm.roles,
     latency: { minMs: roundTripMs / 2, jitterMs: 0, slowShare: 0, slowMs: 0, spread: 1, framesPerMs },
     tuning: { profile: roundTripMs > 100 ? 'wan' : 'lan' },
     activeMs: START_MS + 2000,

@@ -20,7 +20,7 @@ export function withMaps(swarm: Swarm): Swarm {
   const maxPayload = Math.min(drawn.maxPayload, Math.ceil((tuning.historyBytes ?? Number.POSITIVE_INFINITY) / 20));
   return {
     ...swarm,
-    maps: { ...drawn, maxPayload, ...(lossless && { olderShare: 0, evictMs: 0 }) },
+    maps: { ...drawn, maxPayload, ...(lossless && { evictMs: 0 }) },
     tuning: { ...expiry, ...tuning },
     faults: { ...faults, leader },
     activeMs: leader > 0 ? 2 * activeMs : activeMs,

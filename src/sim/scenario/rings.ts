@@ -7,8 +7,6 @@ export interface RingChanges {
   readonly period: number;
   /** The probability that a process has another setting than the intended one. */
   readonly mistakeShare: number;
-  /** The probability that a process cannot adapt, like a release before 0.14.0. All such processes have the same setting. */
-  readonly olderShare: number;
   readonly minReplicas: number;
 }
 
@@ -18,16 +16,14 @@ export function drawRingChanges(seed: number, kind: 'memory' | 'durable'): RingC
   return {
     period: random.integer(3, 12),
     mistakeShare: random.between(0, 0.4),
-    // An older coordinator with another setting stops durable channels, and a single replica does not survive a lost disk.
-    olderShare: kind === 'memory' && random.chance(0.3) ? random.between(0.05, 0.3) : 0,
+    // A single replica does not survive a lost disk.
     minReplicas: kind === 'memory' ? 1 : 2,
   };
 }
 
-/** Returns the setting of the process with this sequence number. An older process has the scenario's own setting. */
-export function ringOfProcess(seed: number, process: number, changes: RingChanges): RingShape | 'older' {
+/** Returns the setting of the process with this sequence number. */
+export function ringOfProcess(seed: number, process: number, changes: RingChanges): RingShape {
   const own = new SeededRandom(seed, `ring of process ${process}`);
-  if (own.chance(changes.olderShare)) return 'older';
   const intended = new SeededRandom(seed, `ring of period ${Math.floor(process / changes.period)}`);
   const random = own.chance(changes.mistakeShare) ? own : intended;
   return { replicateAllUpTo: random.pick([0, 4, 8, 16]), replicas: random.integer(changes.minReplicas, 5) };

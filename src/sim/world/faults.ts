@@ -70,13 +70,6 @@ export class Nemesis {
     this.cluster.world.network.releaseAll();
     for (const { site, roundMs } of this.cluster.nodes) if (roundMs > 0) this.cluster.busy(site, 0);
     this.cluster.world.names.stopFaults();
-    if (this.swarm.maps === undefined) return;
-    for (const { site } of this.cluster.nodes) if (site.lacks !== undefined) this.upgrade(site);
-  }
-
-  private upgrade(site: Site): void {
-    this.cluster.crash(site, false);
-    this.startLater(site, 1);
   }
 
   private repeat(meanMs: number, act: () => void): void {

@@ -1,6 +1,6 @@
 /** A simulated process: the real core Mesh with simulated ports. */
 
-import { FEATURES, GATEWAY_ROLE, SHARED_SETTINGS, ZONES } from '../../core/features.js';
+import { FEATURES } from '../../core/features.js';
 import type { Frame } from '../../core/frames/index.js';
 import type { HistoryRule, MeshOptions, Tuning } from '../../core/mesh-options.js';
 import type { Message } from '../../core/message/message.js';
@@ -8,10 +8,9 @@ import type { ChannelSubscribers, Delivered, Log, LogFields, Meter, Ports } from
 import type { PresenceEvent } from '../../core/presence/entry-codec.js';
 import type { OccupancySink } from '../../core/presence/occupancy.js';
 import type { SafetyRule } from '../safety-rules.js';
-import { type KeyShape, missingKeyFeatures } from '../scenario/keys.js';
 import { type RingChanges, ringOfProcess } from '../scenario/rings.js';
-import { lacksRoles, type RoleShape } from '../scenario/roles.js';
-import { lacksZones, type ZoneShape } from '../scenario/zones.js';
+import type { RoleShape } from '../scenario/roles.js';
+import type { ZoneShape } from '../scenario/zones.js';
 import type { Trace } from '../trace.js';
 import type { NameService } from './dns.js';
 import type { Endpoint } from './endpoint.js';
@@ -48,8 +47,8 @@ export interface Site {
   storage?: MeshOptions['storage'];
   /** If this property exists, it replaces the world's `history` setting in the next process. */
   history?: MeshOptions['history'];
-  /** The protocol features that the next process lacks, like an older release. */
-  lacks?: readonly string[];
+  /** If true, the next process lacks the features of features.ts, like the previous release. */
+  isOlder?: boolean;
   /** Overrides of the world's tuning for the next process. */
   tuning?: Partial<Tuning>;
 }
@@ -76,12 +75,11 @@ export interface World {
   readonly names: NameService;
   /** If true, seed addresses differ from the advertised addresses. */
   readonly aliases?: boolean;
-  /** The IDs of the nodes that announce no protocol features, like release 0.1.0. */
+  /** The IDs of the nodes that announce none of the features of features.ts, like the previous release. */
   readonly olderNodes?: readonly string[];
   readonly zones?: ZoneShape;
   readonly roles?: RoleShape;
   readonly rings?: RingChanges;
-  readonly keys?: KeyShape;
   readonly trace: Trace;
   readonly tuning: Partial<Tuning>;
   readonly history?: readonly HistoryRule[];
@@ -174,22 +172,16 @@ export class SimNode implements Host {
   private options(): MeshOptions {
     const { nodeId, address, storage } = this.site;
     const { tuning, history, occupancy, olderNodes, zones, roles, seed } = this.world;
-    const isOldest = olderNodes?.includes(nodeId) ?? false;
-    const lacks = [...(this.site.lacks ?? [])];
-    if (lacksZones(seed, this.index, zones)) lacks.push(ZONES, GATEWAY_ROLE);
-    if (lacksRoles(seed, this.index, roles)) lacks.push(GATEWAY_ROLE);
-    lacks.push(...missingKeyFeatures(seed, this.index, this.world.keys));
     const ring = this.world.rings && ringOfProcess(seed, this.index, this.world.rings);
-    if (ring === 'older') lacks.push(SHARED_SETTINGS);
-    const features = FEATURES.filter((name) => !isOldest && !lacks.includes(name));
+    const features = this.site.isOlder || olderNodes?.includes(nodeId) ? [] : FEATURES;
     const role = this.site.disk === undefined && roles?.gateways.includes(this.site.index) ? 'gateway' : 'full';
     const zone = zones?.names[this.site.index % zones.names.length];
     return {
       node: { nodeId, address, api: '', version: 'simulated', zone, role, features },
-      tuning: { ...tuning, ...(ring !== 'older' && !isOldest && ring), ...this.site.tuning },
+      tuning: { ...tuning, ...ring, ...this.site.tuning },
       history: 'history' in this.site ? this.site.history : history?.length ? history : undefined,
       storage,
-      occupancy: isOldest ? undefined : occupancy,
+      occupancy,
     };
   }
 

@@ -9,7 +9,7 @@ t.test('ConnectionCounter: includes a count that arrived while this process was 
     timers.push(fn);
     return () => {};
   };
-  const mesh = { cluster: { membersLacking: () => [], members: () => [{ nodeId: 'other' }] } };
+  const mesh = { cluster: { members: () => [{ nodeId: 'other' }] } };
   const request = { send: (_nodeId, _appId, done) => setImmediate(7).then(done) };
   const counter = new ConnectionCounter({ mesh, clock: { now: () => now, after } }, request, 'app');
   const count = new Promise((resolve) => counter.count(resolve));
@@ -21,7 +21,7 @@ t.test('ConnectionCounter: includes a count that arrived while this process was 
 t.test('ConnectionCounter: keeps the last count of a silent node until it leaves the cluster', async (t) => {
   let members = [{ nodeId: 'other' }];
   const responses = [7, null];
-  const mesh = { cluster: { membersLacking: () => [], members: () => members } };
+  const mesh = { cluster: { members: () => members } };
   const request = { send: (_nodeId, _appId, done) => done(responses.shift()) };
   const counter = new ConnectionCounter({ mesh, clock: { now: () => 0, after: () => () => {} } }, request, 'app');
   const count = () => new Promise((resolve) => counter.count(resolve));

@@ -571,21 +571,3 @@ t.test('Membership: merges a pushed state and responds with its own', async (t) 
   cluster.run(2);
   t.ok(a.member('c'));
 });
-
-t.test('Membership: learns and keeps the zone of a member whose records pass through an older node', async (t) => {
-  const cluster = new TestCluster();
-  const a = cluster.add('a');
-  const b = cluster.add('b').self();
-  const zoneAfter = (record: MemberRecord): string | undefined => {
-    a.merge([record]);
-    cluster.endTurn();
-    return cluster.viewOf(a).zones?.get('b');
-  };
-  t.equal(zoneAfter({ ...b, zone: '', incarnation: 1 }), undefined);
-  t.equal(zoneAfter(b), 'zone', 'an outdated record supplies the zone');
-  t.equal(a.member('b')?.incarnation, 1);
-  t.equal(zoneAfter({ ...b, zone: '', incarnation: 2, state: 'suspect', accuser: 'x' }), 'zone');
-  t.equal(zoneAfter({ ...b, zone: '', incarnation: 2, state: 'suspect', accuser: 'y' }), 'zone');
-  t.equal(zoneAfter({ ...b, zone: '', gen: 1 }), 'zone');
-  t.equal(zoneAfter({ ...b, zone: '', gen: 1001, boot: b.boot + 1 }), undefined, 'a new process does not inherit it');
-});

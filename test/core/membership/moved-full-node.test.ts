@@ -9,7 +9,7 @@ for (const gateways of [[1], [1, 2]])
       t.test(
         `Seeds: ${gateways.length} gateways find a full node that ${how} and returns at ${where} address`,
         async (t) => {
-          const stage = new Stage({ nodes: gateways.length + 1, roles: { gateways, olderShare: 0 } });
+          const stage = new Stage({ nodes: gateways.length + 1, roles: { gateways } });
           const { cluster } = stage.sim;
           let site = stage.site(0);
           cluster.world.names.override = () => ({ ok: true, addresses: [site.address] });
@@ -32,7 +32,7 @@ t.test(
   async (t) => {
     // The seed decides which of the two processes has the record that takes precedence.
     for (const seed of [1, 2, 3, 4]) {
-      const stage = new Stage({ seed, nodes: 2, roles: { gateways: [1], olderShare: 0 } });
+      const stage = new Stage({ seed, nodes: 2, roles: { gateways: [1] } });
       const { cluster } = stage.sim;
       let site = stage.site(0);
       cluster.world.names.override = () => ({ ok: true, addresses: [site.address] });

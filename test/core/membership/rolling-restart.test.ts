@@ -75,8 +75,8 @@ t.test('Slow cluster: a publish outlasts a leadership transfer that exceeds the 
 });
 
 /** Lets n4 and n5 leave while the transfer from n5 is blocked. Returns their membership states after `ms`. */
-function leaveTogether(ms: number, olderNodes: string[] = []) {
-  const stage = new HistoryStage({ nodes: 5, olderNodes, tuning: { profile: 'wan' } }).ready();
+function leaveTogether(ms: number) {
+  const stage = new HistoryStage({ nodes: 5, tuning: { profile: 'wan' } }).ready();
   const channel = channelWhere(stage, (replicas) => replicas.join() === 'n1,n2,n5');
   stage.publishTexts(0, channel, 'kept');
   stage.sim.cluster.hold(stage.site(0), stage.site(2), ['data']);
@@ -94,7 +94,6 @@ t.test('Joint leave: a node delays its GOODBYE until another leaving node has tr
   t.equal(stage.node(2).mesh.history.explain(channel)!.entries, 1);
 });
 
-t.test('Joint leave: the delay ends with the request timeout, and does not apply to older nodes', async (t) => {
+t.test('Joint leave: the delay ends with the request timeout', async (t) => {
   t.strictSame(leaveTogether(2400).states(), ['left', 'alive']);
-  t.strictSame(leaveTogether(400, ['n5']).states(), ['left', 'alive']);
 });

@@ -19,16 +19,3 @@ t.test("Exclusion: subscribers and history readers get the publisher's headers u
       all.map((headers) => [exclude, headers]),
     );
 });
-
-t.test('Exclusion: a publish is refused while a member does not support it', async (t) => {
-  const olderId = new HistoryStage({ nodes: 3 }).ready().node(2).mesh.nodeId;
-  const stage = new HistoryStage({ nodes: 3, olderNodes: [olderId] }).ready();
-  const client = stage.client(2);
-  stage.join(2, client, 'plain');
-  const refusal = stage.call(0, (mesh, done) =>
-    done(mesh.publish({ channel: 'plain', data: bytes('a'), binary: false }, { exclude: client.id })?.text ?? null),
-  );
-  t.match(refusal, `node ${olderId} does not support it`);
-  stage.publishTexts(0, 'plain', 'b');
-  t.strictSame(client.got, ['b']);
-});

@@ -145,14 +145,6 @@ t.test('Idempotency: an unreachable replica does not fail a publish, and no majo
   t.strictSame(got, ['first', 'retried']);
 });
 
-t.test('Idempotency: upgraded nodes deduplicate without sending requests to older members', async (t) => {
-  const { stage, got, publish } = setUp('plain', { nodes: 6, olderNodes: ['n3', 'n4', 'n5', 'n6'] });
-  t.strictSame(stage.node(0).mesh.cluster.membersLacking('idempotency').sort(), ['n3', 'n4', 'n5', 'n6']);
-  publish(0, 'first', { key: 'k' });
-  t.equal(publish(1, 'again', { key: 'k' }).kind, 'duplicate');
-  t.strictSame(got, ['first']);
-});
-
 const leaderOf = (stage: HistoryStage, channel: string, asked = 0): number =>
   stage.sim.cluster.sites.findIndex(
     ({ nodeId }) => nodeId === stage.node(asked).mesh.history.explain(channel)!.keepers[0],

@@ -1,5 +1,4 @@
 import t from 'tap';
-import { LEADER_KEYS } from '../../../src/core/features.js';
 import { bytes, HISTORY, HistoryStage } from '../../sim/stages/history-stage.js';
 
 const HISTORY_CHANNELS = ['h0', 'h1', 'h2', 'h3', 'h4'];
@@ -96,14 +95,6 @@ t.test('Initial key copy: the new nodes stop waiting for a node that has crashed
   const hasOnePeer = (index) => stage.node(index).mesh.components.peers.inView.length === 1;
   stage.until('the node is declared dead', () => [1, 2].every(hasOnePeer), 120_000);
   t.equal(start(1, 'new')().kind, 'accepted');
-});
-
-t.test('Initial key copy: a release without lookups receives none, because it would reserve the key', async (t) => {
-  const { stage, start } = grow('own');
-  for (const index of [1, 2]) stage.node(index).mesh.components.peers.find('n1').features.delete(LEADER_KEYS);
-  const requests = stage.frames('rpcRequest');
-  t.equal(start(1, 'new')().kind, 'accepted');
-  t.equal(requests.filter(({ op }) => op === 'idempotency.reserve').length, 2);
 });
 
 t.test(

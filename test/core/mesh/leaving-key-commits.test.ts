@@ -15,7 +15,7 @@ class LostCommitStage extends Stage {
   private drained: (() => void) | null = null;
 
   constructor(key: string) {
-    super({ nodes: 3, tuning: { profile: 'wan', replicas: 3 }, keys: { ...drawKeys(1), olderShare: 0 } });
+    super({ nodes: 3, tuning: { profile: 'wan', replicas: 3 }, keys: drawKeys(1) });
     this.call = { channel: CHANNEL, key, attempts: [] };
     this.ready().sim.keys.checker.calls.push(this.call);
     this.subscribed(2, CHANNEL);

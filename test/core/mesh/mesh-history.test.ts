@@ -4,7 +4,6 @@ import { HistoryPolicies } from '../../../src/core/history/log/policy.js';
 import type { HistoryOutcome, PresenceOutcome, SubscribeOutcome } from '../../../src/core/message/message.js';
 import type { PublishResult } from '../../../src/core/message/outcome.js';
 import type { PresenceChangeEntry } from '../../../src/core/presence/entry-codec.js';
-import type { World } from '../../../src/sim/world/sim-node.js';
 import { bytes, HistoryStage, textOf } from '../../sim/stages/history-stage.js';
 
 const ALL = [0, 1, 2, 3];
@@ -254,40 +253,6 @@ t.test('Mesh presence: suppresses events and truncates lists above their limits'
   const outcome = stage.call<PresenceOutcome>(1, (mesh, done) => mesh.presence.list('p', {}, done));
   t.match(outcome, { clients: 6, users: 2, complete: false });
   t.equal(outcome.ok && outcome.members.length, 4);
-});
-
-t.test('Mesh history: delivers messages but refuses recovery while history settings differ', async (t) => {
-  const stage = new HistoryStage({ nodes: 2 }).ready();
-  const { cluster } = stage.sim;
-  const world = cluster.world as { history?: World['history'] };
-  const first = stage.client(0);
-  stage.join(0, first, 'h');
-  stage.publishTexts(1, 'h', 'before');
-  const before = stage.node(0).mesh.history.positionOf('h')!;
-  const { history } = world;
-  world.history = [{ channels: ['h*'], size: 5, ttlMs: 1000 }];
-  const other = cluster.addSite();
-  Object.assign(world, { olderNodes: [other.nodeId] });
-  cluster.start(other, [stage.site(0)]);
-  world.history = history;
-  stage.until('three are ready', () =>
-    cluster.nodes.every(({ mesh }) => mesh.phase === 'ready' && mesh.cluster.isViewAcked()),
-  );
-  stage.run(500).publishTexts(1, 'h', 'meanwhile');
-  t.strictSame(first.got, ['before', 'meanwhile']);
-  const back = () => {
-    const outcome = stage.join(1, stage.client(1), 'h', { since: before });
-    return outcome.ok && [outcome.history!.recovered, outcome.history!.reason];
-  };
-  t.strictSame(back(), [false, 'rules_differ']);
-  cluster.crash(other, false);
-  stage.until('two are left', () => stage.node(0).mesh.cluster.members().length === 1);
-  stage.run(1000).publishTexts(1, 'h', 'after');
-  t.strictSame(first.got, ['before', 'meanwhile', 'after']);
-  const after = stage.node(0).mesh.history.positionOf('h')!;
-  stage.publishTexts(1, 'h', 'last');
-  t.match(stage.join(1, stage.client(1), 'h', { since: after }), { ok: true, history: { recovered: true } });
-  t.equal(back() && (back() as unknown[])[0], false, 'recovery across the period of differing settings fails');
 });
 
 t.test('Mesh history: unsubscribing during recovery fails the subscribe with closed', async (t) => {

@@ -1,5 +1,4 @@
 import t from 'tap';
-import { RETRY_KEYS } from '../../../src/core/features.js';
 import { bytes, HistoryStage } from '../../sim/stages/history-stage.js';
 
 const CHANNEL = 'plain';
@@ -10,7 +9,7 @@ function setUp(nodes = 3, tuning = {}, gateways = [], zones = undefined) {
   const stage = new HistoryStage({
     nodes,
     zones,
-    roles: { gateways, olderShare: 0 },
+    roles: { gateways },
     tuning: { profile: 'wan', replicas: 3, replicateAllUpTo: 8, ...tuning },
   }).ready();
   const client = stage.client(0);
@@ -88,7 +87,7 @@ for (const [name, publisher] of [
 
 t.test('Retry keys: a replica commits at once if it has delivered a message that still needs a lookup', async (t) => {
   // The only node of a zone is a replica of every channel, but does not own all of them.
-  const zones = { names: ['a', 'b', 'a', 'a', 'a'], olderShare: 0 };
+  const zones = { names: ['a', 'b', 'a', 'a', 'a'] };
   const { stage, start, publish } = setUp(5, { profile: 'lan', replicateAllUpTo: 0 }, [4], zones);
   const { view, selfId } = stage.node(1).mesh.components.peers;
   const channel = Array.from({ length: 100 }, (_, i) => `c${i}`).find(
@@ -161,18 +160,6 @@ t.test('Retry keys: another replica is asked if the first one does not respond',
     t.equal(publish(0, `${KEY}${silent}`), 'accepted');
     stage.heal();
   }
-});
-
-t.test('Retry keys: all replicas are asked while a member runs an earlier release', async (t) => {
-  const { stage, publish, count } = setUp();
-  stage.left(2).site(2).lacks = [RETRY_KEYS];
-  stage.sim.cluster.start(stage.site(2), [stage.site(0)]);
-  for (const key of [KEY, `${KEY}2`]) {
-    stage.ready().run(600);
-    publish(1, key);
-  }
-  t.equal(count('reserve'), 4);
-  t.equal(publish(2, `${KEY}2`), 'duplicate');
 });
 
 /** Returns five nodes, a channel whose replicas exclude the first node, and a function that makes replicas begin to leave. */

@@ -1,11 +1,10 @@
 /** `node.role: gateway` in simulated clusters. The last two of five nodes are gateways. */
 import t from 'tap';
-import { GATEWAY_ROLE } from '../../../src/core/features.js';
 import { bytes, HistoryStage, textOf } from '../../sim/stages/history-stage.js';
 import { Stage } from '../../sim/stages/stage.js';
 
 const CHANNELS = Array.from({ length: 20 }, (_, i) => `h${i}`);
-const start = (gateways = [3, 4]) => new HistoryStage({ nodes: 5, roles: { gateways, olderShare: 0 } }).ready();
+const start = (gateways = [3, 4]) => new HistoryStage({ nodes: 5, roles: { gateways } }).ready();
 const ownersOn = (stage, index) => stage.node(index).mesh.explain('c0').owners.join(' ');
 const publishOnce = (stage, index, channel) =>
   stage.call(index, (mesh, done) => mesh.publish({ channel, data: bytes('once'), binary: false }, { key: 'k' }, done));
@@ -15,8 +14,8 @@ function historiesOn(stage, index) {
   return [...new Set(CHANNELS.map((channel) => read(channel).messages.map(textOf).join()))];
 }
 
-function restart(stage, index, lacks) {
-  stage.left(index).site(index).lacks = lacks;
+function restart(stage, index) {
+  stage.left(index);
   stage.sim.cluster.start(stage.site(index), stage.sim.cluster.sites);
   stage.ready().run(1000);
 }
@@ -24,7 +23,7 @@ function restart(stage, index, lacks) {
 t.test('Gateway role: a gateway stores nothing for the cluster', async (t) => {
   const stage = start();
   for (const channel of CHANNELS) publishOnce(stage, 3, channel);
-  restart(stage, 4, []);
+  restart(stage, 4);
   stage.subscribed(0, 'c0');
   t.equal(publishOnce(stage, 4, 'h0').kind, 'duplicate');
   const { mesh } = stage.node(4);
@@ -35,7 +34,7 @@ t.test('Gateway role: a gateway stores nothing for the cluster', async (t) => {
 });
 
 t.test('Gateway role: a publish through a gateway reaches full nodes and other gateways', async (t) => {
-  const stage = new Stage({ nodes: 5, roles: { gateways: [3, 4], olderShare: 0 } }).ready();
+  const stage = new Stage({ nodes: 5, roles: { gateways: [3, 4] } }).ready();
   stage.subscribed(0, 'c0');
   stage.subscribed(4, 'c0');
   t.equal(stage.published(3, 'c0').success, 2);
@@ -66,15 +65,4 @@ t.test('Gateway role: gateways take the history over from the last full node, an
   t.equal(ownersOn(stage.run(5000), 3), 'n1');
   t.strictSame(historiesOn(stage, 4), ['once']);
   t.equal(stage.node(3).mesh.history.counts().entries, 0);
-});
-
-t.test('Gateway role: gateways own channels while a member runs an older release', async (t) => {
-  const stage = start();
-  for (const channel of CHANNELS) publishOnce(stage, 0, channel);
-  restart(stage, 1, [GATEWAY_ROLE]);
-  for (const index of [0, 1, 3]) t.equal(ownersOn(stage, index), 'n1 n2 n3 n4 n5');
-  t.strictSame(historiesOn(stage, 1), ['once']);
-  restart(stage, 1, []);
-  for (const index of [0, 1, 3]) t.equal(ownersOn(stage, index), 'n1 n2 n3');
-  t.strictSame(historiesOn(stage, 3), ['once']);
 });

@@ -1,6 +1,6 @@
 /** Tests typed requests between the nodes of a simulated cluster. */
 import t from 'tap';
-import { CLIENT_ACTIVITY } from '../../../src/core/features.js';
+import { FEATURES } from '../../../src/core/features.js';
 import { jsonCodec, silentNodes, TEXT } from '../../../src/core/peers/request.js';
 import { invariant } from '../../../src/errors.js';
 import { Stage } from '../../sim/stages/stage.js';
@@ -43,7 +43,7 @@ t.test('PeerRequest: reports a timeout and an unknown node', async (t) => {
 t.test('PeerRequest: is not sent to a node that lacks its feature', async (t) => {
   const handled = [];
   const { request, run } = cluster(
-    (index) => [{ op: 'echo', feature: CLIENT_ACTIVITY }, (text, respond) => handled.push(index) && respond(text)],
+    (index) => [{ op: 'echo', feature: FEATURES[0] }, (text, respond) => handled.push(index) && respond(text)],
     { olderNodes: ['n3'] },
   );
   const [[responses, failures]] = run((done) => request.sendToAll('hello', done));

@@ -1,6 +1,5 @@
 /** Clusters whose nodes have different `cluster.ring` settings. */
 import t from 'tap';
-import { SHARED_SETTINGS } from '../../../src/core/features.js';
 import { View } from '../../../src/core/peers/view.js';
 import type { Site } from '../../../src/sim/world/sim-node.js';
 import { HistoryStage } from '../../sim/stages/history-stage.js';
@@ -21,23 +20,10 @@ t.test('View: uses the most common ring settings of the full nodes', async (t) =
   t.equal(shapeOf(['8 3', '16 1', '8 3']), '8 3');
   t.equal(shapeOf(['8 3', '16 1']), '16 3', 'the higher value wins a tie');
   t.equal(shapeOf(['8 3'], ['16 5', '16 5']), '8 3', 'gateways do not count');
-  t.equal(shapeOf(['8 3', '8 3'], ['4 2 fixed']), '4 2', 'an older release takes precedence');
-  t.equal(shapeOf(['8 3 fixed'], ['4 2 fixed', '4 2 fixed']), '8 3', 'an older full node precedes older gateways');
   t.equal(shapeOf(['', '8 0', 'x']), '99 9', 'unknown and malformed settings do not count');
 });
 
-t.test("View: derives another node's ring settings from its digest", async (t) => {
-  const members = [record('a', { configuredRole: 'full' }), record('b', { configuredRole: 'gateway' })];
-  const view = new View(members, OWN);
-  for (const shape of [
-    { replicateAllUpTo: 0, replicas: 1 },
-    { replicateAllUpTo: 1024, replicas: 16 },
-  ])
-    t.strictSame(view.shapeBehind(new View(members, shape).digest), shape);
-  t.equal(view.shapeBehind(new View(members.slice(0, 1), OWN).digest), null);
-});
-
-function restart(stage: HistoryStage, index: number, next: Pick<Site, 'tuning' | 'lacks'>): void {
+function restart(stage: HistoryStage, index: number, next: Pick<Site, 'tuning'>): void {
   const { cluster } = stage.left(index).sim;
   cluster.start(Object.assign(stage.site(index), next), cluster.sites);
   stage.ready();
@@ -53,36 +39,27 @@ function publishAll(stage: HistoryStage, index: number): (number | undefined)[] 
   });
 }
 
-for (const isUpgrade of [false, true])
-  t.test(
-    `Ring settings: a rolling ${isUpgrade ? 'upgrade' : 'restart'} changes them and keeps the histories`,
-    async (t) => {
-      const stage = new HistoryStage({ nodes: 3 }).ready();
-      const tuning = { replicateAllUpTo: 0, replicas: 2 };
-      if (isUpgrade) for (const index of [0, 1, 2]) restart(stage, index, { lacks: [SHARED_SETTINGS] });
-      publishAll(stage, 0);
-      for (const index of [0, 1, 2]) {
-        restart(stage, index, { tuning, lacks: [] });
-        t.strictSame(
-          publishAll(stage, index),
-          CHANNELS.map(() => index + 2),
-        );
-      }
-      t.strictSame(stage.node(0).mesh.components.peers.view.shape, tuning);
-    },
-  );
+t.test('Ring settings: a rolling restart changes them and keeps the histories', async (t) => {
+  const stage = new HistoryStage({ nodes: 3 }).ready();
+  const tuning = { replicateAllUpTo: 0, replicas: 2 };
+  publishAll(stage, 0);
+  for (const index of [0, 1, 2]) {
+    restart(stage, index, { tuning });
+    t.strictSame(
+      publishAll(stage, index),
+      CHANNELS.map(() => index + 2),
+    );
+  }
+  t.strictSame(stage.node(0).mesh.components.peers.view.shape, tuning);
+});
 
-for (const lacks of [[], [SHARED_SETTINGS]])
-  t.test(
-    `Ring settings: ${lacks.length > 0 ? 'an older' : 'a'} gateway with another value stops no history`,
-    async (t) => {
-      const roles = { gateways: [1], olderShare: 0 };
-      const stage = new HistoryStage({ nodes: 2, roles, tuning: { replicateAllUpTo: 16 } }).ready();
-      publishAll(stage, 0);
-      restart(stage, 1, { tuning: { replicateAllUpTo: 8 }, lacks });
-      t.strictSame(
-        publishAll(stage, 1),
-        CHANNELS.map(() => 2),
-      );
-    },
+t.test('Ring settings: a gateway with another value stops no history', async (t) => {
+  const roles = { gateways: [1] };
+  const stage = new HistoryStage({ nodes: 2, roles, tuning: { replicateAllUpTo: 16 } }).ready();
+  publishAll(stage, 0);
+  restart(stage, 1, { tuning: { replicateAllUpTo: 8 } });
+  t.strictSame(
+    publishAll(stage, 1),
+    CHANNELS.map(() => 2),
   );
+});

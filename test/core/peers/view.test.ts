@@ -107,19 +107,11 @@ t.test(
   },
 );
 
-t.test('View: uses zones only if every member has one, and otherwise has the digest of release 0.2.0', async (t) => {
+t.test('View: places replicas by zone, and includes the zones in the digest', async (t) => {
   const zoned = ['a', 'b', 'c', 'd', 'e', 'f'].map((nodeId, i) => record(nodeId, { zone: i < 3 ? 'x' : 'y' }));
   const sets = (view: View): string[] => view.ring.replicaSets().map((list) => [...list].sort().join(''));
   const complete = new View(zoned, SHAPE);
   t.notOk(sets(complete).includes('abc'));
   t.not(new View([{ ...zoned[0], zone: 'y' }, ...zoned.slice(1)], SHAPE).digest, complete.digest);
-
-  const incomplete = new View([{ ...zoned[0], zone: '' }, ...zoned.slice(1)], SHAPE);
-  t.equal(incomplete.zones, null);
-  t.ok(sets(incomplete).includes('abc'));
-  t.equal(incomplete.digest, 'fe1aaefaeb2e979b');
-  t.not(incomplete.digest, complete.digest);
-
-  t.equal(new View([...zoned, record('old', { role: 'leaving' })], SHAPE).zones, null, 'a joining member counts');
   t.equal(new View([...zoned, record('old', { state: 'left' })], SHAPE).digest, complete.digest);
 });

@@ -1,7 +1,6 @@
 /** Tests publishes with retry keys on a node that does not own their channels. */
 import t from 'tap';
 import { patternName } from '../../../src/core/channels/pattern.js';
-import { BATCH_LOOKUP } from '../../../src/core/features.js';
 import { publishInOrder } from '../../../src/core/mesh/ordered-publishes.js';
 import { MAX_OUTSTANDING } from '../../../src/core/routing/owner-requests.js';
 import { AdmissionQueue } from '../../../src/flow-control/admission-queue.js';
@@ -20,7 +19,7 @@ const messageOf = (channel, text) => ({ channel, data: bytes(text), binary: fals
 function setUp(gateway = GATEWAY) {
   const stage = new HistoryStage({
     nodes: gateway + 1,
-    roles: { gateways: [gateway], olderShare: 0 },
+    roles: { gateways: [gateway] },
     tuning: { profile: 'wan', replicas: 3, replicateAllUpTo: 8 },
   }).ready();
   const requests = stage.run(100).frames('rpcRequest');
@@ -210,14 +209,6 @@ t.test('BatchLookups: a gateway that is cut off does not wait for two request ti
   const { now } = stage.partition(OWNERS, [GATEWAY]);
   t.equal(publish('ann'), 'refused');
   t.ok(stage.now - now < 2100, `took ${stage.now - now} ms`);
-});
-
-t.test('BatchLookups: the key is reserved if the owner runs an earlier release', async (t) => {
-  const { stage, publish, count } = setUp(1);
-  stage.left(0).site(0).lacks = [BATCH_LOOKUP];
-  stage.sim.cluster.start(stage.site(0), [stage.site(1)]);
-  stage.ready().run(600);
-  t.strictSame([publish('ann'), publish('ann'), count(FIND)], ['accepted', 'duplicate', 0]);
 });
 
 t.test('BatchLookups: only publishes with recipients widen the admission window', async (t) => {

@@ -2,8 +2,6 @@
 import { randomUUID } from 'node:crypto';
 import t from 'tap';
 import type { Timeline, TraceEvent } from '../../../src/api/methods/traces.js';
-import { groupMessages } from '../../../src/node/activity/timeline/guesses.js';
-import type { FoundMessages } from '../../../src/node/activity/timeline/search.js';
 import { Trace } from '../../../src/node/activity/trace.js';
 import { namedAfter } from '../../../src/node/activity/user-channels.js';
 import { SECRET, sign } from '../../adapters/centrifuge/servers.js';
@@ -102,20 +100,6 @@ t.test('Trace: guesses and other events do not overwrite each other in the buffe
   for (let i = 0; i < 1000; i++) trace.record('delivery', null, {});
   t.match(trace.read(0).events[0], { event: 'publish' });
   t.equal(trace.read(0).omitted, 751);
-});
-
-t.test('groupMessages: marks the guesses of a node of release 0.15.0', async (t) => {
-  const event = (channel: string, client = '') => ({ channel, client });
-  const own = [event('user:7'), event('staff', '1'), event('user.7'), event('org:7:user:8')];
-  t.match(groupMessages({ own, subscribed: [], uncertain: [event('')] } as unknown as FoundMessages, '7', ['user:7']), {
-    own: [
-      { channel: 'user:7', guess: false },
-      { channel: 'staff', guess: false },
-    ],
-    likely: [{ channel: 'user.7', guess: true }],
-    possible: [{ channel: 'org:7:user:8', guess: true }],
-    uncertain: [{ guess: true }],
-  });
 });
 
 t.test('Timeline: a step of the system clock changes neither the records nor their reach', async (t) => {

@@ -60,7 +60,7 @@ t.test("Records: the losses of guessed channels follow those of a user's subscri
   const found = new Map(
     [guessed, subscribed].map((records, i) => [`node-${i}`, messages(records, { user: '7' }, ['news'])]),
   );
-  const rest = { periodMs: 1000, silent: [], outdated: [], departed: [], omitted: 0, lacksChannels: false };
+  const rest = { periodMs: 1000, silent: [], departed: { dated: [], undated: [] }, omitted: 0, lacksChannels: false };
   t.match(notesOn({ ...rest, connections: new Map(), messages: found }).join(), 'overwritten: publishes to news ');
 });
 
@@ -73,8 +73,7 @@ t.test('Records: a user without events learns that the table was overwritten', a
   const complete = {
     connections: new Map([['node-1', { ...connections(records, { user: 'ann' }), uptimeMs: 90_000 }]]),
     silent: [],
-    outdated: [],
-    departed: [],
+    departed: { dated: [], undated: [] },
     omitted: 0,
     lacksChannels: false,
   };
@@ -140,8 +139,7 @@ t.test("Records: a channel's note counts the connections whose subscriptions wer
       connections: new Map([['node-1', connections(records, { channel })]]),
       messages: new Map([['node-1', messages(records, { channel })]]),
       silent: [],
-      outdated: [],
-      departed: [],
+      departed: { dated: [], undated: [] },
       omitted: 0,
       lacksChannels: false,
     }).join(' ');

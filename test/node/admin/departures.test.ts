@@ -17,21 +17,12 @@ t.test('Departures: each node is named once with its latest departure, unless it
       { nodeId: 'a', ageMs: 5 },
     ],
     undated: ['c'],
-    caveat: false,
   });
 });
 
 t.test('Departures: a node that has run for the whole period rules out the earlier departures', async (t) => {
-  t.strictSame(merge(report(PERIOD_MS, {}, ['brief']), report(1000, {}, ['earlier']), { uptimeMs: 2 * PERIOD_MS }), {
+  t.strictSame(merge(report(PERIOD_MS, {}, ['brief']), report(1000, {}, ['earlier'])), {
     dated: [],
     undated: ['brief'],
-    caveat: false,
-  });
-});
-
-t.test('Departures: the lists may be incomplete if only a node of release 0.15.0 has run long enough', async (t) => {
-  t.match(merge(report(1000, {}, ['gone']), { uptimeMs: PERIOD_MS }), {
-    undated: ['gone'],
-    caveat: /stopped more than 1.0 s ago may not be named/,
   });
 });

@@ -67,9 +67,3 @@ t.test('Crash guard: an exception that repeats is counted each time and logged o
   t.equal(stage.node(0).counters.get('internal_errors_total'), 3);
   t.equal(logged.filter((text) => text.startsWith('internal error')).length, 1);
 });
-
-t.test('Crash guard: nodes of an older release cannot refuse', async (t) => {
-  const { fail, exits } = cluster({ olderNodes: ['n2', 'n3'] });
-  fail(0);
-  t.strictSame(exits, [0]);
-});

@@ -1,6 +1,5 @@
 /** Each exception in the oracle of named consumers, with a nearby case that must still be reported. */
 import t from 'tap';
-import { DURABLE_AWAY, DURABLE_INCREMENTAL } from '../../../src/core/features.js';
 import { ConsumerModel } from '../../../src/sim/durable/oracle/consumer-model.js';
 import { DeadLetters } from '../../../src/sim/durable/oracle/dead-letters.js';
 import { LogModel } from '../../../src/sim/durable/oracle/log-model.js';
@@ -233,29 +232,5 @@ t.test('Consumer oracle: a restore may not lose the dead letters from during an 
     consumers.backupEnded(isShared);
     rollBack();
     t.equal(consumers.deadLetters.has(1), false);
-  }
-});
-
-t.test('Consumer oracle: a consumer may start again only after its channel has moved to release 0.4.0', async (t) => {
-  for (const [feature, newTerms, expected] of [
-    [DURABLE_INCREMENTAL, 1, []],
-    [DURABLE_INCREMENTAL, 0, UNDONE],
-    [DURABLE_AWAY, 1, UNDONE],
-  ]) {
-    const stage = new DurableStage();
-    const { sim } = stage;
-    const [site] = stage.replicas;
-    stage.publish(site);
-    const position = stage.model.lastPosition();
-    const model = sim.consumers.addModel('workers', stage.model);
-    model.acknowledge(position, [position.offset])();
-    const { head } = site.disk.logs.get('orders');
-    const changes = [{ stored: { channel: 'orders' }, head: { ...head, term: head.term + newTerms } }];
-    sim.consumers.observe({ ...site, lacks: [feature] }, { changes });
-    model.delivered({ ...message(0), position }, Number.POSITIVE_INFINITY);
-    t.strictSame(
-      sim.violations.map(({ invariant }) => invariant),
-      expected,
-    );
   }
 });

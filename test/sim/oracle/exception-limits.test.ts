@@ -1,6 +1,5 @@
 /** Each test shows that an exception of the simulator's checks does not cover a similar case. */
 import t from 'tap';
-import { FORWARD } from '../../../src/core/features.js';
 import { quietScenario } from '../../../src/sim/durable/scenario.js';
 import { Device } from '../../../src/sim/durable/workloads/devices.js';
 import { override } from '../../../src/sim/world/override.js';
@@ -85,21 +84,4 @@ t.test('Simulator: a publish that fails after convergence is still a violation o
   t.capture(history, 'publish', () => history.model.failed++);
   stage.sim.checkHistories();
   t.strictSame(stage.violations, ['publishes succeed after convergence: 2 publishes were not accepted']);
-});
-
-t.test('Simulator: a message need not be forwarded only if its leader runs a release without forwarding', async (t) => {
-  const channel = 'forward.inbox';
-  const expectedCopies = (olderIndex) => {
-    const stage = new DurableStage({ hasForwarding: true });
-    const { forwarding, cluster } = stage.sim;
-    const olderId = cluster.nodes[0].mesh.history.explain(channel).keepers[olderIndex];
-    const older = cluster.sites.find(({ nodeId }) => nodeId === olderId);
-    stage.crash(older);
-    older.lacks = [FORWARD];
-    stage.boot(older).settle();
-    stage.turn(older, () => forwarding.publish(older.node, channel));
-    stage.run(500);
-    return forwarding.model.missing().length;
-  };
-  t.strictSame([expectedCopies(0), expectedCopies(1)], [0, 2]);
 });

@@ -90,7 +90,7 @@ class KeyStage extends Stage {
   call = { channel: 'k0', key: `${RETRY_KEY_PREFIX}own`, attempts: [] };
 
   constructor() {
-    super({ nodes: 3, tuning: { profile: 'wan', replicas: 3 }, keys: { ...drawKeys(1), olderShare: 0 } });
+    super({ nodes: 3, tuning: { profile: 'wan', replicas: 3 }, keys: drawKeys(1) });
     this.ready().sim.keys.checker.calls.push(this.call);
     this.subscribed(0, 'k0');
     this.sim.workload.publish(this.node(0), 'k0', `${RETRY_KEY_PREFIX}warm-up`);

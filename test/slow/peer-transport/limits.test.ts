@@ -93,7 +93,7 @@ t.test('Link: an oversized batch closes the link without being delivered', async
   const b = await node(t, 'node-b', { maxFrameBytes: 10_000 });
   const bad = await openRawLink(t, b.links.address());
   await until('the link is open', () => b.events.opens.length === 1);
-  // Like an older release, the sender does not split the batch.
+  // The sender does not split the batch.
   bad.data.peerFrameBytes = 0;
   bad.data.send([publish(1_000_000)], never);
   await until('the link has ended', () => b.events.ends.length === 1);

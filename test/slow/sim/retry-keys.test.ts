@@ -1,22 +1,18 @@
 /** Runs racing publishes with retry keys on clusters in which the publishing node often does not own the channel. */
 import t from 'tap';
-import { BATCH_LOOKUP } from '../../../src/core/features.js';
 import { drawSwarm } from '../../../src/sim/scenario/swarm.js';
 import { Simulation } from '../../../src/sim/simulation.js';
 import { before } from '../../../src/sim/world/override.js';
 
-const KEYS = { channels: 20, callMs: 40, retryKeyShare: 0.9, moveShare: 0.5, offlineShare: 0.5, olderShare: 0 };
+const KEYS = { channels: 20, callMs: 40, retryKeyShare: 0.9, moveShare: 0.5, offlineShare: 0.5 };
 
-function simulationOf(profile, { nodes, gateways = [], older = [] }): Simulation {
+function simulationOf(profile, { nodes, gateways = [] }): Simulation {
   const swarm = drawSwarm(1, { profile, nodes, keys: true });
   const simulation = new Simulation({
     ...swarm,
-    keys: { ...KEYS, unbatchedShare: 0 },
-    roles: { gateways, olderShare: 0 },
+    keys: KEYS,
+    roles: { gateways },
     tuning: { ...swarm.tuning, replicateAllUpTo: 8, replicas: 3 },
-  });
-  before(simulation.cluster, 'start', (site) => {
-    if (older.includes(site.index)) site.lacks = [BATCH_LOOKUP];
   });
   return simulation;
 }
@@ -24,7 +20,6 @@ function simulationOf(profile, { nodes, gateways = [], older = [] }): Simulation
 for (const [name, cluster] of Object.entries({
   gateways: { nodes: 5, gateways: [3, 4] },
   'nine nodes': { nodes: 9 },
-  'older nodes': { nodes: 5, gateways: [3, 4], older: [0, 3] },
 })) {
   t.test(`Batch lookups: all invariants hold during faults with ${name}`, async (t) => {
     const { violations, coverage } = simulationOf('mixed', cluster).run();

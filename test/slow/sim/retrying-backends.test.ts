@@ -23,7 +23,7 @@ function runFaults(scenario, workload, plant = (_components) => {}) {
 }
 
 t.test('Simulator: a suppressed write is never applied, unless its key does not record the verdict', async (t) => {
-  const off = { clearShare: 0, olderShare: 0, updateMs: 0, compactMs: 0, subscribers: 0, readMs: 1e9, writeMs: 1e9 };
+  const off = { clearShare: 0, updateMs: 0, compactMs: 0, subscribers: 0, readMs: 1e9, writeMs: 1e9 };
   const load = { keys: 1, maxPayload: 8, removeShare: 0.5, conditionShare: 1, callMs: 50 };
   const maps = { ...drawMaps(1, true), ...off, ...load, maps: [{ name: 'm', rule: mapRule().map }] };
   const forgetVerdicts = ({ keyReplicas }) =>

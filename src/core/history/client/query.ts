@@ -12,7 +12,7 @@ import type { Reader } from './reader.js';
 export interface HistoryQuery {
   /** Sets `ageMs` on each message. */
   readonly withAges?: boolean;
-  /** Omits the payloads and all headers except those of an erasure, unless the channel's leader runs a release before 0.10.0. */
+  /** Omits the payloads and all headers except those of an erasure. */
   readonly withoutData?: boolean;
   /** Also returns tombstones. It cannot be combined with `since`. */
   readonly withErased?: boolean;

@@ -1,7 +1,6 @@
 /**
  * The requests that a node sends to the leader of a consumer's channel, and their results. They travel between nodes, so
- * their names and fields must not change, and a leader before 0.6.0 ignores the optional fields that it does not know.
- * See docs/internals/consumers.md.
+ * their names and fields must not change. See docs/internals/consumers.md.
  */
 
 import type { ConsumerEnd, Message, Position } from '../../message/message.js';
@@ -28,7 +27,7 @@ export interface PullOptions {
   readonly waitMs: number;
   readonly leaseMs: number;
   readonly start?: 'oldest' | 'new';
-  /** Asks for messages other than the oldest, without waiting. A leader before 0.8.0 returns the oldest. */
+  /** Asks for messages other than the oldest, without waiting. */
   readonly pick?: 'newestUntried' | 'longestDue';
   /** These two are stored with the consumer, and stay in effect if a later pull omits them. */
   readonly maxAttempts?: number;
@@ -57,7 +56,7 @@ export interface Requests {
     readonly holder: string;
     /** Checks the holder and returns the position without postponing the consumer's expiry. */
     readonly isQuery?: boolean;
-    /** Registers the node again, as in `open`. A leader before 0.16.0 ignores it. */
+    /** Registers the node again, as in `open`. */
     readonly watcher?: number;
   };
   /** Acknowledges all messages up to a position. With `holder`, the epoch may be empty. `isQuiet` allows a delay. */
@@ -121,9 +120,9 @@ export interface Results {
     readonly gap: boolean;
     readonly holder?: string;
     readonly created?: true;
-    /** The committed end of the log, with its last epochs. A leader before 0.8.0 omits it. */
+    /** The committed end of the log, with its last epochs. */
     readonly end?: LogRange;
-    /** The run (log/runs.ts) of the leader, unless its ID is empty. A leader before 0.16.0 omits it. */
+    /** The run (log/runs.ts) of the leader, unless its ID is empty. */
     readonly run?: string;
   };
   readonly create: { readonly created: boolean };
@@ -144,9 +143,9 @@ export interface Results {
   readonly retried: {
     readonly deadLetterChannel: string;
     readonly deadLetters: number;
-    /** `ConsumerRecord.cancelled`, and the offset of the channel's last eraser. A leader before 0.9.0 omits both. */
+    /** `ConsumerRecord.cancelled`, and the offset of the channel's last eraser. */
     readonly cancelled?: readonly string[];
-    readonly lastErasure?: number;
+    readonly lastErasure: number;
     readonly progress?: RetryProgress;
   };
 }

@@ -5,8 +5,7 @@
  */
 
 import type { CoreContext } from '../../context.js';
-import { DURABLE_LATENCY } from '../../features.js';
-import { ofFeature, PeerRequest } from '../../peers/request.js';
+import { PeerRequest } from '../../peers/request.js';
 import type { PeerRpc } from '../../peers/rpc.js';
 import type { LocalDisk } from './disk/local-disk.js';
 import {
@@ -69,7 +68,7 @@ export class LatencyMonitor {
     private readonly cluster: Pick<ClusterState, 'lastPlacement' | 'view' | 'transfer' | 'exclusions'>,
     private readonly disk: Pick<LocalDisk, 'health' | 'identity' | 'store'>,
   ) {
-    this.request = new PeerRequest(rpc, ofFeature(DURABLE_LATENCY, 'report'), (report, respond) => {
+    this.request = new PeerRequest(rpc, { op: 'durable-latency.report' }, (report, respond) => {
       this.reports.set(report.from, { ...report, expiresAt: this.seconds + WINDOW });
       respond(true);
     });
@@ -158,7 +157,7 @@ export class LatencyMonitor {
   private judge(own: Omit<Lag, 'usualMs'>, others: readonly number[]): void {
     const { health } = this.disk;
     const { slowReplicaMs, slowReplicaSeconds } = this.context.tuning;
-    const { replicas } = this.cluster.lastPlacement?.roster ?? this.cluster.view;
+    const { replicas } = this.cluster.lastPlacement?.roster ?? this.context.tuning;
     const lag = { ...own, usualMs: median(others), ...(this.waitsForReads(own) && { waitsForReads: true }) };
     this.updateWarning(lag, others.length > 0 && isMuchSlower(totalOf(own), lag.usualMs, this.warningMs));
     const ownMs = totalOf(own) * (health.isSlow ? HYSTERESIS : 1);

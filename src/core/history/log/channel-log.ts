@@ -45,7 +45,7 @@ export interface LogIndex {
 
 /** A peer's report, with the log's creation time on this node's clock. That time is null if the peer did not send it. */
 export interface ReportedLog extends ReplicaStateEntry {
-  readonly createdAt: number | null;
+  readonly createdAt: number;
 }
 
 /** A log of either replication group. */

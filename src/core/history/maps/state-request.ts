@@ -1,13 +1,12 @@
 /** The request with which a node reads a map from its leader. */
-import { MAPS } from '../../features.js';
 import type { MapQuery, MapState } from '../../message/map.js';
-import { jsonCodec, ofFeature, type RequestType } from '../../peers/request.js';
+import { jsonCodec, type RequestType } from '../../peers/request.js';
 import type { EpochHistory } from '../log/position.js';
 import { decodeEntries, encodeEntries } from './snapshot.js';
 
 export interface StateRequest extends MapQuery {
   readonly channel: string;
-  /** Makes the leader delete the map's earlier values first. It needs the feature `map-admin`. */
+  /** Makes the leader delete the map's earlier values first. */
   readonly compacts?: boolean;
 }
 
@@ -22,7 +21,7 @@ type Head = Omit<MapState, 'entries'> & Omit<StateResponse, 'state'>;
 
 /** The response is null if the sender must try again. */
 export const STATE_REQUEST: RequestType<StateRequest, StateResponse | null> = {
-  ...ofFeature(MAPS, 'read'),
+  op: 'maps.read',
   request: jsonCodec((value) => {
     const request = value as StateRequest | null;
     return typeof request?.channel === 'string' ? request : undefined;

@@ -24,12 +24,11 @@ export const isUnusedBeside = (log: LogRange, other: LogRange): boolean =>
 export const areRelated = (a: LogRange, b: LogRange): boolean =>
   a.epochHistory.some(({ epoch }) => epochIndex(b.epochHistory, epoch) >= 0);
 
-/** Returns the log's age for a frame, in which 0 means unknown. */
+/** Returns the log's age for a frame. In protocol version 4, 0 means unknown. */
 export const logAgeOf = ({ createdAt }: ChannelLog, now: number): number => Math.max(1, Math.round(now - createdAt));
 
 /** Returns true if `log` was created although `other` already existed, and `other` still has entries. */
 function isRecreationOf(log: Log, other: Log, now: number): boolean {
-  if (log.createdAt === null || other.createdAt === null) return false;
   if (other.firstOffset > other.lastOffset || areRelated(log, other)) return false;
   // A log that no longer has its first epoch may descend from the other one.
   const mayShareOrigin = [log, other].some(({ epochHistory }) => epochHistory[0]?.from !== 1);
@@ -78,7 +77,7 @@ export class BranchChoice {
     const now = this.context.clock.now();
     const oldest = used.filter((log) => own.isInternal || !used.some((other) => isRecreationOf(log, other, now)));
     let [best] = oldest;
-    // The number of copies decides if the ages do not, as with an older release. If this process has never lost a peer,
+    // The number of copies decides if the ages do not. If this process has never lost a peer,
     // an unrelated log comes from a cluster that it did not know. That cluster has lost this node's earlier process.
     if (best !== own || (!own.isInternal && own.epochHistory[0]?.from === 1 && !this.hasEverLostPeer()))
       for (const log of oldest) if (!areRelated(log, oldest[0]) && copiesOf(log) >= copiesOf(best)) best = log;

@@ -398,7 +398,7 @@ export class Leadership {
     for (const report of entries) {
       const channelLog = this.logs.get(report.channel);
       channelLog.replicaReports ??= new Map();
-      const createdAt = report.logAgeMs > 0 ? this.context.clock.now() - report.logAgeMs : null;
+      const createdAt = this.context.clock.now() - report.logAgeMs;
       channelLog.replicaReports.set(peer, { ...report, createdAt });
       const leaderState = this.leaderStateOf(channelLog);
       if (leaderState !== null) this.reconcileReport(channelLog, leaderState, peer, report);

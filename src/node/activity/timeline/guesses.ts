@@ -20,8 +20,7 @@ export function groupMessages(found: FoundMessages, user: string, subscriptions:
   };
   for (const event of found.own) {
     const list = filter.listOf(event.channel, fingerprint(event.channel));
-    // Nodes of release 0.15.0 do not mark their guesses.
-    const guess = event.guess ?? (event.client === '' && list !== 'own' && list !== 'subscribed');
+    const guess = event.guess === true;
     const facts = event.event === 'purge' ? 'purges' : 'own';
     groups[guess ? (list === 'likely' ? list : 'possible') : facts].push({ ...event, guess });
   }

@@ -4,15 +4,19 @@ import { counted, duration } from '../wording.js';
 import type { FoundConnections, FoundMessages } from './search.js';
 
 /** The results of a search on all nodes. The maps are keyed by node ID. */
+/** The nodes that stopped during a period. */
+export interface Departures {
+  readonly dated: readonly { readonly nodeId: string; readonly ageMs: number }[];
+  /** The nodes that had already stopped when the reporting node first received their records, possibly before the period. */
+  readonly undated: readonly string[];
+}
+
 export interface Findings {
   readonly periodMs: number;
   readonly connections: ReadonlyMap<string, FoundConnections>;
   readonly messages: ReadonlyMap<string, FoundMessages>;
   readonly silent: readonly string[];
-  readonly outdated: readonly string[];
-  readonly departed: readonly { readonly nodeId: string; readonly ageMs: number }[];
-  /** Further notes on nodes. False stands for none. */
-  readonly otherGaps?: readonly (string | false)[];
+  readonly departed: Departures;
   readonly omitted: number;
   readonly omittedGuesses?: number;
   readonly lacksChannels: boolean;
@@ -23,9 +27,7 @@ const NEVER_RECORDED =
   'Not recorded: deliveries to each connection, earlier subscriptions of a connection, replays from history, direct sends, resumable streams, long polls, connections of backends, and calls whose method was not recognized.';
 
 export function notesOn(findings: Findings): string[] {
-  const gaps = [...nodeGaps(findings), ...(findings.otherGaps ?? []), ...recordGaps(findings)].filter(
-    (gap) => gap !== false,
-  );
+  const gaps = [...nodeGaps(findings), ...recordGaps(findings)].filter((gap) => gap !== false);
   const longestUptimeMs = Math.max(0, ...[...findings.connections.values()].map(({ uptimeMs }) => uptimeMs));
   const period =
     longestUptimeMs < findings.periodMs
@@ -35,16 +37,16 @@ export function notesOn(findings: Findings): string[] {
   return [gaps.length === 0 ? `${reach}.` : `${reach}, with these exceptions.`, ...gaps, NEVER_RECORDED];
 }
 
-function nodeGaps({ periodMs, connections, silent, outdated, departed }: Findings): (string | false)[] {
+function nodeGaps({ periodMs, connections, silent, departed }: Findings): (string | false)[] {
   const started = [...connections].flatMap(([node, { uptimeMs }]) => (uptimeMs < periodMs ? aged(node, uptimeMs) : []));
   return [
     listing('Nodes that started or restarted, and have no earlier records', started),
     listing(
       'Nodes that stopped or failed, and whose records are missing',
-      departed.map(({ nodeId, ageMs }) => aged(nodeId, ageMs)),
+      departed.dated.map(({ nodeId, ageMs }) => aged(nodeId, ageMs)),
     ),
     listing('Nodes that did not answer', silent),
-    listing('Nodes whose release is too old to keep records', outdated),
+    listing('Nodes that stopped or failed at an unknown time, and whose records may be missing', departed.undated),
   ];
 }
 
@@ -99,7 +101,7 @@ function tableGap(table: string, messages: Findings['messages']): string | false
 
 const aged = (node: string, ms: number): string => `${node} (${duration(ms)} ago)`;
 
-export function listing(heading: string, items: readonly string[]): string | false {
+function listing(heading: string, items: readonly string[]): string | false {
   const more = items.length > MAX_LISTED ? ` and ${items.length - MAX_LISTED} more` : '';
   return items.length > 0 && `${heading}: ${items.slice(0, MAX_LISTED).join(', ')}${more}.`;
 }

@@ -52,7 +52,7 @@ export interface Loss {
 export interface FoundMessages {
   /**
    * The target's refusals, and the publishes to the channels that are named after the user. Purges and guesses have their own
-   * limits, but are sent in this list, because a node of release 0.15.0 would ignore another one.
+   * limits, but are also in this list.
    */
   readonly own: readonly RecordedEvent[];
   /** The publishes to the traced or subscribed channels. They have their own limit, so that they cannot displace the rest. */
@@ -60,10 +60,10 @@ export interface FoundMessages {
   /** The refusals that may or may not concern the target. */
   readonly uncertain: readonly RecordedEvent[];
   readonly omitted: number;
-  /** Not included in `omitted`. Absent from release 0.15.0, as is the next field. */
-  readonly omittedGuesses?: number;
+  /** Not included in `omitted`. */
+  readonly omittedGuesses: number;
   /** The number of records whose shortened channel name may have lost the user's ID. */
-  readonly shortenedNames?: number;
+  readonly shortenedNames: number;
   readonly losses: readonly Loss[];
   /** The state of each table in which the search does not know all keys that may concern the target. */
   readonly overwritten: Readonly<Record<string, Overwritten>>;

@@ -35,7 +35,7 @@ export class Mistakes {
   stepClocks(trigger: DurableSite): void {
     const { cluster, random, scenario } = this;
     const isIdle = scenario.profile === 'idle';
-    if (isIdle && (scenario.nodes < 3 || cluster.hasOlderNodes)) return;
+    if (isIdle && (scenario.nodes < 3 || scenario.startsOlder)) return;
     const isSingle = isIdle || (scenario.seed % 2 === 0 && scenario.nodes >= 3);
     const sizeMs = isSingle && !isIdle ? random.logUniform(100, 600_000) : random.pick(LARGE_ERRORS_MS);
     const errorMs = random.pick([-1, 0, 1, 1]) * sizeMs;
@@ -51,7 +51,7 @@ export class Mistakes {
   changeRules(): void {
     const { cluster } = this;
     const { nodes, seed } = this.scenario;
-    if (nodes < 2 || cluster.hasOlderNodes) return;
+    if (nodes < 2) return;
     const site = cluster.sites[seed % nodes];
     site.history = this.random.pick(WRONG_RULES);
     cluster.note(site.nodeId, `gets the history setting ${JSON.stringify(site.history)}`);
@@ -62,7 +62,6 @@ export class Mistakes {
   /** Starts a node without a data directory, or stops it. */
   toggleGateway(): void {
     const { cluster, random } = this;
-    if (cluster.hasOlderNodes) return;
     const site = random.pick(cluster.gateways);
     if (!cluster.isUp(site)) {
       if (random.chance(0.5)) site.history = undefined;

@@ -196,15 +196,6 @@ export class ConsumerModel {
     for (const progress of this.histories.values()) progress.backedUp = new Set(progress.sent);
   }
 
-  /** Allows the consumer to start again as a new one, which knows neither its acknowledgements nor its leases. */
-  allowNewStart(): void {
-    for (const progress of this.histories.values()) {
-      progress.confirmedAt.clear();
-      progress.leases.clear();
-      progress.lowestDelivered = Number.POSITIVE_INFINITY;
-    }
-  }
-
   /** Returns the first message that is neither acknowledged, nor a dead letter, nor removed with a reported gap, or null. */
   firstUnfinished(): number | null {
     const { current } = this.log;

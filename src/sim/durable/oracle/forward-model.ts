@@ -84,15 +84,6 @@ export class ForwardModel {
     for (const message of messages) message.cancelledAt = Math.min(message.cancelledAt, this.deps.now());
   }
 
-  excuse(id: number): void {
-    const message = this.messages.get(id);
-    if (message !== undefined) message.isExcused = true;
-  }
-
-  excuseAll(): void {
-    for (const id of this.messages.keys()) this.excuse(id);
-  }
-
   /** A backup of several stores copies them one after another, so it can have a cursor's move without the copy, or the reverse. */
   backupBegan(): void {
     const stored = [...this.messages].flatMap(([id, { offset }]) => (offset === undefined ? [] : id));

@@ -3,13 +3,10 @@
  * a second pool, whose abandoned messages become dead letters.
  */
 
-import { DURABLE_INCREMENTAL } from '../../../core/features.js';
 import { consumersIn } from '../../../core/history/consumers/record.js';
-import type { StoreBatch } from '../../../core/history/durable/model/store.js';
 import { ConsumerModel } from '../oracle/consumer-model.js';
 import { DEAD_LETTERS, DeadLetters } from '../oracle/dead-letters.js';
 import type { LogModel } from '../oracle/log-model.js';
-import type { DurableSite } from '../site.js';
 import { ConsumerClients, type ConsumerStage } from './consumer-clients.js';
 import { Device } from './devices.js';
 import { Workers } from './workers.js';
@@ -60,15 +57,6 @@ export class ConsumerWorkload {
     });
     this.models.push(model);
     return model;
-  }
-
-  /** A channel can lose its consumers when it moves to a node of release 0.4.0 (docs/upgrading.md). */
-  observe({ lacks, disk }: DurableSite, { changes }: StoreBatch): void {
-    if (!lacks?.includes(DURABLE_INCREMENTAL)) return;
-    for (const { stored, head } of changes) {
-      if (head === null || head.term === disk.logs.get(stored.channel)?.head.term) continue;
-      for (const model of this.models) if (model.log.channel.name === stored.channel) model.allowNewStart();
-    }
   }
 
   /** Call it when a backup begins. The returned function forgets what the consumers have done since then, for a restore. */

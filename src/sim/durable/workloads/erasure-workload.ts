@@ -110,7 +110,7 @@ export class ErasureWorkload {
   }
 
   /**
-   * The newest complete replicas must have the tombstone already, because an older release would not write it. A node that
+   * The newest complete replicas must have the tombstone already. A node that
    * was stopped during the erasure applies it when it returns.
    */
   private confirm({ id, channel }: Post): void {

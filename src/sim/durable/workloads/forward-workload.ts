@@ -3,7 +3,6 @@
  * ones to a small job channel that is often full. A short channel loses messages to retention, unless it refuses publishes.
  */
 
-import { DURABLE_INCREMENTAL, FORWARD } from '../../../core/features.js';
 import { hasCursors } from '../../../core/history/consumers/forwarding/cursors.js';
 import { toRanges } from '../../../core/history/consumers/protocol.js';
 import type { StoreBatch } from '../../../core/history/durable/model/store.js';
@@ -11,12 +10,10 @@ import type { HistoryRule } from '../../../core/mesh-options.js';
 import type { Message } from '../../../core/message/message.js';
 import { isSuccess } from '../../../core/message/outcome.js';
 import { backendView } from '../../../core/message/views.js';
-import { override } from '../../world/override.js';
 import { SeededRandom } from '../../world/random.js';
 import { addedEntries } from '../../world/sim-log.js';
 import type { SimNode } from '../../world/sim-node.js';
 import { ForwardModel } from '../oracle/forward-model.js';
-import { inEachTerm } from '../overrides.js';
 import type { DurableScenario } from '../scenario.js';
 import type { DurableSite } from '../site.js';
 import { ConsumerClients, type ConsumerStage } from './consumer-clients.js';
@@ -89,41 +86,23 @@ export class ForwardWorkload {
     clients.repeat(400, (node) => clients.isDraining && this.readArchive(node));
   }
 
-  /** Ends the publishes, and upgrades the stopped sites. The simulation restarts the older nodes that are running. */
+  /** Ends the publishes. */
   stop(): void {
-    const { cluster } = this.stage;
     this.clients.isDraining = true;
-    for (const site of cluster.sites) if (!cluster.isUp(site) && site.lacks?.includes(FORWARD)) site.lacks = undefined;
   }
 
-  /** A leader of an older release sets no cursor for the entries that it appends. */
   started(node: SimNode): void {
     this.processes.push(node);
-    const storage = node.mesh.components.history?.durable.storage;
-    if (!storage || !node.site.lacks?.includes(FORWARD)) return;
-    inEachTerm(storage, ({ leader }) =>
-      override(leader, 'push', (push) => (stream, state, entry, respond) => {
-        if (SOURCES.includes(stream.name)) this.model.excuse(idOf(entry.data));
-        push(stream, state, entry, respond);
-      }),
-    );
   }
 
-  /** The site's next process may have a longer delay in its rule, or may be of a release without forwarding. */
+  /** The site's next process may have a longer delay in its rule. */
   ended(site: DurableSite): void {
     const { scenario, cluster } = this.stage;
     const { random, isDraining } = this.clients;
-    if (isDraining || cluster.hasOlderNodes) return;
-    if (scenario.hasRollbacks && random.chance(0.4)) site.lacks = [...(site.lacks ?? []), FORWARD];
-    if ('history' in site || !random.chance(0.1)) return;
+    if (isDraining || 'history' in site || !random.chance(0.1)) return;
     const others = cluster.world.history!.filter(({ channels }) => !isForwardChannel(channels[0]));
     site.history = [...others, ...forwardRulesOf(scenario, 2 * DELAY_MS)];
     this.clients.count('forwarding rules changed');
-  }
-
-  /** A channel that moves to release 0.4.0 can lose its attachments. */
-  observe({ lacks = [] }: DurableSite): void {
-    if (lacks.includes(DURABLE_INCREMENTAL)) this.model.excuseAll();
   }
 
   private publish({ mesh }: SimNode, channel: string): void {

@@ -147,7 +147,7 @@ t.test('Pattern order: a message that arrives two leaders late is counted only o
   const stage = new HistoryStage({
     nodes: 3,
     tuning: { replicas: 1 },
-    roles: { gateways: [0], olderShare: 0 },
+    roles: { gateways: [0] },
   }).ready();
   const { cluster, time } = stage.sim;
   const first = stage.node(1);

@@ -1,6 +1,5 @@
 /** The unread counts that nodes report to their subscriptions. */
 import t from 'tap';
-import { BADGES, READ_WITHOUT_DATA } from '../../../../src/core/features.js';
 import { Reader } from '../../../../src/core/history/client/reader.js';
 import { AckNotices } from '../../../../src/core/history/consumers/leader/ack-notices.js';
 import { PageLoader } from '../../../../src/core/history/leader/page-loader.js';
@@ -38,7 +37,7 @@ t.test('Badges: members share one short read of a backlog, and later messages ne
   t.strictSame([entriesRead(), members.flatMap(({ counts }) => counts)], [0, [100, 100, 100]]);
 });
 
-t.test('Badges: the leader sends no payloads for a count, unless it lacks the feature', async (t) => {
+t.test('Badges: the leader sends no payloads for a count', async (t) => {
   const room = new Room();
   const positions = room.post(3, {}, new Uint8Array(1000));
   room.erase([positions[0]]);
@@ -49,11 +48,6 @@ t.test('Badges: the leader sends no payloads for a count, unless it lacks the fe
       .flatMap(({ args: [, { entries }] }) => entries)
       .reduce((sum, { data }) => sum + data.length, 0);
   t.strictSame([room.fresh(), bytesReceived()], [2, 0]);
-  const leader = room.sites[2];
-  room.crash(leader).run();
-  leader.lacks = [READ_WITHOUT_DATA];
-  room.boot(leader).settle();
-  t.strictSame([room.fresh(), bytesReceived() >= 1000], [2, true]);
 });
 
 t.test('Badges: the leader loads large messages only once, and later changes still count', async (t) => {
@@ -68,19 +62,4 @@ t.test('Badges: the leader loads large messages only once, and later changes sti
   room.erase([positions[1]]);
   t.equal(room.fresh(), 5);
   t.equal(room.run(35_000).fresh(), 1, 'the others have expired');
-});
-
-t.test('Badges: their requests are refused while a member lacks the feature', async (t) => {
-  const room = new Room();
-  const [site, older] = room.sites;
-  const erases = room.post(1).map(formatPosition);
-  room.crash(older).run();
-  older.lacks = [BADGES];
-  room.boot(older).run();
-  t.match(room.open().counts, [/"badge" requires lumesh 0.9.0/]);
-  t.match(room.request(site, { op: 'create', id: reader }).text, /requires lumesh 0.9.0/);
-  t.match(
-    site.node.mesh.publish({ channel: 'room', data: new Uint8Array(1), binary: true }, { erases, edit: true }).text,
-    /0.9.0 on all/,
-  );
 });

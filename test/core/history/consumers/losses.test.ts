@@ -1,6 +1,5 @@
 /** Tests in the simulator that the warning about a consumer's missed messages names the right cause. */
 import t, { type Test } from 'tap';
-import { DELETION_MARKS } from '../../../../src/core/features.js';
 import { replicasIn } from '../../../../src/sim/durable/oracle/roster-model.js';
 import { ConsumerStage } from '../../../sim/stages/consumer-stage.js';
 import { applyRule } from './pools-helpers.js';
@@ -9,15 +8,10 @@ const PURGE = /^purge: jobs was purged before the consumer workers had acknowled
 const RETENTION = /^retention: retention removed messages of jobs .*; add workers/;
 
 /** Starts a cluster with a worker pool on a channel that retains three messages. */
-function start(t: Test, lacks?: string[]) {
+function start(t: Test) {
   const stage = new ConsumerStage();
   const { sites } = stage.cluster;
   const publish = applyRule(stage, { size: 3 });
-  if (lacks !== undefined) {
-    stage.crash(sites[0]);
-    sites[0].lacks = lacks;
-    stage.boot(sites[0]).settle().run();
-  }
   const id = { ...stage.id, channel: 'jobs' };
   stage.pull(sites[0], {}, id);
   const [{ nodeId }] = replicasIn(stage.cluster.rosters.newestSettled(), 'jobs');
@@ -74,10 +68,4 @@ t.test('Losses: a new leader names a purge that its predecessor has made', async
   t.strictSame(warningsAfter(0), [], 'the jobs are still leased');
   stage.crash(leader);
   t.match(warningsAfter(60_000), [PURGE]);
-});
-
-t.test('Losses: retention is not blamed while a member cannot record purges', async (t) => {
-  const { publish, warningsAfter } = start(t, [DELETION_MARKS]);
-  publish(4);
-  t.match(warningsAfter(20_000), [/^unknown: retention or a purge removed messages of jobs/]);
 });

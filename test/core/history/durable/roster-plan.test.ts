@@ -10,6 +10,12 @@ function node(nodeId: string, rosters: RosterLog | null, more: Partial<NodeState
     ...disk(nodeId),
     bootstrap: 3,
     coldStartMs: 30_000,
+    restartGraceMs: 0,
+    overdue: [],
+    replicas: 3,
+    durableRuleSets: [],
+    ancestry: null,
+    clock: { wallTime: 0, runningMs: null, downtimeMs: 0 },
     version: 0,
     rosters,
     replacesDamaged: false,
@@ -27,8 +33,7 @@ function node(nodeId: string, rosters: RosterLog | null, more: Partial<NodeState
   };
 }
 
-const planOf = (states: NodeState[]) =>
-  new RosterPlanner(() => 'new').plan(states, 9, { isIncremental: false, allowsAway: false, replicas: 3 });
+const planOf = (states: NodeState[]) => new RosterPlanner(() => 'new').plan(states, 9);
 
 /** Summarizes the plan as "members/voters", as the obstacle with its nodes, or as the disks to discard. */
 function plan(...states: NodeState[]): string {

@@ -2,7 +2,6 @@
 
 import t from 'tap';
 import { patternName } from '../../../../src/core/channels/pattern.js';
-import { MAP_WRITE_OPTIONS, MAPS } from '../../../../src/core/features.js';
 import { formatPosition } from '../../../../src/core/history/log/position.js';
 import type { MapWriteOutcome } from '../../../../src/core/message/map.js';
 import type { Position } from '../../../../src/core/message/message.js';
@@ -213,18 +212,6 @@ t.test('Maps: a map rule on one node wins, but deletes no messages until all nod
   t.strictSame(stage.setRules([mapRule()]).run(1000).entries(), [2, 2, 2]);
 });
 
-t.test('Maps: requests fail while a member lacks the feature, and the error names it', async (t) => {
-  const stage = new MapStage();
-  const site = stage.left(2).site(2);
-  site.lacks = [MAPS];
-  stage.sim.cluster.start(site, [stage.site(0)]);
-  stage.ready();
-  const expected = { problem: `maps require lumesh 0.6.0 or later on all nodes; upgrade ${site.nodeId}` };
-  t.match(stage.write(0, setOf('k', '1')), { reason: 'unavailable', ...expected });
-  t.match(stage.read(0), { reason: 'unavailable', ...expected });
-  t.match(stage.follow(0, stage.follower(0)), { ok: false, ...expected });
-});
-
 t.test('Maps: counters that use compare-and-set lose no increment while their leaders leave and crash', async (t) => {
   const stage = new MapStage({}, { nodes: 5 });
   const [first, second] = stage.replicasOf('m');
@@ -255,16 +242,6 @@ t.test('Maps: counters that use compare-and-set lose no increment while their le
   stage.until('all increments succeed', () => tally.applied === 150);
   t.strictSame(contentOf(stage.read(writers[0])), { n: '150' });
   t.ok(tally.conflicts > 0);
-});
-
-t.test('Maps: compare-and-set fails while a member lacks the feature, and other writes pass', async (t) => {
-  const stage = new MapStage();
-  const site = stage.left(2).site(2);
-  site.lacks = [MAP_WRITE_OPTIONS];
-  stage.sim.cluster.start(site, [stage.site(0)]);
-  const { epoch, offset } = positionOf(stage.ready().write(0, setOf('k', '1')));
-  const outcome = stage.write(0, setOf('k', '2', { ifUnchangedSince: `${epoch}:${offset}` }));
-  t.match(outcome, { reason: 'unavailable', problem: /0\.7\.0 or later on all nodes; upgrade n3$/ });
 });
 
 t.test('Maps: the counted memory follows a large log as it grows', async (t) => {

@@ -96,7 +96,7 @@ const SCENARIOS: Readonly<Record<string, () => string[]>> = {
   'another replica': after((scenario) => scenario.kill(scenario.replicas[1])),
   "all nodes of the leader's zone": () => {
     // The sites alternate between the zones.
-    const scenario = new Scenario({}, { names: ['a', 'b'], olderShare: 0 });
+    const scenario = new Scenario({}, { names: ['a', 'b'] });
     const { cluster, replicas } = scenario;
     scenario.kill(...cluster.sites.filter(({ index }) => index % 2 === replicas[0].index % 2));
     scenario.publish(cluster.nodes[0].site, 'two');

@@ -47,19 +47,6 @@ t.test('Handover: no publish is reported as failed while a node joins and leaves
   );
 });
 
-t.test('Handover: all logs are reported before the sync barrier if a member does not support paging', async (t) => {
-  const { stage, join, leave, workBeforeResume, settle } = setup(t, 300, { olderNodes: ['n2'] });
-  const progress = stage.frames('reportProgress');
-  join();
-  t.ok(workBeforeResume() > 300);
-  settle();
-  progress.length = 0;
-  leave();
-  workBeforeResume();
-  settle();
-  t.strictSame(progress, []);
-});
-
 t.test('Handover: a lost session during the reports does not stop the transfer', async (t) => {
   const { stage, join, workBeforeResume, settle } = setup(t, 500);
   join();

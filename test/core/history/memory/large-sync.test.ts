@@ -22,7 +22,7 @@ t.test('Full sync: a replica catches up in several frames without resetting its 
       { from: 2, base: 1 },
       { from: 5, base: 0 },
     ],
-    'only the first frame has a base, because releases up to 0.9.0 refuse it in the others',
+    'only the first frame has a base',
   );
   t.strictSame(stage.violations, []);
 });

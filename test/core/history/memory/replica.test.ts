@@ -297,11 +297,6 @@ t.test(
     drop(1);
     t.equal(logs.find('c')?.lastOffset, 9);
     t.strictSame(acks(), ['a: 1 to 1 true', 'a: 2 to 2 false']);
-    t.equal(
-      store('a', 5, { epochHistory: [epoch('g-1')], seenViews: 0 }),
-      '1 to 5',
-      'an older release sends no number',
-    );
     drop(3);
     t.equal(logs.find('c'), undefined);
   },

@@ -125,10 +125,9 @@ t.test('Replicator: sends a full sync after the sync barrier and then only new e
 t.test(
   'Replicator: sends only the missing entries to a replica that has a prefix, and otherwise the full log',
   async (t) => {
-    const after = (lastOffset: number, name = 'e-1', gone = 0, lastErasure = 0): string[] => {
+    const after = (lastOffset: number, name = 'e-1', gone = 0): string[] => {
       const { replicator, createStream, peer, takeSent } = setup('a');
       const { channelLog, leaderState } = createStream('c', 5);
-      channelLog.log.lastErasure = lastErasure;
       for (let i = 0; i < gone; i++) channelLog.log.shift();
       channelLog.replicaReports = new Map([
         [
@@ -146,7 +145,6 @@ t.test(
     t.strictSame(after(0), ['a: c full sync after 0, 1 to 5']);
     t.strictSame(after(2, 'e-1', 2), ['a: c full sync after 2, 3 to 5']);
     t.strictSame(after(1, 'e-1', 2), ['a: c full sync after 0, 3 to 5'], 'the missing entries have been trimmed');
-    t.strictSame(after(3, 'e-1', 0, 4), ['a: c full sync after 0, 1 to 5'], 'an older release has missed an erasure');
   },
 );
 

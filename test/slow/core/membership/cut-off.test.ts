@@ -10,7 +10,7 @@ const idsOf = (indexes) => indexes.map((index) => `n${index + 1}`);
 const range = (count) => [...Array(count).keys()];
 
 function start(nodes, { gateways = [], seed = 1 } = {}) {
-  const stage = new Stage({ nodes, seed, tuning: { profile: 'lan' }, roles: { gateways, olderShare: 0 } }).ready();
+  const stage = new Stage({ nodes, seed, tuning: { profile: 'lan' }, roles: { gateways } }).ready();
   const witnesses = new Witnesses(stage.run(2000).sim.cluster);
   return { stage: stage.run(1000), witnesses };
 }

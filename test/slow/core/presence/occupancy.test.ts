@@ -113,30 +113,6 @@ t.test('Occupancy: the next leader repeats an unacknowledged event with the same
   t.strictSame(consumer.all[1], consumer.all[0]);
 });
 
-t.test('Occupancy: events pause while an older node is a member, which receives no occupancy frames', async (t) => {
-  const { consumer, stage } = setUp({ nodes: 3, olderNodes: ['n4'] });
-  const channels = Array.from({ length: 12 }, (_, i) => `room.${i}`);
-  for (const channel of channels) stage.subscribed(0, channel);
-  const { cluster, network } = stage.run(600).sim;
-  const older = cluster.start(cluster.addSite(), [stage.site(0)]);
-  const { watch } = network;
-  let received = '';
-  network.watch = (to, from, lane, frames, sentAt) => {
-    watch(to, from, lane, frames, sentAt);
-    if (to === older.endpoint) received += JSON.stringify(frames);
-  };
-  stage.until('the older node is ready', () => older.mesh.phase === 'ready').run(600);
-  for (const channel of channels) stage.unsubscribe(0, channel);
-  stage.subscribed(1, 'room.new');
-  stage.run(5 * GRACE_MS);
-  t.equal(consumer.all.length, channels.length);
-  t.match(received, 'presenceDigest');
-  t.notMatch(received, 'occupancy room');
-  stage.left(3).run(5 * GRACE_MS);
-  for (const channel of channels) t.strictSame(consumer.of(channel), ['occupied', 'vacated']);
-  t.strictSame(consumer.of('room.new'), ['occupied']);
-});
-
 t.test('Occupancy: the last node leaves without waiting for a leader to accept its corrections', async (t) => {
   const { stage } = setUp({ nodes: 1 });
   stage.subscribed(0, 'room.1');

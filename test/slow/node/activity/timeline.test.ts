@@ -209,7 +209,7 @@ t.test('Timeline: the note names the nodes that have started or stopped', async 
 t.test('Timeline: the note names a node that fails during the search', async (t) => {
   const failing = await startNode('failing', { ...settings, cluster } as never);
   t.teardown(() => failing.close());
-  await until(() => gateway.mesh.cluster.membersOffering('timeline').includes('failing'));
+  await until(() => gateway.mesh.cluster.members().some(({ nodeId, connected }) => nodeId === 'failing' && connected));
   failing.mesh.cluster.handle('timeline.messages', () => setImmediate(() => failing.mesh.stop()));
   t.match((await past({ user: 'nobody' })).notes.join(), /did not answer: failing\./);
 });

@@ -23,7 +23,7 @@ t.test('Timeline: a gateway that started later names a gateway that has stopped'
   await until(() => core.mesh.cluster.departedMembers().length === 1);
   const late = await startGateway('late');
   t.teardown(() => late.close());
-  await until(() => late.mesh.cluster.membersOffering('timeline').includes('core'));
+  await until(() => late.mesh.cluster.members().some(({ nodeId, connected }) => nodeId === 'core' && connected));
   for (const node of [core, late])
     t.match(
       (await past(node, 'a')).notes.filter((note) => note.includes('gone')),

@@ -1,7 +1,6 @@
 /** The work of a call for one user does not grow with the number of other users. */
 import t from 'tap';
 import { Revocations } from '../../../../src/access/revocations.js';
-import { mergePages } from '../../../../src/core/history/consumers/leader/listing.js';
 import { LedChannels } from '../../../../src/core/history/durable/service/led-channels.js';
 import { Listeners } from '../../../../src/listeners/listeners.js';
 import { startNode } from '../../../node/cluster.js';
@@ -70,15 +69,4 @@ t.test('consumers.list: reads one page of channels for a prefix, among 300 chann
   t.strictSame([first, await list({ cursor })], [channels.slice(1, 3), [['user:1:b'], null]]);
   t.strictSame(await list({ user: '' }), [channels.slice(1, 4), null]);
   t.strictSame(await list({ channel: 'user:2:a' }), [[], null]);
-});
-
-t.test('consumers.list: applies the prefix to the page of an older node, which ignores it', async (t) => {
-  const consumers = ['a:1', 'b:1'].map((channel) => ({ channel, name: 'w', user: '' })) as never;
-  const merged = mergePages(new Map([['old', { consumers, upTo: 'c ~' }]]), {
-    channel: '',
-    prefix: 'a:',
-    after: '',
-    limit: 9,
-  });
-  t.match(merged, { consumers: [{ channel: 'a:1' }], next: null });
 });

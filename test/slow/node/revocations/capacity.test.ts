@@ -36,6 +36,4 @@ t.test('Revocations: the limit follows the member with the least memory', async 
   t.strictSame(limit(1e6), { records: 5e5, remedy: 'give b more memory' });
   t.equal(limit(150_000).records, 100_000);
   t.equal(limit(1e6, 3e6).records, 1e6);
-  t.match(limit(null), { records: 100_000, remedy: /upgrade b/ });
-  t.match(limit(null, 500_000), { records: 500_000, remedy: /raise clients.revocations.maxUsers/ });
 });

@@ -158,40 +158,34 @@ t.test('Deadlines: a change that a later one has overtaken still uses up its ide
   t.has(await lua('return deadlines.get("a")'), { data: 2 });
 });
 
-for (const hasOlderNodes of [false, true])
-  t.test(
-    `Deadlines: concurrent changes have the results of consecutive ones (older nodes: ${hasOlderNodes})`,
-    async (t) => {
-      const { lua, mesh } = await startRemote(t);
-      const options = [
-        '',
-        'only = "new"',
-        'only = "exists"',
-        'only = "waiting"',
-        'version = 1',
-        'only = "waiting", version = 2',
-      ];
-      const calls = ['cancel("a")', ...options.map((option) => `set("a", 1000, i, { ${option} })`)];
-      await lua(`calls = { ${calls.map((call) => `function(i) return deadlines.${call} end`)} }`);
-      const run = async (setup: string, chosen: number[], runner: string) => {
-        await lua(`mix.map.remove("deadlines", "a") ${setup}
+t.test('Deadlines: concurrent changes have the results of consecutive ones', async (t) => {
+  const { lua } = await startRemote(t);
+  const options = [
+    '',
+    'only = "new"',
+    'only = "exists"',
+    'only = "waiting"',
+    'version = 1',
+    'only = "waiting", version = 2',
+  ];
+  const calls = ['cancel("a")', ...options.map((option) => `set("a", 1000, i, { ${option} })`)];
+  await lua(`calls = { ${calls.map((call) => `function(i) return deadlines.${call} end`)} }`);
+  const run = async (setup: string, chosen: number[], runner: string) => {
+    await lua(`mix.map.remove("deadlines", "a") ${setup}
         results, left = {}, 3
         for i, n in ipairs { ${chosen} } do
           ${runner} function() results[i] = calls[n](i); results[i].position = nil; left = left - 1 end)
         end`);
-        await until(() => lua('return left == 0'));
-        return lua('return { results, (deadlines.get("a") or {}).data }');
-      };
-      for (const setup of ['', STARTED])
-        for (let i = 0; i < 49; i++) {
-          const chosen = [i, Math.floor(i / 7), Math.floor(i / 3)].map((n) => (n % 7) + 1);
-          mesh.maps.hasValueConditions = () => true;
-          const expected = await run(setup, chosen, 'pcall(');
-          mesh.maps.hasValueConditions = () => !hasOlderNodes;
-          t.strictSame(await run(setup, chosen, 'mix.timer.after(0,'), expected, `${chosen} ${setup}`);
-        }
-    },
-  );
+    await until(() => lua('return left == 0'));
+    return lua('return { results, (deadlines.get("a") or {}).data }');
+  };
+  for (const setup of ['', STARTED])
+    for (let i = 0; i < 49; i++) {
+      const chosen = [i, Math.floor(i / 7), Math.floor(i / 3)].map((n) => (n % 7) + 1);
+      const expected = await run(setup, chosen, 'pcall(');
+      t.strictSame(await run(setup, chosen, 'mix.timer.after(0,'), expected, `${chosen} ${setup}`);
+    }
+});
 
 t.test('Deadlines: a change with a retry key replaces a deadline that has started', async (t) => {
   const { lua, together } = await startRemote(t);

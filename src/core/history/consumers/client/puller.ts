@@ -79,7 +79,7 @@ export class Puller {
     });
   }
 
-  /** Ends the leases of all attempts of a pull without counting them. A leader before 0.6.0 needs the ranges. */
+  /** Ends the leases of all attempts of a pull without counting them. */
   private giveBack(id: ConsumerId, ranges: readonly PositionRange[], lease: number): void {
     const request = { op: 'release', id, ranges, ms: 0, isUnseen: true, unseenBefore: lease + 1 } as const;
     // The request names its leases, so it needs no stamp, and many failed pulls do not fill the record with results.

@@ -4,18 +4,17 @@
  */
 
 import type { CoreContext } from '../../../context.js';
-import { ACK_NOTICES } from '../../../features.js';
 import type { Position } from '../../../message/message.js';
 import { recordDrop } from '../../../monitoring/drop-reasons.js';
 import { hash128 } from '../../../peers/hash128.js';
-import { ofFeature, PeerRequest } from '../../../peers/request.js';
+import { PeerRequest } from '../../../peers/request.js';
 import type { HistoryHost } from '../../ports.js';
 import type { ConsumerId } from '../protocol.js';
 import type { ConsumerRecord } from '../record.js';
 
 /** A node that is not a member may only be cut off, so a record keeps up to this many of them. */
 const MAX_ABSENT = 8;
-/** Release 0.7.0 stores this in place of more than eight nodes. */
+/** A record that release 0.7.0 has stored can have this in place of more than eight nodes. */
 const ALL_NODES = -1;
 const BATCH_MS = 10;
 const MAX_BATCH = 1000;
@@ -23,10 +22,9 @@ const RETRY_MS = 1000;
 const MAX_RETRIES = 300;
 const MAX_QUEUED = 65_536;
 
-/** Release 0.7.0 neither sends nor reads the consumer's hash. */
-type Notice = readonly [holder: string, position: Position, consumerHash?: number];
-/** The holders for which a node wants no more notices. Release 0.7.0 responds with true. */
-type Unwanted = readonly string[] | true;
+type Notice = readonly [holder: string, position: Position, consumerHash: number];
+/** The holders for which a node wants no more notices. */
+type Unwanted = readonly string[];
 
 /** Identifies a consumer to a node whose subscribe has not yet learned the holder. A collision only costs a notice. */
 export const consumerHashOf = ({ channel, name, user }: ConsumerId): number => hash128(`${channel} ${name}/${user}`).a;
@@ -52,7 +50,7 @@ export class AckNotices {
     private readonly host: HistoryHost,
     received: (...notice: Notice) => boolean,
   ) {
-    this.request = new PeerRequest(host.rpc, ofFeature(ACK_NOTICES, 'advanced'), (notices, respond) =>
+    this.request = new PeerRequest(host.rpc, { op: 'ack-notices.advanced' }, (notices, respond) =>
       respond(notices.filter((notice) => !received(...notice)).map(([holder]) => holder)),
     );
   }
@@ -114,7 +112,7 @@ export class AckNotices {
     this.request.send(nodeId, notices, (response) => {
       this.removable.delete(boot);
       if (!response) return retry();
-      const unwanted = new Set(Array.isArray(response) ? response : []);
+      const unwanted = new Set(response);
       for (const [holder, { edit }] of batch)
         if (unwanted.has(holder) && removable.has(holder)) edit((record) => this.unwatch(record, boot));
       for (const [holder, advance] of batch) if (queue.get(holder) === advance && queue.delete(holder)) this.queued--;

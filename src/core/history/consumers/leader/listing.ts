@@ -8,10 +8,7 @@ import { type ConsumerInfo, type Figures, figuresOf } from './figures.js';
 export interface ListQuery {
   /** A channel name, or an empty string for all channels. */
   readonly channel: string;
-  /**
-   * Selects the channels that begin with this text. Releases before 0.8.0 ignore it, so the caller's node also applies it to
-   * the cursor and to the merged page.
-   */
+  /** Selects the channels that begin with this text. */
   readonly prefix?: string;
   /** Selects the consumers of one user, or those of backends if it is empty. */
   readonly user?: string;
@@ -36,18 +33,6 @@ export interface ConsumerList {
 
 /** One request reads at most this many pages of channels. */
 const MAX_PAGES = 40;
-/** The figures that earlier releases do not report. */
-const UNREPORTED = {
-  delayed: 0,
-  missed: 0,
-  oldestAgeMs: 0,
-  blockedBy: null,
-  shared: false,
-  failures: 0,
-  lastError: null,
-  deadLetters: 0,
-  deadLetterChannel: null,
-};
 
 /** Channel names have no spaces, so cursors sort by channel first. A channel name with ` ~` follows all its consumers. */
 export const cursorOf = (id: ConsumerId): string => `${id.channel} ${attachmentName(id)}`;
@@ -126,7 +111,7 @@ function addAges(channels: LedChannels, rows: readonly Figures[], done: (consume
 /** The merged page ends where the first node stopped, because that node may have more consumers after it. */
 export function mergePages(
   byNode: ReadonlyMap<string, NodePage | null>,
-  { prefix = '', user, type, limit }: ListQuery,
+  { prefix = '', limit }: ListQuery,
 ): ConsumerList {
   const pages = [...byNode.values()].filter((page) => page !== null);
   const [upTo = null] = pages
@@ -135,13 +120,11 @@ export function mergePages(
     .sort(compareCursors);
   const complete = pages
     .flatMap((page) => page.consumers)
-    .filter((one) => one.channel.startsWith(prefix))
-    .filter((one) => one.user === (user ?? one.user) && one.kind === (type ?? one.kind))
     .filter((one) => upTo === null || compareCursors(cursorOf(one), upTo) <= 0)
     .sort(byCursor);
   return {
     ok: true,
-    consumers: complete.slice(0, limit).map((one) => ({ ...UNREPORTED, ...one })),
+    consumers: complete.slice(0, limit),
     next: complete.length > limit ? cursorOf(complete[limit - 1]) : upTo,
     unconfirmed: [...byNode.keys()].filter((nodeId) => byNode.get(nodeId) === null).sort(),
   };

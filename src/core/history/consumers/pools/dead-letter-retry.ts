@@ -90,7 +90,7 @@ export class DeadLetterRetry {
 
   /** Finds the dead letters whose jobs have been erased. If a read fails, the call fails instead. */
   private findCancelled(letters: readonly Message[], done: (cancelled: ReadonlySet<Message>) => void): void {
-    const { lastErasure = Number.POSITIVE_INFINITY } = this.before;
+    const { lastErasure } = this.before;
     const cancelled = new Set(letters.filter(({ headers }) => isCopyOfCancelled(this.before, headers)));
     const jobs = letters
       .flatMap((letter) => earlierPositions(letter.headers).map((position) => ({ letter, position })))

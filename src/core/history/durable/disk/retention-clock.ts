@@ -48,14 +48,14 @@ export interface NodeClock {
 
 /**
  * Combines the clocks of the nodes of one term. Leases were issued under the newest roster, so only its nodes determine
- * the running time. `participants` includes the nodes of older releases, which report no clock.
+ * the running time.
  */
-export function agreeOnTime(nodes: readonly NodeClock[], participants: number): ClockAgreement {
+export function agreeOnTime(nodes: readonly NodeClock[]): ClockAgreement {
   const counting = nodes.filter(({ lastTerm, clock }) => lastTerm > 0 && clock.runningMs !== null);
   const newest = Math.max(...counting.map(({ lastTerm }) => lastTerm));
   const runningMs = Math.max(0, ...counting.map(({ lastTerm, clock }) => (lastTerm === newest ? clock.runningMs! : 0)));
   const shortest = Math.min(...counting.map(({ clock }) => clock.runningMs! + clock.downtimeMs - runningMs));
-  const isConfirmed = counting.length >= Math.min(2, participants);
+  const isConfirmed = counting.length >= Math.min(2, nodes.length);
   return { runningMs, outageMs: isConfirmed ? Math.max(0, shortest) : 0, differing: differingClocks(nodes) };
 }
 
@@ -195,13 +195,11 @@ export class RetentionClock {
 
   /**
    * Rule D8: counts the node's downtime, as far as its own clock and the others agree. No message is stamped before this.
-   * A coordinator of a release before 0.5.0 sends no agreement, and a store of such a release has no running time. No
-   * other node can then confirm the downtime, so it does not count.
+   * A store that was converted from format 1 has no running time, so no other node can confirm its downtime.
    */
-  resume(agreement: ClockAgreement | undefined): void {
+  resume(agreement: ClockAgreement): void {
     const { downtimeMs, runningMs } = this;
     this.offsetBeforeStart = null;
-    if (agreement === undefined) return;
     if (runningMs !== null) this.countDowntime(downtimeMs, runningMs, agreement);
     // A node that kept running without a roster may be ahead of the cluster, and would end leases early.
     if (this.runningBase !== null) this.runningBase -= Math.max(0, this.reportedRunningMs - agreement.runningMs);

@@ -12,7 +12,7 @@ export interface Lag extends Latency {
   readonly usualMs: number;
   /** The node at the other end, if only one link is slow. */
   readonly linkTo: string | null;
-  /** True if reads from the disk have blocked the node for much of the delay. Releases before 0.15.0 omit it. */
+  /** True if reads from the disk have blocked the node for much of the delay. */
   readonly waitsForReads?: boolean;
 }
 

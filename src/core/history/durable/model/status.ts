@@ -10,10 +10,9 @@ export interface RosterObstacle {
    * - `cold_start`: the cluster waits briefly for `nodes` after a restart.
    * - `majority`: too few voters are present; `nodes` are the missing ones.
    * - `members`: too few nodes remain to store replicas.
-   * - `no_storage`: no member has a data directory, or `nodes` lack one while a member runs an older release.
+   * - `no_storage`: no member has a data directory.
    * - `foreign`: `nodes` hold the data of different clusters.
    * - `duplicate_disk`: `nodes` use copies of one data directory.
-   * - `replicas_differ`: the coordinator in `nodes` runs an older release and proposes another number of replicas.
    * - `unreachable`: `nodes` did not respond.
    */
   readonly reason:
@@ -25,7 +24,6 @@ export interface RosterObstacle {
     | 'no_storage'
     | 'foreign'
     | 'duplicate_disk'
-    | 'replicas_differ'
     | 'unreachable';
   readonly nodes: readonly string[];
   /** An explanation for operators that names the nodes and the remedy. */

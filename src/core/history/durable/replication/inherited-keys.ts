@@ -3,7 +3,6 @@
  * publishers may still retry. The keys are only on disk, so a takeover does not read them in advance.
  */
 
-import { positionAt } from '../../log/position.js';
 import { CHUNK_BYTES } from '../../log/wire-entries.js';
 import type { ChannelReplica } from '../disk/channel-replica.js';
 import { stateOf } from './durable-leader-state.js';
@@ -39,7 +38,7 @@ export function readInheritedKeys(
           if (ageMs >= leaderKeys.recentMs) isLastStep = true;
           else if (key !== '') {
             keys++;
-            term.leader.rememberKey(replica, key, positionAt(replica.epochHistory, from + i));
+            term.leader.inheritKey(replica, key, from + i);
             // Send the key at once, so that older keys cannot push it out of the list of recent keys.
             leaderKeys.removing(replica.name, state.committed);
           }

@@ -61,7 +61,7 @@ export class Readiness {
    * members. Otherwise, a node that was cut off would be ready between finding the cluster and receiving its first update.
    */
   obstacleReported(): void {
-    const mayBeCutOff = this.gate.hasSilentSeeds() || this.peers.inView.some(({ features }) => features === null);
+    const mayBeCutOff = this.gate.hasSilentSeeds() || this.peers.inView.some((peer) => !peer.hasHadSession);
     if (!this.isNew || !mayBeCutOff) this.clusterWaits();
   }
 

@@ -202,23 +202,6 @@ t.test('Durable history: a replica whose creation was never acknowledged does no
   t.strictSame(stage.end(), []);
 });
 
-t.test('Durable history: among older nodes, a replaced leader serves no channel that it has evicted', async (t) => {
-  const tuning = { ...quietScenario().tuning, durableCacheChannels: 0 };
-  const stage = new DurableStage({ startsOlder: true, tuning });
-  const [a, b] = stage.replicas;
-  t.equal(stage.publish(a), 0);
-  stage.run(3000);
-  stage.cluster.split([a]);
-  stage.cluster.stall(a, 11_000);
-  t.equal(stage.run().publish(b), 1);
-  const results: unknown[] = [];
-  stage.sim.time.at(stage.sim.time.now, a.node!, () =>
-    stage.sim.workload.read(a.node!, stage.model, (ids) => results.push(ids)),
-  );
-  stage.run();
-  t.strictSame(results, [null]);
-});
-
 t.test('Durable history: a replaced leader does not confirm a purge of its empty log', async (t) => {
   const stage = new DurableStage();
   const [a, b] = stage.replicas;

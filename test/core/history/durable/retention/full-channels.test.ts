@@ -1,6 +1,5 @@
 /** Publishes to durable channels that have reached their `size`. */
 import t from 'tap';
-import { DURABLE_DISPLACE } from '../../../../../src/core/features.js';
 import { MAX_SCHEDULED, VisitSchedule } from '../../../../../src/core/history/log/visit-schedule.js';
 import { quietScenario } from '../../../../../src/sim/durable/scenario.js';
 import { ConsumerStage } from '../../../../sim/stages/consumer-stage.js';
@@ -159,16 +158,6 @@ t.test('Full channel: with two replicas, the displaced message stays until the p
   for (let i = 0; i < 3; i++) stage.run(QUIET_MS).publish(stage.replicas[0]);
   t.strictSame(counts(stage), [3, 3]);
   t.strictSame(counts(stage.run(8000)), [2, 2]);
-});
-
-t.test('Full channel: with an older node, the displaced message stays until the publish is committed', async (t) => {
-  const stage = fullStage(2);
-  const [leader, older] = stage.replicas;
-  stage.crash(older);
-  older.lacks = [DURABLE_DISPLACE];
-  stage.boot(older).settle().run(QUIET_MS).publish(leader);
-  t.strictSame(counts(stage), [3, 3, 3]);
-  t.strictSame(counts(stage.run(8000)), [2, 2, 2]);
 });
 
 t.test('Full channel: recent messages stay for retries, and are removed later without a scan', async (t) => {

@@ -3,12 +3,11 @@ import { DurableStage } from '../../../../sim/stages/durable-stage.js';
 
 export const exclusionsOn = ({ node }) => node.counters.get('storage_exclusions_total') ?? 0;
 
-/** Starts nodes with disks, and a diskless one that lacks the given features. */
-export function start({ nodes = 3, profile = 'lan', lacks = [], idle = [] } = {}) {
+/** Starts nodes with disks, and a diskless one. */
+export function start({ nodes = 3, profile = 'lan', idle = [] } = {}) {
   const channels = ['orders', ...idle].map((name) => ({ name, size: 1000, ttlMs: 3_600_000 }));
   const stage = new DurableStage({ nodes, channels, tuning: { ...DEFAULTS, profile }, restartGraceMs: 600_000 });
   const { sites, gateways } = stage.cluster;
-  gateways[0].lacks = lacks;
   stage.cluster.start(gateways[0], sites.slice(0, nodes));
   stage.run(2000).publish(sites[0]);
   return { stage, replicas: stage.run(100).replicas, gateway: gateways[0] };

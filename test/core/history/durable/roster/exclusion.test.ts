@@ -1,8 +1,7 @@
 /** The early exclusion of a silent replica, with the default timings. All times are on the virtual clock. */
 import t from 'tap';
-import { DURABLE_SILENCE } from '../../../../../src/core/features.js';
 import { statusOf } from '../../../../../src/sim/durable/durable-cluster.js';
-import { exclusionsOn, longestPublish, pause, start, subscribe } from './exclusion-helpers.js';
+import { exclusionsOn, longestPublish, start, subscribe } from './exclusion-helpers.js';
 
 const isMember = ({ node }, { nodeId }) => node.mesh.cluster.members().some((member) => member.nodeId === nodeId);
 
@@ -13,12 +12,6 @@ t.test('Early exclusion: the node is not declared dead any sooner', async (t) =>
   stage.send(other);
   t.ok(stage.run(5300) && isMember(other, frozen));
   t.notOk(stage.run(700) && isMember(other, frozen));
-});
-
-t.test('Early exclusion: a member with an older release leaves the decision to the regular probes', async (t) => {
-  const { stage, replicas } = start({ lacks: [DURABLE_SILENCE] });
-  const ms = pause(stage, replicas[0], replicas[1], 3000);
-  t.ok(ms > 2000 && ms < 2800, `the longest publish took ${ms} ms`);
 });
 
 for (const [title, nodes, disturb] of [

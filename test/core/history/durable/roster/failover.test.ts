@@ -1,6 +1,5 @@
 /** Subscribes beside a frozen node, and terms after a refused connection, with the default timings. */
 import t from 'tap';
-import { EARLY_SUBSCRIBE } from '../../../../../src/core/features.js';
 import { DEFAULTS } from '../../../../../src/core/mesh-options.js';
 import { statusOf } from '../../../../../src/sim/durable/durable-cluster.js';
 import { DurableStage } from '../../../../sim/stages/durable-stage.js';
@@ -8,11 +7,10 @@ import { DurableStage } from '../../../../sim/stages/durable-stage.js';
 const termOf = ({ node }) => statusOf(node).term;
 const gapsOn = ({ node }) => node.counters.get('gaps_total') ?? 0;
 
-/** Starts three nodes with disks and a gateway that lacks the given features. */
-function start(lacks = []) {
-  const stage = new DurableStage({ tuning: DEFAULTS, roles: { gateways: [3, 4], olderShare: 0 } });
+/** Starts three nodes with disks and a gateway. */
+function start() {
+  const stage = new DurableStage({ tuning: DEFAULTS, roles: { gateways: [3, 4] } });
   const { sites, gateways } = stage.cluster;
-  gateways[0].lacks = lacks;
   stage.cluster.start(gateways[0], sites);
   stage.run(2000).publish(sites[0]);
   return { stage, sites, gateway: gateways[0] };
@@ -47,15 +45,11 @@ t.test('Frozen node: a durable subscribe is confirmed before the node resumes, a
     }
 });
 
-for (const [title, lacks, channel] of [
-  ['the channel is not durable', [], 'news'],
-  ['a member runs an older release', [EARLY_SUBSCRIBE], 'orders'],
-])
-  t.test(`Frozen node: a subscribe waits for it if ${title}`, async (t) => {
-    const { stage, sites } = start(lacks);
-    stage.cluster.stall(sites[2], 4000);
-    t.ok(subscribe(stage, sites[0], channel).ms >= 4000);
-  });
+t.test('Frozen node: a subscribe waits for it if the channel is not durable', async (t) => {
+  const { stage, sites } = start();
+  stage.cluster.stall(sites[2], 4000);
+  t.ok(subscribe(stage, sites[0], 'news').ms >= 4000);
+});
 
 t.test('Frozen node: a gateway does not omit it because of a term from before its return', async (t) => {
   const { stage, sites, gateway } = start();

@@ -1,6 +1,5 @@
 /** Nodes that are slow but alive, with the default timings. */
 import t from 'tap';
-import { DURABLE_LATENCY } from '../../../../../src/core/features.js';
 import { load, membersOn, publishMs, slowDisks, slowWarningsOn, start, termOf } from './slow-replicas-helpers.js';
 
 t.test(
@@ -107,7 +106,7 @@ t.test('Slow replica: the nodes stop exchanging reports when writes are fast aga
   const { sites, world } = stage.cluster;
   const reports = [];
   world.network.watch = (_to, _from, _lane, frames) =>
-    reports.push(...frames.filter(({ op }) => op?.startsWith(DURABLE_LATENCY)));
+    reports.push(...frames.filter(({ op }) => op?.startsWith('durable-latency')));
   slowDisks([sites[1]], 150);
   load(stage, sites[0], 10);
   slowDisks([sites[1]], 0);

@@ -1,6 +1,5 @@
 /** Tests named consumers in the simulator: random seeds with all durable faults, and scripted takeovers and expiry. */
 import t from 'tap';
-import { CONSUMERS } from '../../../../../src/core/features.js';
 import { runDurableSeed } from '../../../../../src/sim/durable/run-seeds.js';
 import { DURABLE_PROFILES, quietScenario } from '../../../../../src/sim/durable/scenario.js';
 import { ConsumerStage } from '../../../../sim/stages/consumer-stage.js';
@@ -98,15 +97,6 @@ t.test('Consumers: an idle consumer expires outside the cache, and a subscribed 
   stage.turn(second, () => mesh.subscriptions.unsubscribeAll(subscriber));
   t.strictSame(stage.run(25_000).names(leader), []);
   t.strictSame(stage.pull(second), ['1:1'], 'the name starts again');
-});
-
-t.test('Consumers: requests are refused while a member lacks the feature', async (t) => {
-  const stage = new ConsumerStage();
-  const [leader, , older] = stage.replicas;
-  stage.crash(older).run();
-  older.lacks = [CONSUMERS];
-  stage.boot(older).run();
-  t.match(stage.pull(leader), `consumers require lumesh 0.5.0 or later on all nodes; upgrade ${older.nodeId}`);
 });
 
 t.test('Consumers: a shared subscription learns of acknowledgements after a partition and a takeover', async (t) => {

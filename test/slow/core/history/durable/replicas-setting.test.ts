@@ -1,12 +1,11 @@
 /** Durable channels while the nodes have different values of `cluster.ring.replicas`. */
 import t from 'tap';
-import { SHARED_SETTINGS } from '../../../../../src/core/features.js';
 import type { DurableSite } from '../../../../../src/sim/durable/site.js';
 import { DurableStage } from '../../../../sim/stages/durable-stage.js';
 
-function restart(stage: DurableStage, site: DurableSite, replicas: number, lacks?: string[]): DurableStage {
+function restart(stage: DurableStage, site: DurableSite, replicas: number): DurableStage {
   stage.cluster.crash(site, false);
-  Object.assign(site, { tuning: { replicas }, lacks });
+  Object.assign(site, { tuning: { replicas } });
   return stage.boot(site).run();
 }
 
@@ -56,23 +55,4 @@ t.test('Replicas: a node that is away delays a change until it is removed', asyn
   stage.run(50_000);
   t.equal(stored(), 2);
   t.strictSame(stage.read(sites[0]), [0]);
-});
-
-t.test('Replicas: an older node with another value changes nothing', async (t) => {
-  const { stage, sites } = start();
-  t.equal(restart(stage, sites[1], 1, [SHARED_SETTINGS]).publish(sites[1]), 1);
-  t.equal(stage.replicas.length, 3);
-  t.strictSame(stage.end(), []);
-});
-
-t.test('Replicas: the other nodes refuse the value of an older coordinator, and name the setting', async (t) => {
-  const { stage, sites } = start();
-  stage.cluster.crash(sites[0], false);
-  Object.assign(sites[0], { tuning: { replicas: 1 }, lacks: [SHARED_SETTINGS] });
-  stage.boot(sites[0]);
-  sites[0].node!.mesh.components.history!.durable.storage!.agent.coordinator.planner.replicasFor = () => 1;
-  t.equal(stage.run().state(sites[1]), 'waiting: replicas_differ');
-  t.equal(stage.replicas.length, 3);
-  t.strictSame(stage.crash(sites[0]).run().read(sites[1]), [0]);
-  t.strictSame(restart(stage, sites[0], 3).read(sites[0]), [0]);
 });

@@ -1,6 +1,5 @@
 /** One node of three freezes, with the timings of the default profile. */
 import t from 'tap';
-import { DURABLE_AWAY } from '../../../../../../src/core/features.js';
 import { DEFAULTS } from '../../../../../../src/core/mesh-options.js';
 import { statusOf } from '../../../../../../src/sim/durable/durable-cluster.js';
 import { DurableStage } from '../../../../../sim/stages/durable-stage.js';
@@ -70,15 +69,4 @@ t.test('Frozen node: repeated pauses of 1.5 s on a busy machine cause only one e
   }
   t.equal(sites[1].node.counters.get('storage_exclusions_total'), 1);
   t.ok(termOf(sites[0]) <= term + 3);
-});
-
-t.test('Frozen node: it is not left out while a member runs an older release', async (t) => {
-  const stage = running();
-  const [older, other, frozen] = stage.cluster.sites;
-  stage.crash(older);
-  older.lacks = [DURABLE_AWAY];
-  const term = termOf(stage.boot(older).run().settle() && other);
-  stage.cluster.stall(frozen, 4000);
-  timedPublish(stage, other);
-  t.equal(stage.run().settle() && termOf(other), term);
 });

@@ -1,6 +1,5 @@
 /** Restarts in a cluster that has more nodes than replicas. */
 import t from 'tap';
-import { DURABLE_AWAY } from '../../../../../../src/core/features.js';
 import { statusOf } from '../../../../../../src/sim/durable/durable-cluster.js';
 import { quietScenario } from '../../../../../../src/sim/durable/scenario.js';
 import { addedEntries } from '../../../../../../src/sim/world/sim-log.js';
@@ -72,11 +71,6 @@ for (const [cause, act] of Object.entries({
   'an operator removes it': (stage, [, at, , , gone]) =>
     stage.turn(at, () => at.node.mesh.storage.removeNode(gone.nodeId)),
   'a second node stops': (stage, sites) => stop(stage, sites[3]),
-  'a node of an older release joins': (stage) => {
-    const [site] = stage.cluster.gateways;
-    site.lacks = [DURABLE_AWAY];
-    stage.cluster.start(site, stage.cluster.sites);
-  },
 }))
   t.test(`Restart: the replicas of a stopped node are replaced when ${cause}`, async (t) => {
     const { stage, sites, written } = inboxes();
@@ -93,26 +87,24 @@ t.test('Restart: a running node cannot be removed', async (t) => {
   t.match(mesh.storage.removeNode('n9'), /no replicas are reserved/);
 });
 
-for (const lacks of [[], [DURABLE_AWAY]])
-  t.test(`Restart: a disk that was away is not a survivor${lacks.length ? ' to an older release' : ''}`, async (t) => {
-    const stage = new DurableStage({ nodes: 7, restartGraceMs: GRACE_MS });
-    const [away, ...others] = stage.replicas;
-    stage.publish(away);
-    stop(stage, away).settle().publish(others[0]);
-    away.lacks = lacks;
+t.test('Restart: a disk that was away is not a survivor', async (t) => {
+  const stage = new DurableStage({ nodes: 7, restartGraceMs: GRACE_MS });
+  const [away, ...others] = stage.replicas;
+  stage.publish(away);
+  stop(stage, away).settle().publish(others[0]);
+  stage
+    .crash(...others)
+    .boot(away)
+    .run();
+  t.equal(stage.read(away), null);
+  t.strictSame(
     stage
-      .crash(...others)
-      .boot(away)
-      .run();
-    t.equal(stage.read(away), null);
-    t.strictSame(
-      stage
-        .boot(...others)
-        .settle()
-        .read(away),
-      [0, 1],
-    );
-  });
+      .boot(...others)
+      .settle()
+      .read(away),
+    [0, 1],
+  );
+});
 
 t.test('Restart: a node stops before the channels have been compared', async (t) => {
   const { stage, sites } = inboxes({ tuning: { ...tuning, walkChannels: 2 } });

@@ -15,7 +15,7 @@ function write(stage, index, text) {
 }
 
 function startApart(gateways, beginAlone, prepare = (_stage) => {}) {
-  const stage = new MapStage({}, { tuning: { profile: 'local' }, roles: { gateways, olderShare: 0 } }).setRules(RULES);
+  const stage = new MapStage({}, { tuning: { profile: 'local' }, roles: { gateways } }).setRules(RULES);
   const { cluster } = stage.sim;
   write(stage, 0, 'kept');
   for (const _ of NEW) cluster.addSite();
