@@ -34,6 +34,8 @@ export class NodeProcess {
   preload = '';
   /** The configuration file of the next run. */
   configFile: string | undefined;
+  /** The value of `--workers` in the next run. */
+  workers = 1;
   private child: ChildProcess | null = null;
   /** Resolves with the exit code or signal of the last run, after all its output has been read. */
   private over: Promise<number | string> = Promise.resolve('not running');
@@ -93,7 +95,8 @@ export class NodeProcess {
     const options = { silent: true, execPath: NODE, execArgv, env };
     // A node prefers the scripts in its working directory, so each build runs in its own root.
     const cwd = resolvePath(this.program, '../..');
-    const child = fork(this.program, ['start', ...flags.flatMap((flag) => ['--set', flag])], { ...options, cwd });
+    const args = ['start', '--workers', String(this.workers), ...flags.flatMap((flag) => ['--set', flag])];
+    const child = fork(this.program, args, { ...options, cwd });
     this.child = child;
     this.over = new Promise((resolve) => child.once('close', (code, signal) => resolve(code ?? signal ?? 'unknown')));
     this.runs.push({ from: Date.now(), to: Number.POSITIVE_INFINITY });
