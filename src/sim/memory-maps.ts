@@ -40,6 +40,7 @@ export class MemoryMaps extends MapWorkload implements OtherLoad {
 
   end(node: SimNode): void {
     this.drain(node);
+    this.ended(node);
   }
 
   subscribersOf(): [] {
