@@ -751,7 +751,7 @@ class RebalanceStatusResult:
     rebalance: RebalanceStatusRebalance | None
     """The running or latest rebalance, or null if no running node has had one."""
     unconfirmed: list[str]
-    """Nodes that did not respond in time, or whose release lacks this method."""
+    """Nodes that did not respond in time."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -783,7 +783,7 @@ class RebalanceStopResult:
     rebalance: RebalanceStopRebalance | None
     """The running or latest rebalance, or null if no running node has had one."""
     unconfirmed: list[str]
-    """Nodes that did not respond in time, or whose release lacks this method."""
+    """Nodes that did not respond in time."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -811,7 +811,7 @@ class TokensRevokeResult:
     unconfirmed: list[str]
     """Nodes that did not respond in time or could not save the change. They apply it when they can."""
     unsupported: list[str]
-    """Nodes that run a release without revocations. They accept revoked tokens until they are upgraded."""
+    """Always empty."""
     warnings: list[str]
     """The ways in which the revocation covers more or less than you may expect, lasts for an unexpected time, or would not survive a restart."""
 
@@ -839,7 +839,7 @@ class TokensRestoreResult:
     unconfirmed: list[str]
     """Nodes that did not respond in time or could not save the change. They apply it when they can."""
     unsupported: list[str]
-    """Nodes that run a release without revocations. They accept revoked tokens until they are upgraded."""
+    """Always empty."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1102,7 +1102,7 @@ class ConsumersListResult:
     next_cursor: str | None
     """The `cursor` of the next page, or null on the last page."""
     unconfirmed: list[str]
-    """Nodes that did not respond in time, or whose release lacks this method."""
+    """Nodes that did not respond in time."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1486,7 +1486,7 @@ class RefusalsListResult:
     next_cursor: str | None
     """The `cursor` of the next page, or null on the last page."""
     unconfirmed: list[str]
-    """Nodes that did not respond in time, or whose release lacks this method."""
+    """Nodes that did not respond in time."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1524,7 +1524,7 @@ class TraceEvent:
     text: str
     """An explanation. It never contains message data."""
     guess: bool | None = None
-    """True if the event is a guess, which may not concern the target. Releases up to 0.15.0 omit it."""
+    """True if the event is a guess, which may not concern the target."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1542,7 +1542,7 @@ class TracesStartResult:
     remaining_seconds: int
     """Time until the trace ends."""
     unconfirmed: list[str]
-    """Nodes that did not respond in time, or whose release lacks this method."""
+    """Nodes that did not respond in time."""
     past: Timeline | None = None
     """The events before the start. Present only with `sinceSeconds`."""
 
@@ -1578,7 +1578,7 @@ class TracesReadResult:
     remaining_seconds: int
     """Time until the trace ends."""
     unconfirmed: list[str]
-    """Nodes that did not respond in time, or whose release lacks this method."""
+    """Nodes that did not respond in time."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1596,7 +1596,7 @@ class TracesReadParams(Params[TracesReadResult]):
 @dataclass(frozen=True, kw_only=True)
 class TracesStopResult:
     unconfirmed: list[str]
-    """Nodes that did not respond in time, or whose release lacks this method."""
+    """Nodes that did not respond in time."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -1923,8 +1923,8 @@ class Script:
     """The protocol of that server."""
     entry: str
     """Path of the entry file."""
-    bundled: bool | None = None
-    """True for an entry script that comes with lumesh. Absent before 0.10.0."""
+    bundled: bool
+    """True for an entry script that comes with lumesh."""
     version: str
     """Identical on all nodes that run the same files."""
     age_seconds: int
@@ -1947,14 +1947,14 @@ class Script:
     """Memory used by the Lua VM."""
     memory_limit_bytes: int
     """Memory limit of the Lua VM (lua.memoryLimitMb)."""
-    memory_warning: str | None = None
-    """Names the largest tables if the script retains over half of that limit. Absent before 0.16.0."""
-    deadlines: list[ScriptDeadlines] | None = None
-    """One item for each map of deadlines. Absent before 0.10.0."""
-    slowest: list[ScriptSlowLine] | None = None
-    """Up to 10 lines of callbacks that used 10% of `lua.cpuLimitMs` without waiting. Those of the running version come first, slowest first. Absent before 0.16.0."""
-    oldest_waiting: list[ScriptWaitingLine] | None = None
-    """Up to 10 lines at which callbacks older than a second are suspended, oldest first. Absent before 0.16.0."""
+    memory_warning: str | None
+    """Names the largest tables if the script retains over half of that limit."""
+    deadlines: list[ScriptDeadlines]
+    """One item for each map of deadlines."""
+    slowest: list[ScriptSlowLine]
+    """Up to 10 lines of callbacks that used 10% of `lua.cpuLimitMs` without waiting. Those of the running version come first, slowest first."""
+    oldest_waiting: list[ScriptWaitingLine]
+    """Up to 10 lines at which callbacks older than a second are suspended, oldest first."""
     latest: list[ScriptLatestItem]
     """Recent errors, newest first."""
 
@@ -2097,8 +2097,8 @@ class NodeStorageStorage:
     """Disk syncs since the node started."""
     sync_seconds: float
     """Total duration of those syncs."""
-    last_backup_at: str | None = None
-    """The time of the last recorded backup, or null. Absent before release 0.16.0."""
+    last_backup_at: str | None
+    """The time of the last recorded backup, or null."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2107,10 +2107,10 @@ class NodeStorage:
     """The node name."""
     self: bool
     """True for the responding node."""
-    state: Literal["waiting", "degraded", "transferring", "settled", "disabled", "unsupported", "unknown"]
-    """`disabled`: the node has no data directory. `unsupported`: it runs an older release. `unknown`: it did not respond in time."""
+    state: Literal["waiting", "degraded", "transferring", "settled", "disabled", "unknown"]
+    """`disabled`: the node has no data directory. `unknown`: it did not respond in time."""
     storage: NodeStorageStorage | None
-    """Null in those three states."""
+    """Null in those two states."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2181,8 +2181,8 @@ class StorageBackupResult:
     """The ID of the snapshot, for `storage.backup.read`."""
     bytes: int
     """Approximate size of the backup."""
-    workers: list[str] | None = None
-    """All worker processes of the node's machine, each with its own store. Empty without `--workers`, and absent before release 0.14.0."""
+    workers: list[str]
+    """All worker processes of the node's machine, each with its own store. Empty without `--workers`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2331,7 +2331,7 @@ class StorageBackupRecordResult:
     last_backup_at: str
     """The time of the newest recorded backup."""
     unconfirmed: list[str]
-    """Nodes with data directories that did not respond in time, could not save the change, or run a release before 0.16.0. They get it from the others when they can."""
+    """Nodes with data directories that did not respond in time or could not save the change. They get it from the others when they can."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -2349,7 +2349,7 @@ class StorageBackupRecordParams(Params[StorageBackupRecordResult]):
 @dataclass(frozen=True, kw_only=True)
 class StorageBackupClearRecordResult:
     unconfirmed: list[str]
-    """Nodes with data directories that did not respond in time, could not save the change, or run a release before 0.16.0. They get it from the others when they can."""
+    """Nodes with data directories that did not respond in time or could not save the change. They get it from the others when they can."""
 
 
 @dataclass(frozen=True, kw_only=True)

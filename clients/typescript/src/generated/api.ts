@@ -572,7 +572,7 @@ export interface RebalanceStatusRebalance {
 export interface RebalanceStatusResult {
   /** The running or latest rebalance, or null if no running node has had one. */
   rebalance: RebalanceStatusRebalance | null;
-  /** Nodes that did not respond in time, or whose release lacks this method. */
+  /** Nodes that did not respond in time. */
   unconfirmed: Array<string>;
 }
 
@@ -596,7 +596,7 @@ export interface RebalanceStopRebalance {
 export interface RebalanceStopResult {
   /** The running or latest rebalance, or null if no running node has had one. */
   rebalance: RebalanceStopRebalance | null;
-  /** Nodes that did not respond in time, or whose release lacks this method. */
+  /** Nodes that did not respond in time. */
   unconfirmed: Array<string>;
 }
 
@@ -617,7 +617,7 @@ export interface TokensRevokeResult {
   closed: number;
   /** Nodes that did not respond in time or could not save the change. They apply it when they can. */
   unconfirmed: Array<string>;
-  /** Nodes that run a release without revocations. They accept revoked tokens until they are upgraded. */
+  /** Always empty. */
   unsupported: Array<string>;
   /** The ways in which the revocation covers more or less than you may expect, lasts for an unexpected time, or would not survive a restart. */
   warnings: Array<string>;
@@ -639,7 +639,7 @@ export interface TokensRestoreResult {
   restored: boolean;
   /** Nodes that did not respond in time or could not save the change. They apply it when they can. */
   unconfirmed: Array<string>;
-  /** Nodes that run a release without revocations. They accept revoked tokens until they are upgraded. */
+  /** Always empty. */
   unsupported: Array<string>;
 }
 
@@ -855,7 +855,7 @@ export interface ConsumersListResult {
   consumers: Array<Consumer>;
   /** The `cursor` of the next page, or null on the last page. */
   nextCursor: string | null;
-  /** Nodes that did not respond in time, or whose release lacks this method. */
+  /** Nodes that did not respond in time. */
   unconfirmed: Array<string>;
 }
 
@@ -1167,7 +1167,7 @@ export interface RefusalsListResult {
   refusals: Array<Refusal>;
   /** The `cursor` of the next page, or null on the last page. */
   nextCursor: string | null;
-  /** Nodes that did not respond in time, or whose release lacks this method. */
+  /** Nodes that did not respond in time. */
   unconfirmed: Array<string>;
 }
 
@@ -1199,7 +1199,7 @@ export interface TraceEvent {
   reason: string;
   /** An explanation. It never contains message data. */
   text: string;
-  /** True if the event is a guess, which may not concern the target. Releases up to 0.15.0 omit it. */
+  /** True if the event is a guess, which may not concern the target. */
   guess?: boolean | undefined;
 }
 
@@ -1215,7 +1215,7 @@ export interface TracesStartResult {
   id: string;
   /** Time until the trace ends. */
   remainingSeconds: number;
-  /** Nodes that did not respond in time, or whose release lacks this method. */
+  /** Nodes that did not respond in time. */
   unconfirmed: Array<string>;
   /** The events before the start. Present only with `sinceSeconds`. */
   past?: Timeline | undefined;
@@ -1245,7 +1245,7 @@ export interface TracesReadResult {
   nextCursor: string | null;
   /** Time until the trace ends. */
   remainingSeconds: number;
-  /** Nodes that did not respond in time, or whose release lacks this method. */
+  /** Nodes that did not respond in time. */
   unconfirmed: Array<string>;
 }
 
@@ -1257,7 +1257,7 @@ export interface TracesReadParams {
 }
 
 export interface TracesStopResult {
-  /** Nodes that did not respond in time, or whose release lacks this method. */
+  /** Nodes that did not respond in time. */
   unconfirmed: Array<string>;
 }
 
@@ -1535,8 +1535,8 @@ export interface Script {
   protocol: string;
   /** Path of the entry file. */
   entry: string;
-  /** True for an entry script that comes with lumesh. Absent before 0.10.0. */
-  bundled?: boolean | undefined;
+  /** True for an entry script that comes with lumesh. */
+  bundled: boolean;
   /** Identical on all nodes that run the same files. */
   version: string;
   /** Time since this version was loaded. */
@@ -1559,14 +1559,14 @@ export interface Script {
   memoryBytes: number;
   /** Memory limit of the Lua VM (lua.memoryLimitMb). */
   memoryLimitBytes: number;
-  /** Names the largest tables if the script retains over half of that limit. Absent before 0.16.0. */
-  memoryWarning?: string | null | undefined;
-  /** One item for each map of deadlines. Absent before 0.10.0. */
-  deadlines?: Array<ScriptDeadlines> | undefined;
-  /** Up to 10 lines of callbacks that used 10% of `lua.cpuLimitMs` without waiting. Those of the running version come first, slowest first. Absent before 0.16.0. */
-  slowest?: Array<ScriptSlowLine> | undefined;
-  /** Up to 10 lines at which callbacks older than a second are suspended, oldest first. Absent before 0.16.0. */
-  oldestWaiting?: Array<ScriptWaitingLine> | undefined;
+  /** Names the largest tables if the script retains over half of that limit. */
+  memoryWarning: string | null;
+  /** One item for each map of deadlines. */
+  deadlines: Array<ScriptDeadlines>;
+  /** Up to 10 lines of callbacks that used 10% of `lua.cpuLimitMs` without waiting. Those of the running version come first, slowest first. */
+  slowest: Array<ScriptSlowLine>;
+  /** Up to 10 lines at which callbacks older than a second are suspended, oldest first. */
+  oldestWaiting: Array<ScriptWaitingLine>;
   /** Recent errors, newest first. */
   latest: Array<ScriptLatestItem>;
 }
@@ -1691,8 +1691,8 @@ export interface NodeStorageStorage {
   syncs: number;
   /** Total duration of those syncs. */
   syncSeconds: number;
-  /** The time of the last recorded backup, or null. Absent before release 0.16.0. */
-  lastBackupAt?: string | null | undefined;
+  /** The time of the last recorded backup, or null. */
+  lastBackupAt: string | null;
 }
 
 export interface NodeStorage {
@@ -1700,9 +1700,9 @@ export interface NodeStorage {
   node: string;
   /** True for the responding node. */
   self: boolean;
-  /** `disabled`: the node has no data directory. `unsupported`: it runs an older release. `unknown`: it did not respond in time. */
-  state: "waiting" | "degraded" | "transferring" | "settled" | "disabled" | "unsupported" | "unknown";
-  /** Null in those three states. */
+  /** `disabled`: the node has no data directory. `unknown`: it did not respond in time. */
+  state: "waiting" | "degraded" | "transferring" | "settled" | "disabled" | "unknown";
+  /** Null in those two states. */
   storage: NodeStorageStorage | null;
 }
 
@@ -1760,8 +1760,8 @@ export interface StorageBackupResult {
   id: string;
   /** Approximate size of the backup. */
   bytes: number;
-  /** All worker processes of the node's machine, each with its own store. Empty without `--workers`, and absent before release 0.14.0. */
-  workers?: Array<string> | undefined;
+  /** All worker processes of the node's machine, each with its own store. Empty without `--workers`. */
+  workers: Array<string>;
 }
 
 export interface StorageBackupParams {
@@ -1860,7 +1860,7 @@ export interface StorageSnapshotReleaseParams {
 export interface StorageBackupRecordResult {
   /** The time of the newest recorded backup. */
   lastBackupAt: string;
-  /** Nodes with data directories that did not respond in time, could not save the change, or run a release before 0.16.0. They get it from the others when they can. */
+  /** Nodes with data directories that did not respond in time or could not save the change. They get it from the others when they can. */
   unconfirmed: Array<string>;
 }
 
@@ -1872,7 +1872,7 @@ export interface StorageBackupRecordParams {
 }
 
 export interface StorageBackupClearRecordResult {
-  /** Nodes with data directories that did not respond in time, could not save the change, or run a release before 0.16.0. They get it from the others when they can. */
+  /** Nodes with data directories that did not respond in time or could not save the change. They get it from the others when they can. */
   unconfirmed: Array<string>;
 }
 
