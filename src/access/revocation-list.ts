@@ -43,7 +43,7 @@ const recordHash = ({ user, revokedAt, expiresAt, undoneUpTo, keepUntil }: Revoc
 const bucketOf = (user: string): number => Number(hashOf(user) % BigInt(BUCKETS));
 
 /** Returns a record with the changes of both. */
-export function combine(a: Revocation, b: Revocation): Revocation {
+function combine(a: Revocation, b: Revocation): Revocation {
   const undoneUpTo = Math.max(a.undoneUpTo, b.undoneUpTo);
   const revokedAt = Math.max(a.revokedAt, b.revokedAt);
   // An undone revocation must not prolong a later one.

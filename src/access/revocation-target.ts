@@ -3,7 +3,6 @@
  * 0.5 compares the hash of the first list with its own.
  */
 import { parseJsonOrNull } from '../core/util/json.js';
-import type { Revocation } from './revocation-list.js';
 
 export const LIST_NAMES = ['users', 'sessions'] as const;
 export type ListName = (typeof LIST_NAMES)[number];
@@ -45,14 +44,4 @@ export function isSessionKey(key: string): boolean {
 export function sessionKeysOf({ user, sid, jti }: Target): string[] {
   const targets = [...(sid === undefined ? [] : [{ sid }]), ...(jti === undefined ? [] : [{ jti }])];
   return targets.flatMap((target) => [keyOf({ ...target, user }).key, keyOf({ ...target, user: '' }).key]);
-}
-
-/**
- * Returns the revocation of the whole user that stands in for a session's record on nodes that know no sessions. There is none
- * if the record is undone or names no user.
- */
-export function widened({ user: key, revokedAt, expiresAt, undoneUpTo }: Revocation): Revocation | undefined {
-  const { user } = targetOf({ list: 'sessions', key });
-  if (user === '' || revokedAt <= undoneUpTo) return undefined;
-  return { user, revokedAt, expiresAt, undoneUpTo: 0, keepUntil: expiresAt };
 }

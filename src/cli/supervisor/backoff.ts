@@ -1,5 +1,4 @@
 /** Computes the restart delay for a crashed worker, and decides when to stop restarting it. */
-import { exponentialBackoff } from '../../core/util/backoff.js';
 
 /** The delay starts at FIRST_MS and doubles after each crash, up to LAST_MS. */
 const FIRST_MS = 250;
@@ -23,6 +22,6 @@ export class Backoff {
     this.readyAt = null;
     this.crashes++;
     if (this.crashes >= MAX_CRASHES) return null;
-    return exponentialBackoff(this.crashes, FIRST_MS, LAST_MS);
+    return Math.min(FIRST_MS * 2 ** (this.crashes - 1), LAST_MS);
   }
 }

@@ -46,7 +46,6 @@ export type { TraceEvent } from '../../api/methods/traces.js';
 export type ChannelList = Former<'channels.list'>;
 export type ChannelReport = Former<'channels.get'>;
 export type ConnectionList = Former<'connections.list'>;
-export type ConnectionsClosed = Former<'connections.close'>;
 export type ConsumerPage = Former<'consumers.list'>;
 export type Rebalance = ResultOf<'rebalance.start'>;
 export type RebalanceStatus = ResultOf<'rebalance.status'>;
@@ -54,8 +53,6 @@ export type RefusalList = Former<'refusals.list'>;
 export type RevocationPage = Former<'tokens.revocations'>;
 export type StartedTrace = Former<'traces.start'>;
 export type StoredChannelList = Former<'storage.channels'>;
-export type TokensRestored = Former<'tokens.restore'>;
-export type TokensRevoked = Former<'tokens.revoke'>;
 export type TraceResult = Former<'traces.read'>;
 
 export interface ReportDeps extends StorageDeps, Pick<RebalanceDeps, 'clock' | 'log'>, Pick<ScriptCallDeps, 'budgets'> {

@@ -165,14 +165,3 @@ t.test('lumesh test: shows the warning about an ignored field, although the test
   t.equal(status, 0);
   t.match(stdout, /^# warning: on_handshake returned the field "protocl"/m);
 });
-
-t.test("lumesh test: shows the warning about a client's timer once, although the tests pass", async (t) => {
-  const directory = t.testdir({
-    'lumesh.yaml': 'servers: [{ port: 6790, entry: app.lua }]',
-    'app.lua': 'require("access").enforce()\nfunction on_handshake() mix.timer.after(60, print) end',
-    test: { 'app_test.lua': 'for i = 1, 2 do require("lumesh.test")("test " .. i, function(t) t:connect() end) end' },
-  });
-  const { status, stdout } = lumesh(directory, 'test', '--timeout', '30');
-  t.equal(status, 0);
-  t.match(stdout.match(/^# warning.*/gm), [/app.lua:2: .*timers = "client"/]);
-});

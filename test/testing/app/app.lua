@@ -21,7 +21,7 @@ function on_message(msg)
 end
 
 function on_close()
-  mix.mesh.publish_nowait("closed", "someone left")
+  access.as_server(mix.mesh.publish_nowait, "closed", "someone left")
 end
 
 function on_presence(channel, event)

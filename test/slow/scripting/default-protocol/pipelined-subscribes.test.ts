@@ -8,7 +8,10 @@ const server = {
   bind: '127.0.0.1',
   entry: `${luaFolder}entry.websocket.lua`,
   maxSubscriptions: LIMIT,
-  options: [{ name: 'subscribe', value: 'open.*' }],
+  options: [
+    { name: 'subscribe', value: 'open.*' },
+    { name: 'publish', value: '*' },
+  ],
 };
 const nodes = await startMesh(3, { servers: [server] });
 t.teardown(() => Promise.all(nodes.map((node) => node.close())));
