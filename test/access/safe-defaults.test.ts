@@ -267,7 +267,7 @@ t.test('Publishing without a rule: needs an explicit loopback bind, no key and n
   ];
   const { addresses } = await start(t, { servers: listeners.map(([listener]) => listener) });
   for (const [i, [, isAllowed]] of listeners.entries()) {
-    const bob = await Client.open(addresses[i].replace(/.*:/, '127.0.0.1:'), `/?token=${await tokenOf('bob')}`);
+    const bob = await Client.open(addresses[i], `/?token=${await tokenOf('bob')}`);
     const response = await bob.request({ op: 'publish', channel: 'user:ann', data: 'x' });
     t.equal(response.code, isAllowed ? undefined : 'forbidden', `listener ${i}`);
   }

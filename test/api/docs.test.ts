@@ -101,7 +101,8 @@ t.test('Docs: name only settings, metrics, commands and options that exist', asy
   for (const file of files.filter((name) => name.endsWith('.md'))) {
     const missing = (name: string) => t.fail(`docs/${file} names ${name}, which does not exist`);
     for (const [, name] of doc(file).matchAll(METRIC)) if (!(name in METRICS)) missing(`lumesh_${name}`);
-    const text = doc(file);
+    // The upgrade notes have one section that lists the names which no longer exist.
+    const text = doc(file).replace(/^### Removed names\n[\s\S]*?(?=^#)/m, '');
     for (const [, block = '', inline = ''] of text.matchAll(/^```\w*\n([\s\S]*?)^```|`([^`\n]+)`/gm)) {
       for (const [name] of inline.matchAll(/(?<![\w./:-])\w+(\[\])?(\.\w+(\[\])?)+(?![\w(/-])/g)) {
         const path = name.replaceAll(/\[\]|\.\d+\b/g, '.0').replace(/\.0$/, '');

@@ -184,7 +184,9 @@ async function openClients(components: NodeComponents, clients: string[]) {
           scripts[i],
           own[1]?.script,
         );
-        clients.push(`${reachable(server.bind)}:${port}`);
+        // A local trial refuses clients that connect to the machine's network address.
+        const isTrial = own.some(({ script }) => script.access.listener.state === 'local trial');
+        clients.push(`${isTrial && server.bind === '0.0.0.0' ? '127.0.0.1' : reachable(server.bind)}:${port}`);
         opened.push(...own.map((slot) => ({ ...slot, port })));
       });
     } catch (error) {

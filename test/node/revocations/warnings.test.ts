@@ -86,7 +86,8 @@ t.test('Revocation: warns if the only disk cannot be written', async (t) => {
 
 t.test('Revocation: applies to an ID with a *, and warns that it is not a pattern', async (t) => {
   const node = await nodeWithDisk(t);
+  const earlier = validFor(1);
   t.match(await revoke(node, { user: 'acme-*' }), [1, [/patterns are not supported.* user that is exactly "acme-\*"/]]);
   t.match(await revoke(node, { user: 'ann', sid: '*' }), [1, [/only to the sid that is exactly "\*"/]]);
-  t.strictSame([await accepts(node, 'acme-*', validFor(1)), await accepts(node, 'acme-1', validFor(1))], [false, true]);
+  t.strictSame([await accepts(node, 'acme-*', earlier), await accepts(node, 'acme-1', earlier)], [false, true]);
 });
