@@ -9,12 +9,6 @@ import { withoutComments } from './lua-source.js';
  */
 export const RELEASED_SCRIPTS: ReadonlySet<string> = new Set([
   '045267d75a0b1d70', // access.lua, 0.1.0
-  '483ef0e8f9391523', // access.lua, 0.4.0
-  '32109434f8eac75e', // access.lua, 0.5.0
-  'efff479765e58e1f', // access.lua, 0.6.0
-  'fd987f0714b32d08', // access.lua, 0.8.0
-  'bc6651b9c59f5fc3', // access.lua, 0.10.0
-  'c5da81ca47fd670a', // access.lua, 0.11.0
   '0ee735b8369c879c', // access.lua, 0.12.0
   '644da68e8ac818aa', // access.lua, 0.16.0
   '56f3aff248263d66', // access.lua

@@ -19,6 +19,8 @@ import type { ScriptLogins } from './script-logins.js';
 
 /** Limits the warnings of one version, because a script may take the action from a client's request. */
 const MAX_UNKNOWN_ACTIONS = 10;
+/** The calls in old copies of access.lua and deadlines.lua. */
+const REMOVED_FUNCTIONS = /\b(mix\.access\.allows|host\.begin_change)\b/;
 const BECOMES_TRIAL =
   'this version leaves the decision about channels to clients.subscribe, which is not set; set it, or restart the node to serve only this machine';
 
@@ -108,10 +110,12 @@ export class ScriptAccess {
     const { loading } = this;
     this.loading = null;
     if (loading === null || version === null) return null;
-    // Such a script would load, and then fail every subscribe.
-    for (const [name, text] of version.sources)
-      if (/\bmix\.access\.allows\b/.test(withoutComments(text)))
-        return `${name} calls mix.access.allows, which no longer exists; use the bundled access.lua instead of a copy from before 0.12.0`;
+    // Such a script would load, and then fail every subscribe or every change of a deadline.
+    for (const [name, text] of version.sources) {
+      const removed = REMOVED_FUNCTIONS.exec(withoutComments(text))?.[0];
+      if (removed !== undefined)
+        return `${name} calls ${removed}, which no longer exists; use the bundled module instead of a copy from before 0.12.0`;
+    }
     const usage = { ...loading, ...version };
     const { errors, warnings } = findUnenforcedSettings(this.facts, this.listener.options, usage);
     if (errors.length > 0) return errors[0];

@@ -140,7 +140,7 @@ function advanceChecks(
       stack.pushBoolean(L, Number(checksHandshake(rights.enforcement) && owner?.login === 'token'));
       return 1;
     },
-    /** Copies of earlier versions of access.lua call this. The listener checks the origin before any callback runs. */
+    /** The access.lua of 0.16.0 calls this. The listener checks the origin before any callback runs. */
     'mix.access.set_origin': () => 0,
   };
 }
