@@ -1,21 +1,12 @@
 /** Finds the Linux control groups (cgroups) that contain this process, and reads their memory limits. */
-import { readFileSync } from 'node:fs';
 import { posix } from 'node:path';
+import { readOptional } from './optional-file.js';
 
 export interface Cgroup {
   readonly version: 1 | 2;
   readonly directory: string;
   /** True if this cgroup stands in for an ancestor that has a lower limit and is not mounted in the container. */
   readonly hasHiddenLimit?: boolean;
-}
-
-/** Returns an empty string if the file is missing or forbidden, or if the process has run out of descriptors. */
-export function readOptional(path: string): string {
-  try {
-    return readFileSync(path, 'latin1');
-  } catch {
-    return '';
-  }
 }
 
 /** Returns the memory cgroup of this process, followed by its visible ancestors. */

@@ -1,15 +1,7 @@
 /** Reads how much memory is in use and free in the Linux control groups (cgroups) that limit this process. */
 import { totalmem } from 'node:os';
-import {
-  type Cgroup,
-  findCgroups,
-  hardLimitOf,
-  limitOf,
-  limitWithSwapOf,
-  readLimit,
-  readOptional,
-  sumOf,
-} from './cgroups.js';
+import { type Cgroup, findCgroups, hardLimitOf, limitOf, limitWithSwapOf, readLimit, sumOf } from './cgroups.js';
+import { readOptional } from './optional-file.js';
 
 export interface MemoryReading {
   /** The memory limit, plus the swap space that the container can still use. */

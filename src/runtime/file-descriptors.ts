@@ -2,8 +2,9 @@
  * Keeps file descriptors free for storage and peers by refusing other connections near the process's limit, and detects
  * when the descriptors run out anyway.
  */
-import { closeSync, openSync, readFileSync } from 'node:fs';
+import { closeSync, openSync } from 'node:fs';
 import { devNull } from 'node:os';
+import { readOptional } from './optional-file.js';
 import { setSharedInterval } from './timers.js';
 
 /** Enough for a few concurrent probes and scrapes, and for the node's own files. */
@@ -12,12 +13,8 @@ const CHECK_INTERVAL_MS = 250;
 
 /** Returns the process's open-file limit, or null if /proc is unavailable. */
 export function descriptorLimit(): number | null {
-  try {
-    const soft = /^Max open files\s+([0-9]+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];
-    return soft === undefined ? null : Number(soft);
-  } catch {
-    return null;
-  }
+  const soft = /^Max open files\s+([0-9]+)/m.exec(readOptional('/proc/self/limits'))?.[1];
+  return soft === undefined ? null : Number(soft);
 }
 
 /** The descriptors that connections may use. */

@@ -1,7 +1,7 @@
 /** Computes the default of `node.zone`: a name that all processes on one machine share and that no other machine has. */
 import { createHash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { hostname } from 'node:os';
+import { readOptional } from '../../runtime/optional-file.js';
 import { reachable } from './advertise.js';
 
 /**
@@ -13,14 +13,6 @@ const BOOT_ID_FILE = '/proc/sys/kernel/random/boot_id';
 
 export function defaultZone(bootIdFile = BOOT_ID_FILE): string {
   // On other systems, the address distinguishes machines that have the same host name.
-  const machine = readBootId(bootIdFile) || `${hostname()} ${reachable('::')}`;
+  const machine = readOptional(bootIdFile).trim() || `${hostname()} ${reachable('::')}`;
   return `host-${createHash('sha256').update(machine).digest('hex').slice(0, 8)}`;
-}
-
-function readBootId(file: string): string {
-  try {
-    return readFileSync(file, 'utf8').trim();
-  } catch {
-    return '';
-  }
 }

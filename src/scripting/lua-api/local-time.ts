@@ -1,6 +1,6 @@
 /** The process's time zone as C's `localtime` and `mktime` see it. All times and offsets are in seconds. */
 
-import { readFileSync } from 'node:fs';
+import { readOptional } from '../../runtime/optional-file.js';
 
 const DAY = 86_400;
 /** Step between probes for a nearby UTC offset. Daylight saving periods are longer than this. */
@@ -86,15 +86,7 @@ export function ignoresZoneFile(file = '/etc/localtime'): boolean {
   const year = new Date().getUTCFullYear();
   if ([1, 7].some((month) => utcOffset(utcSeconds(year, month, 1)) !== 0)) return false;
   // The file ends with a line that has the zone's current rule, such as "UTC0" or "CET-1CEST,M3.5.0,M10.5.0/3" (RFC 8536).
-  const rule = /\n([^\n]+)\n$/.exec(readZoneFile(file))?.[1];
+  // If it is missing or unreadable, C programs use UTC too.
+  const rule = /\n([^\n]+)\n$/.exec(readOptional(file))?.[1];
   return rule !== undefined && !/^(<[^>]*>|[A-Za-z]+)0$/.test(rule);
-}
-
-/** Returns an empty string if the file is missing or unreadable, in which case C programs use UTC too. */
-function readZoneFile(file: string): string {
-  try {
-    return readFileSync(file, 'latin1');
-  } catch {
-    return '';
-  }
 }
