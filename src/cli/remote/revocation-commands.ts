@@ -30,14 +30,11 @@ export async function revoke(options: RevokeOptions, user: string | undefined, p
         : `the ${options.sid ? 'session' : options.jti ? 'token' : 'user'} has no revocation`,
     );
   else {
-    // Release 0.5 sends no warnings.
-    const warnings = (result.warnings ?? []).map((text) => `\nwarning: ${text.replace('ttlSeconds', '--ttl')}`);
+    const warnings = result.warnings.map((text) => `\nwarning: ${text.replace('ttlSeconds', '--ttl')}`);
     print(`revoked until ${result.expiresAt}, closed ${result.closed}${warnings.join('')}`);
   }
   const { unconfirmed } = result;
-  const problems: string[] = [];
-  if (unconfirmed.length > 0) problems.push(`not confirmed by ${unconfirmed.join(', ')}`);
-  if (problems.length > 0) throw new CommandError(EXIT.refused, problems.join('; '));
+  if (unconfirmed.length > 0) throw new CommandError(EXIT.refused, `not confirmed by ${unconfirmed.join(', ')}`);
 }
 
 export function revocations(options: ListOptions, user: string | undefined, print: Print): Promise<void> {

@@ -11,7 +11,6 @@ import { CommandError, EXIT, startFailure } from '../exit.js';
 import { checkDataDirectory, storageFlags } from '../supervisor/data-directories.js';
 import { checkWorkerPorts, keepAdvertise } from '../supervisor/flags.js';
 import { DEMO, type Report, SHARING, WORKER_INDEX } from '../supervisor/ipc-messages.js';
-import { warnIfHealthPortIsClosed } from '../supervisor/supervisor-health.js';
 import { SupervisedNode } from '../supervisor/worker-ipc.js';
 import { exitSoon } from './force-exit.js';
 import { allowYoungGenerationGrowth, disablePretenuring, limitHeapGrowth } from './gc-tuning.js';
@@ -73,7 +72,6 @@ export async function start(options: StartOptions): Promise<void> {
       tuning: JSON.parse(env.LUMESH_INTERNAL_TUNING || '{}'),
     });
     siblings?.reportLoading(false);
-    if (siblings !== undefined) warnIfHealthPortIsClosed(loaded.config.api, node.log);
     if (isYoungGenerationTooLarge())
       node.log.warn(
         `V8's young generation is held at its initial size to protect this small heap, so garbage collection runs more often; start Node.js with ${SMALL_YOUNG_GENERATION}`,

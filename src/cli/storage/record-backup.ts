@@ -31,7 +31,7 @@ export async function recordBackupCommand(
   print(options.json ? JSON.stringify(result) : text);
   if (result.unconfirmed.length > 0)
     warn(
-      `warning: the change is not saved on ${escapeControlChars(result.unconfirmed.join(', '))}; a node gets it from the others once it is available and runs release 0.16.0 or later`,
+      `warning: the change is not saved on ${escapeControlChars(result.unconfirmed.join(', '))}; a node gets it from the others once it is available`,
     );
 }
 

@@ -6,8 +6,8 @@ import { CommandError, EXIT } from '../exit.js';
 import type { WorkerSlot } from './worker-slot.js';
 
 /**
- * After a rollback, a running supervisor starts workers of the older release. Before 0.14.0, they need this flag, because
- * they would otherwise advertise the port of the first worker.
+ * A supervisor of 0.16.0 passes this flag, and its workers remove it. Both sides do the same here, because an upgrade or a
+ * rollback can replace only the workers.
  */
 const CLEAR_ADVERTISE = 'cluster.advertise=';
 

@@ -1,9 +1,7 @@
 /** The health port of `--workers`. The supervisor serves it, and moves it when `api.healthPort` has changed. */
-import { connect } from 'node:net';
 import type { ApiConfig } from '../../config/schema.js';
 import { MeshError } from '../../errors.js';
 import { type HealthPortDeps, openHealthPort } from '../../node/health-port.js';
-import type { NodeLog } from '../../observability/log.js';
 
 export class SupervisorHealthPort {
   private closePort: () => void = () => undefined;
@@ -42,16 +40,4 @@ export class SupervisorHealthPort {
     await this.moved;
     this.closePort();
   }
-}
-
-/**
- * Logs a warning in a worker if its supervisor does not listen on the health port. After an upgrade that replaced only the
- * workers, the supervisor runs an older release, which neither opens the port nor reports that.
- */
-export function warnIfHealthPortIsClosed({ bind, healthPort }: ApiConfig, log: NodeLog): void {
-  if (healthPort === 0) return;
-  const socket = connect(healthPort, bind, () => socket.destroy()).unref();
-  socket.on('error', ({ message }) =>
-    log.warn('the supervisor does not listen on api.healthPort; restart the supervisor', { error: message }),
-  );
 }

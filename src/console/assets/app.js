@@ -36,8 +36,6 @@ const PAGES = {
   consumers,
 };
 const NAMES = Object.keys(PAGES);
-/** The current pages for bookmarks of earlier releases. */
-const FORMER_PAGES = { drops: 'refusals', queues: 'lua' };
 
 let node = '';
 let lostAt = null;
@@ -47,8 +45,7 @@ let hasNavigated = true;
 
 /** Splits a hash such as `#channels/user%3A1001` into the page name and its argument. */
 function currentRoute() {
-  const [given, ...rest] = location.hash.slice(1).split('/');
-  const name = FORMER_PAGES[given] ?? given;
+  const [name, ...rest] = location.hash.slice(1).split('/');
   return { name: NAMES.includes(name) ? name : 'overview', what: decoded(rest.join('/')) };
 }
 

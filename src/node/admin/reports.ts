@@ -32,7 +32,7 @@ import { forgetStorageNode, listStorage, removeStorageNode, type StorageDeps } f
 import { serveSnapshots } from './storage-snapshots.js';
 import { listStoredChannels } from './stored-channel-list.js';
 
-/** The results of version 1, which the command-line tool calls because it also works with older nodes. */
+/** The results with the field names of version 1, which the command-line tool prints. */
 export type {
   EventReport,
   LinkReport,

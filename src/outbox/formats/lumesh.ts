@@ -80,12 +80,9 @@ function publishOutcome(result: unknown): Outcome | null {
   return { kind: 'confirmed', isDeduplicated: true, allowsOrderedBatch: typeof result.position === 'string' };
 }
 
-function barrierOutcome({ closed, unconfirmed, unsupported }: JsonObject): Outcome | null {
+function barrierOutcome({ closed, unconfirmed }: JsonObject): Outcome | null {
   if (typeof closed !== 'number' || !Array.isArray(unconfirmed)) return null;
   if (unconfirmed.length > 0) return { kind: 'retry', problem: `not confirmed by ${unconfirmed.join(', ')}` };
-  const outdated = listOf(unsupported);
-  if (outdated.length > 0)
-    return { kind: 'retry', problem: `not supported by the release on ${outdated.join(', ')}; upgrade these nodes` };
   return { kind: 'confirmed', isDeduplicated: false };
 }
 

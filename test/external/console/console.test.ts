@@ -176,7 +176,7 @@ async function inBrowser(t: Test, browser: Browser): Promise<void> {
         if (process.env.SCREENSHOTS)
           await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${width}-${scheme}.png`, fullPage: true });
       }
-      await page.goto(`http://${node.addresses.api}/#queues`);
+      await page.goto(`http://${node.addresses.api}/#lua`);
       await page.locator('#lua').getByText('login').waitFor();
       t.strictSame(browserErrors, []);
     }

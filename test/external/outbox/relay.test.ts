@@ -235,8 +235,8 @@ test('publishes nothing until its role may delete rows', async (t) => {
 test('holds all later rows until every node has confirmed a revocation', async (t) => {
   const outbox = await createOutbox(t, postgres.url);
   const proxy = await startProxy(t, api);
-  for (const field of ['unconfirmed', 'unsupported'])
-    proxy.faults.push({ status: 200, body: JSON.stringify({ closed: 0, unconfirmed: [], [field]: ['node-2'] }) });
+  const unconfirmed = { status: 200, body: JSON.stringify({ closed: 0, unconfirmed: ['node-2'] }) };
+  proxy.faults.push(unconfirmed, unconfirmed);
   await outbox.insert({ user: 'bob' }, 'tokens.revoke');
   await outbox.fill(1, "'after'");
   const relay = outbox.relay([proxy.url]);

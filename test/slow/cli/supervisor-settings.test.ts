@@ -4,7 +4,6 @@ import { renameSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { SHARING, WORKER_INDEX } from '../../../src/cli/supervisor/ipc-messages.js';
 import { ALONE, childrenOf, type Line, run, status } from '../../cli/running.js';
 import { temporaryDirectory } from '../../support/directories.js';
 import { claimPorts } from '../../support/ports.js';
@@ -37,7 +36,6 @@ t.test('Supervisor: replacing a worker opens, moves or closes the health port', 
     return Promise.all([first, second].map((port) => status(`127.0.0.1:${port}`, '/healthz')));
   };
   t.strictSame(await statusesWith(first), [200, 0]);
-  t.notMatch(running.output, /does not listen on api\.healthPort/);
 
   const other = createServer((socket) => socket.destroy()).listen(second);
   await once(other, 'listening');
@@ -63,13 +61,6 @@ t.test('Supervisor: a new worker does not serve a public API port without access
   await until(() => running.lines().slice(before).some(isOutcome));
   t.match(running.lines().slice(before).find(isOutcome), { with: 'code 2' });
   t.match(running.output, '"0.0.0.0" would let anyone publish');
-});
-
-t.test('Supervisor: a worker warns if an older supervisor has not opened the health port', async (t) => {
-  const [port] = await claimPorts(1);
-  const worker = run(t, [...ALONE, `api.healthPort=${port}`], { env: { [SHARING]: '2', [WORKER_INDEX]: '1' } });
-  const warning = await worker.line(({ msg }) => msg.includes('does not listen on api.healthPort'));
-  t.match(warning.error, 'ECONNREFUSED');
 });
 
 t.test('Supervisor: reports the changes that a new worker does not apply, and follows the log level', async (t) => {

@@ -17,7 +17,7 @@ export interface StreamSettings {
   readonly idleCloseMs?: number;
 }
 
-/** The client that makes a write, and its limits. A backend's write has none. Leaders of release 0.5 ignore it. */
+/** The client that makes a write, and its limits. A backend's write has none. */
 export interface ClientQuota {
   /** Empty for an anonymous client. */
   readonly user: string;
